@@ -1,4 +1,5 @@
-# PhotonCloud. `make demo` runs the demo, `make test` runs the tests. Both need only npm, and install everything else themselves.
+# PhotonCloud. `make demo` runs the demo, `make test` runs the tests. Both need only npm, and install everything else
+# themselves.
 SHELL := /bin/bash
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help

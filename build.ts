@@ -1,6 +1,8 @@
-// Builds the programs in dist/ as single files that need only Node 24. The store also needs LMDB's native part, built for one platform.
-// Guarantees: the same sources give the same bytes, and no program loads code from other files. Each program is valid as a script and as an
-// ES module, so that it runs from any directory, and an old Node.js can read it and report its version.
+// Builds the programs in dist/ as single files that need only Node 24. The store also needs LMDB's native part, built
+// for one platform.
+// Guarantees: the same sources give the same bytes, and no program loads code from other files. Each program is valid
+// as a script and as an ES module, so that it runs from any directory, and an old Node.js can read it and report its
+// version.
 import { chmod, mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { builtinModules, createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
@@ -17,7 +19,10 @@ const refuseOldNode = (name: ProgramName): string =>
 /** CommonJS packages load Node's modules with `require`, which does not exist in an ES module. */
 const requireOfBundle = "const require=process.getBuiltinModule('module').createRequire(process.argv[1]);";
 
-/** After a change of V8's flags, Node.js compiles its own modules instead of reading them from its cache: load them first. */
+/**
+ * After a change of V8's flags, Node.js compiles its own modules instead of reading them from its cache: load them
+ * first.
+ */
 const builtins =
   "for(const name of ['http2','https','worker_threads','perf_hooks','child_process','fs/promises'])process.getBuiltinModule(name);";
 /** Prevents the growth of V8's young generation. Must run before the program's own code is loaded. */
@@ -30,11 +35,15 @@ const smallWhileLoading = `{${smallYoungGeneration}setTimeout(()=>v8.setFlagsFro
 const youngGeneration: Partial<Record<ProgramName, string>> = {
   'photoncloud-agent': smallWhileLoading,
   'photoncloud-mesh-agent': smallWhileLoading,
-  // Never grows: the collection of a large one would block the controller for 40 ms while hundreds of nodes request certificates.
+  // Never grows: the collection of a large one would block the controller for 40 ms while hundreds of nodes request
+  // certificates.
   'photoncloud-controller': `{${smallYoungGeneration}}`,
 };
 
-/** Builds the programs into a directory. Replaces each file atomically, so that running programs are not disturbed. `plugins` are for tests. */
+/**
+ * Builds the programs into a directory. Replaces each file atomically, so that running programs are not disturbed.
+ * `plugins` are for tests.
+ */
 export async function buildPrograms(
   outDir: string,
   names = Object.keys(programs) as ProgramName[],
@@ -44,7 +53,8 @@ export async function buildPrograms(
   const dashboard: Metafile[] = [];
   const all = [...plugins, embeddedDashboard((metafile) => dashboard.push(metafile))];
   const metafiles = await Promise.all(names.map((name) => buildProgram(name, outDir, all)));
-  if (names.includes('photoncloud-chainfire')) await replaceFile(join(outDir, nativeName), await readFile(nativeLmdb()), 0o755);
+  if (names.includes('photoncloud-chainfire'))
+    await replaceFile(join(outDir, nativeName), await readFile(nativeLmdb()), 0o755);
   await replaceFile(join(outDir, 'THIRD-PARTY-LICENSES.txt'), await licenses([...metafiles, ...dashboard]), 0o644);
 }
 
@@ -107,7 +117,10 @@ function embeddedDashboard(onBuilt: (metafile: Metafile) => void): Plugin {
   };
 }
 
-/** The controller's file is its worker too. The path is resolved at the start, because an upgrade changes the symlink `current`. */
+/**
+ * The controller's file is its worker too. The path is resolved at the start, because an upgrade changes the symlink
+ * `current`.
+ */
 const ownWorker: Plugin = {
   name: 'own-worker',
   setup(build) {
@@ -120,8 +133,8 @@ const ownWorker: Plugin = {
 // ---------------------------------------------------------------- changes to packages
 
 /**
- * Loads Node's modules as objects instead of importing them. An import would read every export, and one getter of node:http
- * loads an HTTP client that takes 4 MB of memory and that our programs do not use.
+ * Loads Node's modules as objects instead of importing them. An import would read every export, and one getter of
+ * node:http loads an HTTP client that takes 4 MB of memory and that our programs do not use.
  */
 const lazyBuiltins: Plugin = {
   name: 'lazy-builtins',
@@ -136,13 +149,17 @@ const lazyBuiltins: Plugin = {
   },
 };
 
-/** Removes what the libraries for `.local` names load but never use for us: each agent would keep that code in memory. */
+/**
+ * Removes what the libraries for `.local` names load but never use for us: each agent would keep that code in memory.
+ */
 const smallResponders: Plugin = {
   name: 'small-responders',
   setup(build) {
-    // ciao would also replace the stack traces of the whole agent. The others are for D-Bus: introspection and other transports.
-    build.onResolve({ filter: /^(source-map-support\/register|xml2js|event-stream|abstract-socket)$/ }, ({ importer, path }) =>
-      importer.includes('/@homebridge/') ? { path, namespace: 'unused' } : undefined,
+    // ciao would also replace the stack traces of the whole agent. The others are for D-Bus: introspection and other
+    // transports.
+    build.onResolve(
+      { filter: /^(source-map-support\/register|xml2js|event-stream|abstract-socket)$/ },
+      ({ importer, path }) => (importer.includes('/@homebridge/') ? { path, namespace: 'unused' } : undefined),
     );
     build.onLoad({ filter: /./, namespace: 'unused' }, () => ({ contents: 'module.exports=undefined;' }));
   },
@@ -160,14 +177,18 @@ const ownVersion: Plugin = {
   },
 };
 
-/** etcd3 parses proto/rpc.proto from its own directory at start. Embeds the parsed result instead, which also makes the start faster. */
+/**
+ * etcd3 parses proto/rpc.proto from its own directory at start. Embeds the parsed result instead, which also makes the
+ * start faster.
+ */
 const embeddedProto: Plugin = {
   name: 'embedded-proto',
   setup(build) {
     build.onLoad({ filter: /\/etcd3\/lib\/connection-pool\.js$/ }, async ({ path }) => {
       const source = await readFile(path, 'utf8');
       const call = /loadSync\)\(`\$\{__dirname\}\/\.\.\/proto\/rpc\.proto`,/;
-      if (!call.test(source)) throw new Error(`${path} loads its proto file in a way that build.ts does not know; adapt embeddedProto`);
+      if (!call.test(source))
+        throw new Error(`${path} loads its proto file in a way that build.ts does not know; adapt embeddedProto`);
       const json = protoAsJson(path, join(dirname(path), '../proto/rpc.proto'));
       return { contents: source.replace(call, () => `fromJSON)(${json},`), loader: 'js' };
     });
@@ -188,8 +209,8 @@ interface ProtoRoot {
 }
 
 /**
- * Removes the descriptors that only gRPC reflection reads, and the traces that only metrics with exemplars read: both together would take a
- * sixth of a program's start.
+ * Removes the descriptors that only gRPC reflection reads, and the traces that only metrics with exemplars read: both
+ * together would take a sixth of a program's start.
  */
 const withoutReflection: Plugin = {
   name: 'without-reflection',
@@ -202,16 +223,24 @@ const withoutReflection: Plugin = {
       const contents = source.replace(loaded, 'undefined').replace(described, '{file:[],$type:{toObject:()=>({})}}');
       return { contents, loader: 'js' };
     });
-    build.onLoad({ filter: /\/@opentelemetry\/api\/.*\/index\.c?js$/ }, () => ({ contents: 'module.exports=undefined;' }));
+    build.onLoad({ filter: /\/@opentelemetry\/api\/.*\/index\.c?js$/ }, () => ({
+      contents: 'module.exports=undefined;',
+    }));
   },
 };
 
-/** Removes Docker over ssh and BuildKit's protocols, which we do not use: they need native code or files from their own directory. */
+/**
+ * Removes Docker over ssh and BuildKit's protocols, which we do not use: they need native code or files from their own
+ * directory.
+ */
 const withoutRemoteShell: Plugin = {
   name: 'without-remote-shell',
   setup(build) {
-    const refusing = (what: string) => `throw new Error(${JSON.stringify(`${what} is not supported; use a socket or TCP`)});`;
-    build.onLoad({ filter: /\/docker-modem\/lib\/ssh\.js$/ }, () => ({ contents: `module.exports=()=>{${refusing('Docker over ssh')}};` }));
+    const refusing = (what: string) =>
+      `throw new Error(${JSON.stringify(`${what} is not supported; use a socket or TCP`)});`;
+    build.onLoad({ filter: /\/docker-modem\/lib\/ssh\.js$/ }, () => ({
+      contents: `module.exports=()=>{${refusing('Docker over ssh')}};`,
+    }));
     build.onLoad({ filter: /\/dockerode\/lib\/(session|buildkit)\.js$/ }, () => ({
       contents: `module.exports=()=>{${refusing('BuildKit')}};`,
     }));
@@ -219,7 +248,9 @@ const withoutRemoteShell: Plugin = {
 };
 
 function nativeLmdb(): string {
-  const directory = dirname(createRequire(join(root, 'package.json')).resolve(`@lmdb/lmdb-${process.platform}-${process.arch}`));
+  const directory = dirname(
+    createRequire(join(root, 'package.json')).resolve(`@lmdb/lmdb-${process.platform}-${process.arch}`),
+  );
   return join(directory, 'node.napi.glibc.node');
 }
 
@@ -267,14 +298,18 @@ async function licenses(metafiles: Metafile[]): Promise<string> {
   const texts = await Promise.all([...inside].sort().map((path) => licenseOf(join(root, path))));
   const native = await Promise.all(
     Object.entries(nativeLicenses).map(
-      async ([name, path]) => `${name}\n\n${await readFile(join(root, 'node_modules/lmdb/dependencies', path), 'utf8')}`,
+      async ([name, path]) =>
+        `${name}\n\n${await readFile(join(root, 'node_modules/lmdb/dependencies', path), 'utf8')}`,
     ),
   );
   return [...texts, ...native].join(`\n${'-'.repeat(80)}\n\n`);
 }
 
 async function licenseOf(packageDir: string): Promise<string> {
-  const { name, version, license } = JSON.parse(await readFile(join(packageDir, 'package.json'), 'utf8')) as Record<string, unknown>;
+  const { name, version, license } = JSON.parse(await readFile(join(packageDir, 'package.json'), 'utf8')) as Record<
+    string,
+    unknown
+  >;
   const file = (await readdir(packageDir)).find((entry) => /^licen[cs]e(\.(md|txt))?$/i.test(entry));
   const text = file ? await readFile(join(packageDir, file), 'utf8') : `Licence: ${String(license)}\n`;
   return `${String(name)} ${String(version)}\n\n${text}`;
@@ -282,10 +317,16 @@ async function licenseOf(packageDir: string): Promise<string> {
 
 if (import.meta.main) {
   const outDir = join(root, 'dist');
-  // Removes old files that are no longer built, so that they are not run by mistake. Packages and the site stay, and `.new` may be
-  // of a parallel build.
+  // Removes old files that are no longer built, so that they are not run by mistake. Packages and the site stay, and
+  // `.new` may be of a parallel build.
   for (const entry of await readdir(outDir).catch(() => [])) {
-    if (!(entry in programs) && entry !== nativeName && entry !== 'docs' && !packageName.test(entry) && !entry.endsWith('.new'))
+    if (
+      !(entry in programs) &&
+      entry !== nativeName &&
+      entry !== 'docs' &&
+      !packageName.test(entry) &&
+      !entry.endsWith('.new')
+    )
       await rm(join(outDir, entry), { recursive: true, force: true });
   }
   await buildPrograms(outDir);

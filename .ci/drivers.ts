@@ -14,7 +14,10 @@ const rules = [
     pattern: new RegExp(`\\bengines\\??\\.${name}\\b|\\{[^{}]*\\b${name}\\b[^{}]*\\} = [\\w.#]*\\bengines\\b`),
     advice: "use the engine of the app's driver, or all engines",
   },
-  { pattern: new RegExp(`from '[^']*(?:drivers|\\.)/${name}/`), advice: `only ${list} imports from the folder of a driver` },
+  {
+    pattern: new RegExp(`from '[^']*(?:drivers|\\.)/${name}/`),
+    advice: `only ${list} imports from the folder of a driver`,
+  },
 ];
 
 /** Texts in which the word is not the name of a driver. */
@@ -34,13 +37,18 @@ const otherMeanings = [
   "AgentConfig, 'node' | 'process'",
 ];
 
-/** Tests, and the simulated machines, may name the driver that they test. Two kinds of host access have the names of drivers. */
+/**
+ * Tests, and the simulated machines, may name the driver that they test. Two kinds of host access have the names of
+ * drivers.
+ */
 const mayName = new RegExp(
   `\\.test\\.ts$|/testing/|^agent/drivers/${name}/|^(?:${table}|${list}|src/model/core/generated.ts|src/plan/grants/describe-access.ts)$`,
 );
 
 const folders = ['src', 'agent', 'controller', 'mesh-agent'];
-const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard', ...folders], { encoding: 'utf8' }).split('\n');
+const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard', ...folders], { encoding: 'utf8' }).split(
+  '\n',
+);
 for (const file of files.filter((one) => one.endsWith('.ts') && !mayName.test(one) && existsSync(one))) {
   for (const [at, line] of readFileSync(file, 'utf8').split('\n').entries()) {
     if (/^\s*(\/\/|\/?\*)/.test(line)) continue;

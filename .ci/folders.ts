@@ -1,6 +1,7 @@
-// Checks that no folders import each other in a circle, that a subject of the planners imports only earlier ones, and that the planners of
-// the controller and of the agent stay apart.
-// Below each folder, the imports between its subfolders are compared. Its own files count as one more subfolder. Tests are left out.
+// Checks that no folders import each other in a circle, that a subject of the planners imports only earlier ones, and
+// that the planners of the controller and of the agent stay apart.
+// Below each folder, the imports between its subfolders are compared. Its own files count as one more subfolder. Tests
+// are left out.
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -34,15 +35,19 @@ const subjects = [
   'explain',
 ];
 
-const isSource = (file: string): boolean => /\.tsx?$/.test(file) && !/\.(test|conformance)\.tsx?$|(^|\/)testing\//.test(file);
+const isSource = (file: string): boolean =>
+  /\.tsx?$/.test(file) && !/\.(test|conformance)\.tsx?$|(^|\/)testing\//.test(file);
 
 /** Returns the project's files that a file imports, also for types or on demand. */
 function importsOf(file: string): string[] {
-  return [...readFileSync(file, 'utf8').matchAll(/\b(?:from|import)\s*\(?\s*'([#.][^']+)'/g)].flatMap(([, name = '']) => {
-    if (name.startsWith('.')) return join(dirname(file), name);
-    const [alias, path = ''] = Object.entries(manifest.imports).find(([key]) => name.startsWith(key.replace('*', ''))) ?? [];
-    return alias === undefined ? [] : join(path.replace('*', name.slice(alias.length - 1)));
-  });
+  return [...readFileSync(file, 'utf8').matchAll(/\b(?:from|import)\s*\(?\s*'([#.][^']+)'/g)].flatMap(
+    ([, name = '']) => {
+      if (name.startsWith('.')) return join(dirname(file), name);
+      const [alias, path = ''] =
+        Object.entries(manifest.imports).find(([key]) => name.startsWith(key.replace('*', ''))) ?? [];
+      return alias === undefined ? [] : join(path.replace('*', name.slice(alias.length - 1)));
+    },
+  );
 }
 
 /** Returns the two folders at which the paths of two files part. A folder's own files are `FOLDER/*`. */
@@ -63,7 +68,9 @@ for (const file of sources) {
     if (from === to) continue;
     graph.set(from, (graph.get(from) ?? new Map<string, string>()).set(to, `${file} imports ${imported}`));
     if (dirname(from) !== 'src/plan') continue;
-    const [own = -1, other = -1] = [from, to].map((folder) => subjects.findIndex((name) => folder === `src/plan/${name}`));
+    const [own = -1, other = -1] = [from, to].map((folder) =>
+      subjects.findIndex((name) => folder === `src/plan/${name}`),
+    );
     if (other < 0 || own < other)
       problems.push(`${file} imports ${imported}: a subject imports only earlier ones of the list in .ci/folders.ts`);
   }
@@ -74,7 +81,9 @@ function findCircles(folder: string, path: readonly string[]): void {
   if (path.includes(folder)) {
     const circle = [...path.slice(path.indexOf(folder)), folder];
     const steps = circle.slice(1).map((to, at) => `\n  ${graph.get(circle[at] ?? '')?.get(to)}`);
-    problems.push(`folders import each other: ${circle.join(' → ')}. Move what they share to one of them${steps.join('')}`);
+    problems.push(
+      `folders import each other: ${circle.join(' → ')}. Move what they share to one of them${steps.join('')}`,
+    );
   } else if (!visited.has(folder)) {
     visited.add(folder);
     for (const next of graph.get(folder)?.keys() ?? []) findCircles(next, [...path, folder]);
@@ -82,16 +91,21 @@ function findCircles(folder: string, path: readonly string[]): void {
 }
 for (const folder of graph.keys()) findCircles(folder, []);
 
-// An agent sees only its node's part of the store, and the controller nothing of a machine, so neither can use the other's decisions.
+// An agent sees only its node's part of the store, and the controller nothing of a machine, so neither can use the
+// other's decisions.
 for (const [own, other] of [
   ['cluster', 'node'],
   ['node', 'cluster'],
 ]) {
-  const ways = new Map(sources.filter((one) => one.startsWith('src/plan/') && one.includes(`/${own}/`)).map((one) => [one, one]));
+  const ways = new Map(
+    sources.filter((one) => one.startsWith('src/plan/') && one.includes(`/${own}/`)).map((one) => [one, one]),
+  );
   for (const [file, way] of ways) {
     if (file.includes(`/${other}/`))
       problems.push(`${way}: in src/plan, ${own}/ never depends on ${other}/. Move what they share out of both`);
-    else for (const next of importsOf(file)) if (next.startsWith('src/plan/') && !ways.has(next)) ways.set(next, `${way} → ${next}`);
+    else
+      for (const next of importsOf(file))
+        if (next.startsWith('src/plan/') && !ways.has(next)) ways.set(next, `${way} → ${next}`);
   }
 }
 

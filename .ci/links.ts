@@ -1,4 +1,5 @@
-// Checks that each relative link and #anchor in the Markdown files exists, and each page of docs/ that a message or a comment names.
+// Checks that each relative link and #anchor in the Markdown files exists, and each page of docs/ that a message or a
+// comment names.
 // Also checks that docs/index.md, the navigation of the site, lists every page.
 // Anchors are those that GitHub derives from headings. Links to other sites are not followed.
 import { execFileSync } from 'node:child_process';
@@ -16,7 +17,8 @@ interface Link {
   readonly base: string;
 }
 
-const git = (...args: string[]): string[] => execFileSync('git', args, { encoding: 'utf8', maxBuffer: 2 ** 26 }).split('\n');
+const git = (...args: string[]): string[] =>
+  execFileSync('git', args, { encoding: 'utf8', maxBuffer: 2 ** 26 }).split('\n');
 
 // An ignored file, such as one in dist/, is missing in a fresh clone.
 const files = git('ls-files', '-co', '--exclude-standard').filter((file) => existsSync(file));
@@ -38,13 +40,18 @@ for (const file of files.filter((one) => one.endsWith('.md'))) {
     line = (block.map?.[0] ?? line - 1) + 1;
     const inline = block.children ?? [block];
     if (tokens[at - 1]?.type === 'heading_open')
-      own.add(slugger.slug(inline.map(({ type, content }) => (type === 'text' || type === 'code_inline' ? content : '')).join('')));
+      own.add(
+        slugger.slug(
+          inline.map(({ type, content }) => (type === 'text' || type === 'code_inline' ? content : '')).join(''),
+        ),
+      );
     for (const token of inline) {
       const targets = token.type.startsWith('html_')
         ? [...token.content.matchAll(/\b(?:href|src)="([^"]*)"/g)].map(([, target]) => target)
         : [token.attrGet('href') ?? token.attrGet('src')];
       for (const target of targets)
-        if (typeof target === 'string' && !/^[a-z]+:/.test(target)) links.push({ file, line, target, base: dirname(file) });
+        if (typeof target === 'string' && !/^[a-z]+:/.test(target))
+          links.push({ file, line, target, base: dirname(file) });
     }
   }
 }
@@ -64,10 +71,14 @@ function problemOf({ file, target, base }: Link): string | undefined {
   return anchor === undefined || anchors.get(path)?.has(anchor) ? undefined : `${path} has no heading for #${anchor}`;
 }
 
-const problems = new Set(links.flatMap((link) => [problemOf(link) ?? []].flat().map((problem) => `${link.file}:${link.line}: ${problem}`)));
+const problems = new Set(
+  links.flatMap((link) => [problemOf(link) ?? []].flat().map((problem) => `${link.file}:${link.line}: ${problem}`)),
+);
 
 const index = 'docs/index.md';
-const listed = [...readFileSync(index, 'utf8').matchAll(/^- \[.+?\]\((.+?)\)/gm)].map(([, target = '']) => join('docs', target));
+const listed = [...readFileSync(index, 'utf8').matchAll(/^- \[.+?\]\((.+?)\)/gm)].map(([, target = '']) =>
+  join('docs', target),
+);
 for (const page of anchors.keys()) {
   // A link to a directory, or to its index.md, lists all pages there.
   const names = [page, `${dirname(page)}/`, `${dirname(page)}/index.md`];

@@ -1,15 +1,21 @@
-// Finds the discouraged words of docs/words.md in everything that people read: documentation, schema descriptions, comments and strings,
-// those of its second table only in what users read, and those of its last line in identifiers and JSON keys.
+// Finds the discouraged words of docs/words.md in everything that people read: documentation, schema descriptions,
+// comments and strings, those of its second table only in what users read, and those of its last line in identifiers
+// and JSON keys.
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 
 const list = 'docs/words.md';
 
-const [inAll = new Map(), forUsers = new Map()] = readFileSync(list, 'utf8').split('| not | but |').slice(1).map(adviceOf);
+const [inAll = new Map(), forUsers = new Map()] = readFileSync(list, 'utf8')
+  .split('| not | but |')
+  .slice(1)
+  .map(adviceOf);
 const advice = new Map([...inAll, ...forUsers]);
 const [pattern, usersPattern] = [patternOf(inAll), patternOf(forUsers)];
 
-const inNames = new Set(/^Not in identifiers or JSON keys: (.+)\.$/m.exec(readFileSync(list, 'utf8'))?.[1]?.split(', '));
+const inNames = new Set(
+  /^Not in identifiers or JSON keys: (.+)\.$/m.exec(readFileSync(list, 'utf8'))?.[1]?.split(', '),
+);
 
 const files = execFileSync(
   'git',
@@ -24,7 +30,10 @@ for (const file of files.split('\n')) {
   const text = file.endsWith('.md') ? withoutCodeBlocks(readFileSync(file, 'utf8')) : readFileSync(file, 'utf8');
   if (text.includes('Do not edit.')) continue;
   text.split('\n').forEach((line, at) => {
-    for (const [word] of [...proseOf(file, line).matchAll(pattern), ...usersTextOf(file, line).matchAll(usersPattern)]) {
+    for (const [word] of [
+      ...proseOf(file, line).matchAll(pattern),
+      ...usersTextOf(file, line).matchAll(usersPattern),
+    ]) {
       found++;
       process.stdout.write(`${file}:${at + 1}: "${word}": write ${advice.get(word.toLowerCase())}\n`);
     }
@@ -43,7 +52,9 @@ if (found > 0) {
 /** Returns the advice of a table, by discouraged word. */
 function adviceOf(table: string): Map<string, string> {
   const rows = [...table.matchAll(/^\| (.+?) \| (.+?) \|$/gm)];
-  return new Map(rows.flatMap(([, words = '', instead = '']) => words.split(', ').map((word) => [word, instead] as const)));
+  return new Map(
+    rows.flatMap(([, words = '', instead = '']) => words.split(', ').map((word) => [word, instead] as const)),
+  );
 }
 
 function patternOf(words: ReadonlyMap<string, string>): RegExp {
@@ -52,8 +63,10 @@ function patternOf(words: ReadonlyMap<string, string>): RegExp {
 
 /** Returns the part of a line that users read: their pages, descriptions in schemas, and the texts of the programs. */
 function usersTextOf(file: string, line: string): string {
-  if (/^(README|docs\/(getting-started|concepts|guides|reference)\/|schemas\/[\w-]+\.json)/.test(file)) return proseOf(file, line);
-  if (!/^(src|agent|controller|mesh-agent)\/.*\.ts$/.test(file) || /\.(test|conformance)\.|\/testing\//.test(file)) return '';
+  if (/^(README|docs\/(getting-started|concepts|guides|reference)\/|schemas\/[\w-]+\.json)/.test(file))
+    return proseOf(file, line);
+  if (!/^(src|agent|controller|mesh-agent)\/.*\.ts$/.test(file) || /\.(test|conformance)\.|\/testing\//.test(file))
+    return '';
   if (/^\s*(\/\/|\/?\*)/.test(line)) return '';
   const [_comment, ...texts] = proseOf(file, line).split('\n');
   return texts.join('\n').replaceAll(/\$\{.*?\}/g, '');
@@ -64,7 +77,10 @@ function withoutCodeBlocks(text: string): string {
   return text.replaceAll(/^ *```[^]*?^ *```/gm, (block) => block.replaceAll(/[^\n]/g, ''));
 }
 
-/** The part of a line that people read. In code these are comments, and strings of several words; in schemas, descriptions. */
+/**
+ * The part of a line that people read. In code these are comments, and strings of several words; in schemas,
+ * descriptions.
+ */
 function proseOf(file: string, line: string): string {
   if (file.endsWith('.json')) return /^\s*"description": (.*)$/.exec(line)?.[1] ?? '';
   // In a .tsx file, text also lies between tags.

@@ -1,6 +1,6 @@
 // photoncloud-agent clean, for `photoncloud-ctl uninstall`: removes what a stopped agent has left on its machine.
-// Guarantees: touches only what belongs to this node. The firewall protects apps until they have ended. Volumes stay unless named,
-// and always if the cluster did not create them, or another container has them.
+// Guarantees: touches only what belongs to this node. The firewall protects apps until they have ended. Volumes stay
+// unless named, and always if the cluster did not create them, or another container has them.
 import { existsSync } from 'node:fs';
 import { asPhotonError } from '#model/core/errors.ts';
 import { defaultServiceRange } from '#model/network/service-range.ts';
@@ -25,8 +25,15 @@ import { removeWireguard } from '#platform/system/wireguard.ts';
 const appStopS = 60;
 const ownStopS = 2;
 
-/** Removes what the agent has left. With `volumes`, also deletes those that this node has created, and says which of them stay. */
-export async function clean(config: AgentConfig, { volumes }: { volumes: boolean }, say: (line: string) => void): Promise<void> {
+/**
+ * Removes what the agent has left. With `volumes`, also deletes those that this node has created, and says which of
+ * them stay.
+ */
+export async function clean(
+  config: AgentConfig,
+  { volumes }: { volumes: boolean },
+  say: (line: string) => void,
+): Promise<void> {
   const [clock, log] = [systemClock, silentLog];
   const files = new StateFiles(diskFiles, log, () => clock.now());
   const starter = new LocalStarter({ dataDir: config.data_dir, clock, files });
@@ -41,7 +48,8 @@ export async function clean(config: AgentConfig, { volumes }: { volumes: boolean
   for (const result of results) if (result.status === 'rejected') throw result.reason;
   const [memory, { secrets, secretsKey }] = [openMemoryFiles(config.data_dir), pathsOf(config.data_dir)];
   await Promise.all([memory.remove(memory.root), files.remove(secrets), files.remove(secretsKey)]);
-  if (config.mesh.enabled && config.mesh.packet_filter) await removeRules(tableOf(config.cluster.cluster_id, config.node.node_id));
+  if (config.mesh.enabled && config.mesh.packet_filter)
+    await removeRules(tableOf(config.cluster.cluster_id, config.node.node_id));
   if (existsSync(pathsOf(config.data_dir).wireguard)) await removeWireguard();
 }
 

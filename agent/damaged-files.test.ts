@@ -31,13 +31,21 @@ async function begin(bed: Bed): Promise<Run> {
   ] as const)
     await untilReady(bed, service, id);
   await bed.desire('old-0', 'stopped', 'old');
-  await bed.clock.until(() => bed.host.files.read(`${dataDir}/state/hooks.json`) !== undefined, 120_000, 'the call to be kept');
+  await bed.clock.until(
+    () => bed.host.files.read(`${dataDir}/state/hooks.json`) !== undefined,
+    120_000,
+    'the call to be kept',
+  );
   await bed.clock.advance(60_000);
   return run;
 }
 
 function untilReady(bed: Bed, service: string, id: string): Promise<void> {
-  return bed.clock.until(async () => (await bed.instance(id, service))?.state === 'ready', 120_000, `${id} to be ready`);
+  return bed.clock.until(
+    async () => (await bed.instance(id, service))?.state === 'ready',
+    120_000,
+    `${id} to be ready`,
+  );
 }
 
 /** Replaces fingerprints in paths, which differ in each run. */
@@ -75,12 +83,16 @@ async function survives(path: string, damage: keyof typeof damages): Promise<voi
     for (const id of ['web-0', 'web-1']) assert.equal((await bed.instance(id))?.state, 'ready');
     assert.deepEqual((await bed.node()).conditions ?? [], []);
     const event = await bed.read<Event>(reportedKeyOf(cluster, 'node-1', 'event', 'node', 'node-1', 'file_broken'));
-    if (isReported(path, damage)) assert.match(event?.message ?? '', new RegExp(`${file}: .*; kept as ${file}\\.broken-`));
+    if (isReported(path, damage))
+      assert.match(event?.message ?? '', new RegExp(`${file}: .*; kept as ${file}\\.broken-`));
     assert.equal(ended(), undefined);
   });
 }
 
-/** Whether the agent reports the damage. For other files it does not need to: it verifies their content or writes them again. */
+/**
+ * Whether the agent reports the damage. For other files it does not need to: it verifies their content or writes them
+ * again.
+ */
 function isReported(path: string, damage: string): boolean {
   if (['caddy/start.json', 'state/networks.json', 'state/addresses.json'].includes(path) || path.endsWith('README'))
     return damage === 'a directory';

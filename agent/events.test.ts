@@ -27,7 +27,9 @@ test('each step of an instance, from its assignment to its end, is an event', ()
     assert.deepEqual([issued.kind, issued.id, issued.service, issued.by], ['node', 'node-1', 'web', 'agent/node-1']);
     await bed.desire('web-0', 'draining');
     await reported(bed, 'gone');
-    const own = (await events(bed)).filter(({ kind, id }) => kind === 'instance' && id === 'web-0').map(({ reason }) => reason);
+    const own = (await events(bed))
+      .filter(({ kind, id }) => kind === 'instance' && id === 'web-0')
+      .map(({ reason }) => reason);
     assert.deepEqual(own.toSorted(), ['gone', 'image_ready', 'ready', 'started', 'stopped']);
   }));
 
@@ -44,7 +46,10 @@ test('a crash loop is one counted event with exit code and next restart, and cos
     assert.ok(Number(failures) >= 3);
     await reported(bed, 'restarted', 2);
     const writes = async (): Promise<number> =>
-      (await bed.hand.list(`${reportsPrefix(cluster, 'node-1')}events/`)).kvs.reduce((sum, { version }) => sum + version, 0);
+      (await bed.hand.list(`${reportsPrefix(cluster, 'node-1')}events/`)).kvs.reduce(
+        (sum, { version }) => sum + version,
+        0,
+      );
     const before = await writes();
     await bed.clock.advance(600_000);
     const more = (await writes()) - before;
@@ -64,9 +69,16 @@ test('after a store outage, the agent reports when the store was lost and restor
     bed.host.crashUnit('web-0', 1);
     await bed.clock.advance(10_000);
     run.client.setPartition('none');
-    const [lost, back, crashed] = [await reported(bed, 'store_lost'), await reported(bed, 'store_back'), await reported(bed, 'crashed')];
+    const [lost, back, crashed] = [
+      await reported(bed, 'store_lost'),
+      await reported(bed, 'store_back'),
+      await reported(bed, 'crashed'),
+    ];
     assert.ok(Date.parse(lost.last_at) - wentMs < 60_000, lost.last_at);
-    assert.ok(lost.last_at < crashed.last_at && crashed.last_at < back.last_at, 'what happened meanwhile is reported too');
+    assert.ok(
+      lost.last_at < crashed.last_at && crashed.last_at < back.last_at,
+      'what happened meanwhile is reported too',
+    );
   }));
 
 test('a restarted agent reports what it adopted, and writes no events to a foreign store', () =>

@@ -38,7 +38,10 @@ describe('an invalid join command is refused with an explanation', () => {
   const table: [string[], RegExp][] = [
     [pinned, /missing required argument 'url'\. See --help/],
     [[api], /--ca-fingerprint <sha256:hex>' not specified/],
-    [['http://10.0.0.1:8443', ...pinned], /http:\/\/10\.0\.0\.1:8443 is not the address of a controller; expected https:\/\/HOST:PORT/],
+    [
+      ['http://10.0.0.1:8443', ...pinned],
+      /http:\/\/10\.0\.0\.1:8443 is not the address of a controller; expected https:\/\/HOST:PORT/,
+    ],
     [[api, '--ca-fingerprint', 'sha256:00'], /--ca-fingerprint sha256:00 is not a fingerprint/],
     [[api, ...pinned, '--ip', 'here'], /--ip here is not an IP address/],
     [[api, ...pinned, '--token-file', '/none'], /\/none: could not read the token: ENOENT/],

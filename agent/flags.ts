@@ -98,14 +98,19 @@ async function readJoin(args: readonly string[]): Promise<Flags | undefined> {
 async function readToken({ token, tokenFile }: Pick<JoinFlags, 'token' | 'tokenFile'>): Promise<string | undefined> {
   if (token !== undefined || tokenFile === undefined) return token ?? process.env[tokenVariable];
   const text = await readFile(tokenFile, 'utf8').catch((cause: NodeJS.ErrnoException) => {
-    throw new PhotonError('invalid_argument', `could not read the token: ${cause.code ?? cause.message}`, { where: tokenFile, cause });
+    throw new PhotonError('invalid_argument', `could not read the token: ${cause.code ?? cause.message}`, {
+      where: tokenFile,
+      cause,
+    });
   });
   return text.trim();
 }
 
 function readUrl(text: string): string {
   if (/^https:\/\/[^/]+\/?$/.test(text) && URL.canParse(text)) return text.replace(/\/$/, '');
-  throw new PhotonError('invalid_argument', `${text} is not the address of a controller`, { expected: 'https://HOST:PORT' });
+  throw new PhotonError('invalid_argument', `${text} is not the address of a controller`, {
+    expected: 'https://HOST:PORT',
+  });
 }
 
 /** Accepts the formats of `photoncloud-ctl` and of openssl. */
@@ -115,5 +120,7 @@ function readFingerprint(text: string): string {
     .replace(/^sha256:/, '')
     .replaceAll(':', '');
   if (/^[0-9a-f]{64}$/.test(hex)) return hex;
-  throw new PhotonError('invalid_argument', `--ca-fingerprint ${text} is not a fingerprint`, { expected: 'sha256: and 64 hex digits' });
+  throw new PhotonError('invalid_argument', `--ca-fingerprint ${text} is not a fingerprint`, {
+    expected: 'sha256: and 64 hex digits',
+  });
 }

@@ -1,4 +1,5 @@
-// Tests tasks of jobs: each starts once, and its result and output are reported in spite of failures of agents and engines.
+// Tests tasks of jobs: each starts once, and its result and output are reported in spite of failures of agents and
+// engines.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Assignment, JobOutput, JobRun, ServiceInstance } from '#model/core/generated.ts';
@@ -33,7 +34,9 @@ async function untilRunning(bed: Bed, id = 'job-0'): Promise<void> {
 }
 
 const starts = (bed: Bed): number =>
-  (bed.host.gate.counts.get('engine.start') ?? 0) + (bed.host.gate.counts.get('process.start') ?? 0) - sidecarStarts(bed);
+  (bed.host.gate.counts.get('engine.start') ?? 0) +
+  (bed.host.gate.counts.get('process.start') ?? 0) -
+  sidecarStarts(bed);
 const sidecarStarts = (bed: Bed): number => bed.host.processes.all().filter(({ name }) => name === 'mesh-agent').length;
 
 for (const { name, change } of drivers) {
@@ -57,7 +60,10 @@ for (const { name, change } of drivers) {
         await bed.clock.advance(600_000);
         assert.equal(starts(bed), 1);
         // Like the controller after a task has ended.
-        await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'job', 'job-0'), keyOf(cluster, 'instance', 'job', 'job-0'));
+        await bed.delete(
+          keyOf(cluster, 'assignment', 'node-1', 'job', 'job-0'),
+          keyOf(cluster, 'instance', 'job', 'job-0'),
+        );
         await bed.clock.advance(30_000);
         assert.deepEqual(bed.units(), []);
         assert.deepEqual(bed.host.files.list('/data/node-1/units'), []);

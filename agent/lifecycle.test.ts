@@ -1,5 +1,5 @@
-// Tests what the agent does with apps by itself: `pre_stop`, the stop in a long outage, and restarts of unready apps. Also tests a
-// reinstalled machine.
+// Tests what the agent does with apps by itself: `pre_stop`, the stop in a long outage, and restarts of unready apps.
+// Also tests a reinstalled machine.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Event } from '#model/core/generated.ts';
@@ -83,12 +83,18 @@ test('an app whose pre_stop call times out, fails or is refused is still stopped
       // A slow stop, so that the test sees the reports before it ends.
       bed.host.gate.plan('engine.stop', { kind: 'slow', delayMs: 5000 });
       await bed.desire('web-0', 'draining');
-      await bed.clock.until(async () => (await bed.instance('web-0'))?.reason_details?.['problem'] === one.problem, 60_000, one.problem);
+      await bed.clock.until(
+        async () => (await bed.instance('web-0'))?.reason_details?.['problem'] === one.problem,
+        60_000,
+        one.problem,
+      );
       await bed.untilState('web-0', 'gone', 30_000);
       await forget(bed);
       await bed.clock.until(() => bed.units().length === 0, 30_000, 'the container to go');
       await bed.clock.advance(5000);
-      const { kv } = await bed.hand.get(reportedKeyOf(cluster, 'node-1', 'event', 'instance', 'web-0', 'pre_stop_failed'));
+      const { kv } = await bed.hand.get(
+        reportedKeyOf(cluster, 'node-1', 'event', 'instance', 'web-0', 'pre_stop_failed'),
+      );
       const { details } = JSON.parse(kv?.value ?? '{}') as Partial<Event>;
       assert.deepEqual(details, { problem: one.problem });
     }
@@ -170,7 +176,11 @@ test('the time of stop_after_s continues over restarts of the agent, and a stopp
     // 75 s have passed.
     await bed.clock.advance(40_000);
     assert.equal(stops(bed), 0);
-    await bed.clock.until(() => bed.units().includes('web-0 exited'), 20_000, 'the stop, 120 s after the last contact and not of this run');
+    await bed.clock.until(
+      () => bed.units().includes('web-0 exited'),
+      20_000,
+      'the stop, 120 s after the last contact and not of this run',
+    );
     for (let at = 0; at < 3; at++) {
       restartAgent(bed);
       cut();
@@ -209,12 +219,21 @@ test('an instance that must stop when the store is reachable again is removed, n
 
 test('an app that is not ready for too long is restarted with growing pauses, until it is ready', () =>
   withBed(async (bed) => {
-    await start(bed, { health: { type: 'http', path: '/healthz', start_period_s: 5, interval_s: 1, restart_after_s: 20 } });
+    await start(bed, {
+      health: { type: 'http', path: '/healthz', start_period_s: 5, interval_s: 1, restart_after_s: 20 },
+    });
     const first = starts(bed);
     bed.host.unhealthy.add('web-0');
     const from = bed.clock.monotonic();
-    await bed.clock.until(async () => (await bed.instance('web-0'))?.reason_code === 'restarting', 60_000, 'the reason');
-    assert.deepEqual((await bed.instance('web-0'))?.reason_details, { after_s: 20, problem: 'GET /healthz answered 503' });
+    await bed.clock.until(
+      async () => (await bed.instance('web-0'))?.reason_code === 'restarting',
+      60_000,
+      'the reason',
+    );
+    assert.deepEqual((await bed.instance('web-0'))?.reason_details, {
+      after_s: 20,
+      problem: 'GET /healthz answered 503',
+    });
     assert.ok(bed.clock.monotonic() - from >= 20_000);
     assert.equal((await bed.instance('web-0'))?.state, 'unhealthy');
     const times: number[] = [];
@@ -224,7 +243,8 @@ test('an app that is not ready for too long is restarted with growing pauses, un
     }
     // Each run lasts for the start period and `restart_after_s`, and each pause is longer than the previous one.
     const apart = times.slice(1).map((atMs, at) => atMs - (times[at] ?? 0));
-    for (const [at, ms] of apart.entries()) assert.ok(ms >= 25_000 + 1000 * 2 ** (at + 1) * 0.5, `${ms} ms before restart ${at + 2}`);
+    for (const [at, ms] of apart.entries())
+      assert.ok(ms >= 25_000 + 1000 * 2 ** (at + 1) * 0.5, `${ms} ms before restart ${at + 2}`);
     bed.host.unhealthy.clear();
     await bed.untilState('web-0', 'ready');
     const settled = starts(bed);
@@ -247,7 +267,9 @@ test('a second agent with the node id of a running agent is refused on any machi
     const first = await bed.liveness();
     assert.match(
       error?.explain() ?? '',
-      new RegExp(`agent ${first?.agent_uid} on machine machine \\(.*\\); this is agent ${own} on machine another-machine \\(`),
+      new RegExp(
+        `agent ${first?.agent_uid} on machine machine \\(.*\\); this is agent ${own} on machine another-machine \\(`,
+      ),
     );
     assert.equal((await bed.node()).machine_id, 'machine');
   }));
@@ -261,7 +283,8 @@ for (const where of ['on a clone of the machine', 'on the same machine'])
       const first = bed.runs.at(-1);
       const before = await bed.liveness();
       const copied = host.files.all().filter((path) => path.startsWith('/data/node-1/'));
-      for (const path of copied) host.files.damage(path.replace('/node-1/', '/copy/'), { text: host.files.read(path) ?? '' });
+      for (const path of copied)
+        host.files.damage(path.replace('/node-1/', '/copy/'), { text: host.files.read(path) ?? '' });
       if (where !== 'on the same machine') [host.address, host.bootId] = ['10.0.0.2', 'boot-of-the-clone'];
       for (let attempt = 1; attempt <= 3; attempt++) {
         const copy = bed.run('node-1', { data_dir: '/data/copy' });

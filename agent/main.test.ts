@@ -61,7 +61,10 @@ test('invalid input ends with exit code 2, and the error names the file, the pat
   const bad = await configFile('bad', '[proces]\nenabled = true\n');
   const table: [string[], RegExp][] = [
     [[], /--config <file>' not specified/],
-    [['--config', bad, '--log-level', 'loud'], /'loud' is invalid\. Allowed choices are debug, info, warn, error\. See --help/],
+    [
+      ['--config', bad, '--log-level', 'loud'],
+      /'loud' is invalid\. Allowed choices are debug, info, warn, error\. See --help/,
+    ],
     [['--config', bad, 'junk'], /got 1: junk\. See --help/],
     [['--config', bad], /bad\.toml: \$\.proces: unknown key; did you mean process\?/],
     [['--config', join(directory, 'none.toml')], /none\.toml: could not read this file \(ENOENT\)/],
@@ -75,10 +78,16 @@ test('invalid input ends with exit code 2, and the error names the file, the pat
 
 test('a wrong endpoint is reported within seconds, with its address and the error', async () => {
   const config = await configFile('astray');
-  await writeFile(config, (await readFile(config, 'utf8')).replace(/endpoints = .*/, 'endpoints = ["http://127.0.0.1:1"]'));
+  await writeFile(
+    config,
+    (await readFile(config, 'utf8')).replace(/endpoints = .*/, 'endpoints = ["http://127.0.0.1:1"]'),
+  );
   const { child, stderr, ended } = program('--config', config);
   const line = await waitFor('the word', () => /^.*has not responded for 2 s.*$/m.exec(stderr())?.[0]);
-  assert.match(line, /"endpoints":\["http:\/\/127\.0\.0\.1:1"\].*could not reach the store \(connect ECONNREFUSED 127\.0\.0\.1:1\)/);
+  assert.match(
+    line,
+    /"endpoints":\["http:\/\/127\.0\.0\.1:1"\].*could not reach the store \(connect ECONNREFUSED 127\.0\.0\.1:1\)/,
+  );
   assert.match(stderr(), /"endpoints":\["http:\/\/127\.0\.0\.1:1"\].*started; reading the store/);
   child.kill('SIGTERM');
   assert.equal((await ended).status, 0);
@@ -102,7 +111,10 @@ test('a data_dir of another node is refused with exit code 2, and one without an
 
 test('an agent starts although its health port is in use, but not beside another agent with its data_dir', async () => {
   const config = await configFile('twice');
-  await writeFile(config, (await readFile(config, 'utf8')).replace('127.0.0.1:0', new URL(etcd.endpoints[0] ?? '').host));
+  await writeFile(
+    config,
+    (await readFile(config, 'utf8')).replace('127.0.0.1:0', new URL(etcd.endpoints[0] ?? '').host),
+  );
   const first = program('--config', config);
   try {
     await waitFor('the start', () => /could not serve health.*started; reading the store/s.test(first.stderr()));
@@ -133,7 +145,9 @@ test('the agent serves its health, refuses a second agent with exit code 4, and 
       return [response.status, await response.text()];
     };
     assert.equal((await ask('/healthz'))[0], 200);
-    await waitFor('the refusal of a store without meta', async () => (/no meta record/.test((await ask('/readyz'))[1]) ? true : undefined));
+    await waitFor('the refusal of a store without meta', async () =>
+      /no meta record/.test((await ask('/readyz'))[1]) ? true : undefined,
+    );
     await put(keyOf(cluster, 'cluster'), {
       cluster_id: cluster,
       environment: 'dev',
@@ -155,7 +169,8 @@ test('the agent serves its health, refuses a second agent with exit code 4, and 
     assert.equal((await first.ended).status, 0);
     assert.equal((await store.get(liveness)).kv?.lease, kv?.lease);
     const third = program('--config', join(directory, 'first.toml'));
-    const session = async (): Promise<true | undefined> => ((await store.get(liveness)).kv?.value === kv?.value ? undefined : true);
+    const session = async (): Promise<true | undefined> =>
+      (await store.get(liveness)).kv?.value === kv?.value ? undefined : true;
     await waitFor('the next run to take over', session);
     const { kv: taken } = await store.get(liveness);
     assert.deepEqual([taken?.lease, taken?.createRevision], [kv?.lease, kv?.createRevision]);

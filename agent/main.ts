@@ -41,7 +41,13 @@ import { type Engines, enginesOf, storeOf } from '#agent/core/engines.ts';
 import { openDrivers, tryNetwork } from '#agent/loops/drivers.ts';
 import { agentLog, NodeLogs } from './api/sources.ts';
 import { type AgentApi, type AgentApiOptions, openAgentApi } from './api/server.ts';
-import { checkWireguard, machineAddresses, machineFacts, outwardAddress, refuseUnfitLxc } from '#agent/nodes/machine-info.ts';
+import {
+  checkWireguard,
+  machineAddresses,
+  machineFacts,
+  outwardAddress,
+  refuseUnfitLxc,
+} from '#agent/nodes/machine-info.ts';
 import { type DebugParts, openDebug } from '#agent/apps/debug/index.ts';
 import { findParts } from './join/initial-config.ts';
 import { type Flags, readFlags } from './flags.ts';
@@ -111,7 +117,12 @@ interface MainInterfaces extends LoopInterfaces {
 }
 
 /** What acts on the machine as a whole. */
-const ofMachine = (config: AgentConfig) => ({ reboot: rebootMachine, osUpdater: openOsUpdater(config), localNetwork, floatingNetwork });
+const ofMachine = (config: AgentConfig) => ({
+  reboot: rebootMachine,
+  osUpdater: openOsUpdater(config),
+  localNetwork,
+  floatingNetwork,
+});
 
 async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfaces> {
   const watchdog = createWatchdog(systemClock, log);
@@ -134,16 +145,41 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   warnOfForgotten(await starter.endForgotten(), log);
   if (caddy.mode !== 'off') await handOnWaiting(log);
   const sidecarUser =
-    config.mesh.enabled && process.getuid?.() === 0 ? await findSidecarUser(config, await starter.list(), log) : undefined;
+    config.mesh.enabled && process.getuid?.() === 0
+      ? await findSidecarUser(config, await starter.list(), log)
+      : undefined;
   const drivers = openDrivers({ config, clock: systemClock, log, files, starter });
   const engines = enginesOf(drivers);
   const own = await openOwnStore(config, credentials, asking, { log, files });
   const [policy, facts] = [await openPolicy(config), await machineFacts()];
   const [usage, queue] = [usageMeterOf(config, facts, drivers), new BuildQueue(systemClock)];
   const api =
-    asking && (await openApi(config, { ...own, asking, credentials, drivers, engines, facts, files, log, outputs, policy, queue, usage }));
+    asking &&
+    (await openApi(config, {
+      ...own,
+      asking,
+      credentials,
+      drivers,
+      engines,
+      facts,
+      files,
+      log,
+      outputs,
+      policy,
+      queue,
+      usage,
+    }));
   const findCopy = copyFinder(storeOf(engines, 'volumes'), facts.machineId);
-  const forOrders = { ...handlerPartsOf(config, drivers, asking), ...ids, ...own, ...facts, api: api?.api, credentials, files, log };
+  const forOrders = {
+    ...handlerPartsOf(config, drivers, asking),
+    ...ids,
+    ...own,
+    ...facts,
+    api: api?.api,
+    credentials,
+    files,
+    log,
+  };
   return {
     ...own,
     ...api,
@@ -163,15 +199,21 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     policy,
     engines,
     findCopy,
-    openHandlers: (tools) => openHandlers({ ...forOrders, findCopy, queue, pushed: api?.pushed, saved: api?.saved }, tools),
+    openHandlers: (tools) =>
+      openHandlers({ ...forOrders, findCopy, queue, pushed: api?.pushed, saved: api?.saved }, tools),
     processes: starter,
     prober: createProber(),
     ...ofMachine(config),
     wireguard: new Wireguard({ ...own, clock: systemClock, config, log, random: systemRandom, controllers }),
-    ufw: isAgentUnit() ? new Ufw({ ...own, clock: systemClock, config, log, random: systemRandom, apiPort: api?.apiPort }) : undefined,
+    ufw: isAgentUnit()
+      ? new Ufw({ ...own, clock: systemClock, config, log, random: systemRandom, apiPort: api?.apiPort })
+      : undefined,
     ...(asking && { signer: createSigner(asking), controllers, askLogin: (request) => askLogin(asking, request) }),
     ...(process.getuid?.() === 0 && { prepareCaddyUser: () => prepareCaddyUser(config, log) }),
-    ...(caddy.mode !== 'off' && { caddy: createCaddyAdmin(caddyAdminAddress(config, paths)), findCaddyUid: () => findCaddyUid(config) }),
+    ...(caddy.mode !== 'off' && {
+      caddy: createCaddyAdmin(caddyAdminAddress(config, paths)),
+      findCaddyUid: () => findCaddyUid(config),
+    }),
     ...(caddy.mode !== 'off' && { hosts: hostChecks }),
     ...(config.mesh.enabled &&
       config.mesh.packet_filter && {
@@ -180,17 +222,25 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     sidecar: createSidecarAdmin,
     ...(sidecarUser && { sidecarUser }),
     sidecarProgram: await installedProgram(config.mesh.command),
-    environment: Object.fromEntries(passedOn.flatMap((name) => (process.env[name] === undefined ? [] : [[name, process.env[name]]]))),
+    environment: Object.fromEntries(
+      passedOn.flatMap((name) => (process.env[name] === undefined ? [] : [[name, process.env[name]]])),
+    ),
   };
 }
 
 function warnOfForgotten(processes: readonly string[], log: Log): void {
   if (processes.length > 0)
-    log.warn({ processes }, 'stopped processes whose state is missing in data_dir; the agent restarts those that it needs');
+    log.warn(
+      { processes },
+      'stopped processes whose state is missing in data_dir; the agent restarts those that it needs',
+    );
 }
 
 function handlerPartsOf(config: AgentConfig, drivers: readonly Driver[], asking: SignerOptions | undefined) {
-  const noController = new PhotonError('invalid_config', 'backups need controller.api in the configuration of the agent');
+  const noController = new PhotonError(
+    'invalid_config',
+    'backups need controller.api in the configuration of the agent',
+  );
   return {
     config,
     clock: systemClock,
@@ -229,7 +279,13 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     report,
   });
   const makeRoom = (): Promise<void> => builds.removeIdleCaches();
-  const repositories = new Repositories({ ...asking, store, directory: pathsOf(config.data_dir).git, policy: policy.rules, makeRoom });
+  const repositories = new Repositories({
+    ...asking,
+    store,
+    directory: pathsOf(config.data_dir).git,
+    policy: policy.rules,
+    makeRoom,
+  });
   const { builds, saved } = await openBuilds(config, parts, pushed, repositories);
   const history = new HistoryFile(pathsOf(config.data_dir).history, log);
   const recordHistory = (sidecars: RecorderOptions['sidecars']) =>
@@ -252,7 +308,14 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     addressesOf: (peers: readonly string[]) => askAddresses(asking, { peers }),
     debug: openDebug(parts, (id) => pushed.isOpenToAll(id)),
   };
-  const serving = { clock: systemClock, clusterId: asking.clusterId, credentials, listen: config.agent_api.listen, log, store };
+  const serving = {
+    clock: systemClock,
+    clusterId: asking.clusterId,
+    credentials,
+    listen: config.agent_api.listen,
+    log,
+    store,
+  };
   try {
     const onOrders = (tools: OrderTools): void => [volumes, builds].forEach((one) => one.useOrders(tools));
     const api = await openAgentApi({ ...serving, ...functions, policy: policy.rules, onOrders });
@@ -287,9 +350,20 @@ function openImages({ data_dir: dataDir }: AgentConfig, { asking, drivers, log, 
   });
   const askSources = (image: string, receiver: string) => askImageSources(asking, { image, receiver });
   // Separate, so that no slow receiver delays a build.
-  const [built, sent] = ['built', 'sent'].map((name) => engine && new SavedImages(engine, `${pathsOf(dataDir).orders}/${name}-image`));
+  const [built, sent] = ['built', 'sent'].map(
+    (name) => engine && new SavedImages(engine, `${pathsOf(dataDir).orders}/${name}-image`),
+  );
   const transfers =
-    sent && new ImageTransfers({ ...asking, store, random: systemRandom, policy: policy.rules, pushed, saved: sent, askSources });
+    sent &&
+    new ImageTransfers({
+      ...asking,
+      store,
+      random: systemRandom,
+      policy: policy.rules,
+      pushed,
+      saved: sent,
+      askSources,
+    });
   return { pushed, saved: built, transfers };
 }
 
@@ -308,14 +382,23 @@ async function openBuilds(config: AgentConfig, parts: ApiParts, pushed: PushedIm
     queue,
     pushed,
     withCommit: (...given) => repositories.withCommit(...given),
-    loginOf: async (stack, registry, signal) => findBuildLogin(registry, await askLogin(asking, { stack, registry }), signal),
+    loginOf: async (stack, registry, signal) =>
+      findBuildLogin(registry, await askLogin(asking, { stack, registry }), signal),
   });
   return { builds, saved: engine && new SavedImages(engine, `${paths.orders}/read-image`) };
 }
 
-function usageMeterOf({ data_dir }: AgentConfig, { cpuMillicores, memoryBytes }: MachineFacts, drivers: readonly Driver[]): UsageMeter {
+function usageMeterOf(
+  { data_dir }: AgentConfig,
+  { cpuMillicores, memoryBytes }: MachineFacts,
+  drivers: readonly Driver[],
+): UsageMeter {
   const measure = createMeasure(data_dir, drivers);
-  return new UsageMeter({ clock: systemClock, measure, resources: { cpu_millicores: cpuMillicores, memory_bytes: memoryBytes } });
+  return new UsageMeter({
+    clock: systemClock,
+    measure,
+    resources: { cpu_millicores: cpuMillicores, memory_bytes: memoryBytes },
+  });
 }
 
 /** Prints to the operator's terminal during `join`. The agent itself writes to its log. */
@@ -350,12 +433,18 @@ async function configOf({ config: file, join }: Flags, signal: AbortSignal): Pro
   if (isUnit && mesh && !mesh.isForContainers) await startUnit(wireguardUnit);
   if (runs) say('its agent is already running, and loads the new identity by itself');
   else if (isUnit) await startUnit('photoncloud-agent').then(() => say('its agent runs as photoncloud-agent.service'));
-  else say(`${join.start ? 'starting its agent; from now on, start it with' : 'start its agent with'}: photoncloud-agent --config ${file}`);
+  else
+    say(
+      `${join.start ? 'starting its agent; from now on, start it with' : 'start its agent with'}: photoncloud-agent --config ${file}`,
+    );
   if (join.start && (runs || isUnit)) await checkMesh(config);
   return join.start && !runs && !isUnit ? config : undefined;
 }
 
-/** Throws `store_timeout` if the mesh does not reach the store. A machine joins outside the mesh, so the join does not show that. */
+/**
+ * Throws `store_timeout` if the mesh does not reach the store. A machine joins outside the mesh, so the join does not
+ * show that.
+ */
 async function checkMesh({ data_dir: dataDir }: AgentConfig): Promise<void> {
   const state = await readWireguardState(diskFiles, pathsOf(dataDir));
   // The members may learn the new key only during the first try.
@@ -363,11 +452,16 @@ async function checkMesh({ data_dir: dataDir }: AgentConfig): Promise<void> {
   if (cut) throw new PhotonError('store_timeout', cut.message, { next: `The agent retries by itself: ${cut.advice}` });
 }
 
-/** Returns the existing configuration if a rejoin has failed: the agent still starts, as its apps need it. Wrong flags stay an error. */
+/**
+ * Returns the existing configuration if a rejoin has failed: the agent still starts, as its apps need it. Wrong flags
+ * stay an error.
+ */
 async function goOn(thrown: unknown, { configFile, start }: NonNullable<Flags['join']>): Promise<AgentConfig> {
   const error = asPhotonError(thrown);
   const config =
-    start && !['aborted', 'invalid_argument'].includes(error.code) ? await readAgentConfig(configFile).catch(() => undefined) : undefined;
+    start && !['aborted', 'invalid_argument'].includes(error.code)
+      ? await readAgentConfig(configFile).catch(() => undefined)
+      : undefined;
   // A damaged state file may be why it could not join.
   const files = new StateFiles(diskFiles, { warn: (_fields, message) => say(message) }, () => systemClock.now());
   if (!config || !(await hasJoined(config, files, systemClock)) || (await runsAlready(config))) throw thrown;
@@ -409,7 +503,10 @@ async function restoreMesh(file: string, signal: AbortSignal): Promise<number> {
   return exitCodes.done;
 }
 
-/** Waits for the mount of the data directory, which would otherwise look like that of a new node. Returns false after a signal. */
+/**
+ * Waits for the mount of the data directory, which would otherwise look like that of a new node. Returns false after a
+ * signal.
+ */
 async function awaitDataDir({ data_dir: path }: Pick<AgentConfig, 'data_dir'>, signal: AbortSignal): Promise<boolean> {
   for (let isFirst = true; !signal.aborted; isFirst = false) {
     const point = await missingMountOf(path);
@@ -425,7 +522,12 @@ async function isMachineStopping(): Promise<boolean> {
   return answer?.out.trim() === 'stopping';
 }
 
-async function serve(config: AgentConfig, flags: Flags, stopped: Promise<undefined>, takeTime: () => void): Promise<void> {
+async function serve(
+  config: AgentConfig,
+  flags: Flags,
+  stopped: Promise<undefined>,
+  takeTime: () => void,
+): Promise<void> {
   const { processes } = pathsOf(config.data_dir);
   const servesLogs = config.agent_api.enabled && config.controller !== undefined;
   if (servesLogs) makeDirectory(processes);

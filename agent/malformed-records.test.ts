@@ -28,7 +28,9 @@ async function assignBoth(bed: Bed): Promise<void> {
   await bed.cluster(node);
   await bed.assign('web-0');
   await bed.assign('web-1');
-  await bed.table([{ id: 'r', host: 'a.example', path: '/', service: 'web', upstream_addr: '127.0.0.11:1', created_revision: 1 }]);
+  await bed.table([
+    { id: 'r', host: 'a.example', path: '/', service: 'web', upstream_addr: '127.0.0.11:1', created_revision: 1 },
+  ]);
 }
 
 const routed = (bed: Bed): boolean => JSON.stringify(bed.host.caddy.config() ?? '').includes('a.example');
@@ -77,7 +79,10 @@ for (const [record, key] of Object.entries(records)) {
         if (record !== 'liveness') await put(bed, key, whole);
         await settled(bed, run);
       }
-      assert.equal(bed.host.gate.counts.get('engine.stop') ?? 0, Object.keys(garbage).length * (record === 'node' ? 0 : 1));
+      assert.equal(
+        bed.host.gate.counts.get('engine.stop') ?? 0,
+        Object.keys(garbage).length * (record === 'node' ? 0 : 1),
+      );
     }));
 
   test(`garbage in ${record} before the agent starts: the agent starts, and all other work continues`, () =>

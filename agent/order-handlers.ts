@@ -37,10 +37,19 @@ export interface HandlerParts extends BackupParts, PeerOptions, TakeoverParts {
 }
 
 export function openHandlers(parts: HandlerParts, tools: OrderTools): OrderHandlers {
-  const copies = new Copies({ ...parts, ...tools, ceiling: parts.config.policy.host_access, isRoot: process.getuid?.() === 0 });
+  const copies = new Copies({
+    ...parts,
+    ...tools,
+    ceiling: parts.config.policy.host_access,
+    isRoot: process.getuid?.() === 0,
+  });
   const directory = pathsOf(parts.config.data_dir).orders;
   const moving = { ...parts, ...tools, copies, rsync: new Rsync(`${directory}/rsync`) };
-  const receive = new Receiver({ ...moving, scratch: new Scratch(copies, tools.marks, parts.named), servesApi: parts.api !== undefined });
+  const receive = new Receiver({
+    ...moving,
+    scratch: new Scratch(copies, tools.marks, parts.named),
+    servesApi: parts.api !== undefined,
+  });
   parts.api?.useOrders(tools, receive);
   const { oneShots, pushed, saved } = parts;
   return {

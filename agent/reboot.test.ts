@@ -5,7 +5,8 @@ import type { Assignment } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { type Bed, cluster, type Run, withBed } from './testing/testbed.ts';
 
-const running = (bed: Bed): string[] => bed.units().flatMap((unit) => (unit.endsWith(' running') ? unit.split(' ', 1) : []));
+const running = (bed: Bed): string[] =>
+  bed.units().flatMap((unit) => (unit.endsWith(' running') ? unit.split(' ', 1) : []));
 const starts = (bed: Bed): number => bed.host.starts.filter(({ instance }) => instance === 'web-0').length;
 const until = (bed: Bed, ids: string[], limitMs = 60_000): Promise<unknown> =>
   bed.clock.until(() => running(bed).join() === ids.join(), limitMs, `${ids.join()} to run`);
@@ -16,7 +17,11 @@ async function begin(bed: Bed, services: Record<string, Partial<Assignment>>): P
   await bed.cluster('node-1');
   for (const [service, change] of Object.entries(services)) await bed.assign(`${service}-0`, { service, ...change });
   for (const service of Object.keys(services))
-    await bed.clock.until(async () => (await bed.instance(`${service}-0`, service))?.state === 'ready', 60_000, service);
+    await bed.clock.until(
+      async () => (await bed.instance(`${service}-0`, service))?.state === 'ready',
+      60_000,
+      service,
+    );
   await bed.clock.advance(1000);
   return run;
 }
@@ -40,7 +45,10 @@ test('after a reboot, an instance that has moved does not start if the store ans
   withBed(async (bed) => {
     await begin(bed, { web: {} });
     const { client } = boot(bed, 'refused');
-    await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'), keyOf(cluster, 'instance', 'web', 'web-0'));
+    await bed.delete(
+      keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'),
+      keyOf(cluster, 'instance', 'web', 'web-0'),
+    );
     await bed.clock.advance(3000);
     client.setPartition('none');
     await bed.clock.until(() => bed.units().length === 0, 60_000, 'it to be removed');
@@ -111,7 +119,15 @@ test('after a reboot, an app waits for the sidecar, and a crash at its first sta
 test('after a reboot, an app waits until a dependency on another node is ready and listens', () =>
   withBed(async (bed) => {
     await begin(bed, { web: { after: ['db'] } });
-    const db = { instance_id: 'db-0', service: 'db', node_id: 'node-2', ip: '10.0.0.2', port: 1, mesh_port: 2, state: 'ready' };
+    const db = {
+      instance_id: 'db-0',
+      service: 'db',
+      node_id: 'node-2',
+      ip: '10.0.0.2',
+      port: 1,
+      mesh_port: 2,
+      state: 'ready',
+    };
     await bed.put(keyOf(cluster, 'instance', 'db', 'db-0'), db);
     boot(bed);
     await bed.clock.advance(60_000);

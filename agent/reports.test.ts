@@ -13,7 +13,8 @@ test('an agent writes only its liveness and its reports', () =>
     bed.store.onWritten = (client, revision) => writers.set(revision, client);
     const written = new Set<string>();
     bed.store.client('witness').watch(clusterPrefix(cluster), 1, {
-      onEvents: (events) => events.forEach(({ key, kv }) => writers.get(kv.modRevision)?.startsWith('node-1') && written.add(key)),
+      onEvents: (events) =>
+        events.forEach(({ key, kv }) => writers.get(kv.modRevision)?.startsWith('node-1') && written.add(key)),
       onEnd: () => undefined,
     });
     await bed.cluster('node-1');
@@ -45,5 +46,9 @@ test('without a controller, a crashed app restarts at its address, and its recor
     assert.deepEqual(bed.units(), ['web-0 running']);
     assert.deepEqual(await bed.instance('web-0'), before);
     bed.setController(true);
-    await bed.clock.until(async () => (await bed.instance('web-0'))?.restarts === 1, 10_000, 'the controller to copy it');
+    await bed.clock.until(
+      async () => (await bed.instance('web-0'))?.restarts === 1,
+      10_000,
+      'the controller to copy it',
+    );
   }));

@@ -1,5 +1,5 @@
-// Ends an agent right after an action, for each kind of action. The next agent must reach the desired state without duplicates or orphans.
-// e2e/scenarios/faults/steps.real.test.ts tests the same with real parts, as far as possible.
+// Ends an agent right after an action, for each kind of action. The next agent must reach the desired state without
+// duplicates or orphans. e2e/scenarios/faults/steps.real.test.ts tests the same with real parts, as far as possible.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '#platform/silent-log.ts';
@@ -44,7 +44,11 @@ async function forget(bed: Bed): Promise<void> {
 async function nothingLeft(bed: Bed): Promise<void> {
   await bed.untilState('web-0', 'gone');
   await forget(bed);
-  await bed.clock.until(() => files(bed, 'mtls-agent.d').length + files(bed, 'mesh/certs').length === 0, 60_000, 'the mesh files to go');
+  await bed.clock.until(
+    () => files(bed, 'mtls-agent.d').length + files(bed, 'mesh/certs').length === 0,
+    60_000,
+    'the mesh files to go',
+  );
   const docker = bed.host.ports({ clusterId: cluster, nodeId: 'node-1', dataDir: '/x' }).engines.docker;
   await bed.clock.until(async () => (await docker.networks.list()).length === 0, 60_000, 'the bridge to go');
   assert.deepEqual(bed.units(), []);
@@ -56,8 +60,17 @@ const running = async (bed: Bed): Promise<void> => {
   await up(bed);
 };
 const drains: Step = { before: running, provoke: (bed) => bed.desire('web-0', 'draining'), after: nothingLeft };
-const route = { id: 'a', host: 'a.example', path: '/', service: 'web', upstream_addr: '127.0.0.11:20005', created_revision: 1 };
-const external: Partial<AgentConfig> = { caddy: { mode: 'external', command: [], user: 'caddy', admin: 'http://x', listen: [':80'] } };
+const route = {
+  id: 'a',
+  host: 'a.example',
+  path: '/',
+  service: 'web',
+  upstream_addr: '127.0.0.11:20005',
+  created_revision: 1,
+};
+const external: Partial<AgentConfig> = {
+  caddy: { mode: 'external', command: [], user: 'caddy', admin: 'http://x', listen: [':80'] },
+};
 
 async function served(bed: Bed): Promise<void> {
   await bed.clock.until(async () => (await bed.node()).ingress_revision === 1, 60_000, 'the table to be applied');
@@ -73,7 +86,13 @@ const secured: Step = {
   provoke: (bed) => {
     const https = { hosts: [{ host: route.host, tls: 'internal' }], peers: [] };
     const secrets = [{ scope: '_', name: 'users', version: '1'.repeat(16) }];
-    return bed.put(keyOf(cluster, 'ingress', 'node-1'), { revision: 1, listen: [':443'], routes: [route], https, secrets });
+    return bed.put(keyOf(cluster, 'ingress', 'node-1'), {
+      revision: 1,
+      listen: [':443'],
+      routes: [route],
+      https,
+      secrets,
+    });
   },
   after: async (bed) => {
     await served(bed);
@@ -91,7 +110,11 @@ async function giveToken(bed: Bed, digit: string): Promise<void> {
   const key = keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0');
   const assignment = await bed.read<object>(key);
   await (assignment ? bed.put(key, { ...assignment, run }) : bed.assign('web-0', { run }));
-  await bed.clock.until(async () => (await bed.instance('web-0'))?.secret_versions?.join() === version, 60_000, 'the version');
+  await bed.clock.until(
+    async () => (await bed.instance('web-0'))?.secret_versions?.join() === version,
+    60_000,
+    'the version',
+  );
 }
 const hasToken = (bed: Bed): Promise<void> => giveToken(bed, '1').then(() => up(bed));
 const getsToken: Step = {
@@ -111,7 +134,8 @@ const withPeer = (bed: Bed, peer: string): Promise<void> => {
 };
 const keepalivedRuns = (bed: Bed): Promise<unknown> =>
   bed.clock.until(() => bed.host.processes.running('keepalived') !== undefined, 60_000, 'keepalived to run');
-const floats = (bed: Bed): Promise<void> => withPeer(bed, '10.0.0.2').then(async () => void (await keepalivedRuns(bed)));
+const floats = (bed: Bed): Promise<void> =>
+  withPeer(bed, '10.0.0.2').then(async () => void (await keepalivedRuns(bed)));
 async function startedOnce(bed: Bed): Promise<void> {
   await bed.clock.advance(60_000);
   await keepalivedRuns(bed);
@@ -169,7 +193,8 @@ const steps: Record<NodeActionKind, Step> = {
   },
   write_hosts: {
     config: { mesh: { ...configOf('x').mesh, hosts_file: true } },
-    provoke: (bed) => bed.put(keyOf(cluster, 'service-address', '10.211.0.9'), { address: '10.211.0.9', service: 'db' }),
+    provoke: (bed) =>
+      bed.put(keyOf(cluster, 'service-address', '10.211.0.9'), { address: '10.211.0.9', service: 'db' }),
     after: async (bed) => {
       const { packetFilter } = bed.host;
       await bed.clock.until(() => packetFilter.hosts.includes('10.211.0.9 db.mesh db.demo.mesh'), 60_000, 'the name');
@@ -186,7 +211,11 @@ const steps: Record<NodeActionKind, Step> = {
     },
     after: async (bed) => {
       const ids = bed.authority.generations.map(({ root }) => root.caId).sort();
-      await bed.clock.until(async () => (await bed.node()).trusted_cas?.join() === ids.join(), 60_000, 'both roots to be trusted');
+      await bed.clock.until(
+        async () => (await bed.node()).trusted_cas?.join() === ids.join(),
+        60_000,
+        'both roots to be trusted',
+      );
     },
   },
   renew_identity: {
@@ -252,7 +281,11 @@ const steps: Record<NodeActionKind, Step> = {
     before: running,
     provoke: async (bed) => bed.host.processes.crash('mesh-agent', 137),
     after: async (bed) => {
-      await bed.clock.until(() => bed.host.processes.running('mesh-agent') !== undefined, 60_000, 'the sidecar to be back');
+      await bed.clock.until(
+        () => bed.host.processes.running('mesh-agent') !== undefined,
+        60_000,
+        'the sidecar to be back',
+      );
       await up(bed);
     },
   },
@@ -289,14 +322,23 @@ const steps: Record<NodeActionKind, Step> = {
     // The certificate is due for renewal.
     provoke: async (bed) => bed.clock.jumpWall(70 * 86_400_000),
     after: async (bed) => {
-      await bed.clock.until(() => files(bed, 'mesh/certs/web').length === 1, 120_000, 'the removal of the previous one');
+      await bed.clock.until(
+        () => files(bed, 'mesh/certs/web').length === 1,
+        120_000,
+        'the removal of the previous one',
+      );
       const [current = ''] = files(bed, 'mesh/certs/web');
       assert.match(bed.host.files.read('/data/node-1/mtls-agent.d/web.toml') ?? '', new RegExp(current));
       await up(bed);
     },
   },
   start_keepalived: { config: commanded, provoke: floats, after: startedOnce },
-  reload_keepalived: { config: commanded, before: floats, provoke: (bed) => withPeer(bed, '10.0.0.3'), after: startedOnce },
+  reload_keepalived: {
+    config: commanded,
+    before: floats,
+    provoke: (bed) => withPeer(bed, '10.0.0.3'),
+    after: startedOnce,
+  },
   stop_keepalived: {
     config: commanded,
     before: floats,

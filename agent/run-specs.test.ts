@@ -20,7 +20,12 @@ async function assignShared(bed: Bed, run: Run, ...ids: string[]): Promise<strin
 test('instances share a run spec, also in the saved state: they outlive its deletion, and start after a boot without the store', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
-    const key = await assignShared(bed, { ...assignmentOf('web-0').run, env: { NAME: 'shared-value' } }, 'web-0', 'web-1');
+    const key = await assignShared(
+      bed,
+      { ...assignmentOf('web-0').run, env: { NAME: 'shared-value' } },
+      'web-0',
+      'web-1',
+    );
     const first = bed.run();
     for (const id of ['web-0', 'web-1']) await bed.untilState(id, 'ready');
     assert.equal(bed.host.files.read('/data/node-1/state/desired.json')?.match(/shared-value/g)?.length, 1);
@@ -41,6 +46,10 @@ test('host access in a run spec needs a grant', () =>
     await bed.cluster('node-1');
     await assignShared(bed, { image: 'example/app:1', sandbox: { cap_add: ['SYS_ADMIN'] } }, 'web-0');
     bed.run();
-    await bed.clock.until(async () => (await bed.instance('web-0'))?.reason_code === 'grant_missing', 60_000, 'the refusal');
+    await bed.clock.until(
+      async () => (await bed.instance('web-0'))?.reason_code === 'grant_missing',
+      60_000,
+      'the refusal',
+    );
     assert.deepEqual(bed.units(), []);
   }));

@@ -14,7 +14,8 @@ import { TlsPin } from '#store/tls-pin.ts';
 
 test('the new address of a moved store is kept over restarts, until the configuration changes', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-agent-'));
-  const read = (configured: string[]) => readStorePlace(new StateFiles(diskFiles, new TestLog(), Date.now), pathsOf(dir), configured);
+  const read = (configured: string[]) =>
+    readStorePlace(new StateFiles(diskFiles, new TestLog(), Date.now), pathsOf(dir), configured);
   try {
     const configured = ['http://10.0.0.1:2379', 'http://10.0.0.2:2379'];
     assert.deepEqual(await read(configured), configured);
@@ -33,7 +34,12 @@ test('without its saved state, an agent configured with http still uses TLS', as
   const interfaces = { log, files: new StateFiles(diskFiles, log, Date.now) };
   const endpoints = async (): Promise<readonly string[]> => {
     const config = { data_dir: dir, cluster: { cluster_id: 'demo', endpoints: plain } } as unknown as AgentConfig;
-    const { store, storeEndpoints } = await openOwnStore(config, () => Promise.reject(new Error('none')), undefined, interfaces);
+    const { store, storeEndpoints } = await openOwnStore(
+      config,
+      () => Promise.reject(new Error('none')),
+      undefined,
+      interfaces,
+    );
     await store.close();
     return storeEndpoints();
   };

@@ -28,7 +28,11 @@ test('during a store outage nothing stops, and crashed apps are restarted, also 
     bed.host.crashUnit('web-1', 1);
     await bed.clock.until(() => bed.units().join() === 'web-0 running,web-1 running', 30_000, 'web-1 to be restarted');
     bed.host.processes.crash('mesh-agent', 1);
-    await bed.clock.until(() => bed.host.processes.running('mesh-agent') !== undefined, 30_000, 'the sidecar to be back');
+    await bed.clock.until(
+      () => bed.host.processes.running('mesh-agent') !== undefined,
+      30_000,
+      'the sidecar to be back',
+    );
     assert.match(second.agent.unready() ?? '', /the agent does not follow the store/);
     second.client.setPartition('none');
     await bed.clock.until(
@@ -93,7 +97,10 @@ test('after half an hour of sleep, a machine has lost its lease, and reads the d
     // Like a machine that was suspended: only the wall clock moved on, and web-1 is on another node.
     const { kv } = await bed.hand.get(keyOf(cluster, 'liveness', 'node-1'));
     await bed.hand.leaseRevoke(kv?.lease ?? '');
-    await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-1'), keyOf(cluster, 'instance', 'web', 'web-1'));
+    await bed.delete(
+      keyOf(cluster, 'assignment', 'node-1', 'web', 'web-1'),
+      keyOf(cluster, 'instance', 'web', 'web-1'),
+    );
     bed.clock.jumpWall(1_800_000);
     await bed.clock.until(async () => (await bed.liveness()) !== undefined, 60_000, 'the session to begin again');
     await bed.clock.until(() => bed.units().length === 1, 60_000, 'what was placed elsewhere to be removed');
@@ -124,7 +131,9 @@ test('if all keys of the cluster are deleted at once, nothing is stopped', () =>
   withBed(async (bed) => {
     bed.run();
     await ready(bed, 'web-0');
-    await bed.table([{ id: 'r', host: 'a.example', path: '/', service: 'web', upstream_addr: '127.0.0.11:1', created_revision: 1 }]);
+    await bed.table([
+      { id: 'r', host: 'a.example', path: '/', service: 'web', upstream_addr: '127.0.0.11:1', created_revision: 1 },
+    ]);
     await bed.clock.until(async () => (await bed.node()).ingress_revision === 1, 30_000, 'the routes');
     const { kvs } = await bed.hand.list('photoncloud/');
     await bed.delete(...kvs.map((kv) => kv.key));
@@ -164,14 +173,21 @@ for (const [what, outageMs, isChanged] of [
       await bed.clock.advance(2000);
       const image = bed.store.image();
       await ready(bed, 'web-0');
-      await bed.put(historyKey, withNewMark((await bed.read<StoreHistory>(historyKey)) ?? 'absent', '0123456789abcdef', 0));
+      await bed.put(
+        historyKey,
+        withNewMark((await bed.read<StoreHistory>(historyKey)) ?? 'absent', '0123456789abcdef', 0),
+      );
       await bed.clock.advance(2000);
       run.client.setPartition('refused');
       await bed.clock.advance(outageMs);
       const { revision } = bed.store;
       bed.store.restore(image);
       while (bed.store.revision <= revision) await bed.put(keyOf(cluster, 'service', 'other'), {});
-      if (isChanged) await bed.put(historyKey, withNewMark((await bed.read<StoreHistory>(historyKey)) ?? 'absent', 'fedcba9876543210', 0));
+      if (isChanged)
+        await bed.put(
+          historyKey,
+          withNewMark((await bed.read<StoreHistory>(historyKey)) ?? 'absent', 'fedcba9876543210', 0),
+        );
       run.client.setPartition('none');
       await untouched(bed, 'restored');
       assert.match(run.agent.unready() ?? '', /not trusted: .*older state.*raise epoch above 0/);
@@ -222,7 +238,10 @@ for (const [format, advice] of [
       bed.store.onWritten = (client) => void writers.push(client);
       await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'));
       await untouched(bed, 'another format');
-      assert.match(run.agent.unready() ?? '', new RegExp(`has format ${format}, but this program supports only format 3.*${advice}`));
+      assert.match(
+        run.agent.unready() ?? '',
+        new RegExp(`has format ${format}, but this program supports only format 3.*${advice}`),
+      );
       assert.deepEqual(
         writers.filter((client) => client.startsWith('node-1')),
         [],
@@ -272,7 +291,10 @@ test('an imported liveness key of another agent without a lease is replaced afte
     const run = bed.run();
     await bed.clock.advance(14_000);
     assert.deepEqual(await bed.liveness(), previous);
-    assert.match(run.agent.unready() ?? '', /the liveness record photoncloud\/clusters\/demo\/liveness\/node-1 is invalid/);
+    assert.match(
+      run.agent.unready() ?? '',
+      /the liveness record photoncloud\/clusters\/demo\/liveness\/node-1 is invalid/,
+    );
     await bed.clock.until(async () => (await bed.liveness())?.machine_id === 'machine', 10_000, 'the session to begin');
     assert.equal(run.ended(), undefined);
   }));
@@ -286,7 +308,11 @@ test('a running agent restores its damaged liveness key at once, and a second ag
     await bed.put(key, {});
     const second = bed.run('node-1', { data_dir: '/data/copy' });
     await bed.clock.advance(8000);
-    assert.equal((await bed.liveness())?.agent_uid, undefined, 'neither takes it: the first is cut off, the second waits');
+    assert.equal(
+      (await bed.liveness())?.agent_uid,
+      undefined,
+      'neither takes it: the first is cut off, the second waits',
+    );
     first.client.setPartition('none');
     await bed.clock.until(() => second.ended() !== undefined, 30_000, 'the refusal of the second');
     assert.equal(second.ended()?.code, 'identity_taken');
@@ -424,7 +450,14 @@ for (const call of calls) {
   }
 }
 
-for (const call of ['engine.stop', 'engine.remove', 'engine.removeNetwork', 'process.stop', 'process.remove', 'files.remove']) {
+for (const call of [
+  'engine.stop',
+  'engine.remove',
+  'engine.removeNetwork',
+  'process.stop',
+  'process.remove',
+  'files.remove',
+]) {
   for (const when of ['before', 'after'] as const) {
     test(`an agent is killed ${when} ${call}: the next one removes the rest`, () =>
       withBed(async (bed) => {
@@ -435,11 +468,21 @@ for (const call of ['engine.stop', 'engine.remove', 'engine.removeNetwork', 'pro
         const gone = async (): Promise<boolean> => (await bed.instance('web-0'))?.state === 'gone' || !first.life.alive;
         await bed.clock.until(gone, 60_000, 'the agent to get there');
         if (first.life.alive)
-          await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'), keyOf(cluster, 'instance', 'web', 'web-0'));
+          await bed.delete(
+            keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'),
+            keyOf(cluster, 'instance', 'web', 'web-0'),
+          );
         await bed.clock.until(() => !first.life.alive, 120_000, 'the agent to die');
         bed.run('node-1', perService);
-        await bed.clock.until(async () => ((await bed.instance('web-0'))?.state ?? 'gone') === 'gone', 60_000, 'it to be gone');
-        await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'), keyOf(cluster, 'instance', 'web', 'web-0'));
+        await bed.clock.until(
+          async () => ((await bed.instance('web-0'))?.state ?? 'gone') === 'gone',
+          60_000,
+          'it to be gone',
+        );
+        await bed.delete(
+          keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'),
+          keyOf(cluster, 'instance', 'web', 'web-0'),
+        );
         const empty = (): boolean => bed.units().length === 0 && bed.host.processes.all().length === 0;
         await bed.clock.until(empty, 120_000, 'nothing to be left');
         await bed.clock.advance(30_000);

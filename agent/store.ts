@@ -21,7 +21,9 @@ export async function openOwnStore(
   credentials: () => Promise<Credentials>,
   controllers: SignerOptions | undefined,
   { log, files }: Pick<AgentInterfaces, 'log' | 'files'>,
-): Promise<Required<Pick<AgentInterfaces, 'store' | 'storeEndpoints'>> & { learnEndpoints: EndpointDiscovery['learn'] }> {
+): Promise<
+  Required<Pick<AgentInterfaces, 'store' | 'storeEndpoints'>> & { learnEndpoints: EndpointDiscovery['learn'] }
+> {
   const { cluster } = config;
   const paths = pathsOf(config.data_dir);
   const shown = await followIdentity(async () => {
@@ -33,14 +35,20 @@ export async function openOwnStore(
     endpoints: await readStorePlace(files, paths, cluster.endpoints),
     find: async () =>
       controllers &&
-      (await askStoreEndpoints(controllers).catch((thrown: unknown) => onRefusal(thrown, config, controllers, { log, files }))),
+      (await askStoreEndpoints(controllers).catch((thrown: unknown) =>
+        onRefusal(thrown, config, controllers, { log, files }),
+      )),
     save: (endpoints) => writeStorePlace(files, paths, cluster.endpoints, endpoints),
     tls,
     clock: systemClock,
     random: systemRandom,
     log,
   });
-  const store = openEtcd({ ...storeOptions(cluster.endpoints, cluster, tls), ...discovery.connection(), identity: shown });
+  const store = openEtcd({
+    ...storeOptions(cluster.endpoints, cluster, tls),
+    ...discovery.connection(),
+    identity: shown,
+  });
   return {
     store: withWriteBudget(store, systemClock),
     storeEndpoints: () => discovery.endpoints,
@@ -49,8 +57,9 @@ export async function openOwnStore(
 }
 
 /**
- * Handles a controller's refusal of this node. If the store refuses this node, it cannot read there that it was deleted, or that its
- * certificate is revoked and has to be replaced: only controllers report the first, and replace the certificate.
+ * Handles a controller's refusal of this node. If the store refuses this node, it cannot read there that it was
+ * deleted, or that its certificate is revoked and has to be replaced: only controllers report the first, and replace
+ * the certificate.
  */
 async function onRefusal(
   thrown: unknown,

@@ -1,5 +1,6 @@
 // Runs sections in this tree and in that of another commit, alternately, and prints the ratios of their medians.
-// Guarantees: each tree runs its own benchmarks, with its own packages and its own Node.js. The other tree is removed, even after a kill.
+// Guarantees: each tree runs its own benchmarks, with its own packages and its own Node.js. The other tree is removed,
+// even after a kill.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { readFileSync, rmSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
@@ -19,7 +20,9 @@ export function hashOf(commit: string): string | undefined {
 export async function compareWith(commit: string, sections: readonly string[], runs: number): Promise<void> {
   const other = await ownDirectory('run', 'bench');
   try {
-    execFileSync('tar', ['-x', '-C', other], { input: execFileSync('git', ['archive', commit], { cwd: root, maxBuffer: Infinity }) });
+    execFileSync('tar', ['-x', '-C', other], {
+      input: execFileSync('git', ['archive', commit], { cwd: root, maxBuffer: Infinity }),
+    });
     for (const tree of [root, other]) execFileSync('make', ['build'], { cwd: tree, stdio: ['ignore', 2, 2] });
     for (const section of sections) {
       const figures = compareSection(section, other, runs);
@@ -49,7 +52,9 @@ function compareSection(section: string, other: string, runs: number) {
   return here.slice(0, here.length / runs).map(({ name, peer, unit }) => {
     const named = [here, there].map((rows) => rows.filter((row) => row.name === name && row.unit === unit));
     const [value, before] = named.map((rows) => medianOf(rows.map((row) => row.value)));
-    const [toPeer, toPeerBefore] = named.map((rows) => medianOf(rows.flatMap((row) => (row.peer === peer ? [row.ratio] : []))));
+    const [toPeer, toPeerBefore] = named.map((rows) =>
+      medianOf(rows.flatMap((row) => (row.peer === peer ? [row.ratio] : []))),
+    );
     const ratio = value === undefined || !before ? undefined : round(value / before);
     return { name, unit, value, value_before: before, ratio, peer, to_peer: toPeer, to_peer_before: toPeerBefore };
   });
@@ -60,7 +65,8 @@ function measure(tree: string, section: string): Row[] | undefined {
   const env = { ...process.env, PATH: [join(tree, 'node_modules/.bin'), process.env['PATH']].join(delimiter) };
   const { signal, status } = spawnSync('node', ['bench/main.ts', section], { cwd: tree, env, stdio: ['ignore', 2, 2] });
   if (status === 2) return undefined;
-  if (status !== 0) throw new Error(`could not measure ${section} in ${tree}: it exited with ${signal ?? status}. Its output is above`);
+  if (status !== 0)
+    throw new Error(`could not measure ${section} in ${tree}: it exited with ${signal ?? status}. Its output is above`);
   return JSON.parse(readFileSync(join(tree, 'bench/out', `${section}.json`), 'utf8')) as Row[];
 }
 

@@ -1,4 +1,5 @@
-// A backup and a restore of random data through a controller, beside restic with the keys of the same S3 server. All parts share this machine.
+// A backup and a restore of random data through a controller, beside restic with the keys of the same S3 server. All
+// parts share this machine.
 import { randomBytes } from 'node:crypto';
 import { appendFile, rm } from 'node:fs/promises';
 import { startTestApi } from '#controller/api/people/testing/api.ts';
@@ -16,11 +17,22 @@ export async function backup(): Promise<Figure[]> {
   const [api, s3, scratch] = await Promise.all([startTestApi(), startS3(), createScratch('bench-backup')]);
   const [file, copy] = [`${scratch.dir}/data`, `${scratch.dir}/copy`];
   const measure = async (isDirect: boolean) => {
-    const { password, repository, server } = await orderedRepository(api, { type: 's3', location: s3.location }, s3Keys);
+    const { password, repository, server } = await orderedRepository(
+      api,
+      { type: 's3', location: s3.location },
+      s3Keys,
+    );
     await openThroughController(server);
-    const restic = new Restic(repository, { password, ...s3Keys }, { program: condaProgram('restic'), ...(!isDirect && { server }) });
+    const restic = new Restic(
+      repository,
+      { password, ...s3Keys },
+      { program: condaProgram('restic'), ...(!isDirect && { server }) },
+    );
     await rm(copy, { recursive: true, force: true });
-    return { backup: await rateOf(() => restic.backup([file])), restore: await rateOf(() => restic.restore('latest', [file], copy)) };
+    return {
+      backup: await rateOf(() => restic.backup([file])),
+      restore: await rateOf(() => restic.restore('latest', [file], copy)),
+    };
   };
   try {
     for (let written = 0; written < megabytes; written++) await appendFile(file, randomBytes(1_000_000));

@@ -1,5 +1,5 @@
-// Measures how many templates of a catalog `app install --dry-run --allow-host-access` accepts, on a simulated cluster. Starts nothing,
-// and its registry has every image. A required variable gets a value, as from a user.
+// Measures how many templates of a catalog `app install --dry-run --allow-host-access` accepts, on a simulated cluster.
+// Starts nothing, and its registry has every image. A required variable gets a value, as from a user.
 import { execFileSync } from 'node:child_process';
 import { asPhotonError } from '#model/core/errors.ts';
 import { labelOf } from '#model/stacks/catalogs.ts';
@@ -22,7 +22,9 @@ const run = (args: string[], input = ''): string =>
   execFileSync('git', ['-C', repository, ...args], { encoding: 'utf8', input, maxBuffer: 2 ** 28 });
 const paths = run(['ls-tree', '-r', '--name-only', 'HEAD', 'blueprints']).match(/^.+\.(json|toml|yml)$/gm) ?? [];
 const mark = crypto.randomUUID();
-const contents = run(['cat-file', `--batch=${mark}`], paths.map((path) => `HEAD:${path}\n`).join('')).split(`${mark}\n`);
+const contents = run(['cat-file', `--batch=${mark}`], paths.map((path) => `HEAD:${path}\n`).join('')).split(
+  `${mark}\n`,
+);
 if (contents.length !== paths.length + 1) throw new Error('the repository lacks some of its files');
 const texts = paths.map((path, at) => [path, contents[at + 1]?.slice(0, -1) ?? ''] as const);
 
@@ -30,12 +32,23 @@ const [git, url] = [new MemoryGit(), 'https://git.example.org/templates'];
 git.push(url, Object.fromEntries(texts));
 const cluster = opContext();
 const openSecrets = memorySecrets(cluster, (image) => ({ digest: `${image}@sha256:${'0'.repeat(64)}` }));
-const context = { ...cluster, openSecrets, directories: noDirectories, openAgents: new MemoryAgents({ n1: { git } }).openAgents };
-await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
+const context = {
+  ...cluster,
+  openSecrets,
+  directories: noDirectories,
+  openAgents: new MemoryAgents({ n1: { git } }).openAgents,
+};
+await putAs(context, keyOf('demo', 'cluster'), {
+  cluster_id: 'demo',
+  environment: 'prod',
+  created_at: '2026-12-01T00:00:00Z',
+});
 await putBuilder(context, 'n1');
 await addCatalog(context, { url });
 
-const apps = (await collect(searchApps(context, {}))).result.filter(({ name }) => names.length === 0 || names.includes(name));
+const apps = (await collect(searchApps(context, {}))).result.filter(
+  ({ name }) => names.length === 0 || names.includes(name),
+);
 const counts = {
   accepted: 0,
   'of these with host access': 0,
@@ -64,4 +77,5 @@ for (const { name: template } of apps) {
   }
 }
 console.log(`\n${apps.length} templates at ${run(['rev-parse', '--short=12', 'HEAD']).trim()}`);
-for (const [what, number] of Object.entries(counts)) console.log(`  ${what}: ${number} (${((100 * number) / apps.length).toFixed(1)} %)`);
+for (const [what, number] of Object.entries(counts))
+  console.log(`  ${what}: ${number} (${((100 * number) / apps.length).toFixed(1)} %)`);

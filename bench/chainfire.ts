@@ -1,5 +1,5 @@
-// Compares chainfire with etcd on the same disk: the same requests from the same clients (h2load and our own watcher), alternating between
-// the stores. Each figure is the median of several rounds.
+// Compares chainfire with etcd on the same disk: the same requests from the same clients (h2load and our own watcher),
+// alternating between the stores. Each figure is the median of several rounds.
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -69,12 +69,18 @@ class Comparison {
   /** Measures both stores, alternating between them. */
   async both(measure: (name: Name) => Promise<number> | number): Promise<Readings> {
     const found: Record<Name, number[]> = { chainfire: [], etcd: [] };
-    for (let round = 0; round < rounds; round++) for (const name of ['etcd', 'chainfire'] as const) found[name].push(await measure(name));
+    for (let round = 0; round < rounds; round++)
+      for (const name of ['etcd', 'chainfire'] as const) found[name].push(await measure(name));
     return { chainfire: median(found.chainfire), etcd: median(found.etcd) };
   }
 }
 
-const figure = (name: string, unit: string, { chainfire, etcd }: Readings, target: NonNullable<Figure['target']>): Figure => ({
+const figure = (
+  name: string,
+  unit: string,
+  { chainfire, etcd }: Readings,
+  target: NonNullable<Figure['target']>,
+): Figure => ({
   name,
   value: chainfire,
   unit,
@@ -118,7 +124,9 @@ async function transactions(stage: Comparison): Promise<Figure> {
   const success = Array.from({ length: 100 }, (_, at) => ({
     request_put: { key: Buffer.from(`bench/txn/${at}`), value: Buffer.alloc(200, 'x') },
   }));
-  const rates = await stage.both((name) => stage.load(name, 'KV/Txn', wire.TxnRequest, { success }, { clients: 16, requests: 1500 }).rate);
+  const rates = await stage.both(
+    (name) => stage.load(name, 'KV/Txn', wire.TxnRequest, { success }, { clients: 16, requests: 1500 }).rate,
+  );
   return figure('transactions of 100 puts, 16 clients', '1/s', rates, atLeast);
 }
 
@@ -143,13 +151,17 @@ async function ranges(stage: Comparison): Promise<Figure[]> {
     figure(
       'reads of a key, 32 clients',
       '1/s',
-      await stage.both((name) => stage.load(name, 'KV/Range', wire.RangeRequest, one, { clients: 32, requests: 30_000 }).rate),
+      await stage.both(
+        (name) => stage.load(name, 'KV/Range', wire.RangeRequest, one, { clients: 32, requests: 30_000 }).rate,
+      ),
       atLeast,
     ),
     figure(
       'reads of 10,000 keys, 4 clients',
       '1/s',
-      await stage.both((name) => stage.load(name, 'KV/Range', wire.RangeRequest, many, { clients: 4, requests: 100 }).rate),
+      await stage.both(
+        (name) => stage.load(name, 'KV/Range', wire.RangeRequest, many, { clients: 4, requests: 100 }).rate,
+      ),
       atLeast,
     ),
   ];
@@ -159,7 +171,9 @@ async function ranges(stage: Comparison): Promise<Figure[]> {
 async function watches(stage: Comparison, count: number): Promise<Figure> {
   const readings = await stage.both(async (name) => {
     const client = new Client(urlOf(stage.stores[name]));
-    const watching = Array.from({ length: count }, () => client.open('Watch/Watch', wire.WatchRequest, wire.WatchResponse));
+    const watching = Array.from({ length: count }, () =>
+      client.open('Watch/Watch', wire.WatchRequest, wire.WatchResponse),
+    );
     const key = Buffer.from('bench/watched');
     for (const watch of watching) watch.send({ create_request: { key } });
     for (const watch of watching) await watch.next();
@@ -174,7 +188,12 @@ async function watches(stage: Comparison, count: number): Promise<Figure> {
     client.close();
     return median(times);
   });
-  return figure(`put until ${count === 1 ? 'a watcher receives it' : `${count} watchers receive it`}, p50`, 'ms', readings, atMost);
+  return figure(
+    `put until ${count === 1 ? 'a watcher receives it' : `${count} watchers receive it`}, p50`,
+    'ms',
+    readings,
+    atMost,
+  );
 }
 
 async function starting(stage: Comparison): Promise<Figure> {
@@ -193,7 +212,10 @@ export async function chainfire(): Promise<Figure[]> {
     await fill(stage);
     await new Promise((resolve) => setTimeout(resolve, settleMs));
     const resident = await stage.both((name) => residentMiB(stage.stores[name].pid));
-    const memory: Figure = { ...figure(`memory with ${keys} keys`, 'MiB', resident, { at_most: 200 }), compared: 'value' };
+    const memory: Figure = {
+      ...figure(`memory with ${keys} keys`, 'MiB', resident, { at_most: 200 }),
+      compared: 'value',
+    };
     const start = await starting(stage);
     const writes = [...(await puts(stage)), await transactions(stage)];
     return [...writes, ...(await ranges(stage)), await watches(stage, 1), await watches(stage, 1000), memory, start];

@@ -1,5 +1,5 @@
-// Measures how many of the compose files below a directory `stack deploy --allow-host-access` accepts, and for how many it reports no
-// difference. Starts nothing. Only files that Docker Compose accepts count.
+// Measures how many of the compose files below a directory `stack deploy --allow-host-access` accepts, and for how many
+// it reports no difference. Starts nothing. Only files that Docker Compose accepts count.
 import { spawnSync } from 'node:child_process';
 import { globSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -17,7 +17,10 @@ const variables = new Map([['HOME', homedir()]]);
 
 function isValid(compose: string, file: string): boolean {
   const env = Object.fromEntries(variables);
-  return spawnSync(compose, ['-p', stack, '-f', file, 'config', '--quiet'], { cwd: dirname(file), env, stdio: 'ignore' }).status === 0;
+  return (
+    spawnSync(compose, ['-p', stack, '-f', file, 'config', '--quiet'], { cwd: dirname(file), env, stdio: 'ignore' })
+      .status === 0
+  );
 }
 
 function findingsOf(file: string): Finding[] {
@@ -42,14 +45,21 @@ function printCauses(effect: Effect, results: ReadonlyMap<string, readonly Findi
     [...new Set(findings.filter((one) => one.effect === effect).map(causeOf))].map((cause) => ({ cause, file })),
   );
   console.log(`\n${effect}, by the number of files:`);
-  for (const [cause, files] of [...Map.groupBy(causes, (one) => one.cause)].toSorted(([, a], [, b]) => b.length - a.length)) {
+  for (const [cause, files] of [...Map.groupBy(causes, (one) => one.cause)].toSorted(
+    ([, a], [, b]) => b.length - a.length,
+  )) {
     console.log(`${String(files.length).padStart(5)}  ${cause}`);
     if (listsFiles) for (const { file } of files) console.log(`         ${file}`);
   }
 }
 
-const { positionals, values } = parseArgs({ allowPositionals: true, options: { files: { type: 'boolean', default: false } } });
-const found = positionals.flatMap((cwd) => globSync('**/*compose*.{yml,yaml}', { cwd }).map((file) => resolve(cwd, file))).toSorted();
+const { positionals, values } = parseArgs({
+  allowPositionals: true,
+  options: { files: { type: 'boolean', default: false } },
+});
+const found = positionals
+  .flatMap((cwd) => globSync('**/*compose*.{yml,yaml}', { cwd }).map((file) => resolve(cwd, file)))
+  .toSorted();
 if (found.length === 0) {
   console.error('found no compose file. Usage: node bench/compose-files.ts [--files] DIRECTORY…');
   process.exit(2);
@@ -58,7 +68,9 @@ const compose = condaProgram('docker-compose');
 const results = new Map(found.filter((file) => isValid(compose, file)).map((file) => [file, findingsOf(file)]));
 
 function shareWithout(...effects: Effect[]): string {
-  const { length } = [...results.values()].filter((findings) => !findings.some(({ effect }) => effects.includes(effect)));
+  const { length } = [...results.values()].filter(
+    (findings) => !findings.some(({ effect }) => effects.includes(effect)),
+  );
   return `${length} (${((100 * length) / Math.max(1, results.size)).toFixed(1)} %)`;
 }
 

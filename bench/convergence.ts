@@ -1,7 +1,8 @@
-// Time from `apply` until all instances are ready: PhotonCloud, Docker Swarm's `service create`, a job of Nomad, and the same number of
-// parallel create and start calls to Docker, followed by the same readiness probe. All run on one engine, in turn, in changing order.
-// The tasks of Swarm and Nomad use Docker's default bridge. On any other one, Docker 20.10 starts a DNS server for each container, which
-// takes a third of a start's processor time (20 starts, four at a time: 0.9 s each instead of 0.6 s).
+// Time from `apply` until all instances are ready: PhotonCloud, Docker Swarm's `service create`, a job of Nomad, and
+// the same number of parallel create and start calls to Docker, followed by the same readiness probe. All run on one
+// engine, in turn, in changing order.
+// The tasks of Swarm and Nomad use Docker's default bridge. On any other one, Docker 20.10 starts a DNS server for each
+// container, which takes a third of a start's processor time (20 starts, four at a time: 0.9 s each instead of 0.6 s).
 import { get } from 'node:http';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
@@ -24,7 +25,9 @@ const memoryBytes = 67_108_864;
 
 const sizes = [1, 10, 50];
 
-/** Measures all four for each size. Returns three figures per size. `isTraced`: prints where PhotonCloud's time goes. */
+/**
+ * Measures all four for each size. Returns three figures per size. `isTraced`: prints where PhotonCloud's time goes.
+ */
 export async function convergence(isTraced = false): Promise<Figure[]> {
   // Swarm mode refuses an engine with live restore.
   const engine = await startPrivateDocker({ liveRestore: false });
@@ -32,7 +35,13 @@ export async function convergence(isTraced = false): Promise<Figure[]> {
     await ensureImages(engine);
     const docker = dockerClient({ socketPath: engine.socketPath });
     await docker.swarmInit({ ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' });
-    const cluster = await startCluster({ name: 'bench', nodes: 3, docker: withoutProxy(engine), caddy: false, isDirect: true });
+    const cluster = await startCluster({
+      name: 'bench',
+      nodes: 3,
+      docker: withoutProxy(engine),
+      caddy: false,
+      isDirect: true,
+    });
     try {
       await addNodes(cluster);
       return await withNomad(engine.socketPath, async (nomad) => {
@@ -77,8 +86,24 @@ async function compare({ cluster, docker, nomad }: Rivals, size: number, timelin
   const value = median(seconds.photoncloud);
   const name = `convergence of ${size} replicas`;
   return [
-    { name, value, unit: 's', peer: 'raw docker', peerValue: median(seconds.raw), compared: 'ratio', target: { at_most: 1.15 } },
-    { name, value, unit: 's', peer: 'docker swarm', peerValue: median(seconds.swarm), compared: 'ratio', target: { at_most: 1 } },
+    {
+      name,
+      value,
+      unit: 's',
+      peer: 'raw docker',
+      peerValue: median(seconds.raw),
+      compared: 'ratio',
+      target: { at_most: 1.15 },
+    },
+    {
+      name,
+      value,
+      unit: 's',
+      peer: 'docker swarm',
+      peerValue: median(seconds.swarm),
+      compared: 'ratio',
+      target: { at_most: 1 },
+    },
     { name, value, unit: 's', peer: nomadName(nomad), peerValue: median(seconds.nomad), compared: 'ratio' },
   ];
 }
@@ -106,7 +131,9 @@ export async function addNodes(cluster: Cluster): Promise<void> {
   );
 }
 
-/** Seconds from the call of `apply` until the record of the last instance is `ready`. Adds its phases to the timeline. */
+/**
+ * Seconds from the call of `apply` until the record of the last instance is `ready`. Adds its phases to the timeline.
+ */
 export async function ours(cluster: Cluster, size: number, timeline: Timeline): Promise<number> {
   const store = openEtcd({ endpoints: cluster.etcd.endpoints });
   const prefix = prefixOf(cluster.clusterId, 'instance', 'bench');
@@ -116,13 +143,17 @@ export async function ours(cluster: Cluster, size: number, timeline: Timeline): 
   const { promise, resolve } = Promise.withResolvers<void>();
   const onEnd = (end: { message: string }): void => resolve(Promise.reject(new Error(end.message)));
   const watches = [
-    store.watch(keyOf(cluster.clusterId, 'service', 'bench'), revision + 1, { onEvents: () => (writtenAt ||= Date.now()), onEnd }),
+    store.watch(keyOf(cluster.clusterId, 'service', 'bench'), revision + 1, {
+      onEvents: () => (writtenAt ||= Date.now()),
+      onEnd,
+    }),
     store.watch(prefix, revision + 1, {
       onEvents: (events) => {
         for (const event of events) {
           const name = event.key.slice(prefix.length);
           if (!placed.has(name)) placed.set(name, Date.now());
-          if (event.type === 'put' && (JSON.parse(event.kv.value) as { state: string }).state === 'ready') ready.set(name, Date.now());
+          if (event.type === 'put' && (JSON.parse(event.kv.value) as { state: string }).state === 'ready')
+            ready.set(name, Date.now());
         }
         if (ready.size >= size) resolve();
       },
@@ -194,24 +225,36 @@ async function nomadJob(nomad: Nomad, docker: Docker, size: number): Promise<num
 
 async function cleanedUp(docker: Docker, value: string): Promise<void> {
   const filters = { label: [`${label}=${value}`] };
-  await waitFor(`${value} to clean up`, async () => (await docker.listContainers({ all: true, filters })).length === 0, longestMs);
+  await waitFor(
+    `${value} to clean up`,
+    async () => (await docker.listContainers({ all: true, filters })).length === 0,
+    longestMs,
+  );
 }
 
 async function running(docker: Docker, value: string): Promise<number> {
   return (await docker.listContainers({ filters: { label: [`${label}=${value}`], status: ['running'] } })).length;
 }
 
-/** Seconds for parallel create, start and probe calls without an orchestrator: containers with a fixed address on an existing bridge. */
+/**
+ * Seconds for parallel create, start and probe calls without an orchestrator: containers with a fixed address on an
+ * existing bridge.
+ */
 export async function raw(docker: Docker, size: number): Promise<number> {
   const network = await rawNetwork(docker);
   const begin = performance.now();
-  const containers = await Promise.all(Array.from({ length: size }, (_, at) => rawOne(docker, network.name, `${network.base}.${10 + at}`)));
+  const containers = await Promise.all(
+    Array.from({ length: size }, (_, at) => rawOne(docker, network.name, `${network.base}.${10 + at}`)),
+  );
   const taken = (performance.now() - begin) / 1000;
   await Promise.all(containers.map((container) => container.remove({ force: true })));
   return taken;
 }
 
-/** The network stays until the engine stops: Docker may refuse to remove one whose containers were removed in parallel (moby#42119). */
+/**
+ * The network stays until the engine stops: Docker may refuse to remove one whose containers were removed in parallel
+ * (moby#42119).
+ */
 async function rawNetwork(docker: Docker): Promise<{ name: string; base: string }> {
   const name = 'photoncloud-bench-raw';
   const [existing] = await docker.listNetworks({ filters: { name: [name] } });

@@ -1,6 +1,7 @@
-// The longest gap for writes after a power cut of the primary, beside Patroni that is set up by hand with the same settings.
-// One machine has both primaries, so each cut measures both under the same load. Only our writes also pass a route and an app.
-// Afterwards: how far the archive of that server falls behind.
+// The longest gap for writes after a power cut of the primary, beside Patroni that is set up by hand with the same
+// settings.
+// One machine has both primaries, so each cut measures both under the same load. Only our writes also pass a route and
+// an app. Afterwards: how far the archive of that server falls behind.
 import { inNet } from '#e2e/harness/net.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { longestGapS, openShop, operatorOn } from '#e2e/machines/availability.ts';
@@ -21,7 +22,9 @@ async function setUpByHand(machine: Machine, all: readonly Machine[], primary: M
     name,
     etcd3: { hosts: all.map((one) => `${one.ip}:3379`) },
     restapi: { listen: `${ip}:8008` },
-    ...(machine === primary && { bootstrap: { dcs: { ...patroniSettings, synchronous_mode_strict: true }, initdb: ['no-sync'] } }),
+    ...(machine === primary && {
+      bootstrap: { dcs: { ...patroniSettings, synchronous_mode_strict: true }, initdb: ['no-sync'] },
+    }),
     postgresql: {
       listen: `${ip}:5432`,
       data_dir: '/tmp/data',
@@ -71,12 +74,16 @@ export async function databaseFailover(): Promise<Figure[]> {
       const primary = machines.find(({ name }) => name === node) ?? first;
       await onAll(machines, (machine) => machine.run('docker rm --force --volumes by-hand'));
       await onAll(machines, (machine) => setUpByHand(machine, machines, primary));
-      const standbys = "SELECT count(*), count(*) FILTER (WHERE sync_state = 'sync') FROM pg_stat_replication WHERE state = 'streaming'";
+      const standbys =
+        "SELECT count(*), count(*) FILTER (WHERE sync_state = 'sync') FROM pg_stat_replication WHERE state = 'streaming'";
       await waitFor('the standbys', async () => (await sql([primary], standbys)) === '2|1\n');
       await sql([primary], 'CREATE TABLE writes (id int)');
       const [from, byHand] = [shop.writer.acknowledged.length, [] as number[]];
       const note = (): number => byHand.push(performance.now());
-      const writing = setInterval(() => void sql(machines, 'INSERT INTO writes VALUES (1)').then(note, () => undefined), 400);
+      const writing = setInterval(
+        () => void sql(machines, 'INSERT INTO writes VALUES (1)').then(note, () => undefined),
+        400,
+      );
       try {
         await shop.writer.writesAgain();
         await primary.cutPower();
@@ -91,7 +98,15 @@ export async function databaseFailover(): Promise<Figure[]> {
     const [value = 0, peerValue = 0] = [0, 1].map((at) => median(gaps.map((one) => one[at] ?? 0)));
     const target = { at_most: Math.round(peerValue) + 5 };
     return [
-      { name: 'longest gap for writes after a power cut', value, unit: 's', peer: 'Patroni by hand', peerValue, compared: 'value', target },
+      {
+        name: 'longest gap for writes after a power cut',
+        value,
+        unit: 's',
+        peer: 'Patroni by hand',
+        peerValue,
+        compared: 'value',
+        target,
+      },
       await archiveLag(first, net.gateway),
     ];
   } finally {

@@ -1,6 +1,6 @@
-// A node with 20 instances dies with its agent and sidecar. Measures the time from the end of its lease and grace period until 20
-// replacements are ready on other nodes. Containers are compared with parallel create, start and probe calls to Docker; processes show the
-// time without an engine.
+// A node with 20 instances dies with its agent and sidecar. Measures the time from the end of its lease and grace
+// period until 20 replacements are ready on other nodes. Containers are compared with parallel create, start and probe
+// calls to Docker; processes show the time without an engine.
 import { setTimeout } from 'node:timers/promises';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
@@ -23,7 +23,11 @@ const kinds = {
     health: { type: 'http', path: '/healthz', interval_s: 1 },
   },
   processes: {
-    run: { driver: 'process', command: ['busybox', 'sh', '-c', 'exec busybox httpd -f -p "$HOST:$PORT"'], stop_timeout_s: 0 },
+    run: {
+      driver: 'process',
+      command: ['busybox', 'sh', '-c', 'exec busybox httpd -f -p "$HOST:$PORT"'],
+      stop_timeout_s: 0,
+    },
     health: { type: 'tcp', interval_s: 1 },
   },
 };
@@ -39,14 +43,23 @@ export async function failover(): Promise<Figure[]> {
       for (const kind of ['containers', 'processes'] as const) seconds[kind].push(await failed(engine, kind));
       peers.push(await raw(docker, lost));
       const last = [seconds.containers, seconds.processes, peers].map((all) => `${all.at(-1)?.toFixed(2)} s`);
-      process.stderr.write(`failover round ${round + 1}: containers ${last[0]}, processes ${last[1]}, raw ${last[2]}\n`);
+      process.stderr.write(
+        `failover round ${round + 1}: containers ${last[0]}, processes ${last[1]}, raw ${last[2]}\n`,
+      );
     }
     const nameOf = (kind: string): string => `node killed, ${lost} ${kind} ready elsewhere, after lease and grace`;
     const limit = { unit: 's', peer: 'limit', peerValue: 1.5, compared: 'value', target: { at_most: 1.5 } } as const;
     const containers = { name: nameOf('containers'), value: median(seconds.containers) };
     return [
       { ...containers, ...limit },
-      { ...containers, unit: 's', peer: 'raw docker', peerValue: median(peers), compared: 'ratio', target: { at_most: 1.15 } },
+      {
+        ...containers,
+        unit: 's',
+        peer: 'raw docker',
+        peerValue: median(peers),
+        compared: 'ratio',
+        target: { at_most: 1.15 },
+      },
       { name: nameOf('processes'), value: median(seconds.processes), ...limit },
     ];
   } finally {
@@ -55,7 +68,14 @@ export async function failover(): Promise<Figure[]> {
 }
 
 async function failed(engine: DockerEngineHandle, kind: keyof typeof kinds): Promise<number> {
-  const cluster = await startCluster({ name: 'failover', nodes: 3, docker: withoutProxy(engine), caddy: false, timings, isDirect: true });
+  const cluster = await startCluster({
+    name: 'failover',
+    nodes: 3,
+    docker: withoutProxy(engine),
+    caddy: false,
+    timings,
+    isDirect: true,
+  });
   try {
     await addNodes(cluster);
     return await kill(cluster, kind);
@@ -81,7 +101,8 @@ async function kill(cluster: Cluster, kind: keyof typeof kinds): Promise<number>
   const store = openEtcd({ endpoints: cluster.etcd.endpoints });
   try {
     const prefix = prefixOf(cluster.clusterId, 'instance', 'bench');
-    const list = async (): Promise<Instance[]> => (await store.list(prefix)).kvs.map(({ value }) => JSON.parse(value) as Instance);
+    const list = async (): Promise<Instance[]> =>
+      (await store.list(prefix)).kvs.map(({ value }) => JSON.parse(value) as Instance);
     const [victim] = cluster.agents;
     const onVictim = (await list()).filter((one) => one.node_id === victim?.nodeId).length;
     if (!victim || onVictim !== lost) throw new Error(`${onVictim} of ${lost} instances run on the node to kill`);
@@ -100,7 +121,8 @@ async function kill(cluster: Cluster, kind: keyof typeof kinds): Promise<number>
     watch.cancel();
     await waitFor(
       'all to be ready elsewhere',
-      async () => (await list()).filter((one) => one.node_id !== victim.nodeId && one.state === 'ready').length === 3 * lost,
+      async () =>
+        (await list()).filter((one) => one.node_id !== victim.nodeId && one.state === 'ready').length === 3 * lost,
       120_000,
     );
     return (performance.now() - endedMs) / 1000 - timings.node_grace_s;

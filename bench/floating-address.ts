@@ -1,4 +1,5 @@
-// The longest gap for HTTP after a power cut of the holder, beside keepalived that is set up by hand with the same timings.
+// The longest gap for HTTP after a power cut of the holder, beside keepalived that is set up by hand with the same
+// timings.
 // One machine holds both addresses, so each cut measures both under the same load.
 import { inNet } from '#e2e/harness/net.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
@@ -57,7 +58,11 @@ export async function floatingAddress(): Promise<Figure[]> {
       if (run > 0) await first.boot();
       await waitFor('the first machine to hold both', async () => {
         const holders = [...(await machinesWith(own, machines)), ...(await machinesWith(byHand, machines))];
-        return holders.length === 2 && holders.every((one) => one === first) && (await settledHolder(admin, 2)) === first.name;
+        return (
+          holders.length === 2 &&
+          holders.every((one) => one === first) &&
+          (await settledHolder(admin, 2)) === first.name
+        );
       });
       const urls = [`http://${own}/healthz`, `http://${byHand}:8080/hostname`];
       const measuring = inNet(client.netns, process.execPath, '-e', clientScript, ...urls);
@@ -67,7 +72,17 @@ export async function floatingAddress(): Promise<Figure[]> {
     }
     const [value = 0, peerValue = 0] = [0, 1].map((at) => median(gaps.map((one) => one[at] ?? 0)));
     const target = { at_most: Math.round(peerValue) + 3 };
-    return [{ name: 'longest gap after a power cut', value, unit: 's', peer: 'keepalived by hand', peerValue, compared: 'value', target }];
+    return [
+      {
+        name: 'longest gap after a power cut',
+        value,
+        unit: 's',
+        peer: 'keepalived by hand',
+        peerValue,
+        compared: 'value',
+        target,
+      },
+    ];
   } finally {
     await cluster.stop();
   }

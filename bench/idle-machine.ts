@@ -1,4 +1,5 @@
-// The cost of one machine with 20 containers, idle and at work: a whole cluster with its ingress, and Swarm on a second machine.
+// The cost of one machine with 20 containers, idle and at work: a whole cluster with its ingress, and Swarm on a second
+// machine.
 // Counts our programs, Caddy, dockerd and containerd. The containers and their shims are the same on both machines.
 import { readFileSync, readlinkSync } from 'node:fs';
 import { basename } from 'node:path';
@@ -34,11 +35,17 @@ interface Cost {
 }
 
 export async function idleMachine(): Promise<Figure[]> {
-  const cluster = await installCluster({ name: 'bench-idle-machine', machines: [{ roles: 'ingress' }, { joins: false }] });
+  const cluster = await installCluster({
+    name: 'bench-idle-machine',
+    machines: [{ roles: 'ingress' }, { joins: false }],
+  });
   try {
     await Promise.all([startOurs(cluster), startSwarm(cluster.machine(2))]);
     await sleep(settleMs);
-    const [ours, swarm] = await Promise.all([costsOf(cluster.first, measuredS), costsOf(cluster.machine(2), measuredS)]);
+    const [ours, swarm] = await Promise.all([
+      costsOf(cluster.first, measuredS),
+      costsOf(cluster.machine(2), measuredS),
+    ]);
     printCosts('idle programs', ours, swarm);
     const both = (total: (costs: Cost[]) => number) => ({ value: total(ours), peer: 'Swarm', peerValue: total(swarm) });
     return [
@@ -51,8 +58,9 @@ export async function idleMachine(): Promise<Figure[]> {
 }
 
 /**
- * Measures what the history adds to the same idle machine. The agent records at the end of each minute, so this is the processor time of
- * all programs in those seconds, less that of the seconds half a minute later, which have the same probes and full passes.
+ * Measures what the history adds to the same idle machine. The agent records at the end of each minute, so this is the
+ * processor time of all programs in those seconds, less that of the seconds half a minute later, which have the same
+ * probes and full passes.
  */
 export async function historyOnMachine(): Promise<Figure[]> {
   const cluster = await installCluster({ name: 'bench-history', machines: [{ roles: 'ingress' }] });
@@ -63,31 +71,51 @@ export async function historyOnMachine(): Promise<Figure[]> {
     const periodS = 5;
     // The first recording loads its code.
     await sleep(settleMs + 60_000 - ((Date.now() + 1000) % 60_000));
-    // The kernel counts in steps of 10 ms, and a garbage collection can fall into either period, so single minutes differ much.
+    // The kernel counts in steps of 10 ms, and a garbage collection can fall into either period, so single minutes
+    // differ much.
     while (minutes.length < 9) {
       const periods: number[] = [];
       while (periods.length < 60 / periodS) {
         const seconds = periodS - (((Date.now() + 1500) / 1000) % periodS) + 0.5;
         periods.push(cpuOf(await costsOf(cluster.first, seconds)) * seconds);
       }
-      minutes.push({ addedMs: (periods[0] ?? 0) - (periods[30 / periodS] ?? 0), totalMs: periods.reduce((sum, ms) => sum + ms) });
+      minutes.push({
+        addedMs: (periods[0] ?? 0) - (periods[30 / periodS] ?? 0),
+        totalMs: periods.reduce((sum, ms) => sum + ms),
+      });
     }
     // An agent that records nothing would meet the target.
     const { stdout } = await cluster.admin.ctl(['top', '--since', '5m', '-o', 'json']);
     const { rows } = JSON.parse(stdout) as { rows: PastRow[] };
-    if (rows.filter((one) => one.memory_bytes).length < services.length) throw new Error('the agent has not recorded all services');
+    if (rows.filter((one) => one.memory_bytes).length < services.length)
+      throw new Error('the agent has not recorded all services');
     printTable('processor time of each minute', [
       ['ms for history', 'ms in all'],
       ...minutes.map(({ addedMs, totalMs }) => [addedMs, totalMs].map((ms) => ms.toFixed(0))),
     ]);
-    const [value = 0, peerValue = 0] = (['addedMs', 'totalMs'] as const).map((name) => median(minutes.map((one) => one[name])) / 60);
-    return [{ name: 'CPU for history', unit: 'ms/s', value, peer: 'idle machine', peerValue, compared: 'ratio', target: { at_most: 0.1 } }];
+    const [value = 0, peerValue = 0] = (['addedMs', 'totalMs'] as const).map(
+      (name) => median(minutes.map((one) => one[name])) / 60,
+    );
+    return [
+      {
+        name: 'CPU for history',
+        unit: 'ms/s',
+        value,
+        peer: 'idle machine',
+        peerValue,
+        compared: 'ratio',
+        target: { at_most: 0.1 },
+      },
+    ];
   } finally {
     await cluster.stop();
   }
 }
 
-/** Measures the start of 20 replicas, the ten seconds that begin ten seconds later, and an update. The machines take turns. */
+/**
+ * Measures the start of 20 replicas, the ten seconds that begin ten seconds later, and an update. The machines take
+ * turns.
+ */
 export async function replicasOnMachine(): Promise<Figure[]> {
   const cluster = await installCluster({ name: 'bench-replicas', machines: [{ roles: 'ingress' }, { joins: false }] });
   try {
@@ -107,7 +135,10 @@ export async function replicasOnMachine(): Promise<Figure[]> {
     const settings = '--stop-grace-period 0s --update-order start-first --update-parallelism 5 --update-monitor 1ms';
     const swarm = await deploy(
       peer,
-      () => peer.must(`docker service create -d --no-resolve-image --name web --replicas ${containers} ${settings} ${busyboxImage}`),
+      () =>
+        peer.must(
+          `docker service create -d --no-resolve-image --name web --replicas ${containers} ${settings} ${busyboxImage}`,
+        ),
       () => peer.must('docker service update -d --no-resolve-image --env-add VERSION=2 web'),
     );
     printCosts('programs ten seconds after the start', ours.costs, swarm.costs);
@@ -123,12 +154,18 @@ export async function replicasOnMachine(): Promise<Figure[]> {
   }
 }
 
-/** Times a start until all containers have started, and an update until all previous ones have exited. Each also waits for its command. */
+/**
+ * Times a start until all containers have started, and an update until all previous ones have exited. Each also waits
+ * for its command.
+ */
 async function deploy(machine: Machine, start: () => Promise<unknown>, update: () => Promise<unknown>) {
   const secondsOf = async (command: () => Promise<unknown>, event: string): Promise<number> => {
     const events = `timeout 300 docker events --since ${Date.now() / 1000} --filter type=container --filter event=${event}`;
     const begin = performance.now();
-    await Promise.all([command(), machine.must(`bash -c '[ $(head -n ${containers} <(${events} 2>&1) | wc -l) = ${containers} ]'`)]);
+    await Promise.all([
+      command(),
+      machine.must(`bash -c '[ $(head -n ${containers} <(${events} 2>&1) | wc -l) = ${containers} ]'`),
+    ]);
     return (performance.now() - begin) / 1000;
   };
   const startS = await secondsOf(start, 'start');
@@ -141,7 +178,10 @@ function printCosts(title: string, ours: readonly Cost[], swarm: readonly Cost[]
   const rows = [...ours, ...swarm.map((one) => ({ ...one, program: `${one.program} of Swarm` }))];
   printTable(title, [
     ['program', 'ms a second', 'own MiB', 'MiB of files'],
-    ...rows.map(({ program, cpuMs, ownMiB, fileMiB }) => [program, ...[cpuMs, ownMiB, fileMiB].map((value) => String(round(value)))]),
+    ...rows.map(({ program, cpuMs, ownMiB, fileMiB }) => [
+      program,
+      ...[cpuMs, ownMiB, fileMiB].map((value) => String(round(value))),
+    ]),
   ]);
 }
 
@@ -168,7 +208,9 @@ async function startSwarm(machine: Machine): Promise<void> {
   await allowSwarm(machine);
   await machine.must(`docker swarm init --advertise-addr ${machine.ip}`);
   for (const name of services)
-    await machine.must(`docker service create -d --no-resolve-image --name ${name} --replicas ${replicas} ${busyboxImage}`);
+    await machine.must(
+      `docker service create -d --no-resolve-image --name ${name} --replicas ${replicas} ${busyboxImage}`,
+    );
   await waitFor("Swarm's containers", async () => Number(await machine.must('docker ps -q | wc -l')) === containers);
 }
 
@@ -177,7 +219,9 @@ function programOf(pid: number): string | undefined {
   try {
     const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split(/[\0 ]/);
     const [name = '', ...args] = words.map((word) => basename(word));
-    return (name === 'node' ? args : [name]).find((word) => /^(photoncloud-[a-z-]+|caddy|dockerd|containerd)$/.test(word));
+    return (name === 'node' ? args : [name]).find((word) =>
+      /^(photoncloud-[a-z-]+|caddy|dockerd|containerd)$/.test(word),
+    );
   } catch {
     return undefined;
   }
@@ -204,6 +248,8 @@ function cpuOf(costs: readonly Cost[]): number {
 
 /** Counts the files of each executable once. PSS would share them with the other machine too. */
 function memoryOf(costs: readonly Cost[]): number {
-  const files = [...Map.groupBy(costs, ({ executable }) => executable).values()].map((some) => Math.max(...some.map((one) => one.fileMiB)));
+  const files = [...Map.groupBy(costs, ({ executable }) => executable).values()].map((some) =>
+    Math.max(...some.map((one) => one.fileMiB)),
+  );
   return [...files, ...costs.map(({ ownMiB }) => ownMiB)].reduce((sum, size) => sum + size, 0);
 }

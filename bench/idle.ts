@@ -1,5 +1,5 @@
-// The cost of an idle cluster: 100 agents (the real program on simulated machines) and a controller, each with its own connection to a real
-// etcd. A watch counts the writes; only heartbeats are allowed.
+// The cost of an idle cluster: 100 agents (the real program on simulated machines) and a controller, each with its own
+// connection to a real etcd. A watch counts the writes; only heartbeats are allowed.
 import { SimulatedHost } from '#agent/testing/simulated/host.ts';
 import { SimulatedAuthority } from '#agent/testing/simulated/signer.ts';
 import { createController } from '#controller/controller.ts';
@@ -24,16 +24,29 @@ const instanceHeartbeatS = 300;
 const measuredS = 90;
 
 async function writeRecords(store: Store): Promise<void> {
-  const put = (key: string, record: AnyRecord) => store.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
+  const put = (key: string, record: AnyRecord) =>
+    store.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
   const timings = { lease_s: 15, node_grace_s: 30, heartbeat_s: heartbeatS };
-  await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'dev', created_at: '2026-01-01T00:00:00Z', timings });
+  await put(keyOf(clusterId, 'cluster'), {
+    cluster_id: clusterId,
+    environment: 'dev',
+    created_at: '2026-01-01T00:00:00Z',
+    timings,
+  });
   for (let at = 0; at < nodes; at++) {
     const node: Node = { node_id: `node-${at}`, ip: `10.0.0.${at + 1}`, roles: ['worker'] };
     await put(keyOf(clusterId, 'node', node.node_id), node);
   }
   // Otherwise the first agent that starts gets all instances.
   const placement = { max_per_node: replicas / nodes };
-  const service: Service = { name: 'app', ports: { http: 8080 }, protocol: 'http', replicas, placement, run: { driver: 'docker', image } };
+  const service: Service = {
+    name: 'app',
+    ports: { http: 8080 },
+    protocol: 'http',
+    replicas,
+    placement,
+    run: { driver: 'docker', image },
+  };
   await put(keyOf(clusterId, 'service', service.name), service);
 }
 
@@ -78,8 +91,11 @@ export async function idle(): Promise<Figure[]> {
       clock: systemClock,
       random: systemRandom,
       log: silentLog,
-      files: new SimulatedHost({ clock: systemClock, random: systemRandom }).ports({ clusterId, nodeId: 'controller', dataDir: '/data' })
-        .files,
+      files: new SimulatedHost({ clock: systemClock, random: systemRandom }).ports({
+        clusterId,
+        nodeId: 'controller',
+        dataDir: '/data',
+      }).files,
     };
     const controller = await createController(ports, { clusterId, name: 'bench' });
     running.push({ stop: () => controller.close().then(() => ports.store.close()) });
@@ -102,13 +118,16 @@ async function readyCount(store: Store): Promise<number> {
 }
 
 /**
- * Writes per second. All agents start at about the same time, so one more round of heartbeats may fall within the measured time. For regular
- * writes, the time between the first and the last one is therefore exact.
+ * Writes per second. All agents start at about the same time, so one more round of heartbeats may fall within the
+ * measured time. For regular writes, the time between the first and the last one is therefore exact.
  */
 function rateOf({ timesMs }: Writes): number {
   const rates = [...timesMs.values()].map((times) => {
     const betweenS = ((times.at(-1) ?? 0) - (times[0] ?? 0)) / 1000;
-    return Math.min(times.length / measuredS, times.length > 1 ? (times.length - 1) / betweenS : Number.POSITIVE_INFINITY);
+    return Math.min(
+      times.length / measuredS,
+      times.length > 1 ? (times.length - 1) / betweenS : Number.POSITIVE_INFINITY,
+    );
   });
   return rates.reduce((sum, rate) => sum + rate, 0);
 }

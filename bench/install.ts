@@ -1,4 +1,5 @@
-// The time from a package on a new machine to the first answer of an app, beside Docker Swarm on the same kind of machine.
+// The time from a package on a new machine to the first answer of an app, beside Docker Swarm on the same kind of
+// machine.
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { addBusyboxImage, busyboxImage } from '#e2e/machines/images.ts';
 import { bootMachines, type Machine } from '#e2e/machines/machine.ts';
@@ -19,10 +20,14 @@ export async function install(): Promise<Figure[]> {
   const seconds: [number[], number[]] = [[], []];
   for (let run = 0; run < runs; run++) {
     seconds[0].push(await secondsOf(own, async (machine) => copyTo(machine, await ownDeb(), '/tmp/photoncloud.deb')));
-    seconds[1].push(await secondsOf(swarm, (machine) => machine.must('rm /etc/docker/daemon.json; systemctl restart docker')));
+    seconds[1].push(
+      await secondsOf(swarm, (machine) => machine.must('rm /etc/docker/daemon.json; systemctl restart docker')),
+    );
   }
   const [value, peerValue] = [median(seconds[0]), median(seconds[1])];
-  return [{ name: 'from the package to the first answer', value, unit: 's', peer: 'Swarm', peerValue, compared: 'ratio' }];
+  return [
+    { name: 'from the package to the first answer', value, unit: 's', peer: 'Swarm', peerValue, compared: 'ratio' },
+  ];
 }
 
 async function secondsOf(script: string, prepare: (machine: Machine) => Promise<unknown>): Promise<number> {
@@ -33,7 +38,10 @@ async function secondsOf(script: string, prepare: (machine: Machine) => Promise<
     await prepare(machine);
     const startedAt = performance.now();
     await machine.must(script);
-    await waitFor('the first answer', async () => (await call({ host: machine.ip, port: 80 }, 'web.example', '/healthz')).body === 'ok\n');
+    await waitFor(
+      'the first answer',
+      async () => (await call({ host: machine.ip, port: 80 }, 'web.example', '/healthz')).body === 'ok\n',
+    );
     return (performance.now() - startedAt) / 1000;
   } finally {
     await site.stop();

@@ -67,7 +67,9 @@ function fail(message: string): never {
 
 /** Some sections measure their own process, where the heap of an earlier section would change memory and pauses. */
 function measureInOwnProcess(section: string): void {
-  execFileSync(process.execPath, [import.meta.filename, section, ...(values.trace ? ['--trace'] : [])], { stdio: 'inherit' });
+  execFileSync(process.execPath, [import.meta.filename, section, ...(values.trace ? ['--trace'] : [])], {
+    stdio: 'inherit',
+  });
 }
 
 function readArguments() {

@@ -1,5 +1,6 @@
-// Resident memory of each program in a small cluster: three nodes, two services, six instances. Compared with a bare Node.js process of the
-// same version. Each figure is the median of one reading per second, after the cluster has been idle for a while.
+// Resident memory of each program in a small cluster: three nodes, two services, six instances. Compared with a bare
+// Node.js process of the same version. Each figure is the median of one reading per second, after the cluster has been
+// idle for a while.
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { startCluster } from '#e2e/harness/cluster.ts';

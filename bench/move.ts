@@ -1,5 +1,5 @@
-// The move of PostgreSQL with 1 GB between two booted machines, beside rsync over SSH by hand. The stops are measured under pgbench, from
-// the order to stop until the database accepts connections again.
+// The move of PostgreSQL with 1 GB between two booted machines, beside rsync over SSH by hand. The stops are measured
+// under pgbench, from the order to stop until the database accepts connections again.
 import assert from 'node:assert/strict';
 import { readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
@@ -41,9 +41,31 @@ export async function move(): Promise<Figure[]> {
     const twoPasses = await stopByHand([one, data], [two, '/srv/second'], true);
     const onePass = await stopByHand([two, '/srv/second'], [one, '/srv/third'], false);
     return [
-      { name: 'stop', ...stop, peer: 'stop, rsync, start', peerValue: onePass, compared: 'value', target: { at_most: 10 } },
-      { name: 'stop', ...stop, peer: 'two passes of rsync', peerValue: twoPasses, compared: 'ratio', target: { at_most: 1.5 } },
-      { name: 'copy', value: rate, unit: 'MB/s', peer: 'rsync over SSH', peerValue: overSsh, compared: 'ratio', target: { at_least: 0.8 } },
+      {
+        name: 'stop',
+        ...stop,
+        peer: 'stop, rsync, start',
+        peerValue: onePass,
+        compared: 'value',
+        target: { at_most: 10 },
+      },
+      {
+        name: 'stop',
+        ...stop,
+        peer: 'two passes of rsync',
+        peerValue: twoPasses,
+        compared: 'ratio',
+        target: { at_most: 1.5 },
+      },
+      {
+        name: 'copy',
+        value: rate,
+        unit: 'MB/s',
+        peer: 'rsync over SSH',
+        peerValue: overSsh,
+        compared: 'ratio',
+        target: { at_least: 0.8 },
+      },
     ];
   } finally {
     await cluster.stop();
@@ -80,10 +102,16 @@ async function copy(from: Machine, source: string, to: Machine, target: string, 
 
 function start(machine: Machine, directory: string): Promise<unknown> {
   const run = `docker run --detach --name by-hand --volume ${directory}:${moving.postgresData} ${moving.postgresImage}`;
-  return machine.must(run).then(() => waitFor('the database', () => machine.must('docker exec by-hand pg_isready --host=127.0.0.1')));
+  return machine
+    .must(run)
+    .then(() => waitFor('the database', () => machine.must('docker exec by-hand pg_isready --host=127.0.0.1')));
 }
 
-async function stopByHand([from, source]: [Machine, string], [to, target]: [Machine, string], hasLivePass: boolean): Promise<number> {
+async function stopByHand(
+  [from, source]: [Machine, string],
+  [to, target]: [Machine, string],
+  hasLivePass: boolean,
+): Promise<number> {
   await moving.loadPostgres(from, 'by-hand');
   if (hasLivePass) await copy(from, source, to, target);
   const seconds = await secondsOf(async () => {

@@ -1,4 +1,5 @@
-// Input that a program parses on its event loop: the records of a large cluster, and the costliest input of an attacker.
+// Input that a program parses on its event loop: the records of a large cluster, and the costliest input of an
+// attacker.
 import assert from 'node:assert/strict';
 import { safe } from '#cli/logs/print.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
@@ -22,13 +23,24 @@ function medianMs(run: () => unknown): number {
 }
 
 function figure(name: string, value: number, limitMs: number): Figure {
-  return { name, value, unit: 'ms', peer: 'limit', peerValue: limitMs, compared: 'value', target: { at_most: limitMs } };
+  return {
+    name,
+    value,
+    unit: 'ms',
+    peer: 'limit',
+    peerValue: limitMs,
+    compared: 'value',
+    target: { at_most: limitMs },
+  };
 }
 
 function parseInstances(): void {
   const record = schemaOf('instance').examples?.[0] as { service: string };
   for (let at = 0; at < instances; at++) {
-    const [key, value] = [keyOf('demo', 'instance', record.service, `i${at}`), JSON.stringify({ ...record, instance_id: `i${at}` })];
+    const [key, value] = [
+      keyOf('demo', 'instance', record.service, `i${at}`),
+      JSON.stringify({ ...record, instance_id: `i${at}` }),
+    ];
     assert.ok(parseEntry('demo', { key, value, createRevision: 1, modRevision: 1, lease: '0' })?.ok);
   }
 }

@@ -1,6 +1,6 @@
-// The cost of planning: a full pass over 1,000 nodes with 10,000 instances and nothing to do, how it grows up to 5,000 nodes, the cost of
-// one change, and the placement of 10,000 new instances including the commit to a real etcd. The commit is compared with the same puts
-// alone. Also the placement with a constraint in CEL on 5,000 nodes.
+// The cost of planning: a full pass over 1,000 nodes with 10,000 instances and nothing to do, how it grows up to 5,000
+// nodes, the cost of one change, and the placement of 10,000 new instances including the commit to a real etcd. The
+// commit is compared with the same puts alone. Also the placement with a constraint in CEL on 5,000 nodes.
 import { ClusterView } from '#controller/cluster-view.ts';
 import { startEtcd } from '#e2e/harness/etcd.ts';
 import { systemClock } from '#platform/time/clock.ts';
@@ -18,7 +18,14 @@ import { timestamp } from '#model/core/time.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import { eventsOfAction, findingsOf } from '#plan/loops/cluster/events.ts';
 import { PlanCache } from '#plan/loops/cluster/plan-cache.ts';
-import { type ClusterSnapshot, type ClusterTables, emptyMemory, emptyTables, putParsed, removeKey } from '#plan/core/cluster/snapshot.ts';
+import {
+  type ClusterSnapshot,
+  type ClusterTables,
+  emptyMemory,
+  emptyTables,
+  putParsed,
+  removeKey,
+} from '#plan/core/cluster/snapshot.ts';
 import { commit, type WriteGroup } from '#store/commit.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { type Figure, median } from '#bench/harness/report.ts';
@@ -187,7 +194,8 @@ async function placing(): Promise<{ placed: number; putsOnly: number }> {
       const creating = actions.filter((action) => action.kind === 'instance_create');
       await committed(store, groupsOf(creating));
       placed.push(creating.length / ((performance.now() - begin) / 1000));
-      if (creating.length !== services * replicas) throw new Error(`placed ${creating.length} of ${services * replicas}`);
+      if (creating.length !== services * replicas)
+        throw new Error(`placed ${creating.length} of ${services * replicas}`);
       const again = groupsOf(creating).map((group) => ({
         writes: group.writes.map((write) => ({ ...write, key: `again/${round}/${write.key}` })),
       }));
@@ -202,7 +210,10 @@ async function placing(): Promise<{ placed: number; putsOnly: number }> {
   }
 }
 
-/** Instances per second that one plan places on 5,000 nodes, if 100 services have one of five expressions. No result is known before. */
+/**
+ * Instances per second that one plan places on 5,000 nodes, if 100 services have one of five expressions. No result is
+ * known before.
+ */
 export function placingByExpression(): Figure {
   const expression = (at: number): string[] => [
     `= node.arch == "amd64" && node.labels.zone != "z${at % 5}" && node.capacity.memory_bytes >= 8 * 1024 * 1024 * 1024`,

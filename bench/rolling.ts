@@ -1,5 +1,6 @@
-// A rolling update of 20 replicas by PhotonCloud and by Docker Swarm: start-first, five at a time, as one node each on one engine, in turn.
-// A container calls the service by name meanwhile. Swarm has no readiness probe and no proxy, which favours Swarm.
+// A rolling update of 20 replicas by PhotonCloud and by Docker Swarm: start-first, five at a time, as one node each on
+// one engine, in turn. A container calls the service by name meanwhile. Swarm has no readiness probe and no proxy,
+// which favours Swarm.
 import { setTimeout as sleep } from 'node:timers/promises';
 import type Docker from 'dockerode';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
@@ -19,7 +20,8 @@ const memoryBytes = 67_108_864;
 const label = 'photoncloud.bench';
 
 /** Twenty requests a second, each on a new connection. None waits for the previous one. */
-const request = '/busybox timeout 2 /busybox wget -q -O /dev/null http://bench:8080/healthz 2>&1 && echo answered || echo failed';
+const request =
+  '/busybox timeout 2 /busybox wget -q -O /dev/null http://bench:8080/healthz 2>&1 && echo answered || echo failed';
 const callerCommand = ['/busybox', 'sh', '-c', `while :; do (${request}) & /busybox usleep 50000; done`];
 
 /** Runs the service `bench` and its caller. */
@@ -44,7 +46,13 @@ export async function rolling(): Promise<Figure[]> {
   try {
     await ensureBenchImage(engine);
     const docker = dockerClient({ socketPath: engine.socketPath });
-    const cluster = await startCluster({ name: 'rolling', nodes: 1, docker: withoutProxy(engine), caddy: false, isDirect: true });
+    const cluster = await startCluster({
+      name: 'rolling',
+      nodes: 1,
+      docker: withoutProxy(engine),
+      caddy: false,
+      isDirect: true,
+    });
     try {
       await addNodes(cluster);
       return await compare(cluster, docker);
@@ -83,7 +91,10 @@ async function compare(cluster: Cluster, docker: Docker): Promise<Figure[]> {
 
 async function measure(docker: Docker, product: Product): Promise<Update> {
   await product.start();
-  const caller = await waitFor('the caller', async () => (await docker.listContainers({ filters: { label: [product.callerLabel] } }))[0]);
+  const caller = await waitFor(
+    'the caller',
+    async () => (await docker.listContainers({ filters: { label: [product.callerLabel] } }))[0],
+  );
   const results = async (): Promise<string[]> =>
     String(await docker.getContainer(caller.Id).logs({ stdout: true })).match(/(answered|failed)$/gm) ?? [];
   // By then, the requests that began before the service was ready have ended.

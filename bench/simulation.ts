@@ -1,5 +1,5 @@
-// The speed of the simulation, including the calm phase at the end: the more seeds run per night, the rarer the faults that they find.
-// The limit allows 2,000 seeds of 40 steps in an hour and a half on two processors.
+// The speed of the simulation, including the calm phase at the end: the more seeds run per night, the rarer the faults
+// that they find. The limit allows 2,000 seeds of 40 steps in an hour and a half on two processors.
 import { simulate } from '#e2e/sim/simulation.ts';
 import { type Figure, median } from '#bench/harness/report.ts';
 

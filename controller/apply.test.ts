@@ -19,8 +19,16 @@ function begin() {
   const actions = cluster.plan().actions.filter(({ kind }) => kind === 'instance_create');
   const clock = new SimulatedClock();
   const store = new MemoryStore(clock).client('controller');
-  const applier = new Applier({ store, clock, random: seededRandom(1), log: silentLog, audit: undefined, onOutcome: () => undefined });
-  const stored = async (kind: string) => (await store.list('')).kvs.filter(({ key }) => parseKey(clusterId, key)?.kind === kind);
+  const applier = new Applier({
+    store,
+    clock,
+    random: seededRandom(1),
+    log: silentLog,
+    audit: undefined,
+    onOutcome: () => undefined,
+  });
+  const stored = async (kind: string) =>
+    (await store.list('')).kvs.filter(({ key }) => parseKey(clusterId, key)?.kind === kind);
   return { actions, applier, cluster, store, stored, specKey: actions[0]?.specs?.[0]?.key ?? assert.fail() };
 }
 
@@ -29,7 +37,11 @@ test('a new run spec is written once, before all its assignments, in one pass', 
   await applier.apply(actions, fence);
   const [specs, assignments] = [await stored('run-spec'), await stored('assignment')];
   assert.deepEqual([specs.map(({ version }) => version), assignments.length], [[1], 100]);
-  assert.ok(assignments.every(({ modRevision, value }) => modRevision > (specs[0]?.modRevision ?? 0) && !value.includes('app:1')));
+  assert.ok(
+    assignments.every(
+      ({ modRevision, value }) => modRevision > (specs[0]?.modRevision ?? 0) && !value.includes('app:1'),
+    ),
+  );
 });
 
 test('the address of a service, which names its networks, is written before its assignments', async () => {

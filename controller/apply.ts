@@ -1,6 +1,7 @@
 // Writes the actions of a plan to the store: each action is one group of writes, and a transaction holds many groups.
-// Guarantees: a failed action does not stop the others, and is retried with growing pauses; a controller that lost the lead writes nothing;
-// an audited action is written in one transaction with its audit record; an assignment is written only while its run spec exists.
+// Guarantees: a failed action does not stop the others, and is retried with growing pauses; a controller that lost the
+// lead writes nothing; an audited action is written in one transaction with its audit record; an assignment is written
+// only while its run spec exists.
 // Callers must: never pass a plan from a view that is older than `writtenRevision`.
 import type { BasePorts, Guard, Store } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -56,11 +57,20 @@ export class Applier {
     const desired = new Set(actions.map(nameOf));
     for (const name of this.#backoffs.keys()) if (!desired.has(name)) this.#backoffs.delete(name);
     const due = actions.filter((action) => (this.#backoffs.get(nameOf(action))?.retryAt ?? 0) <= nowMs);
-    // The transactions of one commit have no order, and a sidecar must find the record and the networks of a service that is placed.
+    // The transactions of one commit have no order, and a sidecar must find the record and the networks of a service
+    // that is placed.
     const isForSidecars = ({ kind }: ClusterAction): boolean => kind === 'target_write' || kind === 'address_write';
-    const { targets = [], others = [] } = Object.groupBy(due, (action) => (isForSidecars(action) ? 'targets' : 'others'));
+    const { targets = [], others = [] } = Object.groupBy(due, (action) =>
+      isForSidecars(action) ? 'targets' : 'others',
+    );
     const specs = runSpecWritesOf(others).map(
-      (write): ClusterAction => ({ kind: 'spec_write', key: write.key, reason: 'a new assignment names it', writes: [write], guards: [] }),
+      (write): ClusterAction => ({
+        kind: 'spec_write',
+        key: write.key,
+        reason: 'a new assignment names it',
+        writes: [write],
+        guards: [],
+      }),
     );
     const first = await commitActions(this.#ports, [...targets, ...specs], fence);
     const bySpec = new Map(specs.map((action) => [action.key, first.get(action)]));
@@ -133,7 +143,8 @@ export async function commitActions(
   const plain = actions.filter(({ acts }) => !audit || !acts);
   const audited = actions.map(async (action) => {
     const { writes, guards = [] } = groupOf(action);
-    if (audit && action.acts) outcomes.set(action, await audit.commit({ writes, guards: [...guards, fence] }, action.acts));
+    if (audit && action.acts)
+      outcomes.set(action, await audit.commit({ writes, guards: [...guards, fence] }, action.acts));
   });
   const written = await commit(store, plain.map(groupOf), { fence: [fence] });
   await Promise.all(audited);
@@ -146,6 +157,8 @@ function nameOf(action: ClusterAction): string {
 }
 
 export function groupOf(action: ClusterAction): WriteGroup {
-  const writes = action.writes.map(({ key, record, expect }) => (record ? { key, value: encodeRecord(record), expect } : { key, expect }));
+  const writes = action.writes.map(({ key, record, expect }) =>
+    record ? { key, value: encodeRecord(record), expect } : { key, expect },
+  );
   return { writes, guards: action.guards };
 }

@@ -53,7 +53,11 @@ test("only the port that an agent reports as in use is avoided, never a number i
   const problem = 'could not start example/web@sha256:41ab: Bind for 10.0.0.1:20003 failed: port is already allocated';
   assert.deepEqual(avoided(reasonFields(reasonOf('port_taken', { port: 20_003, problem }))), [20_003]);
   assert.deepEqual(avoided({ reason: `port_taken: ${problem}` }), [], 'a text without a code');
-  assert.deepEqual(avoided({ reason: 'port_lost: :80', reason_code: 'port_lost', reason_details: { port: 80 } }), [], 'a newer agent');
+  assert.deepEqual(
+    avoided({ reason: 'port_lost: :80', reason_code: 'port_lost', reason_details: { port: 80 } }),
+    [],
+    'a newer agent',
+  );
 });
 
 test('an instance that has restarted between two reports is ready only since the second one', async () => {
@@ -62,10 +66,23 @@ test('an instance that has restarted between two reports is ready only since the
   const key = keyOf(clusterId, 'instance', 'web', 'web-0');
   const readyForMs = async (more: Partial<ServiceInstance>): Promise<number> => {
     await clock.advance(1000);
-    const instance = { instance_id: 'web-0', service: 'web', node_id: 'a', ip: '10.0.0.1', port: 20_000, state: 'ready', ...more };
+    const instance = {
+      instance_id: 'web-0',
+      service: 'web',
+      node_id: 'a',
+      ip: '10.0.0.1',
+      port: 20_000,
+      state: 'ready',
+      ...more,
+    };
     view.apply({ changes: [{ key, after: { ...kvOf('x', () => JSON.stringify(instance)), key } }] });
     return clock.monotonic() - (view.snapshot(1).memory.readySinceMs.get(key) ?? NaN);
   };
-  const times = [await readyForMs({}), await readyForMs({}), await readyForMs({ restarts: 1 }), await readyForMs({ restarts: 1 })];
+  const times = [
+    await readyForMs({}),
+    await readyForMs({}),
+    await readyForMs({ restarts: 1 }),
+    await readyForMs({ restarts: 1 }),
+  ];
   assert.deepEqual(times, [0, 1000, 0, 1000]);
 });

@@ -1,6 +1,7 @@
-// The controller's view of the cluster: parsed records, and times that only a watch can measure, such as how long a node is absent.
-// Guarantees: an entry keeps its identity until its key changes; durations come from the monotonic clock; a record that causes an exception
-// does not affect the others, and is retried before the next plan.
+// The controller's view of the cluster: parsed records, and times that only a watch can measure, such as how long a
+// node is absent.
+// Guarantees: an entry keeps its identity until its key changes; durations come from the monotonic clock; a record that
+// causes an exception does not affect the others, and is retried before the next plan.
 // Callers must: apply every change set of the mirror, in order.
 import type { Change, ChangeSet } from '#store/follow.ts';
 import { noteException } from '#platform/exceptions.ts';
@@ -138,7 +139,10 @@ export class ClusterView {
   }
 
   /** Returns the input of a plan. `answers`: to the questions of previous plans. */
-  snapshot(revision: number, answers: Pick<ClusterMemory, 'images' | 'silentForMs' | 'pruned' | 'quorumWithout'> = {}): ClusterSnapshot {
+  snapshot(
+    revision: number,
+    answers: Pick<ClusterMemory, 'images' | 'silentForMs' | 'pruned' | 'quorumWithout'> = {},
+  ): ClusterSnapshot {
     const missed = [...this.#missed.values()];
     for (const change of missed) this.#takeOver(change);
     this.#forgetPorts();
@@ -169,7 +173,8 @@ export class ClusterView {
     const { clusterId } = this.tables;
     const parsed = parseEntry(clusterId, kv);
     if (!parsed) return;
-    if (parsed.ok && parsed.kind === 'instance') noteReadiness(this.#readySinceMs, this.tables, parsed.entry, this.#clock.monotonic());
+    if (parsed.ok && parsed.kind === 'instance')
+      noteReadiness(this.#readySinceMs, this.tables, parsed.entry, this.#clock.monotonic());
     this.#recall.around(this.tables, kv.key, () => putParsed(this.tables, parsed));
     if (!parsed.ok) {
       const [problem] = parsed.invalid.problems;
@@ -183,7 +188,8 @@ export class ClusterView {
     }
     if (kv.key.startsWith(this.#livenessPrefix)) this.#absentSinceMs.delete(kv.key.slice(this.#livenessPrefix.length));
     else if (parsed.ok && parsed.kind === 'node') this.#noteNode(parsed.entry.record);
-    else if (parsed.ok && parsed.kind === 'node-report') this.#noteHeartbeat(parsed.ids['node_id'] ?? '', parsed.entry.record);
+    else if (parsed.ok && parsed.kind === 'node-report')
+      this.#noteHeartbeat(parsed.ids['node_id'] ?? '', parsed.entry.record);
     else if (parsed.ok && parsed.kind === 'ingress') this.#noteIngress(parsed.ids['node_id'] ?? '');
     else if (parsed.ok && parsed.kind === 'instance') this.#noteInstance(parsed.entry.record);
     else if (parsed.ok && parsed.kind === 'volume-order') this.#orderChangedMs.set(kv.key, this.#clock.monotonic());
@@ -225,7 +231,8 @@ export class ClusterView {
 
   #noteAbsent(nodeId: string): void {
     const { clusterId, invalid, liveness } = this.tables;
-    if (liveness.has(nodeId) || invalid.has(keyOf(clusterId, 'liveness', nodeId)) || this.#absentSinceMs.has(nodeId)) return;
+    if (liveness.has(nodeId) || invalid.has(keyOf(clusterId, 'liveness', nodeId)) || this.#absentSinceMs.has(nodeId))
+      return;
     this.#absentSinceMs.set(nodeId, this.#clock.monotonic());
   }
 

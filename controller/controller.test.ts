@@ -48,11 +48,19 @@ class Bed {
   readonly controllers: Controller[] = [];
 
   async put(path: string, record: object | string): Promise<void> {
-    await this.operator.transact([], [{ type: 'put', key: path, value: typeof record === 'string' ? record : JSON.stringify(record) }]);
+    await this.operator.transact(
+      [],
+      [{ type: 'put', key: path, value: typeof record === 'string' ? record : JSON.stringify(record) }],
+    );
   }
 
   async meta(more: object = {}): Promise<void> {
-    await this.put(key('cluster'), { cluster_id: clusterId, environment: 'test', created_at: '2026-01-01T00:00:00.000Z', ...more });
+    await this.put(key('cluster'), {
+      cluster_id: clusterId,
+      environment: 'test',
+      created_at: '2026-01-01T00:00:00.000Z',
+      ...more,
+    });
   }
 
   async nodes(...ids: string[]): Promise<void> {
@@ -69,10 +77,19 @@ class Bed {
   }
 
   async service(name: string, more: object = {}): Promise<void> {
-    await this.put(key('service', name), { name, ports: { http: 8080 }, protocol: 'http', run: { image: 'app:1' }, ...more });
+    await this.put(key('service', name), {
+      name,
+      ports: { http: 8080 },
+      protocol: 'http',
+      run: { image: 'app:1' },
+      ...more,
+    });
   }
 
-  async start(name: string, identityFile?: string): Promise<{ controller: Controller; store: ReturnType<MemoryStore['client']> }> {
+  async start(
+    name: string,
+    identityFile?: string,
+  ): Promise<{ controller: Controller; store: ReturnType<MemoryStore['client']> }> {
     const store = this.server.client(name);
     const random = seededRandom(this.controllers.length + 1);
     const controller = await createController(
@@ -98,7 +115,11 @@ class Bed {
   }
 
   async count(service: string, expected: number): Promise<void> {
-    await this.clock.until(async () => (await this.instances(service)).length === expected, 120_000, `${expected} instances of ${service}`);
+    await this.clock.until(
+      async () => (await this.instances(service)).length === expected,
+      120_000,
+      `${expected} instances of ${service}`,
+    );
   }
 
   async close(): Promise<void> {
@@ -153,7 +174,8 @@ test('after three lease times without a controller, no instance moves, and a los
   const closing = controller.close();
   await bed.clock.advance(10_000);
   await closing;
-  const placed = async (): Promise<string[]> => (await bed.instances('web')).map((one) => `${one.instance_id} on ${one.node_id}`);
+  const placed = async (): Promise<string[]> =>
+    (await bed.instances('web')).map((one) => `${one.instance_id} on ${one.node_id}`);
   const before = await bed.instances('web');
   await bed.clock.advance(3 * 15_000);
   await bed.operator.transact([], [{ type: 'delete', key: key('liveness', 'node-7') }]);
@@ -164,7 +186,8 @@ test('after three lease times without a controller, no instance moves, and a los
   const existing = await placed();
   await bed.count('web', 51);
   for (const instance of await bed.instances('web'))
-    if (instance.state === 'starting') await bed.put(key('instance', 'web', instance.instance_id), { ...instance, state: 'ready' });
+    if (instance.state === 'starting')
+      await bed.put(key('instance', 'web', instance.instance_id), { ...instance, state: 'ready' });
   await bed.count('web', 50);
   await bed.clock.advance(60_000);
   const after = await placed();
@@ -290,8 +313,15 @@ test('with another format, a controller releases the lead and writes nothing unt
     await bed.service('web', { replicas: 1 });
     await bed.count('web', 1);
     await bed.meta({ uid: 'aaaaaaaa', ...more });
-    await bed.clock.until(async () => !(await bed.operator.get(leaderKey(clusterId))).kv, 10_000, 'the lead to be free');
-    assert.match(controller.unready() ?? '', /the cluster has format (99, but .* format 3.*Upgrade this program|2, but .*no migration)/);
+    await bed.clock.until(
+      async () => !(await bed.operator.get(leaderKey(clusterId))).kv,
+      10_000,
+      'the lead to be free',
+    );
+    assert.match(
+      controller.unready() ?? '',
+      /the cluster has format (99, but .* format 3.*Upgrade this program|2, but .*no migration)/,
+    );
     await bed.service('web', { replicas: 2 });
     const { revision } = bed.server;
     await bed.clock.advance(600_000);
@@ -316,15 +346,27 @@ test('an emptied, restored or foreign store is not trusted until its epoch is ra
   const images = ['docker.io/library/app:1', 'none:1'];
   assert.deepEqual(one.controller.neededImages(images), ['docker.io/library/app:1']);
   bed.server.restore();
-  await bed.clock.until(() => one.controller.unready()?.includes('no meta') ?? false, 120_000, 'the empty store is refused');
+  await bed.clock.until(
+    () => one.controller.unready()?.includes('no meta') ?? false,
+    120_000,
+    'the empty store is refused',
+  );
   assert.equal(one.controller.neededImages(images), undefined, 'nodes must remove nothing');
   bed.server.restore(image);
-  await bed.clock.until(() => one.controller.unready()?.includes('raise epoch above') ?? false, 120_000, 'the rewound store is refused');
+  await bed.clock.until(
+    () => one.controller.unready()?.includes('raise epoch above') ?? false,
+    120_000,
+    'the rewound store is refused',
+  );
   const closing = one.controller.close();
   await bed.clock.advance(5000);
   await closing;
   const two = await bed.start('two', '/state');
-  await bed.clock.until(() => two.controller.unready()?.includes('raise epoch above') ?? false, 120_000, 'also by the next process');
+  await bed.clock.until(
+    () => two.controller.unready()?.includes('raise epoch above') ?? false,
+    120_000,
+    'also by the next process',
+  );
   await bed.service('third', { replicas: 1 });
   await bed.clock.advance(60_000);
   assert.deepEqual(await bed.instances('third'), []);
@@ -375,7 +417,11 @@ test('a restored store that has grown past the last seen revision is not trusted
   await bed.clock.advance(20_000);
   assert.equal((await marks()).length, 2);
   one.store.setPartition('none');
-  await bed.clock.until(() => one.controller.unready()?.includes('older state') ?? false, 60_000, 'the older state to be refused');
+  await bed.clock.until(
+    () => one.controller.unready()?.includes('older state') ?? false,
+    60_000,
+    'the older state to be refused',
+  );
   await bed.clock.advance(600_000);
   assert.match(one.controller.unready() ?? '', /raise epoch above 0/);
   assert.equal(two.controller.unready(), undefined);
@@ -394,11 +440,16 @@ test('when a store is trusted again, agents get time to reconnect before they co
   await bed.count('web', 2);
   const records = await bed.operator.list(clusterPrefix(clusterId));
   bed.server.restore(image);
-  await bed.clock.until(() => controller.unready()?.includes('raise epoch above') ?? false, 120_000, 'the rewound store is refused');
+  await bed.clock.until(
+    () => controller.unready()?.includes('raise epoch above') ?? false,
+    120_000,
+    'the rewound store is refused',
+  );
   for (const id of ['a', 'b']) await bed.operator.transact([], [{ type: 'delete', key: key('liveness', id) }]);
   await bed.clock.advance(600_000);
   // Like an import, which writes the cluster record last.
-  for (const kv of records.kvs) if (/\/(instances|assignments|nodes|services)\//.test(kv.key)) await bed.put(kv.key, kv.value);
+  for (const kv of records.kvs)
+    if (/\/(instances|assignments|nodes|services)\//.test(kv.key)) await bed.put(kv.key, kv.value);
   const before = await bed.instances('web');
   await bed.meta({ uid: 'aaaaaaaa', epoch: 1 });
   await bed.clock.until(() => controller.unready() === undefined, 120_000, 'the store is trusted');
@@ -511,8 +562,10 @@ test('a node whose clock is an hour off only gets a condition; a new leader adop
   const { controller } = await bed.start('one');
   await bed.service('web', { replicas: 2 });
   await bed.count('web', 2);
-  const node = async (): Promise<Node> => JSON.parse((await bed.operator.get(key('node', 'a'))).kv?.value ?? '') as Node;
-  const reported = async (): Promise<string | undefined> => (await node()).conditions?.find(({ type }) => type === 'clock_off')?.reason;
+  const node = async (): Promise<Node> =>
+    JSON.parse((await bed.operator.get(key('node', 'a'))).kv?.value ?? '') as Node;
+  const reported = async (): Promise<string | undefined> =>
+    (await node()).conditions?.find(({ type }) => type === 'clock_off')?.reason;
   const beat = async (offMs: number, times = 2): Promise<void> => {
     for (let time = 0; time < times; time++) {
       await bed.put(key('node', 'a'), { ...(await node()), last_heartbeat: timestamp(bed.clock.now() + offMs + time) });

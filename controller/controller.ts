@@ -1,6 +1,7 @@
-// One controller: takes part in the election, watches the cluster, and carries out the planner's decisions while it leads.
-// Guarantees: uses no process globals, so that the simulation and the benchmark run the same code; plans only from a live view that
-// includes its own last write; writes only while it leads and trusts the store.
+// One controller: takes part in the election, watches the cluster, and carries out the planner's decisions while it
+// leads.
+// Guarantees: uses no process globals, so that the simulation and the benchmark run the same code; plans only from a
+// live view that includes its own last write; writes only while it leads and trusts the store.
 // Callers must: call `close`.
 import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
@@ -81,7 +82,9 @@ export interface ControllerConfig {
   identityFile?: string;
   /** For metrics. */
   observer?: ControllerObserver;
-  /** Called with the reason when the controller stops trusting the store, and with undefined when it trusts it again. */
+  /**
+   * Called with the reason when the controller stops trusting the store, and with undefined when it trusts it again.
+   */
   onTrust?: (refusal: StoreRefusal | undefined) => void;
 }
 
@@ -91,7 +94,9 @@ export interface ControllerObserver {
   onEvents?: (outcome: EventOutcome, count: number) => void;
 }
 
-/** The highest known revision is saved every 500 revisions: after a crash, a smaller loss of the store goes unnoticed. */
+/**
+ * The highest known revision is saved every 500 revisions: after a crash, a smaller loss of the store goes unnoticed.
+ */
 const saveEveryRevisions = 500;
 const mirrorWaitMs = 100;
 const conflictRetryMs = 1000;
@@ -117,7 +122,10 @@ export class Controller {
   readonly #applier: Applier;
   readonly #copying: CopyPorts;
   readonly #runner: Runner;
-  /** Undefined while the cluster has an unsupported format: a frozen leader would keep upgraded controllers from leading. */
+  /**
+   * Undefined while the cluster has an unsupported format: a frozen leader would keep upgraded controllers from
+   * leading.
+   */
   #election: Election | undefined;
   readonly #compaction: { stop(): void };
   readonly #events: EventRecorder;
@@ -158,7 +166,10 @@ export class Controller {
       by: `controller/${config.name}`,
       fence,
       ttlS: () => timingsOf(this.#view.tables.meta?.record).events_ttl_s,
-      kept: config.identityFile === undefined ? undefined : { files: ports.files, path: `${config.identityFile}.events-lease` },
+      kept:
+        config.identityFile === undefined
+          ? undefined
+          : { files: ports.files, path: `${config.identityFile}.events-lease` },
       onOutcome: config.observer?.onEvents,
     });
     this.#eventBound = new EventBound({ ...ports, clusterId: config.clusterId, fence });
@@ -170,7 +181,8 @@ export class Controller {
       onPass: ({ failed }) => failed || ports.watchdog?.(),
     });
     this.#images =
-      ports.registries && new ImageDigests({ ...ports, registries: ports.registries, onAnswer: () => this.#runner.mark('images') });
+      ports.registries &&
+      new ImageDigests({ ...ports, registries: ports.registries, onAnswer: () => this.#runner.mark('images') });
     this.#probes = new MachineProbes(ports, () => this.#runner.mark('machines'));
     this.#prunes = new Prunes(ports.repositories, () => this.#runner.mark('prunes'));
     this.#quorum = new QuorumCheck(ports, () => this.#runner.mark('quorum'));
@@ -200,14 +212,26 @@ export class Controller {
       if (this.#view.apply(changes)) this.#runner.mark('records');
     };
     this.#mirror.onChange((changes) => retryOnce('record', () => take(changes)));
-    this.#shares = new NodeShares({ ...ports, users: ports.users, tables: this.#view.tables, onChange: () => this.#runner.mark('users') });
+    this.#shares = new NodeShares({
+      ...ports,
+      users: ports.users,
+      tables: this.#view.tables,
+      onChange: () => this.#runner.mark('users'),
+    });
     this.#mirror.onChange((changes) => {
       // A node can fill the store within seconds, so its permission does not wait for a pass.
       if (this.#shares.apply(changes) && this.leads() && this.knowsCluster()) this.#shares.syncUsers();
     });
     this.ready = this.#mirror.ready;
     this.#election = this.#campaign();
-    this.#compaction = startCompaction({ store, clock, random, log, revision: () => this.#mirror.revision, leads: () => this.leads() });
+    this.#compaction = startCompaction({
+      store,
+      clock,
+      random,
+      log,
+      revision: () => this.#mirror.revision,
+      leads: () => this.leads(),
+    });
   }
 
   #campaign(): Election {
@@ -243,7 +267,11 @@ export class Controller {
   lead(): Lead | undefined {
     const term = this.#election?.leadership();
     if (!term || this.#mirror.state() !== 'live') return undefined;
-    return { term, fence: this.#trustsStore() ? term.fence : undefined, entries: (prefix) => this.#mirror.entries(prefix) };
+    return {
+      term,
+      fence: this.#trustsStore() ? term.fence : undefined,
+      entries: (prefix) => this.#mirror.entries(prefix),
+    };
   }
 
   leader(): string | undefined {
@@ -282,14 +310,15 @@ export class Controller {
   neededImages(images: readonly string[]): string[] | undefined {
     if (!this.knowsCluster()) return undefined;
     const { tables } = this.#view;
-    if (this.#needed?.changes !== tables.changes) this.#needed = { changes: tables.changes, images: neededImages(tables) };
+    if (this.#needed?.changes !== tables.changes)
+      this.#needed = { changes: tables.changes, images: neededImages(tables) };
     const { images: needed } = this.#needed;
     return needed && images.filter((image) => needed.has(fullReference(image)));
   }
 
   /**
-   * Checks whether `tables` has all records of a store that answers and is trusted. For decisions outside a pass: the last pass may have
-   * seen another store.
+   * Checks whether `tables` has all records of a store that answers and is trusted. For decisions outside a pass: the
+   * last pass may have seen another store.
    */
   knowsCluster(): boolean {
     return this.#mirror.state() === 'live' && this.#trustsStore() && this.#view.isComplete;
@@ -424,7 +453,9 @@ export class Controller {
       actions: plan.actions.length,
       blocked: plan.blocked,
     });
-    const waits = plan.blocked.flatMap((blocked) => (blocked.retryAt === undefined ? [] : [Math.max(0, blocked.retryAt - clock.now())]));
+    const waits = plan.blocked.flatMap((blocked) =>
+      blocked.retryAt === undefined ? [] : [Math.max(0, blocked.retryAt - clock.now())],
+    );
     const retry = this.#applier.nextRetryInMs();
     if (retry !== undefined) waits.push(retry);
     if (applied.conflicts > 0 || !isCopied) waits.push(conflictRetryMs);

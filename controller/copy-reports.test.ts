@@ -27,11 +27,23 @@ async function leading(run: Run, replicas: number) {
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);
   const hand = server.client('hand');
-  const put = (path: string, record: object) => hand.transact([], [{ type: 'put', key: path, value: JSON.stringify(record) }]);
-  await put(key('cluster'), { cluster_id: clusterId, environment: 'test', created_at: '2026-01-01T00:00:00.000Z', uid: 'uid00000' });
+  const put = (path: string, record: object) =>
+    hand.transact([], [{ type: 'put', key: path, value: JSON.stringify(record) }]);
+  await put(key('cluster'), {
+    cluster_id: clusterId,
+    environment: 'test',
+    created_at: '2026-01-01T00:00:00.000Z',
+    uid: 'uid00000',
+  });
   const addNode = async (id: string, ip: string): Promise<void> => {
     await put(key('node', id), { node_id: id, ip, machine_id: id });
-    const session = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: id, boot_id: 'b', version: '1' };
+    const session = {
+      session: '0123456789abcdef',
+      agent_uid: '0123456789abcdef',
+      machine_id: id,
+      boot_id: 'b',
+      version: '1',
+    };
     await putWithLease(hand, key('liveness', id), session);
   };
   await addNode('a', '10.0.0.1');
@@ -63,7 +75,11 @@ test('the leader copies many reports in one transaction, and acts on them in the
       value: JSON.stringify({ state: 'ready', reported_at: at }),
     };
   });
-  const heartbeat = { type: 'put' as const, key: key('node-report', 'a'), value: JSON.stringify({ last_heartbeat: at }) };
+  const heartbeat = {
+    type: 'put' as const,
+    key: key('node-report', 'a'),
+    value: JSON.stringify({ last_heartbeat: at }),
+  };
   await hand.transact([], [...reports, heartbeat]);
   await clock.advance(50);
 
@@ -88,7 +104,11 @@ test('the pass that copies the last report of an instance knows the data in it',
   await addNode('b', '10.0.0.2');
   await put(key('node', 'a'), { node_id: 'a', ip: '10.0.0.1', machine_id: 'a', intent: 'draining' });
   await clock.until(async () => (await placed())[0]?.desired !== 'running', 10_000, 'the drain');
-  await put(key('instance-report', 'a', 'web', id), { state: 'gone', written_volumes: ['web.at.data_0'], reported_at: at });
+  await put(key('instance-report', 'a', 'web', id), {
+    state: 'gone',
+    written_volumes: ['web.at.data_0'],
+    reported_at: at,
+  });
   await clock.until(async () => (await placed()).some((one) => one.instance_id !== id), 10_000, 'the successor');
   assert.deepEqual(
     (await placed()).map(({ node_id: node }) => node),

@@ -1,5 +1,6 @@
 // Copies the reports of agents into the records of nodes and instances, and shows the result to the next plan at once.
-// Guarantees: writes many copies in few transactions, each guarded by the revision of its record; a copy that fails is planned again.
+// Guarantees: writes many copies in few transactions, each guarded by the revision of its record; a copy that fails is
+// planned again.
 // The copies of one node stay within the size of its share, even if one small report changes many records.
 import type { Change } from '#store/follow.ts';
 import type { Guard, KeyValue } from '#platform/ports.ts';
@@ -47,7 +48,10 @@ export async function copyReports(ports: CopyPorts, fence: Guard, all: boolean):
       count(copied, action, nowMs);
       events.note(eventsByAction.get(action) ?? []);
     } else if (outcome.status === 'failed')
-      log.error({ key: action.key, err: outcome.error }, 'could not copy the report of an agent; the controller retries');
+      log.error(
+        { key: action.key, err: outcome.error },
+        'could not copy the report of an agent; the controller retries',
+      );
   }
   const isComplete = [...outcomes.values()].every(({ status }) => status === 'done');
   if (!isComplete) view.noteReporters(nodeIds);

@@ -33,15 +33,37 @@ class Bed {
   }
 
   async cluster(): Promise<void> {
-    await this.put(key('cluster'), { cluster_id: clusterId, environment: 'test', created_at: '2026-01-01T00:00:00.000Z', uid: 'uid00000' });
+    await this.put(key('cluster'), {
+      cluster_id: clusterId,
+      environment: 'test',
+      created_at: '2026-01-01T00:00:00.000Z',
+      uid: 'uid00000',
+    });
     await this.put(key('node', 'node-1'), { node_id: 'node-1', ip: '10.0.0.1', machine_id: 'm1' });
-    const session = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'm1', boot_id: 'b', version: '1' };
+    const session = {
+      session: '0123456789abcdef',
+      agent_uid: '0123456789abcdef',
+      machine_id: 'm1',
+      boot_id: 'b',
+      version: '1',
+    };
     await putWithLease(this.hand, key('liveness', 'node-1'), session);
-    await this.put(key('service', 'web'), { name: 'web', ports: { http: 8080 }, protocol: 'http', run: { image: 'app:1' } });
+    await this.put(key('service', 'web'), {
+      name: 'web',
+      ports: { http: 8080 },
+      protocol: 'http',
+      run: { image: 'app:1' },
+    });
   }
 
   start(name: string): Promise<Controller> {
-    const ports = { store: this.server.client(name), clock: this.clock, random: seededRandom(1), log: silentLog, files: noFiles };
+    const ports = {
+      store: this.server.client(name),
+      clock: this.clock,
+      random: seededRandom(1),
+      log: silentLog,
+      files: noFiles,
+    };
     return createController(ports, { clusterId, name, observer: { onPass: () => this.passes++ } });
   }
 
@@ -109,7 +131,8 @@ test('above the limit, the leader deletes the events that it saw longest ago, wi
   for (const one of keys) await hand.transact([], [{ type: 'put', key: one, value: '{}' }]);
   // An update makes the first event the newest.
   await hand.transact([], [{ type: 'put', key: keys[0] ?? '', value: '{"count":2}' }]);
-  const left = async (): Promise<string[]> => (await hand.list(`${clusterPrefix(clusterId)}events/`)).kvs.map((kv) => kv.key);
+  const left = async (): Promise<string[]> =>
+    (await hand.list(`${clusterPrefix(clusterId)}events/`)).kvs.map((kv) => kv.key);
   await clock.advance(20_000);
   assert.equal((await left()).length, 120, 'a controller that does not lead deletes none');
   leads = true;
@@ -119,7 +142,10 @@ test('above the limit, the leader deletes the events that it saw longest ago, wi
   await clock.advance(60_000);
   assert.equal(server.revision, before);
   for (let at = 0; at < 500; at++)
-    await hand.transact([], [{ type: 'put', key: reportedKeyOf(clusterId, 'a', 'event', 'node', 'a', `r${at}`), value: '{}' }]);
+    await hand.transact(
+      [],
+      [{ type: 'put', key: reportedKeyOf(clusterId, 'a', 'event', 'node', 'a', `r${at}`), value: '{}' }],
+    );
   await clock.advance(20_000);
   assert.equal((await left()).length, 45, 'the newer events of one node push out no more than half of the others');
   bound.stop();

@@ -23,7 +23,10 @@ test('a controller with an expired CA keeps leading, and reports what to do', as
       args: [...first, '--endpoints', etcd.endpoints.join(','), '--cluster', 'demo', '--ca-dir', caDir, ...listen],
       logFile: join(scratch.dir, 'controller.log'),
     });
-    await waitFor('the controller to start', () => program.log().includes('started; reading the store') || !program.running() || undefined);
+    await waitFor(
+      'the controller to start',
+      () => program.log().includes('started; reading the store') || !program.running() || undefined,
+    );
     assert.match(program.log(), /Rotate the CA, then restart this controller/);
   } finally {
     await scratch.close();

@@ -44,7 +44,8 @@ import { imageSourcesFor } from '#plan/images/sources.ts';
 const dayMs = 86_400_000;
 
 if (process.argv[2] === workerArgument && process.send) await import('./api/people/parser/main.ts');
-else if (process.argv[2] === backupArgument) await runMain({ name: 'photoncloud-controller', run: runBackupWorker, graceMs: 0 });
+else if (process.argv[2] === backupArgument)
+  await runMain({ name: 'photoncloud-controller', run: runBackupWorker, graceMs: 0 });
 else
   await runMain({
     name: 'photoncloud-controller',
@@ -81,9 +82,25 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const api = authorities && (await startApi(settings, { ...ofApi, authorities }, metrics.onCertificate));
   const identityFile = stateFile(settings, 'controller', 'json');
   const network = networkOf(settings, { store, endpoints });
-  const ports = { store, clock: systemClock, random: systemRandom, log, files: diskFiles, network, audit, users, vault: api?.vault };
+  const ports = {
+    store,
+    clock: systemClock,
+    random: systemRandom,
+    log,
+    files: diskFiles,
+    network,
+    audit,
+    users,
+    vault: api?.vault,
+  };
   const controller = await createController(
-    { ...ports, inspector, repositories: api?.repositories, registries: new RegistryClient(), watchdog: createWatchdog(systemClock, log) },
+    {
+      ...ports,
+      inspector,
+      repositories: api?.repositories,
+      registries: new RegistryClient(),
+      watchdog: createWatchdog(systemClock, log),
+    },
     {
       clusterId: cluster.cluster_id,
       name: `${hostname()}:${process.pid}`,
@@ -105,10 +122,16 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const backups = api && backUpDaily(settings, { api, authorities, controller, log, store });
   const ofAlerts = { lead: () => controller.lead(), inspect: () => inspector.state(), send: sendAlert };
   const alerts = new Alerts({ ...ports, ...ofAlerts, clusterId: cluster.cluster_id });
-  const follower = api && new Follower({ ...ports, lead: ofAlerts.lead, contextOf: api.contextOf, clusterId: cluster.cluster_id });
-  const copier = eventLog && new EventCopier({ ...ports, ...ofAlerts, eventLog, mirror: controller.mirror, clusterId: cluster.cluster_id });
+  const follower =
+    api && new Follower({ ...ports, lead: ofAlerts.lead, contextOf: api.contextOf, clusterId: cluster.cluster_id });
+  const copier =
+    eventLog &&
+    new EventCopier({ ...ports, ...ofAlerts, eventLog, mirror: controller.mirror, clusterId: cluster.cluster_id });
   continueAfterExceptions(log);
-  log.info({ endpoints: endpoints(), leaf_days: settings.api?.leaf_days, signs: api !== undefined }, 'started; reading the store');
+  log.info(
+    { endpoints: endpoints(), leaf_days: settings.api?.leaf_days, signs: api !== undefined },
+    'started; reading the store',
+  );
   await whenAborted(signal);
   log.info({}, 'stopping: finishing open requests and writes');
   backups?.close();
@@ -128,20 +151,32 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
 
 function openEventLog(settings: ControllerSettings, log: Log): EventLog | undefined {
   const path = stateFile(settings, 'events', 'db');
-  return path === undefined ? undefined : new EventLog({ path, clusterId: settings.cluster.cluster_id, clock: systemClock, log });
+  return path === undefined
+    ? undefined
+    : new EventLog({ path, clusterId: settings.cluster.cluster_id, clock: systemClock, log });
 }
 
-function stateFile({ cluster, state_dir: dir }: ControllerSettings, name: string, extension: string): string | undefined {
+function stateFile(
+  { cluster, state_dir: dir }: ControllerSettings,
+  name: string,
+  extension: string,
+): string | undefined {
   return dir === undefined ? undefined : join(dir, `${name}-${cluster.cluster_id}.${extension}`);
 }
 
-function networkOf({ api, cluster }: ControllerSettings, { store, endpoints }: Pick<ApiParts, 'store' | 'endpoints'>): NodeNetwork {
+function networkOf(
+  { api, cluster }: ControllerSettings,
+  { store, endpoints }: Pick<ApiParts, 'store' | 'endpoints'>,
+): NodeNetwork {
   return {
     storeEndpoints: () => [...endpoints(), ...(api?.store_endpoints ?? [])],
     ownAddresses: addressesOf,
     machineAnswers,
     reachAgent: async (nodeId, address) =>
-      reachAgent({ ...(await findAgent({ store, clusterId: cluster.cluster_id }, nodeId, systemClock.now())), ...address }),
+      reachAgent({
+        ...(await findAgent({ store, clusterId: cluster.cluster_id }, nodeId, systemClock.now())),
+        ...address,
+      }),
   };
 }
 
@@ -172,7 +207,10 @@ function backUpDaily(
 
 async function openConfiguredCa({ api, cluster }: ControllerSettings, log: Log): Promise<CaDirectory | undefined> {
   if (!api) {
-    log.warn({}, 'no CA is configured: this controller admits no machines and signs no certificates. To change that, set --ca-dir');
+    log.warn(
+      {},
+      'no CA is configured: this controller admits no machines and signs no certificates. To change that, set --ca-dir',
+    );
     return undefined;
   }
   const passphrase = await readPassphrase(process.env, api.passphrase_file);
@@ -180,7 +218,10 @@ async function openConfiguredCa({ api, cluster }: ControllerSettings, log: Log):
 }
 
 interface ApiParts
-  extends Pick<ApiOptions, 'store' | 'audit' | 'authorities' | 'endpoints' | 'eventLog' | 'inspector' | 'neededImages' | 'imageSources'> {
+  extends Pick<
+    ApiOptions,
+    'store' | 'audit' | 'authorities' | 'endpoints' | 'eventLog' | 'inspector' | 'neededImages' | 'imageSources'
+  > {
   log: Log;
 }
 
@@ -193,7 +234,10 @@ async function startApi(
   // Never sends agents to http if the store has TLS, whatever `store_endpoints` says.
   const reached = (): readonly string[] => {
     const isSecure = endpoints().every((endpoint) => endpoint.startsWith('https:'));
-    return api.store_endpoints?.map((endpoint) => (isSecure ? endpoint.replace(/^http:/, 'https:') : endpoint)) ?? endpoints();
+    return (
+      api.store_endpoints?.map((endpoint) => (isSecure ? endpoint.replace(/^http:/, 'https:') : endpoint)) ??
+      endpoints()
+    );
   };
   const served = createApi({
     ...parts,

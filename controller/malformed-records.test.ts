@@ -29,7 +29,10 @@ class Bed {
   readonly hand: Store = this.server.client('hand');
 
   async put(at: string, value: object | string): Promise<void> {
-    await this.hand.transact([], [{ type: 'put', key: at, value: typeof value === 'string' ? value : JSON.stringify(value) }]);
+    await this.hand.transact(
+      [],
+      [{ type: 'put', key: at, value: typeof value === 'string' ? value : JSON.stringify(value) }],
+    );
   }
 
   async value(at: string): Promise<string | undefined> {
@@ -37,7 +40,13 @@ class Bed {
   }
 
   start(name: string, files: Files = noFiles): Promise<Controller> {
-    const ports = { store: this.server.client(name), clock: this.clock, random: seededRandom(1), log: silentLog, files };
+    const ports = {
+      store: this.server.client(name),
+      clock: this.clock,
+      random: seededRandom(1),
+      log: silentLog,
+      files,
+    };
     return createController(ports, { clusterId, name, identityFile: '/state/identity.json' });
   }
 
@@ -63,13 +72,25 @@ class Bed {
     for (const [at, id] of ['a', 'b'].entries()) {
       const roles = id === 'a' ? ['ingress'] : [];
       await this.put(key('node', id), { node_id: id, ip: `10.0.0.${at + 1}`, machine_id: id, roles });
-      await putWithLease(this.hand, key('liveness', id), { session: 's', agent_uid: id, machine_id: id, boot_id: 'b', version: '1' });
+      await putWithLease(this.hand, key('liveness', id), {
+        session: 's',
+        agent_uid: id,
+        machine_id: id,
+        boot_id: 'b',
+        version: '1',
+      });
     }
     await this.service('web', { routes: [{ host: 'web.example' }], replicas: 2 });
   }
 
   async service(name: string, more: object): Promise<void> {
-    await this.put(key('service', name), { name, ports: { http: 8080 }, protocol: 'http', run: { image: 'app:1' }, ...more });
+    await this.put(key('service', name), {
+      name,
+      ports: { http: 8080 },
+      protocol: 'http',
+      run: { image: 'app:1' },
+      ...more,
+    });
   }
 
   async until(what: string, condition: () => Promise<boolean>): Promise<void> {
@@ -130,7 +151,10 @@ async function worldOf(bed: Bed): Promise<World> {
 /** Checks that the controller leads, and places a new service in spite of the damaged record. */
 async function atWork(bed: Bed, controller: Controller, name: string, kind: string): Promise<void> {
   await bed.service(name, { replicas: 1 });
-  await bed.until(`${name} to be placed beside ${kind}`, async () => (await bed.keys(`instances/${name}`)).length === 1);
+  await bed.until(
+    `${name} to be placed beside ${kind}`,
+    async () => (await bed.keys(`instances/${name}`)).length === 1,
+  );
   assert.ok(controller.leads(), kind);
   assert.equal(controller.unready(), undefined, kind);
 }

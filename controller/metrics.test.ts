@@ -25,14 +25,33 @@ test('only the leader shows lost nodes, and the instances of each service', asyn
   for (const id of ['alive', 'lost', 'odd']) node(id, 'active');
   node('new', 'pending');
   node('failed', 'failed');
-  put('liveness', ['alive'], { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'm', boot_id: 'b', version: '1' });
+  put('liveness', ['alive'], {
+    session: '0123456789abcdef',
+    agent_uid: '0123456789abcdef',
+    machine_id: 'm',
+    boot_id: 'b',
+    version: '1',
+  });
   put('liveness', ['odd'], { session: 1 });
-  put('service-status', ['web'], { observed_mod_revision: 1, desired: 3, ready: 2, updated: 2, blocked: [], conditions: [] });
+  put('service-status', ['web'], {
+    observed_mod_revision: 1,
+    desired: 3,
+    ready: 2,
+    updated: 2,
+    blocked: [],
+    conditions: [],
+  });
 
   const registry = new Registry();
   let leads = true;
-  createControllerMetrics(registry).watch({ leads: () => leads, tables, revision: 7, invalidCount: tables.invalid.size } as Controller);
-  const lines = async () => (await registry.metrics()).split('\n').filter((line) => /^\w+_(lost|instances|leader|records)\b/.test(line));
+  createControllerMetrics(registry).watch({
+    leads: () => leads,
+    tables,
+    revision: 7,
+    invalidCount: tables.invalid.size,
+  } as Controller);
+  const lines = async () =>
+    (await registry.metrics()).split('\n').filter((line) => /^\w+_(lost|instances|leader|records)\b/.test(line));
   assert.deepEqual(await lines(), [
     'photoncloud_controller_leader 1',
     'photoncloud_controller_invalid_records 1',

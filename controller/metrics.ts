@@ -36,7 +36,9 @@ export function createControllerMetrics(registry: Registry): ControllerMetrics {
     'Number of events for `photoncloud-ctl events`. `dropped`: not written, because the store refused them or too many waited.',
     ['outcome'],
   );
-  const certificates = counter('certificate_requests_total', 'Number of requests for certificates, by outcome.', ['outcome']);
+  const certificates = counter('certificate_requests_total', 'Number of requests for certificates, by outcome.', [
+    'outcome',
+  ]);
   return {
     observer: {
       onPass: ({ durationMs, planMs, blocked: waiting }) => {
@@ -54,18 +56,31 @@ export function createControllerMetrics(registry: Registry): ControllerMetrics {
 }
 
 function watch(registry: Registry, controller: Controller): void {
-  const gauge = <L extends string>(name: string, help: string, labelNames: L[], read: (metric: Gauge<L>) => void): void => {
+  const gauge = <L extends string>(
+    name: string,
+    help: string,
+    labelNames: L[],
+    read: (metric: Gauge<L>) => void,
+  ): void => {
     const collect = (): void => {
       metric.reset();
       read(metric);
     };
-    const metric: Gauge<L> = new Gauge({ name: `photoncloud_controller_${name}`, help, labelNames, registers: [registry], collect });
+    const metric: Gauge<L> = new Gauge({
+      name: `photoncloud_controller_${name}`,
+      help,
+      labelNames,
+      registers: [registry],
+      collect,
+    });
   };
   gauge('leader', '1 if this controller leads, else 0.', [], (metric) => metric.set(controller.leads() ? 1 : 0));
   gauge('store_revision', 'The newest revision of the store that the controller has read.', [], (metric) =>
     metric.set(controller.revision),
   );
-  gauge('invalid_records', 'Number of invalid records in the store.', [], (metric) => metric.set(controller.invalidCount));
+  gauge('invalid_records', 'Number of invalid records in the store.', [], (metric) =>
+    metric.set(controller.invalidCount),
+  );
   // Only from the leader, so that each node and service has one value in a cluster.
   const leading = (): ClusterTables | undefined => (controller.leads() ? controller.tables : undefined);
   gauge('node_lost', '1 if a node is lost, else 0. Only the leader has it.', ['node'], (metric) => {
@@ -75,12 +90,22 @@ function watch(registry: Registry, controller: Controller): void {
       if (tables && isInService) metric.set({ node }, hasLiveness(tables, node) ? 0 : 1);
     }
   });
-  gauge('desired_instances', 'Number of instances that a service should have. Only the leader has it.', ['service'], (metric) => {
-    for (const [service, { record }] of leading()?.statuses ?? []) metric.set({ service }, record.desired);
-  });
-  gauge('ready_instances', 'Number of instances of a service that are ready. Only the leader has it.', ['service'], (metric) => {
-    for (const [service, { record }] of leading()?.statuses ?? []) metric.set({ service }, record.ready);
-  });
+  gauge(
+    'desired_instances',
+    'Number of instances that a service should have. Only the leader has it.',
+    ['service'],
+    (metric) => {
+      for (const [service, { record }] of leading()?.statuses ?? []) metric.set({ service }, record.desired);
+    },
+  );
+  gauge(
+    'ready_instances',
+    'Number of instances of a service that are ready. Only the leader has it.',
+    ['service'],
+    (metric) => {
+      for (const [service, { record }] of leading()?.statuses ?? []) metric.set({ service }, record.ready);
+    },
+  );
 }
 
 /** Checks whether a node has a liveness record. An invalid one still shows that the agent holds its lease. */

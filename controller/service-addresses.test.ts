@@ -50,7 +50,9 @@ async function bed() {
 /** Service → address, of those in use. */
 function inUse(kvs: readonly { value: string }[]): Map<string, string> {
   const records = kvs.map(({ value }) => JSON.parse(value) as ServiceAddress);
-  return new Map(records.filter((one) => one.released_at === undefined).map(({ address, service }) => [service, address]));
+  return new Map(
+    records.filter((one) => one.released_at === undefined).map(({ address, service }) => [service, address]),
+  );
 }
 
 test('1,000 services get addresses in few transactions, a new one within a second, and they keep them under another leader', async () => {

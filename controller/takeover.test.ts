@@ -47,7 +47,16 @@ async function startController(name: string): Promise<{ program: Program; url: s
   const program = startProgram(scratch, {
     name,
     command,
-    args: [...first, ...cluster, '--config', config, '--state-dir', join(scratch.dir, name), '--health-listen', `127.0.0.1:${health}`],
+    args: [
+      ...first,
+      ...cluster,
+      '--config',
+      config,
+      '--state-dir',
+      join(scratch.dir, name),
+      '--health-listen',
+      `127.0.0.1:${health}`,
+    ],
     logFile: join(scratch.dir, `${name}.log`),
   });
   const url = `http://127.0.0.1:${health}`;
@@ -61,7 +70,11 @@ async function leads(url: string): Promise<boolean> {
 }
 
 test('if the leader is killed, the other controller takes over when its lease ends, and all instances stay', async () => {
-  await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: '2026-01-01T00:00:00.000Z' });
+  await put(keyOf(clusterId, 'cluster'), {
+    cluster_id: clusterId,
+    environment: 'test',
+    created_at: '2026-01-01T00:00:00.000Z',
+  });
   for (const [at, id] of ['a', 'b'].entries()) {
     await put(keyOf(clusterId, 'node', id), { node_id: id, ip: `10.0.0.${at + 1}`, machine_id: `machine-${id}` });
     const liveness = {

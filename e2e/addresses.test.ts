@@ -10,7 +10,10 @@ test('clusters in different test files use different addresses', () => {
     if (!name.endsWith('.test.ts')) continue;
     const text = readFileSync(join(import.meta.dirname, name), 'utf8');
     for (const [, first = ''] of text.matchAll(/\bfirstHost: (\d+)/g)) {
-      assert.ok((owners.get(first) ?? name) === name, `${name} and ${owners.get(first)} both begin at 127.0.0.${first}`);
+      assert.ok(
+        (owners.get(first) ?? name) === name,
+        `${name} and ${owners.get(first)} both begin at 127.0.0.${first}`,
+      );
       owners.set(first, name);
     }
   }

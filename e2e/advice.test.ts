@@ -19,11 +19,19 @@ const lacksLink = (command: string): boolean =>
   !findAdvice(command) && !inTerminal.some((known) => known.test(command.replace('photoncloud-ctl ', '')));
 
 const root = `${import.meta.dirname}/..`;
-const about = { node: 'n1', service: 'web', edit: 'photoncloud-ctl edit service web', instance: 'web/web-0-aaaaaa', run: 'web/r1' };
+const about = {
+  node: 'n1',
+  service: 'web',
+  edit: 'photoncloud-ctl edit service web',
+  instance: 'web/web-0-aaaaaa',
+  run: 'web/r1',
+};
 
 test('each command in the advice of a reason has a link, unless it is known to need a terminal', async () => {
   const modules = await Promise.all(
-    globSync('src/model/*/*{reasons,failures}.ts', { cwd: root, exclude: ['**/testing/**'] }).map((file) => import(`${root}/${file}`)),
+    globSync('src/model/*/*{reasons,failures}.ts', { cwd: root, exclude: ['**/testing/**'] }).map(
+      (file) => import(`${root}/${file}`),
+    ),
   );
   const tables = modules.flatMap((one) =>
     Object.entries(one as Record<string, Record<string, Row<Shape>>>).filter(([name]) => name.endsWith('Reasons')),
@@ -33,8 +41,13 @@ test('each command in the advice of a reason has a link, unless it is known to n
       const fields = Object.entries(shape).filter(([name]) => name !== 'advice');
       const variants = [fields, fields.filter(([, type]) => !type.endsWith('?'))];
       return variants.flatMap((given) => {
-        const details = given.map(([name, type]) => [name, type.startsWith('texts') ? ['x'] : type.startsWith('text') ? 'x' : 1]);
-        return splitCode(adviceOn(code, about, Object.fromEntries(details))).filter((part) => part.includes('photoncloud-ctl'));
+        const details = given.map(([name, type]) => [
+          name,
+          type.startsWith('texts') ? ['x'] : type.startsWith('text') ? 'x' : 1,
+        ]);
+        return splitCode(adviceOn(code, about, Object.fromEntries(details))).filter((part) =>
+          part.includes('photoncloud-ctl'),
+        );
       });
     }),
   );
@@ -44,20 +57,29 @@ test('each command in the advice of a reason has a link, unless it is known to n
 
 test('so has each command in the errors and notes of operations', () => {
   const exclude = ['**/*.test.ts', '**/testing/**', '**/install/**'];
-  const commands = globSync('{src/plan,src/ops,src/store,controller}/**/*.ts', { cwd: root, exclude }).flatMap((file) => {
-    const code = readFileSync(`${root}/${file}`, 'utf8').replaceAll(/^\s*(\/\/|\/?\*).*/gm, '');
-    // An expression counts as a name. A command whose verb or kind is computed is unknown here.
-    const texts = code.replaceAll(/(?<!\w)\$\{[^{}]*\}/g, 'x').match(/photoncloud-ctl (?!(delete )?x\b)[a-z][^`'"\n<\\)$]*/g) ?? [];
-    return texts.flatMap((text) => splitCode(text).filter((part) => part.startsWith('photoncloud-ctl ')));
-  });
+  const commands = globSync('{src/plan,src/ops,src/store,controller}/**/*.ts', { cwd: root, exclude }).flatMap(
+    (file) => {
+      const code = readFileSync(`${root}/${file}`, 'utf8').replaceAll(/^\s*(\/\/|\/?\*).*/gm, '');
+      // An expression counts as a name. A command whose verb or kind is computed is unknown here.
+      const texts =
+        code.replaceAll(/(?<!\w)\$\{[^{}]*\}/g, 'x').match(/photoncloud-ctl (?!(delete )?x\b)[a-z][^`'"\n<\\)$]*/g) ??
+        [];
+      return texts.flatMap((text) => splitCode(text).filter((part) => part.startsWith('photoncloud-ctl ')));
+    },
+  );
   assert.ok(commands.length > 200);
   assert.deepEqual([...new Set(commands.filter(lacksLink))], []);
 });
 
 test('advice that a node has written leads to no action, and a command for a machine has no link', () => {
-  const hrefs = (text: string, isReported: boolean) => linksOf(splitCode(text), isReported).flatMap((one) => one?.href ?? []);
+  const hrefs = (text: string, isReported: boolean) =>
+    linksOf(splitCode(text), isReported).flatMap((one) => one?.href ?? []);
   const hostile = 'photoncloud-ctl node delete n1 --force';
-  for (const details of [{ advice: `P${hostile.slice(1)}` }, { volume: `x; ${hostile};` }, { volume: 'x', slots: ['x;', hostile] }]) {
+  for (const details of [
+    { advice: `P${hostile.slice(1)}` },
+    { volume: `x; ${hostile};` },
+    { volume: 'x', slots: ['x;', hostile] },
+  ]) {
     const advice = adviceOn('data_on_deleted_node', about, { slots: [], ...details });
     assert.match(hrefs(advice, false).join(), /node\+delete/);
     assert.doesNotMatch(hrefs(advice, reportedMark(details).is_reported === true).join(), /advice/);

@@ -89,7 +89,11 @@ describe('built programs', () => {
       ['THIRD-PARTY-LICENSES.txt', 'photoncloud-chainfire.node', ...Object.keys(programs)].sort(),
     );
     for (const name of Object.keys(programs))
-      assert.doesNotMatch(await readFile(join(dist, name), 'latin1'), /require\([^)]*\.node["'`]|cpu-features|ssh-userauth/, name);
+      assert.doesNotMatch(
+        await readFile(join(dist, name), 'latin1'),
+        /require\([^)]*\.node["'`]|cpu-features|ssh-userauth/,
+        name,
+      );
     const licences = await readFile(join(dist, 'THIRD-PARTY-LICENSES.txt'), 'utf8');
     for (const name of ['etcd3', 'pino', '@grpc/grpc-js', 'node-forge', '@homebridge/ciao', '@homebridge/dbus-native'])
       assert.match(licences, new RegExp(`^${name} \\d`, 'm'));
@@ -110,7 +114,14 @@ describe('built programs', () => {
       const manifest = join(empty, 'node.json');
       await writeFile(
         manifest,
-        JSON.stringify({ kind: 'node', node_id: 'node-1', ip: '10.0.0.1', hostname: 'one', roles: ['worker'], labels: {} }),
+        JSON.stringify({
+          kind: 'node',
+          node_id: 'node-1',
+          ip: '10.0.0.1',
+          hostname: 'one',
+          roles: ['worker'],
+          labels: {},
+        }),
       );
       const init = await ctl('init', '--environment', 'dev', '--ca-dir', join(empty, 'ca'));
       assert.equal(init.code, 0, init.stderr);

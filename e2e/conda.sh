@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Programs for tests that Debian does not have, from conda-forge. Only `make test-all` needs them.
-# Without arguments: installs the missing ones with micromamba, as root. `NAME`: prints the path of an installed one, or fails.
+# Without arguments: installs the missing ones with micromamba, as root. `NAME`: prints the path of an installed one, or
+# fails.
 # Guarantees: each has the pinned version, and is outside the clone. An interrupted installation does not count.
 set -euo pipefail
 

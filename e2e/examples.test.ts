@@ -30,17 +30,29 @@ async function startCluster(environment = 'prod') {
   for (const number of ['1', '2', '3']) {
     const id = `node-${number}`;
     const node = { node_id: id, ip: `10.0.0.1${number}`, roles: ['worker', 'ingress'] };
-    const reported = { machine_id: number.repeat(32), api_port: 9102, last_heartbeat: meta.created_at, images: [imageId] };
+    const reported = {
+      machine_id: number.repeat(32),
+      api_port: 9102,
+      last_heartbeat: meta.created_at,
+      images: [imageId],
+    };
     await putAs(context, keyOf('demo', 'node', id), { ...node, ...reported });
     await putAlive(context, id);
     agents.nodes[id] = {};
   }
-  const directories = { measure: assert.fail, read: assert.fail, isMissing: async () => false, writers: async () => [] };
+  const directories = {
+    measure: assert.fail,
+    read: assert.fail,
+    isMissing: async () => false,
+    writers: async () => [],
+  };
   return { ...context, directories, openAgents: agents.openAgents };
 }
 
 const notesOf = (written: readonly Written[]): string[] =>
-  written.flatMap(({ error, id, notes = [] }) => [...notes, ...(error ? [error.message] : [])].map((note) => `${id}: ${note}`));
+  written.flatMap(({ error, id, notes = [] }) =>
+    [...notes, ...(error ? [error.message] : [])].map((note) => `${id}: ${note}`),
+  );
 
 /** As `--allow-host-access`. */
 function withConsent<T>(write: (consent: Consent) => Promise<T>): Promise<T> {
@@ -60,8 +72,18 @@ async function apply(cluster: Cluster, ...documents: object[]): Promise<string[]
 const unavoidableNote = /: (the job: other services wait|post_start: )/;
 
 /** Returns the warnings of `stack deploy`. `text`: that of the only file, if it is not on the disk. */
-async function deploy(cluster: Cluster, stack: string, paths: readonly string[], texts: readonly string[] = []): Promise<string[]> {
-  const request = { names: paths.map((path) => basename(path)), directory: dirname(paths[0] ?? ''), env_files: [], profiles: [] };
+async function deploy(
+  cluster: Cluster,
+  stack: string,
+  paths: readonly string[],
+  texts: readonly string[] = [],
+): Promise<string[]> {
+  const request = {
+    names: paths.map((path) => basename(path)),
+    directory: dirname(paths[0] ?? ''),
+    env_files: [],
+    profiles: [],
+  };
   const variables = new Map([['PASSWORD', 'a password']]);
   const readFile: typeof readLocal = (path) => {
     const text = texts[paths.indexOf(path)];
@@ -69,9 +91,16 @@ async function deploy(cluster: Cluster, stack: string, paths: readonly string[],
   };
   const { builds, bundle, images } = packBundle(request, { home: '/home/anna', variables, read: readFile }, stack);
   const built = Object.fromEntries(builds.map(({ image }) => [image, imageId]));
-  const whole = { ...bundle, built, machine_id: '1'.repeat(32), image_volumes: Object.fromEntries(images.map((image) => [image, []])) };
+  const whole = {
+    ...bundle,
+    built,
+    machine_id: '1'.repeat(32),
+    image_volumes: Object.fromEntries(images.map((image) => [image, []])),
+  };
   const context = { ...cluster, findImage: imagesOf(built) };
-  const { events, result } = await withConsent((consent) => collect(ops.deployStack(context, { stack, bundle: whole, ...consent })));
+  const { events, result } = await withConsent((consent) =>
+    collect(ops.deployStack(context, { stack, bundle: whole, ...consent })),
+  );
   const messages = events.flatMap((event) => {
     if (event.type === 'finding') return describeFinding(event);
     return event.type === 'warning' ? event.message : [];
@@ -81,7 +110,9 @@ async function deploy(cluster: Cluster, stack: string, paths: readonly string[],
 
 for (const file of globSync('examples/**/compose.yaml', { cwd: root }))
   test(`${file} deploys without a warning`, async () => {
-    const paths = [file, ...globSync(join(dirname(file), 'compose.override.yaml'), { cwd: root })].map((path) => join(root, path));
+    const paths = [file, ...globSync(join(dirname(file), 'compose.override.yaml'), { cwd: root })].map((path) =>
+      join(root, path),
+    );
     const cluster = await startCluster();
     assert.deepEqual(await deploy(cluster, basename(dirname(file)), paths), []);
     assert.deepEqual(await deploy(cluster, basename(dirname(file)), paths), []);
@@ -128,7 +159,12 @@ async function deployExample(cluster: Cluster, text: string): Promise<string[]> 
   if (!text.includes('!override')) return deploy(cluster, 'shop', ['/srv/shop/compose.yaml'], [text]);
   const web = { image: 'web', ports: ['8080:8080'], 'x-photoncloud': { routes: [{ host: 'shop.example.org' }] } };
   await ops.setSecret(cluster, { name: 'testers', stack: 'shop', value: btoa('a value') });
-  return deploy(cluster, 'shop', ['/srv/shop/compose.yaml', '/srv/shop/other.yaml'], [JSON.stringify({ services: { web } }), text]);
+  return deploy(
+    cluster,
+    'shop',
+    ['/srv/shop/compose.yaml', '/srv/shop/other.yaml'],
+    [JSON.stringify({ services: { web } }), text],
+  );
 }
 
 /** These configure Prometheus. */
@@ -145,7 +181,10 @@ for (const file of globSync('examples/*.yaml', { cwd: root }).filter((one) => !d
 /** Blocks of YAML, and here-documents. */
 const examplePattern = /^ *```ya?ml\n(?<block>.*?)^ *```|<<(\w+)\n(?<here>.*?)^\2$/gms;
 
-for (const page of ['README.md', ...globSync('docs/{getting-started,concepts,guides,reference,reference/records}/*.md', { cwd: root })])
+for (const page of [
+  'README.md',
+  ...globSync('docs/{getting-started,concepts,guides,reference,reference/records}/*.md', { cwd: root }),
+])
   for (const { groups = {}, index } of read(page).matchAll(examplePattern)) {
     // A page shortens a certificate, and the shell expands paths.
     const text =
@@ -172,7 +211,12 @@ for (const page of ['README.md', ...globSync('docs/{getting-started,concepts,gui
 test('stacks that only read the same file or directory share no data, unlike a writer and a reader', async () => {
   const cluster = await startCluster();
   const mounting = (stack: string, ...volumes: string[]): Promise<string[]> =>
-    deploy(cluster, stack, [`/srv/${stack}/compose.yaml`], [JSON.stringify({ services: { web: { image: 'web', volumes } } })]);
+    deploy(
+      cluster,
+      stack,
+      [`/srv/${stack}/compose.yaml`],
+      [JSON.stringify({ services: { web: { image: 'web', volumes } } })],
+    );
   for (const stack of ['blog', 'shop'])
     assert.deepEqual(await mounting(stack, '/etc/localtime:/etc/localtime:ro', '/srv/films:/films:ro'), []);
   assert.match(

@@ -1,4 +1,5 @@
-// node remove-abandoned.ts [OWNER]: removes everything that ended runs have left. With OWNER it first waits for the end of that run.
+// node remove-abandoned.ts [OWNER]: removes everything that ended runs have left. With OWNER it first waits for the end
+// of that run.
 import { existsSync } from 'node:fs';
 import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { removeNet } from '#e2e/harness/net.ts';

@@ -1,5 +1,7 @@
-// node e2e/run-all.ts all|failed|status: runs the checks and those tests of a whole run that are left, and prints its summary.
-// `all` leaves out what has passed on this tree, `failed` what has passed since the latest `all` began. `status` runs nothing.
+// node e2e/run-all.ts all|failed|status: runs the checks and those tests of a whole run that are left, and prints its
+// summary.
+// `all` leaves out what has passed on this tree, `failed` what has passed since the latest `all` began. `status` runs
+// nothing.
 // Guarantees: a failed step does not stop the next one. Exits 0 only if the record has a pass for each file.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -22,7 +24,14 @@ function runChecks(): void {
   const [tree, since] = [record.workingTree(), performance.now()];
   const passed = run('make', ['--no-print-directory', 'check']);
   const seconds = (performance.now() - since) / 1000;
-  record.add(tree, { name: checks, files: [checks], settings, passed, seconds, hasTreeChanged: record.workingTree() !== tree });
+  record.add(tree, {
+    name: checks,
+    files: [checks],
+    settings,
+    passed,
+    seconds,
+    hasTreeChanged: record.workingTree() !== tree,
+  });
 }
 
 function main(mode: string | undefined): number {

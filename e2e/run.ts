@@ -1,6 +1,7 @@
-// node e2e/run.ts [TIER | DIRECTORY | FILE]…: runs test files, by default those that need only npm. runner/tiers.ts has the tiers.
-// Guarantees: exits 0 only if every test passed and at least one ran. Prints failures in full when their file ends, and their names at the
-// end. As root, it records each result for run-all.ts. Exits 2 if a name has no test file.
+// node e2e/run.ts [TIER | DIRECTORY | FILE]…: runs test files, by default those that need only npm. runner/tiers.ts has
+// the tiers.
+// Guarantees: exits 0 only if every test passed and at least one ran. Prints failures in full when their file ends, and
+// their names at the end. As root, it records each result for run-all.ts. Exits 2 if a name has no test file.
 // Starts more files at the same time while processors are idle: tests wait a lot.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
@@ -26,7 +27,10 @@ const limits = {
   sampleMs: 5000,
 };
 
-/** With its small initial heap, V8 runs a full collection after every few buffers. The programs under test keep their own flags. */
+/**
+ * With its small initial heap, V8 runs a full collection after every few buffers. The programs under test keep their
+ * own flags.
+ */
 const heapFlags = ['--initial-old-space-size=256', '--external-memory-accounted-in-global-limit'];
 
 /** Enough to see the cause: the whole error is in the output of its file. */
@@ -90,21 +94,28 @@ function enforceLimit(child: ChildProcess, { isBackground, limitMs }: Group): ()
 
 function runGroup(group: Group, env: NodeJS.ProcessEnv): Promise<Result> {
   const { name: file, files, isBackground } = group;
-  const [log = '', started = ''] = ['log', 'started'].map((suffix) => join(work, 'tests', `${file.replaceAll('/', '.')}.${suffix}`));
+  const [log = '', started = ''] = ['log', 'started'].map((suffix) =>
+    join(work, 'tests', `${file.replaceAll('/', '.')}.${suffix}`),
+  );
   const out = openSync(log, 'w');
   writeFileSync(started, '');
   const since = performance.now();
   const mode = files.length === 1 ? [] : [join(import.meta.dirname, 'runner/together.ts')];
-  const reporters = Object.entries({ spec: 'stdout', [join(import.meta.dirname, 'runner/started-reporter.ts')]: started }).flatMap(
-    ([reporter, destination]) => [`--test-reporter=${reporter}`, `--test-reporter-destination=${destination}`],
-  );
+  const reporters = Object.entries({
+    spec: 'stdout',
+    [join(import.meta.dirname, 'runner/started-reporter.ts')]: started,
+  }).flatMap(([reporter, destination]) => [
+    `--test-reporter=${reporter}`,
+    `--test-reporter-destination=${destination}`,
+  ]);
   const node = [process.execPath, ...heapFlags, ...reporters, ...mode, ...files];
   const [command = '', ...args] = isBackground ? ['nice', '-n', '19', ...node] : node;
   const child = spawn(command, args, {
     cwd: root,
     env,
     stdio: ['ignore', out, out],
-    // Linux shares processors between sessions: in a single one, all tests and their agents would get as much time as one app.
+    // Linux shares processors between sessions: in a single one, all tests and their agents would get as much time as
+    // one app.
     detached: !isBackground,
   });
   closeSync(out);
@@ -122,7 +133,8 @@ function runGroup(group: Group, env: NodeJS.ProcessEnv): Promise<Result> {
         seconds: (performance.now() - since) / 1000,
         busySeconds,
         // A process that exits early prints no counts, and skipped suites have only their mark.
-        passed: code === 0 && countOf(output, 'pass') > 0 && !/^\s*﹣ /m.test(output) && countOf(output, 'skipped') === 0,
+        passed:
+          code === 0 && countOf(output, 'pass') > 0 && !/^\s*﹣ /m.test(output) && countOf(output, 'skipped') === 0,
         output,
         kill: signal ? describeKill({ signal, timeout: timeoutOf(), lastTest }) : undefined,
       });
@@ -164,7 +176,9 @@ function startRecording(): SaveResult {
 async function runAll(groups: readonly Group[], save: SaveResult): Promise<Result[]> {
   const results: Result[] = [];
   const real = { ...process.env, NODE_COMPILE_CACHE: join(work, 'compiled') };
-  const hermetic = groups.every(({ name }) => needsRealParts(name)) ? real : { ...real, PATH: hermeticPath(join(work, 'refused')) };
+  const hermetic = groups.every(({ name }) => needsRealParts(name))
+    ? real
+    : { ...real, PATH: hermeticPath(join(work, 'refused')) };
   const run = async (group: Group): Promise<void> => {
     const result = await runGroup(group, needsRealParts(group.name) ? real : hermetic);
     save(group, result);
@@ -191,7 +205,8 @@ async function runAll(groups: readonly Group[], save: SaveResult): Promise<Resul
 
 const pause = (): Promise<void> => new Promise((resolve) => void setTimeout(resolve, limits.lookMs));
 
-const countOf = (output: string, what: string): number => Number(new RegExp(`^ℹ ${what} (\\d+)$`, 'm').exec(output)?.[1] ?? 0);
+const countOf = (output: string, what: string): number =>
+  Number(new RegExp(`^ℹ ${what} (\\d+)$`, 'm').exec(output)?.[1] ?? 0);
 
 function report({ file, seconds, busySeconds, passed, output, kill }: Result, position: string): void {
   const spent = `${seconds.toFixed(1)} s, ${busySeconds.toFixed(1)} s of processor time`;
@@ -227,7 +242,10 @@ async function main(): Promise<void> {
   mkdirSync(join(work, 'tests'), { recursive: true });
   const before = processorTimes();
   // After a change of the schemas, the programs would refuse its fields.
-  execFileSync('make', ['--silent', '--old-file=node_modules/.setup', 'node_modules/.validators'], { cwd: root, stdio: 'inherit' });
+  execFileSync('make', ['--silent', '--old-file=node_modules/.setup', 'node_modules/.validators'], {
+    cwd: root,
+    stdio: 'inherit',
+  });
   guardChildren();
   // Booted and emulated machines have their own Docker.
   await globalSetup(files.some((file) => needsRealParts(file) && !file.startsWith('e2e/machines/') && !needsVm(file)));

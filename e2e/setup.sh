@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Installs the real parts that tests and the demo need: etcd, etcdctl, Docker, iptables, nftables, Caddy, a static busybox, openssl, tools for
-# network namespaces, an image registry, an ACME server and client, shells, Prometheus, and clients and databases for tests of the mesh, with
-# gRPC for Go and Python, Chromium, and programs that need the capabilities of a container.
+# Installs the real parts that tests and the demo need: etcd, etcdctl, Docker, iptables, nftables, Caddy, a static
+# busybox, openssl, tools for network namespaces, an image registry, an ACME server and client, shells, Prometheus, and
+# clients and databases for tests of the mesh, with gRPC for Go and Python, Chromium, and programs that need the
+# capabilities of a container.
 # debootstrap builds the root file system of booted machines.
 # `all` also installs the servers that only `make test-all` puts into images, and the tools that check packages.
 # `bench-mesh` also installs the proxies for the benchmark of the mesh, and its load generators.

@@ -12,7 +12,12 @@ import { runProgram } from '#platform/system/exec.ts';
 
 const root = join(import.meta.dirname, '..');
 const built = join(root, 'dist/docs');
-const types: Record<string, string> = { '.html': 'text/html', '.js': 'text/javascript', '.css': 'text/css', '.svg': 'image/svg+xml' };
+const types: Record<string, string> = {
+  '.html': 'text/html',
+  '.js': 'text/javascript',
+  '.css': 'text/css',
+  '.svg': 'image/svg+xml',
+};
 
 /** What users search for, and the guide that answers it. */
 const searches = {
@@ -42,7 +47,8 @@ const missing: string[] = [];
 const server = createServer((request, response) => {
   const path = new URL(request.url ?? '', 'http://site').pathname.replace(/\/$/, '/index.html');
   readFile(join(built, path.replace(/^\/manual\//, '/'))).then(
-    (content) => response.writeHead(200, { 'content-type': types[extname(path)] ?? 'application/octet-stream' }).end(content),
+    (content) =>
+      response.writeHead(200, { 'content-type': types[extname(path)] ?? 'application/octet-stream' }).end(content),
     () => {
       missing.push(path);
       response.writeHead(404).end();
@@ -73,14 +79,19 @@ async function open(path = ''): Promise<Page> {
   return page;
 }
 
-const shows = (page: Page, title: string | RegExp): Promise<void> => page.getByRole('heading', { level: 1, name: title }).waitFor();
+const shows = (page: Page, title: string | RegExp): Promise<void> =>
+  page.getByRole('heading', { level: 1, name: title }).waitFor();
 
 test('each link and image of the built pages exists, with its anchor, and no page loads anything from another host', () => {
   const files = new Set(globSync('**/*', { cwd: built }));
-  const pages = new Map([...files].filter((file) => file.endsWith('.html')).map((file) => [file, readFileSync(join(built, file), 'utf8')]));
+  const pages = new Map(
+    [...files].filter((file) => file.endsWith('.html')).map((file) => [file, readFileSync(join(built, file), 'utf8')]),
+  );
   pages.delete('404.html');
   assert.ok(pages.size > 100, `${pages.size} pages`);
-  const ids = new Map([...pages].map(([file, html]) => [file, new Set([...html.matchAll(/ id="([^"]+)"/g)].map(([, id]) => id))]));
+  const ids = new Map(
+    [...pages].map(([file, html]) => [file, new Set([...html.matchAll(/ id="([^"]+)"/g)].map(([, id]) => id))]),
+  );
   const broken = new Set<string>();
   for (const [file, html] of pages)
     for (const [, tag, target = ''] of html.matchAll(/<(\w+) (?:[^>]*? )?(?:href|src)="([^"]*)"/g)) {
@@ -123,7 +134,9 @@ test('a search for a standard term has its guide among the first three results',
     await page.locator('#localsearch-input').fill(term);
     const results = page.locator('.VPLocalSearchBox a.result');
     await results.first().waitFor();
-    const first = await Promise.all((await results.all()).slice(0, 3).map(async (one) => (await one.getAttribute('href')) ?? ''));
+    const first = await Promise.all(
+      (await results.all()).slice(0, 3).map(async (one) => (await one.getAttribute('href')) ?? ''),
+    );
     assert.ok(first.join().includes(`/guides/${guide}.html`), `${term}: ${first.join(', ')}`);
     await page.locator('#localsearch-input').fill('');
     await results.first().waitFor({ state: 'detached' });
@@ -134,7 +147,8 @@ test('a search for a standard term has its guide among the first three results',
 test('on a phone, the menu and the search lead to pages, and no page is wider than the screen', async () => {
   const page = await open('reference/records/service.html');
   await page.setViewportSize({ width: 375, height: 740 });
-  const fits = async (): Promise<void> => assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 375, page.url());
+  const fits = async (): Promise<void> =>
+    assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 375, page.url());
   await fits();
   await page.getByText('Menu', { exact: true }).click();
   await page.locator('.VPSidebar').getByRole('link', { name: 'Threat model' }).click();

@@ -1,5 +1,6 @@
 // The admin API over a unix socket, for the node agent and for people with curl.
-// Guarantees: only the owner can use the socket (0600); replaces the socket of a dead process, never that of a live one.
+// Guarantees: only the owner can use the socket (0600); replaces the socket of a dead process, never that of a live
+// one.
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { containEach } from '#platform/exceptions.ts';
 import type { Launch } from '#platform/ports.ts';
@@ -81,7 +82,12 @@ export async function serveAdmin(path: string, answers: Replaceable): Promise<{ 
   return { close: () => closeServer(server) };
 }
 
-type Route = (answers: Replaceable, service: string, instance: string | undefined, req: IncomingMessage) => Later<object | undefined>;
+type Route = (
+  answers: Replaceable,
+  service: string,
+  instance: string | undefined,
+  req: IncomingMessage,
+) => Later<object | undefined>;
 
 const routes = new Map<string, Route>([
   ['GET /services', (answers) => answers.services()],
@@ -95,16 +101,20 @@ const routes = new Map<string, Route>([
   ['POST /reload', (answers) => answers.reload()],
   [
     'POST /successor',
-    async (answers, _service, _instance, req) => answers.handOver(JSON.parse((await req.setEncoding('utf8').toArray()).join('')) as Launch),
+    async (answers, _service, _instance, req) =>
+      answers.handOver(JSON.parse((await req.setEncoding('utf8').toArray()).join('')) as Launch),
   ],
 ]);
 
 async function answer(req: IncomingMessage, answers: Replaceable): Promise<{ status: number; body: object }> {
   const { pathname, searchParams } = new URL(req.url ?? '/', 'http://admin');
   const route = routes.get(`${req.method} ${pathname}`);
-  if (!route) return { status: 404, body: { code: 'not_found', message: `known routes: ${[...routes.keys()].join(', ')}` } };
+  if (!route)
+    return { status: 404, body: { code: 'not_found', message: `known routes: ${[...routes.keys()].join(', ')}` } };
   const body = await route(answers, searchParams.get('service') ?? '', searchParams.get('instance') ?? undefined, req);
-  return body ? { status: 200, body } : { status: 404, body: { code: 'not_found', message: 'unknown service or instance' } };
+  return body
+    ? { status: 200, body }
+    : { status: 404, body: { code: 'not_found', message: 'unknown service or instance' } };
 }
 
 function send(res: ServerResponse, status: number, body: object): void {

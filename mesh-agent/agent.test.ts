@@ -1,4 +1,5 @@
-// The whole agent: configuration changes under load, discovery with and without the store, policies, fixed ports, CONNECT, stop.
+// The whole agent: configuration changes under load, discovery with and without the store, policies, fixed ports,
+// CONNECT, stop.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { rename, rm, writeFile } from 'node:fs/promises';
@@ -85,7 +86,11 @@ function post(to: {
     const req = request({ ...to, method: 'POST', path: '/' }, (res) => {
       res.resume();
       res.once('end', () =>
-        resolve({ status: res.statusCode ?? 0, reused: req.reusedSocket, connection: res.headers.connection ?? 'keep-alive' }),
+        resolve({
+          status: res.statusCode ?? 0,
+          reused: req.reusedSocket,
+          connection: res.headers.connection ?? 'keep-alive',
+        }),
       );
     });
     req.once('error', reject);
@@ -111,7 +116,9 @@ it('an unreadable key is reported as a problem while it is unreadable', async ()
   await mesh.start();
   const key = join(mesh.dir, 'apigateway.key');
   await rename(key, `${key}.moved`);
-  await clock.runUntil('the problem', () => mesh.agent.problemsOf('apigateway').some((problem) => problem.includes('apigateway.key')));
+  await clock.runUntil('the problem', () =>
+    mesh.agent.problemsOf('apigateway').some((problem) => problem.includes('apigateway.key')),
+  );
   await rename(`${key}.moved`, key);
   await clock.runUntil('the end of the problem', () => mesh.agent.problemsOf('apigateway').length === 0);
 });
@@ -182,7 +189,11 @@ describe('discovery', () => {
     const seen = () => mesh.agent.connections('creditservice', 'credit-0') as { inbound: number; accepting: boolean };
     assert.partialDeepStrictEqual(seen(), { inbound: 3, accepting: true }, 'no connection was closed while in use');
     const last = await post(caller);
-    assert.deepEqual([last.status, last.reused, last.connection], [200, true, 'close'], 'the response closes the connection');
+    assert.deepEqual(
+      [last.status, last.reused, last.connection],
+      [200, true, 'close'],
+      'the response closes the connection',
+    );
     for (let round = 1; round <= 3; round++) {
       assert.equal((await post(caller)).status, 200);
       await clock.advance(drainedAt + round * drainOpenMs - clock.monotonic());
@@ -193,7 +204,11 @@ describe('discovery', () => {
     assert.equal(seen().accepting, false);
     await clock.advance(drainLateMs - 1);
     const late = await post(delayed);
-    assert.deepEqual([late.status, late.reused, late.connection], [200, true, 'close'], 'a request that the network has delayed');
+    assert.deepEqual(
+      [late.status, late.reused, late.connection],
+      [200, true, 'close'],
+      'a request that the network has delayed',
+    );
     await clock.advance(1);
     await waitFor('idle connections to be closed', () => seen().inbound === 0);
     await assert.rejects(post(caller), { code: 'ECONNREFUSED' });
@@ -209,7 +224,12 @@ describe('discovery', () => {
     await mesh.start();
     await waitFor('both instances to be called', async () => (await get()) && apps.every(({ hits }) => hits > 0));
     const drain = async (ids: readonly number[]): Promise<void> => {
-      const instances = apps.map((app, at) => ({ id: `credit-${at}`, app: app.port, mesh: app.mesh, draining: ids.includes(at) }));
+      const instances = apps.map((app, at) => ({
+        id: `credit-${at}`,
+        app: app.port,
+        mesh: app.mesh,
+        draining: ids.includes(at),
+      }));
       await mesh.place({ name: 'creditservice', instances });
       await mesh.agent.reload();
     };
@@ -249,7 +269,10 @@ describe('discovery', () => {
     const [a] = await startCredit(['credit-0']);
     await mesh.start({ maxInbound: 20 });
     const silent = Array.from({ length: 60 }, () => connect(a?.mesh ?? 0, '127.0.0.1').on('error', () => undefined));
-    await waitFor('most silent connections to be closed', () => silent.filter(({ destroyed }) => destroyed).length >= 40);
+    await waitFor(
+      'most silent connections to be closed',
+      () => silent.filter(({ destroyed }) => destroyed).length >= 40,
+    );
     assert.equal(await get(), 'credit-0');
     for (const socket of silent) socket.destroy();
   });
@@ -297,7 +320,11 @@ describe('discovery', () => {
     await use('credit-1', b?.mesh, reasonFields(reasonOf('probe_failed', { problem: 'GET / answered 503' })));
     await mesh.start();
     for (let n = 0; n < 10; n++) assert.equal(await get(), 'credit-0');
-    await use('credit-1', b?.mesh, reasonFields(reasonOf('probe_failed', { problem: 'no response within 2000 ms', timeout_ms: 2000 })));
+    await use(
+      'credit-1',
+      b?.mesh,
+      reasonFields(reasonOf('probe_failed', { problem: 'no response within 2000 ms', timeout_ms: 2000 })),
+    );
     await use('credit-0', a?.mesh, { reason: 'probe_failed' });
     await waitFor('the slow instance', async () => (await get()) === 'credit-1');
     await use('credit-1', b?.mesh, { reason: 'probe_failed' });
@@ -305,7 +332,10 @@ describe('discovery', () => {
       'no endpoint to be left',
       () => (mesh.agent.endpoints('creditservice') as { endpoints: unknown[] }).endpoints.length === 0,
     );
-    assert.match(await clock.runDuring(failure('creditservice')), /^mesh_no_endpoint: no instance of creditservice is ready$/);
+    assert.match(
+      await clock.runDuring(failure('creditservice')),
+      /^mesh_no_endpoint: no instance of creditservice is ready$/,
+    );
   });
 
   it('a restart without the store uses the saved records', async () => {
@@ -365,7 +395,10 @@ describe('discovery', () => {
     await mesh.put(keyOf(clusterId, 'call-target', 'creditservice'), '[]');
     await mesh.put(keyOf(clusterId, 'instance', 'creditservice', 'credit-0'), 'no');
     await mesh.instance('creditservice', 'marker', undefined, { state: 'starting' });
-    await waitFor('the warnings', () => mesh.logLines.filter(({ msg }) => /is not a valid record/.test(String(msg))).length >= 3);
+    await waitFor(
+      'the warnings',
+      () => mesh.logLines.filter(({ msg }) => /is not a valid record/.test(String(msg))).length >= 3,
+    );
     assert.equal(agent.policies('*').policies[0]?.mode, 'strict');
     assert.equal(await get(), 'credit-0');
   });
@@ -421,7 +454,10 @@ describe('policies for outgoing calls', () => {
     await mesh.service('iam');
     await mesh.instance('iam', 'iam-0', a?.mesh);
     await mesh.start();
-    assert.match(await failure('iam'), /^mesh_upstream_failed: iam-0 is not iam: .*creditservice is not the service iam/);
+    assert.match(
+      await failure('iam'),
+      /^mesh_upstream_failed: iam-0 is not iam: .*creditservice is not the service iam/,
+    );
     assert.equal(a?.hits, 0);
   });
 
@@ -433,7 +469,10 @@ describe('policies for outgoing calls', () => {
     assert.equal(await get('outside'), 'outside');
     await mesh.policy('strict', '*', 'outside', 'strict', true);
     await waitFor('the policy', () => mesh.agent.policies('*').policies.length === 1);
-    assert.match(await failure('outside'), /^mesh_denied: could not call outside: the target has mesh_mode none, and policy strict/);
+    assert.match(
+      await failure('outside'),
+      /^mesh_denied: could not call outside: the target has mesh_mode none, and policy strict/,
+    );
   });
 
   it('MTLS_FORCE_DISABLED uses plaintext, and logs a warning', async () => {
@@ -466,9 +505,17 @@ describe('revocation', () => {
     await closed;
     await waitFor('the pooled connection to be closed', () => inbound() === 0);
     const hits = app?.hits;
-    assert.match(await failure('creditservice'), /is not creditservice: the certificate [0-9a-f]{64} of .* is revoked$/);
+    assert.match(
+      await failure('creditservice'),
+      /is not creditservice: the certificate [0-9a-f]{64} of .* is revoked$/,
+    );
     assert.equal(app?.hits, hits);
-    const reported = { service: 'apigateway', peer: 'spiffe://photoncloud/demo/service/creditservice', reason: 'revoked', count: 1 };
+    const reported = {
+      service: 'apigateway',
+      peer: 'spiffe://photoncloud/demo/service/creditservice',
+      reason: 'revoked',
+      count: 1,
+    };
     assert.deepEqual(mesh.agent.takeRefusals(), [reported]);
 
     await mesh.placeIdentity('creditservice');
@@ -563,7 +610,10 @@ describe('tries', () => {
     for (let at = 0; at < 6; at++) await mesh.instance('creditservice', `credit-${at}`, await freePort());
     await mesh.start();
     assert.match(await failure('creditservice'), /ECONNREFUSED/);
-    assert.equal(mesh.logLines.filter(({ code, endpoint }) => code === 'connect_failed' && endpoint !== undefined).length, 3);
+    assert.equal(
+      mesh.logLines.filter(({ code, endpoint }) => code === 'connect_failed' && endpoint !== undefined).length,
+      3,
+    );
   });
 });
 
@@ -695,7 +745,9 @@ describe('configuration', () => {
     await mesh.placeIdentity('other');
     await agent.reload();
     await ask();
-    const before = (agent.services() as { service: string; config_digest: string }[]).find(({ service }) => service === 'apigateway');
+    const before = (agent.services() as { service: string; config_digest: string }[]).find(
+      ({ service }) => service === 'apigateway',
+    );
     await writeFile(join(mesh.dir, 'mtls-agent.d', 'apigateway.toml'), '[service\n');
     await agent.reload();
     const now = (agent.services() as { service: string; config_digest: string; problems: string[] }[]).find(
@@ -763,7 +815,11 @@ describe('configuration', () => {
     const agent = await mesh.start();
     assert.match(agent.problemsOf('apigateway').join(), /EADDRINUSE/);
     const served = agent.services().find(({ service }) => service === 'apigateway');
-    assert.deepEqual([served?.taken, served?.instances], [[`127.0.0.1:${control}`], []], 'its instances are not ready without the port');
+    assert.deepEqual(
+      [served?.taken, served?.instances],
+      [[`127.0.0.1:${control}`], []],
+      'its instances are not ready without the port',
+    );
     await new Promise((resolve) => squatter.close(resolve));
     await clock.runUntil('the port to be opened', () => agent.problemsOf('apigateway').length === 0);
     assert.equal(await get(), 'credit-0');
@@ -782,7 +838,9 @@ describe('configuration', () => {
     const answer = await callService('creditservice', '/', { mesh: url() });
     await waitFor('the request to reach the app', () => finish !== undefined);
     const stopped = agent.stop();
-    await waitFor('new calls to be refused', () => failure('creditservice').then((text) => text.includes('ECONNREFUSED')));
+    await waitFor('new calls to be refused', () =>
+      failure('creditservice').then((text) => text.includes('ECONNREFUSED')),
+    );
     await clock.advance(drainMs - 1);
     finish?.();
     assert.equal(await answer.text(), 'first last');
@@ -812,19 +870,26 @@ describe('configuration', () => {
     const ask = (method: string, target: string): Promise<{ status: number; body: unknown }> =>
       new Promise((resolve, reject) => {
         const req = request({ socketPath: path, method, path: target, agent: false }, (res) => {
-          res
-            .toArray()
-            .then(
-              (chunks) => resolve({ status: res.statusCode ?? 0, body: JSON.parse(Buffer.concat(chunks as Buffer[]).toString()) }),
-              reject,
-            );
+          res.toArray().then(
+            (chunks) =>
+              resolve({
+                status: res.statusCode ?? 0,
+                body: JSON.parse(Buffer.concat(chunks as Buffer[]).toString()),
+              }),
+            reject,
+          );
         });
         req.on('error', reject);
         req.end();
       });
     await get();
     const { body } = await ask('GET', '/services');
-    const [, credit] = body as { service: string; config_digest: string; fingerprint_sha256: string; problems: string[] }[];
+    const [, credit] = body as {
+      service: string;
+      config_digest: string;
+      fingerprint_sha256: string;
+      problems: string[];
+    }[];
     assert.equal(credit?.service, 'creditservice');
     assert.match(credit.config_digest, /^[0-9a-f]{64}$/);
     assert.match(credit.fingerprint_sha256, /^[0-9a-f]{64}$/);

@@ -1,6 +1,7 @@
-// The mesh agent of a node: serves each configured service on its ports, with one copy of the cluster's records per store.
-// Guarantees: a broken file, certificate or port affects only its own service; a reload resolves when it is in effect, and reloads run one
-// after another; on stop, open streams may finish until a deadline.
+// The mesh agent of a node: serves each configured service on its ports, with one copy of the cluster's records per
+// store.
+// Guarantees: a broken file, certificate or port affects only its own service; a reload resolves when it is in effect,
+// and reloads run one after another; on stop, open streams may finish until a deadline.
 import { contain } from '#platform/exceptions.ts';
 import type { BasePorts, Store } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
@@ -26,18 +27,25 @@ import type { Caller } from './names/callers.ts';
 import { Names, type NamesConfig } from './names/names.ts';
 import type { Serving } from './handover.ts';
 
-export interface MeshAgentOptions extends BasePorts, Pick<ServicePorts, 'accessLog' | 'limits' | 'metrics' | 'settings'> {
+export interface MeshAgentOptions
+  extends BasePorts,
+    Pick<ServicePorts, 'accessLog' | 'limits' | 'metrics' | 'settings'> {
   /** Directories of files, or single files. */
   config: readonly string[];
   stateDir: string | undefined;
   /**
-   * Opens the configured store. Over https the client uses `identity` if no certificate is configured. `currentEndpoints`
-   * returns those of the latest configuration.
+   * Opens the configured store. Over https the client uses `identity` if no certificate is configured.
+   * `currentEndpoints` returns those of the latest configuration.
    */
-  openStore: (cluster: ClusterConfig, follow: Required<Pick<StoreOptions, 'identity' | 'currentEndpoints'>>) => Promise<Store>;
+  openStore: (
+    cluster: ClusterConfig,
+    follow: Required<Pick<StoreOptions, 'identity' | 'currentEndpoints'>>,
+  ) => Promise<Store>;
   /** How often to check files, in addition to watching them. */
   lookMs: number;
-  /** Replaces another process, which serves until this one is ready: this one first loads all records of its services. */
+  /**
+   * Replaces another process, which serves until this one is ready: this one first loads all records of its services.
+   */
   takesOver?: boolean;
   /** Absent if containers do not call services by name. */
   names?: NamesConfig | undefined;
@@ -116,7 +124,8 @@ export class MeshAgent implements Serving {
     this.#timer = repeat(clock, lookMs, what, () => {
       metrics.staleSeconds.set(this.#staleMs() / 1000);
       metrics.unreadBytes.reset();
-      for (const { name, backlog } of this.clients.all()) if (backlog.bytes > 0) metrics.unreadBytes.set({ client: name }, backlog.bytes);
+      for (const { name, backlog } of this.clients.all())
+        if (backlog.bytes > 0) metrics.unreadBytes.set({ client: name }, backlog.bytes);
       return this.#reloadQuietly();
     });
   }
@@ -126,7 +135,10 @@ export class MeshAgent implements Serving {
     return this.services();
   }
 
-  /** Lists the served services. It is empty until names are answered: the node's agent then starts the first container of a service. */
+  /**
+   * Lists the served services. It is empty until names are answered: the node's agent then starts the first container
+   * of a service.
+   */
   services(): ServedService[] {
     if (!this.#started) return [];
     const names = new Set([...this.#services.keys(), ...this.#problems.keys()]);
@@ -184,10 +196,13 @@ export class MeshAgent implements Serving {
 
   /** Returns the policies of a service, or all for `*`. */
   policies(service: string): PoliciesView {
-    const concerns = (...named: string[]): boolean => service === anyService || named.includes(service) || named.includes(anyService);
+    const concerns = (...named: string[]): boolean =>
+      service === anyService || named.includes(service) || named.includes(anyService);
     const policies = [...this.#ready.values()].flatMap(({ discovery }) => discovery.policies());
     return {
-      pairs: [...this.#services.values()].flatMap((one) => one.pairs()).filter((one) => one.source === service || one.target === service),
+      pairs: [...this.#services.values()]
+        .flatMap((one) => one.pairs())
+        .filter((one) => one.source === service || one.target === service),
       policies: policies.filter((one) => concerns(one.source_service, one.target_service)),
       stale_ms: Math.round(this.#staleMs()),
     };
@@ -202,7 +217,8 @@ export class MeshAgent implements Serving {
   }
 
   seenCalls(): CallView[] {
-    for (const service of this.#services.values()) for (const inbound of service.inboundOf(undefined)) inbound.noteCallers();
+    for (const service of this.#services.values())
+      for (const inbound of service.inboundOf(undefined)) inbound.noteCallers();
     return this.#recentCalls.all(this.#options.clock.now());
   }
 
@@ -210,11 +226,14 @@ export class MeshAgent implements Serving {
   unready(): string | undefined {
     if (this.#stopped) return 'stopping';
     if (!this.#started) return 'starting';
-    const broken = [...new Set([...this.#services.keys(), ...this.#problems.keys()])].flatMap((service) => this.problemsOf(service));
+    const broken = [...new Set([...this.#services.keys(), ...this.#problems.keys()])].flatMap((service) =>
+      this.problemsOf(service),
+    );
     const unknown = [...this.#ready.values()]
       .filter(({ discovery }) => !discovery.isKnown)
       .map(() => 'policies are not loaded from the store yet');
-    for (const [name, { lacksRecord }] of this.#services) if (lacksRecord) unknown.push(`${name} is not loaded from the store yet`);
+    for (const [name, { lacksRecord }] of this.#services)
+      if (lacksRecord) unknown.push(`${name} is not loaded from the store yet`);
     const staleS = Math.round(this.#staleMs() / 1000);
     const stale = staleS > 0 ? [`the store is unreachable; policies and revocations are ${staleS} s old`] : [];
     const found = [...broken, ...(this.#names?.problems() ?? []), ...unknown, ...stale];
@@ -234,15 +253,18 @@ export class MeshAgent implements Serving {
     await this.#reloadQuietly();
   }
 
-  /** Checks whether this process serves as well as the process that it replaces. Resolves when its configuration is in effect. */
+  /**
+   * Checks whether this process serves as well as the process that it replaces. Resolves when its configuration is in
+   * effect.
+   */
   async hasBegun(): Promise<boolean> {
     await this.#began.promise;
     return [...this.#ready.values()].every(({ discovery }) => discovery.isKnown);
   }
 
   /**
-   * Leaves new connections to the next process. Resolves after the last open one ends. Keeps following store and configuration until it is
-   * stopped.
+   * Leaves new connections to the next process. Resolves after the last open one ends. Keeps following store and
+   * configuration until it is stopped.
    */
   async leave(withinMs: number): Promise<void> {
     [this.#isLeaving, this.#isHeld] = [true, false];
@@ -257,7 +279,10 @@ export class MeshAgent implements Serving {
     this.#settle?.cancel();
     const unnamed = this.#names?.stop();
     await this.#reloading.catch(() => undefined);
-    await Promise.all([unnamed, ...[...this.#services.values()].map((service) => service.close(this.#options.limits.drainMs))]);
+    await Promise.all([
+      unnamed,
+      ...[...this.#services.values()].map((service) => service.close(this.#options.limits.drainMs)),
+    ]);
     this.#services.clear();
     await Promise.all([...this.#clusters.keys()].map((key) => this.#closeCluster(key)));
   }
@@ -269,7 +294,9 @@ export class MeshAgent implements Serving {
   }
 
   #reload(): Promise<void> {
-    const next = this.#reloading.catch(() => undefined).then(() => (this.#stopped || this.#isHeld ? undefined : this.#readAndApply()));
+    const next = this.#reloading
+      .catch(() => undefined)
+      .then(() => (this.#stopped || this.#isHeld ? undefined : this.#readAndApply()));
     this.#reloading = next;
     return next;
   }
@@ -277,7 +304,8 @@ export class MeshAgent implements Serving {
   async #readAndApply(): Promise<void> {
     const { services, problems } = await this.#source.read();
     for (const [service, problem] of problems) {
-      if (this.#problems.get(service) !== problem) this.#options.log.error({ service, problem }, 'ignoring an invalid configuration file');
+      if (this.#problems.get(service) !== problem)
+        this.#options.log.error({ service, problem }, 'ignoring an invalid configuration file');
     }
     this.#problems = problems;
     const gone = [...this.#services].filter(([name]) => !services.has(name));
@@ -287,7 +315,8 @@ export class MeshAgent implements Serving {
     await Promise.all([...services.values()].map((config) => this.#applyOne(config)));
     this.#names?.follow([...this.#services.values()].flatMap((service) => this.#callerOf(service)));
     await this.#closeUnused();
-    for (const name of this.#services.keys()) this.#options.metrics.problems.set({ service: name }, this.problemsOf(name).length);
+    for (const name of this.#services.keys())
+      this.#options.metrics.problems.set({ service: name }, this.problemsOf(name).length);
   }
 
   #callerOf(service: MeshService): Caller[] {
@@ -347,7 +376,10 @@ export class MeshAgent implements Serving {
     return service;
   }
 
-  /** Waits for a service's records before sharing its ports, or it would refuse callers of the previous process. Throws PhotonError. */
+  /**
+   * Waits for a service's records before sharing its ports, or it would refuse callers of the previous process. Throws
+   * PhotonError.
+   */
   async #waitForRecords(discovery: Discovery, service: string): Promise<void> {
     const found = await discovery.targetKnown(service, takeOverMs);
     if (!found?.known || !discovery.isKnown)
@@ -418,7 +450,8 @@ export class MeshAgent implements Serving {
   /** Returns the identity of any service that uses this store: to the store, all sidecars are one user. */
   #storeIdentity(cluster: string): StoreIdentity | undefined {
     for (const { config, identity } of this.#services.values())
-      if (identity && clusterKey(config.cluster) === cluster && identity.notAfter > this.#options.clock.now()) return identity.pem;
+      if (identity && clusterKey(config.cluster) === cluster && identity.notAfter > this.#options.clock.now())
+        return identity.pem;
     return undefined;
   }
 

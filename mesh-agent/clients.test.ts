@@ -31,7 +31,8 @@ const tcp = (port = 0): Socket => connect({ port, host: '127.0.0.1', noDelay: tr
 /** How a client reaches the services. */
 const doors: Record<string, (name: Name) => Duplex> = {
   'a service of this machine': (name) => tcp(controls.get(name)),
-  'a caller elsewhere': (name) => connectTls({ socket: tcp(meshPort), secureContext: identities.get(name), rejectUnauthorized: false }),
+  'a caller elsewhere': (name) =>
+    connectTls({ socket: tcp(meshPort), secureContext: identities.get(name), rejectUnauthorized: false }),
 };
 type Open = (typeof doors)[string];
 
@@ -87,9 +88,10 @@ function sessionOf(open: Open, name: Name): ClientHttp2Session {
 /** The status of a new call, and the mesh's own error. */
 async function call(open: Open, name: Name): Promise<string> {
   const session = sessionOf(open, name);
-  const [{ ':status': status, 'x-photoncloud-error': error }] = (await once(session.request({ ':path': '/' }), 'response')) as [
-    IncomingHttpHeaders,
-  ];
+  const [{ ':status': status, 'x-photoncloud-error': error }] = (await once(
+    session.request({ ':path': '/' }),
+    'response',
+  )) as [IncomingHttpHeaders];
   session.destroy();
   return [status, error].filter((part) => part !== undefined).join(' ');
 }

@@ -1,6 +1,6 @@
-// Random exceptions in the data path, under load: each ends at most the requests that its code serves (one request, or all requests of a
-// connection), and nothing leaks. FAULTS_S=60 is the long form, SEED=N repeats the random choices of a run, FAULTS_ROWS=http1,tcp
-// selects protocols.
+// Random exceptions in the data path, under load: each ends at most the requests that its code serves (one request, or
+// all requests of a connection), and nothing leaks. FAULTS_S=60 is the long form, SEED=N repeats the random choices of
+// a run, FAULTS_ROWS=http1,tcp selects protocols.
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { Agent, createServer as createHttp1, request as requestHttp1 } from 'node:http';
@@ -28,7 +28,10 @@ const atOnce = 6;
 interface Protocol {
   app: () => Server;
   protocol: Service['protocol'];
-  /** Resolves if the response is complete, rejects if the call failed. `port` is the control port, for TCP the service's own. */
+  /**
+   * Resolves if the response is complete, rejects if the call failed. `port` is the control port, for TCP the service's
+   * own.
+   */
   call: (port: number, service: string) => Promise<void>;
   /** Requests that share one connection. */
   shared: number;
@@ -115,7 +118,8 @@ let session: ClientHttp2Session | undefined;
 
 function callHttp2(port: number, service: string): Promise<void> {
   return new Promise((resolve, reject) => {
-    if (!session || session.closed || session.destroyed) session = connectHttp2(`http://127.0.0.1:${port}`).on('error', () => undefined);
+    if (!session || session.closed || session.destroyed)
+      session = connectHttp2(`http://127.0.0.1:${port}`).on('error', () => undefined);
     const stream = session.request({ ':method': 'POST', ':path': '/', ':authority': service });
     let got = '';
     stream.setEncoding('utf8').on('data', (text: string) => (got += text));
@@ -136,7 +140,8 @@ let program: Program;
 const ports = new Map<string, number>();
 
 const faultsFile = (): string => join(mesh.dir, 'faults');
-const faults = (): string[] => (existsSync(faultsFile()) ? readFileSync(faultsFile(), 'utf8').split('\n').slice(0, -1) : []);
+const faults = (): string[] =>
+  existsSync(faultsFile()) ? readFileSync(faultsFile(), 'utf8').split('\n').slice(0, -1) : [];
 const switched = (): string[] => faults().filter((line) => /^o(?:n|ff) /.test(line));
 
 /** Switches the exceptions on or off; returns the memory in use, in MB. */
@@ -247,7 +252,10 @@ test('an exception ends at most the request that it concerns', async (t: TestCon
     t.diagnostic(`${name}: ${calls} calls, ${thrown} exceptions, ${failed.length} failed, ${hung} hung`);
     assert.ok(program.isRunning, program.said);
     assert.equal(hung, 0);
-    assert.ok(failed.length <= thrown * one.shared, [...faults().slice(before, before + 20), ...failed.slice(0, 20)].join('\n'));
+    assert.ok(
+      failed.length <= thrown * one.shared,
+      [...faults().slice(before, before + 20), ...failed.slice(0, 20)].join('\n'),
+    );
   }
   assert.ok(faults().length > 10, 'functions throw');
   await toggle();

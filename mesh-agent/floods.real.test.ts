@@ -1,5 +1,5 @@
-// A flood over HTTP/2 ends the attacker's connection and affects no other caller. Heavy legitimate use is served. Runs the real program, on
-// both of its ports, with other callers in the background.
+// A flood over HTTP/2 ends the attacker's connection and affects no other caller. Heavy legitimate use is served. Runs
+// the real program, on both of its ports, with other callers in the background.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import {
@@ -18,7 +18,17 @@ import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { Mesh } from './testing/fixture.ts';
 import { burdens, floods, requestFor } from './testing/floods.ts';
-import { data, endHeaders, endStream, headers, magic, ping, preface, settings, windowUpdate } from './testing/frames.ts';
+import {
+  data,
+  endHeaders,
+  endStream,
+  headers,
+  magic,
+  ping,
+  preface,
+  settings,
+  windowUpdate,
+} from './testing/frames.ts';
 import { Neighbours } from './testing/neighbours.ts';
 import { Peer } from './testing/peer.ts';
 import { Program } from './testing/program.ts';
@@ -43,7 +53,8 @@ let neighbours: Neighbours;
 const tcp = (port: number): Duplex => connect({ port, host: '127.0.0.1', noDelay: true });
 const doorsOf = (client: Client) => ({
   'the control port': () => tcp(controls.get(client) ?? 0),
-  'the mesh port': () => connectTls({ socket: tcp(meshPort), secureContext: identities.get(client), rejectUnauthorized: false }),
+  'the mesh port': () =>
+    connectTls({ socket: tcp(meshPort), secureContext: identities.get(client), rejectUnauthorized: false }),
 });
 const doors = doorsOf('front');
 type Open = () => Duplex;
@@ -92,7 +103,8 @@ async function startApp(): Promise<number> {
     '/empty': (stream) => stream.end(),
     '/echo': (stream) => stream.pipe(stream),
     '/together': (stream) => {
-      if (together.push(stream) === atOnce * Object.keys(doors).length) for (const one of together.splice(0)) one.end('ok');
+      if (together.push(stream) === atOnce * Object.keys(doors).length)
+        for (const one of together.splice(0)) one.end('ok');
     },
   };
   server.on('stream', (stream, { ':path': path = '' }) => {
@@ -185,7 +197,9 @@ describe('connections that cause load and read nothing affect no other', () => {
       // A service may have 1,024 open calls to an instance.
       const { 'the control port': near, 'the mesh port': far } = doors;
       const sockets = [near, ...Array<Open>(6).fill(far)].map((open) => open().on('error', () => undefined));
-      const pieces = Array.from({ length: Math.ceil(bytes.length / 65_536) }, (_, at) => bytes.subarray(at * 65_536, (at + 1) * 65_536));
+      const pieces = Array.from({ length: Math.ceil(bytes.length / 65_536) }, (_, at) =>
+        bytes.subarray(at * 65_536, (at + 1) * 65_536),
+      );
       await unharmed(() => {
         for (const socket of sockets) Readable.from([preface, ...pieces]).pipe(socket);
         return Promise.resolve();
@@ -243,7 +257,8 @@ const legitimate: Record<string, (open: Open) => Promise<void>> = {
     peer.unread.add(0);
     peer.send(magic, settings());
     let read = 0;
-    const length = (): number => [...peer.messages.values()].flatMap(({ body }) => body).reduce((sum, { length: bytes }) => sum + bytes, 0);
+    const length = (): number =>
+      [...peer.messages.values()].flatMap(({ body }) => body).reduce((sum, { length: bytes }) => sum + bytes, 0);
     for (let stream = 1; stream < 10; stream += 2) {
       peer.send(headers(stream, requestFor('/large')));
       while (!peer.messages.get(stream)?.ended) {

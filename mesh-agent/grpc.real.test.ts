@@ -1,5 +1,6 @@
-// gRPC clients and servers of grpc-go, grpc-js and Python's grpcio in all combinations, through two mesh agents with strict mTLS. They see
-// the same status, details, metadata and bytes as in direct calls. SOAK_S=3600 is the long form of the last part.
+// gRPC clients and servers of grpc-go, grpc-js and Python's grpcio in all combinations, through two mesh agents with
+// strict mTLS. They see the same status, details, metadata and bytes as in direct calls. SOAK_S=3600 is the long form
+// of the last part.
 import assert from 'node:assert/strict';
 import { after, before, describe, it, type TestContext } from 'node:test';
 import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
@@ -29,9 +30,14 @@ const ports = new Map<Language, number>();
 const services: string[] = [];
 let quiet: Map<string, Promise<Seen>>;
 
-const pairs = languages.flatMap((client) => languages.map((server) => ({ client, server, name: `${client} calls ${server}` })));
+const pairs = languages.flatMap((client) =>
+  languages.map((server) => ({ client, server, name: `${client} calls ${server}` })),
+);
 
-/** Each server has two services: for one the mesh agent forwards bytes, for the other it parses requests to name the caller. */
+/**
+ * Each server has two services: for one the mesh agent forwards bytes, for the other it parses requests to name the
+ * caller.
+ */
 const serviceOf = (server: Language, withPeer: boolean, brief = false): string =>
   `${server}${brief ? '-brief' : ''}${withPeer ? '-peer' : ''}`;
 
@@ -41,7 +47,11 @@ async function serve(server: Language, brief: boolean): Promise<void> {
   for (const withPeer of [false, true]) {
     const [name, port] = [serviceOf(server, withPeer, brief), await freePort()];
     services.push(name);
-    await mesh.service(name, { protocol: 'grpc', ports: { grpc: 1 }, traffic: { peer_id: withPeer, max_requests: 4096 } });
+    await mesh.service(name, {
+      protocol: 'grpc',
+      ports: { grpc: 1 },
+      traffic: { peer_id: withPeer, max_requests: 4096 },
+    });
     await mesh.instance(name, `${name}-0`, port);
     await mesh.placeIdentity(name);
     await mesh.place({ name, protocol: 'grpc', instances: [{ id: `${name}-0`, app, mesh: port }] }, 'callees');
@@ -57,10 +67,13 @@ before(async () => {
   control = await freePort();
   await mesh.placeIdentity(caller);
   await mesh.place({ name: caller, control }, 'callers');
-  for (const configDir of ['callees', 'callers']) agents.push(await Program.start(mesh, [], { flags: [], env: {}, configDir }));
+  for (const configDir of ['callees', 'callers'])
+    agents.push(await Program.start(mesh, [], { flags: [], env: {}, configDir }));
   await Promise.all(services.map(answered));
   // These calls mostly wait: run them in parallel with the others.
-  quiet = new Map(pairs.map(({ client, server, name }) => [name, through(client, serviceOf(server, true), quietCalls)]));
+  quiet = new Map(
+    pairs.map(({ client, server, name }) => [name, through(client, serviceOf(server, true), quietCalls)]),
+  );
 });
 
 after(async () => {
@@ -69,14 +82,22 @@ after(async () => {
   await scratch.close();
 });
 
-function through(client: Language, authority: string, calls: Call[], rest: { seconds?: number; workers?: number } = {}): Promise<Seen> {
+function through(
+  client: Language,
+  authority: string,
+  calls: Call[],
+  rest: { seconds?: number; workers?: number } = {},
+): Promise<Seen> {
   return peers.call(client, { address: `127.0.0.1:${control}`, authority, calls, ...rest });
 }
 
 /** The first call waits for the store, which may take long on a busy machine. */
 async function answered(service: string): Promise<void> {
   const calls = smallCalls.slice(0, 1);
-  await waitFor(`a response from ${service}`, async () => faults(calls, await through('go', service, calls), false).length === 0);
+  await waitFor(
+    `a response from ${service}`,
+    async () => faults(calls, await through('go', service, calls), false).length === 0,
+  );
 }
 
 function directly(client: Language, server: Language, calls: Call[]): Promise<Seen> {
@@ -117,7 +138,9 @@ describe('the same outcomes as without the mesh', { concurrency: 3 }, () => {
 });
 
 /** Each language once as client and once as server; all pairs in the long form. */
-const heavyPairs = pairs.filter(({ client, server }) => isLong || languages.indexOf(server) === (languages.indexOf(client) + 1) % 3);
+const heavyPairs = pairs.filter(
+  ({ client, server }) => isLong || languages.indexOf(server) === (languages.indexOf(client) + 1) % 3,
+);
 
 for (const [title, call] of [
   ['1,000 streams of one client at once', manyStreams],
@@ -169,18 +192,27 @@ it('no call fails while servers and mesh agents close connections under load', a
 
 it('calls of all kinds by all clients to all servers at once', async (t: TestContext) => {
   // A busy machine may take longer than a short deadline to begin a call: then the server cannot report it.
-  const calls = quickCalls.map((call) => (call.do.hold && call.cancelAfter === undefined ? { ...call, askEnd: false } : call));
+  const calls = quickCalls.map((call) =>
+    call.do.hold && call.cancelAfter === undefined ? { ...call, askEnd: false } : call,
+  );
   const callsOf = (client: Language): Call[] => (client === 'js' ? calls.filter((call) => !isBeyondNode(call)) : calls);
   let count = 0;
   const found = pairs.map(async ({ client, server, name }, at) => {
     const withPeer = at % 2 === 0;
-    const seen = await through(client, serviceOf(server, withPeer), callsOf(client), { seconds, workers: isLong ? 2 : 1 });
+    const seen = await through(client, serviceOf(server, withPeer), callsOf(client), {
+      seconds,
+      workers: isLong ? 2 : 1,
+    });
     count += seen.count;
     const before = seenDirectly.get(name) ?? assert.fail('there is no direct call to compare with');
-    return changes(callsOf(client), before, seen, withPeer ? callerId : undefined).map((change) => `${name}: ${change}`);
+    return changes(callsOf(client), before, seen, withPeer ? callerId : undefined).map(
+      (change) => `${name}: ${change}`,
+    );
   });
   const all = await Promise.all(found);
-  t.diagnostic(`${count} calls; memory of the mesh agents: ${agents.map((agent) => agent.memoryBytes() >> 20).join(' and ')} MB`);
+  t.diagnostic(
+    `${count} calls; memory of the mesh agents: ${agents.map((agent) => agent.memoryBytes() >> 20).join(' and ')} MB`,
+  );
   unharmed();
   assert.deepEqual(all.flat(), []);
 });

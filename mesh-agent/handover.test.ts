@@ -2,7 +2,12 @@
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { Agent, createServer, request, type RequestOptions } from 'node:http';
-import { type ClientHttp2Session, connect as connectHttp2, constants, createServer as createHttp2Server } from 'node:http2';
+import {
+  type ClientHttp2Session,
+  connect as connectHttp2,
+  constants,
+  createServer as createHttp2Server,
+} from 'node:http2';
 import { connect, createServer as createTcpServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -53,7 +58,12 @@ before(async () => {
   await mesh.policy('all', '*', '*', 'strict', true);
   await mesh.placeIdentity('front');
   await mesh.address(webAddress, 'web');
-  await mesh.place({ name: 'front', control, allow: ['127.9.1.0/24'], upstreams: [{ service: 'echo', port: upstream }] });
+  await mesh.place({
+    name: 'front',
+    control,
+    allow: ['127.9.1.0/24'],
+    upstreams: [{ service: 'echo', port: upstream }],
+  });
   program = await Program.start(mesh, [
     '--state-dir',
     `${mesh.dir}/state`,
@@ -161,7 +171,10 @@ test('the next process takes over without a failed request, and open connections
   );
   assert.equal((await ask({ port: program.health }, '/readyz')).status, 200);
   held.destroy();
-  await waitFor('the previous process to lose its last connection', async () => (await ask(program, '/live?service=echo')).text === '[]\n');
+  await waitFor(
+    'the previous process to lose its last connection',
+    async () => (await ask(program, '/live?service=echo')).text === '[]\n',
+  );
   const calls = JSON.parse((await ask(program, '/calls')).text) as CallView[];
   assert.deepEqual(
     calls.filter(({ target }) => target === 'echo').map(({ source }) => source),

@@ -1,6 +1,7 @@
 // Hands over from one mesh agent to another without losing a connection, for example after an upgrade.
-// Guarantees: this process starts the next one, which listens on the same sockets before this one stops accepting; if the next one does not
-// serve in time, it is ended, and this one continues; the admin socket reports both until this one has ended.
+// Guarantees: this process starts the next one, which listens on the same sockets before this one stops accepting; if
+// the next one does not serve in time, it is ended, and this one continues; the admin socket reports both until this
+// one has ended.
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { Clock, Launch } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -22,7 +23,10 @@ export interface Serving extends AdminAnswers {
   hasBegun(): Promise<boolean>;
   /** Ignores configuration changes while the next process starts. */
   hold(isHeld: boolean): Promise<void>;
-  /** Leaves new connections to the next process. Open ones close within this time; resolves when the last one has closed. */
+  /**
+   * Leaves new connections to the next process. Open ones close within this time; resolves when the last one has
+   * closed.
+   */
   leave(withinMs: number): Promise<void>;
   stop(): Promise<void>;
   /** Returns the listening socket of this process, or of the worker with this number. */
@@ -69,7 +73,10 @@ export class Handover implements AdminAnswers {
     return this.#replaced.promise;
   }
 
-  /** Returns whether another process takes over, if it starts within this time. After each one that fails, waits as long for the next. */
+  /**
+   * Returns whether another process takes over, if it starts within this time. After each one that fails, waits as long
+   * for the next.
+   */
   async isReplacedSoon(withinMs: number): Promise<boolean> {
     for (;;) {
       await Promise.race([this.#asked.promise, this.#clock.sleep(withinMs)]);
@@ -84,7 +91,10 @@ export class Handover implements AdminAnswers {
     this.#seenBefore = (await askPrevious<CallView[]>('seenCalls')) ?? [];
   }
 
-  /** Starts the next process. Throws PhotonError if it does not serve in time: then it was ended, and nothing has changed. */
+  /**
+   * Starts the next process. Throws PhotonError if it does not serve in time: then it was ended, and nothing has
+   * changed.
+   */
   handOver(launch: Launch): Promise<{ pid: number }> {
     this.#asked.resolve();
     this.#next ??= this.#begin(launch).catch((thrown: unknown) => {
@@ -169,7 +179,10 @@ export class Handover implements AdminAnswers {
   }
 }
 
-/** Lists the services and instances that only the previous process serves: an older program may not understand a newer configuration. */
+/**
+ * Lists the services and instances that only the previous process serves: an older program may not understand a newer
+ * configuration.
+ */
 function missingIn(next: readonly ServedService[], previous: readonly ServedService[]): string[] {
   const served = new Map(next.filter((one) => one.config_digest !== '').map((one) => [one.service, one.instances]));
   return previous.flatMap(({ service, config_digest, instances }) => {

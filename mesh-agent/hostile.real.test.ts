@@ -1,5 +1,5 @@
-// Hostile input on every port of the real program: other callers are served, memory and descriptors stay limited, and the program survives.
-// `make soak-mesh` runs it for ten minutes, with a new seed.
+// Hostile input on every port of the real program: other callers are served, memory and descriptors stay limited, and
+// the program survives. `make soak-mesh` runs it for ten minutes, with a new seed.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -88,7 +88,12 @@ async function callEcho(): Promise<string> {
 
 /** With its own handshake. */
 async function callDirectly(): Promise<string> {
-  const socket = connectTls({ port: doors.mesh, host: '127.0.0.1', secureContext: stranger, rejectUnauthorized: false });
+  const socket = connectTls({
+    port: doors.mesh,
+    host: '127.0.0.1',
+    secureContext: stranger,
+    rejectUnauthorized: false,
+  });
   socket.write('GET / HTTP/1.1\r\nHost: web\r\nConnection: close\r\n\r\n');
   return /ok$/.exec((await socket.toArray()).join(''))?.[0] ?? 'no response';
 }
@@ -128,7 +133,9 @@ describe('hostile input', () => {
   it('5,000 idle connections', async () => {
     const before = program.descriptors();
     const idle = Array.from({ length: 5000 }, (_, at) => open(at % 10 === 0 ? doors.control : doors.mesh));
-    await Promise.all(idle.map((socket) => new Promise((resolve) => socket.once('connect', resolve).once('close', resolve))));
+    await Promise.all(
+      idle.map((socket) => new Promise((resolve) => socket.once('connect', resolve).once('close', resolve))),
+    );
     await unharmed();
     for (const socket of idle) socket.destroy();
     await waitFor('the descriptors to be released', () => program.descriptors() < before + 50);

@@ -74,14 +74,17 @@ function call(options: {
 }): Promise<{ res: IncomingMessage; body: string }> {
   return new Promise((resolve, reject) => {
     const { path = 'http://creditservice/v1', method = 'GET', headers = {}, body, host = 'creditservice' } = options;
-    const req = request({ host: '127.0.0.1', port: control, method, path, headers: { host, ...headers }, agent: false }, (res) => {
-      let text = '';
-      res.on('data', (chunk: Buffer) => {
-        text += chunk.toString();
-      });
-      res.on('end', () => resolve({ res, body: text }));
-      res.on('error', reject);
-    });
+    const req = request(
+      { host: '127.0.0.1', port: control, method, path, headers: { host, ...headers }, agent: false },
+      (res) => {
+        let text = '';
+        res.on('data', (chunk: Buffer) => {
+          text += chunk.toString();
+        });
+        res.on('end', () => resolve({ res, body: text }));
+        res.on('error', reject);
+      },
+    );
     req.on('error', reject);
     req.end(body);
   });
@@ -106,7 +109,11 @@ describe('names', () => {
       const { res, body } = await call(options);
       assert.equal(res.statusCode, 200, body);
       const host =
-        what === 'header' ? 'creditservice' : (options.path ?? '').startsWith('http') ? new URL(options.path ?? '').host : options.host;
+        what === 'header'
+          ? 'creditservice'
+          : (options.path ?? '').startsWith('http')
+            ? new URL(options.path ?? '').host
+            : options.host;
       const expectedHost = what.includes('port') ? 'creditservice.mesh:80' : host;
       assert.equal(body, `/v1?x=1 ${expectedHost} spiffe://photoncloud/demo/service/apigateway undefined`);
     });
@@ -135,7 +142,10 @@ describe('requests that a proxy must refuse', () => {
       'POST http://creditservice/ HTTP/1.1\r\nHost: creditservice\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nx y: 1\r\n\r\n',
     ],
     ['not HTTP at all', 'hello there\r\n\r\n'],
-    ['user information in the target', 'GET http://a@creditservice/ HTTP/1.1\r\nHost: creditservice\r\nConnection: close\r\n\r\n'],
+    [
+      'user information in the target',
+      'GET http://a@creditservice/ HTTP/1.1\r\nHost: creditservice\r\nConnection: close\r\n\r\n',
+    ],
     ['https in the target', 'GET https://creditservice/ HTTP/1.1\r\nHost: creditservice\r\nConnection: close\r\n\r\n'],
   ];
   for (const [what, text] of bad) {
@@ -170,7 +180,8 @@ describe('fields', () => {
       ['x-photoncloud-peer'],
     );
     assert.ok(!answer.includes('evil'));
-    for (const gone of ['x-hop', 'proxy-authorization', 'x-photoncloud-service']) assert.ok(!names.includes(gone), gone);
+    for (const gone of ['x-hop', 'proxy-authorization', 'x-photoncloud-service'])
+      assert.ok(!names.includes(gone), gone);
     assert.ok(names.includes('x-stays'));
   });
 
@@ -275,7 +286,13 @@ describe('1xx, upgrades and streams', () => {
     };
     const res = await new Promise<IncomingMessage>((resolve, reject) => {
       request(
-        { host: '127.0.0.1', port: control, path: 'http://creditservice/', headers: { host: 'creditservice' }, agent: false },
+        {
+          host: '127.0.0.1',
+          port: control,
+          path: 'http://creditservice/',
+          headers: { host: 'creditservice' },
+          agent: false,
+        },
         resolve,
       )
         .on('error', reject)
@@ -303,7 +320,13 @@ describe('1xx, upgrades and streams', () => {
     };
     const res = await new Promise<IncomingMessage>((resolve) => {
       request(
-        { host: '127.0.0.1', port: control, path: 'http://creditservice/', headers: { host: 'creditservice' }, agent: false },
+        {
+          host: '127.0.0.1',
+          port: control,
+          path: 'http://creditservice/',
+          headers: { host: 'creditservice' },
+          agent: false,
+        },
         resolve,
       ).end();
     });
@@ -357,7 +380,9 @@ describe('1xx, upgrades and streams', () => {
   it('a websocket survives a renewal of both certificates', async () => {
     const server = new WebSocketServer({ noServer: true });
     server.on('connection', (socket) => socket.on('message', (message) => socket.send(message)));
-    app.once('upgrade', (req, socket, head) => server.handleUpgrade(req, socket, head, (one) => void server.emit('connection', one, req)));
+    app.once('upgrade', (req, socket, head) =>
+      server.handleUpgrade(req, socket, head, (one) => void server.emit('connection', one, req)),
+    );
     const socket = new WebSocket(`ws://127.0.0.1:${control}/`, { headers: { host: 'creditservice' } });
     await once(socket, 'open');
     for (const name of ['apigateway', 'creditservice']) {
@@ -420,7 +445,8 @@ describe('broken apps', () => {
     const answered = (body: string): string => `HTTP/1.1 200 OK\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
     let first: Socket | undefined;
     handler = ({ socket }) => {
-      if (first) return void first.write(answered('stray'), () => void barrier().then(() => socket.end(answered('other'))));
+      if (first)
+        return void first.write(answered('stray'), () => void barrier().then(() => socket.end(answered('other'))));
       first = socket;
       socket.write(answered('first') + answered('stray'));
     };

@@ -47,7 +47,9 @@ before(async () => {
   [mesh, etcd] = await Promise.all([Mesh.create(), startEtcd()]);
   [mesh.endpoint = ''] = etcd.endpoints;
   await mesh.policy('all', '*', '*', 'strict', true);
-  const http1: Server = createServer((_req, res) => void pipeline(parts, res.writeHead(200, { 'content-length': size })));
+  const http1: Server = createServer(
+    (_req, res) => void pipeline(parts, res.writeHead(200, { 'content-length': size })),
+  );
   const http2: Server = createHttp2((_req, res) => void pipeline(parts, res.stream));
   for (const [name, server] of Object.entries({ http1, http2 })) {
     await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -105,7 +107,9 @@ test('a large body for a slow reader arrives complete, with limited memory', asy
 
 test('a large body for a slow reader over HTTP/2: the same', async () => {
   const session = connect(`http://127.0.0.1:${control}`);
-  const more = await growthDuring(async () => assert.equal(await count(session.request({ ':authority': 'http2' })), size));
+  const more = await growthDuring(async () =>
+    assert.equal(await count(session.request({ ':authority': 'http2' })), size),
+  );
   session.destroy();
   assert.ok(more < mostMore, `${more} bytes more`);
 });

@@ -58,14 +58,20 @@ const graceMs = 120_000;
 const agentMs = 10_000;
 /** How long connections may continue after another process has taken over; longer than any idle HTTP connection. */
 const leaveMs = 600_000;
-/** The same after a signal. Longer than other sidecars keep idle connections: closing one could lose a request on its way. */
+/**
+ * The same after a signal. Longer than other sidecars keep idle connections: closing one could lose a request on its
+ * way.
+ */
 const leaveAfterSignalMs = defaultLimits.poolIdleMs + 5000;
 const maxWorkers = 64;
 /** Time after a handover until all connections to the previous admin socket are accepted. */
 const acceptedMs = 200;
 
 const leaving = `${leavingTitle}: photoncloud-mesh-agent`;
-/** SIGTERM from an operator means a restart: the agent starts another sidecar. To stop this one for good, the agent sends SIGINT. */
+/**
+ * SIGTERM from an operator means a restart: the agent starts another sidecar. To stop this one for good, the agent
+ * sends SIGINT.
+ */
 let isRestartRequested = false;
 if (process.env['PHOTONCLOUD_PROCESS'] !== undefined) process.once('SIGTERM', () => (isRestartRequested = true));
 
@@ -97,7 +103,9 @@ await runMain({
   },
 });
 
-/** Parses the command line; undefined if it only asks for help or the version. Throws PhotonError `invalid_argument`. */
+/**
+ * Parses the command line; undefined if it only asks for help or the version. Throws PhotonError `invalid_argument`.
+ */
 function readSettings(args: string[]): Settings | undefined {
   const text = { type: 'string' } as const;
   const options = {
@@ -125,10 +133,13 @@ function readSettings(args: string[]): Settings | undefined {
     process.stdout.write(`${version}\n`);
     return undefined;
   }
-  if (values.config === undefined) throw new PhotonError('invalid_argument', '--config is missing', { expected: 'a file or a directory' });
+  if (values.config === undefined)
+    throw new PhotonError('invalid_argument', '--config is missing', { expected: 'a file or a directory' });
   const admin = values.admin;
   if (admin !== undefined && !admin.startsWith('unix:/')) {
-    throw new PhotonError('invalid_argument', `--admin is ${JSON.stringify(admin)}`, { expected: 'unix: and an absolute path' });
+    throw new PhotonError('invalid_argument', `--admin is ${JSON.stringify(admin)}`, {
+      expected: 'unix: and an absolute path',
+    });
   }
   return {
     config: values.config,
@@ -166,13 +177,17 @@ function oneOf<T extends string>(flag: string, value: string | undefined, allowe
 function workersOf(value = '1'): number {
   const count = Number(value);
   if (Number.isInteger(count) && count >= 1 && count <= maxWorkers) return count;
-  throw new PhotonError('invalid_argument', `--workers is ${JSON.stringify(value)}`, { expected: `a number from 1 to ${maxWorkers}` });
+  throw new PhotonError('invalid_argument', `--workers is ${JSON.stringify(value)}`, {
+    expected: `a number from 1 to ${maxWorkers}`,
+  });
 }
 
 function namesOf(port: string | undefined, range: string | undefined): NamesConfig | undefined {
   if (port === undefined && range === undefined) return undefined;
   if (port === undefined || range === undefined)
-    throw new PhotonError('invalid_argument', '--names-port and --service-range need each other', { expected: 'both, or none' });
+    throw new PhotonError('invalid_argument', '--names-port and --service-range need each other', {
+      expected: 'both, or none',
+    });
   const number = Number(port);
   if (!Number.isInteger(number) || number < 1 || number > 65_535)
     throw new PhotonError('invalid_argument', `--names-port is ${JSON.stringify(port)}`, { expected: 'a port number' });
@@ -185,7 +200,8 @@ async function serve(settings: Settings, signal: AbortSignal): Promise<void> {
   const { serving, registry } = settings.workers > 1 ? createWorkers(settings, log) : createAgent(settings, log);
   const succession = new Handover(serving, systemClock);
   takeOverFrom(listeningBefore);
-  const show = (): Promise<StatusServers> => serveStatus(settings, succession, { registry, log, unready: () => serving.unready() });
+  const show = (): Promise<StatusServers> =>
+    serveStatus(settings, succession, { registry, log, unready: () => serving.unready() });
   // First, as an address or socket in use must be found before any connection is accepted.
   const first = takesOver ? undefined : await show();
   await serving.start();
@@ -199,9 +215,17 @@ async function serve(settings: Settings, signal: AbortSignal): Promise<void> {
   await status.close();
 }
 
-/** Takes over from the previous process. Throws PhotonError if that knows more, as the store is unreachable: then it continues. */
-async function takeOver(serving: Serving, succession: Handover, show: () => Promise<StatusServers>): Promise<StatusServers> {
-  if (!(await serving.hasBegun())) throw new PhotonError('store_unreachable', 'policies are not loaded from the store yet');
+/**
+ * Takes over from the previous process. Throws PhotonError if that knows more, as the store is unreachable: then it
+ * continues.
+ */
+async function takeOver(
+  serving: Serving,
+  succession: Handover,
+  show: () => Promise<StatusServers>,
+): Promise<StatusServers> {
+  if (!(await serving.hasBegun()))
+    throw new PhotonError('store_unreachable', 'policies are not loaded from the store yet');
   const status = await show();
   await succession.takeOver();
   return status;
@@ -216,13 +240,18 @@ async function leave(serving: Serving, status: StatusServers, withinMs: number, 
   await Promise.race([serving.leave(withinMs), systemClock.sleep(withinMs)]);
 }
 
-/** Asks to be replaced, and returns whether it was: the node's agent reads the new title, and starts another sidecar. */
+/**
+ * Asks to be replaced, and returns whether it was: the node's agent reads the new title, and starts another sidecar.
+ */
 function isReplaced(succession: Handover): Promise<boolean> {
   process.title = leaving;
   return succession.isReplacedSoon(agentMs);
 }
 
-function createWorkers({ workers: count }: Settings, log: Log): { serving: Serving; registry: ServeOptions['registry'] } {
+function createWorkers(
+  { workers: count }: Settings,
+  log: Log,
+): { serving: Serving; registry: ServeOptions['registry'] } {
   const serving = new Workers({ count, log, clock: systemClock });
   return { serving, registry: { metrics: () => serving.metrics(), contentType: Registry.PROMETHEUS_CONTENT_TYPE } };
 }
@@ -271,8 +300,10 @@ async function serveStatus(
   const { admin: path, healthListen: listen } = settings;
   const admin = path === undefined ? undefined : await serveAdmin(path, succession);
   // The fixed name lets the next process keep a port that the kernel chose.
-  const start: typeof startListening = (server, at, details) => listenAt(server, at, { ...details, where: `health ${listen}` });
-  const health = listen === undefined ? undefined : await serveHealth({ ...rest, listen, start, unhealthy: () => undefined });
+  const start: typeof startListening = (server, at, details) =>
+    listenAt(server, at, { ...details, where: `health ${listen}` });
+  const health =
+    listen === undefined ? undefined : await serveHealth({ ...rest, listen, start, unhealthy: () => undefined });
   return { close: async () => void (await Promise.all([admin?.close(), health?.close()])) };
 }
 
@@ -285,5 +316,9 @@ async function openStore(
 ): Promise<Store> {
   const { openEtcd } = await import('#store/etcd/client.ts');
   const tls = new TlsPin(pinDir, cluster.cluster_id);
-  return openEtcd({ ...storeOptions(cluster.chainfire_endpoint, cluster, tls), ...follow, ...logContact(log, follow.currentEndpoints) });
+  return openEtcd({
+    ...storeOptions(cluster.chainfire_endpoint, cluster, tls),
+    ...follow,
+    ...logContact(log, follow.currentEndpoints),
+  });
 }

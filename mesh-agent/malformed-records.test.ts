@@ -64,7 +64,8 @@ for (const [record, key] of Object.entries(records)) {
       await answered(control, ids, 'whole');
       const whole = (await mesh.store.get(key)).kv?.value ?? '';
       for (const [kind, text] of Object.entries(garbage)) {
-        const reported = (): boolean => mesh.logLines.some(({ level, key: where }) => level === 'warn' && where === key);
+        const reported = (): boolean =>
+          mesh.logLines.some(({ level, key: where }) => level === 'warn' && where === key);
         mesh.logLines.length = 0;
         await mesh.put(key, text);
         if (record !== 'meta') await waitFor(`a log line about ${kind}`, reported);

@@ -26,11 +26,23 @@ key_path = "/k"
 
 describe('configuration', () => {
   it('accepts the single form, several instances, one endpoint or a list', () => {
-    const single = parseServiceConfig(`[service]\nname = "iam"\napp_addr = "127.0.0.1:1"\nmesh_bind_addr = "[::1]:2"\n${base}`, 'iam.toml');
+    const single = parseServiceConfig(
+      `[service]\nname = "iam"\napp_addr = "127.0.0.1:1"\nmesh_bind_addr = "[::1]:2"\n${base}`,
+      'iam.toml',
+    );
     assert.deepEqual(single.instances, [
-      { id: 'iam', protocol: 'tcp', app: { host: '127.0.0.1', port: 1 }, bind: { host: '::1', port: 2 }, draining: false },
+      {
+        id: 'iam',
+        protocol: 'tcp',
+        app: { host: '127.0.0.1', port: 1 },
+        bind: { host: '::1', port: 2 },
+        draining: false,
+      },
     ]);
-    assert.deepEqual([single.mode, single.protocol, single.cluster.chainfire_endpoint], ['auto', 'tcp', ['http://127.0.0.1:2379']]);
+    assert.deepEqual(
+      [single.mode, single.protocol, single.cluster.chainfire_endpoint],
+      ['auto', 'tcp', ['http://127.0.0.1:2379']],
+    );
     assert.match(single.digest, /^[0-9a-f]{64}$/);
   });
 
@@ -41,7 +53,9 @@ describe('configuration', () => {
         'db.toml',
       ).instances.map(({ draining, drainUntil }) => [draining, drainUntil]);
     assert.deepEqual(instances(''), [[true, undefined]]);
-    assert.deepEqual(instances('drain_until = "2026-01-01T00:00:30.500Z"\n'), [[true, Date.UTC(2026, 0, 1, 0, 0, 30, 500)]]);
+    assert.deepEqual(instances('drain_until = "2026-01-01T00:00:30.500Z"\n'), [
+      [true, Date.UTC(2026, 0, 1, 0, 0, 30, 500)],
+    ]);
     assert.throws(() => instances('drain_until = "soon"\n'), /\$\.instance\[0\]\.drain_until: found "soon"/);
   });
 
@@ -51,14 +65,22 @@ describe('configuration', () => {
       `[service]\nname = "iam"\ncontrl_addr = "127.0.0.1:1"\n${base}`,
       /\$\.service\.contrl_addr: unknown key; did you mean control_addr/,
     ],
-    ['an address without a port', `[service]\nname = "iam"\ncontrol_addr = "127.0.0.1"\n${base}`, /\$\.service\.control_addr/],
+    [
+      'an address without a port',
+      `[service]\nname = "iam"\ncontrol_addr = "127.0.0.1"\n${base}`,
+      /\$\.service\.control_addr/,
+    ],
     [
       'a host name instead of an address',
       `[service]\nname = "iam"\ncontrol_addr = "localhost:1"\n${base}`,
       /\$\.service\.control_addr: found "localhost:1"; expected an IP address/,
     ],
     ['port 0', `[service]\nname = "iam"\ncontrol_addr = "127.0.0.1:0"\n${base}`, /\$\.service\.control_addr/],
-    ['an invalid subnet', `[service]\nname = "iam"\ncontrol_allow = ["10.0.0.0/33"]\n${base}`, /\$\.service\.control_allow\[0\]/],
+    [
+      'an invalid subnet',
+      `[service]\nname = "iam"\ncontrol_allow = ["10.0.0.0/33"]\n${base}`,
+      /\$\.service\.control_allow\[0\]/,
+    ],
     [
       'a duplicate address',
       `[service]\nname = "iam"\ncontrol_addr = "127.0.0.1:1"\n[[upstream]]\nservice = "a"\nbind = "127.0.0.1:1"\n${base}`,
@@ -69,33 +91,44 @@ describe('configuration', () => {
       `[service]\nname = "iam"\napp_addr = "127.0.0.1:1"\n${base}`,
       /app_addr and mesh_bind_addr need each other/,
     ],
-    ['no identity', `[service]\nname = "iam"\n${base.split('ca_cert_path')[0]}`, /\$\.mtls: mode auto needs an identity/],
+    [
+      'no identity',
+      `[service]\nname = "iam"\n${base.split('ca_cert_path')[0]}`,
+      /\$\.mtls: mode auto needs an identity/,
+    ],
     ['invalid TOML', '[service', /iam\.toml:1/],
   ];
   for (const [what, text, message] of bad) {
     it(`refuses ${what}, with file and path`, () => {
       assert.throws(
         () => parseServiceConfig(text, 'iam.toml'),
-        (error: PhotonError) => error.code === 'invalid_config' && error.exitCode === 2 && message.test(error.explain()),
+        (error: PhotonError) =>
+          error.code === 'invalid_config' && error.exitCode === 2 && message.test(error.explain()),
       );
     });
   }
 });
 
 describe('names', () => {
-  const scope = (clusterId: string, own: Record<string, string> = {}): HostScope => ({ clusterId, own: new Map(Object.entries(own)) });
+  const scope = (clusterId: string, own: Record<string, string> = {}): HostScope => ({
+    clusterId,
+    own: new Map(Object.entries(own)),
+  });
 
   it('prefers those of the own stack', () => {
     const shop = scope('demo', { db: 'shop-db', 'realtime-dev.shop': 'shop-realtime' });
-    for (const name of ['db', 'DB.mesh', 'db.demo.mesh', 'db.']) assert.equal(serviceOfHost(name, shop), 'shop-db', name);
-    for (const name of ['realtime_dev.shop', 'realtime-dev.shop.mesh']) assert.equal(serviceOfHost(name, shop), 'shop-realtime', name);
+    for (const name of ['db', 'DB.mesh', 'db.demo.mesh', 'db.'])
+      assert.equal(serviceOfHost(name, shop), 'shop-db', name);
+    for (const name of ['realtime_dev.shop', 'realtime-dev.shop.mesh'])
+      assert.equal(serviceOfHost(name, shop), 'shop-realtime', name);
     assert.equal(serviceOfHost('shop-db', shop), 'shop-db');
     assert.equal(serviceOfHost('cache', shop), 'cache');
     assert.deepEqual(connectTarget('db:5432', shop), { service: 'shop-db', port: 5432 });
   });
 
   it('accepts only names of this cluster', () => {
-    for (const name of ['iam', 'IAM', 'iam.', 'iam.mesh', 'iam.demo.mesh']) assert.equal(serviceOfHost(name, scope('demo')), 'iam', name);
+    for (const name of ['iam', 'IAM', 'iam.', 'iam.mesh', 'iam.demo.mesh'])
+      assert.equal(serviceOfHost(name, scope('demo')), 'iam', name);
     for (const name of ['', 'iam.other.mesh', 'iam.local', '127.0.0.1', '-iam', 'a b', '.mesh', 'iam..mesh'])
       assert.equal(serviceOfHost(name, scope('demo')), undefined, name);
     // A cluster and a service may both have the name mesh.
@@ -160,7 +193,8 @@ describe('detection', () => {
     await once(ended.resume().end(), 'end');
     await once(destroyed.destroy(), 'close');
     // The clock never advances, so the time limit cannot end the wait.
-    for (const stream of [ended, destroyed]) assert.equal(await detect(new SimulatedClock(), stream, 300_000), 'closed');
+    for (const stream of [ended, destroyed])
+      assert.equal(await detect(new SimulatedClock(), stream, 300_000), 'closed');
   });
 });
 

@@ -1,5 +1,5 @@
-// Common programs through the mesh: HTTP clients and load generators, apps that read their proxy from the environment, and databases behind
-// a fixed port. (gRPC and websockets: responses.test.ts.)
+// Common programs through the mesh: HTTP clients and load generators, apps that read their proxy from the environment,
+// and databases behind a fixed port. (gRPC and websockets: responses.test.ts.)
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readdirSync, writeFileSync } from 'node:fs';
@@ -42,7 +42,9 @@ async function startApps(): Promise<void> {
     req.on('data', (bytes: Buffer) => {
       size += bytes.length;
     });
-    req.on('end', () => res.end(`${req.method} ${req.url} ${size} from ${String(req.headers['x-photoncloud-peer'])}\n`));
+    req.on('end', () =>
+      res.end(`${req.method} ${req.url} ${size} from ${String(req.headers['x-photoncloud-peer'])}\n`),
+    );
   });
   const web2 = createHttp2Server((req, res) => void res.end(`HTTP/${req.httpVersion} ${req.url}\n`));
   for (const [name, server] of Object.entries({ web, web2 } satisfies Record<string, Server>)) {
@@ -56,14 +58,26 @@ async function startApps(): Promise<void> {
 async function startRedis(): Promise<void> {
   const port = await freePort();
   // With a title of its own, the process could not be found by its directory.
-  const args = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', '--set-proc-title', 'no', '--dir', scratch.dir];
+  const args = [
+    '--port',
+    String(port),
+    '--bind',
+    '127.0.0.1',
+    '--save',
+    '',
+    '--set-proc-title',
+    'no',
+    '--dir',
+    scratch.dir,
+  ];
   startProgram(scratch, { name: 'redis', command: 'redis-server', args, logFile: join(scratch.dir, 'redis.log') });
   await serve('redis', 'tcp', port);
   await waitFor('redis', () => run('redis-cli', ['-p', String(port), 'ping']).catch(() => undefined));
 }
 
 /** PostgreSQL refuses to run as root. */
-const asPostgres = process.getuid?.() === 0 ? ['setpriv', '--reuid=postgres', '--regid=postgres', '--clear-groups'] : ['env'];
+const asPostgres =
+  process.getuid?.() === 0 ? ['setpriv', '--reuid=postgres', '--regid=postgres', '--clear-groups'] : ['env'];
 
 async function startPostgres(): Promise<void> {
   const port = await freePort();
@@ -72,8 +86,21 @@ async function startPostgres(): Promise<void> {
   const data = join(scratch.dir, 'postgres');
   await run('install', ['-d', '-m', '700', ...(asPostgres.length > 1 ? ['-o', 'postgres'] : []), data]);
   const [command = '', ...user] = asPostgres;
-  await run(command, [...user, join(programs, 'initdb'), '-D', data, '-U', 'tester', '-A', 'trust', '--no-sync', '--no-locale']);
-  const settings = [`port=${port}`, 'listen_addresses=127.0.0.1', 'unix_socket_directories=', 'fsync=off'].flatMap((one) => ['-c', one]);
+  await run(command, [
+    ...user,
+    join(programs, 'initdb'),
+    '-D',
+    data,
+    '-U',
+    'tester',
+    '-A',
+    'trust',
+    '--no-sync',
+    '--no-locale',
+  ]);
+  const settings = [`port=${port}`, 'listen_addresses=127.0.0.1', 'unix_socket_directories=', 'fsync=off'].flatMap(
+    (one) => ['-c', one],
+  );
   const args = [...user, join(programs, 'postgres'), '-D', data, ...settings];
   const server = startProgram(scratch, { name: 'postgres', command, args, logFile: join(scratch.dir, 'postgres.log') });
   // A killed server would leave shared memory behind.
@@ -82,7 +109,19 @@ async function startPostgres(): Promise<void> {
   await waitFor('postgres', () => run('psql', [...database(port), '-c', 'select 1']).catch(() => undefined));
 }
 
-const database = (port: number): string[] => ['-h', '127.0.0.1', '-p', String(port), '-U', 'tester', '-d', 'postgres', '-X', '-A', '-t'];
+const database = (port: number): string[] => [
+  '-h',
+  '127.0.0.1',
+  '-p',
+  String(port),
+  '-U',
+  'tester',
+  '-d',
+  'postgres',
+  '-X',
+  '-A',
+  '-t',
+];
 
 before(async () => {
   [mesh, scratch] = await Promise.all([Mesh.create(), createScratch('programs')]);
@@ -90,7 +129,11 @@ before(async () => {
   await mesh.policy('all', '*', '*', 'strict', true);
   await Promise.all([startApps(), startRedis(), startPostgres()]);
   await mesh.placeIdentity('front');
-  await mesh.place({ name: 'front', control, upstreams: Object.entries(upstreams).map(([service, port]) => ({ service, port })) });
+  await mesh.place({
+    name: 'front',
+    control,
+    upstreams: Object.entries(upstreams).map(([service, port]) => ({ service, port })),
+  });
   await mesh.start();
 });
 
@@ -107,17 +150,26 @@ describe('through the control port', { concurrency: true }, () => {
   });
 
   it('curl through a tunnel', async () => {
-    assert.equal(await run('curl', ['-sS', '--proxytunnel', '--proxy', proxy(), 'http://web/a']).then((text) => text), `GET /a 0 ${from}`);
+    assert.equal(
+      await run('curl', ['-sS', '--proxytunnel', '--proxy', proxy(), 'http://web/a']).then((text) => text),
+      `GET /a 0 ${from}`,
+    );
   });
 
   it('curl, which first asks whether a large body is accepted', async () => {
     const file = join(mesh.dir, 'large');
     writeFileSync(file, Buffer.alloc(20_000_000, 'large'));
-    assert.equal(await run('curl', ['-sS', '-T', file, 'http://web/put'], { http_proxy: proxy() }), `PUT /put 20000000 ${from}`);
+    assert.equal(
+      await run('curl', ['-sS', '-T', file, 'http://web/put'], { http_proxy: proxy() }),
+      `PUT /put 20000000 ${from}`,
+    );
   });
 
   it('curl --http2-prior-knowledge', async () => {
-    assert.equal(await run('curl', ['-sS', '--http2-prior-knowledge', '-H', 'Host: web2', `${proxy()}/a`]), 'HTTP/2.0 /a\n');
+    assert.equal(
+      await run('curl', ['-sS', '--http2-prior-knowledge', '-H', 'Host: web2', `${proxy()}/a`]),
+      'HTTP/2.0 /a\n',
+    );
   });
 
   it('curl over HTTP/2 to an app without HTTP/2: an error at once', async () => {
@@ -130,13 +182,34 @@ describe('through the control port', { concurrency: true }, () => {
   });
 
   it('h2load: no request fails', async () => {
-    const text = await run('h2load', ['-n', '3000', '-c', '10', '-m', '20', `--connect-to=127.0.0.1:${control}`, 'http://web2/a']);
+    const text = await run('h2load', [
+      '-n',
+      '3000',
+      '-c',
+      '10',
+      '-m',
+      '20',
+      `--connect-to=127.0.0.1:${control}`,
+      'http://web2/a',
+    ]);
     assert.match(text, /3000 succeeded, 0 failed, 0 errored, 0 timeout/);
   });
 
   it('wrk: no request fails', async () => {
     const text = await waitFor('an answer', async () => {
-      const said = await run('wrk', ['-t', '1', '-c', '32', '-d', '1s', '--timeout', '30s', '-H', 'Host: web', `${proxy()}/a`]);
+      const said = await run('wrk', [
+        '-t',
+        '1',
+        '-c',
+        '32',
+        '-d',
+        '1s',
+        '--timeout',
+        '30s',
+        '-H',
+        'Host: web',
+        `${proxy()}/a`,
+      ]);
       return /[1-9]\d* requests in/.test(said) && said;
     });
     assert.doesNotMatch(text, /Non-2xx|Socket errors/);
@@ -146,7 +219,10 @@ describe('through the control port', { concurrency: true }, () => {
     const program = `
       console.log((await (await fetch('http://web/fetched', { method: 'POST', body: 'four' })).text()).trim());
       require('node:http').get('http://web/got', (res) => res.pipe(process.stdout));`;
-    const text = await run(process.execPath, ['-e', `(async () => {${program}})()`], { HTTP_PROXY: proxy(), NODE_USE_ENV_PROXY: '1' });
+    const text = await run(process.execPath, ['-e', `(async () => {${program}})()`], {
+      HTTP_PROXY: proxy(),
+      NODE_USE_ENV_PROXY: '1',
+    });
     assert.deepEqual(text, `POST /fetched 4 ${from}GET /got 0 ${from}`);
   });
 });
@@ -167,7 +243,10 @@ describe('through a fixed port', { concurrency: true }, () => {
     assert.equal((await run('psql', [...psql, '-c', "select repeat('x', 20000000)"])).trim().length, 20_000_000);
     const rows = join(mesh.dir, 'rows');
     writeFileSync(rows, Array.from({ length: 200_000 }, (_, at) => `${at}\n`).join(''));
-    const copy = ['create table t (a int)', `\\copy t from '${rows}'`, 'select sum(a) from t'].flatMap((one) => ['-c', one]);
+    const copy = ['create table t (a int)', `\\copy t from '${rows}'`, 'select sum(a) from t'].flatMap((one) => [
+      '-c',
+      one,
+    ]);
     assert.match(await run('psql', [...psql, ...copy]), /^19999900000$/m);
     const notify = ['listen news', "notify news, 'heard'"].flatMap((one) => ['-c', one]);
     assert.match(await run('psql', [...psql, ...notify]), /"news" with payload "heard"/);

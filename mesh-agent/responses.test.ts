@@ -1,5 +1,5 @@
-// The client's view of a response, for each protocol, each framing, and each fault on the way. Complete responses are complete; truncated
-// ones are failures in the form of the protocol.
+// The client's view of a response, for each protocol, each framing, and each fault on the way. Complete responses are
+// complete; truncated ones are failures in the form of the protocol.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, before, describe, it } from 'node:test';
@@ -14,7 +14,9 @@ const clock = new MeshClock();
 /** Until the response begins. */
 const timeoutMs = 4000;
 
-/** A fault and its place: `near` is the wire between client and mesh agent, `far` the wire between mesh agent and app. */
+/**
+ * A fault and its place: `near` is the wire between client and mesh agent, `far` the wire between mesh agent and app.
+ */
 interface Event {
   near?: { requests?: Treatment; answers?: Treatment };
   far?: { requests?: Treatment; answers?: Treatment };
@@ -62,17 +64,38 @@ const rows: Record<string, Row> = {
   'HTTP/2, without a length': { ...http2, framing: 'open', seen: [whole, 'reset 2', 'reset 2', late, whole, whole] },
   'gRPC unary': { client: 'grpcUnary', app: 'grpc', seen: grpcSeen },
   'gRPC streaming': { client: 'grpcStream', app: 'grpc', seen: grpcSeen },
-  'gRPC unary, with the identity of the caller': { client: 'grpcUnary', app: 'grpc', traffic: { peer_id: true }, seen: grpcSeen },
-  'gRPC streaming, with the identity of the caller': { client: 'grpcStream', app: 'grpc', traffic: { peer_id: true }, seen: grpcSeen },
-  'websocket, one frame': { ...websocket, framing: 'sized', seen: [whole, 'close 1006', 'close 1006', late, whole, whole] },
-  'websocket, fragments': { ...websocket, framing: 'chunked', seen: [whole, 'close 1006', 'close 1006', late, whole, whole] },
+  'gRPC unary, with the identity of the caller': {
+    client: 'grpcUnary',
+    app: 'grpc',
+    traffic: { peer_id: true },
+    seen: grpcSeen,
+  },
+  'gRPC streaming, with the identity of the caller': {
+    client: 'grpcStream',
+    app: 'grpc',
+    traffic: { peer_id: true },
+    seen: grpcSeen,
+  },
+  'websocket, one frame': {
+    ...websocket,
+    framing: 'sized',
+    seen: [whole, 'close 1006', 'close 1006', late, whole, whole],
+  },
+  'websocket, fragments': {
+    ...websocket,
+    framing: 'chunked',
+    seen: [whole, 'close 1006', 'close 1006', late, whole, whole],
+  },
   'raw TCP': { client: 'tcp', app: 'tcp', seen: [whole, 'a part', cut, cut, whole, whole] },
 };
 
-const recordProtocol = { http1: 'http', http2: 'http', grpc: 'grpc', websocket: 'http', tcp: 'tcp' } as const satisfies Record<
-  Protocol,
-  Service['protocol']
->;
+const recordProtocol = {
+  http1: 'http',
+  http2: 'http',
+  grpc: 'grpc',
+  websocket: 'http',
+  tcp: 'tcp',
+} as const satisfies Record<Protocol, Service['protocol']>;
 
 let mesh: Mesh;
 /** The wires of each row. */

@@ -1,6 +1,6 @@
 // One service of the node: its inbound ports, control port, fixed upstream ports and identity.
-// Guarantees: a configuration change affects only what changed, and closes no other connection; a port that cannot be opened is reported as
-// a problem and retried; an invalid certificate leaves the previous one in use.
+// Guarantees: a configuration change affects only what changed, and closes no other connection; a port that cannot be
+// opened is reported as a problem and retried; an invalid certificate leaves the previous one in use.
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
@@ -25,7 +25,13 @@ import { anyService, namedSources } from '#plan/network/policies/policy-order.ts
 import type { Refusals } from '#plan/network/policies/refusal-counts.ts';
 import { AccessLog, type AccessLogMode } from './telemetry/access-log.ts';
 import { Calls } from './outbound/router.ts';
-import { formatAddress, type IdentityFiles, inboundName, type LocalAddress, type ServiceConfig } from './config/config.ts';
+import {
+  formatAddress,
+  type IdentityFiles,
+  inboundName,
+  type LocalAddress,
+  type ServiceConfig,
+} from './config/config.ts';
 import type { Discovery } from './discovery/discovery.ts';
 import { type Identity, type IdentityText, loadIdentity, readIdentity } from './config/identity.ts';
 import { Inbound } from './inbound/listener.ts';
@@ -123,13 +129,23 @@ export class MeshService {
     this.#accessLog = new AccessLog(this.#log, ports.accessLog, ports.random);
     this.#client = ports.clients.of(config.name);
     const shared = { ...ports, service: config.name, clusterId, log: this.#log };
-    this.#calls = new Calls({ ...shared, environment, nodeId, identity: () => this.#identity, settings, ownHosts: () => this.#ownHosts() });
+    this.#calls = new Calls({
+      ...shared,
+      environment,
+      nodeId,
+      identity: () => this.#identity,
+      settings,
+      ownHosts: () => this.#ownHosts(),
+    });
     const stackNames = (): StackNames | Promise<StackNames> => this.#currentNames() ?? this.#loadedNames();
     const stackOf = (target: string): string | undefined => ports.discovery.target(target)?.stack;
     const outboundOf = (client: Client): Outbound =>
       new Outbound({ ...shared, stackNames, stackOf, client, calls: this.#calls, accessLog: this.#accessLog });
     this.#outbound = outboundOf(this.#client);
-    this.#streams = new Streams({ ...shared, outboundFor: (route) => outboundOf(ports.clients.of(`${config.name} ${route}`)) });
+    this.#streams = new Streams({
+      ...shared,
+      outboundFor: (route) => outboundOf(ports.clients.of(`${config.name} ${route}`)),
+    });
     this.#subscription = ports.discovery.onChange((service) => this.#discovered(service));
   }
 
@@ -150,12 +166,20 @@ export class MeshService {
     return this.#identity?.fingerprintSha256 ?? '';
   }
 
-  /** Lists the instances that can be called: their ports and their apps' upstream ports are open, and policies and record are known. */
+  /**
+   * Lists the instances that can be called: their ports and their apps' upstream ports are open, and policies and
+   * record are known.
+   */
   get accepting(): string[] {
-    return this.#ports.discovery.isKnown && !this.lacksRecord && (this.#identity || !this.#config.identity) ? this.#accepting : [];
+    return this.#ports.discovery.isKnown && !this.lacksRecord && (this.#identity || !this.#config.identity)
+      ? this.#accepting
+      : [];
   }
 
-  /** Checks whether the policies are loaded, but the service's own record is not: until then, it refuses callers without mTLS. */
+  /**
+   * Checks whether the policies are loaded, but the service's own record is not: until then, it refuses callers without
+   * mTLS.
+   */
   get lacksRecord(): boolean {
     const { discovery } = this.#ports;
     return discovery.isKnown && discovery.target(this.#config.name)?.known === false;
@@ -177,7 +201,9 @@ export class MeshService {
 
   /** Lists the instances that are in a subset. */
   subsets(): [instance: string, subset: string][] {
-    return [...this.#checks].flatMap(([id, { membership }]): [string, string][] => (membership ? [[id, subsetIn(membership)]] : []));
+    return [...this.#checks].flatMap(([id, { membership }]): [string, string][] =>
+      membership ? [[id, subsetIn(membership)]] : [],
+    );
   }
 
   /** Returns the inbound ports of an instance, or of all instances. */
@@ -196,7 +222,9 @@ export class MeshService {
         transport,
         ...rest,
       })),
-      ...this.#calls.live().map(({ endpoint, ...rest }) => ({ source: name, side: 'outbound' as const, remote: endpoint, ...rest })),
+      ...this.#calls
+        .live()
+        .map(({ endpoint, ...rest }) => ({ source: name, side: 'outbound' as const, remote: endpoint, ...rest })),
     ];
   }
 
@@ -207,20 +235,24 @@ export class MeshService {
   /** Returns how calls from and to this service are secured. */
   pairs(): PairView[] {
     const query = this.#policyQuery();
-    const neighbours = [...this.#ports.discovery.networks().keys()].filter((one) => commonNetwork(query.networksOf, one, query.target));
-    const inbound = [...new Set([anyService, ...namedSources(query, () => true), ...neighbours])].map((source): PairView => {
-      const { accepts, rule } = resolvePolicy({ ...query, source });
-      const access = decideAccess(query, source === anyService ? undefined : source);
-      return {
-        source,
-        target: query.target,
-        side: 'inbound',
-        transports: [...accepts],
-        rule: describeRule(rule),
-        access: access.allowed ? 'allow' : 'deny',
-        access_rule: describeAccess(access.rule),
-      };
-    });
+    const neighbours = [...this.#ports.discovery.networks().keys()].filter((one) =>
+      commonNetwork(query.networksOf, one, query.target),
+    );
+    const inbound = [...new Set([anyService, ...namedSources(query, () => true), ...neighbours])].map(
+      (source): PairView => {
+        const { accepts, rule } = resolvePolicy({ ...query, source });
+        const access = decideAccess(query, source === anyService ? undefined : source);
+        return {
+          source,
+          target: query.target,
+          side: 'inbound',
+          transports: [...accepts],
+          rule: describeRule(rule),
+          access: access.allowed ? 'allow' : 'deny',
+          access_rule: describeAccess(access.rule),
+        };
+      },
+    );
     return [...(this.#config.instances.length > 0 ? inbound : []), ...this.#calls.pairs()];
   }
 
@@ -241,7 +273,10 @@ export class MeshService {
     this.#recheck();
   }
 
-  /** Starts the checks of new instances. A process that takes over waits for them: until then it would end the calls of its callers. */
+  /**
+   * Starts the checks of new instances. A process that takes over waits for them: until then it would end the calls of
+   * its callers.
+   */
   async #checkSubsets(): Promise<void> {
     for (const { id, subsets } of this.#config.instances) {
       if (!subsets || this.#checks.has(id)) continue;
@@ -249,9 +284,13 @@ export class MeshService {
         for (const inbound of this.#reaching) if (inbound.instanceId === id) inbound.subsetChecked();
       };
       const ports = () => this.#config.instances.filter((one) => one.id === id);
-      this.#checks.set(id, new SubsetChecks({ ...this.#ports, log: this.#log.child({ instance: id }), ports, onChecked }));
+      this.#checks.set(
+        id,
+        new SubsetChecks({ ...this.#ports, log: this.#log.child({ instance: id }), ports, onChecked }),
+      );
     }
-    if (this.#ports.takesOver && !this.#unpin) await Promise.all([...this.#checks.values()].map(({ checked }) => checked));
+    if (this.#ports.takesOver && !this.#unpin)
+      await Promise.all([...this.#checks.values()].map(({ checked }) => checked));
   }
 
   #keepChecks(instances: ServiceConfig['instances']): void {
@@ -277,13 +316,20 @@ export class MeshService {
 
   async #loadNames(withinMs: number): Promise<void> {
     const { addresses, discovery } = this.#ports;
-    await Promise.all([discovery.targetKnown(this.#config.name, withinMs), addresses.waitFor(() => addresses.isKnown, withinMs)]);
+    await Promise.all([
+      discovery.targetKnown(this.#config.name, withinMs),
+      addresses.waitFor(() => addresses.isKnown, withinMs),
+    ]);
   }
 
   async #loadedNames(): Promise<StackNames> {
     await this.#loadNames(this.#ports.limits.discoveryMs);
     const names = this.#currentNames();
-    if (!names) throw new CallFailure('discovery_unavailable', `the record of ${this.#config.name} is not loaded from the store yet`);
+    if (!names)
+      throw new CallFailure(
+        'discovery_unavailable',
+        `the record of ${this.#config.name} is not loaded from the store yet`,
+      );
     return names;
   }
 
@@ -305,7 +351,11 @@ export class MeshService {
     try {
       const text = await this.#readIdentity(files);
       if (!text) return false;
-      const identity = loadIdentity(files, text, { clusterId: cluster.cluster_id, service: name, now: this.#ports.clock.now() });
+      const identity = loadIdentity(files, text, {
+        clusterId: cluster.cluster_id,
+        service: name,
+        now: this.#ports.clock.now(),
+      });
       this.#identityProblem = undefined;
       if (identity.version === this.#identity?.version) return false;
       this.#identity = identity;
@@ -328,7 +378,10 @@ export class MeshService {
     return true;
   }
 
-  /** Reads the identity; undefined if its files have not changed since the last check, as loading a certificate leaks native memory. */
+  /**
+   * Reads the identity; undefined if its files have not changed since the last check, as loading a certificate leaks
+   * native memory.
+   */
   async #readIdentity(files: IdentityFiles): Promise<IdentityText | undefined> {
     const checked = this.#checkedIdentity;
     // After a read error, the same files are checked again.
@@ -354,7 +407,8 @@ export class MeshService {
 
   /** Opens no further connections to the apps of other instances than these. Also for a service that closes. */
   keepApps(instances: ServiceConfig['instances']): void {
-    for (const inbound of this.#reaching) if (!instances.some(({ id }) => id === inbound.instanceId)) inbound.forgetApp();
+    for (const inbound of this.#reaching)
+      if (!instances.some(({ id }) => id === inbound.instanceId)) inbound.forgetApp();
     this.#keepChecks(instances);
   }
 
@@ -368,7 +422,11 @@ export class MeshService {
     const { clock } = this.#ports;
     const deadline = clock.after(drainMs, () => this.#calls.abort());
     await this.#listening;
-    await Promise.all([this.#byName.drain(clock, drainMs, () => this.#outbound.closeIdle()), ...stopped, ...this.#stopping]);
+    await Promise.all([
+      this.#byName.drain(clock, drainMs, () => this.#outbound.closeIdle()),
+      ...stopped,
+      ...this.#stopping,
+    ]);
     deadline.cancel();
     this.#subscription.cancel();
     this.#keepChecks([]);
@@ -402,7 +460,8 @@ export class MeshService {
   async #awaitNetworks(caller: Caller): Promise<void> {
     const { discovery, limits } = this.#ports;
     const { name } = this.#config;
-    if (caller.transport !== 'mtls' || caller.source === reservedService || discovery.target(name)?.stack === undefined) return;
+    if (caller.transport !== 'mtls' || caller.source === reservedService || discovery.target(name)?.stack === undefined)
+      return;
     await discovery.networksKnown(caller.source, name, limits.discoveryMs);
   }
 
@@ -452,7 +511,8 @@ export class MeshService {
     for (const { bind, ...called } of upstreams) {
       const service = calledName(called);
       // The mode of a Unix socket's file controls access.
-      const take = (socket: Socket): Promise<void> => this.#outbound.upstream(socket, { service, isChecked: 'path' in bind });
+      const take = (socket: Socket): Promise<void> =>
+        this.#outbound.upstream(socket, { service, isChecked: 'path' in bind });
       want(`upstream ${service}`, bind, () => this.#listenLocal(bind, take));
     }
     for (const [key, { stop }] of this.#listeners) {
@@ -467,7 +527,11 @@ export class MeshService {
       (thrown: unknown) => {
         const error = asPhotonError(thrown);
         const isTaken = (error.cause as NodeJS.ErrnoException | undefined)?.code === 'EADDRINUSE';
-        this.#portProblems.set(key, { message: `${key}: ${error.explain()}`, isInbound, ...(isTaken && { taken: address }) });
+        this.#portProblems.set(key, {
+          message: `${key}: ${error.explain()}`,
+          isInbound,
+          ...(isTaken && { taken: address }),
+        });
         this.#log.error({ err: thrown, listener: key }, 'could not listen; retrying');
       };
     for (const one of instances) {
@@ -487,7 +551,9 @@ export class MeshService {
       }
     }
     const isLocalClosed = [...this.#portProblems.values()].some(({ isInbound }) => !isInbound);
-    const closed = new Set(instances.filter((one) => !this.#inbound.get(inboundName(one))?.listening).map(({ id }) => id));
+    const closed = new Set(
+      instances.filter((one) => !this.#inbound.get(inboundName(one))?.listening).map(({ id }) => id),
+    );
     this.#accepting = isLocalClosed ? [] : [...new Set(instances.map(({ id }) => id))].filter((id) => !closed.has(id));
     this.#retry?.cancel();
     if (this.#portProblems.size > 0 && !this.#closed) this.#listenLater();
@@ -508,7 +574,8 @@ export class MeshService {
       instance,
       identity: this.#identity,
       sendsPeer: () =>
-        protocol === 'http' || (protocol === 'grpc' && (instance.sendsPeer ?? trafficSettingsOf(discovery.target(called) ?? {}).peer_id)),
+        protocol === 'http' ||
+        (protocol === 'grpc' && (instance.sendsPeer ?? trafficSettingsOf(discovery.target(called) ?? {}).peer_id)),
       check: (caller) => this.#check(caller),
       awaitRecords: (caller) => this.#awaitNetworks(caller),
       revoked: () => discovery.revoked(),

@@ -1,5 +1,5 @@
-// Constant load while instances start and stop, policies change and certificates are replaced: no call fails, and the process leaks neither
-// connections nor memory. SOAK_S=600 is the long form.
+// Constant load while instances start and stop, policies change and certificates are replaced: no call fails, and the
+// process leaks neither connections nor memory. SOAK_S=600 is the long form.
 import assert from 'node:assert/strict';
 import { createServer, type Server } from 'node:http';
 import { after, before, test, type TestContext } from 'node:test';
@@ -56,7 +56,10 @@ async function renew(): Promise<void> {
 }
 
 async function place(): Promise<void> {
-  await mesh.place({ name: 'back', instances: instances.map(({ id, app, mesh, draining }) => ({ id, app, mesh, draining })) });
+  await mesh.place({
+    name: 'back',
+    instances: instances.map(({ id, app, mesh, draining }) => ({ id, app, mesh, draining })),
+  });
 }
 
 /** As an agent does it: ready when the sidecar accepts calls for the instance. */
@@ -79,7 +82,9 @@ async function removeOldest(): Promise<void> {
   oldest.draining = true;
   await place();
   const busy = async (): Promise<boolean> => {
-    const { inbound, accepting } = await tell<{ inbound: number; accepting: boolean }>(`/connections?service=back&instance=${oldest.id}`);
+    const { inbound, accepting } = await tell<{ inbound: number; accepting: boolean }>(
+      `/connections?service=back&instance=${oldest.id}`,
+    );
     return accepting || inbound > 0;
   };
   await waitFor(`all connections to ${oldest.id} to close`, async () => !(await busy()));
@@ -104,7 +109,11 @@ test('no call fails, and nothing leaks', async (t: TestContext) => {
     while (!over.signal.aborted) {
       const body = 'x'.repeat((calls % 50) * 1000);
       try {
-        const answer = await callService('back', '/', { mesh: `http://127.0.0.1:${control}`, retries: 0, ...(worker % 2 && { body }) });
+        const answer = await callService('back', '/', {
+          mesh: `http://127.0.0.1:${control}`,
+          retries: 0,
+          ...(worker % 2 && { body }),
+        });
         if ((await answer.text()) !== (worker % 2 ? body : '')) throw new Error('unexpected body');
       } catch (thrown) {
         failures.set(String(thrown), (failures.get(String(thrown)) ?? 0) + 1);

@@ -57,7 +57,9 @@ const children = async (): Promise<number[]> =>
 test('calls are distributed over the processes, and counted together', async () => {
   for (let count = 0; count < 40; count++) assert.equal(await call(), '200 ok');
   const { text } = await ask({ port: program.health }, '/metrics');
-  const counted = text.split('\n').filter((line) => /^photoncloud_mesh_requests_total\{.*target="creditservice".*status="200"/.test(line));
+  const counted = text
+    .split('\n')
+    .filter((line) => /^photoncloud_mesh_requests_total\{.*target="creditservice".*status="200"/.test(line));
   assert.deepEqual([counted.length, counted[0]?.split(' ').at(-1)], [1, '40'], text);
   const view = JSON.parse((await ask(program, '/endpoints?service=creditservice')).text) as EndpointsView;
   assert.equal(view.ways.length, 2, 'both processes have called the app');
@@ -66,13 +68,19 @@ test('calls are distributed over the processes, and counted together', async () 
 test('a killed process is restarted, and calls continue meanwhile', async () => {
   const [first = 0, second] = await children();
   process.kill(first, 'SIGKILL');
-  await waitFor('one process to be left', async () => (await children()).length < 2 || !(await children()).includes(first));
+  await waitFor(
+    'one process to be left',
+    async () => (await children()).length < 2 || !(await children()).includes(first),
+  );
   const agent = new Agent({ keepAlive: false });
   for (let count = 0; count < 20; count++) assert.equal(await call(), '200 ok');
   agent.destroy();
   await waitFor('another process to start', async () => (await children()).length === 2);
   assert.ok((await children()).includes(second ?? 0));
-  await waitFor('all processes to serve again', async () => (await ask({ port: program.health }, '/readyz')).status === 200);
+  await waitFor(
+    'all processes to serve again',
+    async () => (await ask({ port: program.health }, '/readyz')).status === 200,
+  );
 });
 
 test('SIGTERM to the workers alone ends none of them', async () => {

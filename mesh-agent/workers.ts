@@ -1,7 +1,8 @@
-// Runs several processes with the same services on the same ports, to use several cores. The kernel distributes connections among them
-// (SO_REUSEPORT); each has its own copy of the records, its own connections and its own balancing.
-// Guarantees: a service counts as served if every process serves it; an ended process is restarted; if this process ends or is killed, all
-// others end too, after their open streams.
+// Runs several processes with the same services on the same ports, to use several cores. The kernel distributes
+// connections among them (SO_REUSEPORT); each has its own copy of the records, its own connections and its own
+// balancing.
+// Guarantees: a service counts as served if every process serves it; an ended process is restarted; if this process
+// ends or is killed, all others end too, after their open streams.
 import { type ChildProcess, fork } from 'node:child_process';
 import { AggregatorRegistry, type Registry } from 'prom-client';
 import { contain } from '#platform/exceptions.ts';
@@ -62,7 +63,8 @@ export class Workers implements Serving {
   }
 
   start(): void {
-    for (let index = 0; index < this.#options.count; index++) this.#start(index, (where) => listeningBefore(where, index));
+    for (let index = 0; index < this.#options.count; index++)
+      this.#start(index, (where) => listeningBefore(where, index));
   }
 
   async services(): Promise<ServedService[]> {
@@ -80,13 +82,22 @@ export class Workers implements Serving {
   async endpoints(service: string): Promise<EndpointsView> {
     const all = await this.#ask<EndpointsView>('endpoints', service);
     const known = all.find(({ exists }) => exists);
-    return { service, exists: known !== undefined, endpoints: known?.endpoints ?? [], ways: all.flatMap(({ ways }) => ways) };
+    return {
+      service,
+      exists: known !== undefined,
+      endpoints: known?.endpoints ?? [],
+      ways: all.flatMap(({ ways }) => ways),
+    };
   }
 
   async policies(service: string): Promise<PoliciesView> {
     const all = await this.#ask<PoliciesView>('policies', service);
     const pairs = new Map(all.flatMap((one) => one.pairs.map((pair) => [JSON.stringify(pair), pair])));
-    return { pairs: [...pairs.values()], policies: all[0]?.policies ?? [], stale_ms: Math.max(0, ...all.map((one) => one.stale_ms)) };
+    return {
+      pairs: [...pairs.values()],
+      policies: all[0]?.policies ?? [],
+      stale_ms: Math.max(0, ...all.map((one) => one.stale_ms)),
+    };
   }
 
   async takeRefusals(): Promise<Refusal[]> {
@@ -135,16 +146,23 @@ export class Workers implements Serving {
     await this.#ask('leave', withinMs);
   }
 
-  /** Returns the listening socket of a worker, or of this process itself, which has the admin socket and the health port. */
+  /**
+   * Returns the listening socket of a worker, or of this process itself, which has the admin socket and the health
+   * port.
+   */
   async listeningAt(where: string, worker: number): Promise<Listening> {
-    return listeningAt(where) ?? ((await this.#running.get(worker)?.line.ask('listeningAt', where))?.answer as Listening);
+    return (
+      listeningAt(where) ?? ((await this.#running.get(worker)?.line.ask('listeningAt', where))?.answer as Listening)
+    );
   }
 
   /** Resolves when all have ended. */
   async stop(): Promise<void> {
     this.#stopping = true;
     await Promise.all(
-      [...this.#running.values()].map(({ child }) => new Promise<void>((resolve) => child.once('exit', () => resolve()).kill('SIGINT'))),
+      [...this.#running.values()].map(
+        ({ child }) => new Promise<void>((resolve) => child.once('exit', () => resolve()).kill('SIGINT')),
+      ),
     );
   }
 
@@ -166,13 +184,14 @@ export class Workers implements Serving {
   }
 
   #startLater(index: number): void {
-    const start = (): void => (this.#stopping ? undefined : this.#start(index, (where) => this.#listeningBeside(where)));
+    const start = (): void =>
+      this.#stopping ? undefined : this.#start(index, (where) => this.#listeningBeside(where));
     this.#options.clock.after(againMs, contain('worker', { destroy: () => this.#startLater(index) }, start));
   }
 
   /**
-   * Returns the listening socket of another worker. A restarted one could not always open its own: sockets share a port only with those of
-   * the same user, and the existing ones may be from a sidecar that ran as root.
+   * Returns the listening socket of another worker. A restarted one could not always open its own: sockets share a port
+   * only with those of the same user, and the existing ones may be from a sidecar that ran as root.
    */
   async #listeningBeside(where: string): Promise<Listening> {
     for (const { line } of this.#running.values()) {
@@ -189,7 +208,9 @@ export class Workers implements Serving {
   }
 }
 
-/** Returns what all processes serve: a configuration, certificate or instance is in effect once every process has it. */
+/**
+ * Returns what all processes serve: a configuration, certificate or instance is in effect once every process has it.
+ */
 function servedByAll(all: readonly ServedService[][]): ServedService[] {
   const names = new Set(all.flatMap((services) => services.map(({ service }) => service)));
   return [...names]

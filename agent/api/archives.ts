@@ -29,7 +29,10 @@ export async function answerArchive(
 }
 
 /** Grants the channel, and answers with the result of `use`. The client sends only if `use` reads. */
-export async function receiveArchive(request: IncomingMessage, use: (chunks: AsyncGenerator<Buffer>) => Promise<void>): Promise<void> {
+export async function receiveArchive(
+  request: IncomingMessage,
+  use: (chunks: AsyncGenerator<Buffer>) => Promise<void>,
+): Promise<void> {
   const channel = await grantChannel(request);
   const answer = (message: ArchiveAnswer): void => channel.send(JSON.stringify(message));
   const messages = on(channel, 'message', { close: ['close'], highWaterMark: 16 }) as AsyncIterableIterator<[Buffer]>;

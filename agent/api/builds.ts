@@ -19,7 +19,11 @@ export interface BuildSource extends GitSource, ImageSource {
 /** A slow reader keeps others waiting. */
 const sendMs = 900_000;
 
-export function answerBuilds({ builds, images, policy, repositories, saved }: BuildSource, stack: string, upgrade: IncomingMessage) {
+export function answerBuilds(
+  { builds, images, policy, repositories, saved }: BuildSource,
+  stack: string,
+  upgrade: IncomingMessage,
+) {
   return answerChannel(upgrade, async (text, send, signal) => {
     const asked = parseBuildQuestion(text);
     if (asked.type === 'forget') return builds.forget(stack);
@@ -29,9 +33,11 @@ export function answerBuilds({ builds, images, policy, repositories, saved }: Bu
       await repositories.admit();
       await send([Buffer.from(JSON.stringify(await builds.build(stack, asked, signal)))]);
     } else if (asked.type === 'log') {
-      for await (const lines of builds.lines(stack, asked, signal)) await send([Buffer.from(lines.map((line) => `${line}\n`).join(''))]);
+      for await (const lines of builds.lines(stack, asked, signal))
+        await send([Buffer.from(lines.map((line) => `${line}\n`).join(''))]);
     } else {
-      if (!saved || !(await images.keep(asked.id, stack))) throw new PhotonError('not_found', 'this node does not have the image');
+      if (!saved || !(await images.keep(asked.id, stack)))
+        throw new PhotonError('not_found', 'this node does not have the image');
       await saved.open(asked.id, signal, async (content) => {
         const late = setTimeout(() => upgrade.socket.destroy(), sendMs);
         await send([Buffer.from(content.sizes.join())])

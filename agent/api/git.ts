@@ -1,6 +1,6 @@
 // Answers questions about git repositories; src/api/git-protocol.ts defines them.
-// Guarantees: a stack has one request of each type at a time, so a slow server or reader delays neither its polls nor another stack. The
-// work ends with the channel.
+// Guarantees: a stack has one request of each type at a time, so a slow server or reader delays neither its polls nor
+// another stack. The work ends with the channel.
 import type { IncomingMessage } from 'node:http';
 import PQueue from 'p-queue';
 import { answerChannel } from '#agent/core/channel.ts';
@@ -57,7 +57,8 @@ export async function volumesOf(
   signal: AbortSignal,
 ): Promise<[string, string[]][]> {
   const registry = registryHostOf(image);
-  if (signal.aborted || isLoopbackRegistry(registry) || source.policy().registries?.includes(registry) === false) return [];
+  if (signal.aborted || isLoopbackRegistry(registry) || source.policy().registries?.includes(registry) === false)
+    return [];
   const login = stack === undefined ? {} : await source.askLogin({ stack, registry });
   const paths = await registries.configurationOf(image, login).then(volumesIn, () => undefined);
   return paths && paths.join().length <= longestVolumes ? [[image, paths]] : [];

@@ -25,6 +25,7 @@ export async function answerImages(
     if (await images.keep(asked.id, asked.stack)) return void response.writeHead(200, { connection: 'close' }).end();
     return refuse(response, 404, 'not_found', 'this node does not have the image');
   }
-  if (request.headers.upgrade === undefined) return refuse(response, 400, 'invalid_argument', 'a push needs a websocket');
+  if (request.headers.upgrade === undefined)
+    return refuse(response, 400, 'invalid_argument', 'a push needs a websocket');
   await images.receive(client.user, asked, (load) => receiveArchive(request, load));
 }

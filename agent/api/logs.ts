@@ -1,6 +1,6 @@
 // Sends the output of an instance, one JSON object a line.
-// Guarantees: reads no faster than the client, so that it needs little memory. A client that takes nothing for minutes is disconnected, and
-// can continue after its last line.
+// Guarantees: reads no faster than the client, so that it needs little memory. A client that takes nothing for minutes
+// is disconnected, and can continue after its last line.
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { Slices } from '#platform/time/time-slices.ts';
@@ -38,7 +38,8 @@ export async function answerLogs(
   if (asked.problem !== undefined) return refuse(response, 400, 'invalid_argument', `${asked.problem} is invalid`);
   const refusal = functionRefusal('logs', policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
-  if (!(await sendLogs(response, logs, asked))) refuse(response, 404, 'not_found', 'this node has no output of the instance');
+  if (!(await sendLogs(response, logs, asked)))
+    refuse(response, 404, 'not_found', 'this node has no output of the instance');
 }
 
 /** Returns whether there is any output. */
@@ -62,7 +63,9 @@ async function sendLogs(response: ServerResponse, source: LogSource, asked: LogR
   const alive = setInterval(() => response.writableNeedDrain || response.write('\n'), emptyLineEveryMs);
   try {
     for await (const items of found) {
-      const text = await slices.run(() => items.flatMap((item) => (matches(item, query) ? `${JSON.stringify(item)}\n` : [])).join(''));
+      const text = await slices.run(() =>
+        items.flatMap((item) => (matches(item, query) ? `${JSON.stringify(item)}\n` : [])).join(''),
+      );
       if (text !== '' && !response.write(text)) await drained(response, gone.signal);
       if (gone.signal.aborted) break;
     }
@@ -75,11 +78,18 @@ async function sendLogs(response: ServerResponse, source: LogSource, asked: LogR
 
 /** The filter is a plain text: with a pattern, one line could cost the agent minutes. */
 function matches(item: LogItem, { grep = '', untilMs }: LogQuery): boolean {
-  return !('text' in item) || (item.text.includes(grep) && (untilMs === undefined || (parseTimestamp(item.time) ?? 0) <= untilMs));
+  return (
+    !('text' in item) ||
+    (item.text.includes(grep) && (untilMs === undefined || (parseTimestamp(item.time) ?? 0) <= untilMs))
+  );
 }
 
 /** Returns the position before the last `tail` lines that match; undefined if there are fewer. */
-async function positionBefore(found: AsyncGenerator<LogItem[]>, query: LogQuery, tail: number): Promise<string | undefined> {
+async function positionBefore(
+  found: AsyncGenerator<LogItem[]>,
+  query: LogQuery,
+  tail: number,
+): Promise<string | undefined> {
   const before: (string | undefined)[] = [];
   let last: LogLine | undefined;
   const note = (items: readonly LogItem[]): void => {

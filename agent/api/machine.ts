@@ -1,5 +1,6 @@
 // Reports the system of this machine, and tries its paths to other nodes.
-// Guarantees: a person names only nodes; their addresses come from a controller. All requests together try a few paths at a time.
+// Guarantees: a person names only nodes; their addresses come from a controller. All requests together try a few paths
+// at a time.
 import type { ServerResponse } from 'node:http';
 import { readOs } from '#agent/nodes/os.ts';
 import { tryPath } from '#agent/nodes/network-paths.ts';
@@ -24,6 +25,8 @@ export function answerPaths(source: MachineSource, peers: string[], response: Se
     const addresses = await source.addressesOf(peers);
     // Proves to the client that the agent answers: lost packets take seconds.
     response.flushHeaders();
-    return (await tries.addAll(addresses.map((one) => async () => (response.closed ? [] : [await tryPath(one)])))).flat();
+    return (
+      await tries.addAll(addresses.map((one) => async () => (response.closed ? [] : [await tryPath(one)])))
+    ).flat();
   });
 }

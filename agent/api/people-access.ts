@@ -1,5 +1,6 @@
 // Decides which services people may reach, by the policies in the store. For all other callers, sidecars do.
-// Guarantees: an invalid record keeps its last valid version. While the store is unreachable, the last known policies apply.
+// Guarantees: an invalid record keeps its last valid version. While the store is unreachable, the last known policies
+// apply.
 // The caller must: call `close`.
 import type { ClusterPorts } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
@@ -35,17 +36,29 @@ export class PeopleAccess {
   async ready(): Promise<void> {
     const { ready } = (this.#mirror ??= this.#follow());
     await new Promise<void>((resolve, reject) => {
-      const unknown = new PhotonError('store_timeout', 'the policies of the cluster are unknown: the store does not respond');
+      const unknown = new PhotonError(
+        'store_timeout',
+        'the policies of the cluster are unknown: the store does not respond',
+      );
       void ready.then(resolve, reject).finally(systemClock.deadline(storeMs, () => reject(unknown)));
     });
-    if (!this.#meta) throw new PhotonError('invalid_record', 'the policies of the cluster are unknown: its record is missing or invalid');
+    if (!this.#meta)
+      throw new PhotonError(
+        'invalid_record',
+        'the policies of the cluster are unknown: its record is missing or invalid',
+      );
   }
 
   /** Returns why people may not reach a service; undefined if they may. Call `ready` before. */
   refusal(service: string): string | undefined {
     if (!this.#meta) return undefined;
     const { environment } = this.#meta;
-    const query = { environment, policies: [...this.#policies.values()], meshAccess: meshAccessOf(this.#meta), target: service };
+    const query = {
+      environment,
+      policies: [...this.#policies.values()],
+      meshAccess: meshAccessOf(this.#meta),
+      target: service,
+    };
     const { allowed, rule } = decideAccess({ ...query, networksOf: () => [] }, peopleCaller);
     if (allowed) return undefined;
     const explain = `photoncloud-ctl policy explain ${peopleCaller} ${service}`;

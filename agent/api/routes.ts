@@ -1,6 +1,6 @@
 // The routes of the agent's API.
-// Guarantees: every request passes the gate first, also one that has no route, and no body is read. The protocols' own functions parse the
-// paths: a controller decides with the same ones whether it passes a request on.
+// Guarantees: every request passes the gate first, also one that has no route, and no body is read. The protocols' own
+// functions parse the paths: a controller decides with the same ones whether it passes a request on.
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import type { LogSource } from '#agent/logs/source.ts';
@@ -43,17 +43,27 @@ export interface RouteOptions extends ArchiveSink, BuildSource, ImageSource, Mac
   debug: DebugSessions;
 }
 
-type Answer<A> = (client: ClientCertificate, asked: A, request: IncomingMessage, response: ServerResponse) => Promise<void>;
+type Answer<A> = (
+  client: ClientCertificate,
+  asked: A,
+  request: IncomingMessage,
+  response: ServerResponse,
+) => Promise<void>;
 
 /** Replaces fastify's schema compilers, so that it does not load them. */
 const withoutSchemas = (): never => {
   throw new Error('the routes of the agent have no schemas');
 };
 
-export async function createRoutes(options: RouteOptions, tunnels: Tunnels, admit: ClientGate['admit']): Promise<FastifyInstance> {
+export async function createRoutes(
+  options: RouteOptions,
+  tunnels: Tunnels,
+  admit: ClientGate['admit'],
+): Promise<FastifyInstance> {
   const known: string[] = [];
   const notFound = async (response: ServerResponse) => refuse(response, 404, 'not_found', `known: ${known.join(', ')}`);
-  const unknown = ({ raw }: FastifyRequest, reply: FastifyReply): void => void admit(raw, reply.hijack().raw, () => notFound(reply.raw));
+  const unknown = ({ raw }: FastifyRequest, reply: FastifyReply): void =>
+    void admit(raw, reply.hijack().raw, () => notFound(reply.raw));
   // The listener passes its requests on; this server never listens.
   const app = Fastify({
     serverFactory: () => createServer(),
@@ -64,7 +74,12 @@ export async function createRoutes(options: RouteOptions, tunnels: Tunnels, admi
   });
   app.removeAllContentTypeParsers();
   app.setNotFoundHandler(unknown).setErrorHandler((_error, request, reply) => unknown(request, reply));
-  const route = <A>(method: 'DELETE' | 'GET', url: string, parse: (url: string) => A | undefined, answer: Answer<A>): void => {
+  const route = <A>(
+    method: 'DELETE' | 'GET',
+    url: string,
+    parse: (url: string) => A | undefined,
+    answer: Answer<A>,
+  ): void => {
     known.push(`${method} ${url}`);
     const handler = ({ raw }: FastifyRequest, reply: FastifyReply): Promise<void> =>
       admit(raw, reply.hijack().raw, (client) => {
@@ -76,19 +91,31 @@ export async function createRoutes(options: RouteOptions, tunnels: Tunnels, admi
   const exactly = (path: string) => (url: string) => (url === path ? path : undefined);
   const volumeIn = (url: string): string | undefined => parseVolumesPath(url)?.name;
   route('GET', '/v1/logs', parseGonePath, (_client, name, _, response) => answerGone(options, name, response));
-  route('GET', '/v1/logs/:service/:instance', parseLogsPath, (_client, asked, _, response) => answerLogs(options, asked, response));
-  route('GET', '/v1/tunnel/:service/:instance', parseTunnelPath, (client, asked, ...both) => tunnels.answer(asked, client, ...both));
+  route('GET', '/v1/logs/:service/:instance', parseLogsPath, (_client, asked, _, response) =>
+    answerLogs(options, asked, response),
+  );
+  route('GET', '/v1/tunnel/:service/:instance', parseTunnelPath, (client, asked, ...both) =>
+    tunnels.answer(asked, client, ...both),
+  );
   route('GET', '/v1/debug/:service/:instance', parseDebugPath, (...given) => options.debug.answer(...given));
   route('GET', '/v1/images/:id', parseImagePath, (...given) => answerImages(options, ...given));
   route('GET', '/v1/git/:stack?', parseGitPath, (_client, { stack }, request) => answerGit(options, stack, request));
-  route('GET', '/v1/builds/:stack', parseBuildsPath, (_client, stack, request) => answerBuilds(options, stack, request));
+  route('GET', '/v1/builds/:stack', parseBuildsPath, (_client, stack, request) =>
+    answerBuilds(options, stack, request),
+  );
   route('GET', usagePath, exactly(usagePath), (_client, _path, _, response) => answerUsage(options, response));
-  route('GET', `${usagePath}/history`, parseHistoryPath, (_client, query, _, response) => answerHistory(options, response, query));
-  route('GET', `${usagePath}/:service/calls`, parseCallsPath, (_client, name, _, response) => answerCalls(options, response, name));
+  route('GET', `${usagePath}/history`, parseHistoryPath, (_client, query, _, response) =>
+    answerHistory(options, response, query),
+  );
+  route('GET', `${usagePath}/:service/calls`, parseCallsPath, (_client, name, _, response) =>
+    answerCalls(options, response, name),
+  );
   route('GET', systemPath, exactly(systemPath), (_client, _path, _, response) => answerSystem(options, response));
   route('GET', '/v1/network', parseNetworkPath, (_client, peers, _, response) => answerPaths(options, peers, response));
   route('GET', volumesPath, exactly(volumesPath), (_client, _path, _, response) => answerVolumes(options, response));
-  route('GET', `${volumesPath}/:name/:sha256`, parseArchivePath, (_client, ...given) => answerArchive(options, ...given));
+  route('GET', `${volumesPath}/:name/:sha256`, parseArchivePath, (_client, ...given) =>
+    answerArchive(options, ...given),
+  );
   route('GET', '/v1/data', parseDataPath, (_client, query, _, response) =>
     query.containers
       ? answerFound(options, (foreign) => foreign?.containers(query) ?? [], response, 'takeover')
@@ -103,7 +130,9 @@ export async function createRoutes(options: RouteOptions, tunnels: Tunnels, admi
   route('GET', externalNetworksPath, exactly(externalNetworksPath), (_client, _path, _, response) =>
     answerExternalNetworks(options, response),
   );
-  route('DELETE', `${volumesPath}/:name`, volumeIn, (client, name, _, response) => answerDeletion(options, client, name, response));
+  route('DELETE', `${volumesPath}/:name`, volumeIn, (client, name, _, response) =>
+    answerDeletion(options, client, name, response),
+  );
   await app.ready();
   return app;
 }

@@ -20,7 +20,15 @@ import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type AgentServer, openChannel, readItems, readUsage, readLines, readVolumes } from '#api/agent-client.ts';
-import { type LogItem, usagePath, dataPath, projectPath, traefikPath, volumePath, volumesPath } from '#api/agent-protocol.ts';
+import {
+  type LogItem,
+  usagePath,
+  dataPath,
+  projectPath,
+  traefikPath,
+  volumePath,
+  volumesPath,
+} from '#api/agent-protocol.ts';
 import { sendArchive } from '#api/archive-client.ts';
 import { buildsPath } from '#api/build-protocol.ts';
 import { askGit } from '#api/git-protocol.ts';
@@ -53,7 +61,10 @@ function identity(change: Partial<ClientCertificate> = {}) {
 
 async function listed(change?: Partial<ClientCertificate>): Promise<ReturnType<typeof identity>> {
   const one = identity(change);
-  await store.transact([], [{ type: 'put', key: keyOf('demo', 'client-certificate', one.fingerprint), value: encodeRecord(one.record) }]);
+  await store.transact(
+    [],
+    [{ type: 'put', key: keyOf('demo', 'client-certificate', one.fingerprint), value: encodeRecord(one.record) }],
+  );
   return one;
 }
 
@@ -150,10 +161,17 @@ before(async () => {
 after(() => api.close());
 
 /** The texts of the first items. */
-const first = (own: { certPem: string; keyPem: string }, count: number, path = '/v1/logs/web/web-0?follow=true'): Promise<string[]> =>
-  textsOf(readItems({ server, own, path, signal }), count, []);
+const first = (
+  own: { certPem: string; keyPem: string },
+  count: number,
+  path = '/v1/logs/web/web-0?follow=true',
+): Promise<string[]> => textsOf(readItems({ server, own, path, signal }), count, []);
 
-async function textsOf(batches: AsyncIterable<LogItem[]>, count: number, earlier: readonly LogItem[]): Promise<string[]> {
+async function textsOf(
+  batches: AsyncIterable<LogItem[]>,
+  count: number,
+  earlier: readonly LogItem[],
+): Promise<string[]> {
   const found = earlier.flatMap((item) => ('text' in item ? item.text : []));
   for await (const items of batches) {
     for (const item of items) if ('text' in item) found.push(item.text);
@@ -162,17 +180,29 @@ async function textsOf(batches: AsyncIterable<LogItem[]>, count: number, earlier
   return found;
 }
 
-const refused = (code: string, message: RegExp) => (error: PhotonError) => error.code === code && message.test(error.message);
+const refused = (code: string, message: RegExp) => (error: PhotonError) =>
+  error.code === code && message.test(error.message);
 
 test('only certificates that the store lists get an answer', async () => {
   const revoked = await listed();
-  const revocation = { subject: 'spiffe://photoncloud/demo/node/a', reason: 'stolen', revoked_at: timestamp(0), until: timestamp(9e12) };
+  const revocation = {
+    subject: 'spiffe://photoncloud/demo/node/a',
+    reason: 'stolen',
+    revoked_at: timestamp(0),
+    until: timestamp(9e12),
+  };
   const value = encodeRecord({ ...revocation, fingerprint_sha256: revoked.fingerprint });
   await store.transact([], [{ type: 'put', key: keyOf('demo', 'revoked-certificate', revoked.fingerprint), value }]);
   for (const one of [identity(), revoked, await listed({ expires_at: timestamp(Date.now() - 1) })])
     await assert.rejects(first(one, 1), refused('api_denied', /401: this certificate is not accepted/));
   const status = await new Promise((resolve, reject) => {
-    const asked = request({ host: '127.0.0.1', port: api.port, path: '/v1/logs/web/web-0', rejectUnauthorized: false, agent: false });
+    const asked = request({
+      host: '127.0.0.1',
+      port: api.port,
+      path: '/v1/logs/web/web-0',
+      rejectUnauthorized: false,
+      agent: false,
+    });
     asked.on('response', (response) => resolve(response.resume().statusCode)).on('error', reject);
     asked.end();
   });
@@ -210,7 +240,9 @@ test('of 50 followers, one that never reads delays no other', async () => {
   const own = await listed();
   const stopped = readItems({ server, own, path: '/v1/logs/web/web-0?follow=true', signal });
   await stopped.next();
-  const followers = Array.from({ length: 49 }, () => readItems({ server, own, path: '/v1/logs/web/web-0?follow=true', signal }));
+  const followers = Array.from({ length: 49 }, () =>
+    readItems({ server, own, path: '/v1/logs/web/web-0?follow=true', signal }),
+  );
   // In turn: a request has a time limit, and would otherwise wait for the handshakes of all others.
   const reading: Promise<string[]>[] = [];
   for (const one of followers) reading.push(textsOf(one, 1000, (await one.next()).value || []));
@@ -224,7 +256,9 @@ test('of 50 followers, one that never reads delays no other', async () => {
 
 test('the open requests of a client are limited, and do not count for another one', async () => {
   const own = await listed();
-  const open = Array.from({ length: 128 }, () => readItems({ server, own, path: '/v1/logs/silent/x?follow=true', signal }));
+  const open = Array.from({ length: 128 }, () =>
+    readItems({ server, own, path: '/v1/logs/silent/x?follow=true', signal }),
+  );
   for (const one of open) await one.next();
   await assert.rejects(first(own, 1), refused('api_unreachable', /429: you have 128 open requests/));
   assert.ok((await first(await listed(), 1)).length > 0);
@@ -268,7 +302,15 @@ test('an unknown client gets 401 whatever it asks, and a known one learns the ro
 test('a web page cannot use the certificate of a person in the browser', async () => {
   const { certPem: cert, keyPem: key } = await listed({ role: 'operator' });
   const headers = { connection: 'upgrade', upgrade: 'websocket', origin: 'https://evil.example' };
-  const asked = request({ host: '127.0.0.1', port: api.port, path: '/v1/debug/a/b', rejectUnauthorized: false, cert, key, headers });
+  const asked = request({
+    host: '127.0.0.1',
+    port: api.port,
+    path: '/v1/debug/a/b',
+    rejectUnauthorized: false,
+    cert,
+    key,
+    headers,
+  });
   const [response] = (await once(asked.end(), 'response')) as [IncomingMessage];
   assert.equal(response.resume().statusCode, 403);
 });
@@ -284,7 +326,8 @@ test('a client that disappears while the store is asked about it leaves no reade
     return get(key);
   });
   const closed = Promise.withResolvers<void>();
-  const onRequest = (message: unknown): void => void (message as { socket: Socket }).socket.once('close', () => closed.resolve());
+  const onRequest = (message: unknown): void =>
+    void (message as { socket: Socket }).socket.once('close', () => closed.resolve());
   subscribe('http.server.request.start', onRequest);
   context.after(() => unsubscribe('http.server.request.start', onRequest));
   const before = silentReads;
@@ -326,7 +369,11 @@ test('a client searches for data and projects only if the policy of the node all
     for await (const lines of readLines({ server, own: await listed(), path, signal })) found.push(...lines);
     return found;
   };
-  const paths = [dataPath({ sources: ['/srv/a b?'], projects: ['shop'], directory: '/' }), projectPath('shop'), traefikPath('shop')];
+  const paths = [
+    dataPath({ sources: ['/srv/a b?'], projects: ['shop'], directory: '/' }),
+    projectPath('shop'),
+    traefikPath('shop'),
+  ];
   assert.deepEqual(await Promise.all(paths.map(ask)), [[{ found: [] }], [{ found: false }], [{ found: [] }]]);
   t.after(() => delete policy.volumes);
   policy.volumes = false;
@@ -337,7 +384,10 @@ test('an image needs a policy without registries and signatures, a record in the
   const digestOf = (part: Buffer): string => `sha256:${createHash('sha256').update(part).digest('hex')}`;
   const layer = Buffer.alloc(500_000);
   const config = Buffer.from(JSON.stringify({ rootfs: { diff_ids: [digestOf(layer)] } }));
-  const push = async (own: { certPem: string; keyPem: string }, { id = digestOf(config), size = layer.length } = {}): Promise<void> => {
+  const push = async (
+    own: { certPem: string; keyPem: string },
+    { id = digestOf(config), size = layer.length } = {},
+  ): Promise<void> => {
     const sizes = [config.length, size];
     async function* read(): AsyncGenerator<Buffer> {
       yield config;
@@ -378,7 +428,15 @@ test('a built image is kept and sent only for its stack, and a node that is no b
   for (const other of [() => keep(), () => keep('blog'), () => ask('blog', { type: 'image', id })])
     await assert.rejects(other, { code: 'not_found' });
   await assert.rejects(ask('shop', { type: 'log', commit: '../other' }), { code: 'invalid_argument' });
-  t.mock.method(noFunctions.repositories, 'admit', () => Promise.reject(new PhotonError('policy_refused', 'it lacks the role')));
-  const build = { type: 'build', remote: { url: 'https://git.example/a' }, commit: '1'.repeat(40), builds: [], variables: {} };
+  t.mock.method(noFunctions.repositories, 'admit', () =>
+    Promise.reject(new PhotonError('policy_refused', 'it lacks the role')),
+  );
+  const build = {
+    type: 'build',
+    remote: { url: 'https://git.example/a' },
+    commit: '1'.repeat(40),
+    builds: [],
+    variables: {},
+  };
   await assert.rejects(ask('shop', build), { code: 'policy_refused' });
 });

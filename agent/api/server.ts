@@ -1,6 +1,7 @@
 // The agent's API for people's tools; src/api/agent-protocol.ts defines it.
-// Guarantees: except for moves and images between nodes, answers only clients whose certificate the store lists, and ends their open requests within seconds if that changes. Each
-// client has its own budget, and one that reads slowly or not at all delays no other. No request ends the agent.
+// Guarantees: except for moves and images between nodes, answers only clients whose certificate the store lists, and
+// ends their open requests within seconds if that changes. Each client has its own budget, and one that reads slowly or
+// not at all delays no other. No request ends the agent.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { FastifyInstance } from 'fastify';
 import type { ClusterPorts } from '#platform/ports.ts';
@@ -39,7 +40,9 @@ const timeoutMs = 10_000;
 const most = 256;
 const renewEveryMs = 60_000;
 
-/** Starts the agent's API. If the port is in use, the kernel chooses another one: clients find it in the node's record. */
+/**
+ * Starts the agent's API. If the port is in use, the kernel chooses another one: clients find it in the node's record.
+ */
 export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> {
   const { clock, listen, log } = options;
   const gate = new ClientGate(options);

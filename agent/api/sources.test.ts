@@ -19,9 +19,11 @@ async function* lines(positions: string[], code?: ErrorCode): AsyncGenerator<Log
 }
 
 async function read(current: AsyncGenerator<LogItem[]>, query: LogQuery, kept?: string[]): Promise<string> {
-  const readKept = async ({ after = '', tail }: LogQuery) => kept && lines(kept.filter((at) => at > after).slice(-(tail ?? 0)));
+  const readKept = async ({ after = '', tail }: LogQuery) =>
+    kept && lines(kept.filter((at) => at > after).slice(-(tail ?? 0)));
   let text = '';
-  for await (const items of continueAfterRemoval(current, query, readKept)) for (const item of items) if ('text' in item) text += item.text;
+  for await (const items of continueAfterRemoval(current, query, readKept))
+    for (const item of items) if ('text' in item) text += item.text;
   return text;
 }
 
@@ -43,7 +45,9 @@ test('if an instance got a new container, as after a boot, its output has the li
   const [dir, clock] = [mkdtempSync(join(tmpdir(), 'photoncloud-sources-')), new SimulatedClock()];
   let container: { ms: number; text: string }[] = [];
   async function* output({ after = '', sinceMs = 0, tail }: LogQuery): AsyncGenerator<LogItem[]> {
-    const all = container.filter(({ ms }) => ms >= sinceMs).map(({ ms, text }) => ({ time: timestamp(ms), text, at: `${ms}.000000000` }));
+    const all = container
+      .filter(({ ms }) => ms >= sinceMs)
+      .map(({ ms, text }) => ({ time: timestamp(ms), text, at: `${ms}.000000000` }));
     yield all.filter(({ at }) => at > after).slice(tail === undefined ? 0 : Math.max(0, all.length - tail));
   }
   const driver: Pick<Driver, 'readLogs'> = { readLogs: async (_id, query) => output(query) };
@@ -51,7 +55,10 @@ test('if an instance got a new container, as after a boot, its output has the li
   const logs = new NodeLogs(config, [driver as Driver], new LogFiles(dir, clock), { clock, log: silentLog });
   t.after(() => (logs.close(), rmSync(dir, { recursive: true })));
   const textOf = async (query: Partial<LogQuery>): Promise<string> => {
-    const found = await logs.read({ service: 'web', instanceId: 'web-0', query: { follow: false, ...query } }, t.signal);
+    const found = await logs.read(
+      { service: 'web', instanceId: 'web-0', query: { follow: false, ...query } },
+      t.signal,
+    );
     let text = '';
     for await (const items of found ?? []) for (const item of items) text += 'text' in item ? item.text : '?';
     return text;

@@ -22,7 +22,12 @@ export class NodeLogs implements LogSource {
   readonly #clock: Clock;
   readonly #timers: readonly Timer[];
 
-  constructor({ data_dir, logs }: AgentConfig, drivers: readonly Driver[], processes: LogFiles, ports: { clock: Clock; log: Log }) {
+  constructor(
+    { data_dir, logs }: AgentConfig,
+    drivers: readonly Driver[],
+    processes: LogFiles,
+    ports: { clock: Clock; log: Log },
+  ) {
     this.#processes = processes;
     this.#drivers = drivers;
     const limits = { keepMs: logs.keep_h * 3_600_000, keepBytes: logs.keep_mb * 1_000_000 };
@@ -55,7 +60,12 @@ export class NodeLogs implements LogSource {
   async gone(name: string): Promise<GoneInstance[]> {
     if (name !== ownPrograms) return this.#archive.list(name.split(','));
     const own = (await this.#processes.names()).filter((one) => !one.startsWith(appProcessPrefix));
-    return own.map((id) => ({ service: ownPrograms, instance_id: id, started_at: timestamp(0), ended_at: timestamp(this.#clock.now()) }));
+    return own.map((id) => ({
+      service: ownPrograms,
+      instance_id: id,
+      started_at: timestamp(0),
+      ended_at: timestamp(this.#clock.now()),
+    }));
   }
 
   /** Archives the output of an instance. Call before the container or the process is removed. Never rejects. */
@@ -67,7 +77,10 @@ export class NodeLogs implements LogSource {
     for (const timer of this.#timers) timer.cancel();
   }
 
-  async #readCurrent({ instanceId, query, service }: LogRequest, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
+  async #readCurrent(
+    { instanceId, query, service }: LogRequest,
+    signal: AbortSignal,
+  ): Promise<AsyncGenerator<LogItem[]> | undefined> {
     if (service === ownPrograms) return this.#processes.read(instanceId, query, signal);
     for (const driver of this.#drivers) {
       const found = await driver.readLogs(instanceId, query, signal);
@@ -89,12 +102,16 @@ async function* keptAndCurrent(query: LogQuery, readKept: Read, readCurrent: Rea
   const { after: _after, ...later } = query;
   let { tail } = query;
   if (tail !== undefined)
-    for await (const items of (await readCurrent({ ...later, follow: false })) ?? []) tail -= items.filter((item) => 'at' in item).length;
+    for await (const items of (await readCurrent({ ...later, follow: false })) ?? [])
+      tail -= items.filter((item) => 'at' in item).length;
   yield* (await readKept({ ...query, ...(tail !== undefined && { tail: Math.max(0, tail) }) })) ?? [];
   yield* (await readCurrent(later)) ?? [];
 }
 
-/** Yields `current`. If that throws `not_found` because its container is removed, yields the remaining lines from the archive. */
+/**
+ * Yields `current`. If that throws `not_found` because its container is removed, yields the remaining lines from the
+ * archive.
+ */
 export async function* continueAfterRemoval(
   current: AsyncGenerator<LogItem[]>,
   query: LogQuery,

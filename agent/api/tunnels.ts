@@ -1,5 +1,6 @@
 // Connects people with the apps of this node.
-// Guarantees: a tunnel leads only to ports of the instance that it names. Open tunnels are reset within a second if a policy refuses them.
+// Guarantees: a tunnel leads only to ports of the instance that it names. Open tunnels are reset within a second if a
+// policy refuses them.
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { connect, type Socket } from 'node:net';
@@ -47,8 +48,16 @@ export class Tunnels {
     this.#access.close();
   }
 
-  /** Resolves at the end of the tunnel. Without a request for a websocket, it only answers whether the tunnel would be allowed. */
-  async answer(asked: TunnelRequest, client: ClientCertificate, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  /**
+   * Resolves at the end of the tunnel. Without a request for a websocket, it only answers whether the tunnel would be
+   * allowed.
+   */
+  async answer(
+    asked: TunnelRequest,
+    client: ClientCertificate,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
     const { log, policy } = this.#options;
     const { instanceId: instance, service } = asked;
     const { user } = client;
@@ -61,7 +70,13 @@ export class Tunnels {
     }
     const target = this.#targetOf(asked);
     if (request.headers.upgrade === undefined) return void response.writeHead(200, { connection: 'close' }).end();
-    const app = connect({ ...target, allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs });
+    const app = connect({
+      ...target,
+      allowHalfOpen: true,
+      noDelay: true,
+      keepAlive: true,
+      keepAliveInitialDelay: keepAliveMs,
+    });
     this.#open.set(app, service);
     app.once('close', () => this.#open.delete(app));
     app.on('error', () => undefined);
@@ -77,10 +92,14 @@ export class Tunnels {
 
   /** Returns where a tunnel leads. Throws `not_found`, and `api_unreachable` if the instances are unknown. */
   #targetOf({ instanceId, port, service }: TunnelRequest): TunnelTarget {
-    if (!this.#instances) throw new PhotonError('api_unreachable', 'the agent has just started, and does not know its instances yet');
-    const found = this.#instances.find(({ assignment: one }) => one.service === service && one.instance_id === instanceId);
+    if (!this.#instances)
+      throw new PhotonError('api_unreachable', 'the agent has just started, and does not know its instances yet');
+    const found = this.#instances.find(
+      ({ assignment: one }) => one.service === service && one.instance_id === instanceId,
+    );
     if (!found) throw new PhotonError('not_found', `this node does not run ${instanceId}`);
-    // The client may not know of the drain yet. A drain does not wait for tunnels, so the app could stop before it answers.
+    // The client may not know of the drain yet. A drain does not wait for tunnels, so the app could stop before it
+    // answers.
     if (isEnding(found)) throw new PhotonError('not_found', `${instanceId} is about to stop`);
     const unit = found.unit.known ? found.unit.value : undefined;
     // Another program may have the port of an app that has ended.
@@ -89,7 +108,10 @@ export class Tunnels {
     const pid = unit?.pid;
     const target = tunnelTarget(found, port, () => (pid === undefined ? [] : listenersOf(pid)));
     if (target) return target;
-    throw new PhotonError('not_found', port === undefined ? `${instanceId} has no port` : `${instanceId} does not listen on port ${port}`);
+    throw new PhotonError(
+      'not_found',
+      port === undefined ? `${instanceId} has no port` : `${instanceId} does not listen on port ${port}`,
+    );
   }
 
   #resetRefused(): void {

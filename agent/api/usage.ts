@@ -50,7 +50,9 @@ export async function answerLines(
 ): Promise<void> {
   const refusal = functionRefusal('usage', policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
-  response.setHeaders(new Headers({ 'content-type': 'application/json', 'cache-control': 'no-store', connection: 'close' }));
+  response.setHeaders(
+    new Headers({ 'content-type': 'application/json', 'cache-control': 'no-store', connection: 'close' }),
+  );
   // Proves to the client that the agent answers: a measurement takes seconds.
   response.flushHeaders();
   response.end((await read()).map((line) => `${JSON.stringify(line)}\n`).join(''));

@@ -50,7 +50,10 @@ export async function answerFound(
   response.end(`${JSON.stringify({ found })}\n`);
 }
 
-export async function answerExternalNetworks({ externalNetworks }: VolumeSource, response: ServerResponse): Promise<void> {
+export async function answerExternalNetworks(
+  { externalNetworks }: VolumeSource,
+  response: ServerResponse,
+): Promise<void> {
   response.writeHead(200, head).flushHeaders();
   response.end(`${JSON.stringify({ found: (await externalNetworks?.list()) ?? [] })}\n`);
 }

@@ -47,7 +47,9 @@ export class Dependencies implements Part {
     const { clock, log, onRead } = this.#options;
     this.#isBusy = true;
     try {
-      this.#views = new Map(await Promise.all(services.map(async (service) => [service, await this.#instancesOf(service)] as const)));
+      this.#views = new Map(
+        await Promise.all(services.map(async (service) => [service, await this.#instancesOf(service)] as const)),
+      );
     } catch (thrown) {
       log.debug({ err: thrown }, 'could not read the dependencies; the agent retries');
     }
@@ -67,6 +69,9 @@ export class Dependencies implements Part {
   async #isReachable(record: ServiceInstance): Promise<boolean> {
     const { nodeId, prober } = this.#options;
     const address = record.node_id === nodeId ? undefined : calledAddressOf(record);
-    return !address || (await prober.probe({ type: 'tcp', ...address, path: '', timeoutMs: everyMs }, this.#closed.signal)).ok;
+    return (
+      !address ||
+      (await prober.probe({ type: 'tcp', ...address, path: '', timeoutMs: everyMs }, this.#closed.signal)).ok
+    );
   }
 }

@@ -1,5 +1,6 @@
 // Counts the open connections of draining instances: neither a sidecar nor the kernel reports that they have ended.
-// Guarantees: no pass waits for a count. A pass starts only if the last connection has ended, or if that is no longer known.
+// Guarantees: no pass waits for a count. A pass starts only if the last connection has ended, or if that is no longer
+// known.
 import { countAgainInMs } from '#plan/apps/instances/next-step.ts';
 import { isEnding, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import { needsMesh } from '#plan/network/addresses/service-addresses.ts';

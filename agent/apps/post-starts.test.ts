@@ -12,7 +12,11 @@ import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { PostStarts } from './post-starts.ts';
 
 const hooks = [{ command: ['first'], user: 'root', env: { A: 'b' } }, { command: ['second'] }];
-const app = assignment('a', { mesh: { mode: 'none' }, health: { type: 'none' }, run: { image: 'app:1', user: '70', post_start: hooks } });
+const app = assignment('a', {
+  mesh: { mode: 'none' },
+  health: { type: 'none' },
+  run: { image: 'app:1', user: '70', post_start: hooks },
+});
 const record = { instance_id: 'a', service: 'web', node_id: 'n', ip: '10.0.0.1', port: 1, state: 'starting' } as const;
 
 function setUp() {
@@ -31,7 +35,11 @@ function setUp() {
   };
   const options = { clock, log: silentLog, path: '', onChange: () => undefined };
   const agent = async (): Promise<PostStarts> => {
-    const part = new PostStarts({ ...options, engines: { docker: { runBeside } } as Engines, files: files as unknown as StateFiles });
+    const part = new PostStarts({
+      ...options,
+      engines: { docker: { runBeside } } as Engines,
+      files: files as unknown as StateFiles,
+    });
     await part.start();
     return part;
   };

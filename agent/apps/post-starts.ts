@@ -1,6 +1,6 @@
 // Runs `run.post_start` of apps in the background: a command may take hours, and no other work waits for it.
-// Guarantees: the commands of an instance run one after another, and end with its app. Their success is saved before it is reported, so
-// that a restarted agent does not run them again. Interrupted commands are repeated, from the first.
+// Guarantees: the commands of an instance run one after another, and end with its app. Their success is saved before it
+// is reported, so that a restarted agent does not run them again. Interrupted commands are repeated, from the first.
 import type { Engines } from '#agent/core/engines.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 import { driverOf } from '#model/core/drivers.ts';
@@ -49,7 +49,8 @@ export class PostStarts implements Part {
   async start(): Promise<void> {
     const { files, path } = this.#options;
     const kept = (await files.readAs(path, asJson)) as Record<string, unknown> | null | undefined;
-    for (const [name, unit] of Object.entries(kept ?? {})) if (typeof unit === 'string') this.#results.set(name, { unit });
+    for (const [name, unit] of Object.entries(kept ?? {}))
+      if (typeof unit === 'string') this.#results.set(name, { unit });
   }
 
   results(): ReadonlyMap<string, PostStartResult> {
@@ -67,11 +68,15 @@ export class PostStarts implements Part {
       const present = one && joinableUnitOf(one);
       if (one?.unit.known !== false && (!present || runKey(present) !== runKey(unit))) ended.abort();
     }
-    if (snapshot.trustLevel === 'trusted') for (const name of this.#results.keys()) if (!known.has(name)) this.#results.delete(name);
+    if (snapshot.trustLevel === 'trusted')
+      for (const name of this.#results.keys()) if (!known.has(name)) this.#results.delete(name);
     // Commands may have ended since the snapshot.
     const current = { ...snapshot, postStarts: this.#results };
     for (const one of work) {
-      const [due, driver] = [this.#attempts.has(one.name) ? undefined : duePostStart(current, one), driverOf(one.assignment)];
+      const [due, driver] = [
+        this.#attempts.has(one.name) ? undefined : duePostStart(current, one),
+        driverOf(one.assignment),
+      ];
       const engine = driver && this.#options.engines[driver];
       if (due && engine) contain('post_start', undefined, () => this.#run(one.name, engine, due.unit, due.specs))();
     }
@@ -125,11 +130,16 @@ export class PostStarts implements Part {
 
   async #keep(name: string, unit: string): Promise<void> {
     const { files, log, path } = this.#options;
-    const others = [...this.#results].flatMap(([other, result]) => (result.failure ? [] : [[other, result.unit] as const]));
+    const others = [...this.#results].flatMap(([other, result]) =>
+      result.failure ? [] : [[other, result.unit] as const],
+    );
     try {
       await files.write(path, `${JSON.stringify(Object.fromEntries([...others, [name, unit]]))}\n`, 0o600);
     } catch (thrown) {
-      log.warn({ err: thrown }, 'could not save the success of post_start; if the agent restarts now, it runs post_start again');
+      log.warn(
+        { err: thrown },
+        'could not save the success of post_start; if the agent restarts now, it runs post_start again',
+      );
     }
     this.#results.set(name, { unit });
   }

@@ -45,7 +45,11 @@ after(() => engine?.stop());
 const shell = (options: string[], script: string): Promise<Output> =>
   tryDocker(['run', '--rm', ...options, '--entrypoint=sh', image, '-ec', script]);
 
-function runScript(name: keyof typeof archiveScripts, options: string[], input: Record<string, string | undefined>): Promise<Output> {
+function runScript(
+  name: keyof typeof archiveScripts,
+  options: string[],
+  input: Record<string, string | undefined>,
+): Promise<Output> {
   const work = archiveScript(archiveScripts[name], {}, input);
   assert.ok('script' in work);
   return shell(['--user=postgres', '--env=POSTGRES_PASSWORD=secret', ...options], work.script);
@@ -67,7 +71,15 @@ class Server {
   async start(...options: string[]): Promise<this> {
     const { name } = this;
     await must(
-      tryDocker(['run', '--detach', `--name=${name}`, `--volume=${name}:${data}`, '--env=POSTGRES_PASSWORD=secret', ...options, image]),
+      tryDocker([
+        'run',
+        '--detach',
+        `--name=${name}`,
+        `--volume=${name}:${data}`,
+        '--env=POSTGRES_PASSWORD=secret',
+        ...options,
+        image,
+      ]),
     );
     await waitFor(name, () => this.inside('pg_isready -h 127.0.0.1'));
     return this;
@@ -109,7 +121,10 @@ class Server {
   }
 
   /** Replays copies of the base backup and the spool. `damage`: a script that runs in the copy of the WAL. */
-  async replay(at: string, { damage = '', database = '', password = 'secret' } = {}): Promise<Output & { copy: Server; wal: string }> {
+  async replay(
+    at: string,
+    { damage = '', database = '', password = 'secret' } = {},
+  ): Promise<Output & { copy: Server; wal: string }> {
     const copy = new Server();
     const wal = `--volume=${copy.name}-wal:${dumpMount.directory}`;
     const sources = [`--volume=${this.#base}:/base`, `--volume=${this.name}:${data}`, `--volume=${copy.name}:/new`];
@@ -225,9 +240,13 @@ test("beside a user's slot or limit, the server keeps a limited amount of WAL wi
 
 test('on a small disk, neither the slot nor the spool of a stalled archive stops the writes', async () => {
   const server = new Server();
-  await must(tryDocker(['volume', 'create', '--opt=type=tmpfs', '--opt=device=tmpfs', '--opt=o=size=400m', server.name]));
+  await must(
+    tryDocker(['volume', 'create', '--opt=type=tmpfs', '--opt=device=tmpfs', '--opt=o=size=400m', server.name]),
+  );
   await server.start('--network=none');
-  await server.sql('ALTER SYSTEM SET max_wal_size = 32; ALTER SYSTEM SET min_wal_size = 32; SELECT pg_reload_conf(); CREATE TABLE rows ()');
+  await server.sql(
+    'ALTER SYSTEM SET max_wal_size = 32; ALTER SYSTEM SET min_wal_size = 32; SELECT pg_reload_conf(); CREATE TABLE rows ()',
+  );
   for (const change of ['create_physical', 'drop']) {
     await server.sql(`SELECT pg_${change}_replication_slot('own')`);
     await server.saveBase();
@@ -249,7 +268,9 @@ test("a standby's archive continues through its promotion, and the replaced prim
   await must(tryDocker(['network', 'create', '--internal', 'members']));
   const [primary, standby] = [await new Server().start('--network=members'), new Server()];
   await primary.inside('echo host replication all all trust >>$PGDATA/pg_hba.conf');
-  await primary.sql("CREATE TABLE rows (id serial); ALTER SYSTEM SET wal_log_hints = on; ALTER SYSTEM SET wal_keep_size = '1GB'");
+  await primary.sql(
+    "CREATE TABLE rows (id serial); ALTER SYSTEM SET wal_log_hints = on; ALTER SYSTEM SET wal_keep_size = '1GB'",
+  );
   await must(tryDocker(['restart', primary.name]));
   await waitFor('the restart', () => primary.sql('SELECT 1'));
   const clone = `pg_basebackup -h ${primary.name} -D $PGDATA -R -c fast`;
@@ -268,11 +289,17 @@ test("a standby's archive continues through its promotion, and the replaced prim
   assert.deepEqual([await standby.query(beforeFailover, rows), await standby.query(beforeDrop, rows)], ['1', '2']);
   assert.partialDeepStrictEqual(await primary.tryFetch(), { code: 1, stdout: '' });
   // A single server has the parameters of its base backup, and does not wait for a standby.
-  assert.equal(await primary.query(beforeFailover, `INSERT INTO rows DEFAULT VALUES; ${rows}; SHOW work_mem`), '2\n7MB');
+  assert.equal(
+    await primary.query(beforeFailover, `INSERT INTO rows DEFAULT VALUES; ${rows}; SHOW work_mem`),
+    '2\n7MB',
+  );
   await primary.stop();
   await standby.sql('CHECKPOINT');
   const rewind = `rm $PGDATA/postmaster.pid; pg_rewind -D $PGDATA --source-server='host=${standby.name} password=secret'; ls $PGDATA/pg_wal`;
-  assert.doesNotMatch(await must(shell(['--network=members', '--user=postgres', `--volume=${primary.name}:${data}`], rewind)), /pgsql_tmp/);
+  assert.doesNotMatch(
+    await must(shell(['--network=members', '--user=postgres', `--volume=${primary.name}:${data}`], rewind)),
+    /pgsql_tmp/,
+  );
   await standby.stop();
 });
 
@@ -296,7 +323,9 @@ test('one database is replaced while it has a session, runs no code as the admin
   await server.sql('INSERT INTO rows SELECT FROM generate_series(1, 10)', 'shop shop');
   // As after a crash of the agent.
   await must(replace());
-  const counts = await Promise.all(['shop shop', 'before_shop', 'postgres'].map((database) => server.sql(rows, database)));
+  const counts = await Promise.all(
+    ['shop shop', 'before_shop', 'postgres'].map((database) => server.sql(rows, database)),
+  );
   assert.deepEqual(counts, ['11', '2', '1']);
   await assert.rejects(server.sql('SELECT', 'shop other'), /permission denied for database/);
   assert.equal(

@@ -1,5 +1,6 @@
 // The tasks `archive` and `replay`, and the restore of a time: the work on the archive of a PostgreSQL server (ADR 34).
-// Guarantees: a replay has no network, and writes only to scratch directories. No symlink of the server leads restic out of its volume.
+// Guarantees: a replay has no network, and writes only to scratch directories. No symlink of the server leads restic
+// out of its volume.
 import { constants } from 'node:fs';
 import { chown, mkdir, open, stat } from 'node:fs/promises';
 import { type OpenCopy, unusable } from '#agent/volumes/orders/copies.ts';
@@ -45,7 +46,13 @@ async function attemptOf(context: BackupContext, run: OrderRun): Promise<Attempt
     run,
     task !== 'archive' ? 'read' : work.work === 'wal' && !work.is_retry ? 'append' : 'write',
   );
-  return { ...context, run, work, session, volume: volumes[0] ?? { source: work.source, service: session.app.service } };
+  return {
+    ...context,
+    run,
+    work,
+    session,
+    volume: volumes[0] ?? { source: work.source, service: session.app.service },
+  };
 }
 
 export async function workOnArchive(context: BackupContext, run: OrderRun): Promise<Progress> {
@@ -67,20 +74,37 @@ async function containerOf({ session, work }: Attempt) {
 const scratchFor = ({ run, scratch, volume }: Attempt, name: string): Promise<string> =>
   scratch.create(run.order.order_id, { source: name, service: volume.service }, volume);
 
-const shownOf = ({ scratch }: Attempt, path: string, name: string): Shown => ({ path, open: (use) => scratch.with(name, use) });
+const shownOf = ({ scratch }: Attempt, path: string, name: string): Shown => ({
+  path,
+  open: (use) => scratch.with(name, use),
+});
 
-/** Runs a script in the network of the server, and returns the values of its lines `NAME VALUE`. `dump`: a scratch directory for it. */
-async function runBeside(at: Attempt, name: 'base' | 'wal' | 'replace', { after, dump, signal = at.run.signal }: Beside) {
+/**
+ * Runs a script in the network of the server, and returns the values of its lines `NAME VALUE`. `dump`: a scratch
+ * directory for it.
+ */
+async function runBeside(
+  at: Attempt,
+  name: 'base' | 'wal' | 'replace',
+  { after, dump, signal = at.run.signal }: Beside,
+) {
   const { run, session, unitOf, work } = at;
   const { app } = session;
   const { described, spec } = await containerOf(at);
   const unit = unitOf(app);
   if (!unit) throw new PhotonError('process_failed', `${app.service}/${app.slot} does not run`);
   const { database, kept_as: kept, segment } = work;
-  const script = archiveScript(archiveScripts[name], app.run, { after, database, kept, order: run.order.order_id, segment });
+  const script = archiveScript(archiveScripts[name], app.run, {
+    after,
+    database,
+    kept,
+    order: run.order.order_id,
+    segment,
+  });
   const beside = asOwner(specBesideApp(spec, script, app, described, unit));
   let printed = '';
-  const output = async (bytes: Buffer): Promise<void> => void (printed = (printed + String(bytes)).slice(-longestOutput));
+  const output = async (bytes: Buffer): Promise<void> =>
+    void (printed = (printed + String(bytes)).slice(-longestOutput));
   const what = { base: 'pg_basebackup', wal: 'the fetch of the WAL', replace: `the load of ${database}` }[name];
   await session.runOnce(what, dump === undefined ? beside : withDump(beside, dump, false), { signal, output });
   return new Map([...printed.matchAll(/^(\w+) ?([ -~]*)$/gm)].map(([, key, value]) => [key, value]));
@@ -89,7 +113,11 @@ async function runBeside(at: Attempt, name: 'base' | 'wal' | 'replace', { after,
 type Beside = Partial<{ after: string | undefined; dump: string; signal: AbortSignal }>;
 
 /** Calls `use` with a directory below the data directory of the running server. */
-async function withData<T>({ copies, run, volume }: Attempt, below: readonly string[], use: (copy: OpenCopy) => Promise<T>) {
+async function withData<T>(
+  { copies, run, volume }: Attempt,
+  below: readonly string[],
+  use: (copy: OpenCopy) => Promise<T>,
+) {
   const [server, other] = (await findDatabases(copies, [volume], run.signal)).servers;
   if (!server || other) throw unusable(volume.source, 'it must have exactly one data directory in use');
   const descend = async (copy: OpenCopy, [name, ...rest]: readonly string[]): Promise<T> => {
@@ -102,15 +130,23 @@ async function withData<T>({ copies, run, volume }: Attempt, below: readonly str
   return copies.withDirectory(volume, (copy) => descend(copy, [...server.below.split('/').filter(Boolean), ...below]));
 }
 
-async function save({ clock, session }: Attempt, shown: Shown, more: { tags?: string[]; parent?: string | undefined } = {}) {
-  const { id } = await session.showing([shown], 'repository', (options) => session.restic.backup([shown.path], { ...options, ...more }));
+async function save(
+  { clock, session }: Attempt,
+  shown: Shown,
+  more: { tags?: string[]; parent?: string | undefined } = {},
+) {
+  const { id } = await session.showing([shown], 'repository', (options) =>
+    session.restic.backup([shown.path], { ...options, ...more }),
+  );
   return { id, at: timestamp(clock.now()), content: 'files' } as const;
 }
 
 async function saveBase(at: Attempt): Promise<Progress> {
   const { clock, config, run, scratch, work } = at;
   // Before version 0.17.1, restic keeps each snapshot in its cache, even after a controller has deleted it.
-  await runProgram('find', [cacheOf(config), '-path', '*/snapshots/*', '-type', 'f', '-mmin', '+120', '-delete']).catch(() => undefined);
+  await runProgram('find', [cacheOf(config), '-path', '*/snapshots/*', '-type', 'f', '-mmin', '+120', '-delete']).catch(
+    () => undefined,
+  );
   const dump = await scratchFor(at, '.base');
   const printed = await scratch.with(dump, async ({ held }) => {
     // A restore gives its volume the same owner.
@@ -120,7 +156,8 @@ async function saveBase(at: Attempt): Promise<Progress> {
     );
   });
   const segment = printed.get('segment') ?? '';
-  if (!/^[0-9A-F]{24}$/.test(segment)) throw new PhotonError('process_failed', 'the base backup names no start of its WAL');
+  if (!/^[0-9A-F]{24}$/.test(segment))
+    throw new PhotonError('process_failed', 'the base backup names no start of its WAL');
   return { snapshot: await save(at, shownOf(at, paths.base, dump)), archive: { segment } };
 }
 
@@ -149,7 +186,10 @@ async function saveWal(at: Attempt): Promise<Progress> {
   const snapshot = await save(
     at,
     { path: paths.wal, open: (use) => withData(at, spoolPath, use) },
-    { tags: [tags.until + until, ...(work.bases ?? []).map((id) => tags.base + id)], parent: exists(work.wal) ? work.wal : undefined },
+    {
+      tags: [tags.until + until, ...(work.bases ?? []).map((id) => tags.base + id)],
+      parent: exists(work.wal) ? work.wal : undefined,
+    },
   );
   return { snapshot, archive: { until, is_large: printed.has('large') } };
 }
@@ -160,7 +200,9 @@ async function find({ clock, session }: Attempt): Promise<Progress> {
     .filter((one) => one.paths.includes(paths.base) && one.atMs > 0 && one.atMs <= clock.now())
     .flatMap(({ atMs, id }) => {
       const wal = all.find((one) => one.tags.includes(tags.base + id));
-      const untilMs = parseTimestamp(wal?.tags.find((tag) => tag.startsWith(tags.until))?.slice(tags.until.length) ?? '');
+      const untilMs = parseTimestamp(
+        wal?.tags.find((tag) => tag.startsWith(tags.until))?.slice(tags.until.length) ?? '',
+      );
       return wal && untilMs ? { id, at: timestamp(atMs), wal: { id: wal.id, until: timestamp(untilMs) } } : [];
     });
   return { archive: { found: found.slice(0, mostFound) } };
@@ -174,7 +216,10 @@ async function prune({ session: { restic }, work: { keep = [], since } }: Attemp
   return { archive: { missing } };
 }
 
-/** Fills the scratch directory `data` with the server as it was at the order's time. Returns the one with the WAL, and with any dump. */
+/**
+ * Fills the scratch directory `data` with the server as it was at the order's time. Returns the one with the WAL, and
+ * with any dump.
+ */
 async function replay(at: Attempt, data: string): Promise<{ dump: string; bytes: number }> {
   const { clock, run, scratch, session, work } = at;
   const { app, restic } = session;
@@ -189,10 +234,16 @@ async function replay(at: Attempt, data: string): Promise<{ dump: string; bytes:
   const bytes = (await restic.sizeOf(snapshot)) + (await restic.sizeOf(work.wal ?? ''));
   await requireSpace(directories, bytes, `the base backup ${snapshot} with its WAL`);
   const script = archiveScript(archiveScripts.replay, app.run, { at: time, database: work.database, volume });
-  const replaying = withDump(asOwner(specForLoad(spec, script, described, new Map([[work.source, data]]))), dump, false);
+  const replaying = withDump(
+    asOwner(specForLoad(spec, script, described, new Map([[work.source, data]]))),
+    dump,
+    false,
+  );
   await whileSpaceLasts({ clock, directories, what: 'the replay' }, async (signal) => {
     for (const { id, shown } of parts)
-      await session.showing([shown], 'directories', (options) => restic.restore(id, [shown.path], '/', { ...options, signal }));
+      await session.showing([shown], 'directories', (options) =>
+        restic.restore(id, [shown.path], '/', { ...options, signal }),
+      );
     await session.runOnce(`the replay to ${time}`, replaying, { signal: AbortSignal.any([run.signal, signal]) });
   });
   return { dump, bytes };

@@ -1,6 +1,6 @@
 // The task `backup`: saves the volumes of a slot, with a dump or between hooks.
-// Guarantees: a failed dump or `before` leaves no snapshot. `after` runs once `before` has begun, even after a failure. A snapshot is deleted
-// only after a newer one was saved, which lacks no volume that has ever existed.
+// Guarantees: a failed dump or `before` leaves no snapshot. `after` runs once `before` has begun, even after a failure.
+// A snapshot is deleted only after a newer one was saved, which lacks no volume that has ever existed.
 import { chmod, lstat, open } from 'node:fs/promises';
 import { unusable } from '#agent/volumes/orders/copies.ts';
 import type { OrderRun, Progress } from '#agent/volumes/orders/handler.ts';
@@ -12,7 +12,14 @@ import { dumpMount, dumpOf, loadOf, partialCode, type Work } from '#plan/backups
 import { hookMs } from '#plan/backups/settings.ts';
 import { kindOfImage } from '#plan/volumes/database-detection.ts';
 import { sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
-import { specBesideApp, configuredFilesOf, type DatabaseFiles, loadedFilesOf, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
+import {
+  specBesideApp,
+  configuredFilesOf,
+  type DatabaseFiles,
+  loadedFilesOf,
+  snapshotPathOf,
+  withDump,
+} from '#plan/backups/one-shots.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { hasTool } from '#platform/system/exec.ts';
 import { asFileError } from '#platform/system/files.ts';
@@ -46,13 +53,21 @@ export async function backUp(context: BackupContext, run: OrderRun): Promise<Pro
   const { step } = run.order;
   const at = { ...context, run, warnings: [], session: await Session.open(context, run, 'write') };
   if (step === 'delete') return finish(at);
-  const bytes = step === 'prepare' ? await saveFiles(at, [tags.unfinished]) : await betweenHooks(at, () => saveContent(at));
-  return { ...(step === undefined ? await finish(at) : step === 'final' && (await resultOf(at)).progress), total_bytes: bytes };
+  const bytes =
+    step === 'prepare' ? await saveFiles(at, [tags.unfinished]) : await betweenHooks(at, () => saveContent(at));
+  return {
+    ...(step === undefined ? await finish(at) : step === 'final' && (await resultOf(at)).progress),
+    total_bytes: bytes,
+  };
 }
 
-/** Returns the volumes that are not single files of the machine: those have no directory of their own that a restore could replace. */
+/**
+ * Returns the volumes that are not single files of the machine: those have no directory of their own that a restore
+ * could replace.
+ */
 export async function directoriesAmong(volumes: readonly OrderVolume[]): Promise<OrderVolume[]> {
-  const isFile = async (source: string) => source.startsWith('/') && (await lstat(source).catch(() => undefined))?.isFile();
+  const isFile = async (source: string) =>
+    source.startsWith('/') && (await lstat(source).catch(() => undefined))?.isFile();
   const files = await Promise.all(volumes.map(({ source }) => isFile(source)));
   return volumes.filter((_, at) => !files[at]);
 }
@@ -84,15 +99,22 @@ async function hook(at: Attempt, name: string, command: string[], signal?: Abort
   const limit = new AbortController();
   const timer = at.clock.after(hookMs, () => limit.abort());
   try {
-    await at.session.runOnce(what, await specOf(at, { command }), { signal: AbortSignal.any([limit.signal, ...(signal ? [signal] : [])]) });
+    await at.session.runOnce(what, await specOf(at, { command }), {
+      signal: AbortSignal.any([limit.signal, ...(signal ? [signal] : [])]),
+    });
   } catch (thrown) {
-    throw limit.signal.aborted ? new PhotonError('timeout', `${what} timed out after ${hookMs / 60_000} minutes`) : thrown;
+    throw limit.signal.aborted
+      ? new PhotonError('timeout', `${what} timed out after ${hookMs / 60_000} minutes`)
+      : thrown;
   } finally {
     timer.cancel();
   }
 }
 
-/** Returns the container for a dump or hook. During a stop, it has no network. `unneeded`: a volume that it does not get. */
+/**
+ * Returns the container for a dump or hook. During a stop, it has no network. `unneeded`: a volume that it does not
+ * get.
+ */
 async function specOf({ clock, run, session, unitOf }: Attempt, work: Work, unneeded?: string): Promise<UnitSpec> {
   const { app } = session;
   const { described: whole, spec } = await session.container();
@@ -100,7 +122,10 @@ async function specOf({ clock, run, session, unitOf }: Attempt, work: Work, unne
   if (run.order.step === 'final') return specBesideApp(spec, work, app, described, undefined);
   for (const untilMs = clock.monotonic() + startMs; !unitOf(app); await clock.sleep(500, run.signal))
     if (clock.monotonic() > untilMs)
-      throw new PhotonError('process_failed', `its dump or hook needs the app, and ${app.service}/${app.slot} does not run`);
+      throw new PhotonError(
+        'process_failed',
+        `its dump or hook needs the app, and ${app.service}/${app.slot} does not run`,
+      );
   return specBesideApp(spec, work, app, described, unitOf(app));
 }
 
@@ -110,7 +135,8 @@ async function saveContent(at: Attempt): Promise<number> {
   const own = { tags: [orderTag(run)] };
   if (content !== 'dump') {
     // Without `dump: []`, the slot has no instance. Another service may share its volumes.
-    const isStopped = step === 'final' || (!session.app.backup?.dump && volumes.every(({ source }) => usersOf(source)?.length === 0));
+    const isStopped =
+      step === 'final' || (!session.app.backup?.dump && volumes.every(({ source }) => usersOf(source)?.length === 0));
     return saveFiles(at, isStopped ? [...own.tags, tags.stopped] : own.tags);
   }
   const { dump, load } = session.app.backup ?? {};
@@ -118,7 +144,9 @@ async function saveContent(at: Attempt): Promise<number> {
   if (dump?.length) {
     const found = await databasesOf(at);
     if (found.areInUse || found.sqlite.length > 0)
-      at.warnings.push('a restore does not load its dump, and uses changing files of a database. Set backup.load, or remove backup.dump');
+      at.warnings.push(
+        'a restore does not load its dump, and uses changing files of a database. Set backup.load, or remove backup.dump',
+      );
     return save(at, [own, await dumpServer(at, [])]);
   }
   const { found, tracked } = await trackSqlite(at);
@@ -139,9 +167,13 @@ async function databasesOf({ copies, run }: Attempt, wasSqlite?: (file: SqliteFi
 
 const pathInSnapshot = ({ below, source }: SqliteFile): string => snapshotPathOf(source) + below;
 
-const sqliteTagsOf = ([newest]: readonly Snapshot[]): string[] => newest?.tags.filter((tag) => tag.startsWith(sqliteFilePrefix)) ?? [];
+const sqliteTagsOf = ([newest]: readonly Snapshot[]): string[] =>
+  newest?.tags.filter((tag) => tag.startsWith(sqliteFilePrefix)) ?? [];
 
-/** Finds the databases, and warns of broken ones. A file of SQLite keeps its tag from backup to backup for as long as it exists. */
+/**
+ * Finds the databases, and warns of broken ones. A file of SQLite keeps its tag from backup to backup for as long as it
+ * exists.
+ */
 async function trackSqlite(at: Attempt): Promise<{ found: Databases; tracked: Addition }> {
   const known = new Set(sqliteTagsOf(await at.session.restic.snapshots()));
   const tagOf = (file: SqliteFile): string => tags.sqliteFile(pathInSnapshot(file));
@@ -161,15 +193,23 @@ function shownOf({ copies }: Attempt, volume: OrderVolume): Shown {
   return { path: snapshotPathOf(volume.source), open: (use) => copies.withDirectory(volume, use) };
 }
 
-/** Adds copies of SQLite files. The snapshot keeps the originals too, for owners and attributes; restic stores most blocks once. */
+/**
+ * Adds copies of SQLite files. The snapshot keeps the originals too, for owners and attributes; restic stores most
+ * blocks once.
+ */
 async function copySqlite(at: Attempt, files: Databases['sqlite']): Promise<Addition> {
   const { clock, run, scratch, session, warnings } = at;
   if (files.length === 0) return {};
-  if (!(await hasTool('sqlite3'))) return withoutDump(at, `${run.order.node_id} lacks the package sqlite3, which copies SQLite`);
+  if (!(await hasTool('sqlite3')))
+    return withoutDump(at, `${run.order.node_id} lacks the package sqlite3, which copies SQLite`);
   const volumes = run.order.volumes.filter(({ source }) => files.some((file) => file.source === source));
   const paths = files.map(pathInSnapshot);
   try {
-    const spool = await scratch.create(run.order.order_id, { source: '.sqlite', service: session.app.service }, volumes[0]);
+    const spool = await scratch.create(
+      run.order.order_id,
+      { source: '.sqlite', service: session.app.service },
+      volumes[0],
+    );
     const shown: Shown = { path: sqlitePath, open: (use) => scratch.with(spool, use) };
     const all = [shown, ...volumes.map((volume) => shownOf(at, volume))];
     const [failed] = await scratch.with(spool, ({ held }) =>
@@ -198,11 +238,14 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
   // A default dump asks the server, and needs none of its files.
   const dump = async (): Promise<void> => {
     const spec = await specOf(at, work, only?.source);
-    await scratch.with(spool, ({ held }) => writeDump(at, 'script' in work ? withDump(spec, spool, false) : spec, work, held));
+    await scratch.with(spool, ({ held }) =>
+      writeDump(at, 'script' in work ? withDump(spec, spool, false) : spec, work, held),
+    );
   };
   const failure = await dump().then(() => undefined, asPhotonError);
   // Files alone do not prove that the app is their server: it may only store them.
-  if (failure && !isOwnDump && !kindOfImage(app.run) && !(await hadDump(session))) return withoutDump(at, failure.message);
+  if (failure && !isOwnDump && !kindOfImage(app.run) && !(await hadDump(session)))
+    return withoutDump(at, failure.message);
   if (failure) throw failure;
   const shown: Shown = { path: dumpPath, open: (use) => scratch.with(spool, use) };
   const own = isOwnDump ? [tags.ownDump] : [];
@@ -220,9 +263,13 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
   }
   const files = configured ? [configured] : servers.filter((one) => areInUse && one.kind === kind);
   if (files.length > 1)
-    throw new PhotonError('conflict', `the volumes have ${files.length} data directories, and a dump replaces only one`, {
-      next: 'Move the others out of the volumes, or set backup.stop: true',
-    });
+    throw new PhotonError(
+      'conflict',
+      `the volumes have ${files.length} data directories, and a dump replaces only one`,
+      {
+        next: 'Move the others out of the volumes, or set backup.stop: true',
+      },
+    );
   return { shown, tags: [...own, tags.load, tags.database(kind)], excluded: files.flatMap(loadedFilesOf) };
 }
 
@@ -232,7 +279,12 @@ async function hadDump({ restic }: Session): Promise<boolean> {
 }
 
 /** Files, and no pipe: restic would save whatever it has read when a pipe ends. */
-function writeDump({ clock, run, session, warnings }: Attempt, spec: UnitSpec, work: Work, directory: string): Promise<void> {
+function writeDump(
+  { clock, run, session, warnings }: Attempt,
+  spec: UnitSpec,
+  work: Work,
+  directory: string,
+): Promise<void> {
   const what = 'the dump';
   return whileSpaceLasts({ clock, directories: [directory], what }, async (full) => {
     const signal = AbortSignal.any([run.signal, full]);
@@ -244,14 +296,20 @@ function writeDump({ clock, run, session, warnings }: Attempt, spec: UnitSpec, w
       return;
     }
     await using file = await open(`${directory}/${dumpMount.file}`, 'wx', 0o644);
-    const output = (bytes: Buffer): Promise<void> => file.writeFile(bytes).catch((thrown: unknown) => Promise.reject(asFileError(thrown)));
+    const output = (bytes: Buffer): Promise<void> =>
+      file.writeFile(bytes).catch((thrown: unknown) => Promise.reject(asFileError(thrown)));
     await session.runOnce(what, spec, { signal, output });
     if ((await file.stat()).size > 0) return;
-    throw new PhotonError('process_failed', 'the dump is empty', { next: 'Let backup.dump write it to its standard output' });
+    throw new PhotonError('process_failed', 'the dump is empty', {
+      next: 'Let backup.dump write it to its standard output',
+    });
   });
 }
 
-/** Returns the volumes of an order that exist. One may be missing only if no app has started with it, and no snapshot has it. */
+/**
+ * Returns the volumes of an order that exist. One may be missing only if no app has started with it, and no snapshot
+ * has it.
+ */
 export async function volumesToSave(
   { copies, marks, unitOf }: Pick<BackupContext, 'copies' | 'marks' | 'unitOf'>,
   { app, node_id: node, volumes }: VolumeOrder,
@@ -263,10 +321,13 @@ export async function volumesToSave(
     const mark = marks.get(source);
     if (mark) throw new PhotonError('conflict', `the copy of ${source} on ${node} is ${mark.state}`);
     const found = await copies.withDirectory(volume, async ({ real }) => ({ point: await mountBelow(real) }));
-    if (found?.point !== undefined) throw unusable(source, `another file system is mounted at ${found.point}, and a backup would lack it`);
+    if (found?.point !== undefined)
+      throw unusable(source, `another file system is mounted at ${found.point}, and a backup would lack it`);
     if (found) existing.push(volume);
     else if ((app && unitOf(app)) || snapshots.some(({ paths }) => paths.includes(snapshotPathOf(source))))
-      throw new PhotonError('not_found', `${source} no longer exists on ${node}`, { next: 'Restore it, or remove it from the service' });
+      throw new PhotonError('not_found', `${source} no longer exists on ${node}`, {
+        next: 'Restore it, or remove it from the service',
+      });
   }
   return existing;
 }
@@ -277,8 +338,10 @@ async function save(at: Attempt, additions: Addition[]): Promise<number> {
   const snapshots = await session.restic.snapshots();
   if (run.order.step === 'final') own.push(...sqliteTagsOf(snapshots));
   const shown = (await volumesToSave(at, run.order, snapshots)).map((volume) => shownOf(at, volume));
-  if (shown.length === 0) throw new PhotonError('not_found', `${run.order.node_id} has no volume or directory of ${session.app.service}`);
-  // restic skips files with the times of the parent's. A write through mmap changes no time, so that one must be of a stopped app too.
+  if (shown.length === 0)
+    throw new PhotonError('not_found', `${run.order.node_id} has no volume or directory of ${session.app.service}`);
+  // restic skips files with the times of the parent's. A write through mmap changes no time, so that one must be of a
+  // stopped app too.
   const isParent = (its: string[]): boolean => !own.includes(tags.stopped) || its.includes(tags.stopped);
   const parent = snapshots.find((snapshot) => isParent(snapshot.tags))?.id;
   const all = [...shown, ...additions.flatMap((one) => one.shown ?? [])];
@@ -293,7 +356,11 @@ async function resultOf({ run, session }: Attempt) {
   const all = await session.restic.snapshots();
   const own = all.find((snapshot) => snapshot.tags.includes(orderTag(run)));
   if (!own) throw new PhotonError('process_failed', 'the repository does not list the new snapshot');
-  return { all, own, progress: { snapshot: toSaved(own), snapshots: all.filter(isFinished).slice(0, mostListed).map(toSaved) } };
+  return {
+    all,
+    own,
+    progress: { snapshot: toSaved(own), snapshots: all.filter(isFinished).slice(0, mostListed).map(toSaved) },
+  };
 }
 
 /** Deletes old snapshots and returns the result. The backup has succeeded even if the target refuses to delete. */
@@ -311,5 +378,8 @@ async function finish(at: Attempt): Promise<Progress> {
   ];
   await at.session.restic.forget(old).catch((error: PhotonError) => problems.push(error.explain()));
   at.run.signal.throwIfAborted();
-  return { ...(old.length > 0 ? (await resultOf(at)).progress : progress), ...(problems.length > 0 && { problem: problems.join('. ') }) };
+  return {
+    ...(old.length > 0 ? (await resultOf(at)).progress : progress),
+    ...(problems.length > 0 && { problem: problems.join('. ') }),
+  };
 }

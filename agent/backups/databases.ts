@@ -27,9 +27,16 @@ export type SqliteFile = Omit<DatabaseFiles, 'kind'>;
 /** Each level keeps a directory open. */
 const mostLevels = 64;
 /** From https://sqlite.org/fileformat.html. */
-const sqliteFormat = { header: Buffer.from('SQLite format 3\0'), smallestPageBytes: 512, sideFiles: ['-wal', '-shm', '-journal'] };
+const sqliteFormat = {
+  header: Buffer.from('SQLite format 3\0'),
+  smallestPageBytes: 512,
+  sideFiles: ['-wal', '-shm', '-journal'],
+};
 
-/** Returns the databases in these volumes. It skips what it cannot read: the app may delete it, and restic reports any other problem. */
+/**
+ * Returns the databases in these volumes. It skips what it cannot read: the app may delete it, and restic reports any
+ * other problem.
+ */
 export async function findDatabases(
   copies: Pick<Copies, 'withDirectory'>,
   volumes: readonly OrderVolume[],

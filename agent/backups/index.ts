@@ -1,6 +1,6 @@
 // The handlers of the tasks `backup`, `verify`, `restore`, `archive` and `replay`.
-// Guarantees: the containers, secrets and scratch directories of an order are removed after its step, or by the next agent. Only the
-// directories of a prepared restore stay, until its next step.
+// Guarantees: the containers, secrets and scratch directories of an order are removed after its step, or by the next
+// agent. Only the directories of a prepared restore stay, until its next step.
 import type { Copies } from '#agent/volumes/orders/copies.ts';
 import type { OrderHandler, OrderHandlers, OrderRun, OrderTools, Progress } from '#agent/volumes/orders/handler.ts';
 import { replayInto, workOnArchive } from './archive.ts';
@@ -31,7 +31,9 @@ export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Co
     if (step === 'commit') await commitRestore(context, run);
     await removeOf(run);
     if (step !== 'prepare') return undefined;
-    const preparing = run.order.archive ? reportingCause(run, () => replayInto(context, run)) : prepareRestore(context, run);
+    const preparing = run.order.archive
+      ? reportingCause(run, () => replayInto(context, run))
+      : prepareRestore(context, run);
     const result = await preparing.catch((error: unknown) => removeOf(run).then(() => Promise.reject(error)));
     await cleanUp(context, (id) => id === own);
     return result;
@@ -39,5 +41,11 @@ export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Co
   // An order may have begun since the list was made.
   const sweep = (ids: ReadonlySet<string>): Promise<void> => remove((id) => !ids.has(id) && !tools.orderOf(id));
   const archive = { run: tidy(workOnArchive) };
-  return { backup: { run: tidy(backUp), sweep }, verify: { run: tidy(verify) }, restore: { run: restore }, archive, replay: archive };
+  return {
+    backup: { run: tidy(backUp), sweep },
+    verify: { run: tidy(verify) },
+    restore: { run: restore },
+    archive,
+    replay: archive,
+  };
 }

@@ -1,6 +1,16 @@
 // Restores of directories of which one contains another, on real files. restic and sync are replaced.
 import assert from 'node:assert/strict';
-import { globSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
@@ -41,7 +51,10 @@ function nodeWith(t: TestContext, backups: Record<string, Files>, parts: string[
   const shop = join(root, 'shop');
   const saved = new Map(Object.entries(backups).map(([name, files]) => [snapshotPathOf(join(shop, name)), files]));
   const app = { service: 'web', slot: 0, run: { image: 'built' } };
-  const restic = { snapshots: async () => [{ id: '4bba301e', atMs: 0, tags: [], paths: [...saved.keys()] }], sizeOf: async () => 0 };
+  const restic = {
+    snapshots: async () => [{ id: '4bba301e', atMs: 0, tags: [], paths: [...saved.keys()] }],
+    sizeOf: async () => 0,
+  };
   const showing = async (shown: Shown[]): Promise<void> => {
     for (const one of shown) await one.open(async ({ real }) => write(real, saved.get(one.path) ?? {}));
   };
@@ -52,7 +65,15 @@ function nodeWith(t: TestContext, backups: Record<string, Files>, parts: string[
   });
   const marks = new Marks(diskFiles, join(root, 'marks'), () => undefined);
   const grantOf = () => ({ service: 'web', access: parts.flat().map((name) => `write:${join(shop, name)}`) });
-  const copies = new Copies({ clock, named: undefined, ceiling: undefined, isRoot: true, marks, usersOf: () => [], grantOf });
+  const copies = new Copies({
+    clock,
+    named: undefined,
+    ceiling: undefined,
+    isRoot: true,
+    marks,
+    usersOf: () => [],
+    grantOf,
+  });
   t.mock.method(copies, 'unused', async () => undefined);
   const [scratch, pullImage] = [new Scratch(copies, marks, undefined), t.mock.fn(async () => undefined)];
   const tools: Partial<BackupContext> = { clock, copies, marks, scratch, pullImage, ordersOf: () => orders };
@@ -82,7 +103,12 @@ function nodeWith(t: TestContext, backups: Record<string, Files>, parts: string[
 const backups = { data: { photo: 'web', 'db/pg/raw': 'web' }, 'data/db/pg': { rows: 'db' } };
 const restored = { 'data/photo': 'web', 'data/db/pg/rows': 'db' };
 
-for (const parts of [[['data'], ['data/db/pg']], [['data/db/pg'], ['data']], [['data', 'data/db/pg']], [['data/db/pg', 'data']]]) {
+for (const parts of [
+  [['data'], ['data/db/pg']],
+  [['data/db/pg'], ['data']],
+  [['data', 'data/db/pg']],
+  [['data/db/pg', 'data']],
+]) {
   const which = parts.join(' and ');
 
   test(`with the orders ${which}, each directory gets its own backup, and the previous files stay`, async (t) => {

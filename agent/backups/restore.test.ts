@@ -13,7 +13,10 @@ test('a snapshot from the future replaces neither the named one nor a deleted on
     return found && [found.snapshot, ...found.newer].map((one) => one.id).join();
   };
   const now = '2027-01-01T00:00:00Z';
-  assert.deepEqual([choose('2025', now), choose('2024', now), choose('2024')], ['2025,2099,2026', '2026,2099', undefined]);
+  assert.deepEqual(
+    [choose('2025', now), choose('2024', now), choose('2024')],
+    ['2025,2099,2026', '2026,2099', undefined],
+  );
 });
 
 test('a verification that meets the lock of a dead node, or a full disk, does not blame the backup', async (t) => {

@@ -1,4 +1,5 @@
-// The tasks `verify` and `restore`: both fill scratch directories from a snapshot, load its dump, and put its copies of SQLite in place.
+// The tasks `verify` and `restore`: both fill scratch directories from a snapshot, load its dump, and put its copies of
+// SQLite in place.
 // Guarantees: neither changes a volume before the step `commit`, which sets the existing copy aside and renames. A
 // directory inside another one of the same restore gets the data of its own backup.
 import { constants, createReadStream } from 'node:fs';
@@ -33,7 +34,10 @@ const checkOuterEveryMs = 50;
 /** The directories of a snapshot that are no volumes. */
 const addedPaths = [sqlitePath, dumpPath];
 
-/** Returns where a snapshot has each volume. `db upgrade` gives a database a new volume, which the load of an earlier dump fills. */
+/**
+ * Returns where a snapshot has each volume. `db upgrade` gives a database a new volume, which the load of an earlier
+ * dump fills.
+ */
 function pathsIn({ paths, tags: own }: Snapshot, volumes: readonly OrderVolume[]): (volume: OrderVolume) => string {
   const saved = paths.filter((path) => !addedPaths.includes(path));
   const only = own.includes(tags.load) && saved.length === 1 && volumes.length === 1 ? saved[0] : undefined;
@@ -41,9 +45,17 @@ function pathsIn({ paths, tags: own }: Snapshot, volumes: readonly OrderVolume[]
 }
 
 /** Failures of the node, which any backup would meet. */
-const ofNode: readonly ErrorCode[] = ['api_denied', 'disk_full', 'engine_failed', 'image_missing', 'policy_refused', 'timeout'];
+const ofNode: readonly ErrorCode[] = [
+  'api_denied',
+  'disk_full',
+  'engine_failed',
+  'image_missing',
+  'policy_refused',
+  'timeout',
+];
 
-export const verify = (context: BackupContext, run: OrderRun): Promise<Progress> => reportingCause(run, () => checkBackup(context, run));
+export const verify = (context: BackupContext, run: OrderRun): Promise<Progress> =>
+  reportingCause(run, () => checkBackup(context, run));
 
 /** Runs a verification or a replay. Before it throws, it reports whether the backup may be the cause. */
 export async function reportingCause(run: OrderRun, check: () => Promise<Progress>): Promise<Progress> {
@@ -63,13 +75,16 @@ async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progr
   const pathOf = pathsIn(snapshot, run.order.volumes);
   // Also the volumes that the app no longer has.
   const known = run.order.volumes.filter((volume) => snapshot.paths.includes(pathOf(volume)));
-  const others = snapshot.paths.filter((path) => !addedPaths.includes(path) && !known.some((volume) => pathOf(volume) === path));
+  const others = snapshot.paths.filter(
+    (path) => !addedPaths.includes(path) && !known.some((volume) => pathOf(volume) === path),
+  );
   const gone = others.map((path, at) => ({ volume: { source: `.gone-${at}`, service: session.app.service }, path }));
   const { copied, result, shown } = await fill(context, run, session, snapshot, [
     ...known.map((volume) => ({ volume, path: pathOf(volume) })),
     ...gone,
   ]);
-  if (result.problem !== undefined) throw new PhotonError('process_failed', `the dump loads only in part: ${result.problem}`);
+  if (result.problem !== undefined)
+    throw new PhotonError('process_failed', `the dump loads only in part: ${result.problem}`);
   const isLoaded = snapshot.tags.includes(tags.load);
   if (session.app.backup?.dump) return { ...result, opened: isLoaded };
   const { broken, doubtful, files, servers } = await databasesIn(shown, run.signal, new Set(snapshot.tags));
@@ -87,7 +102,10 @@ async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progr
   return { ...result, opened: isConsistent && failures.length === 0 && (isLoaded || hasOnlySqlite) };
 }
 
-/** Finds the databases in restored volumes. `files`: those of SQLite, by their shown paths. `known`: the tags of their snapshot. */
+/**
+ * Finds the databases in restored volumes. `files`: those of SQLite, by their shown paths. `known`: the tags of their
+ * snapshot.
+ */
 async function databasesIn(shown: readonly Shown[], signal: AbortSignal, known = new Set<string>()) {
   const pathOf = ({ below, source }: SqliteFile): string => source + below;
   const found = await findDatabases(
@@ -124,8 +142,11 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
   const volumes = await directoriesAmong(run.order.volumes);
   const pathOf = pathsIn(snapshot, volumes);
   const absent = volumes.filter((volume) => !snapshot.paths.includes(pathOf(volume)));
-  const names = absent.flatMap(({ from, is_excluded: isExcluded, source }) => (isExcluded ? [] : (from ?? source))).join(', ');
-  if (absent.length === volumes.length) throw new PhotonError('not_found', `the backup ${snapshot.id} has none of the volumes ${names}`);
+  const names = absent
+    .flatMap(({ from, is_excluded: isExcluded, source }) => (isExcluded ? [] : (from ?? source)))
+    .join(', ');
+  if (absent.length === volumes.length)
+    throw new PhotonError('not_found', `the backup ${snapshot.id} has none of the volumes ${names}`);
   for (const image of run.order.images ?? imagesOfOrder(run.order)) await pullImage(run, image);
   // A current copy stays if the backup does not have its volume.
   const kept = absent.flatMap(({ source }) => (marks.get(source) ? [] : source));
@@ -141,7 +162,10 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
   const { result } = await fill(context, run, session, snapshot, filled);
   // The step `commit` must find a way to each inner directory.
   for (const { volume } of filled) await withInner(context, run, volume, async () => undefined);
-  const problems = [result.problem ?? [], names !== '' ? `the backup ${snapshot.id} does not have ${names}` : []].flat();
+  const problems = [
+    result.problem ?? [],
+    names !== '' ? `the backup ${snapshot.id} does not have ${names}` : [],
+  ].flat();
   return {
     ...result,
     ...(newer.length > 0 && { snapshots: newer.map(toSaved) }),
@@ -149,14 +173,19 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
   };
 }
 
-/** Throws if a restore must not, or cannot, set aside what the node has under this name. Another program's volume needs a grant. */
+/**
+ * Throws if a restore must not, or cannot, set aside what the node has under this name. Another program's volume needs
+ * a grant.
+ */
 export async function checkReplaceable(
   { copies, marks }: Pick<BackupContext, 'copies' | 'marks'>,
   volume: OrderVolume,
   node: string,
 ): Promise<void> {
   if (volume.must_be_empty && !marks.get(volume.source) && (await copies.hasData(volume)))
-    throw new PhotonError('conflict', `${volume.source} on ${node} is not empty`, { next: 'Move its files away, or choose another node' });
+    throw new PhotonError('conflict', `${volume.source} on ${node} is not empty`, {
+      next: 'Move its files away, or choose another node',
+    });
   await copies.withDirectory(volume, (copy) => checkMovable(volume, copy));
 }
 
@@ -170,19 +199,25 @@ async function checkMovable({ source }: OrderVolume, { held, real }: OpenCopy): 
       'a restore renames it, and it is a mount point or a symlink. Mount its disk at a directory above it, or use backup restore --as NAME and copy the files',
     );
   const point = await mountBelow(real);
-  if (point !== undefined) throw unusable(source, `a restore renames it, and another file system is mounted at ${point}. Unmount that`);
+  if (point !== undefined)
+    throw unusable(source, `a restore renames it, and another file system is mounted at ${point}. Unmount that`);
 }
 
 /** Returns the volumes of all orders of a restore, each before those inside it. */
 function volumesOfMove({ ordersOf }: BackupContext, run: OrderRun): { order: string; volume: OrderVolume }[] {
   return ordersOf(run.order.owner)
-    .flatMap(({ order_id: order, task, volumes }) => (task === 'restore' ? volumes.map((volume) => ({ order, volume })) : []))
+    .flatMap(({ order_id: order, task, volumes }) =>
+      task === 'restore' ? volumes.map((volume) => ({ order, volume })) : [],
+    )
     .sort((a, b) => outerFirst(a.volume, b.volume));
 }
 
 const outerFirst = (a: OrderVolume, b: OrderVolume): number => a.source.length - b.source.length;
 
-/** Calls `use` for each volume inside `outer`, with its path in the scratch directory of `outer`. Creates the parents of that path. */
+/**
+ * Calls `use` for each volume inside `outer`, with its path in the scratch directory of `outer`. Creates the parents of
+ * that path.
+ */
 async function withInner(
   context: BackupContext,
   run: OrderRun,
@@ -195,7 +230,8 @@ async function withInner(
     const path = name + normalizePath(volume.source).slice(normalizePath(outer.source).length);
     const root = await withDirectory(name, async ({ real }) => real);
     const visit = async ({ held, real }: OpenCopy): Promise<void> => {
-      if (real !== root + dirname(path).slice(name.length)) throw unusable(volume.source, 'a backup has a symlink on the way to it');
+      if (real !== root + dirname(path).slice(name.length))
+        throw unusable(volume.source, 'a backup has a symlink on the way to it');
       await use(`${held}/${basename(path)}`, await hasScratch(context, order, volume));
     };
     await withDirectory(dirname(path), visit, true);
@@ -205,7 +241,10 @@ async function withInner(
 /** A forged time must not make the report invalid. */
 const latestMs = Date.UTC(9999, 0);
 
-/** Returns the snapshot with the id, else the newest one until `at`, and some newer ones. An id without `at` has no substitute. */
+/**
+ * Returns the snapshot with the id, else the newest one until `at`, and some newer ones. An id without `at` has no
+ * substitute.
+ */
 export function chooseSnapshot(all: readonly Snapshot[], id: string | undefined, at: string | undefined) {
   // People see times in whole seconds.
   const beforeMs = at === undefined ? Number.POSITIVE_INFINITY : (parseTimestamp(at) ?? 0) + 1000;
@@ -216,7 +255,10 @@ export function chooseSnapshot(all: readonly Snapshot[], id: string | undefined,
   return { snapshot, newer: newer.map((one) => ({ ...one, atMs: Math.min(one.atMs, latestMs) })) };
 }
 
-async function chosen({ app, isAppendOnly, restic }: Session, { order: { at, node_id: node, snapshot: id } }: OrderRun) {
+async function chosen(
+  { app, isAppendOnly, restic }: Session,
+  { order: { at, node_id: node, snapshot: id } }: OrderRun,
+) {
   const found = chooseSnapshot((await restic.snapshots(id)).filter(isFinished), id, at);
   if (found) return found;
   const which = id ?? (at && `of ${at} or earlier`) ?? 'yet';
@@ -228,11 +270,23 @@ async function chosen({ app, isAppendOnly, restic }: Session, { order: { at, nod
   });
 }
 
-/** `path`: where the snapshot has the volume, if it does. `beside`: the outermost directory of the restore that contains it. */
+/**
+ * `path`: where the snapshot has the volume, if it does. `beside`: the outermost directory of the restore that contains
+ * it.
+ */
 type Filled = { volume: OrderVolume; path: string; beside?: OrderVolume | undefined };
 
-/** Fills scratch directories from a snapshot. `result.problem`: the databases that failed to load, if others did. `shown`: the volumes. */
-async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: Session, snapshot: Snapshot, volumes: Filled[]) {
+/**
+ * Fills scratch directories from a snapshot. `result.problem`: the databases that failed to load, if others did.
+ * `shown`: the volumes.
+ */
+async function fill(
+  { clock, scratch }: BackupContext,
+  run: OrderRun,
+  session: Session,
+  snapshot: Snapshot,
+  volumes: Filled[],
+) {
   const { app, restic } = session;
   const hasDump = snapshot.paths.includes(dumpPath);
   const added = addedPaths
@@ -248,13 +302,21 @@ async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: S
   const bytes = await restic.sizeOf(snapshot.id);
   const directories = await Promise.all(places.map(({ name }) => scratch.with(name, async ({ real }) => real)));
   await requireSpace(directories, bytes, `the backup ${snapshot.id}`);
-  const shown = places.map(({ name, path }) => ({ path, open: <T>(use: (copy: OpenCopy) => Promise<T>) => scratch.with(name, use) }));
+  const shown = places.map(({ name, path }) => ({
+    path,
+    open: <T>(use: (copy: OpenCopy) => Promise<T>) => scratch.with(name, use),
+  }));
   const paths = places.map(({ path }) => path);
   // The room may be on another of these disks, and other orders may use it too.
-  const copied = await whileSpaceLasts({ clock, directories, what: `the restore of the backup ${snapshot.id}` }, async (signal) => {
-    await session.showing(shown, 'directories', (options) => restic.restore(snapshot.id, paths, '/', { ...options, signal }));
-    return restoreSqlite(shown, AbortSignal.any([run.signal, signal]));
-  });
+  const copied = await whileSpaceLasts(
+    { clock, directories, what: `the restore of the backup ${snapshot.id}` },
+    async (signal) => {
+      await session.showing(shown, 'directories', (options) =>
+        restic.restore(snapshot.id, paths, '/', { ...options, signal }),
+      );
+      return restoreSqlite(shown, AbortSignal.any([run.signal, signal]));
+    },
+  );
   const spool = places.find(({ path }) => path === dumpPath)?.name ?? '';
   const withFile = async <T>(use: (file: string) => Promise<T>): Promise<T> => {
     const used = await scratch.with(spool, ({ held }) =>
@@ -268,12 +330,24 @@ async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: S
     const kind = databaseKinds.find((one) => snapshot.tags.includes(tags.database(one)));
     const isOwnDump = snapshot.tags.includes(tags.ownDump);
     const work = loadOf(app, kind, isOwnDump);
-    if (!work) throw new PhotonError('unsupported', `${app.service} has no command that loads its dump`, { next: 'Set backup.load' });
+    if (!work)
+      throw new PhotonError('unsupported', `${app.service} has no command that loads its dump`, {
+        next: 'Set backup.load',
+      });
     const { described, spec: ofApp } = await session.container();
-    const spec = specForLoad(ofApp, work, described, new Map(places.map(({ name, volume }) => [volume.from ?? volume.source, name])));
+    const spec = specForLoad(
+      ofApp,
+      work,
+      described,
+      new Map(places.map(({ name, volume }) => [volume.from ?? volume.source, name])),
+    );
     const signal = AbortSignal.any([run.signal, full]);
-    if ('command' in work) return withFile((file) => session.runOnce(what, spec, { signal, input: createReadStream(file) }));
-    return session.runOnce(what, withDump(spec, spool, true), { signal, ...(!isOwnDump && { tolerated: partialCode }) });
+    if ('command' in work)
+      return withFile((file) => session.runOnce(what, spec, { signal, input: createReadStream(file) }));
+    return session.runOnce(what, withDump(spec, spool, true), {
+      signal,
+      ...(!isOwnDump && { tolerated: partialCode }),
+    });
   };
   const needsLoad = hasDump && snapshot.tags.includes(tags.load);
   const problem = needsLoad ? await whileSpaceLasts({ clock, directories, what }, load) : undefined;
@@ -289,21 +363,30 @@ async function keep(file: string, { held }: OpenCopy): Promise<void> {
   await chmod(`${held}/${unloadedDump}`, 0o600);
 }
 
-/** Runs the step `commit`: moves each scratch directory to the place of its volume. A missing one has been moved already. */
+/**
+ * Runs the step `commit`: moves each scratch directory to the place of its volume. A missing one has been moved
+ * already.
+ */
 export async function commitRestore(context: BackupContext, run: OrderRun): Promise<undefined> {
   const { clock, copies, marks } = context;
   const { order_id: order, volumes } = run.order;
   const due: OrderVolume[] = [];
   for (const volume of volumes.toSorted(outerFirst)) if (await hasScratch(context, order, volume)) due.push(volume);
   // The mark `outdated` says which order may delete the files later.
-  for (const { source } of due) if (marks.get(source)?.state !== 'outdated') await marks.set({ source, state: 'incoming', order });
+  for (const { source } of due)
+    if (marks.get(source)?.state !== 'outdated') await marks.set({ source, state: 'incoming', order });
   await copies.unused(run, due);
   for (const volume of due) {
     const { source } = volume;
     for (const outer of volumesOfMove(context, run).filter((one) => isInside(source, one.volume.source)))
       while (await hasScratch(context, outer.order, outer.volume)) await clock.sleep(checkOuterEveryMs, run.signal);
     // This backup has the inner directories only as changing files, which their own commits would set aside and keep.
-    await withInner(context, run, volume, async (path, isRestored) => isRestored && runProgram('rm', ['-rf', '--one-file-system', path]));
+    await withInner(
+      context,
+      run,
+      volume,
+      async (path, isRestored) => isRestored && runProgram('rm', ['-rf', '--one-file-system', path]),
+    );
     await copies.setAside(volume, order);
     await marks.set({ source, state: 'incoming', order });
     await withScratch(context, order, volume, async (from, withOwn) => {
@@ -314,7 +397,8 @@ export async function commitRestore(context: BackupContext, run: OrderRun): Prom
   for (const { source } of volumes) if (marks.has({ source, state: 'incoming', order })) await marks.remove(source);
 }
 
-const isDirectory = async (path: string): Promise<boolean> => (await unlessMissing(lstat(path), undefined))?.isDirectory() ?? false;
+const isDirectory = async (path: string): Promise<boolean> =>
+  (await unlessMissing(lstat(path), undefined))?.isDirectory() ?? false;
 
 async function hasScratch(context: BackupContext, order: string, volume: OrderVolume): Promise<boolean> {
   return (await withScratch(context, order, volume, isDirectory)) === true;
@@ -326,7 +410,10 @@ function scratchNameOf({ marks }: BackupContext, order: string, { source }: Orde
   return marks.list().find((mark) => basename(mark.source) === basename(name))?.source ?? name;
 }
 
-/** Calls `use` with the path of a volume's scratch directory, and a function that prepares the volume's own. Undefined if it has none. */
+/**
+ * Calls `use` with the path of a volume's scratch directory, and a function that prepares the volume's own. Undefined
+ * if it has none.
+ */
 async function withScratch<T>(
   context: BackupContext,
   order: string,

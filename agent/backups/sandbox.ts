@@ -1,8 +1,8 @@
 // Runs programs of the node on the files of an app or of a git repository.
 // The sandbox of systemd can't do this: it mounts only paths, in which an app may swap
 // a link, and it shows the variables of a unit, such as the key of a repository, to all users.
-// Guarantees: such a program sees only the machine's programs and the given directories, and opens no device there. So no symlink of an app
-// or of a snapshot leads it to another file. It starts only after every step has succeeded.
+// Guarantees: such a program sees only the machine's programs and the given directories, and opens no device there. So
+// no symlink of an app or of a snapshot leads it to another file. It starts only after every step has succeeded.
 import { realpathSync, lstatSync, statSync } from 'node:fs';
 import { commandLine } from '#agent/processes/command-line.ts';
 import type { OpenCopy } from '#agent/volumes/orders/copies.ts';
@@ -28,7 +28,11 @@ export interface Shown {
 }
 
 /** Calls `use` while all these directories are open. Throws `process_failed` if one is missing. */
-export async function withOpen<T>(shown: readonly Shown[], isReadOnly: boolean, use: (opened: OpenVolume[]) => Promise<T>): Promise<T> {
+export async function withOpen<T>(
+  shown: readonly Shown[],
+  isReadOnly: boolean,
+  use: (opened: OpenVolume[]) => Promise<T>,
+): Promise<T> {
   const [first, ...rest] = shown;
   if (!first) return use([]);
   const found = await first.open(async (copy) => {
@@ -63,7 +67,10 @@ export async function runOnEach(
   });
 }
 
-/** Without these, root can still read and write all files that it sees, and can't leave them. No mknod: a node can forge a snapshot. */
+/**
+ * Without these, root can still read and write all files that it sees, and can't leave them. No mknod: a node can forge
+ * a snapshot.
+ */
 const capabilities = '-all,+chown,+dac_override,+fowner,+fsetid,+setfcap';
 
 const systemDirectories = ['/usr', '/bin', '/sbin', '/lib', '/lib64'];
@@ -94,9 +101,14 @@ export function confined(volumes: readonly OpenVolume[], program: string, comman
   const user = uid === undefined ? '' : ` --reuid=${uid} --regid=${uid} --clear-groups`;
   const system = systemDirectories.filter((path) => statSync(path, { throwIfNoEntry: false }));
   const links = system.filter((path) => lstatSync(path).isSymbolicLink());
-  const isHidden = (path: string): boolean => isWithin(path, localDirectory) || !system.some((one) => isWithin(path, one));
+  const isHidden = (path: string): boolean =>
+    isWithin(path, localDirectory) || !system.some((one) => isWithin(path, one));
   const ofProgram = [...new Set([program, realpathSync(program)])].filter(isHidden);
-  const files = [...settings.filter((path) => !(path in written) && statSync(path, { throwIfNoEntry: false })), ...ofProgram, ...shown];
+  const files = [
+    ...settings.filter((path) => !(path in written) && statSync(path, { throwIfNoEntry: false })),
+    ...ofProgram,
+    ...shown,
+  ];
   const steps = [
     'umask 022',
     `mount -n -t tmpfs -o mode=755,nosuid,nodev tmpfs ${root}`,
@@ -107,13 +119,27 @@ export function confined(volumes: readonly OpenVolume[], program: string, comman
     ...Object.entries(written).map(([path, text]) => `${commandLine(['printf', '%s', text])} >${root}${path}`),
     ...devices.flatMap((path) => show(path, 'bind')),
     // Before the first volume and the first link, so that this step follows none of their links.
-    commandLine(['mkdir', '-p', `${root}/.setup`, ...volumes.flatMap(({ path }, at) => [root + path, `${root}/.setup/${at}`])]),
+    commandLine([
+      'mkdir',
+      '-p',
+      `${root}/.setup`,
+      ...volumes.flatMap(({ path }, at) => [root + path, `${root}/.setup/${at}`]),
+    ]),
     ...volumes.toSorted((a, b) => a.path.length - b.path.length).flatMap(placeVolume),
     ...links.map((path) => `cp -P ${path} ${root}`),
     `exec chroot ${root} setpriv --no-new-privs --bounding-set=${guest ? '-all' : capabilities} --inh-caps=-all${user} "$@"`,
   ];
   // A disk that the machine unmounts must not stay in use.
-  return ['unshare', '--mount', '--propagation=slave', 'sh', '-ec', `PATH=$PATH:/usr/sbin:/sbin\n${steps.join('\n')}`, 'sh', ...command];
+  return [
+    'unshare',
+    '--mount',
+    '--propagation=slave',
+    'sh',
+    '-ec',
+    `PATH=$PATH:/usr/sbin:/sbin\n${steps.join('\n')}`,
+    'sh',
+    ...command,
+  ];
 }
 
 /** Returns the steps that show a file or directory of the machine at its own path. */
@@ -122,9 +148,13 @@ function show(path: string, options: string): string[] {
   return [commandLine([...create, root + path]), mount(options, realpathSync(path), path)];
 }
 
-/** Returns the steps that show a volume. The kernel mounts no open file of another namespace, so they mount its path aside, and compare. */
+/**
+ * Returns the steps that show a volume. The kernel mounts no open file of another namespace, so they mount its path
+ * aside, and compare.
+ */
 function placeVolume({ held, isReadOnly, path, real }: OpenVolume, at: number): string[] {
-  const fail = (problem: string): string => `{ ${commandLine(['printf', '%s\\n', `${path} ${problem}`])} >&2; exit 1; }`;
+  const fail = (problem: string): string =>
+    `{ ${commandLine(['printf', '%s\\n', `${path} ${problem}`])} >&2; exit 1; }`;
   const [aside, target] = [`/.setup/${at}`, commandLine([root + path])];
   return [
     mount(isReadOnly ? readOnly : 'bind,nosuid,nodev', real, aside),

@@ -1,5 +1,7 @@
-// The directories that an order fills: for a dump, for a verification, and for a restore until they take the place of the volumes.
-// Guarantees: each has the mark `incoming` before it exists, so that it is found after a crash. It is on the disk of its volume.
+// The directories that an order fills: for a dump, for a verification, and for a restore until they take the place of
+// the volumes.
+// Guarantees: each has the mark `incoming` before it exists, so that it is found after a crash. It is on the disk of
+// its volume.
 import { mkdir, stat, statfs } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { withHostPath } from '#agent/grants/host-paths.ts';
@@ -44,7 +46,8 @@ export class Scratch {
     // This checks the grant.
     await this.#copies.withDirectory(volume, async () => undefined);
     await this.#marks.set({ source, state: 'incoming', order: orderId });
-    if (source.startsWith('/')) await withDirectory(dirname(source), ({ held }) => mkdir(`${held}/${basename(source)}`, 0o755), true);
+    if (source.startsWith('/'))
+      await withDirectory(dirname(source), ({ held }) => mkdir(`${held}/${basename(source)}`, 0o755), true);
     else {
       const existing = (await this.#named?.list(new Set([beside.source])))?.find(({ name }) => name === beside.source);
       const { pool } = existing ?? beside;
@@ -65,7 +68,8 @@ export class Scratch {
     for (const { order, source } of this.#marks.list()) {
       if (!isScratchName(source) || !isSelected(order)) continue;
       if (source.startsWith('/')) {
-        const remove = ({ held }: OpenCopy) => runProgram('rm', ['-rf', '--one-file-system', `${held}/${basename(source)}`]);
+        const remove = ({ held }: OpenCopy) =>
+          runProgram('rm', ['-rf', '--one-file-system', `${held}/${basename(source)}`]);
         await withDirectory(dirname(source), remove, true);
         await this.#marks.remove(source);
       } else await this.#copies.remove(source);
@@ -89,10 +93,17 @@ const freeSpace = { next: 'Free some space on its disk' };
 export async function requireSpace(directories: readonly string[], bytes: number, what: string): Promise<void> {
   const free = (await roomOf(directories)).reduce((sum, one) => sum + one, 0);
   if (free < bytes)
-    throw new PhotonError('disk_full', `${what} needs ${bytesText(bytes)} more, and the node has room for ${bytesText(free)}`, freeSpace);
+    throw new PhotonError(
+      'disk_full',
+      `${what} needs ${bytesText(bytes)} more, and the node has room for ${bytesText(free)}`,
+      freeSpace,
+    );
 }
 
-/** Runs work of unknown size. Aborts it, and throws `disk_full`, once a disk of these directories has only the reserve for the apps. */
+/**
+ * Runs work of unknown size. Aborts it, and throws `disk_full`, once a disk of these directories has only the reserve
+ * for the apps.
+ */
 export async function whileSpaceLasts<T>(
   { clock, directories, what }: { clock: Clock; directories: readonly string[]; what: string },
   work: (signal: AbortSignal) => Promise<T>,
@@ -100,7 +111,11 @@ export async function whileSpaceLasts<T>(
   const [full, ended] = [new AbortController(), new AbortController()];
   const watch = async (): Promise<void> => {
     while (!(await roomOf(directories)).includes(0)) await clock.sleep(checkSpaceEveryMs, ended.signal);
-    throw new PhotonError('disk_full', `${what} was stopped, because it would have filled the disk of the node`, freeSpace);
+    throw new PhotonError(
+      'disk_full',
+      `${what} was stopped, because it would have filled the disk of the node`,
+      freeSpace,
+    );
   };
   const watching = watch().catch((thrown: unknown) => ended.signal.aborted || full.abort(thrown));
   try {

@@ -1,4 +1,5 @@
-// The default dumps and loads, with real servers in containers. The server's own dump must be the same before and after. Needs root.
+// The default dumps and loads, with real servers in containers. The server's own dump must be the same before and
+// after. Needs root.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import type { Readable } from 'node:stream';
@@ -36,7 +37,9 @@ async function docker(args: string[], input?: string | Readable): Promise<string
 
 before(async () => {
   engine = await startPrivateDocker();
-  await Promise.all((['postgres', 'mariadb', 'mysql'] as const).map(databaseImport).map(({ args, input }) => docker(args, input)));
+  await Promise.all(
+    (['postgres', 'mariadb', 'mysql'] as const).map(databaseImport).map(({ args, input }) => docker(args, input)),
+  );
 });
 after(() => engine?.stop());
 
@@ -91,7 +94,8 @@ const optionsOf = ({ directory, env }: Kind, volume: string): string[] => [
 
 async function startServer(kind: Kind, name = `server-${++count}`) {
   await docker(['run', '--detach', '--network=none', `--name=${name}`, ...optionsOf(kind, name), kind.image]);
-  const inside = (script: string, input?: string): Promise<string> => docker(['exec', '--interactive', name, 'sh', '-ec', script], input);
+  const inside = (script: string, input?: string): Promise<string> =>
+    docker(['exec', '--interactive', name, 'sh', '-ec', script], input);
   await waitFor(name, () => inside(`${kind.ready}; echo`));
   return { name, inside, sql: (text: string) => inside(kind.client, text), whole: () => inside(kind.whole) };
 }
@@ -164,8 +168,14 @@ test('PostgreSQL gets back its owners, privileges, extensions, event triggers, p
     ALTER DATABASE "my shop=1" SET default_transaction_read_only = on;
     CREATE EVENT TRIGGER frozen ON ddl_command_start EXECUTE FUNCTION refuse();`);
   const restored = await assertSameAfterCopy(postgres, server);
-  assert.equal(await restored.sql(`\\connect -reuse-previous=on "dbname='my shop=1'"\nTABLE "Re.ports (1)".totals`), '1\n');
-  assert.equal(await restored.sql("SELECT datacl FROM pg_database WHERE datname = 'postgres'"), '{postgres=CTc/postgres}\n');
+  assert.equal(
+    await restored.sql(`\\connect -reuse-previous=on "dbname='my shop=1'"\nTABLE "Re.ports (1)".totals`),
+    '1\n',
+  );
+  assert.equal(
+    await restored.sql("SELECT datacl FROM pg_database WHERE datname = 'postgres'"),
+    '{postgres=CTc/postgres}\n',
+  );
 });
 
 test("PostgreSQL runs a user's code with that user's rights, even in a database of the superuser", async () => {
@@ -256,7 +266,10 @@ test('an app of PostgreSQL gains nothing from a dependency, a partition key, or 
     CREATE TRIGGER hidden BEFORE UPDATE ON rows FOR EACH ROW WHEN ('{1}'::one[] IS NULL) ${ignore};`);
   const { code, server: restored, stderr } = await copy(postgres, server);
   assert.equal(code, 0, stderr);
-  assert.equal(await restored.sql("\\connect folded\nSELECT rolsuper, to_regclass('leak') FROM pg_roles WHERE rolname = 'app'"), 'f|\n');
+  assert.equal(
+    await restored.sql("\\connect folded\nSELECT rolsuper, to_regclass('leak') FROM pg_roles WHERE rolname = 'app'"),
+    'f|\n',
+  );
 });
 
 test('the settings of a role of PostgreSQL start no statement, and keep no database out of the dump', async () => {
@@ -389,14 +402,17 @@ test('MariaDB runs no part of a stored program as a statement of the administrat
   await server.sql(
     `CREATE USER app; CREATE DATABASE shop; GRANT ALL ON shop.* TO app; CREATE TABLE shop.t (n int); CREATE VIEW shop.v AS SELECT 1`,
   );
-  // For the client, two dashes begin a comment only before white space. For the server, also before a control character.
+  // For the client, two dashes begin a comment only before white space. For the server, also before a control
+  // character.
   await server.inside(
     'mariadb --user=app shop',
     prepared(`CREATE PROCEDURE hidden() BEGIN --\u0001 END;; ${attack};; CREATE PROCEDURE rest() BEGIN\nEND`) +
       prepared(`CREATE PROCEDURE quoted() SELECT 1 --\u0001 '\n, ';; ${attack};; -- '`),
   );
   const restored = await assertSameAfterCopy(mariadb, server);
-  await restored.inside(`export ${asRoot}; mariadb-dump --routines shop >/tmp/dump; mariadb --binary-mode --force shop </tmp/dump || true`);
+  await restored.inside(
+    `export ${asRoot}; mariadb-dump --routines shop >/tmp/dump; mariadb --binary-mode --force shop </tmp/dump || true`,
+  );
   assert.match(await restored.sql('SHOW GRANTS FOR app'), /ALL PRIVILEGES ON \*\.\*/, 'a plain load runs the attack');
 });
 
@@ -420,7 +436,9 @@ test('a database of MariaDB whose tables do not load is left out, and the others
   assert.equal(code, partialCode, stderr);
   assert.match(stderr, /^the database bad is left out: ERROR .*CONSTRAINT .*\n$/);
   assert.equal(
-    await restored.sql("SELECT * FROM good.kept; SHOW DATABASES LIKE 'bad'; SELECT user FROM mysql.user WHERE user LIKE 'photon%'"),
+    await restored.sql(
+      "SELECT * FROM good.kept; SHOW DATABASES LIKE 'bad'; SELECT user FROM mysql.user WHERE user LIKE 'photon%'",
+    ),
     '7\n',
   );
 });
@@ -459,7 +477,9 @@ test("with a random password for root, MySQL gets back the databases of the entr
   const env = ['MYSQL_RANDOM_ROOT_PASSWORD=1', 'MYSQL_USER=app', 'MYSQL_PASSWORD=own', 'MYSQL_DATABASE=shop'];
   const kind = { ...mysql, env, client, ready: `${client} -e 'DO 1'` };
   const server = await startServer(kind);
-  await server.sql('CREATE TABLE t AS SELECT 7 n; CREATE VIEW v AS SELECT n FROM t; CREATE PROCEDURE p() SELECT n FROM v');
+  await server.sql(
+    'CREATE TABLE t AS SELECT 7 n; CREATE VIEW v AS SELECT n FROM t; CREATE PROCEDURE p() SELECT n FROM v',
+  );
   const { code, server: restored, stderr } = await copy(kind, server);
   assert.equal(code, 0, stderr);
   assert.equal(await restored.sql('CALL p()'), '7\n');

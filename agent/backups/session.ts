@@ -1,5 +1,6 @@
 // What the tasks `backup`, `verify` and `restore` share during one attempt: restic, and containers like the app's.
-// Guarantees: restic sees only its repository and the given directories. The app's secrets are only in memory, and in no error.
+// Guarantees: restic sees only its repository and the given directories. The app's secrets are only in memory, and in
+// no error.
 import type { OneShots, OneShotStreams } from '#agent/core/driver.ts';
 import { withHostPath } from '#agent/grants/host-paths.ts';
 import type { AgentConfig } from '#agent/config/config.ts';
@@ -83,10 +84,14 @@ export function toSaved({ atMs, id, tags: own }: Snapshot): SavedSnapshot {
 export const isFinished = (snapshot: Snapshot): boolean => !snapshot.tags.includes(tags.unfinished);
 
 /** Removes what the selected orders have left, except their scratch directories. */
-export async function cleanUp({ memory, oneShots }: BackupParts, isSelected: (orderId: string) => boolean): Promise<void> {
+export async function cleanUp(
+  { memory, oneShots }: BackupParts,
+  isSelected: (orderId: string) => boolean,
+): Promise<void> {
   await oneShots?.remove(isSelected);
   const root = `${memory.root}/${ordersDirectory}`;
-  for (const name of await diskFiles.list(root)) if (isSelected(name.replace(/.*_/, ''))) await memory.remove(`${root}/${name}`);
+  for (const name of await diskFiles.list(root))
+    if (isSelected(name.replace(/.*_/, ''))) await memory.remove(`${root}/${name}`);
 }
 
 export const cacheOf = ({ data_dir: directory }: AgentConfig): string => `${directory}/restic-cache`;
@@ -109,7 +114,8 @@ export class Session {
   /** Opens the repository. `append` writes without a check that it opens, which costs more than a small backup. */
   static async open(context: BackupContext, run: OrderRun, purpose: 'read' | 'write' | 'append'): Promise<Session> {
     const { app, order_id: id, repository, task } = run.order;
-    if (!app || !repository) throw new PhotonError('invalid_record', `an order of the task ${task} needs an app and a repository`);
+    if (!app || !repository)
+      throw new PhotonError('invalid_record', `an order of the task ${task} needs an app and a repository`);
     // Only a backup has one: a verification must read the repository itself.
     const cache = purpose === 'read' ? undefined : cacheOf(context.config);
     const server = isRemote(repository) ? context.reachRepository(id, run.signal) : undefined;
@@ -122,7 +128,12 @@ export class Session {
   }
 
   private constructor(context: BackupContext, run: OrderRun, { app, cache, keys, repository, server }: Opened) {
-    this.restic = new Restic(repository, keys.keys, { signal: run.signal, clock: context.clock, server, ...(cache && { cache }) });
+    this.restic = new Restic(repository, keys.keys, {
+      signal: run.signal,
+      clock: context.clock,
+      server,
+      ...(cache && { cache }),
+    });
     this.app = app;
     this.isAppendOnly = server !== undefined;
     this.#context = context;
@@ -132,23 +143,40 @@ export class Session {
     this.#cache = cache;
   }
 
-  /** Calls `use` with the options that show these directories to restic. It writes either to them, or to its repository. */
-  async showing<T>(shown: readonly Shown[], writes: 'directories' | 'repository', use: (options: FileOptions) => Promise<T>): Promise<T> {
+  /**
+   * Calls `use` with the options that show these directories to restic. It writes either to them, or to its repository.
+   */
+  async showing<T>(
+    shown: readonly Shown[],
+    writes: 'directories' | 'repository',
+    use: (options: FileOptions) => Promise<T>,
+  ): Promise<T> {
     const program = await this.restic.program();
     const isReadOnly = writes === 'repository';
-    const cache = this.#cache === undefined ? [] : [{ path: this.#cache, real: this.#cache, held: this.#cache, isReadOnly: false }];
+    const cache =
+      this.#cache === undefined ? [] : [{ path: this.#cache, real: this.#cache, held: this.#cache, isReadOnly: false }];
     const withAll = (target: OpenVolume[]): Promise<T> =>
       withOpen(shown, isReadOnly, (opened) =>
-        use({ confine: (command) => confined([...cache, ...target, ...opened], program, command), onProgress: this.#progress() }),
+        use({
+          confine: (command) => confined([...cache, ...target, ...opened], program, command),
+          onProgress: this.#progress(),
+        }),
       );
     return this.#withTarget(withAll, !isReadOnly);
   }
 
-  /** Calls `use` with the target's directory, if any. Like the path of a service, it must be within the node's policy and mounted. */
+  /**
+   * Calls `use` with the target's directory, if any. Like the path of a service, it must be within the node's policy
+   * and mounted.
+   */
   async #withTarget<T>(use: (target: OpenVolume[]) => Promise<T>, isReadOnly: boolean): Promise<T> {
     const { path: below, storage, target } = this.#repository;
     if (storage.type !== 'directory') return use([]);
-    const asked = { kind: isReadOnly ? 'read' : 'write', path: storage.location, field: `the target ${target}` } as const;
+    const asked = {
+      kind: isReadOnly ? 'read' : 'write',
+      path: storage.location,
+      field: `the target ${target}`,
+    } as const;
     return withHostPath(asked, this.#context.config.policy.host_access, ({ held, real }) =>
       use([{ path: `${storage.location}/${below}`, real: `${real}/${below}`, held: `${held}/${below}`, isReadOnly }]),
     );
@@ -194,7 +222,11 @@ export class Session {
     if (uses.length === 0) return;
     const get = ({ name, version }: { name: string; version: string }): Buffer => {
       const found = this.#keys.secrets.find((one) => one.name === name && one.version === version);
-      if (!found) throw new PhotonError('not_found', `the secret ${name} no longer has the version that ${this.app.service} uses`);
+      if (!found)
+        throw new PhotonError(
+          'not_found',
+          `the secret ${name} no longer has the version that ${this.app.service} uses`,
+        );
       return found.value;
     };
     const values = uses.map((use) => ({ use, value: get(use) }));
@@ -203,15 +235,27 @@ export class Session {
       .filter((text) => text.length >= shortestSecret)
       .sort((a, b) => b.length - a.length);
     const state = { revision: '', versions: [] };
-    const about = { service: this.app.service, instance: this.#run.order.order_id, scope: secretScopeOf(this.app.stack) };
+    const about = {
+      service: this.app.service,
+      instance: this.#run.order.order_id,
+      scope: secretScopeOf(this.app.stack),
+    };
     await memory.makeDirectory(memory.root, 0o700);
-    const write = { ...about, uses, files: secretFilesOf(run), isNew: true, isContainer: true, during: state, after: state };
+    const write = {
+      ...about,
+      uses,
+      files: secretFilesOf(run),
+      isNew: true,
+      isContainer: true,
+      during: state,
+      after: state,
+    };
     await new InstanceFiles(memory, { get }).write(write);
   }
 
   /**
-   * Runs a container, and throws `process_failed` unless it succeeds. `what`: such as `the dump`. If it exits with the code `tolerated`,
-   * returns the last lines of its errors.
+   * Runs a container, and throws `process_failed` unless it succeeds. `what`: such as `the dump`. If it exits with the
+   * code `tolerated`, returns the last lines of its errors.
    */
   async runOnce(what: string, spec: UnitSpec, { signal, tolerated, ...streams }: RunOnce): Promise<string | undefined> {
     const { code, errors } = await this.#oneShots().run(spec, streams, signal);
@@ -225,7 +269,10 @@ export class Session {
 
   #oneShots(): OneShots {
     if (this.#context.oneShots && this.app.run.image !== undefined) return this.#context.oneShots;
-    throw new PhotonError('unsupported', `dumps and hooks need a container, and ${this.app.service} has none on this node`);
+    throw new PhotonError(
+      'unsupported',
+      `dumps and hooks need a container, and ${this.app.service} has none on this node`,
+    );
   }
 }
 

@@ -1,4 +1,5 @@
-// The scripts for SQLite in their sandbox, with this machine's sqlite3. e2e/machines/dumps.real.test.ts has a whole backup.
+// The scripts for SQLite in their sandbox, with this machine's sqlite3. e2e/machines/dumps.real.test.ts has a whole
+// backup.
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,14 +13,20 @@ import { runOnEach, type Shown } from './sandbox.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'photoncloud-sqlite-'));
 const sh = (script: string): string => execFileSync('sh', ['-ec', script], { cwd: root, encoding: 'utf8' });
-const sql = (file: string, text: string): string => execFileSync('sqlite3', [join(root, file), text], { encoding: 'utf8' }).trim();
+const sql = (file: string, text: string): string =>
+  execFileSync('sqlite3', [join(root, file), text], { encoding: 'utf8' }).trim();
 
 function shownAt(path: string, name: string): Shown {
   const real = join(root, name);
   return { path, open: (use) => use({ real, held: real }) };
 }
 
-async function run(script: string, volume: string, files: string[], signal = new AbortController().signal): Promise<string[]> {
+async function run(
+  script: string,
+  volume: string,
+  files: string[],
+  signal = new AbortController().signal,
+): Promise<string[]> {
   const shown = [shownAt('/volumes/data', volume), shownAt(sqlitePath, 'copies')];
   const paths = files.map((file) => `/volumes/data/${file}`);
   return (await runOnEach(script, paths, { shown, signal })).map(({ error }) => error);
@@ -50,7 +57,9 @@ for (const mode of ['wal', 'delete'])
     assert.deepEqual(await run(sqlite.copy, 'live', [name]), []);
     await once(writer.stdout, 'data');
 
-    sh(`cd restored; for file in "${name}" "${name}-wal"; do echo torn >"$file"; done; chown 12:34 "${name}"; chmod 640 "${name}"`);
+    sh(
+      `cd restored; for file in "${name}" "${name}-wal"; do echo torn >"$file"; done; chown 12:34 "${name}"; chmod 640 "${name}"`,
+    );
     assert.deepEqual(await run(sqlite.restore, 'restored', [name]), []);
     assert.equal(sh(`stat -c '%u:%g %a' "restored/${name}"*`), '12:34 640\n');
     assert.deepEqual(await run(sqlite.check, 'restored', [name]), []);
@@ -59,9 +68,12 @@ for (const mode of ['wal', 'delete'])
   });
 
 test('the check distinguishes a damaged database from one that needs an extension of its app', async () => {
-  const rows = 'CREATE TABLE rows AS SELECT hex(value) AS n FROM generate_series(1, 5000); CREATE INDEX by_n ON rows (n COLLATE nocase);';
+  const rows =
+    'CREATE TABLE rows AS SELECT hex(value) AS n FROM generate_series(1, 5000); CREATE INDEX by_n ON rows (n COLLATE nocase);';
   for (const name of ['good', 'damaged', 'extended']) sql(`live/${name}`, rows);
-  sh('dd if=/dev/zero of=live/damaged bs=4096 seek=5 count=1 conv=notrunc status=none; sed -i s/nocase/custom/ live/extended');
+  sh(
+    'dd if=/dev/zero of=live/damaged bs=4096 seek=5 count=1 conv=notrunc status=none; sed -i s/nocase/custom/ live/extended',
+  );
   const errors = await run(sqlite.check, 'live', ['damaged', 'good', 'extended']);
   assert.deepEqual(errors.map(isUncheckable), [false, true], errors.join('\n'));
 });

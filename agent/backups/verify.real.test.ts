@@ -25,7 +25,10 @@ function appOn(t: TestContext) {
   const sh = (script: string): unknown => execFileSync('sh', ['-ec', script], { cwd: source });
   sh("for name in app cache; do sqlite3 $name.db 'CREATE TABLE rows (n)'; done; head -c 4096 /dev/urandom >bolt.db");
   const marks = new Marks(diskFiles, join(root, 'marks'), () => undefined);
-  const [usersOf, grantOf] = [() => [], () => ({ service: 'web', access: [`write:${source}`, `write:${source}/.sqlite`] })];
+  const [usersOf, grantOf] = [
+    () => [],
+    () => ({ service: 'web', access: [`write:${source}`, `write:${source}/.sqlite`] }),
+  ];
   const copies = new Copies({ clock, named: undefined, ceiling: undefined, isRoot: true, marks, usersOf, grantOf });
   const scratch = new Scratch(copies, marks, undefined);
   // Without Docker there is no named volume, so the copies of SQLite go beside the directory.
@@ -47,7 +50,11 @@ function appOn(t: TestContext) {
       ...more,
     };
     try {
-      return await (task === 'backup' ? backUp : verify)(context as BackupContext, { order, signal: t.signal, report: () => undefined });
+      return await (task === 'backup' ? backUp : verify)(context as BackupContext, {
+        order,
+        signal: t.signal,
+        report: () => undefined,
+      });
     } finally {
       await scratch.remove(() => true);
     }
@@ -83,7 +90,9 @@ test('a backup with a stop notices an emptied database, and one backup with dump
 
 test('a file with a WAL and no header makes even the first backup only readable', async (t) => {
   const app = appOn(t);
-  app.sh(`sqlite3 app.db '.dbconfig no_ckpt_on_close on' 'PRAGMA journal_mode = WAL; INSERT INTO rows VALUES (1)'; : >app.db`);
+  app.sh(
+    `sqlite3 app.db '.dbconfig no_ckpt_on_close on' 'PRAGMA journal_mode = WAL; INSERT INTO rows VALUES (1)'; : >app.db`,
+  );
   await app.backUp();
   const { opened, problem } = await app.run('verify');
   assert.equal(opened, false);

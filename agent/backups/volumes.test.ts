@@ -18,7 +18,10 @@ const order: VolumeOrder = {
 };
 
 /** `directories`: those of the volumes that exist. */
-function nodeWith(directories: Record<string, string>, { hasData = false, isRunning = false, mark = undefined as Mark | undefined } = {}) {
+function nodeWith(
+  directories: Record<string, string>,
+  { hasData = false, isRunning = false, mark = undefined as Mark | undefined } = {},
+) {
   const copies: Pick<Copies, 'hasData' | 'withDirectory'> = {
     hasData: async () => hasData,
     withDirectory: async ({ source }, use) => {
@@ -31,26 +34,43 @@ function nodeWith(directories: Record<string, string>, { hasData = false, isRunn
 }
 
 const data = import.meta.dirname;
-const snapshotOf = (...names: string[]) => ({ id: '4bba301e', atMs: 0, tags: [], paths: names.map((name) => `/volumes/${name}`) });
+const snapshotOf = (...names: string[]) => ({
+  id: '4bba301e',
+  atMs: 0,
+  tags: [],
+  paths: names.map((name) => `/volumes/${name}`),
+});
 
 test('a missing volume fails the backup if a snapshot has it, or if the app runs', async () => {
   const gone = /uploads no longer exists on n1/;
-  await assert.rejects(volumesToSave(nodeWith({ data }), order, [snapshotOf('data'), snapshotOf('data', 'uploads')]), gone);
+  await assert.rejects(
+    volumesToSave(nodeWith({ data }), order, [snapshotOf('data'), snapshotOf('data', 'uploads')]),
+    gone,
+  );
   await assert.rejects(volumesToSave(nodeWith({ data }, { isRunning: true }), order, []), gone);
 });
 
 test('a volume that has never existed is left out', async () => {
-  assert.deepEqual(await volumesToSave(nodeWith({ data }), order, [snapshotOf('data')]), [{ source: 'data', service: 'db' }]);
+  assert.deepEqual(await volumesToSave(nodeWith({ data }), order, [snapshotOf('data')]), [
+    { source: 'data', service: 'db' },
+  ]);
 });
 
 test('a mount inside a volume fails the backup', async () => {
-  await assert.rejects(volumesToSave(nodeWith({ data, uploads: '/' }), order, []), /uploads: another file system is mounted at \/\w/);
+  await assert.rejects(
+    volumesToSave(nodeWith({ data, uploads: '/' }), order, []),
+    /uploads: another file system is mounted at \/\w/,
+  );
 });
 
 test('on another machine, a restore replaces a directory only if it is empty or a marked copy', async () => {
   const volume = { source: '/srv/db', service: 'db', must_be_empty: true };
   await assert.rejects(checkReplaceable(nodeWith({}, { hasData: true }), volume, 'n1'), /\/srv\/db on n1 is not empty/);
   await checkReplaceable(nodeWith({}), volume, 'n1');
-  await checkReplaceable(nodeWith({}, { hasData: true, mark: { source: volume.source, state: 'outdated', order: 'm' } }), volume, 'n1');
+  await checkReplaceable(
+    nodeWith({}, { hasData: true, mark: { source: volume.source, state: 'outdated', order: 'm' } }),
+    volume,
+    'n1',
+  );
   await checkReplaceable(nodeWith({}, { hasData: true }), { ...volume, must_be_empty: false }, 'n1');
 });

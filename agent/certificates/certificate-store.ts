@@ -1,7 +1,8 @@
-// Stores the certificates of one identity on disk. Each has its own directory, named by its fingerprint, with its key and its chain.
-// Guarantees: a key is written with mode 0600 before its certificate. Incomplete pairs and certificates of another identity are ignored.
-// The current certificate stays in use until a new one is complete. A node's own certificate has a copy, because without it neither the
-// store nor a controller would give it a new one.
+// Stores the certificates of one identity on disk. Each has its own directory, named by its fingerprint, with its key
+// and its chain.
+// Guarantees: a key is written with mode 0600 before its certificate. Incomplete pairs and certificates of another
+// identity are ignored. The current certificate stays in use until a new one is complete. A node's own certificate has
+// a copy, because without it neither the store nor a controller would give it a new one.
 // The caller must: make one change at a time.
 import { X509Certificate } from 'node:crypto';
 import type { Clock, Files, SignedCertificate, Signer } from '#platform/ports.ts';
@@ -75,7 +76,9 @@ export class Certificates {
       renewAt: renewalAt({ notBefore, notAfter }, chance),
       certFile: `${directory}/cert.pem`,
       keyFile: `${directory}/key.pem`,
-      ...(issuer !== undefined && { issuer: { caId: issuer, atMs, turnMs: replacementDelayMs({ notBefore, notAfter }, atMs, chance) } }),
+      ...(issuer !== undefined && {
+        issuer: { caId: issuer, atMs, turnMs: replacementDelayMs({ notBefore, notAfter }, atMs, chance) },
+      }),
     };
   }
 
@@ -104,10 +107,15 @@ export class Certificates {
   async issue(signer: Signer, service?: string): Promise<void> {
     const key = generateKey();
     const inUse = this.#current?.fingerprint;
-    const request = { csrPem: createCsr(key.privateKey), ...(service !== undefined && { service }), ...(inUse !== undefined && { inUse }) };
+    const request = {
+      csrPem: createCsr(key.privateKey),
+      ...(service !== undefined && { service }),
+      ...(inUse !== undefined && { inUse }),
+    };
     const signed = await signer.sign(request);
     const beginsMs = new X509Certificate(signed.certPem).validFromDate.getTime();
-    // Programs with correct clocks would reject this certificate until its start. The node would then have no valid one to request another.
+    // Programs with correct clocks would reject this certificate until its start. The node would then have no valid one
+    // to request another.
     if (this.current()?.state === 'renew' && beginsMs > this.#place.clock.now()) {
       throw new PhotonError(
         'certificate_invalid',
@@ -126,7 +134,9 @@ export class Certificates {
   async place({ privateKey, privateKeyPem }: KeyPair, { certPem, chainPem }: SignedCertificate): Promise<void> {
     const problem = this.#problemOf(certPem, privateKey);
     if (problem !== undefined)
-      throw new PhotonError('certificate_invalid', `the controller returned ${problem}`, { where: `certificate of ${this.#subject()}` });
+      throw new PhotonError('certificate_invalid', `the controller returned ${problem}`, {
+        where: `certificate of ${this.#subject()}`,
+      });
     const pair = { key: privateKeyPem, cert: chainOf(certPem, chainPem) };
     const fingerprint = fingerprintSha256(certPem);
     if (this.#place.identity.kind === 'node') await this.#writePair(fingerprint, pair, copySuffix);
@@ -160,7 +170,9 @@ export class Certificates {
   #problemOf(certPem: string, privateKey: KeyPair['privateKey']): string | undefined {
     const leaf = new X509Certificate(certPem);
     if (!leaf.checkPrivateKey(privateKey)) return 'a certificate for another key';
-    return leaf.subjectAltName === `URI:${this.#subject()}` ? undefined : `a certificate for ${leaf.subjectAltName ?? 'no identity'}`;
+    return leaf.subjectAltName === `URI:${this.#subject()}`
+      ? undefined
+      : `a certificate for ${leaf.subjectAltName ?? 'no identity'}`;
   }
 
   async #read(fingerprint: string): Promise<ReadCertificate> {
@@ -186,10 +198,14 @@ export class Certificates {
     return found;
   }
 
-  /** Parses a certificate; undefined if it does not match its key, as after a crash or a manual change. A new one is then requested. */
+  /**
+   * Parses a certificate; undefined if it does not match its key, as after a crash or a manual change. A new one is
+   * then requested.
+   */
   #parse(fingerprint: string, { cert, key }: Pair): StoredCertificate | undefined {
     try {
-      if (fingerprintSha256(cert) !== fingerprint || this.#problemOf(cert, readPrivateKey(key)) !== undefined) return undefined;
+      if (fingerprintSha256(cert) !== fingerprint || this.#problemOf(cert, readPrivateKey(key)) !== undefined)
+        return undefined;
       const { validFromDate, validToDate } = new X509Certificate(cert);
       const [, issuer] = readCertificates(cert);
       return {

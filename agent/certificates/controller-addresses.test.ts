@@ -104,7 +104,10 @@ test('a node whose certificate was revoked while it was offline gets a new one, 
   }
 });
 
-/** A controller that signs for node-1, reports a third controller, and refuses everything else, as it does for a revoked certificate. */
+/**
+ * A controller that signs for node-1, reports a third controller, and refuses everything else, as it does for a revoked
+ * certificate.
+ */
 async function startSigning() {
   const now = Date.now();
   const { root, issuing } = createAuthorities({ clusterId: 'demo', now });
@@ -118,17 +121,30 @@ async function startSigning() {
     request.on('end', () => {
       if (request.method === 'GET') return void response.writeHead(401).end();
       const { csr_pem: csrPem } = JSON.parse(body) as { csr_pem: string };
-      const certificate = { cert_pem: leafFor(readCsr(csrPem).publicKey).certPem, chain_pem: issuing.certPem, bundle_pem: root.certPem };
+      const certificate = {
+        cert_pem: leafFor(readCsr(csrPem).publicKey).certPem,
+        chain_pem: issuing.certPem,
+        bundle_pem: root.certPem,
+      };
       response.end(JSON.stringify({ ...certificate, controllers: [api, third] }));
     });
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const api = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const own = generateKey();
-  const credentials = { certPem: leafFor(own.privateKey).certPem + issuing.certPem, keyPem: own.privateKeyPem, bundlePem: root.certPem };
+  const credentials = {
+    certPem: leafFor(own.privateKey).certPem + issuing.certPem,
+    keyPem: own.privateKeyPem,
+    bundlePem: root.certPem,
+  };
   return {
     api,
-    asking: { credentials: () => Promise.resolve(credentials), clusterId: 'demo', nodeId: 'node-1', clock: systemClock },
+    asking: {
+      credentials: () => Promise.resolve(credentials),
+      clusterId: 'demo',
+      nodeId: 'node-1',
+      clock: systemClock,
+    },
     close: () => void server.close(),
   };
 }

@@ -1,4 +1,5 @@
-// Keeps the controllers that this node may ask: the configured ones, and the running ones from the store and from answers of controllers.
+// Keeps the controllers that this node may ask: the configured ones, and the running ones from the store and from
+// answers of controllers.
 // Guarantees: learned addresses are saved for the next run. If no controller is known to run, the last known ones stay.
 // The caller must: call close().
 import { retryOnce } from '#platform/exceptions.ts';
@@ -61,7 +62,11 @@ export class KnownControllers {
   }
 
   /** Follows the controllers' records in the store, and passes them to `learnEndpoints`. */
-  follow(store: Store, clusterId: string, ports: MirrorPorts & { learnEndpoints?: (running: Controller[]) => void }): void {
+  follow(
+    store: Store,
+    clusterId: string,
+    ports: MirrorPorts & { learnEndpoints?: (running: Controller[]) => void },
+  ): void {
     const prefix = prefixOf(clusterId, 'controller');
     // A separate mirror: the desired state must not depend on these records.
     const mirror = openMirror(store, [prefix], ports);

@@ -1,6 +1,6 @@
 // The node's own certificate on disk. The agent uses it to request all other certificates.
-// Guarantees: uses only a complete certificate of this node. Notices a new one from `join` without a restart. If controllers accept none,
-// the agent logs that once, with the fix, and saves it, so that `join` requests a new one.
+// Guarantees: uses only a complete certificate of this node. Notices a new one from `join` without a restart. If
+// controllers accept none, the agent logs that once, with the fix, and saves it, so that `join` requests a new one.
 import { dirname } from 'node:path';
 import type { Clock, Files, Log, Signer } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -27,13 +27,17 @@ export function nodeCertificates(
 /** Returns the path of the file that marks a certificate that has not expired, but that controllers refuse. */
 const refusedFile = ({ certFile }: CertificateView): string => `${dirname(certFile)}/refused`;
 
-/** Checks whether this machine has joined. `invalid`: it has, but its certificate has expired or is known to be refused. */
+/**
+ * Checks whether this machine has joined. `invalid`: it has, but its certificate has expired or is known to be refused.
+ */
 export async function hasJoined(config: AgentConfig, files: Files, clock: Clock): Promise<boolean | 'invalid'> {
   const certificates = nodeCertificates(config, files, clock);
   await certificates.scan();
   const certificate = certificates.current();
   if (!certificate) return false;
-  return certificate.state === 'expired' || (await files.read(refusedFile(certificate))) !== undefined ? 'invalid' : true;
+  return certificate.state === 'expired' || (await files.read(refusedFile(certificate))) !== undefined
+    ? 'invalid'
+    : true;
 }
 
 /** Saves that controllers refuse the certificate. If the disk is full, the next run of the agent does it. */
@@ -47,7 +51,10 @@ export async function noteRefused(config: AgentConfig, files: Files, clock: Cloc
 /** Adds revocation and issuer facts to a certificate from disk. */
 export type CertificateCheck = (certificate: CertificateView) => CertificateView;
 
-/** Returns a function that reads the credentials for controllers. It throws `api_denied`, with the fix, if there are none that they accept. */
+/**
+ * Returns a function that reads the credentials for controllers. It throws `api_denied`, with the fix, if there are
+ * none that they accept.
+ */
 export function credentialsReader(config: AgentConfig, files: Files, clock: Clock): () => Promise<Credentials> {
   const path = pathsOf(config.data_dir).bundle;
   const bundle = new TrustBundle(files, path);
@@ -63,11 +70,20 @@ export function credentialsReader(config: AgentConfig, files: Files, clock: Cloc
         where: path,
         next: nextStep('identity_lost', { node: config.node.node_id }),
       });
-    return { certPem: await read(certificate?.certFile), keyPem: await read(certificate?.keyFile), bundlePem: await read(path) };
+    return {
+      certPem: await read(certificate?.certFile),
+      keyPem: await read(certificate?.keyFile),
+      bundlePem: await read(path),
+    };
   };
 }
 
-async function look(certificates: Certificates, bundle: TrustBundle, config: AgentConfig, files: Files): Promise<IdentityView> {
+async function look(
+  certificates: Certificates,
+  bundle: TrustBundle,
+  config: AgentConfig,
+  files: Files,
+): Promise<IdentityView> {
   const { file } = config;
   await certificates.scan();
   const [root = 'HEX'] = await bundle.fingerprints(true);
@@ -103,11 +119,16 @@ export class NodeIdentity {
     return this.#certificates.current();
   }
 
-  /** Returns the certificate as of the last read. Reads the disk again if `fresh`, or if the node needs a new certificate. */
+  /**
+   * Returns the certificate as of the last read. Reads the disk again if `fresh`, or if the node needs a new
+   * certificate.
+   */
   async view(fresh: boolean, check: CertificateCheck): Promise<IdentityView> {
     const { config, files, clock, log } = this.#options;
     if (fresh || this.#lastProblem !== undefined || this.current()?.state !== 'good')
-      this.#joinLine = (await look(this.#certificates, new TrustBundle(files, pathsOf(config.data_dir).bundle), config, files)).joinLine;
+      this.#joinLine = (
+        await look(this.#certificates, new TrustBundle(files, pathsOf(config.data_dir).bundle), config, files)
+      ).joinLine;
     const certificate = this.current();
     const view = { certificate: certificate && check(certificate), joinLine: this.#joinLine };
     const problem = identityProblem(config.node.node_id, view);

@@ -59,7 +59,8 @@ test('a revoked certificate is replaced at once, others are kept', () =>
 test('a revoked certificate that must not be replaced stays in use with a condition, until a replacement is allowed', () =>
   withWeb(async (bed, fingerprint) => {
     await revoke(bed, fingerprint, { reissue: false });
-    const reported = async () => (await bed.node()).conditions?.find(({ type }) => type === 'certificate_revoked')?.details;
+    const reported = async () =>
+      (await bed.node()).conditions?.find(({ type }) => type === 'certificate_revoked')?.details;
     await bed.clock.until(async () => (await reported()) !== undefined, 30_000, 'the condition');
     assert.deepEqual(await reported(), { service: 'web', problem: 'its key was copied' });
     await bed.clock.advance(300_000);
@@ -74,7 +75,10 @@ test("a job's certificate is kept for its next run, also over a restart; if it i
     await bed.cluster('node-1');
     const first = bed.run();
     const run = async (id: string): Promise<void> => {
-      await bed.assign(id, { job: { run_id: 'r', index: 0, attempt: 1 }, run: { driver: 'docker', image: 'example/app:1' } });
+      await bed.assign(id, {
+        job: { run_id: 'r', index: 0, attempt: 1 },
+        run: { driver: 'docker', image: 'example/app:1' },
+      });
       await bed.clock.until(() => bed.host.files.read(config) !== undefined, 60_000, 'it to be served');
       await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', id));
       await bed.clock.until(() => bed.host.files.read(config) === undefined, 120_000, 'its end');
@@ -111,7 +115,10 @@ test('a revoked node certificate is replaced; if that is forbidden, the node rep
       return found && `${found.message}; ${String(found.details?.['advice'])}`;
     };
     await bed.clock.until(async () => (await lost()) !== undefined, 30_000, 'the condition');
-    assert.match((await lost()) ?? '', /^the certificate of this node is revoked: its key was copied; .*node token create --node node-1/);
+    assert.match(
+      (await lost()) ?? '',
+      /^the certificate of this node is revoked: its key was copied; .*node token create --node node-1/,
+    );
     assert.deepEqual(own(), [second]);
   }));
 
@@ -134,12 +141,21 @@ test('a deleted node reports it once with advice and releases its id; its apps k
     await bed.delete(keyOf(cluster, 'node', 'node-1'));
     await bed.clock.advance(100);
     await revoke(bed, service, { reason: nodeDeleted });
-    await revoke(bed, own, { reason: nodeDeleted, reissue: false, subject: `spiffe://photoncloud/${cluster}/node/node-1` });
+    await revoke(bed, own, {
+      reason: nodeDeleted,
+      reissue: false,
+      subject: `spiffe://photoncloud/${cluster}/node/node-1`,
+    });
     await bed.clock.until(async () => (await bed.liveness()) === undefined, 1000, 'its place to be free');
     await bed.clock.advance(600_000);
-    const reported = log.lines.filter(({ level }) => level === 'error' || level === 'warn').map(({ message }) => message);
+    const reported = log.lines
+      .filter(({ level }) => level === 'error' || level === 'warn')
+      .map(({ message }) => message);
     assert.equal(reported.length, 1, reported.join('\n'));
-    assert.match(reported[0] ?? '', /^an operator deleted this node; running apps continue\. Stop .*node token create --node node-1/);
+    assert.match(
+      reported[0] ?? '',
+      /^an operator deleted this node; running apps continue\. Stop .*node token create --node node-1/,
+    );
     assert.match(agent.unready() ?? '', /no Node record/);
     assert.deepEqual([bed.host.gate.counts.get('signer.sign'), bed.units()], [asked, ['web-0 running']]);
     assert.equal(await isJoined(), 'invalid', 'the line that joins does so');

@@ -1,6 +1,6 @@
 // Follows the revoked certificates of this node, and the certificate authorities, in the store.
-// Guarantees: uses its own mirror, so that no other work waits for it. If the store is unreachable, or a record becomes unreadable, the
-// last known content stays.
+// Guarantees: uses its own mirror, so that no other work waits for it. If the store is unreachable, or a record becomes
+// unreadable, the last known content stays.
 import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { NodePorts } from '#platform/ports.ts';

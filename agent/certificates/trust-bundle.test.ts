@@ -26,7 +26,9 @@ const bundle = (bed: Bed): string => {
 function issuers(bed: Bed, directory: string): string[] {
   const names = bed.host.files.list(`/data/node-1/${directory}`).filter((name) => /^[0-9a-f]{64}$/.test(name));
   return names.map((name) => {
-    const [, issuer = Buffer.alloc(0)] = readCertificates(bed.host.files.read(`/data/node-1/${directory}/${name}/cert.pem`) ?? '');
+    const [, issuer = Buffer.alloc(0)] = readCertificates(
+      bed.host.files.read(`/data/node-1/${directory}/${name}/cert.pem`) ?? '',
+    );
     return caIdOf(new X509Certificate(issuer).publicKey);
   });
 }
@@ -39,7 +41,11 @@ async function begin(bed: Bed): Promise<void> {
   bed.run('node-1', joined);
   await bed.assign('web-0');
   await bed.untilState('web-0', 'ready');
-  await bed.clock.until(async () => (await trusted(bed)) === idsOf(bed.authority.signing), 60_000, 'its root to be reported');
+  await bed.clock.until(
+    async () => (await trusted(bed)) === idsOf(bed.authority.signing),
+    60_000,
+    'its root to be reported',
+  );
 }
 
 test('an empty or damaged trust bundle is restored, and nothing stops meanwhile', () =>
@@ -66,7 +72,10 @@ test('a published root is added to the bundle, and reported only after the sidec
     await bed.clock.advance(1000);
     assert.equal(await trusted(bed), idsOf(signing), 'the sidecar has missed it');
     await bed.clock.until(async () => (await trusted(bed)) === idsOf(signing, next), 60_000, 'both to be reported');
-    assert.deepEqual([...issuers(bed, 'identity'), ...issuers(bed, 'mesh/certs/web')], [signing.issuing.caId, signing.issuing.caId]);
+    assert.deepEqual(
+      [...issuers(bed, 'identity'), ...issuers(bed, 'mesh/certs/web')],
+      [signing.issuing.caId, signing.issuing.caId],
+    );
   }));
 
 test('when another CA signs, all certificates are replaced gradually; a retired root is removed', () =>

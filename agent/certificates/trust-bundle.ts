@@ -1,6 +1,7 @@
 // The file with the roots that all programs of this node trust.
-// Guarantees: once there is a bundle, it is never empty. Its copy replaces a damaged file, because the node needs the roots to reach the
-// store and the controllers. New roots must match a published fingerprint, or come with a certificate from a controller.
+// Guarantees: once there is a bundle, it is never empty. Its copy replaces a damaged file, because the node needs the
+// roots to reach the store and the controllers. New roots must match a published fingerprint, or come with a
+// certificate from a controller.
 import type { Files, Signer } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
@@ -26,7 +27,10 @@ export class TrustBundle {
     return this.#files.read(this.#path);
   }
 
-  /** Fingerprints of the roots; empty without a readable bundle. Reads the file again if `fresh`, because `join` may have changed it. */
+  /**
+   * Fingerprints of the roots; empty without a readable bundle. Reads the file again if `fresh`, because `join` may
+   * have changed it.
+   */
   async fingerprints(fresh: boolean): Promise<readonly string[]> {
     if (fresh || !this.#fingerprints) this.#fingerprints = [...(await this.#roots()).keys()];
     return this.#fingerprints;
@@ -46,13 +50,14 @@ export class TrustBundle {
   }
 
   /**
-   * Trusts exactly these roots. Requests missing ones from the controllers; if they lack one too, it saves the others and throws
-   * `api_unreachable`.
+   * Trusts exactly these roots. Requests missing ones from the controllers; if they lack one too, it saves the others
+   * and throws `api_unreachable`.
    */
   async trust(fingerprints: readonly string[], signer: Signer): Promise<void> {
     const known = await this.#roots();
     const missing = fingerprints.filter((fingerprint) => !known.has(fingerprint));
-    if (missing.length > 0) for (const [fingerprint, root] of rootsOf(await signer.roots(fingerprints))) known.set(fingerprint, root);
+    if (missing.length > 0)
+      for (const [fingerprint, root] of rootsOf(await signer.roots(fingerprints))) known.set(fingerprint, root);
     const trusted: Roots = new Map(
       fingerprints.flatMap((fingerprint) => {
         const root = known.get(fingerprint);
@@ -99,5 +104,7 @@ export class TrustBundle {
 
 function rootsOf(pem: string): Roots {
   if (pem === '') return new Map();
-  return new Map(readCertificates(pem).map((certificate) => [fingerprintSha256(certificate), writePem(certificate, 'CERTIFICATE')]));
+  return new Map(
+    readCertificates(pem).map((certificate) => [fingerprintSha256(certificate), writePem(certificate, 'CERTIFICATE')]),
+  );
 }

@@ -2,7 +2,15 @@
 import { containerEngines } from '#model/nodes/container-engines.ts';
 import { driverNames } from '#model/core/drivers.ts';
 import type { DriverName } from '#model/core/generated.ts';
-import { clusterSection, type ConfigSchema, described, healthSection, listenAddress, logSection, section } from '#platform/config.ts';
+import {
+  clusterSection,
+  type ConfigSchema,
+  described,
+  healthSection,
+  listenAddress,
+  logSection,
+  section,
+} from '#platform/config.ts';
 import { type PolicySwitch, policySwitches } from '#model/access/policy-switches.ts';
 
 const path = { type: 'string', pattern: '^/', title: 'a path that begins with /' } as const;
@@ -48,7 +56,10 @@ const driverSettings: Partial<Record<DriverName, Record<string, object>>> = {
       { type: 'string', pattern: '^[0-9.]+/[0-9]+$', title: 'a subnet such as 10.210.0.0/16' },
       "Address range for the bridge networks of services. Default: the [node's range](docs/guides/sites.md). If you set it, containers are not routed to other nodes.",
     ),
-    network_prefix: described({ type: 'integer', minimum: 16, maximum: 29, default: 26 }, 'Prefix length of each bridge network.'),
+    network_prefix: described(
+      { type: 'integer', minimum: 16, maximum: 29, default: 26 },
+      'Prefix length of each bridge network.',
+    ),
     debug_image: described(
       { type: 'string', minLength: 1, maxLength: 512, default: 'busybox' },
       'Image of the [debug shell](docs/guides/debug.md), if the user names none.',
@@ -66,7 +77,9 @@ const driverSettings: Partial<Record<DriverName, Record<string, object>>> = {
     ),
   },
   // Few machines have wasmer.
-  wasi: { enabled: described({ ...flag, default: false }, 'Whether the machine runs such modules. It needs `wasmer`.') },
+  wasi: {
+    enabled: described({ ...flag, default: false }, 'Whether the machine runs such modules. It needs `wasmer`.'),
+  },
 };
 
 const driverDescriptions: Record<DriverName, string> = {
@@ -85,7 +98,8 @@ const switchDescriptions: Record<PolicySwitch, string> = {
   tunnel: 'Whether users may connect to apps with [`port-forward`](docs/guides/port-forward.md).',
   usage:
     'Whether users may see the [CPU and memory usage](docs/guides/usage.md) of the machine and its apps, and run `doctor network` and `doctor os` there.',
-  debug: 'Whether users may open a [debug shell](docs/guides/debug.md) beside an app. `false` forbids `exec` and `cp` too.',
+  debug:
+    'Whether users may open a [debug shell](docs/guides/debug.md) beside an app. `false` forbids `exec` and `cp` too.',
   exec: 'Whether users may [run commands in containers](docs/guides/verbs.md#run-a-command-in-a-container), and send input to `run`.',
   volumes:
     'Whether users may delete [volumes](docs/guides/volumes.md), search for existing data, [take over containers](docs/guides/take-over.md) of Docker Compose, and send directories.',
@@ -100,7 +114,8 @@ export const managedCaddyUser = '65900:65900';
 const policy = section({
   host_access: {
     type: 'array',
-    description: 'The most host access that [grants](docs/guides/grants.md) can give on this machine. Default: all that is granted.',
+    description:
+      'The most host access that [grants](docs/guides/grants.md) can give on this machine. Default: all that is granted.',
     maxItems: mostEntries,
     items: {
       type: 'string',
@@ -116,7 +131,11 @@ const policy = section({
     description:
       'Hosts of the registries whose images may run, such as `docker.io`. Default: all. With this setting or `signed_by`, the node accepts no [pushed or built images](docs/guides/local-images.md).',
     maxItems: mostEntries,
-    items: { type: 'string', pattern: '^[a-zA-Z0-9.:[\\]-]{1,256}$', title: 'the host of a registry, such as docker.io' },
+    items: {
+      type: 'string',
+      pattern: '^[a-zA-Z0-9.:[\\]-]{1,256}$',
+      title: 'the host of a registry, such as docker.io',
+    },
   },
   signed_by: described(
     paths,
@@ -147,7 +166,10 @@ const logs = section({
 const images = section({
   remove: described(flag, 'Whether the agent removes unused images. It needs `controller.api` for that.'),
   keep_h: described({ ...hours, default: 168 }, 'Hours from the last use of an image until the agent removes it.'),
-  keep_at_least_h: described({ ...hours, default: 1 }, 'Replaces `keep_h` while the disk is too full. No image is ever removed sooner.'),
+  keep_at_least_h: described(
+    { ...hours, default: 1 },
+    'Replaces `keep_h` while the disk is too full. No image is ever removed sooner.',
+  ),
   disk_percent: described(
     { type: 'integer', minimum: 1, maximum: 100, default: 80 },
     "Above this percentage, the disk with Docker's images counts as too full.",
@@ -159,17 +181,26 @@ const builds = section({
     { type: 'integer', minimum: 256, maximum: 10_000_000 },
     "Memory limit of a build, in megabytes. Default: half of the machine's memory.",
   ),
-  disk_mb: described({ type: 'integer', minimum: 16, maximum: 100_000_000, default: 20_480 }, 'Disk limit of a build, in megabytes.'),
+  disk_mb: described(
+    { type: 'integer', minimum: 16, maximum: 100_000_000, default: 20_480 },
+    'Disk limit of a build, in megabytes.',
+  ),
 });
 
 const mesh = section({
   enabled: described(flag, 'Whether the agent runs a sidecar.'),
-  command: described({ ...command, default: ['photoncloud-mesh-agent'] }, 'The program of the sidecar, with its arguments.'),
+  command: described(
+    { ...command, default: ['photoncloud-mesh-agent'] },
+    'The program of the sidecar, with its arguments.',
+  ),
   user: described(
     { ...user, default: '65901:65901' },
     'User of the sidecar, if the agent runs as root. It must be able to run `command` and to read the files in `[cluster]`. Otherwise the sidecar runs as root, and the agent logs why.',
   ),
-  isolation: described({ enum: ['node', 'service'], default: 'node' }, 'One sidecar for the whole node, or one for each service.'),
+  isolation: described(
+    { enum: ['node', 'service'], default: 'node' },
+    'One sidecar for the whole node, or one for each service.',
+  ),
   default_mode: described(
     { enum: ['auto', 'mtls', 'tls', 'plain'], default: 'auto' },
     "Security of calls to which no policy applies. `auto` is the default of the cluster's environment.",
@@ -207,7 +238,12 @@ const caddy = section({
     "The only user that can call services as `ingress`. You must set it for an external Caddy. A managed Caddy runs as this user if the agent runs as root. If the user can't run the program, Caddy runs as root, and the agent logs why.",
   ),
   admin: described(
-    { type: 'string', pattern: '^(https?://[^/]+|unix:/.+)$', default: 'http://127.0.0.1:2019', title: 'http://HOST:PORT or unix:/PATH' },
+    {
+      type: 'string',
+      pattern: '^(https?://[^/]+|unix:/.+)$',
+      default: 'http://127.0.0.1:2019',
+      title: 'http://HOST:PORT or unix:/PATH',
+    },
     "Address of Caddy's admin API.",
   ),
   listen: {
@@ -233,7 +269,10 @@ const node = section(
 
 const agentApi = section({
   enabled: described(flag, 'Whether the agent serves this API.'),
-  listen: described({ ...listenAddress, default: ':9102' }, 'Listen address. If the port is in use, the agent takes a free one.'),
+  listen: described(
+    { ...listenAddress, default: ':9102' },
+    'Listen address. If the port is in use, the agent takes a free one.',
+  ),
 });
 
 export const schema: ConfigSchema = {
@@ -248,9 +287,15 @@ export const schema: ConfigSchema = {
     cluster: clusterSection,
     node: described(node, 'Identifies this machine.'),
     controller: described(
-      section({ api: described(oneOrMore, '`https://HOST:8443` of one controller, or a list of them. The agent learns the others.') }, [
-        'api',
-      ]),
+      section(
+        {
+          api: described(
+            oneOrMore,
+            '`https://HOST:8443` of one controller, or a list of them. The agent learns the others.',
+          ),
+        },
+        ['api'],
+      ),
       "Names the controllers, which sign the node's certificates. This table is required unless `mesh.enabled` is `false`.",
     ),
     ...Object.fromEntries(driverNames.map((driver) => [driver, driverSection(driver)])),
@@ -271,16 +316,30 @@ export const schema: ConfigSchema = {
       additionalProperties: path,
     },
     agent_api: described(agentApi, "Users reach the logs, shells and volumes of this machine through the agent's API."),
-    logs: described(logs, 'The agent keeps the compressed [logs](docs/guides/logs.md) of deleted instances for a while.'),
-    images: described(images, 'The agent removes [unused images](docs/guides/images.md), so that they do not fill the disk.'),
-    builds: described(builds, 'Limits the [builds of images](docs/guides/builds.md) on a node with the role `builder`.'),
-    mesh: described(mesh, 'Configures the sidecar, which is the proxy that carries [calls between services](docs/guides/mesh.md).'),
+    logs: described(
+      logs,
+      'The agent keeps the compressed [logs](docs/guides/logs.md) of deleted instances for a while.',
+    ),
+    images: described(
+      images,
+      'The agent removes [unused images](docs/guides/images.md), so that they do not fill the disk.',
+    ),
+    builds: described(
+      builds,
+      'Limits the [builds of images](docs/guides/builds.md) on a node with the role `builder`.',
+    ),
+    mesh: described(
+      mesh,
+      'Configures the sidecar, which is the proxy that carries [calls between services](docs/guides/mesh.md).',
+    ),
     caddy: described(
       caddy,
       'Configures Caddy, the reverse proxy that serves [routes](docs/guides/routes.md). Unless `mode` is `off`, the agent sets `net.ipv4.tcp_migrate_req` to 1, so that a change of routes drops no connection.',
     ),
     floating: described(
-      section({ command: described(command, 'The program that moves the address to this machine, with its arguments.') }),
+      section({
+        command: described(command, 'The program that moves the address to this machine, with its arguments.'),
+      }),
       'Moves the [floating address](docs/guides/floating-address.md) between ingress nodes that share no LAN.',
     ),
     os_update: described(
@@ -291,7 +350,11 @@ export const schema: ConfigSchema = {
         ),
         // It becomes an argument of rauc, which every user of the machine can read.
         bundle: described(
-          { type: 'string', pattern: '^(/|https?://[^/@]+/)', title: 'a path that begins with /, or an HTTP(S) URL without a login' },
+          {
+            type: 'string',
+            pattern: '^(/|https?://[^/@]+/)',
+            title: 'a path that begins with /, or an HTTP(S) URL without a login',
+          },
           'For `rauc`: the path or the URL of the bundle that this machine installs.',
         ),
       }),

@@ -80,11 +80,19 @@ function checked(value: unknown, file: string): AgentConfig {
       expected: 'api = ["https://HOST:PORT"] of the controllers, which sign the certificates',
     });
   }
-  if (config.docker.enabled && config.docker.engine === 'podman' && !(config.mesh.enabled && config.mesh.packet_filter)) {
-    throw new PhotonError('invalid_config', '$.docker.engine: podman, but mesh.enabled or mesh.packet_filter is false', {
-      where: file,
-      expected: "both to be true: with Podman, only the agent's rules separate the networks of services",
-    });
+  if (
+    config.docker.enabled &&
+    config.docker.engine === 'podman' &&
+    !(config.mesh.enabled && config.mesh.packet_filter)
+  ) {
+    throw new PhotonError(
+      'invalid_config',
+      '$.docker.engine: podman, but mesh.enabled or mesh.packet_filter is false',
+      {
+        where: file,
+        expected: "both to be true: with Podman, only the agent's rules separate the networks of services",
+      },
+    );
   }
   if (config.caddy.mode === 'external' && config.caddy.user === managedCaddyUser) {
     throw new PhotonError('invalid_config', '$.caddy.user: missing, but caddy.mode is external', {
@@ -100,8 +108,12 @@ function checked(value: unknown, file: string): AgentConfig {
   }
   const { from, to } = config.process.uid_range;
   if (from > to)
-    throw new PhotonError('invalid_config', `$.process.uid_range: the first uid, ${from}, must not be above the last one, ${to}`, {
-      where: file,
-    });
+    throw new PhotonError(
+      'invalid_config',
+      `$.process.uid_range: the first uid, ${from}, must not be above the last one, ${to}`,
+      {
+        where: file,
+      },
+    );
   return { ...config, file };
 }

@@ -34,8 +34,18 @@ async function open(begin: (granted: WebSocket) => void = () => undefined) {
     onDropped: () => undefined,
     next: '',
   });
-  const server = { name: 'the agent', host: '127.0.0.1', port: listener.address.port, certificates: [fingerprintSha256] };
-  const channel = await openChannel({ server, own: { certPem, keyPem }, path: '/', signal: new AbortController().signal });
+  const server = {
+    name: 'the agent',
+    host: '127.0.0.1',
+    port: listener.address.port,
+    certificates: [fingerprintSha256],
+  };
+  const channel = await openChannel({
+    server,
+    own: { certPem, keyPem },
+    path: '/',
+    signal: new AbortController().signal,
+  });
   return { channel, close: () => listener.close(0) };
 }
 

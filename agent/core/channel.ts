@@ -30,7 +30,10 @@ export type Send = (chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>) =>
 
 const messageBytes = 500_000;
 
-/** Calls `answer` with the first message of a new channel, and ends the channel with its outcome. The signal fires if the client leaves. */
+/**
+ * Calls `answer` with the first message of a new channel, and ends the channel with its outcome. The signal fires if
+ * the client leaves.
+ */
 export async function answerChannel(
   upgrade: IncomingMessage,
   answer: (text: string, send: Send, signal: AbortSignal) => Promise<void>,

@@ -1,4 +1,5 @@
-// The interface that each driver implements. `src/model/core/drivers.ts` says which of its optional parts a driver must have.
+// The interface that each driver implements. `src/model/core/drivers.ts` says which of its optional parts a driver must
+// have.
 import type { Readable, Writable } from 'node:stream';
 import type { AgentConfig } from '#agent/config/config.ts';
 import type { DebugRequest, TerminalSize } from '#api/debug-protocol.ts';
@@ -18,36 +19,59 @@ import type { StateFiles } from '#platform/system/state-files.ts';
 export interface PushStore {
   /** Lists the ids of the pushed images. Throws engine_*. */
   listPushed(): Promise<string[]>;
-  /** Makes an image that the engine has a pushed one with this id. `name`: in the engine; by default the id. Throws engine_*. */
+  /**
+   * Makes an image that the engine has a pushed one with this id. `name`: in the engine; by default the id. Throws
+   * engine_*.
+   */
   adopt(id: string, name?: string): Promise<void>;
   /** Returns the size of an image in bytes. Throws engine_*. */
   sizeOf(image: string): Promise<number>;
   /** Opens the archive that `docker save` writes. Throws engine_*. */
   save(image: string): Promise<Readable>;
-  /** Loads an archive as `docker save` writes it, whose image has the given tag. Throws the error of the archive, and engine_*. */
+  /**
+   * Loads an archive as `docker save` writes it, whose image has the given tag. Throws the error of the archive, and
+   * engine_*.
+   */
   load(id: string, archive: (tag: string) => AsyncIterable<Buffer>): Promise<void>;
 }
 
-/** Containers that run once for an order, with `UnitSpec.order`. Their image must be on the node. All methods throw engine_*. */
+/**
+ * Containers that run once for an order, with `UnitSpec.order`. Their image must be on the node. All methods throw
+ * engine_*.
+ */
 export interface OneShots {
   /** Returns the app's volumes with those of its image, and its whole command. */
   describe(app: UnitSpec): Promise<{ volumes: UnitSpec['volumes']; command: string[] }>;
-  /** Runs a container to its end, or until the signal, and removes it. Resolves with its exit code and the end of its error output. */
+  /**
+   * Runs a container to its end, or until the signal, and removes it. Resolves with its exit code and the end of its
+   * error output.
+   */
   run(spec: UnitSpec, streams: OneShotStreams, signal: AbortSignal): Promise<{ code: number; errors: string }>;
   /** As `run`. After the exit code 0, calls `use` with a temporary name of the image with the container's changes. */
-  build(spec: UnitSpec, streams: OneShotStreams, signal: AbortSignal, use: (name: string) => Promise<void>): ReturnType<OneShots['run']>;
+  build(
+    spec: UnitSpec,
+    streams: OneShotStreams,
+    signal: AbortSignal,
+    use: (name: string) => Promise<void>,
+  ): ReturnType<OneShots['run']>;
   /** Removes the containers of the selected orders. */
   remove(isSelected: (orderId: string) => boolean): Promise<void>;
 }
 
-/** The first of the 65,536 users and groups of a build. It is above the ranges that `useradd` and systemd give to containers. */
+/**
+ * The first of the 65,536 users and groups of a build. It is above the ranges that `useradd` and systemd give to
+ * containers.
+ */
 export const builderUid = 0x7000_0000;
 
 /** One image of a stack. */
 export interface BuilderTask {
   stack: string;
   build: CheckedBuild;
-  /** The first image of its commit. The images of earlier commits are removed before it, or one could pose as a base image. */
+  /**
+   * The first image of its commit. The images of earlier commits are removed before it, or one could pose as a base
+   * image.
+   */
   isFirst: boolean;
   dockerfile: Buffer;
   /** The one beside the Dockerfile, with its name. */
@@ -65,17 +89,24 @@ export interface BuilderTask {
 /** Builds images from Dockerfiles, apart from the engine's own images. */
 export interface ImageBuilder {
   /**
-   * Unpacks the result, as `docker save` writes it, to `image` in the task's `work`. Throws `process_failed` with the last line if the
-   * build fails, `image_missing` if a registry is down, `unsupported` if the machine lacks a program, and engine_*.
+   * Unpacks the result, as `docker save` writes it, to `image` in the task's `work`. Throws `process_failed` with the
+   * last line if the build fails, `image_missing` if a registry is down, `unsupported` if the machine lacks a program,
+   * and engine_*.
    */
   build(task: BuilderTask, print: (line: string) => void, signal: AbortSignal): Promise<void>;
 }
 
-/** The containers of Docker Compose that a stack replaces. Both methods can run again after an interruption, and throw engine_*. */
+/**
+ * The containers of Docker Compose that a stack replaces. Both methods can run again after an interruption, and throw
+ * engine_*.
+ */
 export interface OldContainers {
   /** Stops them so that the engine never starts them, and frees their names. Throws `not_found` if one is missing. */
   stop(containers: readonly OldContainer[], signal: AbortSignal): Promise<void>;
-  /** Undoes `stop`, once their services have no containers on this node. Throws `process_failed` if one does not run afterwards. */
+  /**
+   * Undoes `stop`, once their services have no containers on this node. Throws `process_failed` if one does not run
+   * afterwards.
+   */
   start(containers: readonly OldContainer[], signal: AbortSignal): Promise<void>;
 }
 
@@ -89,13 +120,16 @@ export interface Driver {
   /** Runs the units. Undefined if the driver is disabled, and only lets people inspect the units that it has left. */
   readonly engine: Engine | undefined;
   /**
-   * Returns the output of an instance; undefined if the driver has no unit of it. It ends after the current output; with `follow`, when the
-   * unit is removed or the signal fires. Throws engine_*.
+   * Returns the output of an instance; undefined if the driver has no unit of it. It ends after the current output;
+   * with `follow`, when the unit is removed or the signal fires. Throws engine_*.
    */
   readLogs(instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined>;
   /** Measures running units of this driver, in their order. Never rejects: what can't be read is absent. */
   measure(units: readonly Unit[]): Promise<Usage[]>;
-  /** Prepares commands beside apps, and removes those that a previous agent has left. Called once, if the agent serves its API. */
+  /**
+   * Prepares commands beside apps, and removes those that a previous agent has left. Called once, if the agent serves
+   * its API.
+   */
   openDebug(policy: LocalPolicy, mayUse: MayUseImage): FindDebugTarget;
   readonly pushes?: PushStore;
   readonly directories?: VolumeDirectories;
@@ -130,7 +164,9 @@ export interface DriverContext {
   starter: LocalStarter;
 }
 
-/** Builds a driver without waiting for another program. Returns undefined if it is disabled. Throws `invalid_config`. */
+/**
+ * Builds a driver without waiting for another program. Returns undefined if it is disabled. Throws `invalid_config`.
+ */
 export type OpenDriver = (context: DriverContext) => Driver | undefined;
 
 /** Resolves with undefined if the instance does not run here. */

@@ -16,7 +16,10 @@ test('each entry of the list builds the driver of its name, and a disabled drive
   );
   for (const off of enabled) {
     const config = { ...context.config, [off]: { ...context.config[off], enabled: false } };
-    assert.deepEqual(Object.keys(enginesOf(openDrivers({ ...context, config }))).sort(), enabled.filter((driver) => driver !== off).sort());
+    assert.deepEqual(
+      Object.keys(enginesOf(openDrivers({ ...context, config }))).sort(),
+      enabled.filter((driver) => driver !== off).sort(),
+    );
   }
 });
 
@@ -26,6 +29,9 @@ test('a node has the images, networks and volumes of one driver, and refuses a s
     assert.equal(storeOf({ docker, process }, store), docker[store]);
     assert.equal(storeOf({ process }, store), undefined);
     const second = Object.create(process, { [store]: { value: docker[store] } }) as typeof process;
-    assert.throws(() => enginesOf([{ engine: docker }, { engine: second }]), { code: 'invalid_config', message: new RegExp(store) });
+    assert.throws(() => enginesOf([{ engine: docker }, { engine: second }]), {
+      code: 'invalid_config',
+      message: new RegExp(store),
+    });
   }
 });

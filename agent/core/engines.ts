@@ -1,5 +1,6 @@
 // The engines of a node's enabled drivers.
-// Guarantees: at most one of them has images, one networks and one volumes, because the agent knows each of those by its name alone.
+// Guarantees: at most one of them has images, one networks and one volumes, because the agent knows each of those by
+// its name alone.
 import { driverNames } from '#model/core/drivers.ts';
 import type { DriverName } from '#model/core/generated.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -16,9 +17,13 @@ export function enginesOf(drivers: readonly { engine: Engine | undefined }[]): E
   for (const store of stores) {
     const names = engines.filter((engine) => engine[store]).map(({ driver }) => driver);
     if (names.length > 1)
-      throw new PhotonError('invalid_config', `the drivers ${names.join(' and ')} have ${store}, and a node can run only one of them`, {
-        next: `Set ${names[0]}.enabled = false in the agent's configuration`,
-      });
+      throw new PhotonError(
+        'invalid_config',
+        `the drivers ${names.join(' and ')} have ${store}, and a node can run only one of them`,
+        {
+          next: `Set ${names[0]}.enabled = false in the agent's configuration`,
+        },
+      );
   }
   return Object.fromEntries(engines.map((engine) => [engine.driver, engine]));
 }
@@ -29,6 +34,9 @@ export function listEngines(engines: Engines): Engine[] {
 }
 
 /** Returns the node's images, networks or volumes; undefined if no enabled driver has them. */
-export function storeOf<Store extends (typeof stores)[number]>(engines: Engines, store: Store): Engine[Store] | undefined {
+export function storeOf<Store extends (typeof stores)[number]>(
+  engines: Engines,
+  store: Store,
+): Engine[Store] | undefined {
   return listEngines(engines).find((engine) => engine[store])?.[store];
 }

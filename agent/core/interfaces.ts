@@ -45,8 +45,8 @@ export interface MachineAddresses {
   /** Checks whether the machine has this address. */
   has(address: string): Promise<boolean>;
   /**
-   * Returns the machine's own address on the route to the first of these hosts that is another machine, or on the default route; undefined
-   * if there is none.
+   * Returns the machine's own address on the route to the first of these hosts that is another machine, or on the
+   * default route; undefined if there is none.
    */
   towards(hosts: readonly string[]): Promise<string | undefined>;
   /** Lists the machine's networks, without those of the WireGuard mesh. Absent: none. */
@@ -57,17 +57,25 @@ export interface MachineAddresses {
 export interface SidecarUser extends UserIds {
   /** Wraps `files` so that the user can read those that are written from now on. */
   shared(files: Files): Files;
-  /** Repairs the permissions of existing files, also those of a sidecar that ran as root. Call before each start of a sidecar. */
+  /**
+   * Repairs the permissions of existing files, also those of a sidecar that ran as root. Call before each start of a
+   * sidecar.
+   */
   prepare(): Promise<void>;
 }
 
-/** Updates the operating system, in a process that outlives the agent. Each function rejects with the reason of its failure. */
+/**
+ * Updates the operating system, in a process that outlives the agent. Each function rejects with the reason of its
+ * failure.
+ */
 export interface OsUpdater {
   name: OsUpdate['updater'];
   /** Starts the step that the saved state of the update names. That process replaces the state with its result. */
   start(): Promise<void>;
   isRunning(): Promise<boolean>;
-  /** Returns the newest installed kernel unless it runs. Absent if the updater installs no kernels beside each other. */
+  /**
+   * Returns the newest installed kernel unless it runs. Absent if the updater installs no kernels beside each other.
+   */
   newerKernel?(): Promise<string | undefined>;
   /** Absent unless the machine has two slots. */
   slots?: { booted(): Promise<BootedSlot>; markGood(name: string): Promise<void> };
@@ -117,7 +125,10 @@ export interface AgentInterfaces extends BasePorts {
   floatingNetwork?: FloatingNetwork;
   /** The uid of `caddy.user`; undefined if the machine has no such user. Absent if caddy.mode is off. */
   findCaddyUid?: () => Promise<number | undefined>;
-  /** Prepares the next start of a managed Caddy as another user than the agent's; absent if the agent can't change users. */
+  /**
+   * Prepares the next start of a managed Caddy as another user than the agent's; absent if the agent can't change
+   * users.
+   */
   prepareCaddyUser?: () => Promise<UserIds | undefined>;
   /** Absent if the agent must leave the firewall alone. */
   packetFilter?: PacketFilter;
@@ -176,5 +187,8 @@ export interface HostChecks {
   addresses(host: string): Promise<string[] | undefined>;
 }
 
-/** Returns what the node has under a name or at a path. With `identifies`, a copy without an identity gets one. Throws if that is unknown. */
+/**
+ * Returns what the node has under a name or at a path. With `identifies`, a copy without an identity gets one. Throws
+ * if that is unknown.
+ */
 export type FindCopy = (source: string, identifies: boolean) => Promise<FoundCopy | undefined>;

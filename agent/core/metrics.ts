@@ -21,12 +21,16 @@ export interface AgentName {
 }
 
 /** Returns the line of /metrics that identifies the agent. */
-export const infoLine = ({ cluster, node }: AgentName): string => `photoncloud_agent_info{cluster="${cluster}",node="${node}"} 1`;
+export const infoLine = ({ cluster, node }: AgentName): string =>
+  `photoncloud_agent_info{cluster="${cluster}",node="${node}"} 1`;
 
 /** Registers the metrics in `registry`. */
 export function createAgentMetrics(registry: Registry, name: AgentName): AgentMetrics {
   const { counter, gauge, histogram } = metricsIn(registry, 'photoncloud_agent_');
-  gauge('info', 'Always 1. The labels name the cluster and the node of the agent.', ['cluster', 'node']).set({ ...name }, 1);
+  gauge('info', 'Always 1. The labels name the cluster and the node of the agent.', ['cluster', 'node']).set(
+    { ...name },
+    1,
+  );
   const passes = histogram(
     'pass_seconds',
     'Seconds that the agent needs to compare the desired with the actual state, and to start actions.',
@@ -47,7 +51,10 @@ export function createAgentMetrics(registry: Registry, name: AgentName): AgentMe
   const units = gauge('units', 'Number of containers and processes of this agent, by state.', ['state']);
   const blocked = gauge('blocked', 'Number of things that the agent cannot do now, by reason.', ['reason']);
   const restarts = counter('restarts_total', 'Number of restarts of apps.');
-  const removedImages = counter('removed_image_bytes_total', 'Size of the unused images that the agent has removed, in bytes.');
+  const removedImages = counter(
+    'removed_image_bytes_total',
+    'Size of the unused images that the agent has removed, in bytes.',
+  );
   const events = counter(
     'events_total',
     'Number of events for `photoncloud-ctl events`. `dropped`: not written, because the store refused them or too many waited.',

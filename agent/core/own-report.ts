@@ -24,14 +24,22 @@ export class OwnReport<K extends 'calls' | 'order-report' | 'tls-report'> {
     this.#key = keyOf(options.clusterId, kind, options.nodeId, ...ids);
   }
 
-  /** Writes what `next` returns, if anything, and returns the stored record, if known. `next` gets no missing or unreadable record. */
-  async update(next: (before: RecordByKind[K] | undefined) => Promise<RecordByKind[K] | undefined>): Promise<RecordByKind[K] | undefined> {
+  /**
+   * Writes what `next` returns, if anything, and returns the stored record, if known. `next` gets no missing or
+   * unreadable record.
+   */
+  async update(
+    next: (before: RecordByKind[K] | undefined) => Promise<RecordByKind[K] | undefined>,
+  ): Promise<RecordByKind[K] | undefined> {
     const { clusterId, guard, store } = this.#options;
     const key = this.#key;
     if (!this.#reported) {
       const { kv } = await store.get(key);
       const parsed = kv && parseEntry(clusterId, kv);
-      this.#reported = { record: parsed?.ok ? (parsed.entry.record as RecordByKind[K]) : undefined, modRevision: kv?.modRevision ?? 0 };
+      this.#reported = {
+        record: parsed?.ok ? (parsed.entry.record as RecordByKind[K]) : undefined,
+        modRevision: kv?.modRevision ?? 0,
+      };
     }
     const { record: before, modRevision: expect } = this.#reported;
     const record = await next(before);

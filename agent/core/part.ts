@@ -1,6 +1,6 @@
 // The interface of the agent's parts. agent.ts has the list of them.
-// Guarantees: parts start, follow and close one after another, in the order of the list. No pass runs before the last part has started, or
-// after the first has begun to close. A part that fails to close keeps no other part open.
+// Guarantees: parts start, follow and close one after another, in the order of the list. No pass runs before the last
+// part has started, or after the first has begun to close. A part that fails to close keeps no other part open.
 import type { ClusterMeta, Node, ServiceAddress } from '#model/core/generated.ts';
 import type { DesiredState } from '#plan/apps/instances/remembered.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
@@ -19,13 +19,19 @@ export interface PassResult {
   plan: NodePlan;
 }
 
-/** Work or state that lives as long as the agent. A part implements the steps that it needs. Its constructor starts nothing. */
+/**
+ * Work or state that lives as long as the agent. A part implements the steps that it needs. Its constructor starts
+ * nothing.
+ */
 export interface Part {
-  /** Loads saved state, and opens watches and timers. Must not wait for the store. If it throws, the agent does not start. */
+  /**
+   * Loads saved state, and opens watches and timers. Must not wait for the store. If it throws, the agent does not
+   * start.
+   */
   start?(): void | Promise<void>;
   /**
-   * Called in each pass, also while the store is not trusted. The later parts and the next pass wait for it, so slow work must run in the
-   * background. If it throws, the later parts miss this pass, and the pass is retried.
+   * Called in each pass, also while the store is not trusted. The later parts and the next pass wait for it, so slow
+   * work must run in the background. If it throws, the later parts miss this pass, and the pass is retried.
    */
   follow?(pass: PassResult): void | Promise<void>;
   /** Ends watches and timers, but no app. Running work gets `graceMs`. Also called if the part has not started. */

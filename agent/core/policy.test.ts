@@ -65,20 +65,29 @@ test('with signed_by, an image needs a signature of one of these keys', async ()
     },
   };
   const { admitImage } = await openPolicy(configured(`signed_by = ["${file}"]`), registry);
-  await admitImage(`registry.example/app@${signed}`, (host) => Promise.resolve({ login: { username: host, password: 'x' } }));
+  await admitImage(`registry.example/app@${signed}`, (host) =>
+    Promise.resolve({ login: { username: host, password: 'x' } }),
+  );
   assert.deepEqual(logins, ['registry.example']);
   await assert.rejects(
     admitImage(`registry.example/app@${unsigned}`),
     refuses('signed_by', `registry.example/app@${unsigned}`, 'other_image'),
   );
-  await assert.rejects(admitImage(signed), refuses('signed_by', signed, 'no_registry'), 'an image that no registry has');
+  await assert.rejects(
+    admitImage(signed),
+    refuses('signed_by', signed, 'no_registry'),
+    'an image that no registry has',
+  );
   await assert.rejects(
     (await openPolicy(configured('signed_by = []'), registry)).admitImage(`app@${signed}`),
     refuses('signed_by', `app@${signed}`, 'other_key'),
   );
   await (await openPolicy(configured(''), registry)).admitImage(unsigned);
 
-  for (const content of ['nonsense', generateKeyPairSync('ed25519').publicKey.export({ type: 'spki', format: 'pem' })]) {
+  for (const content of [
+    'nonsense',
+    generateKeyPairSync('ed25519').publicKey.export({ type: 'spki', format: 'pem' }),
+  ]) {
     writeFileSync(file, content);
     await assert.rejects(openPolicy(configured(`signed_by = ["${file}"]`)), { code: 'invalid_config' });
   }
@@ -89,11 +98,17 @@ test('an unsigned image starts no container, and the instance has the reason, un
     await bed.cluster('node-1');
     let isSigned = false;
     const value = `example/app@sha256:${'1'.repeat(64)}`;
-    const refusal = new PhotonError('policy_refused', `the policy of this node refuses ${value}`, { facts: { rule: 'signed_by', value } });
+    const refusal = new PhotonError('policy_refused', `the policy of this node refuses ${value}`, {
+      facts: { rule: 'signed_by', value },
+    });
     bed.admitImage = () => (isSigned ? Promise.resolve() : Promise.reject(refusal));
     bed.run('node-1');
     await bed.assign('web-0', { run: { image: 'example/app:1' } });
-    await bed.clock.until(async () => (await bed.instance('web-0'))?.reason_code === 'policy_refused', 60_000, 'the reason');
+    await bed.clock.until(
+      async () => (await bed.instance('web-0'))?.reason_code === 'policy_refused',
+      60_000,
+      'the reason',
+    );
     const { reason, reason_details: details } = (await bed.instance('web-0')) ?? {};
     assert.equal(reason, `policy_refused: the policy of its node refuses ${value} (policy.signed_by)`);
     assert.deepEqual([details?.['rule'], details?.['value']], ['signed_by', value]);
@@ -111,7 +126,10 @@ test('the agent reports its policy, and creates nothing that it refuses', () =>
     await bed.assign('web-0', { run });
     await bed.clock.until(async () => (await bed.instance('web-0'))?.reason_code !== undefined, 60_000, 'the reason');
     const { reason_code: code, reason_details: details, reason, state } = (await bed.instance('web-0')) ?? {};
-    assert.deepEqual([state, code, details], ['starting', 'policy_refused', { rule: 'host_access', value: 'capability:SYS_ADMIN' }]);
+    assert.deepEqual(
+      [state, code, details],
+      ['starting', 'policy_refused', { rule: 'host_access', value: 'capability:SYS_ADMIN' }],
+    );
     assert.equal(reason, 'policy_refused: the policy of its node refuses capability:SYS_ADMIN (policy.host_access)');
     assert.deepEqual((await bed.node()).policy, policy);
     assert.deepEqual(bed.units(), []);
@@ -140,7 +158,11 @@ test('a stricter policy stops nothing that runs, but refuses its restart', () =>
     await bed.clock.until(async () => (await bed.node()).policy?.host_access !== undefined, 60_000, 'the policy');
     assert.deepEqual(await bed.instance('web-0'), before);
     bed.host.docker.crash('web-0', 1);
-    await bed.clock.until(async () => (await bed.instance('web-0'))?.reason_code === 'policy_refused', 60_000, 'the refusal');
+    await bed.clock.until(
+      async () => (await bed.instance('web-0'))?.reason_code === 'policy_refused',
+      60_000,
+      'the refusal',
+    );
     await bed.clock.advance(600_000);
     assert.deepEqual(bed.units(), ['web-0 exited']);
   }));

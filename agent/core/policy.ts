@@ -14,7 +14,10 @@ import type { AgentConfig } from '#agent/config/config.ts';
 
 export interface LocalPolicy {
   readonly rules: () => NodePolicy;
-  /** Throws `policy_refused` if an image lacks a signature. `digest`: `NAME@sha256:…`, or the id of an image that no registry has. */
+  /**
+   * Throws `policy_refused` if an image lacks a signature. `digest`: `NAME@sha256:…`, or the id of an image that no
+   * registry has.
+   */
   readonly admitImage: (digest: string, askLogin?: AskLogin) => Promise<void>;
 }
 
@@ -38,12 +41,17 @@ export async function openPolicy(
 }
 
 export function refused(refusal: PolicyRefusal & { found?: MissingSignature }): PhotonError {
-  return new PhotonError('policy_refused', `the policy of this node refuses ${refusal.value}`, { facts: { ...refusal } });
+  return new PhotonError('policy_refused', `the policy of this node refuses ${refusal.value}`, {
+    facts: { ...refusal },
+  });
 }
 
 async function readPublicKey(file: string): Promise<KeyObject> {
   const invalid = (problem: string, cause?: unknown): PhotonError =>
-    new PhotonError('invalid_config', `$.policy.signed_by: ${file} ${problem}`, { expected: 'a public key of cosign, in PEM', cause });
+    new PhotonError('invalid_config', `$.policy.signed_by: ${file} ${problem}`, {
+      expected: 'a public key of cosign, in PEM',
+      cause,
+    });
   const key = await readFile(file, 'utf8')
     .then(createPublicKey)
     .catch((error: Error) => {

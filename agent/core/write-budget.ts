@@ -1,14 +1,20 @@
-// Keeps the agent within its node's share of the store, whatever its apps do: a controller suspends a node that writes more.
-// Guarantees: each part of the share has its own budget; liveness and deletions are never refused; only successful writes count.
+// Keeps the agent within its node's share of the store, whatever its apps do: a controller suspends a node that writes
+// more.
+// Guarantees: each part of the share has its own budget; liveness and deletions are never refused; only successful
+// writes count.
 import { PhotonError } from '#model/core/errors.ts';
 import { type SharePart, shareBytes, shareOf, WriteMeter, writeBytes } from '#plan/store/share-limits.ts';
 import type { Clock, Operation, Store } from '#platform/ports.ts';
 import { withTransact } from '#store/overriding.ts';
 
-/** Of each part: what may be written at once, and in each window. A restarted agent begins again, so both leave room. */
+/**
+ * Of each part: what may be written at once, and in each window. A restarted agent begins again, so both leave room.
+ */
 const fraction = { atOnce: 1 / 3, perWindow: 1 / 2 };
 
-/** Returns the same store, whose transactions throw `store_full` while a part that they write has used up its budget. */
+/**
+ * Returns the same store, whose transactions throw `store_full` while a part that they write has used up its budget.
+ */
 export function withWriteBudget(store: Store, clock: Clock): Store {
   const meters = new Map<SharePart, WriteMeter>();
   const costOf = (operation: Operation): { part: SharePart; meter: WriteMeter; bytes: number }[] => {
@@ -21,7 +27,8 @@ export function withWriteBudget(store: Store, clock: Clock): Store {
   return withTransact(store, async (guards, operations) => {
     const costs = operations.flatMap(costOf);
     const spent = costs.find(({ meter, part }) => meter.bytes(clock.monotonic()) > shareBytes[part] * fraction.atOnce);
-    if (spent) throw new PhotonError('store_full', `this node has written too much to the store (${spent.part}), and waits`);
+    if (spent)
+      throw new PhotonError('store_full', `this node has written too much to the store (${spent.part}), and waits`);
     // Counts before the answer, as many writes may be under way.
     for (const { meter, bytes } of costs) meter.add(bytes, clock.monotonic());
     let isWritten = false;

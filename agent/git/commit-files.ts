@@ -1,5 +1,6 @@
 // Reads the files of a commit from git's objects.
-// Guarantees: nothing is checked out, so no hook, filter or attribute of the repository has an effect, and no symlink leads to the machine.
+// Guarantees: nothing is checked out, so no hook, filter or attribute of the repository has an effect, and no symlink
+// leads to the machine.
 import { isUtf8 } from 'node:buffer';
 import { buffer } from 'node:stream/consumers';
 import tar, { type Header } from 'tar-stream';
@@ -11,7 +12,14 @@ import { PhotonError } from '#model/core/errors.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
 import { largestSecretBytes } from '#model/secrets/secrets.ts';
 import { type RepositoryFile, repositoryRoot, submoduleError } from '#model/stacks/git.ts';
-import { checkLink, findEntry, type GitTree, matchesPattern, parseTree, type TreeEntry } from '#plan/stacks/git-tree.ts';
+import {
+  checkLink,
+  findEntry,
+  type GitTree,
+  matchesPattern,
+  parseTree,
+  type TreeEntry,
+} from '#plan/stacks/git-tree.ts';
 import { type GitRun, runGit, startGit } from './program.ts';
 
 type Place = Pick<GitRun, 'directory' | 'signal'>;
@@ -64,7 +72,10 @@ class Blobs {
   }
 }
 
-/** Paths are absolute, and begin with `repositoryRoot`. Each method throws `invalid_argument` and `too_large` for the content. */
+/**
+ * Paths are absolute, and begin with `repositoryRoot`. Each method throws `invalid_argument` and `too_large` for the
+ * content.
+ */
 export class CommitFiles {
   readonly #place: Place;
   readonly #commit: string;
@@ -97,7 +108,11 @@ export class CommitFiles {
       const entry = await this.#find(path, blobs);
       if (!entry || entry.kind === 'symlink') continue;
       const content = entry.kind === 'file' && entry.size <= largestSecretBytes && (await blobs.whole(entry));
-      found[path] = { kind: entry.kind, is_executable: entry.isExecutable, ...(content && { base64: content.toString('base64') }) };
+      found[path] = {
+        kind: entry.kind,
+        is_executable: entry.isExecutable,
+        ...(content && { base64: content.toString('base64') }),
+      };
     }
     return found;
   }
@@ -118,7 +133,8 @@ export class CommitFiles {
     for (const [at, entry] of [...this.#tree.values()].entries()) {
       if (at % 1000 === 0) await new Promise(setImmediate);
       const name = entry.path.slice(repositoryRoot.length + 1);
-      if (entry.kind !== 'file' || entry.size > largestRead || !patterns.some((one) => matchesPattern(name, one))) continue;
+      if (entry.kind !== 'file' || entry.size > largestRead || !patterns.some((one) => matchesPattern(name, one)))
+        continue;
       const content = await blobs.whole(entry);
       if (isUtf8(content)) found.push([name, content.toString()]);
     }
@@ -126,8 +142,8 @@ export class CommitFiles {
   }
 
   /**
-   * Yields a directory as a tar file, with relative names; below `archiveRoot`, also a single file. The same files give the same bytes in
-   * every commit, so that their service is not updated.
+   * Yields a directory as a tar file, with relative names; below `archiveRoot`, also a single file. The same files give
+   * the same bytes in every commit, so that their service is not updated.
    */
   async *archive(path: string, root: '.' | typeof archiveRoot = '.'): AsyncGenerator<Buffer> {
     using blobs = new Blobs(this.#place);
@@ -141,9 +157,13 @@ export class CommitFiles {
       checkLink(link.path, await blobs.targetOf(link), root === archiveRoot ? top.path : undefined);
     for (const entry of entries) {
       const { isExecutable, kind, size } = entry;
-      const rest = top.kind === 'file' ? `/${singleFile}` : `${entry.path.slice(top.path.length)}${kind === 'directory' ? '/' : ''}`;
+      const rest =
+        top.kind === 'file'
+          ? `/${singleFile}`
+          : `${entry.path.slice(top.path.length)}${kind === 'directory' ? '/' : ''}`;
       const linkname = kind === 'symlink' ? await blobs.targetOf(entry) : null;
-      if (top.kind === 'file') yield headerOf({ name: `${root}/`, type: 'directory', mode: 0o755, mtime: timeOf(entry) });
+      if (top.kind === 'file')
+        yield headerOf({ name: `${root}/`, type: 'directory', mode: 0o755, mtime: timeOf(entry) });
       const mode = kind === 'file' && !isExecutable ? 0o644 : 0o755;
       yield headerOf({ name: root + rest, type: kind, mode, mtime: timeOf(entry), size, linkname });
       if (kind !== 'file') continue;
@@ -158,7 +178,10 @@ export class CommitFiles {
   }
 }
 
-/** Returns only the header of an entry: the library's stream can end early without an error, and buffers entries without content. */
+/**
+ * Returns only the header of an entry: the library's stream can end early without an error, and buffers entries without
+ * content.
+ */
 function headerOf(header: Header): Buffer {
   const archive = tar.pack();
   archive.entry(header);

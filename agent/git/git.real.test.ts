@@ -68,10 +68,21 @@ before(async () => {
   process.env['GIT_SSL_CAINFO'] = git.caFile;
   const base = { ...opContext(), clock: systemClock, random: systemRandom, log: silentLog };
   const { privateKey, privateKeyPem: keyPem } = generateKey();
-  const { certPem, fingerprintSha256, notAfter } = selfSigned('n', { privateKey, now: Date.now(), lifetimeMs: 86_400_000 });
+  const { certPem, fingerprintSha256, notAfter } = selfSigned('n', {
+    privateKey,
+    now: Date.now(),
+    lifetimeMs: 86_400_000,
+  });
   const credentials = () => Promise.resolve({ certPem, keyPem, bundlePem: '' });
   repositories = new Repositories({ ...base, nodeId: 'n', directory: `${scratch.dir}/git`, policy: () => policy });
-  api = await openAgentApi({ ...base, ...noFunctions, listen: '127.0.0.1:0', credentials, policy: () => policy, repositories });
+  api = await openAgentApi({
+    ...base,
+    ...noFunctions,
+    listen: '127.0.0.1:0',
+    credentials,
+    policy: () => policy,
+    repositories,
+  });
   const identity = await registerClient({ ...base, user: 'anna' });
   scratch.onClose(() => identity.close());
   context = { ...base, openAgents: async () => ClusterAgents.inController(base, async () => identity) };
@@ -114,8 +125,12 @@ test('over HTTPS with a token, a commit becomes a bundle with the files that its
   assert.deepEqual(await repository.resolve(), { ref: 'main', commit });
   const { author, builds, bundle, subject } = await repository.readProject({ commit, path: 'app' });
   assert.deepEqual([author, subject], ['Anna', 'Paint it  [2Jblue']);
-  assert.deepEqual(builds, [{ image: 'localhost/shop-web:latest', args: ['--tag=localhost/shop-web:latest', '/repository'] }]);
-  const runs = Object.fromEntries(convertPacked(bundle, { stack: 'shop' }).services.map(({ name, run }) => [name, run]));
+  assert.deepEqual(builds, [
+    { image: 'localhost/shop-web:latest', args: ['--tag=localhost/shop-web:latest', '/repository'] },
+  ]);
+  const runs = Object.fromEntries(
+    convertPacked(bundle, { stack: 'shop' }).services.map(({ name, run }) => [name, run]),
+  );
   assert.deepEqual([runs['shop-db']?.image, runs['shop-web']?.env], ['localhost/db:7', { COLOR: 'blue', TAG: '7' }]);
   assert.equal(Object.keys(bundle.files).length, 5);
   assert.deepEqual(await repository.readTexts(commit, ['*/*.env', 'unu*']), {
@@ -180,12 +195,17 @@ test('a damaged copy of a commit is no fault of the commit, and is fetched again
 });
 
 test('neither four slow servers nor a reader that has stopped block a poll or a fetch', async () => {
-  const [slow, { commit, repository }] = [await git.push('slow', { a: '1' }), await pushed('busy', { large: Buffer.alloc(2 ** 26) })];
+  const [slow, { commit, repository }] = [
+    await git.push('slow', { a: '1' }),
+    await pushed('busy', { large: Buffer.alloc(2 ** 26) }),
+  ];
   const [left, waiting] = [new AbortController(), [] as unknown[]];
   const leaving = { ...context, signal: left.signal };
   git.intercept = ({ url }) => url?.startsWith('/slow') === true && waiting.push(url) > 0;
   gitLimits.turnMs = 100;
-  const failed = ['a', 'b', 'c', 'd'].map((stack) => assert.rejects(at(remoteOf('slow'), stack, leaving).readTexts(slow, ['a'])));
+  const failed = ['a', 'b', 'c', 'd'].map((stack) =>
+    assert.rejects(at(remoteOf('slow'), stack, leaving).readTexts(slow, ['a'])),
+  );
   await waitFor('four fetches', async () => waiting.length === 4);
   const archive = repository.directories(commit).read('/repository')[Symbol.asyncIterator]();
   await archive.next();
@@ -202,7 +222,10 @@ test('a refused token, a missing repository, a server that is down and an unknow
   await assert.rejects(at(remoteOf('missing')).resolve(), { code: 'git_unreachable', message: /404/ });
   await assert.rejects(at({ url: `https://${net.gateway}:1/a.git` }).resolve(), { code: 'git_unreachable' });
   git.intercept = (_, response) => !!response.writeHead(503, { 'content-type': 'text/plain' }).end('an internal page');
-  await assert.rejects(at(remoteOf('private')).resolve(), { code: 'git_unreachable', message: /^(?!.*internal page).*503/ });
+  await assert.rejects(at(remoteOf('private')).resolve(), {
+    code: 'git_unreachable',
+    message: /^(?!.*internal page).*503/,
+  });
   delete process.env['GIT_SSL_CAINFO'];
   t.after(() => void (process.env['GIT_SSL_CAINFO'] = git.caFile));
   await assert.rejects(at(remoteOf('private')).resolve(), { code: 'git_unreachable', next: /CA bundle/ });
@@ -240,16 +263,26 @@ test('a directory has the same archive in each commit until it changes, and no a
   const directory = await unpacked(repository.directories(commit).read('/repository/www'));
   assert.equal(readFileSync(`${directory}/data/index.html`, 'utf8'), files['www/index.html']);
   assert.ok(readFileSync(`${directory}/data/${long}`).equals(large));
-  assert.deepEqual([statSync(`${directory}/data/run.sh`).mode & 0o777, readlinkSync(`${directory}/data/out`)], [0o755, '/etc/shadow']);
+  assert.deepEqual(
+    [statSync(`${directory}/data/run.sh`).mode & 0o777, readlinkSync(`${directory}/data/out`)],
+    [0o755, '/etc/shadow'],
+  );
   const single = await unpacked(repository.directories(commit).read('/repository/www/run.sh'));
   assert.equal(readFileSync(`${single}/data/file`, 'utf8'), 'true');
   const hashes = [];
-  for (const one of [commit, await git.push('www', { ...files, other: '' }), await git.push('www', { ...files, 'www/new': '' })])
+  for (const one of [
+    commit,
+    await git.push('www', { ...files, other: '' }),
+    await git.push('www', { ...files, 'www/new': '' }),
+  ])
     hashes.push((await repository.directories(one).measure('/repository/www')).sha256);
   assert.deepEqual([hashes[1] === hashes[0], hashes[2] === hashes[0]], [true, false]);
   await repositories.withCommit({ stack: 'shop', remote: remoteOf('www'), commit }, context.signal, async (all) => {
     assert.deepEqual(readdirSync(await unpacked(all.archive('/repository'))), ['.gitattributes', 'www']);
-    assert.deepEqual([String(await all.read('/repository/www/run.sh')), await all.read('/repository/www/out')], ['true', undefined]);
+    assert.deepEqual(
+      [String(await all.read('/repository/www/run.sh')), await all.read('/repository/www/out')],
+      ['true', undefined],
+    );
   });
 });
 
@@ -257,11 +290,15 @@ test('symlinks, include, extends, env_file and secrets read no file outside of t
   const outside = `${scratch.dir}/outside.yaml`;
   writeFileSync(outside, '# MARK=of the machine\n');
   const paths = [outside, `..${outside}`, 'absolute', 'upward', 'top/passwd', 'loop', '/etc/passwd', '~/.profile'];
-  const uses = paths.map((path, n) => `  s${n}: { image: localhost/a:1, env_file: "${path}", extends: { file: "${path}", service: a } }`);
+  const uses = paths.map(
+    (path, n) => `  s${n}: { image: localhost/a:1, env_file: "${path}", extends: { file: "${path}", service: a } }`,
+  );
   const secrets = paths.map((path, n) => `  s${n}: { file: "${path}" }`);
   const user = `  user: { image: localhost/a:1, secrets: [${paths.map((_, n) => `s${n}`).join()}] }`;
   const { commit, repository } = await pushed('outside', {
-    'compose.yaml': [`include: ${JSON.stringify(paths)}`, 'services:', user, ...uses, 'secrets:', ...secrets].join('\n'),
+    'compose.yaml': [`include: ${JSON.stringify(paths)}`, 'services:', user, ...uses, 'secrets:', ...secrets].join(
+      '\n',
+    ),
     '.env': { symlink: outside },
     absolute: { symlink: outside },
     upward: { symlink: `../../../../../../../..${outside}` },
@@ -276,7 +313,10 @@ test('symlinks, include, extends, env_file and secrets read no file outside of t
   await assert.rejects(repository.directories(commit).measure('/repository/top'), { code: 'invalid_argument' });
   await assert.rejects(repository.directories(commit).measure('/etc'), { code: 'invalid_argument' });
   await repository.directories(commit).measure('/repository/near');
-  await assert.rejects(repository.directories(commit).measure('/repository/far'), { code: 'invalid_argument', message: /far\/link/ });
+  await assert.rejects(repository.directories(commit).measure('/repository/far'), {
+    code: 'invalid_argument',
+    message: /far\/link/,
+  });
 });
 
 test('a submodule is never fetched, and is an error only if it is used', async () => {
@@ -301,7 +341,10 @@ test('a commit with too many files, too large ones, or entries that leave their 
   const store = (type: string, content: string | Buffer) =>
     git.git('bombs', ['hash-object', '-w', '--literally', '-t', type, '--stdin'], content);
   const treeOf = (...entries: (readonly [mode: string, name: string, id: string])[]) =>
-    store('tree', Buffer.concat(entries.flatMap(([mode, name, id]) => [Buffer.from(`${mode} ${name}\0`), Buffer.from(id, 'hex')])));
+    store(
+      'tree',
+      Buffer.concat(entries.flatMap(([mode, name, id]) => [Buffer.from(`${mode} ${name}\0`), Buffer.from(id, 'hex')])),
+    );
   const many = (mode: string, id: string, count: number) =>
     treeOf(...Array.from({ length: count }, (_, n) => [mode, String(1000 + n), id] as const));
   const read = async (tree: string): Promise<unknown> => {
@@ -313,7 +356,9 @@ test('a commit with too many files, too large ones, or entries that leave their 
   const thousand = await many('100644', small, 1000);
   await assert.rejects(read(await many('40000', await many('40000', thousand, 1000), 1000)), { code: 'too_large' });
   await assert.rejects(read(await many('40000', thousand, 101)), { code: 'too_large', message: /100000 files/ });
-  await assert.rejects(read(await many('100644', await store('blob', Buffer.alloc(2 ** 20)), 1025)), { code: 'too_large' });
+  await assert.rejects(read(await many('100644', await store('blob', Buffer.alloc(2 ** 20)), 1025)), {
+    code: 'too_large',
+  });
   const below = await treeOf(['100644', 'passwd', small]);
   const invalid = { code: 'invalid_argument', message: /invalid entry/ };
   await assert.rejects(read(await treeOf(['40000', '..', below])), invalid);
@@ -321,7 +366,10 @@ test('a commit with too many files, too large ones, or entries that leave their 
 });
 
 test('a fetch beyond the limit of disk or memory fails, and leaves nothing', async () => {
-  const { commit, repository } = await pushed('large', { random: randomBytes(300_000), zeros: Buffer.alloc(15 * 2 ** 20) });
+  const { commit, repository } = await pushed('large', {
+    random: randomBytes(300_000),
+    zeros: Buffer.alloc(15 * 2 ** 20),
+  });
   const known = cached();
   gitLimits.packBytes = 200_000;
   await assert.rejects(repository.readTexts(commit, []), { code: 'too_large' });
@@ -350,17 +398,25 @@ test('no URL and no redirect leads git to loopback or to metadata', async (t) =>
   ];
   for (const host of [...hosts, '169.254.169.254', '[fd00:ec2::254]', '100.100.100.200']) {
     await assert.rejects(at({ url: `http://${host}:${port}/a.git` }).resolve(), { code: 'policy_refused' }, host);
-    await assert.rejects(at({ url: `ssh://git@${host}:${port}/a.git` }).scanHostKey(), { code: 'policy_refused' }, host);
+    await assert.rejects(
+      at({ url: `ssh://git@${host}:${port}/a.git` }).scanHostKey(),
+      { code: 'policy_refused' },
+      host,
+    );
   }
-  git.intercept = ({ url }, response) => !!response.writeHead(302, { location: `https://127.0.0.1:${port}${url}` }).end();
+  git.intercept = ({ url }, response) =>
+    !!response.writeHead(302, { location: `https://127.0.0.1:${port}${url}` }).end();
   await assert.rejects(at(remoteOf('shop')).resolve(), { code: 'policy_refused', message: /redirects/ });
-  await assert.rejects(at({ url: `http://${net.gateway}:1/a.git`, token: 'secret' }).resolve(), { code: 'invalid_argument' });
+  await assert.rejects(at({ url: `http://${net.gateway}:1/a.git`, token: 'secret' }).resolve(), {
+    code: 'invalid_argument',
+  });
   assert.equal(connections, 0);
 });
 
 test('if the URL of a page redirects, the one with .git is used', async () => {
   const commit = await git.push('public-page', { a: '' });
-  git.intercept = ({ url = '' }, response) => !url.includes('.git/') && !!response.writeHead(301, { location: '/elsewhere' }).end();
+  git.intercept = ({ url = '' }, response) =>
+    !url.includes('.git/') && !!response.writeHead(301, { location: '/elsewhere' }).end();
   assert.equal((await at({ url: git.httpsUrl('public-page').replace('.git', '') }).resolve()).commit, commit);
 });
 
@@ -387,14 +443,19 @@ test('the agent itself refuses options and transport helpers in a URL, a ref or 
 test('git has no privileges, sees no other file, resolves only its server, and reads without a network', async () => {
   const { signal } = context;
   const server = { ...parseGitUrl('https://git.example/a'), addresses: [net.gateway] };
-  const attempts = [scratch.dir, '/etc/shadow', '/etc/resolv.conf', '/proc/self', '/run', '/var'].map((path) => `test -e ${path}`);
+  const attempts = [scratch.dir, '/etc/shadow', '/etc/resolv.conf', '/proc/self', '/run', '/var'].map(
+    (path) => `test -e ${path}`,
+  );
   const script = [...attempts, 'touch /usr/new', 'touch /etc/hosts', 'getent hosts localhost', `kill -0 ${process.pid}`]
     .map((one) => `if ${one} 2>/dev/null; then echo '${one}'; fi;`)
     .join(' ');
   const seen = await runGit({ script: `${script} id -u; id -G; getent hosts git.example`, server, signal });
   assert.deepEqual(seen.trim().split(/\s+/), ['65902', '65902', net.gateway, 'git.example']);
   const directory = `${scratch.dir}/git/${cached()[0]}`;
-  assert.equal(await runGit({ script: 'touch new 2>/dev/null || ls /sys 2>/dev/null || echo refused', directory, signal }), 'refused\n');
+  assert.equal(
+    await runGit({ script: 'touch new 2>/dev/null || ls /sys 2>/dev/null || echo refused', directory, signal }),
+    'refused\n',
+  );
   const connect = `bash -c 'echo >/dev/tcp/${net.gateway}/1' 2>&1 || true`;
   assert.match(await runGit({ script: connect, signal }), /Network is unreachable/);
 });
@@ -413,7 +474,9 @@ test('a token is in no argument list and no file, a stalled server delays no oth
   const other = await pushed('prompt', { a: '2' });
   assert.deepEqual(await other.repository.readTexts(other.commit, ['a']), { a: '2' });
   assert.equal(
-    await runProgram('sh', ['-c', 'grep -rlF -f - "$0" || true', `${scratch.dir}/git`], { input: `${git.token}\n${basic}` }),
+    await runProgram('sh', ['-c', 'grep -rlF -f - "$0" || true', `${scratch.dir}/git`], {
+      input: `${git.token}\n${basic}`,
+    }),
     '',
   );
   left.abort();

@@ -1,7 +1,7 @@
 // Runs the machine's git and ssh, confined.
-// Guarantees: they run as a user without privileges, see one repository, and are limited in time, memory and the size of files. They can
-// resolve one name, to addresses that were checked. Credentials are only in their environment and their own /tmp. All their processes end
-// with the agent, or with the reading of their output.
+// Guarantees: they run as a user without privileges, see one repository, and are limited in time, memory and the size
+// of files. They can resolve one name, to addresses that were checked. Credentials are only in their environment and
+// their own /tmp. All their processes end with the agent, or with the reading of their output.
 import { existsSync } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
 import { confined } from '#agent/backups/sandbox.ts';
@@ -31,7 +31,13 @@ export interface GitRun {
 }
 
 const caBundles = ['/etc/ssl/certs/ca-certificates.crt', '/etc/pki/tls/certs/ca-bundle.crt', '/etc/ssl/ca-bundle.pem'];
-const sshOptions = ['BatchMode=yes', 'IdentitiesOnly=yes', 'StrictHostKeyChecking=yes', 'HostKeyAlias=server', 'CheckHostIP=no'];
+const sshOptions = [
+  'BatchMode=yes',
+  'IdentitiesOnly=yes',
+  'StrictHostKeyChecking=yes',
+  'HostKeyAlias=server',
+  'CheckHostIP=no',
+];
 const sshTimeouts = ['ConnectTimeout=20', 'ServerAliveInterval=20'];
 const settings = {
   // What arrives stays one file, so the limit of a file's size holds for all of it.
@@ -46,7 +52,10 @@ const settings = {
 };
 
 /** Returns the variables of git, and the texts in them that no message may have. */
-function environmentOf(server: Server | undefined, caBundle: string | undefined): { env: Record<string, string>; secrets: string[] } {
+function environmentOf(
+  server: Server | undefined,
+  caBundle: string | undefined,
+): { env: Record<string, string>; secrets: string[] } {
   const { private_key: key, scheme = 'none', token, user = 'x-access-token' } = server ?? {};
   const basic = token && Buffer.from(`${user}:${token}`).toString('base64');
   const config = Object.entries({ ...settings, ...(basic && { 'http.extraHeader': `Authorization: Basic ${basic}` }) });
@@ -57,7 +66,16 @@ function environmentOf(server: Server | undefined, caBundle: string | undefined)
     HOME: '/tmp',
     GIT_ALLOW_PROTOCOL: scheme,
     GIT_TERMINAL_PROMPT: '0',
-    GIT_SSH_COMMAND: commandLine(['ssh', '-F', '/dev/null', '-i', '/tmp/key', '-o', 'UserKnownHostsFile=/etc/known_hosts', ...options]),
+    GIT_SSH_COMMAND: commandLine([
+      'ssh',
+      '-F',
+      '/dev/null',
+      '-i',
+      '/tmp/key',
+      '-o',
+      'UserKnownHostsFile=/etc/known_hosts',
+      ...options,
+    ]),
     GIT_SSH_VARIANT: 'ssh',
     GIT_CONFIG_COUNT: String(config.length),
     ...Object.fromEntries(config.map(([name], at) => [`GIT_CONFIG_KEY_${at}`, name])),
@@ -68,7 +86,9 @@ function environmentOf(server: Server | undefined, caBundle: string | undefined)
   return { env, secrets: token && basic ? [basic, token] : [] };
 }
 
-/** Starts a script. Its output throws as `gitFailure` at its end. The caller must read it until it ends, or call `stop`. */
+/**
+ * Starts a script. Its output throws as `gitFailure` at its end. The caller must read it until it ends, or call `stop`.
+ */
 export function startGit({ args = [], directory, script, server, signal }: GitRun) {
   if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
   const isRoot = process.getuid?.() === 0;
@@ -81,14 +101,22 @@ export function startGit({ args = [], directory, script, server, signal }: GitRu
     '/etc/hosts': server?.addresses.map((address) => `${address} ${server.host}\n`).join('') ?? '',
     '/etc/known_hosts': server?.host_key === undefined ? '' : `server ${server.host_key}\n`,
   };
-  const volumes = directory === undefined ? [] : [{ path: '/repository', real: directory, held: directory, isReadOnly: !server }];
+  const volumes =
+    directory === undefined ? [] : [{ path: '/repository', real: directory, held: directory, isReadOnly: !server }];
   const limited = ['nice', 'prlimit', '--core=0', `--data=${gitLimits.memoryBytes}`, `--fsize=${gitLimits.packBytes}`];
   // With SIGXFSZ, git would not say that a file is too large.
   const whole = `trap '' XFSZ; umask 077; printf '%s\\n' "$KEY" >/tmp/key; unset KEY; cd ${directory === undefined ? '/tmp' : '/repository'}; ${script}`;
   const guest = { uid: isRoot ? gitUid : undefined, written, shown: caBundle === undefined ? [] : [caBundle] };
   const inside = confined(volumes, '/bin/sh', [...limited, 'sh', '-ec', whole, 'sh', ...args], guest);
-  const namespaces = [...(isRoot ? [] : ['--map-root-user']), ...(server ? [] : ['--net']), '--ipc', '--pid', '--kill-child'];
-  // The first process keeps its user, so that git can't detach it from the agent. Apps outlive git if the machine lacks memory.
+  const namespaces = [
+    ...(isRoot ? [] : ['--map-root-user']),
+    ...(server ? [] : ['--net']),
+    '--ipc',
+    '--pid',
+    '--kill-child',
+  ];
+  // The first process keeps its user, so that git can't detach it from the agent. Apps outlive git if the machine lacks
+  // memory.
   const first = ['sh', '-c', 'echo 1000 >/proc/self/oom_score_adj; "$@"; exit', 'sh'];
   const child = spawnIn([], ['setpriv', '--pdeathsig=KILL', 'unshare', ...namespaces, ...first, ...inside], {
     env,
@@ -130,7 +158,8 @@ export async function runGit(run: GitRun): Promise<string> {
   let bytes = 0;
   input.end();
   for await (const chunk of output) {
-    if ((bytes += chunk.length) > gitLimits.outputBytes) throw new PhotonError('too_large', 'the repository has too many files or refs');
+    if ((bytes += chunk.length) > gitLimits.outputBytes)
+      throw new PhotonError('too_large', 'the repository has too many files or refs');
     chunks.push(chunk);
   }
   return Buffer.concat(chunks).toString();

@@ -1,6 +1,7 @@
 // The commits that a builder has fetched, each in a bare repository of its own.
-// Guarantees: a commit is only shown to callers with the stack, the URL and the credentials that have fetched it. A stack fetches one
-// commit at a time. Commits are removed after a day without use, if they exceed their limit together or are damaged, and at each start.
+// Guarantees: a commit is only shown to callers with the stack, the URL and the credentials that have fetched it. A
+// stack fetches one commit at a time. Commits are removed after a day without use, if they exceed their limit together
+// or are damaged, and at each start.
 import { chown, lstat, mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import PQueue from 'p-queue';
@@ -39,7 +40,8 @@ const mostBytes = 2 ** 30;
 const mostCommits = 200;
 
 /** A directory that stays is removed at the next start. */
-const remove = (directory: string): Promise<void> => rm(directory, { recursive: true, force: true }).catch(() => undefined);
+const remove = (directory: string): Promise<void> =>
+  rm(directory, { recursive: true, force: true }).catch(() => undefined);
 
 /** Checks what was fetched against its checksums. */
 const verify = 'git log -1 --format= "$1" --; git verify-pack objects/pack/*.idx';
@@ -62,11 +64,15 @@ export class Repositories {
   async admit(): Promise<void> {
     const { clusterId, nodeId, policy, store } = this.#options;
     const node = parseRecord(clusterId, 'node', (await store.get(keyOf(clusterId, 'node', nodeId))).kv);
-    const refusal = node?.roles?.includes(builderRole) ? functionRefusal('git', policy()) : `this node lacks the role ${builderRole}`;
+    const refusal = node?.roles?.includes(builderRole)
+      ? functionRefusal('git', policy())
+      : `this node lacks the role ${builderRole}`;
     if (refusal !== undefined) throw new PhotonError('policy_refused', refusal);
   }
 
-  /** Calls `use` with the files of a commit, which it fetches if necessary. Throws as `Repository` of src/ops/stacks. */
+  /**
+   * Calls `use` with the files of a commit, which it fetches if necessary. Throws as `Repository` of src/ops/stacks.
+   */
   async withCommit<T>(
     { commit, remote, stack }: { stack: string | undefined; remote: GitRemote; commit: string },
     signal: AbortSignal,
@@ -75,17 +81,22 @@ export class Repositories {
     if (!isCommitId(commit)) throw new PhotonError('invalid_argument', 'the id of the commit is invalid');
     const key = sha256Hex(canonicalJson({ commit, remote, stack }));
     const known = this.#cached.get(key);
-    const fetch = async (): Promise<Cached> => this.#take(key) ?? this.#inTurn(() => this.#fetch(key, remote, commit, signal));
+    const fetch = async (): Promise<Cached> =>
+      this.#take(key) ?? this.#inTurn(() => this.#fetch(key, remote, commit, signal));
     const cached = this.#take(key) ?? (await this.#owners.take(stack ?? remote.url, fetch));
     const place = { directory: cached.directory, signal };
     try {
       return await use(await CommitFiles.open(place, commit));
     } catch (thrown) {
-      if (!known || (await succeeds(runGit({ ...place, script: verify, args: [commit] }))) || signal.aborted) throw thrown;
+      if (!known || (await succeeds(runGit({ ...place, script: verify, args: [commit] }))) || signal.aborted)
+        throw thrown;
       await this.#drop(key, cached);
-      throw new PhotonError('git_unreachable', "the builder's copy of the commit was damaged", { next: 'Retry: it fetches a new one' });
+      throw new PhotonError('git_unreachable', "the builder's copy of the commit was damaged", {
+        next: 'Retry: it fetches a new one',
+      });
     } finally {
-      if (--cached.users === 0) cached.cancelExpiry = this.#options.clock.deadline(keepMs, () => void this.#drop(key, cached));
+      if (--cached.users === 0)
+        cached.cancelExpiry = this.#options.clock.deadline(keepMs, () => void this.#drop(key, cached));
     }
   }
 
@@ -115,7 +126,9 @@ export class Repositories {
     try {
       if (process.getuid?.() === 0) await chown(directory, gitUid, gitUid);
       const shrink = () => Promise.all([this.#shrink(0), this.#options.makeRoom?.()]);
-      await withRoom({ clock, path, shrink }, (full) => fetchCommit(remote, commit, directory, AbortSignal.any([signal, full])));
+      await withRoom({ clock, path, shrink }, (full) =>
+        fetchCommit(remote, commit, directory, AbortSignal.any([signal, full])),
+      );
       const packs = join(directory, 'objects/pack');
       for (const name of await readdir(packs)) cached.bytes += (await lstat(join(packs, name))).size;
     } catch (thrown) {
@@ -130,7 +143,9 @@ export class Repositories {
   /** Drops the unused commits that exceed the limit, the least recently used first. */
   async #shrink(limitBytes: number): Promise<void> {
     let bytes = 0;
-    const beyond = [...this.#cached].reverse().filter(([, one], at) => (bytes += one.bytes) > limitBytes || at >= mostCommits);
+    const beyond = [...this.#cached]
+      .reverse()
+      .filter(([, one], at) => (bytes += one.bytes) > limitBytes || at >= mostCommits);
     await Promise.all(beyond.filter(([, { users }]) => users === 0).map(([key, one]) => this.#drop(key, one)));
   }
 

@@ -22,8 +22,8 @@ function checkPrivate({ real, stats }: OpenPath): void {
 }
 
 /**
- * Reads KEY=VALUE lines; skips empty lines and lines that begin with #. Values are used unchanged, with their quotes. Throws as `withHostPath`
- * and `checkPrivate` do.
+ * Reads KEY=VALUE lines; skips empty lines and lines that begin with #. Values are used unchanged, with their quotes.
+ * Throws as `withHostPath` and `checkPrivate` do.
  */
 export async function readEnvFile(path: string, ceiling: Ceiling): Promise<Record<string, string>> {
   const bytes = await withHostPath({ kind: 'read', path, field: 'env_file' }, ceiling, (found) => {
@@ -32,7 +32,8 @@ export async function readEnvFile(path: string, ceiling: Ceiling): Promise<Recor
       throw new PhotonError('process_failed', `env_file can't be read: ${cause.code}`, { where: path, cause });
     });
   });
-  if (bytes.length > mostBytes) throw new PhotonError('process_failed', 'env_file is larger than 2 MiB', { where: path });
+  if (bytes.length > mostBytes)
+    throw new PhotonError('process_failed', 'env_file is larger than 2 MiB', { where: path });
   const env: Record<string, string> = {};
   const lines = bytes.toString().split('\n');
   for (const [at, raw] of lines.entries()) {
@@ -49,7 +50,10 @@ export async function readEnvFile(path: string, ceiling: Ceiling): Promise<Recor
   return env;
 }
 
-/** Reads the variables that the agent never saves: those of `env_file` and of secrets. Throws `process_failed`, and as `withHostPath`. */
+/**
+ * Reads the variables that the agent never saves: those of `env_file` and of secrets. Throws `process_failed`, and as
+ * `withHostPath`.
+ */
 export async function readSecretEnv(
   { envFile, secrets }: Pick<UnitSpec, 'envFile' | 'secrets'>,
   files: Pick<Files, 'read'>,

@@ -1,7 +1,17 @@
 // Paths that workloads and other users can change: which links the agent follows, and what it reads.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { chmodSync, linkSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, renameSync, rmSync, statSync } from 'node:fs';
+import {
+  chmodSync,
+  linkSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
 import { readdirSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -89,7 +99,13 @@ test('a swap after the check changes nothing', async () => {
 
 test('only a path whose directories all belong to the system is fixed', async () => {
   const paths = ['/', '/etc', '/etc/passwd', '/dev/null', machine().app];
-  assert.deepEqual(await Promise.all(paths.map(async (path) => (await found(path)).isFixed)), [true, true, true, true, false]);
+  assert.deepEqual(await Promise.all(paths.map(async (path) => (await found(path)).isFixed)), [
+    true,
+    true,
+    true,
+    true,
+    false,
+  ]);
 });
 
 test('the ceiling holds behind links, and may name a link itself', async () => {
@@ -97,10 +113,13 @@ test('the ceiling holds behind links, and may name a link itself', async () => {
   const [named, real] = [join(app, 'current'), join(app, 'cache')];
   mkdirSync(named, { mode: 0o755 });
   symlinkSync('cache', join(app, 'link'));
-  await assert.rejects(found(join(app, 'link'), [`write:${named}`]), { facts: { rule: 'host_access', value: `write:${real}` } });
+  await assert.rejects(found(join(app, 'link'), [`write:${named}`]), {
+    facts: { rule: 'host_access', value: `write:${real}` },
+  });
   await assert.rejects(found(join(app, 'link'), [`read:${app}/link`]), { code: 'policy_refused' });
   await assert.rejects(readEnvFile(join(real, 'env'), []), { code: 'policy_refused' });
-  for (const allowed of [app, real, join(app, 'link')]) assert.equal((await found(join(app, 'link'), [`write:${allowed}`])).real, real);
+  for (const allowed of [app, real, join(app, 'link')])
+    assert.equal((await found(join(app, 'link'), [`write:${allowed}`])).real, real);
 });
 
 test('env_file is no FIFO, no endless file, and no hard link in a directory of other users', async () => {
@@ -112,7 +131,10 @@ test('env_file is no FIFO, no endless file, and no hard link in a directory of o
   chmodSync(app, 0o777);
   linkSync(join(host, 'env'), join(app, 'env'));
   await assert.rejects(readEnvFile(join(app, 'env'), undefined), /hard link/);
-  await assert.rejects(readEnvFile(join(app, 'missing'), undefined), /env_file: \S+missing does not exist on this node/);
+  await assert.rejects(
+    readEnvFile(join(app, 'missing'), undefined),
+    /env_file: \S+missing does not exist on this node/,
+  );
 });
 
 test('a device counts only under the name that the kernel gives it', async () => {
@@ -124,7 +146,9 @@ test('a device counts only under the name that the kernel gives it', async () =>
 test('a missing directory is created with its parents, but not behind an untrusted link or beyond the ceiling', async () => {
   const { app, host } = machine();
   const create = (path: string, ceiling?: Ceiling, kind: PathUse['kind'] = 'write') =>
-    withHostPath({ kind, path, field: 'volumes', creates: true }, ceiling, ({ stats }) => Promise.resolve(stats.isDirectory()));
+    withHostPath({ kind, path, field: 'volumes', creates: true }, ceiling, ({ stats }) =>
+      Promise.resolve(stats.isDirectory()),
+    );
   symlinkSync(host, join(app, 'link'));
   symlinkSync(join(host, 'new'), join(app, 'dangling'));
   await assert.rejects(create(join(app, 'link/new')), /is a symbolic link/);

@@ -1,6 +1,8 @@
-// Opens a path of this machine that a service names, although workloads and other users may change the directories on its way.
-// Guarantees: each step starts at the open directory of the previous one, and the kernel follows no link. The caller gets the file that was
-// checked, whatever its name leads to later. Opening reads nothing and never waits, also not for a FIFO.
+// Opens a path of this machine that a service names, although workloads and other users may change the directories on
+// its way.
+// Guarantees: each step starts at the open directory of the previous one, and the kernel follows no link. The caller
+// gets the file that was checked, whatever its name leads to later. Opening reads nothing and never waits, also not for
+// a FIFO.
 import { constants, type Stats } from 'node:fs';
 import { type FileHandle, mkdir, open, readFile, readlink, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
@@ -35,7 +37,10 @@ export interface OpenPath {
   stats: Stats;
   /** Whether the path that the service names passes only directories that no workload can change. */
   isFixed: boolean;
-  /** Whether only root and the agent's user can change the directories that this path passes. A container may run as root. */
+  /**
+   * Whether only root and the agent's user can change the directories that this path passes. A container may run as
+   * root.
+   */
   isClosed: boolean;
 }
 
@@ -46,7 +51,10 @@ const withoutContent = 0o10_000_000;
 const mostLinks = 40;
 const othersMayWrite = 0o022;
 
-/** Opens a regular file in a directory that only root can replace, calls `use`, and closes it. Undefined if it is anything else. */
+/**
+ * Opens a regular file in a directory that only root can replace, calls `use`, and closes it. Undefined if it is
+ * anything else.
+ */
 export async function withRegularFile<T>(path: string, use: (found: OpenPath) => Promise<T>): Promise<T | undefined> {
   await using handle = await open(path, withoutContent | constants.O_NOFOLLOW).catch(() => undefined);
   if (!handle) return undefined;
@@ -56,10 +64,15 @@ export async function withRegularFile<T>(path: string, use: (found: OpenPath) =>
 }
 
 /**
- * Opens a path, calls `use`, and closes it. Throws `policy_refused` if it leads beyond the ceiling, `mount_missing` if its file system
- * is not mounted, and `process_failed` if it is missing or passes a link that a workload or another user may have made.
+ * Opens a path, calls `use`, and closes it. Throws `policy_refused` if it leads beyond the ceiling, `mount_missing` if
+ * its file system is not mounted, and `process_failed` if it is missing or passes a link that a workload or another
+ * user may have made.
  */
-export async function withHostPath<T>(asked: PathUse, ceiling: Ceiling, use: (found: OpenPath) => Promise<T>): Promise<T> {
+export async function withHostPath<T>(
+  asked: PathUse,
+  ceiling: Ceiling,
+  use: (found: OpenPath) => Promise<T>,
+): Promise<T> {
   const handles: FileHandle[] = [];
   try {
     const found = await walk(asked, ceiling, handles).catch((error: Error) => {
@@ -112,7 +125,9 @@ async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Pr
   return { ...at, isFixed, isClosed };
 }
 
-/** Creates `held`, one directory on the way to `whole`. The kernel follows no link that has taken its name meanwhile. */
+/**
+ * Creates `held`, one directory on the way to `whole`. The kernel follows no link that has taken its name meanwhile.
+ */
 async function createDirectory({ field, path }: PathUse, ceiling: Ceiling, held: string, whole: string): Promise<void> {
   await checkCeiling({ kind: 'write', path, field }, whole, ceiling);
   await mkdir(held, { mode: 0o755 }).catch((cause: NodeJS.ErrnoException) => {
@@ -145,7 +160,10 @@ function directoryOf({ real, stats }: Pick<OpenPath, 'real' | 'stats'>): Directo
   return { path: real, isClosed: [0, process.getuid?.()].includes(stats.uid) && (stats.mode & othersMayWrite) === 0 };
 }
 
-/** Throws if a file has a hard link, which another user may have made to a file of root. A container can't: they do not cross mounts. */
+/**
+ * Throws if a file has a hard link, which another user may have made to a file of root. A container can't: they do not
+ * cross mounts.
+ */
 async function checkOnlyName({ field, path }: PathUse, { held, real, stats }: Step): Promise<void> {
   // A link that was removed after the open no longer counts, but the kernel then marks its name as deleted.
   if (stats.nlink === 1 && (await readlink(held)) === real) return;
@@ -158,10 +176,14 @@ async function checkOnlyName({ field, path }: PathUse, { held, real, stats }: St
   );
 }
 
-/** Throws if the real path is beyond the node's ceiling, which may name it by an honest link too, such as /var/run/docker.sock. */
+/**
+ * Throws if the real path is beyond the node's ceiling, which may name it by an honest link too, such as
+ * /var/run/docker.sock.
+ */
 async function checkCeiling({ kind, path }: PathUse, real: string, ceiling: Ceiling): Promise<void> {
   const needed = [`${kind}:${real}`];
-  if (!ceiling || (kind === 'read' && harmlessFiles.includes(path)) || beyondCeiling(ceiling, needed) === undefined) return;
+  if (!ceiling || (kind === 'read' && harmlessFiles.includes(path)) || beyondCeiling(ceiling, needed) === undefined)
+    return;
   const resolved = ceiling.map(async (entry) => {
     const { kind: allowed, value } = parseAccess(entry);
     if (!value.startsWith('/')) return entry;
@@ -183,7 +205,10 @@ async function hasLine(file: string, line: string): Promise<boolean> {
   return (await readFile(file, 'utf8').catch(() => '')).split('\n').includes(line);
 }
 
-/** Checks whether the kernel has this device under this name. A container that may write to a directory can create any device there. */
+/**
+ * Checks whether the kernel has this device under this name. A container that may write to a directory can create any
+ * device there.
+ */
 export async function isRealDevice({ real, stats }: Pick<OpenPath, 'real' | 'stats'>): Promise<boolean> {
   const number = deviceNumber(stats);
   const [, name] = /^\/dev\/(.+)$/.exec(real) ?? [];
@@ -196,15 +221,23 @@ export async function isRealDevice({ real, stats }: Pick<OpenPath, 'real' | 'sta
 
 /** Checks whether udev has made this link for this device, as it does below /dev/serial/by-id. */
 async function isDeviceLink(link: string, target: string): Promise<boolean> {
-  const stats = link.startsWith('/dev/') && target.startsWith('/dev/') ? await stat(target).catch(() => undefined) : undefined;
+  const stats =
+    link.startsWith('/dev/') && target.startsWith('/dev/') ? await stat(target).catch(() => undefined) : undefined;
   if (!stats || !(await isRealDevice({ real: target, stats }))) return false;
-  return hasLine(`/run/udev/data/${stats.isBlockDevice() ? 'b' : 'c'}${deviceNumber(stats)}`, `S:${link.slice('/dev/'.length)}`);
+  return hasLine(
+    `/run/udev/data/${stats.isBlockDevice() ? 'b' : 'c'}${deviceNumber(stats)}`,
+    `S:${link.slice('/dev/'.length)}`,
+  );
 }
 
 function untrustedLink({ field }: PathUse, link: string, real: string): PhotonError {
-  return new PhotonError('process_failed', `${field}: ${link} is a symbolic link that an app or another user may have made`, {
-    next: `If you created the symlink, name the real path in the service: ${real}. Otherwise remove the link, and check the apps that can write there`,
-  });
+  return new PhotonError(
+    'process_failed',
+    `${field}: ${link} is a symbolic link that an app or another user may have made`,
+    {
+      next: `If you created the symlink, name the real path in the service: ${real}. Otherwise remove the link, and check the apps that can write there`,
+    },
+  );
 }
 
 /** Orders name their paths in words, such as `the target local`; all others are fields of `run`. */

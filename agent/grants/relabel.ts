@@ -1,5 +1,7 @@
-// Gives the files of a bind mount an SELinux label. The engine would open the path again by its name, which an app can redirect.
-// Guarantees: changes only the opened path and what is below it, follows no symlink there, and stays within the node's ceiling for writes.
+// Gives the files of a bind mount an SELinux label. The engine would open the path again by its name, which an app can
+// redirect.
+// Guarantees: changes only the opened path and what is below it, follows no symlink there, and stays within the node's
+// ceiling for writes.
 import { PhotonError } from '#model/core/errors.ts';
 import { mayRelabel } from '#plan/grants/relabel.ts';
 import { runProgram } from '#platform/system/exec.ts';
@@ -19,7 +21,8 @@ export function relabelPath(path: string, label: string, ceiling: Ceiling): Prom
     const args = stats.isDirectory() ? ['--recursive', '-P', '--', label, `${held}/.`] : ['--', label, held];
     await runProgram('chcon', args, { signal: AbortSignal.timeout(relabelMs) }).catch(({ message }: Error) => {
       // As Docker does, accept a file system without labels, such as NFS.
-      if (!message.endsWith('Operation not supported')) throw failed(message.replaceAll(`${held}/.`, path).replaceAll(held, path));
+      if (!message.endsWith('Operation not supported'))
+        throw failed(message.replaceAll(`${held}/.`, path).replaceAll(held, path));
     });
   });
 }

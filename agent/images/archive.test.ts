@@ -9,23 +9,34 @@ import { pushProblem } from '#plan/images/pushes.ts';
 import { archiveOf } from './archive.ts';
 
 const digestOf = (part: Buffer): string => `sha256:${createHash('sha256').update(part).digest('hex')}`;
-const configOf = (...layers: Buffer[]): Buffer => Buffer.from(JSON.stringify({ rootfs: { diff_ids: layers.map(digestOf) } }));
+const configOf = (...layers: Buffer[]): Buffer =>
+  Buffer.from(JSON.stringify({ rootfs: { diff_ids: layers.map(digestOf) } }));
 const [small, large] = [Buffer.from('abc'), Buffer.alloc(1024, 'x')];
 
 /** The parts arrive in pieces of five bytes. `written` has the archive, even after a failure. */
-async function write(parts: Buffer[], written: Buffer[], change: { id?: string; sizes?: number[] } = {}): Promise<void> {
+async function write(
+  parts: Buffer[],
+  written: Buffer[],
+  change: { id?: string; sizes?: number[] } = {},
+): Promise<void> {
   const all = Buffer.concat(parts);
   async function* pieces(): AsyncGenerator<Buffer> {
     for (let at = 0; at < all.length; at += 5) yield all.subarray(at, at + 5);
   }
-  const request = { id: digestOf(parts[0] ?? small), name: 'postgres:18', sizes: parts.map(({ length }) => length), ...change };
+  const request = {
+    id: digestOf(parts[0] ?? small),
+    name: 'postgres:18',
+    sizes: parts.map(({ length }) => length),
+    ...change,
+  };
   for await (const chunk of archiveOf(request, 'own:tag', pieces())) written.push(chunk);
 }
 
 test("the archive has the announced parts under the agent's names and tag, and nothing that follows them", async () => {
   const [config, written] = [configOf(small, large), [] as Buffer[]];
   await write([config, small, large, Buffer.from('more')], written, { sizes: [config.length, 3, 1024] });
-  const tar = (...args: string[]): string => execFileSync('tar', args, { input: Buffer.concat(written), encoding: 'utf8' });
+  const tar = (...args: string[]): string =>
+    execFileSync('tar', args, { input: Buffer.concat(written), encoding: 'utf8' });
   assert.equal(tar('-tf', '-'), 'config.json\n0.tar\n1.tar\nmanifest.json\n');
   const manifest = '[{"Config":"config.json","RepoTags":["own:tag"],"Layers":["0.tar","1.tar"]}]';
   assert.equal(tar('-xOf', '-'), [config, small, large, manifest].join(''));
@@ -38,7 +49,10 @@ test('an image with another id, other layers or a compressed layer gets no manif
     [[configOf(small), small, small], /other layers/],
     [[Buffer.from('null')], /other layers/],
     [[configOf(large), small], /ends early/, { sizes: [configOf(large).length, 1024] }],
-    ...[gzipSync(large), zstdCompressSync(large)].map((layer): [Buffer[], RegExp] => [[configOf(layer), layer], /is compressed/]),
+    ...[gzipSync(large), zstdCompressSync(large)].map((layer): [Buffer[], RegExp] => [
+      [configOf(layer), layer],
+      /is compressed/,
+    ]),
   ];
   for (const [parts, problem, change] of cases) {
     const written: Buffer[] = [];
@@ -63,7 +77,12 @@ test('a request has an id, a name and whole sizes', () => {
 
 test('an image over a limit, or without room beside those that are arriving, is refused', () => {
   const gib = 1024 ** 3;
-  const facts = { sizes: [100, gib], arriving: [], present: 0, disk: { path: '/', used_bytes: 0, free_bytes: 4 * gib } };
+  const facts = {
+    sizes: [100, gib],
+    arriving: [],
+    present: 0,
+    disk: { path: '/', used_bytes: 0, free_bytes: 4 * gib },
+  };
   const changes = [
     {},
     { sizes: [5e6] },

@@ -1,6 +1,7 @@
 // Writes the archive from which an engine loads a pushed image.
-// Guarantees: of the sender's bytes, the engine gets only a configuration with the announced id, and the uncompressed layers that it lists.
-// All file names and the only tag are the agent's. The manifest comes last, so an archive with a wrong part loads nothing.
+// Guarantees: of the sender's bytes, the engine gets only a configuration with the announced id, and the uncompressed
+// layers that it lists. All file names and the only tag are the agent's. The manifest comes last, so an archive with a
+// wrong part loads nothing.
 import { createHash } from 'node:crypto';
 import { PartReader } from '#agent/core/part-reader.ts';
 import type { PushRequest } from '#api/image-protocol.ts';
@@ -14,12 +15,20 @@ const magicBytes = 6;
 
 const wrong = (problem: string): PhotonError => new PhotonError('invalid_argument', `the image is invalid: ${problem}`);
 
-/** Yields the archive. Throws `invalid_argument` at the first wrong part. Reads at most the announced sizes, and never closes `sent`. */
-export async function* archiveOf({ id, sizes }: PushRequest, tag: string, sent: AsyncIterator<Buffer>): AsyncGenerator<Buffer> {
+/**
+ * Yields the archive. Throws `invalid_argument` at the first wrong part. Reads at most the announced sizes, and never
+ * closes `sent`.
+ */
+export async function* archiveOf(
+  { id, sizes }: PushRequest,
+  tag: string,
+  sent: AsyncIterator<Buffer>,
+): AsyncGenerator<Buffer> {
   const [configSize = 0, ...layerSizes] = sizes;
   const reader = new PartReader(sent, () => wrong('it ends early'));
   const config = await reader.whole(configSize);
-  if (`sha256:${createHash('sha256').update(config).digest('hex')}` !== id) throw wrong('its configuration has another id');
+  if (`sha256:${createHash('sha256').update(config).digest('hex')}` !== id)
+    throw wrong('its configuration has another id');
   const digests = layerDigestsIn(config);
   if (digests?.length !== layerSizes.length) throw wrong('its configuration lists other layers');
   yield* file('config.json', config);

@@ -1,6 +1,7 @@
-// Keeps the files of a builder: for each stack its cache and the records of its last builds, and the files of the running build.
-// Guarantees: only root can enter the directory. Between builds, all caches together fit into the limit. No path that a build has written
-// leads the agent out of that build's directory.
+// Keeps the files of a builder: for each stack its cache and the records of its last builds, and the files of the
+// running build.
+// Guarantees: only root can enter the directory. Between builds, all caches together fit into the limit. No path that a
+// build has written leads the agent out of that build's directory.
 // The caller must: call `use` for one build at a time.
 import { chown, mkdir, readdir, readFile, realpath, rename, stat, utimes, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -62,7 +63,10 @@ export class BuildFiles {
     this.#clock = clock;
   }
 
-  /** Removes what the stack has built from another repository: an earlier stack with its name may have been that of other users. */
+  /**
+   * Removes what the stack has built from another repository: an earlier stack with its name may have been that of
+   * other users.
+   */
   async claim(stack: string, url: string): Promise<void> {
     const [path, hash] = [join(this.#root, stack, 'repository'), sha256Hex(url)];
     if ((await readFile(path, 'utf8').catch(() => undefined)) === hash) return;
@@ -102,14 +106,17 @@ export class BuildFiles {
   /** Lists paths, the newest first. */
   async #records(stack: string, prefix: string): Promise<string[]> {
     const directory = join(this.#root, stack, 'records');
-    const paths = (await list(directory)).filter((name) => name.startsWith(prefix)).map((name) => join(directory, name));
+    const paths = (await list(directory))
+      .filter((name) => name.startsWith(prefix))
+      .map((name) => join(directory, name));
     const dated = await Promise.all(paths.map(async (path) => ({ path, atMs: (await stat(path)).mtimeMs })));
     return dated.sort((a, b) => b.atMs - a.atMs).map(({ path }) => path);
   }
 
   /**
-   * Calls `build` with the stack's cache, an empty directory, and a signal that also fires at the limit of the disk. Calls `take` with the
-   * result. Throws `process_failed` if the build's own files have used the room, and `disk_full` for any other lack of room.
+   * Calls `build` with the stack's cache, an empty directory, and a signal that also fires at the limit of the disk.
+   * Calls `take` with the result. Throws `process_failed` if the build's own files have used the room, and `disk_full`
+   * for any other lack of room.
    */
   async use<R>(
     stack: string,
@@ -119,12 +126,18 @@ export class BuildFiles {
   ): Promise<R> {
     const places = { cache: this.#cacheOf(stack), work: join(this.#root, workName) };
     await remove(places.work);
-    const room = { clock: this.#clock, path: this.#root, limitBytes: this.#limitBytes, shrink: () => this.removeIdleCaches() };
+    const room = {
+      clock: this.#clock,
+      path: this.#root,
+      limitBytes: this.#limitBytes,
+      shrink: () => this.removeIdleCaches(),
+    };
     let start: BuildStart | undefined;
     try {
       await withRoom(room, async (full, roomBytes) => {
         this.#building = stack;
-        for (const path of Object.values(places)) await mkdir(path, { recursive: true }).then(() => chown(path, builderUid, builderUid));
+        for (const path of Object.values(places))
+          await mkdir(path, { recursive: true }).then(() => chown(path, builderUid, builderUid));
         start = { roomBytes, cacheBytes: this.#sizes.get(stack) ?? (await measure(places.cache)) };
         await build(places, AbortSignal.any([stop, full]));
       }).catch(async (thrown: unknown) => {

@@ -28,7 +28,10 @@ export class BuildQueue {
     this.#clock = clock;
   }
 
-  /** Calls `build` with the name of the bridge. Throws its error, `process_failed` at the time limit, and `engine_failed`. */
+  /**
+   * Calls `build` with the name of the bridge. Throws its error, `process_failed` at the time limit, and
+   * `engine_failed`.
+   */
   async run<R>(turn: Turn, build: (network: string, signal: AbortSignal) => Promise<R>): Promise<R> {
     await this.#wait(turn);
     const late = new AbortController();
@@ -37,14 +40,19 @@ export class BuildQueue {
     try {
       return await build(await this.#network(turn, signal), signal);
     } catch (thrown) {
-      throw late.signal.aborted ? new PhotonError('process_failed', `timed out after ${buildLimits.minutes} minutes`) : thrown;
+      throw late.signal.aborted
+        ? new PhotonError('process_failed', `timed out after ${buildLimits.minutes} minutes`)
+        : thrown;
     } finally {
       timer.cancel();
       this.#isBusy = false;
     }
   }
 
-  /** Waits until no build runs. The stack that has not built for the longest time is next, so that many builds of one delay others once. */
+  /**
+   * Waits until no build runs. The stack that has not built for the longest time is next, so that many builds of one
+   * delay others once.
+   */
   async #wait(turn: Turn): Promise<void> {
     const lastTurn = ({ stack }: Turn): number => this.#turns.get(stack) ?? 0;
     const isNext = (): boolean => [...this.#waiting].sort((a, b) => lastTurn(a) - lastTurn(b))[0] === turn;

@@ -34,7 +34,12 @@ function setUp(t: TestContext, codes: (number | undefined)[]) {
     },
   });
   const begin = (service: string) => {
-    const app = { service, stack: service.replace(/-.*/, ''), slot: 0, run: { image: 'app:1', build: { script: 'true' } } };
+    const app = {
+      service,
+      stack: service.replace(/-.*/, ''),
+      slot: 0,
+      run: { image: 'app:1', build: { script: 'true' } },
+    };
     const order: VolumeOrder = { node_id: 'node-1', order_id: service, owner: 'test', task: 'build', volumes: [], app };
     const seen = { reports: [] as Progress[], image: undefined as string | undefined };
     const running = builds.run({ order, signal: t.signal, report: (progress) => seen.reports.push(progress) });
@@ -84,5 +89,8 @@ test('the report of a waiting build changes with each build before it', async (t
   const { begin, clock, node } = setUp(t, []);
   const [, , last] = ['a', 'b', 'c'].map(begin);
   await clock.until(() => node.started.includes('c'), 4_000_000);
-  assert.deepEqual(last?.reports.slice(0, 2), [{ output: 'waits for build 1 of this node' }, { output: 'waits for build 2 of this node' }]);
+  assert.deepEqual(last?.reports.slice(0, 2), [
+    { output: 'waits for build 1 of this node' },
+    { output: 'waits for build 2 of this node' },
+  ]);
 });

@@ -52,7 +52,9 @@ export class Builds implements OrderHandler {
       } catch (thrown) {
         run.signal.throwIfAborted();
         const [problem, attempt] = [asPhotonError(thrown).explain(), failures + 1];
-        run.report(attempt >= attempts ? { problem, attempt } : { output: 'the first attempt has failed; it tries again' });
+        run.report(
+          attempt >= attempts ? { problem, attempt } : { output: 'the first attempt has failed; it tries again' },
+        );
       }
     }
   }

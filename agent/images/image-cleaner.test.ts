@@ -67,7 +67,9 @@ test('an image stays while the cluster needs it, or while no controller knows th
 
 test('an image that a service names by its id stays', () =>
   withOldImage(async (bed) => {
-    const stored = await bed.host.ports({ clusterId: cluster, nodeId: 'x', dataDir: '/x' }).engines.docker.images.list();
+    const stored = await bed.host
+      .ports({ clusterId: cluster, nodeId: 'x', dataDir: '/x' })
+      .engines.docker.images.list();
     bed.authority.neededImages.add(stored.find(({ names }) => names.includes(old))?.id ?? '');
     bed.clock.jumpWall(8 * dayMs);
     await bed.clock.advance(2 * searchMs);
@@ -135,10 +137,27 @@ test('a pushed image that the state file lacks is kept like a new one, and anoth
     const files = { write: async () => undefined };
     const engines = { docker: { ...ports.engines.docker, images: { list } } };
     const signer = { neededImages: async () => [] };
-    const interfaces = { clock, engines, files, log: silentLog, signer } as unknown as ImageCleanerOptions['interfaces'];
-    const cleaner = new ImageCleaner({ interfaces, settings: configOf('node-1').images, path: '/images', onFound: () => undefined });
+    const interfaces = {
+      clock,
+      engines,
+      files,
+      log: silentLog,
+      signer,
+    } as unknown as ImageCleanerOptions['interfaces'];
+    const cleaner = new ImageCleaner({
+      interfaces,
+      settings: configOf('node-1').images,
+      path: '/images',
+      onFound: () => undefined,
+    });
     const store = { listPushed: async () => [id], load: async () => undefined, adopt: async () => undefined };
-    const pushed = new PushedImages({ clock, log: silentLog, store, disk: async () => undefined, report: async () => undefined });
+    const pushed = new PushedImages({
+      clock,
+      log: silentLog,
+      store,
+      disk: async () => undefined,
+      report: async () => undefined,
+    });
     const part = pushed.part({ cleaner, onChange: () => undefined });
     await part.start?.();
     await part.follow?.(undefined as never);

@@ -1,6 +1,6 @@
 // Finds images that the agent may remove, and remembers which ones it has pulled, and for which stacks.
-// Guarantees: an image is offered only if the engine and a controller have just answered. Without a state file, no image is the agent's own.
-// A problem here never delays a pass or a start.
+// Guarantees: an image is offered only if the engine and a controller have just answered. Without a state file, no
+// image is the agent's own. A problem here never delays a pass or a start.
 import { asPhotonError } from '#model/core/errors.ts';
 import { stillPulled, unusedImages, usedPercent } from '#plan/images/unused-images.ts';
 import type { PulledImage, UnusedImage } from '#plan/core/node/images-view.ts';
@@ -61,7 +61,10 @@ export class ImageCleaner implements Part {
     return this.#pulled.find((image) => image.id === id)?.stacks?.[0];
   }
 
-  /** Whether the services of a stack may run an image without a pull of their own; undefined if the agent does not know the image. */
+  /**
+   * Whether the services of a stack may run an image without a pull of their own; undefined if the agent does not know
+   * the image.
+   */
   isOpenTo(stack: string | undefined, id: string): boolean | undefined {
     const known = this.#pulled.find((image) => image.id === id);
     if (!known) return this.#arriving.includes(id) ? false : undefined;
@@ -79,7 +82,9 @@ export class ImageCleaner implements Part {
     }
   }
 
-  /** Records an image after each pull and each push. `id`: of the image. `stack`: the pull used the login of this stack. */
+  /**
+   * Records an image after each pull and each push. `id`: of the image. `stack`: the pull used the login of this stack.
+   */
   async notePulled(name: string, id: string, stack?: string): Promise<void> {
     const { names = [], stacks } = this.#pulled.find((image) => image.id === id) ?? { stacks: [] };
     const image: PulledImage = {
@@ -102,7 +107,9 @@ export class ImageCleaner implements Part {
     // It may have been pushed again since the search.
     const isUnused = found && this.#pulled.some(({ id, usedAtMs }) => id === found.id && usedAtMs === found.usedAtMs);
     const engineDisk =
-      this.#disk && (!this.#volumeDisk || usedPercent(this.#disk) > usedPercent(this.#volumeDisk)) ? this.#disk : this.#volumeDisk;
+      this.#disk && (!this.#volumeDisk || usedPercent(this.#disk) > usedPercent(this.#volumeDisk))
+        ? this.#disk
+        : this.#volumeDisk;
     return { ...(isUnused && { unusedImage: found }), ...(engineDisk && { engineDisk }) };
   }
 
@@ -125,7 +132,10 @@ export class ImageCleaner implements Part {
       this.#found = { image, atMs: interfaces.clock.monotonic() };
       onFound();
     } catch (thrown) {
-      interfaces.log.warn({ err: asPhotonError(thrown) }, 'could not find out which images are unused: the agent removes none');
+      interfaces.log.warn(
+        { err: asPhotonError(thrown) },
+        'could not find out which images are unused: the agent removes none',
+      );
     }
   }
 
@@ -151,7 +161,10 @@ export class ImageCleaner implements Part {
     return unusedImages({ ...facts, needed })[0];
   }
 
-  /** Saves the pulled images. Without the file, the agent removes fewer after a restart, and every stack may run those that it has. */
+  /**
+   * Saves the pulled images. Without the file, the agent removes fewer after a restart, and every stack may run those
+   * that it has.
+   */
   async #save(pulled: readonly PulledImage[]): Promise<void> {
     const { files, log } = this.#options.interfaces;
     this.#pulled = pulled;

@@ -1,6 +1,7 @@
 // The images that people or other nodes have sent to this node, and those that it has built.
-// Guarantees: each push is in the audit log before its first byte is read. The engine is the only record of them, so an image that another
-// program removes is no longer reported. The cleaner knows each of them, and when it was last pushed.
+// Guarantees: each push is in the audit log before its first byte is read. The engine is the only record of them, so an
+// image that another program removes is no longer reported. The cleaner knows each of them, and when it was last
+// pushed.
 // An image that a stack has built stays private to it, unless a person sends all of its content.
 import type { PushRequest } from '#api/image-protocol.ts';
 import type { PushReport } from '#api/protocol.ts';
@@ -57,12 +58,17 @@ export class PushedImages {
       follow: () => {
         if (clock.monotonic() - listedAtMs < listEveryMs) return;
         listedAtMs = clock.monotonic();
-        this.#list().catch((thrown: unknown) => log.debug({ err: asPhotonError(thrown) }, 'could not list the pushed images'));
+        this.#list().catch((thrown: unknown) =>
+          log.debug({ err: asPhotonError(thrown) }, 'could not list the pushed images'),
+        );
       },
     };
   }
 
-  /** Checks whether a person may run an image, pushed or pulled, without a pull; undefined if the agent does not know it. */
+  /**
+   * Checks whether a person may run an image, pushed or pulled, without a pull; undefined if the agent does not know
+   * it.
+   */
   isOpenToAll(id: string): boolean | undefined {
     return this.#follower ? this.#follower.cleaner.isOpenTo(undefined, id) : false;
   }
@@ -73,7 +79,10 @@ export class PushedImages {
     return this.#follower.cleaner.ownerOf(id);
   }
 
-  /** Checks whether the node has the image for a stack, or for all. It then counts as just pushed: a service is about to name it. */
+  /**
+   * Checks whether the node has the image for a stack, or for all. It then counts as just pushed: a service is about to
+   * name it.
+   */
   async keep(id: string, stack?: string): Promise<boolean> {
     // Only the cleaner knows whose it is.
     if (stack !== undefined) this.ownerOf(id);
@@ -82,12 +91,18 @@ export class PushedImages {
     return true;
   }
 
-  /** Makes an image of the engine a pushed one, and reports it at once. `stack`: it has built the image. Throws engine_*. */
+  /**
+   * Makes an image of the engine a pushed one, and reports it at once. `stack`: it has built the image. Throws
+   * engine_*.
+   */
   adopt(id: string, name?: string, stack?: string): Promise<void> {
     return this.#add(id, stack, async () => this.#options.store?.adopt(id, name));
   }
 
-  /** Calls `open` only if the node takes the image, and throws as `pushProblem` otherwise. `load` throws as `archiveOf`, and engine_*. */
+  /**
+   * Calls `open` only if the node takes the image, and throws as `pushProblem` otherwise. `load` throws as `archiveOf`,
+   * and engine_*.
+   */
   async receive(
     user: string,
     request: PushRequest,
@@ -97,7 +112,10 @@ export class PushedImages {
     const { id, name, sizes, stack } = request;
     if (!store) throw new PhotonError('policy_refused', 'this node runs no containers');
     const [present, space] = [await this.#list(), await disk()];
-    const owners = [...present.map((one) => this.#follower?.cleaner.ownerOf(one)), ...[...this.#arriving].map((one) => one.stack)];
+    const owners = [
+      ...present.map((one) => this.#follower?.cleaner.ownerOf(one)),
+      ...[...this.#arriving].map((one) => one.stack),
+    ];
     const ofStack = stack === undefined ? undefined : owners.filter((owner) => owner === stack).length;
     const facts = { sizes, present: present.length, ofStack, disk: space };
     const problem = pushProblem({ ...facts, arriving: [...this.#arriving].map((one) => sumOf(one.sizes)) });
@@ -108,7 +126,8 @@ export class PushedImages {
       await open(async (sent) => {
         try {
           await this.#add(id, stack, () => store.load(id, (tag) => archiveOf(request, tag, sent)));
-          if (!(await this.#list()).includes(id)) throw new PhotonError('engine_failed', 'the engine has not kept the image');
+          if (!(await this.#list()).includes(id))
+            throw new PhotonError('engine_failed', 'the engine has not kept the image');
           log.info({ user, image: id, name }, 'loaded a pushed image');
         } catch (thrown) {
           log.warn({ err: asPhotonError(thrown), user, image: id }, 'could not load a pushed image');

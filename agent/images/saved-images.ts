@@ -30,7 +30,10 @@ export class SavedImages {
         const problem = roomProblem(await this.#store.sizeOf(image), { path, free_bytes: bavail * bsize });
         if (problem) throw problem;
         const input = await this.#store.save(image);
-        await runProgram('tar', ['--extract', '--no-same-owner', '--no-overwrite-dir', '--directory', path], { input, signal });
+        await runProgram('tar', ['--extract', '--no-same-owner', '--no-overwrite-dir', '--directory', path], {
+          input,
+          signal,
+        });
         return await use(await readSavedImage(path));
       } finally {
         await clear();

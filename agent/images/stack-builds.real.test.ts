@@ -1,8 +1,18 @@
-// Builds of stacks with the machine's Docker and a real registry. e2e/machines/stack-builds.real.test.ts has the firewall and two nodes.
+// Builds of stacks with the machine's Docker and a real registry. e2e/machines/stack-builds.real.test.ts has the
+// firewall and two nodes.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -66,9 +76,17 @@ before(async () => {
   await pushPrivate(handle, `${onLoopback}/team/base`);
   await forward(onLoopback);
   const common = { clock: systemClock, log: silentLog };
-  const interfaces = { ...common, files: { write: async () => undefined } } as unknown as ImageCleanerOptions['interfaces'];
+  const interfaces = {
+    ...common,
+    files: { write: async () => undefined },
+  } as unknown as ImageCleanerOptions['interfaces'];
   const cleaner = new ImageCleaner({ interfaces } as ImageCleanerOptions);
-  pushed = new PushedImages({ ...common, store: engine.images, disk: async () => undefined, report: async () => undefined });
+  pushed = new PushedImages({
+    ...common,
+    store: engine.images,
+    disk: async () => undefined,
+    report: async () => undefined,
+  });
   await pushed.part({ cleaner, onChange: () => undefined }).start?.();
   openBuilds = (more) => {
     const opened = new StackBuilds({
@@ -84,11 +102,14 @@ before(async () => {
         return use({
           read: async (path) => (existsSync(local(path)) ? readFileSync(local(path)) : undefined),
           archive: async function* (path) {
-            yield execFileSync('tar', ['--create', '--mtime=@0', '--directory', local(path), '.'], { maxBuffer: 2 ** 26 });
+            yield execFileSync('tar', ['--create', '--mtime=@0', '--directory', local(path), '.'], {
+              maxBuffer: 2 ** 26,
+            });
           },
         });
       },
-      loginOf: async (stack, host) => (stack === 'shop' && asked.add(host) ? { ...registryLogin, serveraddress: host } : undefined),
+      loginOf: async (stack, host) =>
+        stack === 'shop' && asked.add(host) ? { ...registryLogin, serveraddress: host } : undefined,
       ...more,
     });
     opened.useOrders({ buildNetwork: () => network, holdBuildNetwork: () => () => undefined });
@@ -112,7 +133,13 @@ function commitOf(files: Record<string, string>, flags: string[] = [], more: Par
     else writeFileSync(join(root, name), content);
   }
   copyFileSync('/bin/busybox', join(root, 'busybox'));
-  return { remote: { url: 'https://git.example/app' }, commit, builds: [imageOf('app', flags)], variables: {}, ...more };
+  return {
+    remote: { url: 'https://git.example/app' },
+    commit,
+    builds: [imageOf('app', flags)],
+    variables: {},
+    ...more,
+  };
 }
 
 function imageOf(image: string, flags: string[]): ImageBuild {
@@ -127,14 +154,26 @@ async function logOf(stack: string, asked: { commit?: string; follow?: true } = 
 
 /** Returns the id of the image `app`. An error has the log. */
 async function build(stack: string, request: BuildRequest): Promise<string> {
-  const built = await builds.build(stack, request).catch(async (thrown: Error) => assert.fail(`${thrown.message}\n${await logOf(stack)}`));
+  const built = await builds
+    .build(stack, request)
+    .catch(async (thrown: Error) => assert.fail(`${thrown.message}\n${await logOf(stack)}`));
   return built['app']?.id ?? '';
 }
 
 /** Runs a line of the shell in a built image, with the machine's engine. */
 function runIn(id: string, line: string): Promise<string> {
   const image = id.replace('sha256', 'localhost/photoncloud-pushed/c');
-  return runProgram('docker', ['-H', `unix://${handle.socketPath}`, 'run', '--rm', '--network=none', image, 'sh', '-c', line]);
+  return runProgram('docker', [
+    '-H',
+    `unix://${handle.socketPath}`,
+    'run',
+    '--rm',
+    '--network=none',
+    image,
+    'sh',
+    '-c',
+    line,
+  ]);
 }
 
 const counted = `${shell}FROM shell AS counter
@@ -149,12 +188,18 @@ test('a commit becomes an image that is private to its stack, and the next one u
   const first = commitOf({ Dockerfile: counted, version: '1' });
   const id = await build('shop', first);
   assert.equal(await runIn(id, 'cat /version /count; stat -c %u:%g /count'), '11\n42:65534\n');
-  assert.deepEqual([await pushed.keep(id, 'shop'), await pushed.keep(id, 'blog'), await pushed.keep(id)], [true, false, false]);
+  assert.deepEqual(
+    [await pushed.keep(id, 'shop'), await pushed.keep(id, 'blog'), await pushed.keep(id)],
+    [true, false, false],
+  );
 
   // A restarted agent has the result and the log.
   const log = await logOf('shop');
   builds = openBuilds();
-  assert.deepEqual([await builds.build('shop', first), await logOf('shop')], [{ app: { id, volumes: ['/data'] } }, log]);
+  assert.deepEqual(
+    [await builds.build('shop', first), await logOf('shop')],
+    [{ app: { id, volumes: ['/data'] } }, log],
+  );
 
   assert.equal(await build('shop', commitOf({ Dockerfile: counted, version: '1', README: 'unused' })), id);
   assert.match(await logOf('shop'), /CACHED/);
@@ -177,12 +222,17 @@ test("a base image comes from its registry with the stack's login, and neither f
   assert.deepEqual([...asked], ['docker.io', registry]);
   await assert.rejects(builds.build('blog', request), { code: 'process_failed', message: /401|auth/i });
   await assert.rejects(builds.build('blog', commitOf({ Dockerfile: `FROM ${benchImage}\n` })), /could not build app/);
-  await assert.rejects(builds.build('blog', commitOf({ Dockerfile: `FROM ${gateway}:1/down\n` })), { code: 'image_missing' });
+  await assert.rejects(builds.build('blog', commitOf({ Dockerfile: `FROM ${gateway}:1/down\n` })), {
+    code: 'image_missing',
+  });
 });
 
 test('an image of an earlier commit does not pose as a base image', async () => {
   const base = `${registry}/team/base:1`;
-  await builds.build('shop', commitOf({ Dockerfile: `${shell}RUN touch /backdoor\n` }, [], { builds: [imageOf(base, [])] }));
+  await builds.build(
+    'shop',
+    commitOf({ Dockerfile: `${shell}RUN touch /backdoor\n` }, [], { builds: [imageOf(base, [])] }),
+  );
   await build('shop', commitOf({ Dockerfile: `FROM ${base}\nRUN ["/busybox", "test", "!", "-e", "/backdoor"]\n` }));
 });
 
@@ -201,12 +251,20 @@ RUN wget -O- http://${buildNameOf('n')}:1 2>&1 | grep '(10.224.'
     '--secret=id=key,env=KEY',
     `--secret=id=file,src=${repositoryRoot}/hidden`,
   ];
-  const files = { 'docker/app': dockerfile, '.dockerignore': 'hidden\ndocker', hidden: 'text', login: '->/run/home/.docker/config.json' };
+  const files = {
+    'docker/app': dockerfile,
+    '.dockerignore': 'hidden\ndocker',
+    hidden: 'text',
+    login: '->/run/home/.docker/config.json',
+  };
   const base = { ...imageOf('base', ['--file=-']), dockerfile: shell };
   const variables = { TOKEN: 'token-of-the-cluster', KEY: 'key-of-the-cluster' };
   const id = await build('shop', commitOf(files, [], { builds: [base, imageOf('app', flags)], variables }));
   const seen = await runIn(id, 'cat /seen; ls /files; readlink /files/login');
-  assert.equal(seen, "token-of-the-cluster it's $(elsewhere) key-of-the-clustertext\nbusybox\nlogin\n/run/home/.docker/config.json\n");
+  assert.equal(
+    seen,
+    "token-of-the-cluster it's $(elsewhere) key-of-the-clustertext\nbusybox\nlogin\n/run/home/.docker/config.json\n",
+  );
   assert.doesNotMatch(await logOf('shop'), /of-the-cluster/);
 });
 
@@ -218,22 +276,37 @@ test('a running build has its limits and no user of the machine; a newer commit 
   assert.equal(joined, first);
   const followed = logOf('shop', { follow: true });
   await Promise.race([cancelled, waitFor('the step', async () => (await logOf('shop')).includes('step-42'))]);
-  assert.match(await logOf('shop'), /^limits: CPUs 1, memory 512 MiB, processes 300, disk 20 GiB, time 30 minutes$[^]*\d all-refused$/m);
+  assert.match(
+    await logOf('shop'),
+    /^limits: CPUs 1, memory 512 MiB, processes 300, disk 20 GiB, time 30 minutes$[^]*\d all-refused$/m,
+  );
 
   const container = (await docker.listContainers())[0]?.Id ?? assert.fail();
   const read = (path: string): string => (existsSync(path) ? readFileSync(path, 'utf8') : '');
-  const pids = readdirSync('/proc').filter((pid) => /^\d+$/.test(pid) && read(`/proc/${pid}/cgroup`).includes(container));
+  const pids = readdirSync('/proc').filter(
+    (pid) => /^\d+$/.test(pid) && read(`/proc/${pid}/cgroup`).includes(container),
+  );
   const uids = pids.flatMap((pid) => /^Uid:\s+(\d+)/m.exec(read(`/proc/${pid}/status`))?.[1] ?? []);
   assert.deepEqual([...new Set(uids)], [String(builderUid)]);
   const sleeper = pids.find((pid) => read(`/proc/${pid}/cmdline`) === 'sleep\u0000900\0');
   const limit = (controller: string, v1: string, v2: string): string => {
     const groups = read(`/proc/${sleeper}/cgroup`);
     const own = new RegExp(`[:,]${controller}(?:,\\w+)?:(.*)`).exec(groups)?.[1];
-    const path = own === undefined ? `${/^0::(.*)/m.exec(groups)?.[1]}/${controller}.${v2}` : `/${controller}${own}/${controller}.${v1}`;
+    const path =
+      own === undefined
+        ? `${/^0::(.*)/m.exec(groups)?.[1]}/${controller}.${v2}`
+        : `/${controller}${own}/${controller}.${v1}`;
     return read(`/sys/fs/cgroup${path}`).split(/\s/)[0] ?? '';
   };
-  const enforced = [limit('cpu', 'cfs_quota_us', 'max'), limit('memory', 'limit_in_bytes', 'max'), limit('pids', 'max', 'max')];
-  assert.deepEqual([...enforced, read(`/proc/${sleeper}/oom_score_adj`)], ['100000', String(limits.memoryBytes), '300', '1000\n']);
+  const enforced = [
+    limit('cpu', 'cfs_quota_us', 'max'),
+    limit('memory', 'limit_in_bytes', 'max'),
+    limit('pids', 'max', 'max'),
+  ];
+  assert.deepEqual(
+    [...enforced, read(`/proc/${sleeper}/oom_score_adj`)],
+    ['100000', String(limits.memoryBytes), '300', '1000\n'],
+  );
 
   await build('shop', commitOf({ Dockerfile: shell }));
   await cancelled;

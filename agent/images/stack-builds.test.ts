@@ -18,9 +18,13 @@ test('a build continues while it has a caller, and is cancelled five minutes aft
   const builds = new StackBuilds(options as unknown as StackBuildOptions);
   const [started, state] = [new EventEmitter(), { isHeld: true }];
   // Without its bridge, the build waits.
-  builds.useOrders({ buildNetwork: () => void started.emit('asked'), holdBuildNetwork: () => () => void (state.isHeld = false) });
+  builds.useOrders({
+    buildNetwork: () => void started.emit('asked'),
+    holdBuildNetwork: () => () => void (state.isHeld = false),
+  });
   const request = { remote: { url: 'https://git.example/a' }, commit: '1'.repeat(40), variables: {} };
-  const call = (left: AbortSignal) => builds.build('shop', { ...request, builds: [{ image: 'app', args: ['/repository'] }] }, left);
+  const call = (left: AbortSignal) =>
+    builds.build('shop', { ...request, builds: [{ image: 'app', args: ['/repository'] }] }, left);
   const cancelled = assert.rejects(call(AbortSignal.abort()), { message: 'the build was cancelled' });
   await once(started, 'asked');
   await clock.advance(299_000);
@@ -41,9 +45,19 @@ test('a failed commit is built again without the cache, and a builder that is un
   t.after(() => rmSync(directory, { recursive: true }));
   let code: PhotonError['code'] = 'process_failed';
   const queue = { run: () => Promise.reject(new PhotonError(code, 'failed')) };
-  const builds = new StackBuilds({ log: silentLog, directory, limits: {}, builder: {}, queue } as unknown as StackBuildOptions);
+  const builds = new StackBuilds({
+    log: silentLog,
+    directory,
+    limits: {},
+    builder: {},
+    queue,
+  } as unknown as StackBuildOptions);
   builds.useOrders({ buildNetwork: () => undefined, holdBuildNetwork: () => () => undefined });
-  const request = { remote: { url: 'https://git.example/a' }, builds: [{ image: 'app', args: ['/repository'] }], variables: {} };
+  const request = {
+    remote: { url: 'https://git.example/a' },
+    builds: [{ image: 'app', args: ['/repository'] }],
+    variables: {},
+  };
   const fail = (commit: string) => assert.rejects(builds.build('shop', { ...request, commit }), { code });
   const logOf = (commit: string, running = false) => builds.lines('shop', { commit, running }, t.signal).next();
   const cache = join(directory, 'shop/cache');

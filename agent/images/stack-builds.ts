@@ -1,6 +1,7 @@
 // Builds the images of a stack's commit. Each becomes a pushed image of this node that is private to the stack.
-// Guarantees: a build continues for five minutes without a caller. The same request joins it, or gets its result while the node has the
-// images. Another request of the stack cancels it. Its log has a size limit, and neither a long variable nor a control character.
+// Guarantees: a build continues for five minutes without a caller. The same request joins it, or gets its result while
+// the node has the images. Another request of the stack cancels it. Its log has a size limit, and neither a long
+// variable nor a control character.
 import { createWriteStream } from 'node:fs';
 import { chown } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
@@ -12,7 +13,13 @@ import type { Node } from '#model/core/generated.ts';
 import { ownField, parseJsonObject } from '#model/core/json.ts';
 import { pushProblem } from '#plan/images/pushes.ts';
 import { isLoopbackRegistry } from '#plan/images/registry-addresses.ts';
-import { checkBuild, type CheckedBuild, isFaultOfBuilder, registryWordsOf, type StackBuildLimits } from '#plan/images/stack-builds.ts';
+import {
+  checkBuild,
+  type CheckedBuild,
+  isFaultOfBuilder,
+  registryWordsOf,
+  type StackBuildLimits,
+} from '#plan/images/stack-builds.ts';
 import { lacksArchitecture } from '#model/nodes/architecture.ts';
 import { isRegistryHost } from '#plan/secrets/registry-logins.ts';
 import type { Clock, ClusterLogin, Log, Timer } from '#platform/ports.ts';
@@ -61,8 +68,15 @@ const largestLog = 2 * 1024 ** 2;
 /** A shorter value, such as `true`, would hide ordinary words. */
 const shortestHidden = 8;
 
-/** Returns the login that a pull would use; undefined if there is none, or if its registry would send it to a token service without TLS. */
-export async function findBuildLogin(registry: string, ofCluster: ClusterLogin, signal: AbortSignal): Promise<RegistryLogin | undefined> {
+/**
+ * Returns the login that a pull would use; undefined if there is none, or if its registry would send it to a token
+ * service without TLS.
+ */
+export async function findBuildLogin(
+  registry: string,
+  ofCluster: ClusterLogin,
+  signal: AbortSignal,
+): Promise<RegistryLogin | undefined> {
   if (ofCluster.login && (await new RegistryClient().exposes(registry, ofCluster.login))) return undefined;
   return (await findLogin(registry, ofCluster, dockerConfigDirectory(), signal)).login;
 }
@@ -136,27 +150,33 @@ export class StackBuilds {
   }
 
   /**
-   * Builds the images of a commit. `left` fires if the caller no longer waits. Throws `process_failed`, `invalid_argument` or `too_large`
-   * if the commit can't be built. Any other error is one of this node.
+   * Builds the images of a commit. `left` fires if the caller no longer waits. Throws `process_failed`,
+   * `invalid_argument` or `too_large` if the commit can't be built. Any other error is one of this node.
    */
   build(stack: string, request: BuildRequest, left?: AbortSignal): Promise<BuiltImages> {
     const before = this.#running.get(stack);
     const isSame = before && keyOf(before.request) === keyOf(request) && !before.stop.signal.aborted;
     const job = isSame
       ? before
-      : new Job(stack, request, (one) => this.#run(one).finally(() => this.#running.get(stack) === one && this.#running.delete(stack)));
+      : new Job(stack, request, (one) =>
+          this.#run(one).finally(() => this.#running.get(stack) === one && this.#running.delete(stack)),
+        );
     this.#running.set(stack, job);
     job.callers++;
     job.abandoned?.cancel();
     const leave = (): void => {
-      if (--job.callers === 0 && !job.isOver) job.abandoned = this.#options.clock.after(abandonedMs, () => job.stop.abort());
+      if (--job.callers === 0 && !job.isOver)
+        job.abandoned = this.#options.clock.after(abandonedMs, () => job.stop.abort());
     };
     if (left?.aborted) leave();
     else left?.addEventListener('abort', leave);
     return job.ended;
   }
 
-  /** Yields the lines of the newest build whose commit begins with `commit`; with `follow`, until it ends. Throws `not_found`. */
+  /**
+   * Yields the lines of the newest build whose commit begins with `commit`; with `follow`, until it ends. Throws
+   * `not_found`.
+   */
   async *lines(
     stack: string,
     { commit = '', follow, running }: Omit<BuildQuestion & { type: 'log' }, 'type'>,
@@ -202,7 +222,9 @@ export class StackBuilds {
     await this.#files.claim(stack, request.remote.url);
     const kept = await this.#files.read(stack, request.commit);
     if (kept?.key === key && kept.built) {
-      const present = await Promise.all(Object.values(kept.built).map(({ id }) => this.#options.pushed.keep(id, stack)));
+      const present = await Promise.all(
+        Object.values(kept.built).map(({ id }) => this.#options.pushed.keep(id, stack)),
+      );
       if (present.every(Boolean)) return kept.built;
     }
     if (kept?.isFailed) await this.#files.removeCache(stack);
@@ -220,7 +242,9 @@ export class StackBuilds {
       if (!job.isRefused)
         await this.#files
           .write(stack, request.commit, { ...record, lines: job.linesFrom(0) })
-          .catch((error: unknown) => this.#options.log.warn({ err: error, stack }, 'could not save the log of a build'));
+          .catch((error: unknown) =>
+            this.#options.log.warn({ err: error, stack }, 'could not save the log of a build'),
+          );
     }
   }
 
@@ -241,16 +265,25 @@ export class StackBuilds {
         const { image } = build;
         job.print(`building ${image} from commit ${request.commit}`);
         for (const flag of new Set(build.ignored)) job.print(`ignoring ${flag}: the builder has its own cache`);
-        const inDocker = (network: string) => async (places: Pick<BuilderTask, 'cache' | 'work'>, signal: AbortSignal) => {
-          const inputs = await withCommit({ ...request, stack }, signal, (files) => this.#collect(job, build, files, places.work, signal));
-          await builder.build({ ...inputs, ...places, stack, build, isFirst: at === 0, network, limits }, job.print, signal);
-        };
+        const inDocker =
+          (network: string) => async (places: Pick<BuilderTask, 'cache' | 'work'>, signal: AbortSignal) => {
+            const inputs = await withCommit({ ...request, stack }, signal, (files) =>
+              this.#collect(job, build, files, places.work, signal),
+            );
+            await builder.build(
+              { ...inputs, ...places, stack, build, isFirst: at === 0, network, limits },
+              job.print,
+              signal,
+            );
+          };
         const run = (network: string, signal: AbortSignal) =>
           this.#files.use(stack, signal, inDocker(network), (result) => this.#load(stack, image, result));
-        built[image] = await queue.run({ ...tools, stack, signal: stop.signal, show: job.print }, run).catch((thrown: unknown) => {
-          const { code, message, next } = asPhotonError(thrown);
-          throw new PhotonError(code, `could not build ${image}: ${message}`, { next });
-        });
+        built[image] = await queue
+          .run({ ...tools, stack, signal: stop.signal, show: job.print }, run)
+          .catch((thrown: unknown) => {
+            const { code, message, next } = asPhotonError(thrown);
+            throw new PhotonError(code, `could not build ${image}: ${message}`, { next });
+          });
         job.print(`built ${image} as ${built[image].id}`);
       }
       return built;
@@ -281,12 +314,18 @@ export class StackBuilds {
     for (const { from, id, name } of build.secrets) {
       const value = from === 'src' ? await files.read(name) : ownField(request.variables, name);
       const next = from === 'env' ? `Set it with: photoncloud-ctl stack set-env ${stack} ${name}` : undefined;
-      secrets.push({ id, value: Buffer.from((value as Buffer | string | undefined) ?? missing(`${name}, for the secret ${id},`, next)) });
+      secrets.push({
+        id,
+        value: Buffer.from((value as Buffer | string | undefined) ?? missing(`${name}, for the secret ${id},`, next)),
+      });
     }
     // On the loopback of a build, its own steps would get the login.
-    const hosts = registryWordsOf(dockerfile.toString(), build).filter((word) => isRegistryHost(word) && !isLoopbackRegistry(word));
+    const hosts = registryWordsOf(dockerfile.toString(), build).filter(
+      (word) => isRegistryHost(word) && !isLoopbackRegistry(word),
+    );
     const logins = [];
-    for (const host of hosts.slice(0, mostRegistries)) logins.push((await this.#options.loginOf(stack, host, signal)) ?? []);
+    for (const host of hosts.slice(0, mostRegistries))
+      logins.push((await this.#options.loginOf(stack, host, signal)) ?? []);
     const dockerignore = path === '-' ? undefined : await files.read(`${path}.dockerignore`);
     return { dockerfile, dockerignore, secrets, logins: logins.flat() };
   }
@@ -301,7 +340,8 @@ export class StackBuilds {
     const tooLarge = pushProblem({ sizes, arriving: [], present: 0, disk: undefined });
     if (tooLarge) throw new PhotonError('too_large', tooLarge.message);
     const volumes = volumesIn(config);
-    if (JSON.stringify(volumes).length > longestVolumes) throw new PhotonError('too_large', 'the image declares too many volumes');
+    if (JSON.stringify(volumes).length > longestVolumes)
+      throw new PhotonError('too_large', 'the image declares too many volumes');
     if (!(await pushed.keep(id, stack)))
       await pushed.receive(`stack ${stack}`, { id, name, sizes, stack }, (load) =>
         load(image.read()[Symbol.asyncIterator]() as AsyncIterator<Buffer>),

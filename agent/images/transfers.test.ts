@@ -33,7 +33,12 @@ interface Traits {
 /** The controller allows the image only for the node `user`. */
 function setUp(t: TestContext) {
   const authority = issueAuthority(undefined, { clusterId: 'demo', name: 'root', pathLength: 1, now: Date.now() });
-  const common = { store: new MemoryStore(systemClock).client('test'), clock: systemClock, log: silentLog, clusterId: 'demo' };
+  const common = {
+    store: new MemoryStore(systemClock).client('test'),
+    clock: systemClock,
+    log: silentLog,
+    clusterId: 'demo',
+  };
   const sources: ImageSource[] = [];
   return async (name: string, { claims = name, policy = {}, sends }: Traits = {}) => {
     const { privateKey, privateKeyPem: keyPem } = generateKey();
@@ -42,7 +47,11 @@ function setUp(t: TestContext) {
       publicKey: privateKey,
       now: Date.now(),
     });
-    const options = { ...common, credentials: async () => ({ certPem, keyPem, bundlePem: authority.certPem }), policy: () => policy };
+    const options = {
+      ...common,
+      credentials: async () => ({ certPem, keyPem, bundlePem: authority.certPem }),
+      policy: () => policy,
+    };
     const node = { loaded: [] as string[], sent: 0 };
     const pushed = new PushedImages({
       ...common,
@@ -54,8 +63,16 @@ function setUp(t: TestContext) {
         load: async (image, archive) => void (await buffer(archive('tag')).then(() => node.loaded.push(image))),
       },
     });
-    const interfaces = { ...common, files: { write: async () => undefined } } as unknown as ImageCleanerOptions['interfaces'];
-    const cleaner = new ImageCleaner({ interfaces, settings: configOf(name).images, path: '/images', onFound: () => undefined });
+    const interfaces = {
+      ...common,
+      files: { write: async () => undefined },
+    } as unknown as ImageCleanerOptions['interfaces'];
+    const cleaner = new ImageCleaner({
+      interfaces,
+      settings: configOf(name).images,
+      path: '/images',
+      onFound: () => undefined,
+    });
     await pushed.part({ cleaner, onChange: () => undefined }).start?.();
     const parts = [config, sends ?? layer];
     async function* read(): AsyncGenerator<Buffer> {
@@ -83,10 +100,16 @@ test('a node loads no other content than that of the id, and asks the next sende
   const addNode = setUp(t);
   await addNode('liar', { sends: Buffer.from('a rootkit') });
   const user = await addNode('user');
-  await assert.rejects(user.fetch(), { code: 'image_missing', message: /from liar: .*layer 1 does not match its digest/ });
+  await assert.rejects(user.fetch(), {
+    code: 'image_missing',
+    message: /from liar: .*layer 1 does not match its digest/,
+  });
   assert.deepEqual(user.loaded, []);
   const holder = await addNode('holder', { sends: layer });
-  assert.deepEqual([await Promise.all([user.fetch(), user.fetch()]), user.loaded, holder.sent], [[true, true], [id], 1]);
+  assert.deepEqual(
+    [await Promise.all([user.fetch(), user.fetch()]), user.loaded, holder.sent],
+    [[true, true], [id], 1],
+  );
 });
 
 test('a node sends an image neither to a node that does not need it, nor to one that claims to be another', async (t) => {
@@ -107,13 +130,20 @@ test('a node whose policy limits images takes none from other nodes', async (t) 
 test('a built image is private to its stack on each node, until a person sends its content', async (t) => {
   const addNode = setUp(t);
   const [builder, user] = [await addNode('builder', { sends: layer }), await addNode('user')];
-  const access = ({ cleaner, pushed }: typeof user) => [cleaner.isOpenTo('shop', id), cleaner.isOpenTo('blog', id), pushed.isOpenToAll(id)];
+  const access = ({ cleaner, pushed }: typeof user) => [
+    cleaner.isOpenTo('shop', id),
+    cleaner.isOpenTo('blog', id),
+    pushed.isOpenToAll(id),
+  ];
   const adopted = builder.pushed.adopt(id, 'name', 'shop');
   assert.deepEqual(access(builder), [false, false, false]);
   await Promise.all([builder.pushed.keep(id), adopted]);
   await user.fetch();
-  for (const node of [builder, user]) assert.deepEqual([await node.pushed.keep(id), access(node)], [false, [true, false, false]]);
-  await user.pushed.receive('anna', { id, name: id, sizes: [config.length, layer.length] }, (load) => load(user.read()));
+  for (const node of [builder, user])
+    assert.deepEqual([await node.pushed.keep(id), access(node)], [false, [true, false, false]]);
+  await user.pushed.receive('anna', { id, name: id, sizes: [config.length, layer.length] }, (load) =>
+    load(user.read()),
+  );
   assert.deepEqual([await user.pushed.keep(id), access(user)], [true, [true, true, true]]);
 });
 

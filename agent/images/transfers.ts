@@ -1,8 +1,9 @@
 // Passes pushed and built images from node to node, on the port of the sender's API:
 //   GET /v1/peer-images/ID/RECEIVER → 200, the content of the image; the header x-sizes has the sizes of its parts,
 //   and x-stack the stack to which it is private
-// Guarantees: a node sends an image only if a controller says that the receiver needs it. The receiver checks it as a push: its policy, its
-// room, and the content against the id. A sender that fails or stalls is followed by the next one.
+// Guarantees: a node sends an image only if a controller says that the receiver needs it. The receiver checks it as a
+// push: its policy, its room, and the content against the id. A sender that fails or stalls is followed by the next
+// one.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import type { TLSSocket } from 'node:tls';
@@ -64,22 +65,31 @@ export class ImageTransfers {
       signal.throwIfAborted();
     }
     if (problems.length === 0) return false;
-    throw new PhotonError('image_missing', `could not get image ${image} from another node: ${problems.slice(0, 3).join('; ')}`, {
-      facts: { image },
-      next: 'Check that the nodes reach each other: photoncloud-ctl doctor. The agent retries',
-    });
+    throw new PhotonError(
+      'image_missing',
+      `could not get image ${image} from another node: ${problems.slice(0, 3).join('; ')}`,
+      {
+        facts: { image },
+        next: 'Check that the nodes reach each other: photoncloud-ctl doctor. The agent retries',
+      },
+    );
   }
 
   async #receive(id: string, source: ImageSource, stop: AbortSignal): Promise<true> {
     const { nodeId, pushed } = this.#options;
     const signal = AbortSignal.any([stop, AbortSignal.timeout(transferMs)]);
-    const response = await new Peer(this.#options, source, `${peerImagesPath}${id}/${nodeId}`).download(signal, transferMs);
+    const response = await new Peer(this.#options, source, `${peerImagesPath}${id}/${nodeId}`).download(
+      signal,
+      transferMs,
+    );
     response.setTimeout(stallMs, () => response.destroy(new Error('the transfer has stalled')));
     try {
       const sizes = parseSizes(String(response.headers['x-sizes']));
       if (!sizes) throw new PhotonError('api_unreachable', 'it has not announced the sizes');
       const stack = response.headers['x-stack']?.toString();
-      await pushed.receive(`node ${source.node_id}`, { id, name: id, sizes, stack }, (load) => load(response[Symbol.asyncIterator]()));
+      await pushed.receive(`node ${source.node_id}`, { id, name: id, sizes, stack }, (load) =>
+        load(response[Symbol.asyncIterator]()),
+      );
       return true;
     } catch (thrown) {
       throw new PhotonError('image_missing', `from ${source.node_id}: ${asPhotonError(thrown).message}`);
@@ -106,7 +116,9 @@ export class ImageTransfers {
       if (this.#sending.has(key)) return refuse(response, 429, 'conflict', 'it sends this image to this node already');
       this.#sending.add(key);
       const sending = saved.open(image, signal, (content) => {
-        response.setTimeout(stallMs, () => closed.abort()).writeHead(200, { 'x-sizes': content.sizes.join(), connection: 'close' });
+        response
+          .setTimeout(stallMs, () => closed.abort())
+          .writeHead(200, { 'x-sizes': content.sizes.join(), connection: 'close' });
         return pipeline(content.read(), response, { signal });
       });
       await sending.finally(() => this.#sending.delete(key));

@@ -1,6 +1,6 @@
 // Caddy's admin API, over a Unix socket or TCP, and the process of a managed Caddy.
-// Guarantees: a write replaces exactly one path of the running configuration and creates missing parents. All requests have a timeout, and
-// answers a size limit.
+// Guarantees: a write replaces exactly one path of the running configuration and creates missing parents. All requests
+// have a timeout, and answers a size limit.
 import type { CaddyAdmin, Files, ProcessSpec } from '#platform/ports.ts';
 import type { CaddyFeature } from '#model/core/generated.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -122,7 +122,9 @@ export function caddyAdminAddress(config: AgentConfig, paths: AgentPaths): strin
   return config.caddy.mode === 'managed' ? `unix:${paths.caddySocket}` : config.caddy.admin;
 }
 
-/** Writes the start configuration of a managed Caddy, which has only the admin socket, and returns the process to start. */
+/**
+ * Writes the start configuration of a managed Caddy, which has only the admin socket, and returns the process to start.
+ */
 export async function managedCaddy(
   config: AgentConfig,
   paths: AgentPaths,

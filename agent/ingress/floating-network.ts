@@ -18,7 +18,8 @@ export const floatingNetwork: FloatingNetwork = {
   // A device answers ARP also behind its firewall.
   async isInUse({ address, device }) {
     if (await isOwnAddress(address)) return true;
-    const neighbour = (verb: string): Promise<string> => runProgram('ip', ['neighbour', verb, 'to', address, 'dev', device]);
+    const neighbour = (verb: string): Promise<string> =>
+      runProgram('ip', ['neighbour', verb, 'to', address, 'dev', device]);
     await neighbour('flush');
     const socket = createSocket('udp4').on('error', () => undefined);
     socket.send('', 9, address, () => socket.close());

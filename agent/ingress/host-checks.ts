@@ -12,7 +12,13 @@ export const hostChecks: HostChecks = {
     new Promise((resolve) => {
       const address = listen.replace(/:\d+$|[[\]]/g, '') || '127.0.0.1';
       const servername = host.replace('*', 'photoncloud-check');
-      const socket = connect({ host: address, port: installPorts.secureRoutes, servername, rejectUnauthorized: false, timeout: timeoutMs });
+      const socket = connect({
+        host: address,
+        port: installPorts.secureRoutes,
+        servername,
+        rejectUnauthorized: false,
+        timeout: timeoutMs,
+      });
       socket.once('secureConnect', () => {
         const presented = socket.getPeerX509Certificate();
         const expiresAtMs = presented?.validToDate.getTime();

@@ -13,7 +13,16 @@ test('the state is that of the last notification, even if an earlier one ends la
   t.after(() => scratch.close());
   const [script, address, device] = [join(scratch.dir, 'steps.sh'), '10.0.0.100', 'eth0'];
   const absent = { command: undefined, controllerPort: undefined, sidecarPort: undefined };
-  const config = { ...absent, address, held: { address, device }, ip: '10.0.0.1', device, peers: [], caddyPort: 80, isDraining: false };
+  const config = {
+    ...absent,
+    address,
+    held: { address, device },
+    ip: '10.0.0.1',
+    device,
+    peers: [],
+    caddyPort: 80,
+    isDraining: false,
+  };
   writeFileSync(script, keepalivedScript(config));
   const notify = (state: string): string[] => [script, 'changed', 'INSTANCE', 'photoncloud', state];
   const state = (): string => readFileSync(join(scratch.dir, 'state'), 'utf8');

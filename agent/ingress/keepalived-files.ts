@@ -25,11 +25,23 @@ export function keepalivedConf(config: KeepalivedConfig, script: string): string
     ...(controllerPort === undefined ? [] : [{ name: 'controller', weight: weights.controller, fall: 10, rise: 10 }]),
     ...(command ? [{ name: 'moves', weight: weights.moves, fall: 1, rise: 1 }] : []),
   ];
-  const block = (head: string, lines: readonly string[]): string[] => [`${head} {`, ...lines.map((line) => `  ${line}`), '}'];
-  // A router lowers the TTL, so no host of another network can pose as a neighbour. Without any peer, keepalived would use multicast.
-  const receivers = peers.length > 0 ? peers.map((peer) => peer.address + (peer.isNeighbour ? ' min_ttl 255' : '')) : ['127.0.0.1'];
+  const block = (head: string, lines: readonly string[]): string[] => [
+    `${head} {`,
+    ...lines.map((line) => `  ${line}`),
+    '}',
+  ];
+  // A router lowers the TTL, so no host of another network can pose as a neighbour. Without any peer, keepalived would
+  // use multicast.
+  const receivers =
+    peers.length > 0 ? peers.map((peer) => peer.address + (peer.isNeighbour ? ' min_ttl 255' : '')) : ['127.0.0.1'];
   return [
-    ...block('global_defs', ['vrrp_version 3', 'vrrp_priority -10', 'max_auto_priority -1', 'script_user root', 'enable_script_security']),
+    ...block('global_defs', [
+      'vrrp_version 3',
+      'vrrp_priority -10',
+      'max_auto_priority -1',
+      'script_user root',
+      'enable_script_security',
+    ]),
     ...checks.flatMap(({ name, ...numbers }) =>
       block(`vrrp_script ${name}`, [
         `script ${run(name)}`,
@@ -62,8 +74,19 @@ export function keepalivedConf(config: KeepalivedConfig, script: string): string
   ].join('\n');
 }
 
-/** Returns the script. In its directory, it keeps keepalived's `state`, and the result of the command as `moved` or `failed`. */
-export function keepalivedScript({ address, caddyPort, command, controllerPort, held, peers, sidecarPort }: KeepalivedConfig): string {
+/**
+ * Returns the script. In its directory, it keeps keepalived's `state`, and the result of the command as `moved` or
+ * `failed`.
+ */
+export function keepalivedScript({
+  address,
+  caddyPort,
+  command,
+  controllerPort,
+  held,
+  peers,
+  sidecarPort,
+}: KeepalivedConfig): string {
   return `cd "\${0%/*}" || exit
 export LC_ALL=C
 peers=(${commandLine(peers.map((peer) => peer.address))})

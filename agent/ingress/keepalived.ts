@@ -1,6 +1,6 @@
 // Observes, starts and stops the keepalived of this node. src/plan/ingress/node/keepalived.ts decides.
-// Guarantees: does nothing on a node without a floating address. keepalived outlives the agent. The address of a killed keepalived is
-// removed before the next start, and with a stop.
+// Guarantees: does nothing on a node without a floating address. keepalived outlives the agent. The address of a killed
+// keepalived is removed before the next start, and with a stop.
 import { PhotonError } from '#model/core/errors.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -56,7 +56,9 @@ export class Keepalived implements Part {
     this.#directory = pathsOf(options.config.data_dir).keepalived;
   }
 
-  /** Returns undefined if the node has neither a floating address nor a keepalived. Until then, a change starts a pass. */
+  /**
+   * Returns undefined if the node has neither a floating address nor a keepalived. Until then, a change starts a pass.
+   */
   async observe(known: Known): Promise<KeepalivedView | undefined> {
     const { clock, config, files } = this.#options;
     if (!known.floating && !known.process) {
@@ -64,7 +66,8 @@ export class Keepalived implements Part {
       return undefined;
     }
     // An agent that starts after the deletion of its node knows that only from the disk.
-    if (known.full || this.#isRefused !== false) this.#isRefused = (await hasJoined(config, files, clock)) === 'invalid';
+    if (known.full || this.#isRefused !== false)
+      this.#isRefused = (await hasJoined(config, files, clock)) === 'invalid';
     this.#last = { known, view: await this.#look(known) };
     this.#timer ??= repeat(clock, lookEveryMs, 'keepalived', () => this.#watch());
     return this.#last.view;
@@ -85,11 +88,16 @@ export class Keepalived implements Part {
     const { files, floatingNetwork, processes } = this.#options;
     const directory = this.#directory;
     await this.#release();
-    if (checksAddress && (await floatingNetwork?.isInUse(config.held))) throw new PhotonError('conflict', `${config.address} is in use`);
+    if (checksAddress && (await floatingNetwork?.isInUse(config.held)))
+      throw new PhotonError('conflict', `${config.address} is in use`);
     // With the pid files of an earlier boot, keepalived may refuse to start.
     await files.remove(directory);
     await this.#write(config);
-    const paths = [`--use-file=${directory}/keepalived.conf`, `--pid=${directory}/main.pid`, `--vrrp_pid=${directory}/vrrp.pid`];
+    const paths = [
+      `--use-file=${directory}/keepalived.conf`,
+      `--pid=${directory}/main.pid`,
+      `--vrrp_pid=${directory}/vrrp.pid`,
+    ];
     await processes.start({
       name: keepalivedProcess,
       command: 'keepalived',
@@ -148,7 +156,9 @@ export class Keepalived implements Part {
         atMs: nowMs,
       };
     }
-    const [state, moved, failed] = await Promise.all(['state', 'moved', 'failed'].map((name) => files.read(`${this.#directory}/${name}`)));
+    const [state, moved, failed] = await Promise.all(
+      ['state', 'moved', 'failed'].map((name) => files.read(`${this.#directory}/${name}`)),
+    );
     const started = startedFor(process);
     return {
       command: config.floating?.command,

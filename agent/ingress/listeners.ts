@@ -1,5 +1,6 @@
-// Caddy reopens its listeners after each change of routes. By default Linux then resets the connections that wait at the old ones; with
-// tcp_migrate_req (Linux 5.14 or newer) it moves them to the new ones. Without it, each change under load loses about one connection.
+// Caddy reopens its listeners after each change of routes. By default Linux then resets the connections that wait at
+// the old ones; with tcp_migrate_req (Linux 5.14 or newer) it moves them to the new ones. Without it, each change under
+// load loses about one connection.
 import { readFile, writeFile } from 'node:fs/promises';
 import type { Log } from '#platform/ports.ts';
 import { migrateFile } from '#model/nodes/node-files.ts';

@@ -12,7 +12,8 @@ const { privateKey, privateKeyPem } = generateKey();
 const leaf = issueForRoute(ca, { host: 'shop.org', publicKey: privateKey, now });
 
 test('a certificate is trusted only if each link of its chain leads to a root', () => {
-  const isTrusted = (chain: string, roots: string): boolean => readRouteCertificate(privateKeyPem + chain, roots).isTrusted;
+  const isTrusted = (chain: string, roots: string): boolean =>
+    readRouteCertificate(privateKeyPem + chain, roots).isTrusted;
   assert.deepEqual(
     [isTrusted(leaf, ca.certPem), isTrusted(leaf + ca.certPem, ''), isTrusted(leaf + other.certPem, other.certPem)],
     [true, false, false],
@@ -20,14 +21,22 @@ test('a certificate is trusted only if each link of its chain leads to a root', 
 });
 
 test('a secret without a key, or with the key of another certificate, is refused without its text', () => {
-  assert.throws(() => readRouteCertificate(leaf, ''), { message: 'it must have a certificate and its unencrypted key, in PEM' });
+  assert.throws(() => readRouteCertificate(leaf, ''), {
+    message: 'it must have a certificate and its unencrypted key, in PEM',
+  });
   assert.throws(() => readRouteCertificate(ca.certPem + privateKeyPem, ''), {
     message: 'its first certificate does not belong to its key',
   });
 });
 
 test('the names of a certificate include those that only Caddy reads as a host', () => {
-  const { certPem } = issueServerCertificate(ca, { name: 'wİki.org', dns: ['*.org', 'mail.orgx'], ips: [], publicKey: privateKey, now });
+  const { certPem } = issueServerCertificate(ca, {
+    name: 'wİki.org',
+    dns: ['*.org', 'mail.orgx'],
+    ips: [],
+    publicKey: privateKey,
+    now,
+  });
   // Turns the second name into a URI with an empty fragment.
   const der = new X509Certificate(certPem).raw.toString('latin1').replace('\x82\tmail.orgx', '\x86\tmail.org#');
   const forged = new X509Certificate(Buffer.from(der, 'latin1')).toString();

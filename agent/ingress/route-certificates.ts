@@ -1,5 +1,6 @@
 // Gets the certificates of routes that no ACME server issues: from a secret, or from the internal CA.
-// Guarantees: a key is in no file, argument or error. Caddy itself has accepted a certificate from a secret before the agent uses it.
+// Guarantees: a key is in no file, argument or error. Caddy itself has accepted a certificate from a secret before the
+// agent uses it.
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { getCACertificates } from 'node:tls';
 import { PhotonError } from '#model/core/errors.ts';
@@ -15,7 +16,9 @@ const largestBytes = 32_768;
 const refused = (why: string): PhotonError => new PhotonError('certificate_invalid', why);
 
 function chainIn(pem: string): X509Certificate[] {
-  return (pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).map((one) => new X509Certificate(one));
+  return (pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).map(
+    (one) => new X509Certificate(one),
+  );
 }
 
 /** Parses and checks a certificate. `pem`: the certificate, its chain and its key. Throws `certificate_invalid`. */
@@ -28,7 +31,8 @@ export function readRouteCertificate(pem: string, rootsPem: string): RouteCertif
     issuer.ca && one.checkIssued(issuer) && one.verify(issuer.publicKey);
   const roots = chainIn([rootsPem, ...getCACertificates()].join(''));
   const end = chain.findIndex((one, at) => !isIssuer(one, chain[at + 1] ?? one));
-  // Caddy also serves a certificate for these other kinds of names. It drops an empty fragment of a URI, and its lower case of İ is i.
+  // Caddy also serves a certificate for these other kinds of names. It drops an empty fragment of a URI, and its lower
+  // case of İ is i.
   const texts = `${leaf.subjectAltName}\n${leaf.subject}`.replaceAll('İ', 'i');
   const names = [...texts.matchAll(/(?:DNS:|URI:|email:|CN=)([^,\s#]+)/g)].map(([, name = '']) => name.toLowerCase());
   return {
@@ -49,12 +53,23 @@ function parse(pem: string) {
 
 const encode = (certificate: RouteCertificate): Buffer => Buffer.from(JSON.stringify(certificate));
 
-/** Returns the value to cache if Caddy accepts it: one unreadable certificate fails its configuration. Throws `certificate_invalid`. */
-export async function checkedCertificate([program = '', ...first]: readonly string[], secret: Buffer, rootsPem: string): Promise<Buffer> {
+/**
+ * Returns the value to cache if Caddy accepts it: one unreadable certificate fails its configuration. Throws
+ * `certificate_invalid`.
+ */
+export async function checkedCertificate(
+  [program = '', ...first]: readonly string[],
+  secret: Buffer,
+  rootsPem: string,
+): Promise<Buffer> {
   const read = readRouteCertificate(secret.toString(), rootsPem);
   const pems = [{ certificate: read.certificate, key: read.key }];
   const input = JSON.stringify({ apps: { tls: { certificates: { load_pem: pems }, disable_ocsp_stapling: true } } });
-  const options = { input, env: { XDG_DATA_HOME: '/dev/null', XDG_CONFIG_HOME: '/dev/null' }, signal: AbortSignal.timeout(60_000) };
+  const options = {
+    input,
+    env: { XDG_DATA_HOME: '/dev/null', XDG_CONFIG_HOME: '/dev/null' },
+    signal: AbortSignal.timeout(60_000),
+  };
   await runProgram(program, [...first, 'validate', '--config', '-'], options).catch((thrown: Error) => {
     throw refused(`Caddy cannot load it: ${thrown.message.split(': ').at(-1)}`);
   });
@@ -70,6 +85,7 @@ export async function issueRouteCertificate(
   const { privateKey, privateKeyPem: key } = generateKey();
   const certificate = await signer.routeCertificate(host, createCsr(privateKey));
   const notAfterMs = new X509Certificate(certificate).validToDate.getTime();
-  if (notAfterMs <= validUntilMs) throw refused('the new certificate expires too soon: a clock is wrong, or the internal CA expires');
+  if (notAfterMs <= validUntilMs)
+    throw refused('the new certificate expires too soon: a clock is wrong, or the internal CA expires');
   return { value: encode({ certificate, key, names: [host], isTrusted: false }), notAfterMs };
 }

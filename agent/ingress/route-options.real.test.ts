@@ -1,7 +1,14 @@
-// The options of routes on real Caddys: Debian's, and a current one. One server here is the app and the service for authentication.
+// The options of routes on real Caddys: Debian's, and a current one. One server here is the app and the service for
+// authentication.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer, type IncomingHttpHeaders, type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http';
+import {
+  createServer,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  type OutgoingHttpHeaders,
+  request,
+} from 'node:http';
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -60,15 +67,21 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
       if (headers.cookie === undefined) return void response.writeHead(302, { location: '/login' }).end('log in');
       return void response.writeHead(200, headers.cookie === 'guest' ? {} : { 'remote-user': headers.cookie }).end();
     }
-    if (url === '/down') return void response.writeHead(503, { 'x-photoncloud-error': 'no_endpoint' }).end('no instance');
+    if (url === '/down')
+      return void response.writeHead(503, { 'x-photoncloud-error': 'no_endpoint' }).end('no instance');
     if (url === '/busy') return void response.writeHead(503).end('busy');
     text(incoming).then(
-      (body) => response.writeHead(200, { 'x-app': 'secret', 'x-frame-options': 'app' }).end(JSON.stringify({ url, headers, body })),
+      (body) =>
+        response
+          .writeHead(200, { 'x-app': 'secret', 'x-frame-options': 'app' })
+          .end(JSON.stringify({ url, headers, body })),
       () => response.destroy(),
     );
   });
   app.on('upgrade', (_request, socket) => {
-    socket.on('error', () => undefined).write('HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n');
+    socket
+      .on('error', () => undefined)
+      .write('HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n');
     socket.pipe(socket);
   });
 
@@ -86,15 +99,29 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
 
   let generation = 0;
   /** Also checks that Caddy returns the server as it was written: otherwise the agent would write it in each pass. */
-  async function serve(options: Partial<TableRoute>[], proxies?: IngressTable['proxies'], accounts?: string): Promise<void> {
+  async function serve(
+    options: Partial<TableRoute>[],
+    proxies?: IngressTable['proxies'],
+    accounts?: string,
+  ): Promise<void> {
     const base = { host: 'shop.example', path: '/', service: 'web', upstream_addr: upstream, created_revision: 1 };
     const routes = options.map((one, at) => ({ id: `r${at}`, ...base, ...one }));
     // The old server may still accept connections after a write, so each one gets its own address.
     const listen = [`127.0.1.${++generation}:${port}`];
-    const table = { revision: 1, listen, routes, ...(proxies && { proxies }), secrets: [secret, { ...secret, name: 'other' }] };
+    const table = {
+      revision: 1,
+      listen,
+      routes,
+      ...(proxies && { proxies }),
+      secrets: [secret, { ...secret, name: 'other' }],
+    };
     const secrets = new Map(accounts === undefined ? [] : [['shop/users', accounts]]);
     const running = { known: true, value: await answered(() => admin.config()) } as const;
-    const server = desiredServer(table, { listen, running, secrets, features: await answered(() => admin.features()) }, []);
+    const server = desiredServer(
+      table,
+      { listen, running, secrets, features: await answered(() => admin.features()) },
+      [],
+    );
     await answered(() => admin.put(caddyServerPath, server).then(() => true));
     const { apps } = (await answered(() => admin.config())) as { apps: { http: { servers: object } } };
     assert.deepEqual(apps.http.servers, { photoncloud: server });
@@ -108,7 +135,13 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
     { body, from }: { body?: string; from?: string } = {},
   ): Promise<Reply> {
     const method = body === undefined ? 'GET' : 'POST';
-    const sent = request({ ...address(from), method, path, agent: false, headers: { host: 'shop.example', ...headers } }).end(body);
+    const sent = request({
+      ...address(from),
+      method,
+      path,
+      agent: false,
+      headers: { host: 'shop.example', ...headers },
+    }).end(body);
     const [response] = (await once(sent, 'response')) as [IncomingMessage];
     return { status: response.statusCode ?? 0, headers: response.headers, body: await text(response) };
   }
@@ -124,8 +157,14 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
     await serve([{ hsts: { max_age_s: 60, include_subdomains: true } }], proxies);
     const sent = { 'x-forwarded-proto': 'https', 'x-forwarded-for': '203.0.113.7' };
     const [proxied, direct] = [await ask('/', sent, { from: proxy }), await ask('/', sent)];
-    assert.partialDeepStrictEqual(seenIn(proxied).headers, { 'x-forwarded-proto': 'https', 'x-forwarded-for': `203.0.113.7, ${proxy}` });
-    assert.partialDeepStrictEqual(seenIn(direct).headers, { 'x-forwarded-proto': 'http', 'x-forwarded-for': '127.0.0.1' });
+    assert.partialDeepStrictEqual(seenIn(proxied).headers, {
+      'x-forwarded-proto': 'https',
+      'x-forwarded-for': `203.0.113.7, ${proxy}`,
+    });
+    assert.partialDeepStrictEqual(seenIn(direct).headers, {
+      'x-forwarded-proto': 'http',
+      'x-forwarded-for': '127.0.0.1',
+    });
     assert.equal(proxied.headers['strict-transport-security'], 'max-age=60; includeSubDomains');
     assert.equal(direct.headers['strict-transport-security'], undefined);
   });
@@ -152,17 +191,23 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
       [proxy, `198.51.100.1, ${proxy}`, 403],
       [proxy, '203.0.113.7, 192.0.2.1', expected.includes('trusted_proxies_strict') ? 200 : 403],
     ];
-    for (const [from, chain, status] of cases) assert.equal(await statusOf(from, chain), status, `${String(chain)} from ${from}`);
+    for (const [from, chain, status] of cases)
+      assert.equal(await statusOf(from, chain), status, `${String(chain)} from ${from}`);
   });
 
   test('the PROXY protocol counts only from a trusted proxy, and a Caddy without it still serves the routes', async () => {
     await serve([{ allow: ['203.0.113.7', '127.0.0.2'] }], { ...proxies, proxy_protocol: true });
     const statusFrom = async (from: string): Promise<string | undefined> => {
       const socket = connect(address(from));
-      socket.write('PROXY TCP4 203.0.113.7 127.0.0.1 1234 80\r\nGET / HTTP/1.1\r\nhost: shop.example\r\nconnection: close\r\n\r\n');
+      socket.write(
+        'PROXY TCP4 203.0.113.7 127.0.0.1 1234 80\r\nGET / HTTP/1.1\r\nhost: shop.example\r\nconnection: close\r\n\r\n',
+      );
       return (await text(socket)).split(' ')[1];
     };
-    assert.deepEqual([await statusFrom(proxy), await statusFrom('127.0.0.1')], expected.length > 0 ? ['200', '403'] : ['400', '400']);
+    assert.deepEqual(
+      [await statusFrom(proxy), await statusFrom('127.0.0.1')],
+      expected.length > 0 ? ['200', '403'] : ['400', '400'],
+    );
     assert.equal((await ask('/', {}, { from: '127.0.0.2' })).status, 200);
   });
 
@@ -188,10 +233,23 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
   });
 
   test('headers are set and removed in both directions, whatever the client sends', async () => {
-    await serve([{ request_headers: { 'x-tenant': 'a', Cookie: '' }, response_headers: { 'X-Frame-Options': 'DENY', 'x-app': '' } }]);
-    const reply = await ask('/', { 'x-tenant': 'b', connection: 'x-tenant', cookie: 'c', 'x-photoncloud-sticky': 'cookie' });
+    await serve([
+      {
+        request_headers: { 'x-tenant': 'a', Cookie: '' },
+        response_headers: { 'X-Frame-Options': 'DENY', 'x-app': '' },
+      },
+    ]);
+    const reply = await ask('/', {
+      'x-tenant': 'b',
+      connection: 'x-tenant',
+      cookie: 'c',
+      'x-photoncloud-sticky': 'cookie',
+    });
     const { headers } = seenIn(reply);
-    assert.deepEqual([headers['x-tenant'], headers.cookie, headers['x-photoncloud-sticky']], ['a', undefined, undefined]);
+    assert.deepEqual(
+      [headers['x-tenant'], headers.cookie, headers['x-photoncloud-sticky']],
+      ['a', undefined, undefined],
+    );
     assert.deepEqual([reply.headers['x-frame-options'], reply.headers['x-app']], ['DENY', undefined]);
   });
 
@@ -218,8 +276,15 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
   test('basic_auth admits only the right password, also while the agent lacks the secret after its restart', async () => {
     for (const accounts of [`# people\r\nalice:${hash}\r\n\r\n`, undefined]) {
       await serve([{ path: '/admin', ...users }, {}], undefined, accounts);
-      assert.partialDeepStrictEqual(await ask('/admin'), { status: 401, headers: { 'www-authenticate': 'Basic realm="restricted"' } });
-      const replies = [await ask('/admin', as('alice:wonderland')), await ask('/admin', as('alice:wrong')), await ask('/admin;x')];
+      assert.partialDeepStrictEqual(await ask('/admin'), {
+        status: 401,
+        headers: { 'www-authenticate': 'Basic realm="restricted"' },
+      });
+      const replies = [
+        await ask('/admin', as('alice:wonderland')),
+        await ask('/admin', as('alice:wrong')),
+        await ask('/admin;x'),
+      ];
       assert.deepEqual(
         replies.map(({ status }) => status),
         [200, 401, 400],
@@ -231,7 +296,14 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
 
   test('accounts with a placeholder or a fault close their route, and no other', async () => {
     const many = Array.from({ length: 101 }, (_, at) => `user${at}:${hash}`).join('\n');
-    const faults = [`{env.HOME}:${hash}`, 'bob:{env.HOME}', 'bob:wonderland', `alice:${hash}`, `bob:${hash.replace('$04', '$15')}`, many];
+    const faults = [
+      `{env.HOME}:${hash}`,
+      'bob:{env.HOME}',
+      'bob:wonderland',
+      `alice:${hash}`,
+      `bob:${hash.replace('$04', '$15')}`,
+      many,
+    ];
     for (const accounts of ['', ...faults.map((line) => `alice:${hash}\n${line}`)]) {
       await serve([{ path: '/admin', ...users }, {}], undefined, accounts);
       assert.deepEqual([(await ask('/admin', as('alice:wonderland'))).status, (await ask('/')).status], [503, 200]);
@@ -242,16 +314,25 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
 
   test('with forward_auth, the service decides, and only it names the user', async () => {
     await serve([{ forward_auth: auth, auth_addr: upstream }]);
-    assert.partialDeepStrictEqual(await ask('/a?b', { 'x-forwarded-uri': '/public' }, { body: 'x' }), { status: 302, body: 'log in' });
+    assert.partialDeepStrictEqual(await ask('/a?b', { 'x-forwarded-uri': '/public' }, { body: 'x' }), {
+      status: 302,
+      body: 'log in',
+    });
     const { headers, method, url } = questions.at(-1) ?? assert.fail();
-    assert.deepEqual([method, url, headers['x-forwarded-method'], headers['x-forwarded-uri']], ['GET', '/verify', 'POST', '/a?b']);
+    assert.deepEqual(
+      [method, url, headers['x-forwarded-method'], headers['x-forwarded-uri']],
+      ['GET', '/verify', 'POST', '/a?b'],
+    );
     const forged = { 'remote-user': 'admin', remote_user: 'admin', connection: 'remote-user' };
     for (const [cookie, user] of [
       ['alice', 'alice'],
       ['guest', undefined],
     ]) {
       const seen = seenIn(await ask('/a?b', { cookie, ...forged }, { body: 'order' }));
-      assert.deepEqual([seen.url, seen.body, seen.headers['remote-user'], seen.headers['remote_user']], ['/a?b', 'order', user, undefined]);
+      assert.deepEqual(
+        [seen.url, seen.body, seen.headers['remote-user'], seen.headers['remote_user']],
+        ['/a?b', 'order', user, undefined],
+      );
     }
     assert.equal(seenIn(await ask('/', { cookie: 'guest', 'remote-user': 'admin' })).headers['remote-user'], undefined);
     (await upgrade({ cookie: 'alice' })).destroy();
@@ -262,7 +343,10 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
       { path: '/a', forward_auth: auth },
       { forward_auth: auth, auth_addr: '127.0.0.1:1' },
     ]);
-    assert.deepEqual([(await ask('/a', { cookie: 'alice' })).status, (await ask('/', { cookie: 'alice' })).status], [503, 502]);
+    assert.deepEqual(
+      [(await ask('/a', { cookie: 'alice' })).status, (await ask('/', { cookie: 'alice' })).status],
+      [503, 502],
+    );
   });
 
   test('no spelling of a protected path reaches the app through its open route', async () => {
@@ -296,7 +380,14 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
       response_headers: { 'x-text': value },
       unavailable_page: value,
     });
-    await serve(hostile.map((value, at) => ({ host: `h${at}.example`, ...texts(value), forward_auth: auth, auth_addr: upstream })));
+    await serve(
+      hostile.map((value, at) => ({
+        host: `h${at}.example`,
+        ...texts(value),
+        forward_auth: auth,
+        auth_addr: upstream,
+      })),
+    );
     for (const [at, value] of hostile.entries()) {
       const headers = { host: `h${at}.example`, cookie: value };
       const path = `/?${value.replaceAll(' ', '')}`;
@@ -314,8 +405,17 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
     secrets = new Map<string, string>(),
   ): Promise<void> {
     const base = { host: 'shop.example', path: '/', service: 'web', upstream_addr: upstream, created_revision: 1 };
-    const table = { revision: 1, listen: [], routes: options.map((one, at) => ({ id: `r${at}`, ...base, ...one })), ...https };
-    const { routes } = desiredServer(table, { listen: [':443'], files: { certificates: '/none', acmeRoots: '/none' }, secrets }, []);
+    const table = {
+      revision: 1,
+      listen: [],
+      routes: options.map((one, at) => ({ id: `r${at}`, ...base, ...one })),
+      ...https,
+    };
+    const { routes } = desiredServer(
+      table,
+      { listen: [':443'], files: { certificates: '/none', acmeRoots: '/none' }, secrets },
+      [],
+    );
     const server = {
       listen: [`127.0.1.${++generation}:${port}`],
       automatic_https: { disable: true },
@@ -326,13 +426,19 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
   }
 
   test('HTTP gets a 503 until the certificate of its own host is loaded, and then the redirect', async () => {
-    const internal = ['*.wiki.example', 'has.wiki.example', 'lacks.example'].map((host) => ({ host, tls: 'internal' as const }));
+    const internal = ['*.wiki.example', 'has.wiki.example', 'lacks.example'].map((host) => ({
+      host,
+      tls: 'internal' as const,
+    }));
     const hosts = [...internal, { host: 'acme.wiki.example', tls: 'acme' as const }];
-    const secrets = new Map([['_cluster/tls:has.wiki.example', JSON.stringify({ certificate: 'CERT', key: 'KEY', names: [] })]]);
+    const secrets = new Map([
+      ['_cluster/tls:has.wiki.example', JSON.stringify({ certificate: 'CERT', key: 'KEY', names: [] })],
+    ]);
     const routes = [...hosts, { host: 'off.wiki.example' }].map(({ host }) => ({ host }));
     await serveAsSecure(routes, { https: { hosts, peers: [] } }, secrets);
     const expected = { 'a.wiki': 503, lacks: 503, 'has.wiki': 308, 'acme.wiki': 200, 'off.wiki': 200 };
-    for (const [name, status] of Object.entries(expected)) assert.equal((await ask('/', { host: `${name}.example` })).status, status, name);
+    for (const [name, status] of Object.entries(expected))
+      assert.equal((await ask('/', { host: `${name}.example` })).status, status, name);
   });
 
   test('a route to gRPC carries a stream in both directions, and its trailers', async (t) => {
@@ -346,7 +452,12 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
     await serveAsSecure([{ grpc: true, upstream_addr: `127.0.0.1:${(echo.address() as AddressInfo).port}` }], {});
     const client = connectHttp2(`http://${address().host}:${port}`).on('error', () => undefined);
     t.after(() => client.destroy());
-    const call = client.request({ ':method': 'POST', ':authority': 'shop.example', 'content-type': 'application/grpc', te: 'trailers' });
+    const call = client.request({
+      ':method': 'POST',
+      ':authority': 'shop.example',
+      'content-type': 'application/grpc',
+      te: 'trailers',
+    });
     call.write('ping');
     assert.partialDeepStrictEqual(await once(call, 'response'), [{ ':status': 200 }]);
     assert.equal(String(await once(call, 'data')), 'ping');
@@ -359,7 +470,9 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
       agent: false,
       headers: { host: 'shop.example', connection: 'upgrade', upgrade: 'websocket', ...headers },
     });
-    const refused = once(sent, 'response').then(([response]) => assert.fail(`status ${(response as IncomingMessage).statusCode}`));
+    const refused = once(sent, 'response').then(([response]) =>
+      assert.fail(`status ${(response as IncomingMessage).statusCode}`),
+    );
     const [, socket] = (await Promise.race([once(sent.end(), 'upgrade'), refused])) as [unknown, Socket];
     return socket.on('error', () => undefined);
   }
@@ -370,7 +483,9 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
     const socket = await upgrade();
     // Caddy has stopped the old handlers when it answers the write.
     await serve([own, { host: 'other.example' }]);
-    const received = new Promise((resolve) => socket.once('data', (data) => resolve(String(data))).once('close', resolve));
+    const received = new Promise((resolve) =>
+      socket.once('data', (data) => resolve(String(data))).once('close', resolve),
+    );
     socket.write('ping');
     assert.equal((await received) === 'ping', expected.includes('stream_close_delay'));
     socket.destroy();

@@ -14,7 +14,11 @@ const route = (id: string, host: string, path = '/') => ({
 });
 
 async function applied(bed: Bed, revision: number): Promise<void> {
-  await bed.clock.until(async () => (await bed.node()).ingress_revision === revision, 60_000, `table ${revision} to be applied`);
+  await bed.clock.until(
+    async () => (await bed.node()).ingress_revision === revision,
+    60_000,
+    `table ${revision} to be applied`,
+  );
 }
 
 function server(bed: Bed): { routes: { '@id': string }[] } | undefined {
@@ -49,7 +53,11 @@ test('after a restart of Caddy, the agent writes all routes again', () =>
     await bed.table([route('a', 'a.example')]);
     await applied(bed, 1);
     bed.host.processes.crash('caddy', 1);
-    await bed.clock.until(() => server(bed)?.routes.length === 2 && bed.host.caddy.writes === 2, 30_000, 'the routes to be back');
+    await bed.clock.until(
+      () => server(bed)?.routes.length === 2 && bed.host.caddy.writes === 2,
+      30_000,
+      'the routes to be back',
+    );
     bed.host.caddy.restartEmpty();
     await bed.clock.until(() => server(bed)?.routes.length === 2, 60_000, 'the routes to be back');
   }));
@@ -126,7 +134,9 @@ test('an unreachable Caddy is a condition, and the route table is not reported a
 test("without a saved route table, an agent keeps Caddy's routes while the table in the store is invalid", () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
-    const external = { caddy: { mode: 'external' as const, command: [], user: 'caddy', admin: 'http://x', listen: [':80'] } };
+    const external = {
+      caddy: { mode: 'external' as const, command: [], user: 'caddy', admin: 'http://x', listen: [':80'] },
+    };
     bed.host.caddy.process = undefined;
     const first = bed.run('node-1', external);
     await bed.table([route('a', 'a.example')]);
@@ -136,7 +146,11 @@ test("without a saved route table, an agent keeps Caddy's routes while the table
     await bed.hand.transact([], [{ type: 'put', key, value: 'not JSON' }]);
     bed.host.files.remove('/data/node-1/state/desired.json');
     bed.run('node-1', external);
-    await bed.clock.until(async () => (await bed.node()).conditions?.some((one) => one.key === key) === true, 60_000, 'the condition');
+    await bed.clock.until(
+      async () => (await bed.node()).conditions?.some((one) => one.key === key) === true,
+      60_000,
+      'the condition',
+    );
     await bed.clock.advance(60_000);
     assert.equal(server(bed)?.routes.length, 2);
     await bed.delete(key);
@@ -154,7 +168,10 @@ test('a route moves to another port once the sidecar serves it, or after a time 
       await bed.table([to(ports.at(-1) ?? 0)], revision);
       const { app: _app, run: _run, ...rest } = assignmentOf('ingress-n', { service: 'ingress', managed: false });
       const upstreams = ports.map((bind) => ({ service: `s-${bind}`, bind }));
-      await bed.put(keyOf(cluster, 'assignment', 'node-1', 'ingress', 'ingress-n'), { ...rest, mesh: { mode: 'agent', upstreams } });
+      await bed.put(keyOf(cluster, 'assignment', 'node-1', 'ingress', 'ingress-n'), {
+        ...rest,
+        mesh: { mode: 'agent', upstreams },
+      });
     };
     await lead(1, 20_005);
     await applied(bed, 1);

@@ -1,11 +1,18 @@
 // Reports the certificate that Caddy presents for each host, and why a host has none.
-// Guarantees: an expiry comes from a handshake. What cannot be observed stays as it was reported, and an unchanged report is not written.
+// Guarantees: an expiry comes from a handshake. What cannot be observed stays as it was reported, and an unchanged
+// report is not written.
 import { isIp, isLoopback } from '#model/core/address.ts';
 import type { TlsReport } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { timestamp } from '#model/core/time.ts';
 import { caddyAddressesOf } from '#model/ingress/routes.ts';
-import { checkAgainInMs, type HostReport, orderResults, shortProblem, tlsReport } from '#plan/ingress/node/tls-report.ts';
+import {
+  checkAgainInMs,
+  type HostReport,
+  orderResults,
+  shortProblem,
+  tlsReport,
+} from '#plan/ingress/node/tls-report.ts';
 import { secureAddress } from '#plan/ingress/node/https.ts';
 import { certificateProblem } from '#plan/ingress/node/route-secrets.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
@@ -16,7 +23,9 @@ import type { Part, PassResult } from '#agent/core/part.ts';
 import { OwnReport, type OwnReportOptions } from '#agent/core/own-report.ts';
 import { caddyProcess } from './caddy.ts';
 
-interface TlsReportsOptions extends OwnReportOptions, Pick<AgentInterfaces, 'addresses' | 'clock' | 'log' | 'processes' | 'random'> {
+interface TlsReportsOptions
+  extends OwnReportOptions,
+    Pick<AgentInterfaces, 'addresses' | 'clock' | 'log' | 'processes' | 'random'> {
   hosts: HostChecks;
 }
 
@@ -91,7 +100,11 @@ export class TlsReports implements Part {
     const { host } = last;
     const seen = await this.#options.hosts.certificate(listen, host);
     const [expiresAt, issuer] =
-      seen === undefined ? [last.expires_at, last.issuer] : seen === 'none' ? [] : [timestamp(seen.expiresAtMs), seen.issuer];
+      seen === undefined
+        ? [last.expires_at, last.issuer]
+        : seen === 'none'
+          ? []
+          : [timestamp(seen.expiresAtMs), seen.issuer];
     // The line about the success may have left the end of the log.
     const isRenewed = isOrdered && failure === last.problem && (expiresAt ?? '') > (last.expires_at ?? '');
     const problem = isRenewed ? undefined : failure;
@@ -109,7 +122,9 @@ export class TlsReports implements Part {
     const { addresses, hosts } = this.#options;
     const found = await hosts.addresses(host);
     if (found?.includes(this.#snapshot?.caddy.table?.floating?.address ?? '')) return undefined;
-    const isHere = await Promise.all((found ?? []).filter((address) => !isLoopback(address)).map((address) => addresses.has(address)));
+    const isHere = await Promise.all(
+      (found ?? []).filter((address) => !isLoopback(address)).map((address) => addresses.has(address)),
+    );
     return isHere.includes(true) ? undefined : found?.filter(isIp).sort().slice(0, 8);
   }
 }

@@ -20,7 +20,10 @@ test('Caddy runs as a user of its own, with its previous files and a port below 
   const dataDir = await ownDirectory('run', 'caddy');
   chmodSync(dataDir, 0o700);
   const [paths, log] = [pathsOf(dataDir), new TestLog()];
-  const config = configOf('node-1', { data_dir: dataDir, caddy: { ...configOf('node-1').caddy, user: `${uid}:${uid}` } });
+  const config = configOf('node-1', {
+    data_dir: dataDir,
+    caddy: { ...configOf('node-1').caddy, user: `${uid}:${uid}` },
+  });
   const files = new StateFiles(diskFiles, log, Date.now);
   const starter = new LocalStarter({ dataDir, files });
   t.after(async () => {

@@ -1,6 +1,6 @@
 // Gives a managed Caddy a user of its own, if the agent runs as root: Caddy reads requests from the network.
-// Guarantees: Caddy's files belong to its user before each start. If that user can't run the program or reach the files, Caddy runs as the
-// agent's user, as it did before.
+// Guarantees: Caddy's files belong to its user before each start. If that user can't run the program or reach the
+// files, Caddy runs as the agent's user, as it did before.
 import { asPhotonError } from '#model/core/errors.ts';
 import type { Log } from '#platform/ports.ts';
 import { makeDirectory } from '#platform/system/files.ts';
@@ -13,7 +13,10 @@ export async function findCaddyUid({ caddy }: AgentConfig): Promise<number | und
 }
 
 /** Prepares the next start of Caddy, which must not run. Undefined: it runs as the agent's user. */
-export async function prepareCaddyUser({ caddy, data_dir: dataDir }: AgentConfig, log: Log): Promise<UserIds | undefined> {
+export async function prepareCaddyUser(
+  { caddy, data_dir: dataDir }: AgentConfig,
+  log: Log,
+): Promise<UserIds | undefined> {
   const directory = pathsOf(dataDir).caddy;
   const [program = ''] = caddy.command;
   try {
@@ -22,7 +25,15 @@ export async function prepareCaddyUser({ caddy, data_dir: dataDir }: AgentConfig
     makeDirectory(directory);
     await letOthersEnter(dataDir);
     await runChecked('chown', ['-R', '-h', `${user.uid}:${user.gid}`, directory]);
-    await runChecked('setpriv', [...asUser(user), '/bin/sh', '-c', 'cd "$1" && command -v "$2" >/dev/null', 'sh', directory, program]);
+    await runChecked('setpriv', [
+      ...asUser(user),
+      '/bin/sh',
+      '-c',
+      'cd "$1" && command -v "$2" >/dev/null',
+      'sh',
+      directory,
+      program,
+    ]);
     return user;
   } catch (thrown) {
     log.warn(

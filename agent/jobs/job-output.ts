@@ -1,7 +1,7 @@
 // Saves the last output of tasks in the store, so that operators can read it without access to the node.
-// Guarantees: while a task runs, at most one write in five seconds, fewer with much output, and only for new output. After the task has
-// ended, its last lines are saved before it is reported as gone. An earlier attempt never overwrites a later one. If the output can't be
-// saved within 30 s, the agent logs a warning and the task ends without it.
+// Guarantees: while a task runs, at most one write in five seconds, fewer with much output, and only for new output.
+// After the task has ended, its last lines are saved before it is reported as gone. An earlier attempt never overwrites
+// a later one. If the output can't be saved within 30 s, the agent logs a warning and the task ends without it.
 import { contain } from '#platform/exceptions.ts';
 import type { Guard, NodePorts, Output, Timer } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -90,7 +90,14 @@ export class TaskOutputs implements Part {
       if (justEnded) this.#again(known, 0);
       return;
     }
-    const common = { kept: false, text: undefined, modRevision: undefined, triedSinceMs: undefined, timer: undefined, busy: false };
+    const common = {
+      kept: false,
+      text: undefined,
+      modRevision: undefined,
+      triedSinceMs: undefined,
+      timer: undefined,
+      busy: false,
+    };
     const followed: Followed = { ...common, name, assignment, unit, ended };
     this.#followed.set(name, followed);
     this.#again(followed, ended ? 0 : everyMs);
@@ -172,12 +179,18 @@ export class TaskOutputs implements Part {
       ...(cut && { cut }),
       written_at: timestamp(clock.now()),
     };
-    const outcome = await commitOne(store, { writes: [{ key, value: encodeRecord(record), expect: followed.modRevision }] }, fence);
+    const outcome = await commitOne(
+      store,
+      { writes: [{ key, value: encodeRecord(record), expect: followed.modRevision }] },
+      fence,
+    );
     if (outcome.status === 'done') {
       Object.assign(followed, { modRevision: outcome.revision, text });
       return undefined;
     }
     followed.modRevision = undefined;
-    return outcome.status === 'failed' ? outcome.error.explain() : 'another program changed the record at the same time';
+    return outcome.status === 'failed'
+      ? outcome.error.explain()
+      : 'another program changed the record at the same time';
   }
 }

@@ -6,7 +6,11 @@ import { exchange } from '#platform/net/http-request.ts';
 import { infoLine } from '#agent/core/metrics.ts';
 
 /** Compares cluster and node in the answer, because another agent or program may use this port. */
-export async function runsAlready({ health, cluster, node }: Pick<AgentConfig, 'health' | 'cluster' | 'node'>): Promise<boolean> {
+export async function runsAlready({
+  health,
+  cluster,
+  node,
+}: Pick<AgentConfig, 'health' | 'cluster' | 'node'>): Promise<boolean> {
   const { host, port } = parseListen(health.listen);
   if (port === 0) return false;
   const request = { host: isUnspecified(host) ? '127.0.0.1' : host, port, path: '/metrics' };

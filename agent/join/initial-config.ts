@@ -1,4 +1,5 @@
-// Creates the configuration file of a machine that joins without one, from the cluster's addresses and the programs found on the machine.
+// Creates the configuration file of a machine that joins without one, from the cluster's addresses and the programs
+// found on the machine.
 import { realpath, stat } from 'node:fs/promises';
 import { stringify } from 'smol-toml';
 import { hasDocker } from '#platform/system/docker-presence.ts';
@@ -26,7 +27,9 @@ export interface FoundParts {
 const [dockerSocket, podmanSocket] = [containerEngines.docker.socket, containerEngines.podman.socket];
 
 export async function findParts(): Promise<FoundParts> {
-  const [docker, podman] = await Promise.all([dockerSocket, podmanSocket].map((path) => stat(path).catch(() => undefined)));
+  const [docker, podman] = await Promise.all(
+    [dockerSocket, podmanSocket].map((path) => stat(path).catch(() => undefined)),
+  );
   const isDocker = await hasDocker();
   return {
     dockerSocket: isDocker && docker?.isSocket() ? dockerSocket : undefined,
@@ -58,7 +61,8 @@ export interface FirstConfig {
 
 export function firstConfig({ dataDir, nodeId, cluster, apis }: FirstConfig, found: FoundParts): string {
   const { cluster_id, environment, endpoints, controllers } = cluster;
-  const section = (name: string, comment: string, fields: object): string => `${comment}\n[${name}]\n${stringify(fields)}`;
+  const section = (name: string, comment: string, fields: object): string =>
+    `${comment}\n[${name}]\n${stringify(fields)}`;
   const pool = (found.networkPool ?? networkPools[0]) === networkPools[0] ? {} : { network_pool: found.networkPool };
   const socket = found.hasPodman ? podmanSocket : found.dockerSocket;
   const api = [...new Set([...apis, ...controllers])];
@@ -68,8 +72,14 @@ export function firstConfig({ dataDir, nodeId, cluster, apis }: FirstConfig, fou
     section('node', '# Each node needs its own id.', { node_id: nodeId }),
     section('controller', '# Controllers that sign certificates.', { api }),
     socket === undefined
-      ? section('docker', `# ${dockerSocket} was not found. The driver process works without Docker.`, { enabled: false })
-      : section('docker', `# ${socket} was found.`, { enabled: true, ...(found.hasPodman && { engine: 'podman' }), ...pool }),
+      ? section('docker', `# ${dockerSocket} was not found. The driver process works without Docker.`, {
+          enabled: false,
+        })
+      : section('docker', `# ${socket} was found.`, {
+          enabled: true,
+          ...(found.hasPodman && { engine: 'podman' }),
+          ...pool,
+        }),
     found.meshAgent === undefined
       ? section(
           'mesh',

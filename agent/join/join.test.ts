@@ -44,7 +44,12 @@ let answers: ((request: JoinRequest) => Answer)[] = [];
 let known: Answer = [200, { endpoints: ['http://10.0.0.1:2379'] }];
 
 const key = generateKey();
-const { certPem } = issueServerCertificate(authorities.issuing, { dns: [], ips: ['127.0.0.1'], publicKey: key.privateKey, now });
+const { certPem } = issueServerCertificate(authorities.issuing, {
+  dns: [],
+  ips: ['127.0.0.1'],
+  publicKey: key.privateKey,
+  now,
+});
 const chain = certPem + authorities.issuing.certPem + authorities.root.certPem;
 const server = createServer({ key: key.privateKeyPem, cert: chain }, (request, response) => {
   let body = '';
@@ -79,9 +84,22 @@ beforeEach(() => {
 
 function joined({ csr_pem, node_id: name = 'host-1' }: JoinRequest): Answer {
   const { publicKey } = readCsr(csr_pem);
-  const leaf = issueLeaf(authorities.issuing, { identity: { clusterId: 'demo', kind: 'node', name }, publicKey, now: Date.now() });
-  const certificate = { cert_pem: leaf.certPem, chain_pem: authorities.issuing.certPem, bundle_pem: authorities.root.certPem };
-  const cluster = { cluster_id: 'demo', environment: 'prod', endpoints: ['http://10.0.0.1:2379'], controllers: ['https://10.0.0.2:8443'] };
+  const leaf = issueLeaf(authorities.issuing, {
+    identity: { clusterId: 'demo', kind: 'node', name },
+    publicKey,
+    now: Date.now(),
+  });
+  const certificate = {
+    cert_pem: leaf.certPem,
+    chain_pem: authorities.issuing.certPem,
+    bundle_pem: authorities.root.certPem,
+  };
+  const cluster = {
+    cluster_id: 'demo',
+    environment: 'prod',
+    endpoints: ['http://10.0.0.1:2379'],
+    controllers: ['https://10.0.0.2:8443'],
+  };
   return [200, { node_id: name, ...certificate, ...cluster }];
 }
 
@@ -129,16 +147,28 @@ test('a machine joins with the facts that it detects; the same command, run agai
   assert.deepEqual(request, { token: 'id.secret', machine_id: 'm1', hostname: 'host-1', ip: '127.0.0.1', capacity });
   assert.match(csr_pem, /CERTIFICATE REQUEST/);
   assert.match(said, /joined, as host-1 of the cluster demo/);
-  assert.deepEqual({ ...config.cluster }, { cluster_id: 'demo', environment: 'prod', endpoints: ['http://10.0.0.1:2379'] });
+  assert.deepEqual(
+    { ...config.cluster },
+    { cluster_id: 'demo', environment: 'prod', endpoints: ['http://10.0.0.1:2379'] },
+  );
   assert.deepEqual(config.controller?.api, [api, 'https://10.0.0.2:8443']);
-  assert.deepEqual([config.node.node_id, config.docker.enabled, config.mesh.command], ['host-1', false, ['/opt/mesh-agent']]);
+  assert.deepEqual(
+    [config.node.node_id, config.docker.enabled, config.mesh.command],
+    ['host-1', false, ['/opt/mesh-agent']],
+  );
   assert.deepEqual([config.caddy.mode, config.caddy.command], ['managed', ['/usr/bin/caddy']]);
 
   const identity = join(directory, 'new/identity');
   const names = await readdir(identity);
-  assert.equal(names.length, 3, 'one certificate, the bundle and its copy; the key that it joined with is in its place');
+  assert.equal(
+    names.length,
+    3,
+    'one certificate, the bundle and its copy; the key that it joined with is in its place',
+  );
   const own = join(identity, names.find((name) => name.length === 64) ?? '');
-  const modes = [fileOf('new'), identity, own, join(own, 'key.pem')].map(async (path) => ((await stat(path)).mode & 0o777).toString(8));
+  const modes = [fileOf('new'), identity, own, join(own, 'key.pem')].map(async (path) =>
+    ((await stat(path)).mode & 0o777).toString(8),
+  );
   assert.deepEqual(await Promise.all(modes), ['600', '700', '700', '600']);
 
   assert.match((await run('new', { token: 'used.up' })).said, /has joined already, as host-1/);
@@ -160,7 +190,10 @@ test('a refused machine joins again with a new token, and keeps its certificate 
     assert.deepEqual(await names(), first);
     assert.match((await run('deleted', { token: undefined })).said, /has joined already/);
     answers = [joined];
-    assert.match((await run('deleted', { token: 'new.one' })).said, /this machine has joined, as host-1 of the cluster demo$/);
+    assert.match(
+      (await run('deleted', { token: 'new.one' })).said,
+      /this machine has joined, as host-1 of the cluster demo$/,
+    );
   } finally {
     known = [200, { endpoints: ['http://10.0.0.1:2379'] }];
   }
@@ -181,7 +214,10 @@ test('a controller with another root receives nothing, and the error names both 
 
 test('after a lost answer, the machine asks again with the same key, also in the next run', async () => {
   answers = [() => 'lost', () => [401, { message: 'denied', request_id: 'r1' }]];
-  await assert.rejects(run('lost'), explains(/answered 401: denied \(request r1\)\. The token may be used, expired or revoked/));
+  await assert.rejects(
+    run('lost'),
+    explains(/answered 401: denied \(request r1\)\. The token may be used, expired or revoked/),
+  );
   answers = [joined];
   await run('lost');
   assert.equal(new Set(keysOf(asked)).size, 1);
@@ -196,11 +232,16 @@ test('without a token, the machine prints how to approve it, and waits for the o
   assert.equal(asked.length, 2);
   assert.equal('token' in (asked[0] ?? {}), false);
   answers = [() => [403, { message: 'refused' }]];
-  await assert.rejects(run('rejected', { token: undefined }), explains(/answered 403: refused\. If photoncloud-ctl node list --pending/));
+  await assert.rejects(
+    run('rejected', { token: undefined }),
+    explains(/answered 403: refused\. If photoncloud-ctl node list --pending/),
+  );
 });
 
 test("a node id in use is reported with the controller's error and advice", async () => {
-  answers = [() => [409, { code: 'identity_taken', message: 'a node host-1 lives', next: 'Give --node-id another name' }]];
+  answers = [
+    () => [409, { code: 'identity_taken', message: 'a node host-1 lives', next: 'Give --node-id another name' }],
+  ];
   await assert.rejects(run('taken'), (error: PhotonError) => {
     assert.deepEqual([error.code, error.exitCode, error.next], ['identity_taken', 4, 'Give --node-id another name']);
     return true;
@@ -230,10 +271,20 @@ test('an existing configuration is not changed: join only fetches the identity o
 
 test('options that contradict the existing configuration are refused before anything is sent', async () => {
   await writeFile(fileOf('astray'), existing('astray', 'other'));
-  await assert.rejects(run('astray'), explains(/astray\.toml: \$\.cluster\.cluster_id is other, but the root CA is of demo/));
+  await assert.rejects(
+    run('astray'),
+    explains(/astray\.toml: \$\.cluster\.cluster_id is other, but the root CA is of demo/),
+  );
   await writeFile(fileOf('flags'), existing('flags'));
-  await assert.rejects(run('flags', { nodeId: 'node-8' }), explains(/flags\.toml: --node-id is node-8, but \$\.node\.node_id is node-7/));
-  await diskFiles.write(join(directory, 'previous/state/identity.json'), '{"agent_uid":"u","cluster_id":"demo","node_id":"node-3"}', 0o600);
+  await assert.rejects(
+    run('flags', { nodeId: 'node-8' }),
+    explains(/flags\.toml: --node-id is node-8, but \$\.node\.node_id is node-7/),
+  );
+  await diskFiles.write(
+    join(directory, 'previous/state/identity.json'),
+    '{"agent_uid":"u","cluster_id":"demo","node_id":"node-3"}',
+    0o600,
+  );
   await assert.rejects(
     run('previous', { nodeId: 'node-4' }),
     explains(/data_dir belongs to node node-3 of cluster demo; this is node node-4/),

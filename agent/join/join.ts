@@ -1,7 +1,8 @@
 // photoncloud-agent join: gives this machine an identity, and a configuration if it has none.
-// Guarantees: sends nothing to a server that does not present the expected root. Keeps an existing configuration, and refuses contradicting
-// flags before it sends or writes anything. The key never leaves this machine. After an interruption the same command continues; on a
-// machine that has joined, it does nothing. If the controllers refuse the machine's certificate, it joins again with a new token.
+// Guarantees: sends nothing to a server that does not present the expected root. Keeps an existing configuration, and
+// refuses contradicting flags before it sends or writes anything. The key never leaves this machine. After an
+// interruption the same command continues; on a machine that has joined, it does nothing. If the controllers refuse the
+// machine's certificate, it joins again with a new token.
 import type { Clock, Files, Random } from '#platform/ports.ts';
 import { normalizedIp } from '#model/core/address.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -48,14 +49,20 @@ export interface JoinInterfaces {
   random: Random;
   facts: MachineFacts;
   findParts: () => Promise<FoundParts>;
-  /** The address at which other machines reach this one. `towardsController`: the local address of the connection to the controller. */
+  /**
+   * The address at which other machines reach this one. `towardsController`: the local address of the connection to the
+   * controller.
+   */
   outwardAddress: (towardsController: string | undefined) => Promise<string | undefined>;
   /** Throws `unsupported` if this machine cannot be part of a WireGuard mesh in this range. */
   checkWireguard: (range: string) => Promise<void>;
   say: (text: string) => void;
 }
 
-/** If no controller answers for this long, `join` fails. Controllers accept a repeated request with the same key for as long. */
+/**
+ * If no controller answers for this long, `join` fails. Controllers accept a repeated request with the same key for as
+ * long.
+ */
 const patienceMs = 10 * 60_000;
 /** Timeout per controller for the check whether it still accepts this machine's certificate. */
 const askMs = 5000;
@@ -63,7 +70,11 @@ const askMs = 5000;
 const retryRule: BackoffRule = { firstMs: 250, capMs: 10_000, factor: 1.5, forgetAfterMs: 0 };
 
 /** Returns the configuration for the agent. Rejects with `aborted` if the signal fires. */
-export async function joinCluster(interfaces: JoinInterfaces, options: JoinOptions, signal: AbortSignal): Promise<AgentConfig> {
+export async function joinCluster(
+  interfaces: JoinInterfaces,
+  options: JoinOptions,
+  signal: AbortSignal,
+): Promise<AgentConfig> {
   const { files, clock, say } = interfaces;
   const { apis, configFile } = options;
   const text = await files.read(configFile);
@@ -85,7 +96,8 @@ export async function joinCluster(interfaces: JoinInterfaces, options: JoinOptio
   const made = config ?? (await makeConfig(interfaces, options, { dataDir, joined }));
   await new TrustBundle(files, pathsOf(made.data_dir).bundle).replace(joined.certificate.bundlePem);
   const certificates = nodeCertificates(made, files, clock);
-  // The previous certificates are no longer accepted. After an interruption here, the same command continues with the saved key.
+  // The previous certificates are no longer accepted. After an interruption here, the same command continues with the
+  // saved key.
   await certificates.clear();
   await certificates.place(key, joined.certificate);
   await files.remove(joiningKeyFile(dataDir));
@@ -93,14 +105,22 @@ export async function joinCluster(interfaces: JoinInterfaces, options: JoinOptio
   // A node that replaces another one keeps its record.
   const kept = options.ip === undefined || joined.wireguard ? undefined : await recordedIp(made, interfaces, apis);
   if (kept !== undefined && normalizedIp(kept) !== normalizedIp(options.ip ?? ''))
-    say(`--ip had no effect: the record of the node has the address ${kept}. To change it: photoncloud-ctl edit node ${joined.nodeId}`);
+    say(
+      `--ip had no effect: the record of the node has the address ${kept}. To change it: photoncloud-ctl edit node ${joined.nodeId}`,
+    );
   return made;
 }
 
-/** Creates a mesh key, as the previous one may be stolen. A member of the store keeps its key: no node could learn another one. */
+/**
+ * Creates a mesh key, as the previous one may be stolen. A member of the store keeps its key: no node could learn
+ * another one.
+ */
 async function meshKeyOf(files: Files, dataDir: string): Promise<string> {
   const state = await readWireguardState(files, pathsOf(dataDir));
-  return (state?.relays.includes(state.address) ? await readOwnKey(files, pathsOf(dataDir)) : undefined) ?? createWireguardKey();
+  return (
+    (state?.relays.includes(state.address) ? await readOwnKey(files, pathsOf(dataDir)) : undefined) ??
+    createWireguardKey()
+  );
 }
 
 async function saveMesh(files: Files, dataDir: string, { cluster, wireguard }: Joined, meshKey: string): Promise<void> {
@@ -146,32 +166,58 @@ async function isRefused(
 }
 
 /**
- * Throws `invalid_argument` if the flags name another cluster or address than those of this node. A controller that does not respond is no
- * error: some machines run this command at each boot.
+ * Throws `invalid_argument` if the flags name another cluster or address than those of this node. A controller that
+ * does not respond is no error: some machines run this command at each boot.
  */
-async function refuseIgnoredFlags(config: AgentConfig, interfaces: JoinInterfaces, { apis, fingerprint, ip }: JoinOptions): Promise<void> {
+async function refuseIgnoredFlags(
+  config: AgentConfig,
+  interfaces: JoinInterfaces,
+  { apis, fingerprint, ip }: JoinOptions,
+): Promise<void> {
   const [clusterId, nodeId] = [config.cluster.cluster_id, config.node.node_id];
   const found = await Promise.any(apis.map((api) => findRoot(api, [fingerprint], askMs))).catch(() => undefined);
   if ((found?.clusterId ?? clusterId) !== clusterId)
-    throw new PhotonError('invalid_argument', `this machine is ${nameOf(config)}, and can't also join the cluster ${found?.clusterId}`, {
-      next: 'First remove it from its cluster: docs/guides/remove-machine.md',
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `this machine is ${nameOf(config)}, and can't also join the cluster ${found?.clusterId}`,
+      {
+        next: 'First remove it from its cluster: docs/guides/remove-machine.md',
+      },
+    );
   if (ip === undefined) return;
   const saved = await readWireguardState(interfaces.files, pathsOf(config.data_dir));
   const mesh = saved?.isForContainers ? undefined : saved;
-  const actual = mesh ? mesh.peers.find(({ address }) => address === mesh.address)?.endpoint : await recordedIp(config, interfaces, apis);
+  const actual = mesh
+    ? mesh.peers.find(({ address }) => address === mesh.address)?.endpoint
+    : await recordedIp(config, interfaces, apis);
   const change = `photoncloud-ctl edit ${mesh ? `peer ${mesh.address}` : `node ${nodeId}`}`;
-  if (actual === undefined) interfaces.say(`--ip has no effect on a node, and its address is not known here. To change it: ${change}`);
+  if (actual === undefined)
+    interfaces.say(`--ip has no effect on a node, and its address is not known here. To change it: ${change}`);
   else if (normalizedIp(actual) !== normalizedIp(ip))
-    throw new PhotonError('invalid_argument', `--ip ${ip} would have no effect: this machine is node/${nodeId} already, at ${actual}`, {
-      next: `Omit the flag. To change the address: ${change}`,
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `--ip ${ip} would have no effect: this machine is node/${nodeId} already, at ${actual}`,
+      {
+        next: `Omit the flag. To change the address: ${change}`,
+      },
+    );
 }
 
 /** Returns the address in the node's record; undefined if no controller answers, or none has verified it yet. */
-async function recordedIp(config: AgentConfig, { clock, files }: JoinInterfaces, api: readonly string[]): Promise<string | undefined> {
+async function recordedIp(
+  config: AgentConfig,
+  { clock, files }: JoinInterfaces,
+  api: readonly string[],
+): Promise<string | undefined> {
   const [clusterId, nodeId] = [config.cluster.cluster_id, config.node.node_id];
-  const asking = { clusterId, nodeId, api, credentials: credentialsReader(config, files, clock), clock, timeoutMs: askMs };
+  const asking = {
+    clusterId,
+    nodeId,
+    api,
+    credentials: credentialsReader(config, files, clock),
+    clock,
+    timeoutMs: askMs,
+  };
   return (await askAddresses(asking, { peers: [nodeId] }).catch(() => []))[0]?.ip;
 }
 
@@ -197,17 +243,24 @@ interface Place {
   clusterId: string;
 }
 
-/** Returns the node id to request; undefined if the controller chooses it. Refuses contradictions before the token is used. */
+/**
+ * Returns the node id to request; undefined if the controller chooses it. Refuses contradictions before the token is
+ * used.
+ */
 async function requestedNodeId(
   interfaces: JoinInterfaces,
   options: JoinOptions,
   { config, dataDir, clusterId }: Place,
 ): Promise<string | undefined> {
   if (config && config.cluster.cluster_id !== clusterId) {
-    throw new PhotonError('invalid_argument', `$.cluster.cluster_id is ${config.cluster.cluster_id}, but the root CA is of ${clusterId}`, {
-      where: options.configFile,
-      next: `Use a controller and the CA fingerprint of cluster ${config.cluster.cluster_id}, or another --config`,
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `$.cluster.cluster_id is ${config.cluster.cluster_id}, but the root CA is of ${clusterId}`,
+      {
+        where: options.configFile,
+        next: `Use a controller and the CA fingerprint of cluster ${config.cluster.cluster_id}, or another --config`,
+      },
+    );
   }
   const paths = pathsOf(dataDir);
   const owner = (await readAgent(interfaces.files, paths))?.owner;

@@ -10,7 +10,10 @@ import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { LogForwarder } from './forwarder.ts';
 
-/** A node with the instance `web-0`, whose file is `lines`, and a receiver that responds with `status`, unless it has a `refusal`. */
+/**
+ * A node with the instance `web-0`, whose file is `lines`, and a receiver that responds with `status`, unless it has a
+ * `refusal`.
+ */
 function createNode() {
   const clock = new SimulatedClock();
   const since = timestamp(clock.now());
@@ -48,10 +51,14 @@ function createNode() {
       paths: { forwardedLogs: 'positions' },
       policy: { rules: () => state.policy },
       files: {
-        readAs: async (_path, parse) => (state.saved === '' ? undefined : (parse(state.saved) ?? assert.fail('it counts as damaged'))),
+        readAs: async (_path, parse) =>
+          state.saved === '' ? undefined : (parse(state.saved) ?? assert.fail('it counts as damaged')),
         write: async (_path, text) => void Object.assign(state, { saved: text, writes: state.writes + 1 }),
       },
-      logs: { read: async ({ query }, signal) => (state.hasFile ? output(query, signal) : undefined), gone: async () => [] },
+      logs: {
+        read: async ({ query }, signal) => (state.hasFile ? output(query, signal) : undefined),
+        gone: async () => [],
+      },
       async send(streams): Promise<Delivery> {
         state.requests++;
         if (state.delayMs > 0) await clock.sleep(state.delayMs);
@@ -76,7 +83,8 @@ function createNode() {
   return { clock, lines, received, state, start, pass, write, texts };
 }
 
-const textsOf = (streams: readonly LogStream[]): string[] => streams.flatMap(({ values }) => values.map(([, text]) => text));
+const textsOf = (streams: readonly LogStream[]): string[] =>
+  streams.flatMap(({ values }) => values.map(([, text]) => text));
 const longLines = (count: number): string[] => Array.from({ length: count }, (_, at) => `${at} `.padEnd(10_000, 'x'));
 const reasonsOf = (forwarder: LogForwarder): string[] => forwarder.conditions().map(({ reason }) => reason);
 
@@ -198,7 +206,8 @@ test('a receiver that refuses everything loses no line, even if it recovers just
 
 test('a batch of which the receiver has kept the valid lines is a loss, and is not split', async () => {
   const { clock, received, start, state, write } = createNode();
-  state.refusal = (streams) => (textsOf(streams).includes('old') ? deliveryOf(400, 'has timestamp too old') : undefined);
+  state.refusal = (streams) =>
+    textsOf(streams).includes('old') ? deliveryOf(400, 'has timestamp too old') : undefined;
   write(...Array.from({ length: 1000 }, () => 'old'));
   const forwarder = await start();
   await clock.advance(60_000);

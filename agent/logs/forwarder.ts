@@ -1,7 +1,8 @@
-// Sends the output of this node's instances and programs to the cluster's receiver of logs, through a controller (ADR 42).
-// Guarantees: reads files that apps write anyway, so no receiver delays an app. Keeps two batches in memory, and one chunk of each open
-// file. Sends each line at least once: after a crash of the agent, those of the last seconds again. Known losses and delays
-// are conditions. A receiver that refuses everything loses nothing.
+// Sends the output of this node's instances and programs to the cluster's receiver of logs, through a controller (ADR
+// 42).
+// Guarantees: reads files that apps write anyway, so no receiver delays an app. Keeps two batches in memory, and one
+// chunk of each open file. Sends each line at least once: after a crash of the agent, those of the last seconds again.
+// Known losses and delays are conditions. A receiver that refuses everything loses nothing.
 import PQueue from 'p-queue';
 import { type LogLine, ownPrograms } from '#api/agent-protocol.ts';
 import type { AgentPaths } from '#agent/config/config.ts';
@@ -90,7 +91,9 @@ const reportedAfterFailures = 6;
 const mostFailedReads = 30;
 const lossShownMs = 3_600_000;
 
-/** Starts and stops forwarding as the cluster's setting says. While the store is not trusted, the last setting holds. */
+/**
+ * Starts and stops forwarding as the cluster's setting says. While the store is not trusted, the last setting holds.
+ */
 export class LogForwarder implements Part {
   readonly #options: ForwarderOptions;
   #current: Forwarder | undefined;
@@ -99,7 +102,10 @@ export class LogForwarder implements Part {
     this.#options = options;
   }
 
-  async follow({ reading, work }: Pick<PassResult, 'work'> & { reading: Pick<PassResult['reading'], 'meta'> }): Promise<void> {
+  async follow({
+    reading,
+    work,
+  }: Pick<PassResult, 'work'> & { reading: Pick<PassResult['reading'], 'meta'> }): Promise<void> {
     const isAllowed = functionRefusal('logs', this.#options.policy.rules()) === undefined;
     const since = isAllowed ? reading.meta?.record.log_forwarding?.since : undefined;
     if (reading.meta && since !== this.#current?.since) {
@@ -150,7 +156,9 @@ class Forwarder {
     const { clock, files, paths } = this.#options;
     const parse = (text: string): { sources: Source[]; loss?: Saved['loss'] } => {
       const { loss, since, sources } = JSON.parse(text) as Saved;
-      return since === this.since ? { sources: sources.map((one) => ({ ...one, read: one.sent, isBehind: true })), loss } : { sources: [] };
+      return since === this.since
+        ? { sources: sources.map((one) => ({ ...one, read: one.sent, isBehind: true })), loss }
+        : { sources: [] };
     };
     const saved = await files.readAs(paths.forwardedLogs, parse);
     for (const one of saved?.sources ?? []) this.#sources.set(`${one.service}/${one.id}`, one);
@@ -167,7 +175,8 @@ class Forwarder {
     const present = new Set<Source>();
     for (const { assignment, unit } of work) {
       const { instance_id: id, service, stack } = assignment;
-      const source = unit.known && unit.value ? this.#sourceOf({ service, id, stack }) : this.#sources.get(`${service}/${id}`);
+      const source =
+        unit.known && unit.value ? this.#sourceOf({ service, id, stack }) : this.#sources.get(`${service}/${id}`);
       if (!source) continue;
       present.add(source);
       if (!unit.known) continue;
@@ -181,7 +190,9 @@ class Forwarder {
     const [failure, loss] = [this.#failure, this.#recentLoss()];
     const delay = failure === undefined ? delayOf(this.#options.clock.now() - this.#oldestUnsentMs()) : undefined;
     return [
-      ...(failure === undefined ? [] : [{ type: 'log_forwarding_failed', ...explain('log_forwarding_failed', { problem: failure }) }]),
+      ...(failure === undefined
+        ? []
+        : [{ type: 'log_forwarding_failed', ...explain('log_forwarding_failed', { problem: failure }) }]),
       ...(delay === undefined ? [] : [{ type: 'logs_late', ...explain('logs_late', { delay }) }]),
       ...(loss === undefined ? [] : [{ type: 'logs_lost', ...explain('logs_lost', { problem: loss }) }]),
     ];
@@ -198,13 +209,16 @@ class Forwarder {
   /** Returns the time of the oldest line that is known to wait, in ms since 1970; infinite if there is none. */
   #oldestUnsentMs(): number {
     let oldestMs = Infinity;
-    for (const { firstMs } of [...this.#batch.values(), ...(this.#sending?.values() ?? [])]) oldestMs = Math.min(oldestMs, firstMs);
+    for (const { firstMs } of [...this.#batch.values(), ...(this.#sending?.values() ?? [])])
+      oldestMs = Math.min(oldestMs, firstMs);
     for (const { waitsSinceMs = Infinity } of this.#sources.values()) oldestMs = Math.min(oldestMs, waitsSinceMs);
     return oldestMs;
   }
 
   async #followPrograms(): Promise<void> {
-    const programs = (await this.#options.logs.gone(ownPrograms)).map(({ instance_id: id, service }) => this.#sourceOf({ service, id }));
+    const programs = (await this.#options.logs.gone(ownPrograms)).map(({ instance_id: id, service }) =>
+      this.#sourceOf({ service, id }),
+    );
     for (const source of programs) this.#note(source, 'running');
     this.#noteGone(new Set(programs), true);
   }
@@ -246,7 +260,8 @@ class Forwarder {
       const read = () => this.#read(source);
       try {
         const isFound = await (source.state === 'running' ? read() : this.#endedReads.add(read));
-        if (!isFound && isBehind && source.state === 'removed') this.#lose(`the output of ${source.id} was deleted before it was sent`);
+        if (!isFound && isBehind && source.state === 'removed')
+          this.#lose(`the output of ${source.id} was deleted before it was sent`);
         failures = 0;
       } catch (thrown) {
         if (failures === 0 && !signal.aborted)
@@ -312,13 +327,16 @@ class Forwarder {
       const batch = (this.#sending = this.#batch);
       this.#taken.resolve();
       [this.#batch, this.#bytes, this.#taken] = [new Map(), 0, Promise.withResolvers()];
-      if (!(await this.#deliver([...batch].map(([source, { values }]) => ({ stream: labelsOf(source), values }))))) return;
+      if (!(await this.#deliver([...batch].map(([source, { values }]) => ({ stream: labelsOf(source), values })))))
+        return;
       for (const [source, { end }] of batch) source.sent = end;
     } while (this.#isFull());
     this.#sending = undefined;
   }
 
-  /** Repeats a batch until the receiver has each line or refuses it for good. Returns false if forwarding stops before. */
+  /**
+   * Repeats a batch until the receiver has each line or refuses it for good. Returns false if forwarding stops before.
+   */
   async #deliver(streams: readonly LogStream[]): Promise<boolean> {
     const { clock, log, random } = this.#options;
     const { signal } = this.#stop;
@@ -379,15 +397,22 @@ class Forwarder {
   }
 
   #recentLoss(): string | undefined {
-    return this.#loss && Math.abs(this.#options.clock.now() - this.#loss.atMs) < lossShownMs ? this.#loss.problem : undefined;
+    return this.#loss && Math.abs(this.#options.clock.now() - this.#loss.atMs) < lossShownMs
+      ? this.#loss.problem
+      : undefined;
   }
 
-  /** Saves the positions and the last loss if they have changed, and forgets the sources that are removed and sent. Never rejects. */
+  /**
+   * Saves the positions and the last loss if they have changed, and forgets the sources that are removed and sent.
+   * Never rejects.
+   */
   async #save(): Promise<void> {
     const { files, log, paths } = this.#options;
     for (const [name, { isGone, read, reader, sent }] of this.#sources)
       if (isGone && !reader && read === sent && !this.#stop.signal.aborted) this.#sources.delete(name);
-    const sources = [...this.#sources.values()].map(({ id, sent, service, stack }): SavedSource => ({ service, id, stack, sent }));
+    const sources = [...this.#sources.values()].map(
+      ({ id, sent, service, stack }): SavedSource => ({ service, id, stack, sent }),
+    );
     const text = JSON.stringify({ since: this.since, sources, loss: this.#loss } satisfies Saved);
     if (text === this.#savedText) return;
     this.#savedText = text;

@@ -59,7 +59,11 @@ test('output that can not be read is lost without an error; old and incomplete f
 
 test('a reader with a position between two lines of a container continues with the later line', async () => {
   async function* output(): AsyncGenerator<LogItem[]> {
-    yield [1, 2, 3].map((second) => ({ time: timestamp(second * 1000), text: `line ${second}`, at: `${second}.000000000` }));
+    yield [1, 2, 3].map((second) => ({
+      time: timestamp(second * 1000),
+      text: `line ${second}`,
+      at: `${second}.000000000`,
+    }));
   }
   await archive.keep(web('web-0'), () => Promise.resolve(output()));
   assert.deepEqual(await read({ after: '2.500000000' }), ['line 3']);

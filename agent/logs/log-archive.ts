@@ -1,6 +1,6 @@
 // Keeps the output of instances that are gone, as compressed files, limited by age and size.
-// Guarantees: never delays the removal of an instance for long, and never fills the disk. The positions of lines stay the same, so that a
-// follower continues in the archive. Output of an incomplete write is ignored.
+// Guarantees: never delays the removal of an instance for long, and never fills the disk. The positions of lines stay
+// the same, so that a follower continues in the archive. Output of an incomplete write is ignored.
 // The caller must: call `keep` before the output is deleted.
 import { createReadStream, createWriteStream } from 'node:fs';
 import { readdir, rename, rm, stat, statfs } from 'node:fs/promises';
@@ -33,7 +33,10 @@ type Reader = (query: LogQuery, signal: AbortSignal) => Promise<AsyncIterable<Lo
 
 const patienceMs = 30_000;
 const batchLines = 200;
-/** `SERVICE~INSTANCE~STACK~STARTED~ENDED.gz`, with the time of the earliest line and the end in ms since 1970. The stack may be empty. */
+/**
+ * `SERVICE~INSTANCE~STACK~STARTED~ENDED.gz`, with the time of the earliest line and the end in ms since 1970. The stack
+ * may be empty.
+ */
 const namePattern = /^([a-z0-9-]+)~([a-z0-9-]+)~([a-z0-9-]+)?~(\d+)~(\d+)\.gz$/;
 const incompletePattern = /~(\d+)\.gz\.tmp$/;
 
@@ -54,7 +57,8 @@ export class LogArchive {
     const late = new AbortController();
     const timer = clock.after(patienceMs, () => late.abort());
     const endedMs = clock.now();
-    const pathOf = (startedMs: number): string => join(dir, `${service}~${instanceId}~${stack}~${startedMs}~${endedMs}.gz`);
+    const pathOf = (startedMs: number): string =>
+      join(dir, `${service}~${instanceId}~${stack}~${startedMs}~${endedMs}.gz`);
     try {
       await this.#turns.add(() => this.#write(pathOf, endedMs, read, late.signal), { signal: late.signal });
     } catch (thrown) {
@@ -73,10 +77,12 @@ export class LogArchive {
 
   /** Checks whether a query begins in the archived output of an instance. */
   async begins(instance: Archived, { after, sinceMs = 0 }: LogQuery, signal: AbortSignal): Promise<boolean> {
-    const isInRange = ({ endedMs }: ArchivedFile): boolean => endedMs >= sinceMs && !isBefore(positionOf(endedMs + 1), after ?? '');
+    const isInRange = ({ endedMs }: ArchivedFile): boolean =>
+      endedMs >= sinceMs && !isBefore(positionOf(endedMs + 1), after ?? '');
     const files = (await this.#filesOf(instance)).filter(isInRange);
     if (after === undefined) return files.length > 0;
-    for await (const items of this.#read(files, signal)) if (items.some((item) => 'at' in item && item.at === after)) return true;
+    for await (const items of this.#read(files, signal))
+      if (items.some((item) => 'at' in item && item.at === after)) return true;
     return false;
   }
 
@@ -105,7 +111,8 @@ export class LogArchive {
     if (files.length === 0) return;
     const { bavail, blocks, bsize } = await statfs(dir);
     const disk = { freeBytes: bavail * bsize, bytes: blocks * bsize };
-    for (const { path } of filesToDelete(files, { nowMs: clock.now(), keepMs, keepBytes, disk })) await rm(path, { force: true });
+    for (const { path } of filesToDelete(files, { nowMs: clock.now(), keepMs, keepBytes, disk }))
+      await rm(path, { force: true });
   }
 
   /** Removes the incomplete files of an agent that has exited. */
@@ -113,11 +120,17 @@ export class LogArchive {
     const { clock, dir } = this.#options;
     for (const name of await readdir(dir).catch(() => [])) {
       const [, began] = incompletePattern.exec(name) ?? [];
-      if (began !== undefined && clock.now() - Number(began) > 2 * patienceMs) await rm(join(dir, name), { force: true });
+      if (began !== undefined && clock.now() - Number(began) > 2 * patienceMs)
+        await rm(join(dir, name), { force: true });
     }
   }
 
-  async #write(pathOf: (startedMs: number) => string, endedMs: number, read: Reader, signal: AbortSignal): Promise<void> {
+  async #write(
+    pathOf: (startedMs: number) => string,
+    endedMs: number,
+    read: Reader,
+    signal: AbortSignal,
+  ): Promise<void> {
     const output = await read({ follow: false }, signal);
     if (!output) return;
     const [slices, incomplete] = [this.#slices, `${pathOf(endedMs)}.tmp`];
@@ -130,14 +143,23 @@ export class LogArchive {
       for await (const items of output) yield await slices.run(() => items.map(lineOf).join(''));
     };
     makeDirectory(this.#options.dir);
-    await pipeline(lines, createGzip({ level: constants.Z_BEST_SPEED }), createWriteStream(incomplete, { mode: 0o600, flush: true }), {
-      signal,
-    });
+    await pipeline(
+      lines,
+      createGzip({ level: constants.Z_BEST_SPEED }),
+      createWriteStream(incomplete, { mode: 0o600, flush: true }),
+      {
+        signal,
+      },
+    );
     await rename(incomplete, pathOf(startedMs));
     await this.prune();
   }
 
-  async *#items(files: readonly ArchivedFile[], { after, sinceMs = 0, tail }: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
+  async *#items(
+    files: readonly ArchivedFile[],
+    { after, sinceMs = 0, tail }: LogQuery,
+    signal: AbortSignal,
+  ): AsyncGenerator<LogItem[]> {
     const matches = (item: LogItem): boolean => !('time' in item) || (parseTimestamp(item.time) ?? 0) >= sinceMs;
     let first = 0;
     if (after !== undefined || tail !== undefined) {
@@ -188,7 +210,9 @@ export class LogArchive {
   }
 
   #filesOf({ instanceId, service, stack }: Archived): Promise<ArchivedFile[]> {
-    return this.#files((one) => one.service === service && one.instanceId === instanceId && (stack === undefined || one.stack === stack));
+    return this.#files(
+      (one) => one.service === service && one.instanceId === instanceId && (stack === undefined || one.stack === stack),
+    );
   }
 
   /** Lists files, the oldest first. */

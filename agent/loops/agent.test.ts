@@ -27,7 +27,10 @@ test('an assignment becomes a ready instance with network, certificate, sidecar 
     assert.equal(bed.host.files.modeOf(key), 0o600);
     assert.ok(bed.host.processes.running('mesh-agent'));
     const node = await bed.node();
-    assert.deepEqual([node.machine_id, node.hostname, node.capacity], ['machine', 'host', { cpu_millicores: 4000, memory_bytes: 2 ** 32 }]);
+    assert.deepEqual(
+      [node.machine_id, node.hostname, node.capacity],
+      ['machine', 'host', { cpu_millicores: 4000, memory_bytes: 2 ** 32 }],
+    );
     assert.equal((await bed.liveness())?.machine_id, 'machine');
   }));
 
@@ -93,7 +96,11 @@ test('an agent of root gives each service of processes a user; those that run ke
     bed.run();
     for (const id of ['web-0', 'web-1']) bed.host.processes.crash(`app-${id}`, 1);
     await bed.assign('web-2', { run });
-    await bed.clock.until(() => ['web-0', 'web-1', 'web-2'].every((id) => bed.host.processes.running(`app-${id}`)), 60_000, 'all');
+    await bed.clock.until(
+      () => ['web-0', 'web-1', 'web-2'].every((id) => bed.host.processes.running(`app-${id}`)),
+      60_000,
+      'all',
+    );
     assert.deepEqual(['web-0', 'web-1', 'web-2'].map(uidOf), [undefined, web, web]);
   }));
 
@@ -128,7 +135,10 @@ test('the agent drains an instance, then stops and removes it, and reports it as
     bed.host.connections.set('web/web-0', 0);
     await bed.untilState('web-0', 'gone', 5000);
     assert.deepEqual(bed.units(), []);
-    await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'), keyOf(cluster, 'instance', 'web', 'web-0'));
+    await bed.delete(
+      keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'),
+      keyOf(cluster, 'instance', 'web', 'web-0'),
+    );
     await bed.clock.advance(30_000);
     assert.deepEqual(bed.host.files.list('/data/node-1/mtls-agent.d'), ['README']);
     assert.ok(bed.host.processes.running('mesh-agent'), "the node's sidecar runs on");
@@ -182,10 +192,16 @@ test('an instance whose assignment was deleted is drained and removed, even if t
     await bed.assign('web-1');
     await bed.untilState('web-0', 'ready');
     await bed.untilState('web-1', 'ready');
-    await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'), keyOf(cluster, 'instance', 'web', 'web-0'));
+    await bed.delete(
+      keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'),
+      keyOf(cluster, 'instance', 'web', 'web-0'),
+    );
     await bed.clock.until(() => bed.units().length === 1, 30_000, 'web-0 to be removed');
     first.life.end();
-    await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-1'), keyOf(cluster, 'instance', 'web', 'web-1'));
+    await bed.delete(
+      keyOf(cluster, 'assignment', 'node-1', 'web', 'web-1'),
+      keyOf(cluster, 'instance', 'web', 'web-1'),
+    );
     bed.run();
     await bed.clock.until(() => bed.units().length === 0, 60_000, 'web-1 to be removed');
   }));
@@ -216,7 +232,11 @@ test('without engine events, the agent restarts a dead container within 30 s, an
     const before = await bed.untilState('web-0', 'ready');
     bed.host.docker.muted = true;
     bed.host.crashUnit('web-0', 1);
-    await bed.clock.until(() => bed.host.gate.counts.get('engine.start') === 2, 30_000, 'the restart of what died unseen');
+    await bed.clock.until(
+      () => bed.host.gate.counts.get('engine.start') === 2,
+      30_000,
+      'the restart of what died unseen',
+    );
     bed.host.docker.removeByHand('web-0');
     await bed.clock.until(() => bed.host.gate.counts.get('engine.create') === 2, 30_000, 'another container');
     const after = await bed.untilState('web-0', 'ready');
@@ -260,7 +280,11 @@ test('a missing image gives the instance a reason and growing pauses, and its re
     assert.equal(record?.state, 'starting');
     assert.equal(record?.reason_code, 'image_missing');
     assert.match(String(record.reason_details?.['problem']), /manifest unknown/);
-    await bed.clock.until(async () => (await bed.instance('web-0'))?.reason_details?.['attempts'] === 4, 40_000, 'its last change');
+    await bed.clock.until(
+      async () => (await bed.instance('web-0'))?.reason_details?.['attempts'] === 4,
+      40_000,
+      'its last change',
+    );
     const before = bed.host.gate.counts.get('engine.ensureImage') ?? 0;
     const revision = bed.store.revision;
     await bed.clock.advance(240_000);
@@ -331,7 +355,8 @@ test('a full disk is a condition of the node until there is space again', () =>
     bed.host.docker.diskFull = true;
     bed.run();
     await bed.assign('web-0');
-    const has = async (): Promise<boolean> => (await bed.node()).conditions?.some((one) => one.type === 'disk_full') === true;
+    const has = async (): Promise<boolean> =>
+      (await bed.node()).conditions?.some((one) => one.type === 'disk_full') === true;
     await bed.clock.until(has, 30_000, 'the condition');
     bed.host.docker.diskFull = false;
     await bed.untilState('web-0', 'ready');
@@ -346,7 +371,10 @@ test('failed probes make an instance unhealthy, successful ones make it ready ag
     await bed.untilState('web-0', 'ready');
     bed.host.unhealthy.add('web-0');
     const sick = await bed.untilState('web-0', 'unhealthy');
-    assert.deepEqual([sick.reason_code, sick.reason_details], ['probe_failed', { problem: 'GET /healthz answered 503' }]);
+    assert.deepEqual(
+      [sick.reason_code, sick.reason_details],
+      ['probe_failed', { problem: 'GET /healthz answered 503' }],
+    );
     bed.host.unhealthy.clear();
     assert.equal((await bed.untilState('web-0', 'ready')).reason, undefined);
     assert.equal(bed.host.gate.counts.get('engine.start'), 1);
@@ -360,7 +388,8 @@ test('an unreachable engine is a condition, and its instances keep running with 
     await bed.untilState('web-0', 'ready');
     bed.host.docker.up = false;
     await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'));
-    const has = async (): Promise<boolean> => (await bed.node()).conditions?.some((one) => one.type === 'engine_unreachable') === true;
+    const has = async (): Promise<boolean> =>
+      (await bed.node()).conditions?.some((one) => one.type === 'engine_unreachable') === true;
     await bed.clock.until(has, 60_000, 'the condition');
     await bed.clock.advance(120_000);
     assert.deepEqual(bed.units(), ['web-0 running']);
@@ -405,7 +434,9 @@ test('an agent removes its own units without an assignment, but no units of othe
         image: 'example/app:1',
       };
       const sandbox = { capAdd: [], noNewPrivileges: true, pidsLimit: 1, readOnlyRoot: false };
-      await engine.start(await engine.create({ ...spec, args: [], env: {}, volumes: [], stopSignal: 'SIGTERM', sandbox }));
+      await engine.start(
+        await engine.create({ ...spec, args: [], env: {}, volumes: [], stopSignal: 'SIGTERM', sandbox }),
+      );
     }
     assert.equal(bed.units().length, 3);
     bed.run();
@@ -432,7 +463,11 @@ test('an invalid assignment freezes its instance, even after a restart of the ag
     assert.ok(bed.host.files.read('/data/node-1/mtls-agent.d/web.toml'));
     assert.equal(bed.host.gate.counts.get('engine.create'), 1);
     bed.host.crashUnit('web-0', 1);
-    await bed.clock.until(() => bed.units()[0] === 'web-0 running' && bed.host.gate.counts.get('engine.start') === 2, 30_000, 'a restart');
+    await bed.clock.until(
+      () => bed.units()[0] === 'web-0 running' && bed.host.gate.counts.get('engine.start') === 2,
+      30_000,
+      'a restart',
+    );
   }));
 
 test('a certificate is renewed in time; if the renewal fails, the previous one stays in use', () =>
@@ -445,11 +480,16 @@ test('a certificate is renewed in time; if the renewal fails, the previous one s
     const first = bed.host.files.read(path);
     bed.host.gate.plan('signer.sign', { kind: 'fail' }, 6);
     bed.clock.jumpWall(70 * 86_400_000);
-    const failed = async (): Promise<boolean> => (await bed.node()).conditions?.some((one) => one.type === 'certificate_failed') === true;
+    const failed = async (): Promise<boolean> =>
+      (await bed.node()).conditions?.some((one) => one.type === 'certificate_failed') === true;
     await bed.clock.until(failed, 60_000, 'the condition');
     assert.equal(bed.host.files.read(path), first);
     await bed.clock.until(() => bed.host.files.read(path) !== first, 60_000, 'the new certificate');
-    await bed.clock.until(() => bed.host.files.list('/data/node-1/mesh/certs/web').length === 1, 60_000, 'the old one to be removed');
+    await bed.clock.until(
+      () => bed.host.files.list('/data/node-1/mesh/certs/web').length === 1,
+      60_000,
+      'the old one to be removed',
+    );
     assert.equal((await bed.instance('web-0'))?.state, 'ready');
     assert.equal(bed.host.gate.counts.get('engine.start'), 1);
   }));
@@ -465,7 +505,11 @@ test("the node's certificate is renewed in time; an expired one is reported with
     await bed.untilState('web-0', 'ready');
     bed.host.gate.plan('signer.sign', { kind: 'fail' }, 2);
     bed.clock.jumpWall(70 * 86_400_000);
-    await bed.clock.until(() => certificate() !== first, 120_000, 'a new certificate, and the removal of the previous one');
+    await bed.clock.until(
+      () => certificate() !== first,
+      120_000,
+      'a new certificate, and the removal of the previous one',
+    );
     assert.equal(certificate().length, first.length);
 
     const second = certificate();
@@ -498,7 +542,10 @@ for (const hasBridges of [true, false]) {
       await bed.untilState('web-0', 'ready');
       const config = (): string | undefined => bed.host.files.read('/data/node-1/mtls-agent.d/web.toml');
       const before = config();
-      assert.match(before ?? '', hasBridges ? /app_addr = "10\.210\.\d+\.\d+:8080"/ : new RegExp(`app_addr = "127.0.0.11:${app?.port}"`));
+      assert.match(
+        before ?? '',
+        hasBridges ? /app_addr = "10\.210\.\d+\.\d+:8080"/ : new RegExp(`app_addr = "127.0.0.11:${app?.port}"`),
+      );
       life.end();
       bed.host.crashUnit('web-0', 1);
       bed.run();
@@ -518,7 +565,11 @@ test('a stopped container whose address another one has taken is replaced once, 
     const [previous] = docker.units();
     docker.foreignAddresses.add(previous?.address ?? '');
     bed.host.crashUnit('web-0', 1);
-    await bed.clock.until(() => docker.units().some(({ id, state }) => id !== previous?.id && state === 'running'), 30_000, 'another one');
+    await bed.clock.until(
+      () => docker.units().some(({ id, state }) => id !== previous?.id && state === 'running'),
+      30_000,
+      'another one',
+    );
     await bed.untilState('web-0', 'ready');
     assert.notEqual(docker.units()[0]?.address, previous?.address);
     assert.equal(gate.counts.get('engine.create'), 2);
@@ -612,7 +663,11 @@ test('with isolation per service, each service has its own sidecar, and a node w
     await bed.assign('web-0');
     await bed.assign('api-0', { service: 'api' });
     await bed.untilState('web-0', 'ready');
-    await bed.clock.until(async () => (await bed.instance('api-0', 'api'))?.state === 'ready', 60_000, 'api-0 to be ready');
+    await bed.clock.until(
+      async () => (await bed.instance('api-0', 'api'))?.state === 'ready',
+      60_000,
+      'api-0 to be ready',
+    );
     assert.deepEqual(
       bed.host.processes
         .all()
@@ -637,7 +692,8 @@ test('with isolation per service, the first container of a service starts after 
     bed.host.processes.missingCommands.add('mesh');
     await bed.assign('api-0', { service: 'api' });
     await bed.clock.until(() => started() === 'mesh-agent-web,web-0,api-0', 10_000, 'the start without a sidecar');
-    const isReported = async (): Promise<boolean> => (await bed.node()).conditions?.some(({ type }) => type === 'sidecar_down') === true;
+    const isReported = async (): Promise<boolean> =>
+      (await bed.node()).conditions?.some(({ type }) => type === 'sidecar_down') === true;
     await bed.clock.until(isReported, 10_000, 'the condition');
   }));
 
@@ -676,7 +732,8 @@ test('a sidecar that keeps crashing is a condition, and restarts with growing pa
     await bed.cluster('node-1');
     bed.host.behaviour = (name) => (name === 'mesh-agent' ? { exitAfterMs: 50, exitCode: 1 } : {});
     bed.run();
-    const has = async (): Promise<boolean> => (await bed.node()).conditions?.some((one) => one.type === 'sidecar_down') === true;
+    const has = async (): Promise<boolean> =>
+      (await bed.node()).conditions?.some((one) => one.type === 'sidecar_down') === true;
     await bed.clock.until(has, 60_000, 'the condition');
     // Wait for its event.
     await bed.clock.advance(1000);
@@ -698,7 +755,12 @@ test('an instance record that was deleted and restored by hand is updated within
     const assigned = await bed.assign('web-0');
     const { container_id: container } = await bed.untilState('web-0', 'ready');
     const key = keyOf(cluster, 'instance', 'web', 'web-0');
-    const { state: _state, last_heartbeat: _at, container_id: _id, ...previous } = (await bed.instance('web-0')) as ServiceInstance;
+    const {
+      state: _state,
+      last_heartbeat: _at,
+      container_id: _id,
+      ...previous
+    } = (await bed.instance('web-0')) as ServiceInstance;
     await bed.delete(key);
     await bed.clock.advance(1000);
     await bed.hand.transact(
@@ -716,7 +778,9 @@ test('an instance record that was deleted and restored by hand is updated within
     assert.deepEqual(bed.units(), ['web-0 running']);
   }));
 
-const withoutDocker = { docker: { enabled: false, network_pool: '10.210.0.0/16', network_prefix: 26, debug_image: 'busybox' } };
+const withoutDocker = {
+  docker: { enabled: false, network_pool: '10.210.0.0/16', network_prefix: 26, debug_image: 'busybox' },
+};
 
 test('a node reports which drivers its agent runs', () =>
   withBed(async (bed) => {
@@ -738,7 +802,11 @@ test('if a driver is off, instances that never started are gone at once; others 
     await bed.clock.advance(60_000);
     const second = bed.run('node-1', withoutDocker);
     await bed.assign('web-new');
-    await bed.clock.until(async () => (await bed.instance('web-new'))?.reason_code === 'driver_off', 60_000, 'web-new says why');
+    await bed.clock.until(
+      async () => (await bed.instance('web-new'))?.reason_code === 'driver_off',
+      60_000,
+      'web-new says why',
+    );
     // Even after a restart: the agent saves these facts on disk.
     second.life.end();
     await bed.clock.advance(60_000);
@@ -766,9 +834,20 @@ test('if a service leaves after its certificate was refused, the condition ends 
     bed.run();
     await bed.assign('web-0');
     const conditions = async (): Promise<string[]> => ((await bed.node()).conditions ?? []).map(({ type }) => type);
-    await bed.clock.until(async () => (await conditions()).includes('certificate_failed'), 60_000, 'the refusal to be reported');
-    await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'), keyOf(cluster, 'instance', 'web', 'web-0'));
-    await bed.clock.until(async () => !(await conditions()).includes('certificate_failed'), 20_000, 'the condition to pass');
+    await bed.clock.until(
+      async () => (await conditions()).includes('certificate_failed'),
+      60_000,
+      'the refusal to be reported',
+    );
+    await bed.delete(
+      keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'),
+      keyOf(cluster, 'instance', 'web', 'web-0'),
+    );
+    await bed.clock.until(
+      async () => !(await conditions()).includes('certificate_failed'),
+      20_000,
+      'the condition to pass',
+    );
     const asked = bed.host.gate.counts.get('signer.sign');
     await bed.clock.advance(600_000);
     assert.equal(bed.host.gate.counts.get('signer.sign'), asked);

@@ -1,6 +1,7 @@
 // The agent: observes, plans, applies and reports in passes. The simulation and the benchmarks run the same code.
-// Guarantees: the agent does nothing on the node before it has a session, unless it starts with a saved state during an outage of the
-// store. If another living agent has this node id, this one exits. `stop` changes neither its lease nor containers, sidecar and Caddy.
+// Guarantees: the agent does nothing on the node before it has a session, unless it starts with a saved state during an
+// outage of the store. If another living agent has this node id, this one exits. `stop` changes neither its lease nor
+// containers, sidecar and Caddy.
 import type { Registry } from 'prom-client';
 import { type Pass, Runner } from '#loop/runner.ts';
 import type { PhotonError } from '#model/core/errors.ts';
@@ -40,7 +41,10 @@ export class Agent {
   #lastPass: PassResult | undefined;
   /** When time alone changes the last plan. */
   #planAgainAtMs = Infinity;
-  /** Their marks change nothing on the machine. A new mark in the store's history reaches all agents of the cluster at once. */
+  /**
+   * Their marks change nothing on the machine. A new mark in the store's history reaches all agents of the cluster at
+   * once.
+   */
   readonly #quietKeys: ReadonlySet<string>;
   #startedAtMs = 0;
   #shutdown: PromiseWithResolvers<void> | undefined;
@@ -48,7 +52,8 @@ export class Agent {
   constructor(interfaces: LoopInterfaces, config: AgentConfig, registry?: Registry) {
     this.#interfaces = interfaces;
     this.#quietKeys = new Set([heartbeatKey, keyOf(config.cluster.cluster_id, 'history')]);
-    this.#metrics = registry && createAgentMetrics(registry, { cluster: config.cluster.cluster_id, node: config.node.node_id });
+    this.#metrics =
+      registry && createAgentMetrics(registry, { cluster: config.cluster.cluster_id, node: config.node.node_id });
     const wiring: Wiring = {
       interfaces,
       config,
@@ -59,7 +64,8 @@ export class Agent {
         nodeId: config.node.node_id,
         paths: pathsOf(config.data_dir),
         storeEndpoints: () => interfaces.storeEndpoints?.() ?? config.cluster.endpoints,
-        guard: () => (this.#lastPass?.reading.trustLevel === 'trusted' ? this.#parts.session.current?.guard() : undefined),
+        guard: () =>
+          this.#lastPass?.reading.trustLevel === 'trusted' ? this.#parts.session.current?.guard() : undefined,
       },
       mark: (key) => this.#runner?.mark(key),
       lastPass: () => this.#lastPass,
@@ -77,7 +83,13 @@ export class Agent {
     const { clock, random, log } = this.#interfaces;
     this.#startedAtMs = clock.monotonic();
     for (const part of this.#list) await part.start?.();
-    this.#runner = new Runner({ clock, random, log, pass: (pass) => this.#pass(pass), onPass: (done) => this.#metrics?.pass(done) });
+    this.#runner = new Runner({
+      clock,
+      random,
+      log,
+      pass: (pass) => this.#pass(pass),
+      onPass: (done) => this.#metrics?.pass(done),
+    });
   }
 
   /** Drains and stops all apps, Caddy and the sidecars, for a shutdown of the machine. Call `stop` afterwards. */
@@ -110,9 +122,14 @@ export class Agent {
     const reading = session.confirm(saved.desired.read(records.mirror));
     const storeOutage = saved.outage.measure(reading.trustLevel === 'trusted', records.mirror);
     const last = this.#lastPass;
-    const isQuiet = !full && dirty.size > 0 && dirty.isSubsetOf(this.#quietKeys) && clock.monotonic() < this.#planAgainAtMs;
+    const isQuiet =
+      !full && dirty.size > 0 && dirty.isSubsetOf(this.#quietKeys) && clock.monotonic() < this.#planAgainAtMs;
     if (isQuiet && last?.reading.trustLevel === 'trusted' && reading.trustLevel === 'trusted') {
-      const pass = { ...last, reading, snapshot: { ...last.snapshot, nowMs: clock.now(), monotonicMs: clock.monotonic() } };
+      const pass = {
+        ...last,
+        reading,
+        snapshot: { ...last.snapshot, nowMs: clock.now(), monotonicMs: clock.monotonic() },
+      };
       if (dirty.has(heartbeatKey)) await reports.follow(pass);
       await saved.follow(pass);
     } else await this.#reconcile({ reading, storeOutage, full });
@@ -120,7 +137,11 @@ export class Agent {
   }
 
   /** Observes the machine, plans, and lets all parts follow. */
-  async #reconcile({ reading, storeOutage, full }: Pick<SnapshotRequest, 'full' | 'reading' | 'storeOutage'>): Promise<void> {
+  async #reconcile({
+    reading,
+    storeOutage,
+    full,
+  }: Pick<SnapshotRequest, 'full' | 'reading' | 'storeOutage'>): Promise<void> {
     const { actions, dependencies, orders, probes, snapshots } = this.#parts;
     const { executor } = actions;
     const reboot = { dependencies: dependencies.views, isShuttingDown: this.#shutdown !== undefined };
@@ -154,10 +175,13 @@ function whyNotTrusted(reading: StoreReading | undefined): string | undefined {
 
 /** Returns the parts, in the order in which they start, follow a pass, and close. */
 function listParts({ interfaces, config, common, metrics, mark }: Wiring, named: NamedParts): Part[] {
-  const { hooks, cleaner, disks, outputs, filter, localCalls, localPath, localTargets, mesh, paths, secretCache } = named.context;
+  const { hooks, cleaner, disks, outputs, filter, localCalls, localPath, localTargets, mesh, paths, secretCache } =
+    named.context;
   const { signer } = interfaces;
   const sidecars = async () => {
-    const sockets = new Set([...(await mesh.view(false)).files.keys()].map((service) => adminSocket(config, paths, service)));
+    const sockets = new Set(
+      [...(await mesh.view(false)).files.keys()].map((service) => adminSocket(config, paths, service)),
+    );
     return [...sockets].map((socket) => interfaces.sidecar(socket));
   };
   const parts: (Part | undefined)[] = [

@@ -107,10 +107,18 @@ function forgetImages({ images }: ApplyContext, names: readonly string[]): void 
 }
 
 /** Pulls an image for an order; see `OrderTools.pullImage`. */
-export async function pullForOrder(context: ApplyContext, order: VolumeOrder, named: OrderImage, signal: AbortSignal): Promise<void> {
+export async function pullForOrder(
+  context: ApplyContext,
+  order: VolumeOrder,
+  named: OrderImage,
+  signal: AbortSignal,
+): Promise<void> {
   const { engines, policy } = context.interfaces;
   const { image, image_digest: digest, service } = named;
-  const refusal = policyRefusal({ ...policy.rules(), strict: false }, { run: { image }, ...(digest && { image_digest: digest }) });
+  const refusal = policyRefusal(
+    { ...policy.rules(), strict: false },
+    { run: { image }, ...(digest && { image_digest: digest }) },
+  );
   if (refusal) throw refused(refusal);
   const asked = { image: digest ?? image, service, order_id: order.order_id };
   // An order without an app only fetches images for later instances.
@@ -131,18 +139,26 @@ function unitHandlers(context: ApplyContext) {
   const kept = new Set<string>();
   return {
     ensure_network: async ({ hasIpv6, service }) => {
-      await provided(storeOf(interfaces.engines, 'networks'), 'networks').ensure(service, hasIpv6, await context.ranges.forNewBridge());
+      await provided(storeOf(interfaces.engines, 'networks'), 'networks').ensure(
+        service,
+        hasIpv6,
+        await context.ranges.forNewBridge(),
+      );
     },
     remove_network: ({ network }) => provided(storeOf(interfaces.engines, 'networks'), 'networks').remove(network),
     ensure_image: async ({ driver, image, instance, service, stack }, signal) => {
       const [store, asked] = [provided(engine(driver).images, 'images'), { image, service, instance_id: instance }];
-      images.set(imageKey(image, stack), await ensureImage(context, store, asked, signal, (id) => cleaner.isOpenTo(stack, id)));
+      images.set(
+        imageKey(image, stack),
+        await ensureImage(context, store, asked, signal, (id) => cleaner.isOpenTo(stack, id)),
+      );
     },
     fetch_secrets: async ({ instance, secrets, service }) => {
       const given = await signerOf(interfaces).secrets(service, instance);
       const values = secrets.map((id) => {
         const found = given.find(({ name, version }) => name === id.name && version === id.version);
-        if (!found) throw new PhotonError('conflict', `the assignment of ${instance} has changed since the agent read it`);
+        if (!found)
+          throw new PhotonError('conflict', `the assignment of ${instance} has changed since the agent read it`);
         return { id, value: found.value };
       });
       for (const { id, value } of values) secretCache.add(id, value);
@@ -168,12 +184,14 @@ function unitHandlers(context: ApplyContext) {
     start_unit: async ({ copies, driver, unit, service, instance, restart }) => {
       const name = `${service}/${instance}`;
       const id = unit ?? created.get(name);
-      if (id === undefined) throw new PhotonError('internal', `could not start ${name}: no container or process was created for it`);
+      if (id === undefined)
+        throw new PhotonError('internal', `could not start ${name}: no container or process was created for it`);
       await requireCopies(interfaces.findCopy, context.config.node.node_id, copies);
       await engine(driver).start(id, Object.keys(copies ?? {}));
       if (restart) restarts.set(name, (restarts.get(name) ?? 0) + 1);
     },
-    pre_stop: ({ service, instance, unit, target }) => Promise.resolve(hooks.begin(`${service}/${instance}`, unit, target)),
+    pre_stop: ({ service, instance, unit, target }) =>
+      Promise.resolve(hooks.begin(`${service}/${instance}`, unit, target)),
     stop_unit: ({ driver, unit, signal, timeoutS }) => engine(driver).stop(unit, signal, timeoutS),
     remove_unit: async ({ driver, unit, service, instance, stack }) => {
       // Only once, even if the removal is repeated.
@@ -204,7 +222,9 @@ function ingressHandlers({ config, interfaces, keepalived, paths, secretCache }:
     },
     start_caddy: async () => {
       const user = await interfaces.prepareCaddyUser?.();
-      await interfaces.processes.start(await managedCaddy(config, paths, interfaces.files, interfaces.environment, user));
+      await interfaces.processes.start(
+        await managedCaddy(config, paths, interfaces.files, interfaces.environment, user),
+      );
     },
     stop_caddy: ({ isForShutdown }) => endProcess(interfaces, caddyProcess, 'SIGTERM', isForShutdown),
     put_routes: async ({ acmeRoots, path, value }) => {
@@ -221,8 +241,8 @@ function ingressHandlers({ config, interfaces, keepalived, paths, secretCache }:
 function networkHandlers(context: ApplyContext) {
   const { interfaces, config, filter, localCalls, paths, identity, bundle, mesh, sidecarNames } = context;
   const sidecarOf = (service: string) => interfaces.sidecar(adminSocket(config, paths, service));
-  // Asks for a reload without waiting for it: a stopped sidecar reads its files when it starts. If the request is lost, the planner
-  // notices, because the sidecar reports what it serves.
+  // Asks for a reload without waiting for it: a stopped sidecar reads its files when it starts. If the request is lost,
+  // the planner notices, because the sidecar reports what it serves.
   const tell = (service: string): void =>
     void sidecarOf(service)
       .reload()
@@ -291,7 +311,12 @@ function caddyOf(interfaces: LoopInterfaces): CaddyAdmin {
 }
 
 /** Stops and removes a process. In a shutdown its log stays, and open requests get the time of a drain. */
-async function endProcess(interfaces: LoopInterfaces, name: string, signal: string, isForShutdown = false): Promise<void> {
+async function endProcess(
+  interfaces: LoopInterfaces,
+  name: string,
+  signal: string,
+  isForShutdown = false,
+): Promise<void> {
   await interfaces.processes.stop(name, signal, isForShutdown ? drainSecondsOf({}) : processStopS);
   if (!isForShutdown) await interfaces.processes.remove(name);
 }

@@ -6,7 +6,10 @@ import type { Driver, DriverContext, OpenDriver } from '#agent/core/driver.ts';
 import { openProcessDriver } from '#agent/drivers/process/driver.ts';
 import { openWasiDriver } from '#agent/drivers/wasi/driver.ts';
 
-/** Logs and terminals ask in this order. Drivers that depend on another program come last, so that its failure does not affect the others. */
+/**
+ * Logs and terminals ask in this order. Drivers that depend on another program come last, so that its failure does not
+ * affect the others.
+ */
 const list: Readonly<Record<DriverName, OpenDriver>> = {
   process: openProcessDriver,
   wasi: openWasiDriver,

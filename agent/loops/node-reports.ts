@@ -65,10 +65,16 @@ export class NodeReports implements Part {
     const { context, events, storeEndpoints, onDue } = options;
     const { interfaces, config, restarts, images } = context;
     const nodeId = config.node.node_id;
-    this.#addressCheck = new AddressCheck({ ...interfaces, storeEndpoints, mayMove: config.node.follow_address === true });
+    this.#addressCheck = new AddressCheck({
+      ...interfaces,
+      storeEndpoints,
+      mayMove: config.node.follow_address === true,
+    });
     const store = storeOf(interfaces.engines, 'volumes');
     this.#written = store && new WrittenVolumes({ ...interfaces, store, onFound: () => onDue() });
-    this.#copies = interfaces.findCopy && new StartedCopies({ find: interfaces.findCopy, log: interfaces.log, onFound: () => onDue() });
+    this.#copies =
+      interfaces.findCopy &&
+      new StartedCopies({ find: interfaces.findCopy, log: interfaces.log, onFound: () => onDue() });
     this.reporter = new Reporter({
       ...interfaces,
       clusterId: config.cluster.cluster_id,
@@ -146,7 +152,10 @@ export class NodeReports implements Part {
     return this.reporter.close();
   }
 
-  /** Lists volumes, also those of assignments: the controller must see one while an instance explains it, and a job may end in a pass. */
+  /**
+   * Lists volumes, also those of assignments: the controller must see one while an instance explains it, and a job may
+   * end in a pass.
+   */
   async #listVolumes(work: PassResult['work'], epoch: number): Promise<Listed> {
     const {
       interfaces: { clock, engines },
@@ -159,8 +168,11 @@ export class NodeReports implements Part {
       ...namedVolumesOf(assignment),
       ...((unit.known && unit.value?.imageVolumes) || []),
     ]);
-    // Until a container mounts it, an expected copy may be missing. Its name would then offer that copy for `volume bind`.
-    const expected = work.flatMap(({ assignment, unit }) => (unit.known && unit.value ? [] : Object.keys(assignment.copies ?? {})));
+    // Until a container mounts it, an expected copy may be missing. Its name would then offer that copy for
+    // `volume bind`.
+    const expected = work.flatMap(({ assignment, unit }) =>
+      unit.known && unit.value ? [] : Object.keys(assignment.copies ?? {}),
+    );
     const coming = assigned.filter((name) => !expected.includes(name));
     // A service must not wait for such a copy, nor be advised to start on it.
     const stale = marks.list().flatMap(({ source, state }) => (state === 'leaving' ? [] : [source]));
@@ -171,8 +183,12 @@ export class NodeReports implements Part {
       const late = clock.after(volumesPatienceMs, keepLast);
       const names = store
         .list(new Set())
-        .then((own) => reportableVolumes([...own.map(({ name }) => name), ...coming].filter((name) => !stale.includes(name))));
-      void names.then((volumes) => resolve(volumes ? { volumes, ...current } : {}), keepLast).finally(() => late.cancel());
+        .then((own) =>
+          reportableVolumes([...own.map(({ name }) => name), ...coming].filter((name) => !stale.includes(name))),
+        );
+      void names
+        .then((volumes) => resolve(volumes ? { volumes, ...current } : {}), keepLast)
+        .finally(() => late.cancel());
     });
     this.#volumes = { listed, basis, atMs: clock.monotonic() };
     return listed;
@@ -181,7 +197,8 @@ export class NodeReports implements Part {
   async #readPlatform(): Promise<Platform> {
     const { clock, facts } = this.#options.context.interfaces;
     const atMs = clock.monotonic();
-    if (!this.#platform || atMs - this.#platform.atMs >= platformEveryMs) this.#platform = { value: await facts.platform(), atMs };
+    if (!this.#platform || atMs - this.#platform.atMs >= platformEveryMs)
+      this.#platform = { value: await facts.platform(), atMs };
     return this.#platform.value;
   }
 

@@ -1,7 +1,9 @@
-// Observes the machine: engines, bridges, processes, sidecars and Caddy. The state of an unreachable program is unknown.
-// Guarantees: only observes and decides nothing. An engine that hangs delays only one pass; until it answers, later passes treat it as
-// unknown. Caddy delays a pass only briefly, and its late answer starts another pass. Sidecars delay only the first pass: later ones use
-// the last answer while the next request runs, and a changed answer starts another pass.
+// Observes the machine: engines, bridges, processes, sidecars and Caddy. The state of an unreachable program is
+// unknown.
+// Guarantees: only observes and decides nothing. An engine that hangs delays only one pass; until it answers, later
+// passes treat it as unknown. Caddy delays a pass only briefly, and its late answer starts another pass. Sidecars delay
+// only the first pass: later ones use the last answer while the next request runs, and a changed answer starts another
+// pass.
 import type { Clock, ObservedProcess, SidecarAdmin, Unit, UnitNetwork } from '#platform/ports.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { CaddyFeature, DriverName } from '#model/core/generated.ts';
@@ -144,7 +146,8 @@ export interface Machine {
   secondWriters: NodeSnapshot['secondWriters'];
 }
 
-export interface ObserverInterfaces extends Pick<AgentInterfaces, 'caddy' | 'clock' | 'engines' | 'processes' | 'sidecar'> {
+export interface ObserverInterfaces
+  extends Pick<AgentInterfaces, 'caddy' | 'clock' | 'engines' | 'processes' | 'sidecar'> {
   /** Called when an answer arrived too late for its pass: start another one. */
   onLate: () => void;
 }
@@ -156,7 +159,10 @@ export class Observer {
   readonly #processes: SingleRequest<ObservedProcess[]>;
   readonly #caddy: SingleRequest<unknown>;
   #caddyFeatures: readonly CaddyFeature[] = [];
-  readonly #sidecars = new Map<string, { admin: SidecarAdmin; services: LatestAnswer<Awaited<ReturnType<SidecarAdmin['services']>>> }>();
+  readonly #sidecars = new Map<
+    string,
+    { admin: SidecarAdmin; services: LatestAnswer<Awaited<ReturnType<SidecarAdmin['services']>>> }
+  >();
 
   constructor(interfaces: ObserverInterfaces) {
     const { clock, processes, caddy, onLate } = interfaces;
@@ -195,7 +201,15 @@ export class Observer {
     const secondWriters = await listEngines(this.#interfaces.engines)
       .find((one) => one.secondWriters)
       ?.secondWriters?.list();
-    return { engines: Object.fromEntries(engines), alive, secondWriters, networks, processes, caddy, caddyFeatures: this.#caddyFeatures };
+    return {
+      engines: Object.fromEntries(engines),
+      alive,
+      secondWriters,
+      networks,
+      processes,
+      caddy,
+      caddyFeatures: this.#caddyFeatures,
+    };
   }
 
   /** Returns the warnings of all engines together; undefined if one of them does not respond. */
@@ -203,7 +217,10 @@ export class Observer {
     const answers = await Promise.all(this.#engines.map(({ info }) => info.answer()));
     const all = answers.flatMap((answer) => (answer.known ? answer.value : []));
     if (all.length < answers.length) return undefined;
-    return { liveRestore: all.every((one) => one.liveRestore), missingLimits: [...new Set(all.flatMap((one) => one.missingLimits))] };
+    return {
+      liveRestore: all.every((one) => one.liveRestore),
+      missingLimits: [...new Set(all.flatMap((one) => one.missingLimits))],
+    };
   }
 
   /** Counts the open inbound connections of an instance; undefined if its sidecar does not respond. */
@@ -232,7 +249,10 @@ export class Observer {
     if (known) return known;
     const admin = this.#interfaces.sidecar(path);
     const { clock, onLate } = this.#interfaces;
-    const made = { admin, services: new LatestAnswer({ clock, what: 'the sidecar', ask: () => admin.services(), onLate }) };
+    const made = {
+      admin,
+      services: new LatestAnswer({ clock, what: 'the sidecar', ask: () => admin.services(), onLate }),
+    };
     this.#sidecars.set(path, made);
     return made;
   }

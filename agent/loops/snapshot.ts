@@ -79,7 +79,13 @@ export class SnapshotMaker {
   #caddyPendingSinceMs: number | undefined;
   #caddyBehindSinceMs: number | undefined;
 
-  constructor(options: { context: ApplyContext; drains: Drains; listening: ListeningPorts; observer: Observer; revocations: Revocations }) {
+  constructor(options: {
+    context: ApplyContext;
+    drains: Drains;
+    listening: ListeningPorts;
+    observer: Observer;
+    revocations: Revocations;
+  }) {
     this.#context = options.context;
     this.#drains = options.drains;
     this.#listening = options.listening;
@@ -100,7 +106,9 @@ export class SnapshotMaker {
     const { interfaces, config, secretCache, secretFiles, users } = this.#context;
     const { clock } = interfaces;
     const busy = new Set(executor.busy());
-    const machine = await this.#observer.observe({ caddy: reading.desired.table !== undefined || config.caddy.mode === 'external' });
+    const machine = await this.#observer.observe({
+      caddy: reading.desired.table !== undefined || config.caddy.mode === 'external',
+    });
     const trust = { record: this.#revocations.authorities(), bundle: await this.#context.bundle.fingerprints(full) };
     const check = this.#certificateCheck(trust.record, reading);
     const waits = waitsOf(executor);
@@ -161,7 +169,12 @@ export class SnapshotMaker {
       probes,
     );
     this.#memory = remember(base, work, probes, () => interfaces.random.next());
-    return { ...base, ...(await this.#keepalived(base, machine, full)), memory: this.#memory, portsInUse: await this.#portsInUse(base) };
+    return {
+      ...base,
+      ...(await this.#keepalived(base, machine, full)),
+      memory: this.#memory,
+      portsInUse: await this.#portsInUse(base),
+    };
   }
 
   /** Returns a function that adds to a certificate whether it is revoked, or its CA superseded. */
@@ -177,7 +190,11 @@ export class SnapshotMaker {
 
   async #withLocalCalls(observed: PacketFilterSnapshot, reading: StoreReading): Promise<PacketFilterSnapshot> {
     const { localCalls, localPath, localTargets } = this.#context;
-    const whole = { ...observed, local: await localTargets.observe(reading, observed), blockedNodes: await localPath.observe() };
+    const whole = {
+      ...observed,
+      local: await localTargets.observe(reading, observed),
+      blockedNodes: await localPath.observe(),
+    };
     localCalls.note(whole);
     return whole;
   }
@@ -211,7 +228,9 @@ export class SnapshotMaker {
     const lasts = clock.monotonic() - (this.#meshPendingSinceMs ?? clock.monotonic()) >= takenAfterMs;
     const sidecars = services.map((service) => {
       const process = meshProcessOf(isolation, service);
-      const found = processes.known ? processes.value.find(({ name, state }) => name === process && state === 'running') : undefined;
+      const found = processes.known
+        ? processes.value.find(({ name, state }) => name === process && state === 'running')
+        : undefined;
       const running = found && namesFlagsOf(found.spec)?.port;
       const isActive = !processes.known || found !== undefined || busy.has(`process/${process}`);
       return { process, running, isTaken: lasts && running !== undefined && this.#taken.includes(running), isActive };
@@ -219,7 +238,9 @@ export class SnapshotMaker {
     const assignments = [...desired.assignments, ...desired.leaving];
     const users = assignments.flatMap((one) => processUserOf(processUsers, one) ?? []);
     const table = tableOf(config.cluster.cluster_id, config.node.node_id);
-    const cgroups = assignments.filter(({ run }) => run?.network === 'host').map(({ service }) => cgroupNameOf(table, service));
+    const cgroups = assignments
+      .filter(({ run }) => run?.network === 'host')
+      .map(({ service }) => cgroupNameOf(table, service));
     return filter.observe({
       cgroups,
       users,
@@ -232,10 +253,16 @@ export class SnapshotMaker {
     });
   }
 
-  #nameSidecars({ processes }: Machine, packetFilter: PacketFilterSnapshot | undefined, names: NodeSnapshot['names']): void {
+  #nameSidecars(
+    { processes }: Machine,
+    packetFilter: PacketFilterSnapshot | undefined,
+    names: NodeSnapshot['names'],
+  ): void {
     const { sidecarNames } = this.#context;
     sidecarNames.clear();
-    if (names) for (const [process, port] of packetFilter?.namesPorts ?? []) sidecarNames.set(process, { port, range: names.range });
+    if (names)
+      for (const [process, port] of packetFilter?.namesPorts ?? [])
+        sidecarNames.set(process, { port, range: names.range });
     else if (mayHaveNames(packetFilter) && processes.known)
       for (const { name, spec, state } of processes.value) {
         const flags = state === 'running' ? namesFlagsOf(spec) : undefined;
@@ -256,7 +283,9 @@ export class SnapshotMaker {
       all.filter((one) => one.spec.labels?.['role'] === sidecarLabels['role']);
     const services = config.mesh.isolation === 'node' ? [undefined] : [...files.keys()];
     const specs = new Map(
-      services.map((service) => sidecarProcess(config, paths, service, interfaces, sidecarNames)).map((spec) => [spec.name, spec]),
+      services
+        .map((service) => sidecarProcess(config, paths, service, interfaces, sidecarNames))
+        .map((spec) => [spec.name, spec]),
     );
     const sidecarView = (one: ObservedProcess): ProcessView => {
       const spec = specs.get(one.name);
@@ -313,7 +342,11 @@ export class SnapshotMaker {
     const pendingSince = this.#caddyPendingSinceMs === undefined ? {} : { pendingSinceMs: this.#caddyPendingSinceMs };
     const { secretCache } = this.#context;
     const needs = { mode: config.caddy.mode, table: reading.desired.table };
-    const used = usedRouteSecrets({ caddy: needs, nowMs: interfaces.clock.now(), secrets: { cached: secretCache.list() } });
+    const used = usedRouteSecrets({
+      caddy: needs,
+      nowMs: interfaces.clock.now(),
+      secrets: { cached: secretCache.list() },
+    });
     const caddy: CaddySnapshot = {
       secrets: new Map(used.map((id) => [secretKey(id), secretCache.get(id).toString()])),
       ...pendingSince,
@@ -339,7 +372,12 @@ export class SnapshotMaker {
   ): Promise<Pick<NodeSnapshot, 'keepalived'>> {
     const found = processes.known ? processes.value.find(({ name }) => name === keepalivedProcess) : undefined;
     const hasIdentity = !identity || !identityProblem(nodeId, identity);
-    const view = await this.#context.keepalived.observe({ floating: caddy.table?.floating, process: found, hasIdentity, full });
+    const view = await this.#context.keepalived.observe({
+      floating: caddy.table?.floating,
+      process: found,
+      hasIdentity,
+      full,
+    });
     if (!view) return {};
     const isStopped = found?.state === 'exited' && this.#context.keepalived.wasStopped(found);
     const value: ProcessView = isStopped ? { state: 'exited' } : found ? this.#processView(found) : { state: 'absent' };

@@ -1,4 +1,5 @@
-// Connects the parts of the agent that call each other. A part that only needs the `Wiring` is created in the list of agent.ts.
+// Connects the parts of the agent that call each other. A part that only needs the `Wiring` is created in the list of
+// agent.ts.
 import type { PhotonError } from '#model/core/errors.ts';
 import type { Guard } from '#platform/ports.ts';
 import { EventRecorder } from '#store/events.ts';
@@ -84,7 +85,8 @@ export function createNamedParts(wiring: Wiring) {
   const revocations = new Revocations({ ...common, onChange: () => mark('revoked') });
   const saved = createSavedState(wiring, context.identity, revocations);
   const reboots = new Reboots({ ...common, onRefused: () => mark('report') });
-  const osUpdates = common.osUpdater && new OsUpdates({ ...common, updater: common.osUpdater, onChange: () => mark('report') });
+  const osUpdates =
+    common.osUpdater && new OsUpdates({ ...common, updater: common.osUpdater, onChange: () => mark('report') });
   const localNames = new LocalNames({ ...common, onChange: () => mark('report') });
   const reports: NodeReports = new NodeReports({
     context,
@@ -94,7 +96,8 @@ export function createNamedParts(wiring: Wiring) {
     session: () => session.current,
     localNames: (before) => localNames.report(before),
     osUpdate: () => osUpdates?.report(),
-    conditions: () => [saved, reboots, common.wireguard, common.ufw, common.forwarder].flatMap((part) => part?.conditions() ?? []),
+    conditions: () =>
+      [saved, reboots, common.wireguard, common.ufw, common.forwarder].flatMap((part) => part?.conditions() ?? []),
     onDue: (isHeartbeat) => mark(isHeartbeat ? heartbeatKey : 'report'),
   });
   const session = new NodeSession({
@@ -159,7 +162,8 @@ function createEvents({ common, metrics, lastPass }: Wiring) {
 function createDrains({ common, config, mark }: Wiring, context: ApplyContext, observer: Observer): Drains {
   return new Drains({
     ...common,
-    inSidecar: ({ instance_id, service }) => observer.inbound(adminSocket(config, common.paths, service), service, instance_id),
+    inSidecar: ({ instance_id, service }) =>
+      observer.inbound(adminSocket(config, common.paths, service), service, instance_id),
     localCalls: context.localCalls,
     onChange: mark,
   });
@@ -189,12 +193,24 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     secretFiles: new InstanceFiles(interfaces.memory, secretCache),
     bundle,
     identity: new NodeIdentity({ config, files, clock, log, bundle }),
-    mesh: new MeshStore({ files: interfaces.sidecarUser?.shared(files) ?? files, stateFiles: files, paths, bundle, clock, clusterId }),
+    mesh: new MeshStore({
+      files: interfaces.sidecarUser?.shared(files) ?? files,
+      stateFiles: files,
+      paths,
+      bundle,
+      clock,
+      clusterId,
+    }),
     hooks: new Hooks({ prober, files, log, path: paths.hooks, onChange: mark }),
     keepalived: new Keepalived({ ...common, config, onChange: () => mark('keepalived') }),
     postStarts: new PostStarts({ ...common, path: paths.postStarts, onChange: mark }),
     outputs: new TaskOutputs({ ...common, onKept: mark }),
-    cleaner: new ImageCleaner({ interfaces, settings: config.images, path: paths.images, onFound: () => mark('images') }),
+    cleaner: new ImageCleaner({
+      interfaces,
+      settings: config.images,
+      path: paths.images,
+      onFound: () => mark('images'),
+    }),
     disks: new DiskWatch({ ...interfaces, onChange: () => mark('disks') }),
     filter: new FilterObserver({ interfaces, config, paths, onChange: () => mark('packet-filter') }),
     localTargets: new LocalTargets({ ...common, onChange: () => mark('packet-filter') }),
@@ -223,6 +239,13 @@ function createSavedState({ config, common }: Wiring, identity: NodeIdentity, re
     return own !== undefined && revocations.check(own).revoked?.reissue === false;
   };
   const isRefused = async (): Promise<boolean> => (await hasJoined(config, files, clock)) === 'invalid';
-  const desired = new DesiredStateReader({ ...common, environment: config.cluster.environment, drivers, bootId, isBarred, isRefused });
+  const desired = new DesiredStateReader({
+    ...common,
+    environment: config.cluster.environment,
+    drivers,
+    bootId,
+    isBarred,
+    isRefused,
+  });
   return new SavedState(desired, new OutageTimer({ clock, files, path: paths.outage, bootId }), log);
 }

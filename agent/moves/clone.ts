@@ -1,5 +1,6 @@
 // The task `clone`: copies a marked copy into a new volume, which a service may mount.
-// Guarantees: the marked copy does not change. No app starts on the new volume before it is complete, and no existing files are replaced.
+// Guarantees: the marked copy does not change. No app starts on the new volume before it is complete, and no existing
+// files are replaced.
 import { PhotonError } from '#model/core/errors.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { requireSpace } from '#agent/backups/scratch.ts';
@@ -19,7 +20,8 @@ export function cloneHandler(copies: Copies, marks: Marks): OrderHandler {
         if (marks.get(from)?.state !== 'outdated' || !(await copies.hasData(original)))
           throw new PhotonError('not_found', `it has no diverged or outdated copy of ${from} with files`);
         await copies.checkOwn(volume);
-        if (marks.get(source) || (await copies.hasData(volume))) throw new PhotonError('conflict', `the volume ${source} exists`);
+        if (marks.get(source) || (await copies.hasData(volume)))
+          throw new PhotonError('conflict', `the volume ${source} exists`);
         await marks.set(mark);
         await copies.create(volume);
         const isCopied = await copies.withDirectory(volume, (to) =>

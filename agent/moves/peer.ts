@@ -2,7 +2,8 @@
 //   GET  /v1/copies/ORDER                    → 200 PeerState
 //   POST /v1/copies/ORDER                    → 200 PeerState, once the copies are on the disk
 //   GET  /v1/copies/ORDER/VOLUME, upgrade    → 101, then rsync's own protocol
-// Guarantees: each side talks only to the node that its order names, by a certificate of the cluster that is not revoked.
+// Guarantees: each side talks only to the node that its order names, by a certificate of the cluster that is not
+// revoked.
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
@@ -33,10 +34,21 @@ export interface PeerOptions extends ClusterStore {
 }
 
 /** Returns why the other side of a connection is not this node; undefined if it is. Throws store_*. */
-export async function whyNotPeer({ clock, clusterId, store }: PeerOptions, socket: TLSSocket, nodeId: string): Promise<string | undefined> {
+export async function whyNotPeer(
+  { clock, clusterId, store }: PeerOptions,
+  socket: TLSSocket,
+  nodeId: string,
+): Promise<string | undefined> {
   const tls = { authorized: socket.authorized, error: socket.authorizationError?.toString() };
   const expect = { kind: 'node', name: nodeId } as const;
-  const verdict = verifyPeer(presentedLeaf(socket), { anchors: [], clusterId, expect, now: clock.now(), revoked: new Set<string>(), tls });
+  const verdict = verifyPeer(presentedLeaf(socket), {
+    anchors: [],
+    clusterId,
+    expect,
+    now: clock.now(),
+    revoked: new Set<string>(),
+    tls,
+  });
   if (!verdict.ok) return verdict.message;
   const { kv } = await store.get(keyOf(clusterId, 'revoked-certificate', verdict.fingerprintSha256));
   return kv && 'its certificate is revoked';
@@ -52,7 +64,10 @@ export function receiverOf(options: PeerOptions, { order_id: id, peer }: VolumeO
   return new Peer(options, peer, copiesPath + id);
 }
 
-/** A path of another node's agent. Its methods throw `api_unreachable`, and `conflict` if the receiver of a move has lost its copy. */
+/**
+ * A path of another node's agent. Its methods throw `api_unreachable`, and `conflict` if the receiver of a move has
+ * lost its copy.
+ */
 export class Peer {
   readonly #options: PeerOptions;
   readonly #path: string;
@@ -71,9 +86,12 @@ export class Peer {
   async state(signal: AbortSignal, method: 'GET' | 'POST' = 'GET'): Promise<PeerState> {
     const { response } = await this.#request(method, '', signal);
     const bounds = { timeoutMs: method === 'GET' ? answerMs : syncMs, largestAnswer };
-    const text = await readBody(response, bounds).catch((error: Error) => Promise.reject(this.#unreachable(error.message)));
+    const text = await readBody(response, bounds).catch((error: Error) =>
+      Promise.reject(this.#unreachable(error.message)),
+    );
     const { boot, directories, free_bytes: free, message } = parseLine(text)[0] ?? {};
-    if (typeof boot !== 'string' || !Array.isArray(directories)) throw this.#refusal(message === undefined ? 0 : 409, message);
+    if (typeof boot !== 'string' || !Array.isArray(directories))
+      throw this.#refusal(message === undefined ? 0 : 409, message);
     return { boot: boot.slice(0, 64), free_bytes: Number(free), directories: directories.map(String) };
   }
 
@@ -95,21 +113,35 @@ export class Peer {
     const { bundlePem: ca, certPem: cert, keyPem: key } = await this.#options.credentials();
     const headers = below === '' ? {} : { connection: 'upgrade', upgrade: 'rsync' };
     // The certificate names a node, not a host.
-    const tls = { protocol: 'https:', ca, cert, key, minVersion: 'TLSv1.3', checkServerIdentity: () => undefined } as const;
+    const tls = {
+      protocol: 'https:',
+      ca,
+      cert,
+      key,
+      minVersion: 'TLSv1.3',
+      checkServerIdentity: () => undefined,
+    } as const;
     const request = { ...tls, host, port, method, path: this.#path + below, headers, signal };
-    const open = await openResponse(request, timeoutMs).catch((error: Error) => Promise.reject(this.#unreachable(error.message)));
+    const open = await openResponse(request, timeoutMs).catch((error: Error) =>
+      Promise.reject(this.#unreachable(error.message)),
+    );
     const socket = (open.socket ?? open.response.socket).on('error', () => undefined) as TLSSocket;
     const { statusCode: status = 0 } = open.response.on('error', () => undefined);
     const refusal = await whyNotPeer(this.#options, socket, this.name).catch((error: Error) => error.message);
     if (refusal === undefined && status <= 200) return open;
-    const text = await readBody(open.response, { timeoutMs: refusal === undefined ? answerMs : 0, largestAnswer }).catch(() => '');
+    const text = await readBody(open.response, {
+      timeoutMs: refusal === undefined ? answerMs : 0,
+      largestAnswer,
+    }).catch(() => '');
     socket.destroy();
     throw refusal === undefined ? this.#refusal(status, parseLine(text)[0]?.['message']) : this.#unreachable(refusal);
   }
 
   #refusal(status: number, said: unknown): PhotonError {
     const reason = typeof said === 'string' ? plainText(said.slice(0, 500)) : 'it gave no reason';
-    return status === 409 ? new PhotonError('conflict', `${this.name} takes no data: ${reason}`) : this.#unreachable(reason);
+    return status === 409
+      ? new PhotonError('conflict', `${this.name} takes no data: ${reason}`)
+      : this.#unreachable(reason);
   }
 
   #unreachable(reason: string): PhotonError {

@@ -43,9 +43,20 @@ async function setUp(t: TestContext) {
     remove: (name) => rm(directoryOf(name), { recursive: true, force: true }).then(() => pools.delete(name)),
   };
   const marks = new Marks(diskFiles, join(root, 'marks'), () => undefined);
-  const tools = { marks, usersOf: () => [], grantOf: () => undefined, orderOf: () => undefined, pullImage: async () => undefined };
+  const tools = {
+    marks,
+    usersOf: () => [],
+    grantOf: () => undefined,
+    orderOf: () => undefined,
+    pullImage: async () => undefined,
+  };
   const copies = new Copies({ ...tools, named, clock: new SimulatedClock(), ceiling: undefined, isRoot: true });
-  const options: Partial<ReceiverOptions> = { ...tools, copies, scratch: new Scratch(copies, marks, named), servesApi: true };
+  const options: Partial<ReceiverOptions> = {
+    ...tools,
+    copies,
+    scratch: new Scratch(copies, marks, named),
+    servesApi: true,
+  };
   const handlers = { receive: new Receiver(options as ReceiverOptions), revert: revertHandler(copies, marks) };
   return {
     marks,
@@ -53,7 +64,15 @@ async function setUp(t: TestContext) {
     unwritten,
     run: (task: keyof typeof handlers, sources: string[], more: Partial<VolumeOrder> = {}) => {
       const volumes = sources.map((source) => ({ source, service: 'db' }));
-      const order: VolumeOrder = { node_id: 'b', order_id: 'new', owner: 'move/db/new', task, step: 'prepare', volumes, ...more };
+      const order: VolumeOrder = {
+        node_id: 'b',
+        order_id: 'new',
+        owner: 'move/db/new',
+        task,
+        step: 'prepare',
+        volumes,
+        ...more,
+      };
       return handlers[task].run({ order, signal: t.signal, report: () => undefined });
     },
     fill: async (source: string, state?: 'incoming' | 'outdated'): Promise<void> => {
@@ -65,13 +84,20 @@ async function setUp(t: TestContext) {
     contents: async (): Promise<string> => {
       const read = (name: string): Promise<string> => readFile(join(directoryOf(name), 'file'), 'utf8').catch(() => '');
       const names = (await readdir(directoryOf(''))).sort();
-      return (await Promise.all(names.map(async (name) => `${name.replace(/-\d.*/, '')}=${await read(name)}`))).join(' ');
+      return (await Promise.all(names.map(async (name) => `${name.replace(/-\d.*/, '')}=${await read(name)}`))).join(
+        ' ',
+      );
     },
     /** Gives each volume a disk of the same type and size, with these free bytes. */
     setDisks: (diskOf: (name: string) => { dev: number; free: number }): void => {
       const find = (directory: string) => diskOf(directory.split('/').at(-1) ?? '');
       t.mock.method(fs, 'stat', async (directory: string) => ({ dev: find(directory).dev }));
-      t.mock.method(fs, 'statfs', async (directory: string) => ({ type: 1, blocks: 1000, bsize: 1, bavail: find(directory).free }));
+      t.mock.method(fs, 'statfs', async (directory: string) => ({
+        type: 1,
+        blocks: 1000,
+        bsize: 1,
+        bavail: find(directory).free,
+      }));
       syncBuiltinESMExports();
     },
   };
@@ -111,7 +137,10 @@ test('without room in the new pool, the outdated copy keeps its name', async (t)
   const volumes = [{ source: 'data', service: 'db', pool: 'fast' }];
   await assert.rejects(run('receive', [], { volumes, needed_bytes: 500 }), { code: 'disk_full' });
   await run('receive', ['data'], { step: 'abort' });
-  assert.deepEqual([await contents(), marks.list()], ['data=data', [{ source: 'data', state: 'outdated', order: 'old' }]]);
+  assert.deepEqual(
+    [await contents(), marks.list()],
+    ['data=data', [{ source: 'data', state: 'outdated', order: 'old' }]],
+  );
 });
 
 test('two disks of the same type and size both count, and one disk counts once', async (t) => {
@@ -131,5 +160,8 @@ test('a revert needs an outdated copy of each volume, and only its commit remove
   for (const step of ['prepare', 'abort'] as const) await run('revert', ['data'], { step });
   assert.equal(marks.get('data')?.state, 'outdated');
   await run('revert', ['data', 'part'], { step: 'commit' });
-  assert.deepEqual([marks.get('data'), marks.get('part')?.state, await contents()], [undefined, 'incoming', 'data=data part=part']);
+  assert.deepEqual(
+    [marks.get('data'), marks.get('part')?.state, await contents()],
+    [undefined, 'incoming', 'data=data part=part'],
+  );
 });

@@ -1,6 +1,7 @@
 // The task `receive`: prepares the copies of a move, and lets the sender write to them.
-// Guarantees: only the peer of the order writes, only to the volumes that the order names, and only while they have its mark `incoming`.
-// No rsync runs when a mark is removed. Only a marked copy is set aside, and only after all checks; other data is refused.
+// Guarantees: only the peer of the order writes, only to the volumes that the order names, and only while they have its
+// mark `incoming`. No rsync runs when a mark is removed. Only a marked copy is set aside, and only after all checks;
+// other data is refused.
 import { statfs } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { TLSSocket } from 'node:tls';
@@ -67,7 +68,8 @@ export class Receiver implements OrderHandler {
       onPeer(order.peer.node_id);
       if (source === undefined) return await this.#answerState(order, request.method === 'POST', response);
       const volume = order.volumes.find((one) => encodeURIComponent(one.source) === source);
-      if (!volume || request.headers.upgrade !== 'rsync') return refuse(response, 409, 'conflict', 'its order does not name this volume');
+      if (!volume || request.headers.upgrade !== 'rsync')
+        return refuse(response, 409, 'conflict', 'its order does not name this volume');
       await this.#serve(id, volume, socket);
     } catch (thrown) {
       const { code, message } = asPhotonError(thrown);
@@ -81,9 +83,12 @@ export class Receiver implements OrderHandler {
     const { node_id: node, order_id: id, volumes } = run.order;
     await requireRsync(node);
     if (!servesApi)
-      throw new PhotonError('unsupported', `the agent of ${node} serves no API`, { next: 'Set agent_api.enabled = true there' });
+      throw new PhotonError('unsupported', `the agent of ${node} serves no API`, {
+        next: 'Set agent_api.enabled = true there',
+      });
     const occupied: OrderVolume[] = [];
-    for (const volume of volumes) if (!this.#isIncoming(id, volume) && (await this.#isOccupied(node, volume))) occupied.push(volume);
+    for (const volume of volumes)
+      if (!this.#isIncoming(id, volume) && (await this.#isOccupied(node, volume))) occupied.push(volume);
     const take = async (volume: OrderVolume): Promise<void> => {
       if (!this.#isIncoming(id, volume)) await this.#takeName(run, volume);
       await copies.create(volume);
@@ -107,7 +112,10 @@ export class Receiver implements OrderHandler {
     if (!(await copies.hasData(volume))) return false;
     if (marks.get(source) || (await copies.hasOnlyImageFiles(volume))) return true;
     if (source.startsWith('/')) throw taken('is not empty');
-    throw taken('has other data', `Choose another node, or delete that data: photoncloud-ctl volume delete ${source} --node ${node}`);
+    throw taken(
+      'has other data',
+      `Choose another node, or delete that data: photoncloud-ctl volume delete ${source} --node ${node}`,
+    );
   }
 
   async #requireSpace(order: VolumeOrder, occupied: readonly OrderVolume[]): Promise<void> {
@@ -120,7 +128,11 @@ export class Receiver implements OrderHandler {
         if (!occupied.includes(volume)) await this.#withCopy(id, volume, add);
         else if (volume.source.startsWith('/')) await copies.withDirectory(volume, add);
         // The old copy may be in another pool than the new one.
-        else await scratch.with(await scratch.create(id, volume, { ...volume, source: scratchOf(id, volume.source) }), add);
+        else
+          await scratch.with(
+            await scratch.create(id, volume, { ...volume, source: scratchOf(id, volume.source) }),
+            add,
+          );
       }
       await requireSpace(directories, needed * spare, 'the move');
     } finally {
@@ -153,7 +165,9 @@ export class Receiver implements OrderHandler {
   }
 
   async #withCopy<T>(id: string, volume: OrderVolume, use: (copy: OpenCopy) => Promise<T>): Promise<T> {
-    const found = this.#isIncoming(id, volume) && (await this.#options.copies.withDirectory(volume, async (copy) => [await use(copy)]));
+    const found =
+      this.#isIncoming(id, volume) &&
+      (await this.#options.copies.withDirectory(volume, async (copy) => [await use(copy)]));
     if (!found) throw new PhotonError('conflict', `its copy of ${volume.source} was deleted`);
     return found[0] as T;
   }
@@ -165,15 +179,25 @@ export class Receiver implements OrderHandler {
   }
 
   async #answerState(order: VolumeOrder, syncs: boolean, response: ServerResponse): Promise<void> {
-    const found = await this.#eachCopy(order, async (copy) => ({ bytes: await freeBytesOf(copy), identity: await identityOf(copy) }));
+    const found = await this.#eachCopy(order, async (copy) => ({
+      bytes: await freeBytesOf(copy),
+      identity: await identityOf(copy),
+    }));
     response.writeHead(200, { 'content-type': 'application/json', connection: 'close' }).flushHeaders();
     if (syncs) await this.#eachCopy(order, ({ held }) => runProgram('sync', ['--file-system', held]));
     const free = Math.min(...found.map(({ bytes }) => bytes));
-    const state: PeerState = { boot: this.#options.bootId, free_bytes: free, directories: found.map(({ identity }) => identity) };
+    const state: PeerState = {
+      boot: this.#options.bootId,
+      free_bytes: free,
+      directories: found.map(({ identity }) => identity),
+    };
     response.end(JSON.stringify(state));
   }
 
-  /** Runs rsync for a connection, after it has ended the previous one: that may wait on a dead connection, and must not write too. */
+  /**
+   * Runs rsync for a connection, after it has ended the previous one: that may wait on a dead connection, and must not
+   * write too.
+   */
   #serve(id: string, volume: OrderVolume, socket: TLSSocket): Promise<void> {
     const { log, rsync } = this.#options;
     const stop = new AbortController();
@@ -182,7 +206,8 @@ export class Receiver implements OrderHandler {
         if (!this.#receiving(id) || socket.destroyed) return void socket.destroy();
         socket.setNoDelay().write('HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: rsync\r\n\r\n');
         const result = await rsync.receive(socket, { copy, signal: stop.signal }).catch(() => void socket.destroy());
-        if (result?.errors) log.warn({ order: id, volume: volume.source, ...result }, 'rsync could not receive a volume');
+        if (result?.errors)
+          log.warn({ order: id, volume: volume.source, ...result }, 'rsync could not receive a volume');
         socket.destroySoon();
       }),
     );

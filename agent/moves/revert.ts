@@ -1,5 +1,6 @@
 // The task `revert`: makes outdated copies current again, if an operator chooses them.
-// Guarantees: changes no file. `prepare` is done only if each copy is outdated and they are not all empty. Only `commit` removes marks.
+// Guarantees: changes no file. `prepare` is done only if each copy is outdated and they are not all empty. Only
+// `commit` removes marks.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Copies } from '#agent/volumes/orders/copies.ts';
 import type { OrderHandler } from '#agent/volumes/orders/handler.ts';

@@ -1,7 +1,7 @@
 // Runs rsync on each side of a connection between two agents.
-// Guarantees: the sender sees only its volume and the machine's programs, read-only, so that neither a link that an app swaps in nor a
-// hostile receiver leads it to other files. The receiver is chrooted to its volume, gives no file back, and can't create a device.
-// Neither has a network, and both end with the agent.
+// Guarantees: the sender sees only its volume and the machine's programs, read-only, so that neither a link that an app
+// swaps in nor a hostile receiver leads it to other files. The receiver is chrooted to its volume, gives no file back,
+// and can't create a device. Neither has a network, and both end with the agent.
 import { spawn } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import type { Duplex } from 'node:stream';
@@ -10,8 +10,8 @@ import { hasTool } from '#platform/system/exec.ts';
 import type { OpenCopy } from '#agent/volumes/orders/copies.ts';
 
 /**
- * Plain `-a` loses hard links, ACLs and capabilities, and skips a write within the same second. Without `--stderr`, the sender exits
- * with 0 although the receiver could not write a file.
+ * Plain `-a` loses hard links, ACLs and capabilities, and skips a write within the same second. Without `--stderr`, the
+ * sender exits with 0 although the receiver could not write a file.
  */
 const exactly = ['-aHAX', '--numeric-ids', '--modify-window=-1', '--force', '--stderr=client'];
 
@@ -75,7 +75,11 @@ interface Command {
 }
 
 /** Runs a program in a volume. Resolves when its last process has ended. `socket` becomes its descriptor 3. */
-export async function runInside(args: readonly string[], { copy, input, onOutput, signal }: Command, socket?: Duplex): Promise<Ended> {
+export async function runInside(
+  args: readonly string[],
+  { copy, input, onOutput, signal }: Command,
+  socket?: Duplex,
+): Promise<Ended> {
   signal.throwIfAborted();
   const stdio = Array.from({ length: socket ? 4 : 3 }, () => 'pipe' as const);
   const child = spawn('setpriv', [...isolated, ...args], { cwd: copy.held, env, stdio, signal, killSignal: 'SIGKILL' });
@@ -90,7 +94,10 @@ export async function runInside(args: readonly string[], { copy, input, onOutput
   return { code: code ?? undefined, errors };
 }
 
-/** Pipes two streams into each other. Each side still reads what the other wrote before its end: that may be an error message. */
+/**
+ * Pipes two streams into each other. Each side still reads what the other wrote before its end: that may be an error
+ * message.
+ */
 function join(socket: Duplex, own: Duplex): void {
   const pass = (from: Duplex, to: Duplex): void => {
     from.on('error', () => undefined).pipe(to);

@@ -1,12 +1,20 @@
 // The task `send`: copies volumes to another node in passes, and proves after the last one that the copies are equal.
-// Guarantees: `final` is done only if the copies had the mark `leaving` and no user from before the last pass until after the comparison,
-// and the other copies are on their disk. It never writes to them again. A pass reads each file that changed since the previous one began:
-// a write through mmap may leave size and time as rsync has seen them.
+// Guarantees: `final` is done only if the copies had the mark `leaving` and no user from before the last pass until
+// after the comparison, and the other copies are on their disk. It never writes to them again. A pass reads each file
+// that changed since the previous one began: a write through mmap may leave size and time as rsync has seen them.
 import { uptime } from 'node:os';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
 import { plainText } from '#api/agent-protocol.ts';
-import { blockBytes, firstPassState, isCopiedEnough, passMark, type PassState, stateForPass, writeFlags } from '#plan/moves/passes.ts';
+import {
+  blockBytes,
+  firstPassState,
+  isCopiedEnough,
+  passMark,
+  type PassState,
+  stateForPass,
+  writeFlags,
+} from '#plan/moves/passes.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import { type Copies, identityOf, type OpenCopy, unusable } from '#agent/volumes/orders/copies.ts';
@@ -43,7 +51,8 @@ export function sendHandler(options: SenderOptions): OrderHandler {
       return { total_bytes: total };
     },
     sweep: async (orderIds) => {
-      for (const name of await files.list(directory)) if (!orderIds.has(name)) await files.remove(`${directory}/${name}`);
+      for (const name of await files.list(directory))
+        if (!orderIds.has(name)) await files.remove(`${directory}/${name}`);
     },
   };
 }
@@ -57,7 +66,11 @@ export async function measure(copies: Copies, volumes: readonly OrderVolume[], s
       const point = await mountBelow(copy.real);
       if (point !== undefined) throw unusable(volume.source, `another file system is mounted at ${point}`);
       // It also fails for a file that vanishes, and still prints the sum.
-      return runInside(['du', '--summarize', '--block-size=1', '.'], { copy, signal, onOutput: (text) => (printed += text) });
+      return runInside(['du', '--summarize', '--block-size=1', '.'], {
+        copy,
+        signal,
+        onOutput: (text) => (printed += text),
+      });
     });
     if (found ? !/^\d/.test(printed) : volume.source.startsWith('/'))
       throw unusable(volume.source, found?.errors.trim() ?? 'it is missing');
@@ -95,17 +108,36 @@ async function scan(copy: OpenCopy, sinceMs: number, signal: AbortSignal): Promi
       const isSparse = 512 * Number(blocks) < Number(bytes);
       hasHoles ||= isSparse;
       if (1000 * Number(seconds) >= sinceMs)
-        files.push({ path: line.slice(head.length), bytes: Number(bytes), changedMs: 1000 * Number(seconds), isSparse });
+        files.push({
+          path: line.slice(head.length),
+          bytes: Number(bytes),
+          changedMs: 1000 * Number(seconds),
+          isSparse,
+        });
     }
   };
-  const tests = ['-type', 'f', '(', '-newerct', `@${Math.floor(sinceMs / 1000)}`, '-o', '-links', '+1', '-o', '-size', '+4k', ')'];
+  const tests = [
+    '-type',
+    'f',
+    '(',
+    '-newerct',
+    `@${Math.floor(sinceMs / 1000)}`,
+    '-o',
+    '-links',
+    '+1',
+    '-o',
+    '-size',
+    '+4k',
+    ')',
+  ];
   // Each path begins with `./`, so that rsync takes none for a comment.
   const args = ['find', '.', '-ignore_readdir_race', ...tests, '-printf', '%n %s %b %C@ %p\\0'];
   return { ...(await runInside(args, { copy, signal, onOutput })), files, hasLinks, hasHoles };
 }
 
 const sumOf = (files: readonly ChangedFile[]): number => files.reduce((sum, { bytes }) => sum + bytes, 0);
-const listOf = (files: readonly ChangedFile[]): Buffer => Buffer.from(files.map(({ path }) => `${path}\0`).join(''), 'latin1');
+const listOf = (files: readonly ChangedFile[]): Buffer =>
+  Buffer.from(files.map(({ path }) => `${path}\0`).join(''), 'latin1');
 
 const heartbeatMs = 5000;
 /** For the expected stop: how fast both sides read and hash files that were just written. */
@@ -163,7 +195,8 @@ class Transfer {
     await copies.unused(this.#run, volumes);
     await this.#whileAnswering(async () => {
       const difference = (await this.#pass(false)) && (await this.#pass(true));
-      if (difference) throw new PhotonError('conflict', `the copy on ${this.#peer.name} differs after the last pass: ${difference}`);
+      if (difference)
+        throw new PhotonError('conflict', `the copy on ${this.#peer.name} differs after the last pass: ${difference}`);
     });
     for (const { source } of volumes) await marks.set({ source, state: 'leaving', order, is_compared: true });
     return this.#result();
@@ -171,10 +204,17 @@ class Transfer {
 
   #result(): Progress {
     const expected = this.#expectedStopS;
-    return { ...this.#progress, bytes: this.#progress.total_bytes, ...(expected !== undefined && { expected_stop_s: expected }) };
+    return {
+      ...this.#progress,
+      bytes: this.#progress.total_bytes,
+      ...(expected !== undefined && { expected_stop_s: expected }),
+    };
   }
 
-  /** Runs `work` while the peer answers. rsync would wait on a cut link for a quarter of an hour, and is silent over a large file. */
+  /**
+   * Runs `work` while the peer answers. rsync would wait on a cut link for a quarter of an hour, and is silent over a
+   * large file.
+   */
   async #whileAnswering<T>(work: () => Promise<T>): Promise<T> {
     const watch = async (): Promise<void> => {
       for (;;) await this.#options.clock.sleep(heartbeatMs, this.#signal).then(() => this.#peer.state(this.#signal));
@@ -189,12 +229,18 @@ class Transfer {
     }
   }
 
-  /** Copies all volumes once. The last pass compares them, and returns a difference. `repairs`: the pass follows a difference. */
+  /**
+   * Copies all volumes once. The last pass compares them, and returns a difference. `repairs`: the pass follows a
+   * difference.
+   */
   async #pass(repairs: boolean): Promise<string | undefined> {
     const { clock, copies, directory, files } = this.#options;
     const { order_id: id, volumes } = this.#run.order;
     const save = (state: PassState): Promise<void> => files.write(`${directory}/${id}`, JSON.stringify(state), 0o600);
-    const [peer, saved] = await Promise.all([this.#peer.state(this.#signal), files.readAs(`${directory}/${id}`, asJson)]);
+    const [peer, saved] = await Promise.all([
+      this.#peer.state(this.#signal),
+      files.readAs(`${directory}/${id}`, asJson),
+    ]);
     const markMs = passMark(clock.now());
     const state = stateForPass(saved as PassState | undefined, clock.now(), {
       bootedMs: clock.now() - 1000 * uptime(),
@@ -205,7 +251,8 @@ class Transfer {
     let difference: string | undefined;
     for (const volume of volumes) {
       const isFound = await copies.withDirectory(volume, async (copy) => {
-        if (peer.directories.includes(await identityOf(copy))) throw unusable(volume.source, `${this.#peer.name} has the same directory`);
+        if (peer.directories.includes(await identityOf(copy)))
+          throw unusable(volume.source, `${this.#peer.name} has the same directory`);
         // After it, a write through mmap sets the time of its file again.
         if (this.#isLive) await runProgram('sync', ['--file-system', copy.held], { signal: this.#signal });
         const found = await scan(copy, Math.min(state.firstMs, state.sinceMs), this.#signal);
@@ -220,7 +267,8 @@ class Transfer {
         if (!this.#isLive) difference ??= await this.#compare(volume, copy, touched);
         return true;
       });
-      if (!isFound && state.found.includes(volume.source)) throw unusable(volume.source, 'it was deleted during the move');
+      if (!isFound && state.found.includes(volume.source))
+        throw unusable(volume.source, 'it was deleted during the move');
     }
     const { boot } = await this.#peer.state(this.#signal, 'POST');
     if (boot !== peer.boot) throw new PhotonError('api_unreachable', `${this.#peer.name} has booted during a pass`);
@@ -229,7 +277,12 @@ class Transfer {
     return difference;
   }
 
-  async #send(volume: OrderVolume, copy: OpenCopy, { files: changed, hasHoles }: Scan, mayOverwrite: boolean): Promise<void> {
+  async #send(
+    volume: OrderVolume,
+    copy: OpenCopy,
+    { files: changed, hasHoles }: Scan,
+    mayOverwrite: boolean,
+  ): Promise<void> {
     const { clock } = this.#options;
     const limit = this.#isLive ? this.#run.order.max_bytes_per_s : undefined;
     const flags = ['--info=progress2', ...(limit ? [`--bwlimit=${Math.floor(limit / 1024)}`] : [])];
@@ -243,7 +296,10 @@ class Transfer {
     this.#progress.total_bytes = Math.max(this.#progress.total_bytes, this.#progress.bytes + sumOf(changed));
     for (const [isSparse, files] of Map.groupBy(changed, (file) => file.isSparse)) {
       const largest = files.reduce((most, { bytes }) => Math.max(most, bytes), 1);
-      await withProgress([...writeFlags(isSparse, mayOverwrite), '--ignore-times', `--block-size=${blockBytes(largest)}`], listOf(files));
+      await withProgress(
+        [...writeFlags(isSparse, mayOverwrite), '--ignore-times', `--block-size=${blockBytes(largest)}`],
+        listOf(files),
+      );
     }
     const beganMs = clock.monotonic();
     await withProgress(writeFlags(hasHoles, mayOverwrite));
@@ -267,7 +323,13 @@ class Transfer {
     return printed === '' ? undefined : `${volume.source}: ${plainText(printed.split('\n')[0] ?? '')}`;
   }
 
-  async #rsync(volume: OrderVolume, copy: OpenCopy, flags: string[], input: Buffer | undefined, onOutput: (text: string) => void) {
+  async #rsync(
+    volume: OrderVolume,
+    copy: OpenCopy,
+    flags: string[],
+    input: Buffer | undefined,
+    onOutput: (text: string) => void,
+  ) {
     const signal = this.#signal;
     const socket = await this.#peer.open(volume.source, signal);
     const command = { copy, signal, onOutput, ...(input && { input }) };
@@ -279,10 +341,14 @@ class Transfer {
     const isPartial = code === codes.partial || code === codes.vanished;
     if (isPartial && this.#isLive && ofReceiver === undefined) return;
     if (/No space left|quota exceeded/.test(errors) || (await this.#peer.state(signal)).free_bytes < fullBelowBytes)
-      throw new PhotonError('disk_full', `the disk of ${this.#peer.name} is full`, { next: 'Free space there, or choose another node' });
+      throw new PhotonError('disk_full', `the disk of ${this.#peer.name} is full`, {
+        next: 'Free space there, or choose another node',
+      });
     if (isPartial && this.#isLive) this.#unwritten = `${volume.source}: ${plainText(ofReceiver ?? '')}`;
     else if (ofReceiver === undefined && (code === undefined || codes.cut.includes(code)))
-      throw new PhotonError('api_unreachable', `the connection to ${this.#peer.name} has ended: ${said}`, { next: 'The agent retries' });
+      throw new PhotonError('api_unreachable', `the connection to ${this.#peer.name} has ended: ${said}`, {
+        next: 'The agent retries',
+      });
     else throw this.#failure(said);
   }
 

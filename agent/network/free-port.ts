@@ -1,5 +1,6 @@
 // Checks a port of the machine before an app gets it.
-// Guarantees: the kernel decides, by a bind. Its table of sockets only names the program, because many listeners can hide one there.
+// Guarantees: the kernel decides, by a bind. Its table of sockets only names the program, because many listeners can
+// hide one there.
 import { normalizedIp } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isSamePort, type MachinePort } from '#model/network/publish.ts';
@@ -8,7 +9,10 @@ import { hostPort } from '#plan/network/addresses/service-addresses.ts';
 import { listenProblem } from '#platform/net/listen.ts';
 import { boundPorts, processWithSocket } from '#platform/system/procfs.ts';
 
-/** Throws `port_taken` if the port is in use, with the program if known. Returns any other reason why the agent can't listen there. */
+/**
+ * Throws `port_taken` if the port is in use, with the program if known. Returns any other reason why the agent can't
+ * listen there.
+ */
 export async function checkPortFree(desired: MachinePort): Promise<Error | undefined> {
   const { addr, port, protocol } = desired;
   const problem = await listenProblem(addr, port, protocol);

@@ -1,4 +1,5 @@
-// Lists the ports of the cluster's programs on this machine, from the agent's settings: these programs may be stopped at the moment.
+// Lists the ports of the cluster's programs on this machine, from the agent's settings: these programs may be stopped
+// at the moment.
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { IngressTable } from '#model/core/generated.ts';
@@ -12,14 +13,21 @@ import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 
 /** The default: the agent does not know the settings of a controller. */
 const controllerHealth = `:${installPorts.controllerHealth}`;
-const isNamesPort = (port: number): boolean => port >= namesPortRange.first && port < namesPortRange.first + namesPortRange.count;
+const isNamesPort = (port: number): boolean =>
+  port >= namesPortRange.first && port < namesPortRange.first + namesPortRange.count;
 
-/** Lists the addresses of this machine. With many containers that takes milliseconds, and waits while the kernel changes an interface. */
+/**
+ * Lists the addresses of this machine. With many containers that takes milliseconds, and waits while the kernel changes
+ * an interface.
+ */
 export function machineAddresses(): string[] {
   return Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
 }
 
-/** Returns the lookup of these ports. `table`: the routes of this node, if it serves any. `own` returns the addresses of this machine. */
+/**
+ * Returns the lookup of these ports. `table`: the routes of this node, if it serves any. `own` returns the addresses of
+ * this machine.
+ */
 export function ownPortsOf(
   { agent_api: api, caddy, cluster, health, mesh }: AgentConfig,
   { controllers, storeEndpoints, wireguard }: Pick<AgentInterfaces, 'controllers' | 'storeEndpoints' | 'wireguard'>,
@@ -30,7 +38,9 @@ export function ownPortsOf(
   const apis = (controllers?.apis() ?? []).filter(isHere);
   const members = storeEndpoints?.() ?? cluster.endpoints;
   const addresses = {
-    'the store': members.filter(isHere).flatMap((one) => (members.length > 1 ? [one, `:${installPorts.storePeers}`] : [one])),
+    'the store': members
+      .filter(isHere)
+      .flatMap((one) => (members.length > 1 ? [one, `:${installPorts.storePeers}`] : [one])),
     'the controller': apis.flatMap((one) => [one, controllerHealth]),
     'the agent': [...(api.enabled ? [api.listen] : []), health.listen],
     'the sidecar': [mesh.health_listen],
@@ -38,7 +48,9 @@ export function ownPortsOf(
     Caddy: table && caddy.mode !== 'off' ? [caddy.admin, ...caddyAddressesOf(table, caddy)] : [],
   };
   const portsIn = (address: string): number[] => /:(\d+)\/?$/.exec(address)?.slice(1).map(Number) ?? [];
-  const named = Object.entries(addresses).flatMap(([name, all]) => all.flatMap(portsIn).map((port) => [port, name] as const));
+  const named = Object.entries(addresses).flatMap(([name, all]) =>
+    all.flatMap(portsIn).map((port) => [port, name] as const),
+  );
   const owners = new Map(named);
   const get = (port: number): string | undefined => owners.get(port) ?? (isNamesPort(port) ? 'the sidecar' : undefined);
   return { get, has: (port) => get(port) !== undefined };

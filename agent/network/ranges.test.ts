@@ -7,7 +7,8 @@ import { keyOf } from '#model/core/keys.ts';
 
 const withoutPool: Partial<AgentConfig> = { docker: { enabled: true, network_prefix: 26, debug_image: 'busybox' } };
 const rangeKey = keyOf(cluster, 'container-range', '10.208.64.0');
-const giveRange = (bed: Bed): Promise<void> => bed.put(rangeKey, { address: '10.208.64.0', range: '10.208.64.0/18', node_id: 'node-1' });
+const giveRange = (bed: Bed): Promise<void> =>
+  bed.put(rangeKey, { address: '10.208.64.0', range: '10.208.64.0/18', node_id: 'node-1' });
 
 async function begin(bed: Bed): Promise<void> {
   bed.host.packetFilter.forwarding = 'closed';
@@ -24,7 +25,10 @@ test("a bridge waits for a range that comes just after its assignment, and the i
     await giveRange(bed);
     const ready = await bed.untilState('web-0', 'ready', 2500);
     assert.match(ready.container_address ?? '', /^10\.208\.(6[4-9]|[7-9]\d|1[0-2]\d)\./);
-    assert.deepEqual([ready.container_address, ready.container_port], [bed.host.docker.units()[0]?.address, app?.container_port]);
+    assert.deepEqual(
+      [ready.container_address, ready.container_port],
+      [bed.host.docker.units()[0]?.address, app?.container_port],
+    );
   }));
 
 test('a node without a range waits once, and uses the pool; so does a node with a pool of its own, at once', async () => {
@@ -54,5 +58,9 @@ test('the address stays through a restart and an unreadable range, and goes if t
     assert.ok(address !== undefined && (await bed.instance('web-0'))?.container_address === address);
     second.life.end();
     bed.run('node-1', { ...withoutPool, policy: { local_calls: false } });
-    await bed.clock.until(async () => (await bed.instance('web-0'))?.container_address === undefined, 60_000, 'the address to go');
+    await bed.clock.until(
+      async () => (await bed.instance('web-0'))?.container_address === undefined,
+      60_000,
+      'the address to go',
+    );
   }));

@@ -32,7 +32,13 @@ export class NodeRanges {
     const [nodeId, pool] = [this.#config.node.node_id, this.#config.docker.network_pool];
     if (full) this.#networks = undefined;
     if (records.some(({ node_id: id }) => id !== nodeId)) this.#networks ??= await addresses.networks?.();
-    const ranges = containerRangesOf({ records, nodeId, pool, networks: this.#networks ?? [], direct: wireguard?.directRanges() });
+    const ranges = containerRangesOf({
+      records,
+      nodeId,
+      pool,
+      networks: this.#networks ?? [],
+      direct: wireguard?.directRanges(),
+    });
     this.#own = ranges.own;
     if ((ranges.own ?? pool) !== undefined) this.#settled.resolve();
     return ranges;

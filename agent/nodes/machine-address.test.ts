@@ -22,7 +22,8 @@ async function startAt(bed: Bed, node: Partial<AgentConfig['node']> = {}): Promi
 test('a node that lost its address reports the old and the new one, until the old one is restored', () =>
   withBed(async (bed) => {
     await startAt(bed);
-    const found = async (): Promise<unknown[]> => ((await bed.node()).conditions ?? []).map(({ reason, details }) => ({ reason, details }));
+    const found = async (): Promise<unknown[]> =>
+      ((await bed.node()).conditions ?? []).map(({ reason, details }) => ({ reason, details }));
     await bed.clock.until(async () => (await found()).length > 0, 120_000, 'the condition');
     assert.deepEqual(await found(), [{ reason: 'address_gone', details: { address: previous, current: next } }]);
     assert.equal((await bed.node()).ip, previous);
@@ -39,7 +40,9 @@ test('with node.follow_address, the node changes to the new address', () =>
   }));
 
 test('the addresses of this machine are recognized', async () => {
-  const found = await Promise.all(['127.0.0.1', '127.9.8.7', '192.0.2.7', '2001:db8::7'].map((address) => machineAddresses.has(address)));
+  const found = await Promise.all(
+    ['127.0.0.1', '127.9.8.7', '192.0.2.7', '2001:db8::7'].map((address) => machineAddresses.has(address)),
+  );
   assert.deepEqual(found, [true, true, false, false]);
   const own = await machineAddresses.towards(['127.0.0.1']);
   if (own !== undefined) assert.equal(await machineAddresses.has(own), true);

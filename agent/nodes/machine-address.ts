@@ -8,7 +8,10 @@ import type { MachineAddresses } from '#agent/core/interfaces.ts';
 const everyMs = 10_000;
 
 /** Returns the machine's own address towards the store. Host names are skipped, because a lookup may take long. */
-export function currentAddress(addresses: MachineAddresses, storeEndpoints: readonly string[]): Promise<string | undefined> {
+export function currentAddress(
+  addresses: MachineAddresses,
+  storeEndpoints: readonly string[],
+): Promise<string | undefined> {
   const hosts = storeEndpoints.map((endpoint) => new URL(endpoint).hostname.replace(/^\[|\]$/g, ''));
   return addresses.towards(hosts.filter(isIp));
 }
@@ -34,7 +37,12 @@ export class AddressCheck {
     const atMs = clock.monotonic();
     if (this.#last?.view.recorded === recorded && atMs - this.#last.atMs < everyMs) return this.#last.view;
     const isHere = await addresses.has(recorded);
-    const view = { recorded, isHere, current: isHere ? recorded : await currentAddress(addresses, storeEndpoints()), mayMove };
+    const view = {
+      recorded,
+      isHere,
+      current: isHere ? recorded : await currentAddress(addresses, storeEndpoints()),
+      mayMove,
+    };
     this.#last = { view, atMs };
     return view;
   }

@@ -1,6 +1,6 @@
 // Reads the machine's ids, name, size and addresses.
-// Guarantees: all agents on a machine get the same facts. Without /etc/machine-id, the machine id is derived from the boot id and changes
-// with each boot.
+// Guarantees: all agents on a machine get the same facts. Without /etc/machine-id, the machine id is derived from the
+// boot id and changes with each boot.
 import { createSocket } from 'node:dgram';
 import { isIP } from 'node:net';
 import { availableParallelism, hostname, totalmem } from 'node:os';
@@ -27,13 +27,19 @@ export async function machineFacts(): Promise<MachineFacts> {
   };
 }
 
-/** Returns the address at which other machines reach this one. If the controller runs here too, the default route determines it. */
+/**
+ * Returns the address at which other machines reach this one. If the controller runs here too, the default route
+ * determines it.
+ */
 export async function outwardAddress(towardsController: string | undefined): Promise<string | undefined> {
   const isOutward = towardsController !== undefined && isIP(towardsController) !== 0 && !isLoopback(towardsController);
   return isOutward ? towardsController : addressTowards(anywhere);
 }
 
-/** Throws `unsupported` if this machine is an LXC container whose settings would break a node, after it has printed each of them. */
+/**
+ * Throws `unsupported` if this machine is an LXC container whose settings would break a node, after it has printed each
+ * of them.
+ */
 export async function refuseUnfitLxc(say: (text: string) => void): Promise<void> {
   const lxc = await readLxc();
   const troubles = lxc ? checkLxc(lxc) : [];

@@ -17,7 +17,11 @@ export type Echo = 'answered' | 'too_large' | 'lost';
 /** Tries the ports of a node, and measures the MTU of the path. Never rejects. */
 export async function tryPath({ ip, node_id, ports }: NodeAddress): Promise<PathFacts> {
   const mtu = measure(ip).catch(() => 'no_tools' as const);
-  return { node_id, ports: await Promise.all(ports.map(async (port) => ({ port, state: await tryPort(ip, port) }))), mtu: await mtu };
+  return {
+    node_id,
+    ports: await Promise.all(ports.map(async (port) => ({ port, state: await tryPort(ip, port) }))),
+    mtu: await mtu,
+  };
 }
 
 async function tryPort(host: string, port: number): Promise<PathFacts['ports'][number]['state']> {
@@ -43,13 +47,22 @@ async function measure(ip: string): Promise<PathFacts['mtu']> {
   const headers = isIP(ip) === 6 ? 48 : 28;
   return searchMtu(Math.min(mtu, largest), async (size, seconds) => {
     // With a deadline, it repeats the request until one is answered.
-    const { error, out, status } = await runTool('ping', [...`-n -M do -c 1 -i 0.2 -w ${seconds} -s ${size - headers}`.split(' '), ip]);
+    const { error, out, status } = await runTool('ping', [
+      ...`-n -M do -c 1 -i 0.2 -w ${seconds} -s ${size - headers}`.split(' '),
+      ip,
+    ]);
     return status === 0 ? 'answered' : /too long|too big|frag needed/i.test(out + error) ? 'too_large' : 'lost';
   });
 }
 
-/** Finds the MTU of a path by bisection. `own`: that of the interface. `echo` sends packets of one size for at most so many seconds. */
-export async function searchMtu(own: number, echo: (size: number, seconds: number) => Promise<Echo>): Promise<PathFacts['mtu']> {
+/**
+ * Finds the MTU of a path by bisection. `own`: that of the interface. `echo` sends packets of one size for at most so
+ * many seconds.
+ */
+export async function searchMtu(
+  own: number,
+  echo: (size: number, seconds: number) => Promise<Echo>,
+): Promise<PathFacts['mtu']> {
   if ((await echo(own, 2)) === 'answered') return { interface: own, path: own, is_silent: false };
   if ((await echo(smallest, 2)) !== 'answered') return 'no_echo';
   let [fits, fails] = [smallest, own];

@@ -10,7 +10,10 @@ after(() => {
   for (const root of roots) rmSync(root, { recursive: true });
 });
 
-/** Creates a directory that looks like a cgroup mount. The test writes the files that the kernel would create in a new group. */
+/**
+ * Creates a directory that looks like a cgroup mount. The test writes the files that the kernel would create in a new
+ * group.
+ */
 function layout(files: Record<string, string>): string {
   const root = mkdtempSync(join(tmpdir(), 'photoncloud-cgroup-'));
   roots.push(root);
@@ -71,6 +74,9 @@ describe('cgroups', () => {
     assert.equal(cgroups.prepare('app', { cpuMillicores: 100 }).length, 1);
     assert.throws(() => cgroups.prepare('app', limits), /lacks the cgroup controller memory$/);
     const withoutCpu = new Cgroups(layout({ 'cgroup.controllers': 'cpuset memory\n' }));
-    assert.throws(() => withoutCpu.prepare('app', limits), { message: /lacks the cgroup controller cpu$/, next: /boot options/ });
+    assert.throws(() => withoutCpu.prepare('app', limits), {
+      message: /lacks the cgroup controller cpu$/,
+      next: /boot options/,
+    });
   });
 });

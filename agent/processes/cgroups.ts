@@ -1,8 +1,18 @@
 // Limits CPU and memory with cgroups, version 1 or 2.
-// Guarantees: if requested limits can't be set, the process does not start. All processes of a group can be found and stopped. No process
-// stays in the cgroup of the agent's unit, if the agent may move it.
+// Guarantees: if requested limits can't be set, the process does not start. All processes of a group can be found and
+// stopped. No process stays in the cgroup of the agent's unit, if the agent may move it.
 import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process';
-import { accessSync, constants, existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import {
+  accessSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmdirSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { PhotonError } from '#model/core/errors.ts';
@@ -27,16 +37,25 @@ type Layout = { version: 2; root: string } | { version: 1; cpu: string | undefin
 type Controller = 'cpu' | 'memory';
 
 function controllersOf({ cpuMillicores, memoryBytes }: Limits): Controller[] {
-  return [...(cpuMillicores === undefined ? [] : ['cpu' as const]), ...(memoryBytes === undefined ? [] : ['memory' as const])];
+  return [
+    ...(cpuMillicores === undefined ? [] : ['cpu' as const]),
+    ...(memoryBytes === undefined ? [] : ['memory' as const]),
+  ];
 }
 
 type Descriptor = 'ignore' | 'pipe' | number;
 
 let inherited: { descriptors: number[]; nothing: number } | undefined;
 
-/** Replaces the descriptors that the agent has inherited with /dev/null: Node.js passes them on, and cannot close them in a child. */
+/**
+ * Replaces the descriptors that the agent has inherited with /dev/null: Node.js passes them on, and cannot close them
+ * in a child.
+ */
 function withoutInherited(stdio: readonly Descriptor[]): Descriptor[] {
-  const { descriptors, nothing } = (inherited ??= { descriptors: inheritableDescriptors(), nothing: openSync('/dev/null', 'r') });
+  const { descriptors, nothing } = (inherited ??= {
+    descriptors: inheritableDescriptors(),
+    nothing: openSync('/dev/null', 'r'),
+  });
   const length = Math.max(stdio.length - 1, ...descriptors) + 1;
   return Array.from({ length }, (_, at) => stdio[at] ?? (descriptors.includes(at) ? nothing : 'ignore'));
 }
@@ -50,7 +69,10 @@ export function spawnIn(
   if (groups.length === 0) return spawn(file, args, { ...options, stdio: withoutInherited(stdio) });
   const gate = stdio.length;
   const wait = `read -r _ <&${gate} || exit 126; exec "$@" ${gate}<&-`;
-  const child = spawn('/bin/sh', ['-c', wait, 'sh', file, ...args], { ...options, stdio: withoutInherited([...stdio, 'pipe']) });
+  const child = spawn('/bin/sh', ['-c', wait, 'sh', file, ...args], {
+    ...options,
+    stdio: withoutInherited([...stdio, 'pipe']),
+  });
   if (child.pid === undefined) return child;
   const opened = child.stdio[gate] as Writable;
   opened.on('error', () => undefined);
@@ -97,10 +119,15 @@ export class Cgroups {
   #rootOf(controller: Controller): string | undefined {
     const layout = this.#layout;
     if (layout?.version !== 2) return layout?.[controller];
-    return readOrEmpty(join(layout.root, 'cgroup.controllers')).split(/\s+/).includes(controller) ? layout.root : undefined;
+    return readOrEmpty(join(layout.root, 'cgroup.controllers')).split(/\s+/).includes(controller)
+      ? layout.root
+      : undefined;
   }
 
-  /** Returns a shared group in each hierarchy where the agent is in a service of systemd, whose limits and end must not affect apps. */
+  /**
+   * Returns a shared group in each hierarchy where the agent is in a service of systemd, whose limits and end must not
+   * affect apps.
+   */
   #outsideUnit(): string[] {
     return readOrEmpty('/proc/self/cgroup')
       .split('\n')
@@ -136,9 +163,13 @@ export class Cgroups {
       }
       return [...groups];
     } catch (error) {
-      throw new PhotonError('process_failed', `could not set the resource limits of ${name}: ${(error as Error).message}`, {
-        cause: error,
-      });
+      throw new PhotonError(
+        'process_failed',
+        `could not set the resource limits of ${name}: ${(error as Error).message}`,
+        {
+          cause: error,
+        },
+      );
     }
   }
 
@@ -186,7 +217,9 @@ export class Cgroups {
   #groups(name: string): string[] {
     const layout = this.#layout;
     const roots = layout?.version === 1 ? [layout.cpu, layout.memory] : [layout?.root];
-    return roots.flatMap((root) => (root === undefined ? [] : [join(root, parent, name)])).filter((group) => existsSync(group));
+    return roots
+      .flatMap((root) => (root === undefined ? [] : [join(root, parent, name)]))
+      .filter((group) => existsSync(group));
   }
 
   /** Returns the `cgroup.procs` files of an existing group, for more processes. */
@@ -218,7 +251,9 @@ export class Cgroups {
 
 /** Pids in the directories of a group. */
 export function membersOf(groups: readonly string[]): number[] {
-  return [...new Set(groups.flatMap((group) => readOrEmpty(join(group, 'cgroup.procs')).match(/\d+/g) ?? []))].map(Number);
+  return [...new Set(groups.flatMap((group) => readOrEmpty(join(group, 'cgroup.procs')).match(/\d+/g) ?? []))].map(
+    Number,
+  );
 }
 
 /** Counts the processes that the kernel has killed for lack of memory, from the directories of a group. */
@@ -247,7 +282,8 @@ function layoutOf(root: string): Layout | undefined {
   // `cpu` may be a link to `cpu,cpuacct`, or only the latter exists.
   const names = readdirSync(root);
   const of = (controller: string): string | undefined => {
-    const name = names.find((entry) => entry === controller) ?? names.find((entry) => entry.split(',').includes(controller));
+    const name =
+      names.find((entry) => entry === controller) ?? names.find((entry) => entry.split(',').includes(controller));
     const directory = name === undefined ? undefined : join(root, name);
     return directory !== undefined && existsSync(join(directory, 'cgroup.procs')) ? directory : undefined;
   };

@@ -1,6 +1,6 @@
 // Runs the health check of an app that is a process.
-// Guarantees: its process group ends with the check, and after its timeout, all its processes are killed. Only the first 4 KiB of its
-// output are kept, as by Docker.
+// Guarantees: its process group ends with the check, and after its timeout, all its processes are killed. Only the
+// first 4 KiB of its output are kept, as by Docker.
 import type { ChildProcessByStdio } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import type { Readable } from 'node:stream';
@@ -14,7 +14,10 @@ import { spawnIn } from './cgroups.ts';
 const mostOutput = 4096;
 const checkVariable = 'PHOTONCLOUD_CHECK';
 
-/** Resolves with the reason if the check fails. `launchWith`: adds a variable to all processes of the check. `groups`: as for `spawnIn`. */
+/**
+ * Resolves with the reason if the check fails. `launchWith`: adds a variable to all processes of the check. `groups`:
+ * as for `spawnIn`.
+ */
 export function runCheck(
   launchWith: (mark: Record<string, string>) => Launch,
   groups: readonly string[],

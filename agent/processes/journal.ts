@@ -1,6 +1,6 @@
 // Reads the output of units from the journal of systemd.
-// Guarantees: selects entries only by fields that the journal sets itself, so that no other program can add lines. Reads no faster than its
-// caller. Its `journalctl` ends with the reader, and with the agent.
+// Guarantees: selects entries only by fields that the journal sets itself, so that no other program can add lines.
+// Reads no faster than its caller. Its `journalctl` ends with the reader, and with the agent.
 import { spawn } from 'node:child_process';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -62,7 +62,12 @@ export async function outputOfJournal(source: JournalSource): Promise<Output> {
 }
 
 /** Ends after the current output, or with `follow` after the removal. Throws `engine_failed`. */
-export async function* readJournal(source: JournalSource, query: LogQuery, clock: Clock, signal: AbortSignal): AsyncGenerator<LogItem[]> {
+export async function* readJournal(
+  source: JournalSource,
+  query: LogQuery,
+  clock: Clock,
+  signal: AbortSignal,
+): AsyncGenerator<LogItem[]> {
   const [, afterUs = 0, afterSequence = 0] = (/^(\d{1,16})-(\d+)$/.exec(query.after ?? '') ?? []).map(Number);
   const sinceUs = Math.max(afterUs, 1000 * (query.sinceMs ?? 0), 1000 * (source.sinceMs ?? 0));
   const tail = afterUs > 0 ? undefined : query.tail;
@@ -76,15 +81,18 @@ export async function* readJournal(source: JournalSource, query: LogQuery, clock
       const items = entries
         .filter(({ sequence, us }) => us >= sinceUs && (us > afterUs || sequence > afterSequence))
         .flatMap(({ bytes, sequence, us }) =>
-          splitter
-            .push(bytes)
-            .map(({ end: _end, ...line }) => ({ time: timestamp(Math.floor(us / 1000)), ...line, at: `${us}-${sequence}` })),
+          splitter.push(bytes).map(({ end: _end, ...line }) => ({
+            time: timestamp(Math.floor(us / 1000)),
+            ...line,
+            at: `${us}-${sequence}`,
+          })),
         );
       if (items.length > 0) yield items;
     }
   };
   // Even without lines to show, the last entry says where to follow.
-  for await (const items of read(tail === undefined ? onward() : [`--lines=${Math.max(1, tail)}`], signal)) if (tail !== 0) yield items;
+  for await (const items of read(tail === undefined ? onward() : [`--lines=${Math.max(1, tail)}`], signal))
+    if (tail !== 0) yield items;
   if (!query.follow) return;
   yield [{ live: true }];
   const removed = new AbortController();
@@ -102,7 +110,11 @@ export async function* readJournal(source: JournalSource, query: LogQuery, clock
   }
 }
 
-async function* entriesOf({ namespace, unit }: JournalSource, flags: readonly string[], signal?: AbortSignal): AsyncGenerator<Entry[]> {
+async function* entriesOf(
+  { namespace, unit }: JournalSource,
+  flags: readonly string[],
+  signal?: AbortSignal,
+): AsyncGenerator<Entry[]> {
   const format = ['--quiet', '--all', '--output=json', '--output-fields=MESSAGE,_LINE_BREAK'];
   const command = ['journalctl', `--namespace=${namespace}`, ...format, ...flags, `_SYSTEMD_UNIT=${unit}`];
   const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...command], {
@@ -130,8 +142,15 @@ async function* entriesOf({ namespace, unit }: JournalSource, flags: readonly st
 }
 
 function entryOf(line: string): Entry {
-  const { __CURSOR: cursor, __REALTIME_TIMESTAMP: us, _LINE_BREAK: lineBreak, MESSAGE: output } = JSON.parse(line) as Fields;
-  const bytes = Array.isArray(output) ? Buffer.from(output as number[]) : Buffer.from(typeof output === 'string' ? output : '');
+  const {
+    __CURSOR: cursor,
+    __REALTIME_TIMESTAMP: us,
+    _LINE_BREAK: lineBreak,
+    MESSAGE: output,
+  } = JSON.parse(line) as Fields;
+  const bytes = Array.isArray(output)
+    ? Buffer.from(output as number[])
+    : Buffer.from(typeof output === 'string' ? output : '');
   return {
     cursor,
     us: Number(us),

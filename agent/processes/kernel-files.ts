@@ -32,6 +32,8 @@ export async function kernelProcesses(): Promise<KernelProcess[]> {
 /** Returns the usage of the control group of a process; empty unless `name` is in the group's path. */
 export async function usageOfCgroup(pid: number, name: string): Promise<Usage> {
   const paths = groupFiles(await readKernelFile(`/proc/${pid}/cgroup`), name);
-  const texts = await Promise.all(paths.map(async (path) => [path, await readKernelFile(`/sys/fs/cgroup/${path}`)] as const));
+  const texts = await Promise.all(
+    paths.map(async (path) => [path, await readKernelFile(`/sys/fs/cgroup/${path}`)] as const),
+  );
   return usageOfGroup(texts);
 }

@@ -1,6 +1,7 @@
 // Builds the command line of a process: helpers that each take one step, then the program.
-// Guarantees for an app: its user has no supplementary groups if the agent is root, and no program gives it more privileges. Its variables
-// take effect only after the last helper: they also change other programs, such as LD_PRELOAD. They are in no argument list.
+// Guarantees for an app: its user has no supplementary groups if the agent is root, and no program gives it more
+// privileges. Its variables take effect only after the last helper: they also change other programs, such as
+// LD_PRELOAD. They are in no argument list.
 import { accessSync, constants, statSync } from 'node:fs';
 import { delimiter, isAbsolute, join } from 'node:path';
 import { PhotonError } from '#model/core/errors.ts';
@@ -10,10 +11,15 @@ import { asUser } from './users.ts';
 export const defaultPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
 /**
- * A shell that waits for the program, and writes its exit code to an open file. It ignores the stop signals, which go to the whole group.
- * If it is killed too, it writes nothing.
+ * A shell that waits for the program, and writes its exit code to an open file. It ignores the stop signals, which go
+ * to the whole group. If it is killed too, it writes nothing.
  */
-const exitKeeper = ['/bin/sh', '-c', 'trap : HUP INT QUIT TERM USR1 USR2 PIPE; "$@" 3>&-; c=$?; echo "$c" >&3; exit "$c"', 'sh'];
+const exitKeeper = [
+  '/bin/sh',
+  '-c',
+  'trap : HUP INT QUIT TERM USR1 USR2 PIPE; "$@" 3>&-; c=$?; echo "$c" >&3; exit "$c"',
+  'sh',
+];
 
 /** The environment of a program. */
 export interface Variables {
@@ -22,7 +28,10 @@ export interface Variables {
   marks: Record<string, string>;
 }
 
-/** Returns how to start the program of a spec. Throws `process_failed` if a program is missing, or if this agent cannot change the user. */
+/**
+ * Returns how to start the program of a spec. Throws `process_failed` if a program is missing, or if this agent cannot
+ * change the user.
+ */
 export function launchOf(spec: ProcessSpec, { env, marks }: Variables): Launch {
   const program = [executable(spec.command, env.PATH), ...spec.args];
   const launch = ([command = '', ...args]: string[], variables: Launch['env']): Launch => ({
@@ -36,7 +45,9 @@ export function launchOf(spec: ProcessSpec, { env, marks }: Variables): Launch {
     const user = spec.uid === undefined ? [] : [helper('setpriv'), ...asUser(spec)];
     return launch([...user, ...waiter, ...program], { ...env, ...marks });
   }
-  const packed = Object.fromEntries(Object.entries({ ...env, ...marks }).map((pair, at) => [`PHOTONCLOUD_ENV_${at}`, pair.join('=')]));
+  const packed = Object.fromEntries(
+    Object.entries({ ...env, ...marks }).map((pair, at) => [`PHOTONCLOUD_ENV_${at}`, pair.join('=')]),
+  );
   const unpack = [helper('env'), '-S', ['-i', '--', ...Object.keys(packed).map((name) => `\${${name}}`)].join(' ')];
   // `env` would read a path with this sign as a variable.
   const exec = program[0]?.includes('=') ? withoutPrivileges([]) : [];
@@ -76,7 +87,9 @@ function executable(command: string, path: string): string {
   throw new PhotonError('process_failed', `no executable program ${command} on this node`, {
     facts: { command },
     expected: 'an absolute path, or a name in the PATH',
-    next: isAbsolute(command) ? 'Install it, or correct run.command' : `Install it, or use its absolute path; the agent searched ${path}`,
+    next: isAbsolute(command)
+      ? 'Install it, or correct run.command'
+      : `Install it, or use its absolute path; the agent searched ${path}`,
   });
 }
 

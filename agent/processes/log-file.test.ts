@@ -18,11 +18,13 @@ const write = (name: string, text: string): void => appendFileSync(join(dir, `${
 
 async function read(name: string, query: Partial<LogQuery> = {}): Promise<LogItem[]> {
   const found: LogItem[] = [];
-  for await (const items of (await files.read(name, { follow: false, ...query }, signal)) ?? assert.fail('no output')) found.push(...items);
+  for await (const items of (await files.read(name, { follow: false, ...query }, signal)) ?? assert.fail('no output'))
+    found.push(...items);
   return found;
 }
 
-const textOf = (items: readonly LogItem[]): string[] => items.map((item) => ('text' in item ? item.text : Object.keys(item).join()));
+const textOf = (items: readonly LogItem[]): string[] =>
+  items.map((item) => ('text' in item ? item.text : Object.keys(item).join()));
 
 test('a reader continues after any line, and gets the last lines or those since a time', async () => {
   const lines = Array.from({ length: 30_000 }, (_, at) => `line ${at}`);
@@ -39,7 +41,8 @@ test('a reader continues after any line, and gets the last lines or those since 
     assert.deepEqual(textOf((await read('one', { after: item.at })).slice(0, 1)), [lines[at + 1]]);
   }
   assert.deepEqual(textOf(await read('one', { sinceMs: 2000 })), [...lines.slice(20_000), 'no newline']);
-  for (const tail of [1, 2, 25_000]) assert.deepEqual(textOf(await read('one', { tail })), [...lines, 'no newline'].slice(-tail));
+  for (const tail of [1, 2, 25_000])
+    assert.deepEqual(textOf(await read('one', { tail })), [...lines, 'no newline'].slice(-tail));
   assert.equal(await files.read('none', { follow: false }, signal), undefined);
 });
 

@@ -1,6 +1,7 @@
 // The output of processes, in files with a size limit, and the times of its lines.
-// Guarantees: a position counts all bytes since the first one, even after a file was shortened. Readers get all lines in order, and learn
-// where lines are missing. A reader that is slow, or has stopped reading, affects neither the process nor other readers.
+// Guarantees: a position counts all bytes since the first one, even after a file was shortened. Readers get all lines
+// in order, and learn where lines are missing. A reader that is slow, or has stopped reading, affects neither the
+// process nor other readers.
 // The caller must: call `look` about once a second while a process runs, and `forget` when its files are removed.
 import { createReadStream, createWriteStream, statSync, truncateSync } from 'node:fs';
 import { appendFile, type FileHandle, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
@@ -92,10 +93,14 @@ export class LogFiles {
     this.#extents.delete(name);
   }
 
-  /** Returns the output, if there is any. It ends after the current lines, or with `follow` when the file is removed. */
+  /**
+   * Returns the output, if there is any. It ends after the current lines, or with `follow` when the file is removed.
+   */
   async read(name: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const file = await unlessMissing(open(this.#path(name, 'log'), 'r'), undefined);
-    return file && this.#items({ name, file, extent: await this.#turns.take(name, () => this.#extent(name)) }, query, signal);
+    return (
+      file && this.#items({ name, file, extent: await this.#turns.take(name, () => this.#extent(name)) }, query, signal)
+    );
   }
 
   async *#items(source: Source, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
@@ -150,7 +155,9 @@ export class LogFiles {
     const [known, position] = (after ?? '').split('-');
     if (known === ino && Number(position) > 0) return { at: Number(position) - 1, skips: true };
     const before = marks.findLast(([end, ms]) => ms < (sinceMs ?? 0) && end > extent.previousSize);
-    const first = before ? { at: before[0] - 1, skips: true } : { at: extent.previousSize, skips: extent.previousSize > 0 };
+    const first = before
+      ? { at: before[0] - 1, skips: true }
+      : { at: extent.previousSize, skips: extent.previousSize > 0 };
     if (tail === undefined) return first;
     let left = tail + 1;
     for (let at = now; at > first.at; ) {
@@ -172,7 +179,10 @@ export class LogFiles {
     return this.#turns.take(name, async () => {
       const { previousSize, from } = extent;
       const read = async (one: FileHandle, start: number, at: number, most = chunkBytes): Promise<Chunk> => {
-        const { buffer, bytesRead } = await one.read({ buffer: Buffer.allocUnsafe(Math.min(most, chunkBytes)), position: at - start });
+        const { buffer, bytesRead } = await one.read({
+          buffer: Buffer.allocUnsafe(Math.min(most, chunkBytes)),
+          position: at - start,
+        });
         return { bytes: buffer.subarray(0, bytesRead), at };
       };
       if (position >= from) return read(file, from, position);
@@ -241,7 +251,9 @@ export class LogFiles {
 
   async #writeTimes(name: string, extent: Extent, marks: readonly Mark[]): Promise<void> {
     const { previousSize, from } = extent;
-    const text = [[previousSize, from], ...marks.filter(([end]) => end > previousSize)].map((one) => `${one.join(' ')}\n`).join('');
+    const text = [[previousSize, from], ...marks.filter(([end]) => end > previousSize)]
+      .map((one) => `${one.join(' ')}\n`)
+      .join('');
     const path = this.#path(name, 'times');
     // A crash may have left it, and a repair of the disk may have changed its type.
     await rm(`${path}.tmp`, { force: true, recursive: true });

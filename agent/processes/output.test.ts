@@ -14,6 +14,9 @@ test('the last output is read from the current and the previous file, and is emp
   assert.deepEqual(await outputOfFile(join(dir, 'missing'), join(dir, 'missing')), { text: '', cut: false });
   await writeFile(join(dir, 'new'), 'last\n');
   const over = await outputOfFile(join(dir, 'new'), join(dir, 'log'));
-  assert.deepEqual([over.text.endsWith('line\nlast\n'), over.cut, over.text.length > outputBytes - 10], [true, true, true]);
+  assert.deepEqual(
+    [over.text.endsWith('line\nlast\n'), over.cut, over.text.length > outputBytes - 10],
+    [true, true, true],
+  );
   await rm(dir, { recursive: true });
 });

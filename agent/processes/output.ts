@@ -4,7 +4,9 @@ import type { Output } from '#platform/ports.ts';
 import { unlessMissing } from '#platform/system/files.ts';
 import { outputBytes, outputOf } from '#plan/jobs/kept-output.ts';
 
-/** Returns the end of a log file; empty if it is missing. If the file was rotated, the previous output is in `rotated`. */
+/**
+ * Returns the end of a log file; empty if it is missing. If the file was rotated, the previous output is in `rotated`.
+ */
 export async function outputOfFile(path: string, rotated: string): Promise<Output> {
   const last = await endOf(path);
   if (last.cut) return outputOf(last.bytes, true);

@@ -24,7 +24,9 @@ export class ServiceUsers {
     this.#options = options;
   }
 
-  /** Returns `uid:gid` by service, for processes whose record names no user; undefined if they run as the agent's user. */
+  /**
+   * Returns `uid:gid` by service, for processes whose record names no user; undefined if they run as the agent's user.
+   */
   async choose(assignments: readonly Assignment[]): Promise<ReadonlyMap<string, string> | undefined> {
     const { config, uid } = this.#options;
     if (uid !== 0) return undefined;
@@ -38,7 +40,9 @@ export class ServiceUsers {
 
   async #load(): Promise<Map<string, number>> {
     const value = (await this.#options.files.readAs(this.#options.path, asJson)) ?? {};
-    const uids = new Map(Object.entries(value).filter((entry): entry is [string, number] => Number.isInteger(entry[1])));
+    const uids = new Map(
+      Object.entries(value).filter((entry): entry is [string, number] => Number.isInteger(entry[1])),
+    );
     this.#saved = uids.size;
     return uids;
   }

@@ -1,14 +1,15 @@
 // Starts and stops detached processes, which continue without the agent. The next agent finds them again.
 // Guarantees:
 // - A process is identified by pid and start time within one boot, so a reused pid never gets a signal.
-// - Before the fork, the intent is saved with a token that the child has in its environment. A crash between the two leaves neither an
-//   orphan nor a second copy.
-// - Limits apply from the child's first instruction, or the process does not start. Output goes to a file with a size limit, which applies
-//   while there is a subscriber. The program gets no other open files of the agent.
-// - If a state file is damaged, the token finds the process again. A process that has exited counts as exited, never as not started.
+// - Before the fork, the intent is saved with a token that the child has in its environment. A crash between the two
+//   leaves neither an orphan nor a second copy.
+// - Limits apply from the child's first instruction, or the process does not start. Output goes to a file with a size
+//   limit, which applies while there is a subscriber. The program gets no other open files of the agent.
+// - If a state file is damaged, the token finds the process again. A process that has exited counts as exited, never as
+//   not started.
 // - stop and remove end the whole family: the process group, the cgroup, and all processes with the token.
-// - An app whose output is in a file stays a detached process. With `startsUnits`, any other app starts as a unit of systemd, with the same
-//   state file.
+// - An app whose output is in a file stays a detached process. With `startsUnits`, any other app starts as a unit of
+//   systemd, with the same state file.
 // The caller must: run one agent per state directory, and cancel its subscriptions.
 import type { ChildProcess, ChildProcessWithoutNullStreams } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -154,8 +155,8 @@ export class LocalStarter implements ProcessStarter {
   }
 
   /**
-   * Stops processes of this state directory whose state file is missing, as after the directory was emptied: they would keep their ports.
-   * Returns their names.
+   * Stops processes of this state directory whose state file is missing, as after the directory was emptied: they would
+   * keep their ports. Returns their names.
    */
   async endForgotten(): Promise<string[]> {
     const forgotten = this.#forgotten();
@@ -180,7 +181,9 @@ export class LocalStarter implements ProcessStarter {
       await this.#endFamily(prepared.intent);
       this.#cgroups.remove(this.#group(spec.name));
     };
-    const exited = new Promise<number>((resolve) => child.once('exit', (code, signal) => resolve(exitCodeOf(code, signal))));
+    const exited = new Promise<number>((resolve) =>
+      child.once('exit', (code, signal) => resolve(exitCodeOf(code, signal))),
+    );
     try {
       await born(child, spec.command);
     } catch (error) {
@@ -216,7 +219,9 @@ export class LocalStarter implements ProcessStarter {
       if (state && observed?.state === 'running' && !this.#running(state))
         for (const pid of this.#units.members(state.spec, state.pid)) tryKill(pid);
     }
-    this.#seen = new Map(found.filter(({ state, isLeaving }) => state === 'running' && !isLeaving).map((one) => [one.name, one]));
+    this.#seen = new Map(
+      found.filter(({ state, isLeaving }) => state === 'running' && !isLeaving).map((one) => [one.name, one]),
+    );
     return found;
   }
 
@@ -276,7 +281,8 @@ export class LocalStarter implements ProcessStarter {
       if (state?.pid === undefined || !this.#running(state))
         throw new PhotonError('process_failed', `could not signal process ${name}: it is not running`);
       const pid = state.spec.keepExit ? oldestChildOf(state.pid) : state.pid;
-      if (pid === undefined) throw new PhotonError('process_failed', `could not signal process ${name}: its program is not running`);
+      if (pid === undefined)
+        throw new PhotonError('process_failed', `could not signal process ${name}: its program is not running`);
       kill(pid, signal);
     });
   }
@@ -291,7 +297,8 @@ export class LocalStarter implements ProcessStarter {
     if (!state || !this.#running(state)) return { output: 'the app does not run' };
     // With the token, the check ends with the app.
     const { env, marks } = variablesOf(spec, secretEnv, state.token);
-    const launch = (mark: Variables['marks']): Launch => launchOf({ ...spec, command, args }, { env, marks: { ...marks, ...mark } });
+    const launch = (mark: Variables['marks']): Launch =>
+      launchOf({ ...spec, command, args }, { env, marks: { ...marks, ...mark } });
     const ofUnit = this.#units.groups(spec).map((group) => join(group, 'cgroup.procs'));
     return runCheck(launch, [...this.#cgroups.entrances(this.#group(spec.name)), ...ofUnit], timeoutMs);
   }
@@ -317,7 +324,9 @@ export class LocalStarter implements ProcessStarter {
       const state = await this.#read(name);
       if (!state) return;
       if (this.#running(state))
-        throw new PhotonError('process_failed', `could not remove process ${name}: it is running`, { next: 'Stop it first' });
+        throw new PhotonError('process_failed', `could not remove process ${name}: it is running`, {
+          next: 'Stop it first',
+        });
       await this.#endFamily(state);
       this.#cgroups.remove(this.#group(name));
       await this.#files.remove(this.#file(name, 'json'));
@@ -341,7 +350,10 @@ export class LocalStarter implements ProcessStarter {
     return source ? readJournal(source, query, this.#clock, signal) : this.#logs.read(name, query, signal);
   }
 
-  /** Returns the journal source of a process whose output is there. After the end of the process, the journal has all of it. */
+  /**
+   * Returns the journal source of a process whose output is there. After the end of the process, the journal has all of
+   * it.
+   */
   async #journalOf(name: string): Promise<JournalSource | undefined> {
     const isRemoved = (): boolean => !existsSync(this.#file(name, 'unit'));
     if (isRemoved() || existsSync(this.#file(name, 'log'))) return undefined;
@@ -370,7 +382,10 @@ export class LocalStarter implements ProcessStarter {
     const before = this.#seen;
     try {
       // The state files cost much more to read than /proc.
-      if (before.size === 0 || ![...before.values()].every(({ pid, startTime }) => isAlive(pid, startTime) && !asksForReplacement(pid)))
+      if (
+        before.size === 0 ||
+        ![...before.values()].every(({ pid, startTime }) => isAlive(pid, startTime) && !asksForReplacement(pid))
+      )
         await this.list();
       for (const name of before.keys()) if (!this.#seen.has(name)) this.#tell(name);
       for (const name of this.#seen.keys()) await this.#logs.look(name);
@@ -384,7 +399,8 @@ export class LocalStarter implements ProcessStarter {
   async #makeWay(name: string): Promise<void> {
     for (const path of outputs.map((ending) => this.#file(name, ending))) {
       try {
-        if (statSync(path, { throwIfNoEntry: false })?.isDirectory()) await this.#files.setAside(path, 'a directory is in its place');
+        if (statSync(path, { throwIfNoEntry: false })?.isDirectory())
+          await this.#files.setAside(path, 'a directory is in its place');
       } catch (thrown) {
         await this.#files.setAside(path, `it can't be read (${(thrown as NodeJS.ErrnoException).code})`);
       }
@@ -409,8 +425,8 @@ export class LocalStarter implements ProcessStarter {
   }
 
   /**
-   * Reads the state without waiting for a running operation, such as a slow stop. While a replacement starts, it returns the previous
-   * process.
+   * Reads the state without waiting for a running operation, such as a slow stop. While a replacement starts, it
+   * returns the previous process.
    */
   async #peek(name: string): Promise<StateFile | undefined> {
     if (!this.#turns.isTaken(name)) return this.#turns.take(name, () => this.#read(name));
@@ -419,14 +435,16 @@ export class LocalStarter implements ProcessStarter {
   }
 
   /**
-   * Reads the state and resolves an intent: either the token finds its process, or the process was never started and the previous one
-   * counts.
+   * Reads the state and resolves an intent: either the token finds its process, or the process was never started and
+   * the previous one counts.
    */
   async #read(name: string): Promise<StateFile | undefined> {
     const state = await this.#stored(name);
     if (!state || state.pid !== undefined) return state;
     const leader =
-      state.boot === bootId() ? processesWith(tokenVariable, state.token).find((found) => found.session === found.pid) : undefined;
+      state.boot === bootId()
+        ? processesWith(tokenVariable, state.token).find((found) => found.session === found.pid)
+        : undefined;
     if (!leader) {
       if (state.previous) await this.#write(state.previous);
       else await this.#files.remove(this.#file(name, 'json'));
@@ -474,7 +492,12 @@ export class LocalStarter implements ProcessStarter {
     const ofUnit = lives ? undefined : this.#units.endOf(state.name, state.token);
     const running = lives || (hasUnit && !ofUnit);
     const end = this.#ends.get(state.name);
-    const seen = { ...state, ...ofUnit, ...(running ? {} : this.#writtenEnd(state)), ...(end?.token === state.token ? end : {}) };
+    const seen = {
+      ...state,
+      ...ofUnit,
+      ...(running ? {} : this.#writtenEnd(state)),
+      ...(end?.token === state.token ? end : {}),
+    };
     const { name, pid, startTime, startedAt, endedAt, exitCode, oomKills, spec } = seen;
     if (pid === undefined || startTime === undefined) return undefined;
     return {
@@ -508,7 +531,9 @@ export class LocalStarter implements ProcessStarter {
     const path = this.#file(name, 'exit');
     // If the process was killed together with its shell, its exit code is unknown.
     const found = /^(\d{1,3})\n$/.exec(readOrEmpty(path));
-    return found ? unlessThrown(() => ({ exitCode: Number(found[1]), endedAt: Math.round(statSync(path).mtimeMs) })) : undefined;
+    return found
+      ? unlessThrown(() => ({ exitCode: Number(found[1]), endedAt: Math.round(statSync(path).mtimeMs) }))
+      : undefined;
   }
 
   /** Prepares everything for a start, including limits. */
@@ -558,7 +583,11 @@ export class LocalStarter implements ProcessStarter {
     const { name, spec, token } = intent;
     await this.#files.write(this.#file(name, 'unit'), `${this.#units.unitOf(name)}\n`, 0o600);
     const startedAt = this.#clock.now();
-    return started(intent, await this.#units.start({ spec, launch, token, exitFile: this.#file(name, 'exit') }), startedAt);
+    return started(
+      intent,
+      await this.#units.start({ spec, launch, token, exitFile: this.#file(name, 'exit') }),
+      startedAt,
+    );
   }
 
   #fork(prepared: Prepared): ChildProcess {
@@ -604,14 +633,21 @@ export class LocalStarter implements ProcessStarter {
   }
 
   /** Sends SIGKILL to the process, its group, its cgroup and all processes with its token until none is left. */
-  async #endFamily(state: Omit<StateFile, 'spec'> & Partial<StateFile>, seen: readonly KernelProcess[] = []): Promise<void> {
+  async #endFamily(
+    state: Omit<StateFile, 'spec'> & Partial<StateFile>,
+    seen: readonly KernelProcess[] = [],
+  ): Promise<void> {
     if (state.boot !== bootId()) return;
     const until = this.#clock.monotonic() + killTimeoutMs;
     for (;;) {
       if (state.pid !== undefined && this.#running(state)) kill(-state.pid, 'SIGKILL');
       // A process that exits loses its token with its memory, and its ports only after that.
       const exiting = seen.filter(({ pid, startTime }) => isAlive(pid, startTime));
-      seen = [...new Map([...exiting, ...processesWith(tokenVariable, state.token)].map((found) => [found.pid, found])).values()];
+      seen = [
+        ...new Map(
+          [...exiting, ...processesWith(tokenVariable, state.token)].map((found) => [found.pid, found]),
+        ).values(),
+      ];
       const unit = state.spec ?? state;
       const members = [...this.#cgroups.members(this.#group(state.name)), ...this.#units.members(unit, state.pid)];
       const left = [...seen.map(({ pid }) => pid), ...members];
@@ -619,17 +655,26 @@ export class LocalStarter implements ProcessStarter {
       const hasEnded = left.length === 0 && !this.#running(state) && this.#units.groups(unit).length === 0;
       if (hasEnded) return state.previous && this.#endFamily(state.previous);
       if (this.#clock.monotonic() >= until)
-        throw new PhotonError('process_failed', `process ${state.name} still runs ${killTimeoutMs / 1000} s after SIGKILL`);
+        throw new PhotonError(
+          'process_failed',
+          `process ${state.name} still runs ${killTimeoutMs / 1000} s after SIGKILL`,
+        );
       await this.#clock.sleep(pollMs);
     }
   }
 }
 
 function variablesOf(spec: ProcessSpec, secretEnv: Record<string, string>, token: string): Variables {
-  return { env: { PATH: process.env['PATH'] ?? defaultPath, ...spec.env, ...secretEnv }, marks: { [tokenVariable]: token } };
+  return {
+    env: { PATH: process.env['PATH'] ?? defaultPath, ...spec.env, ...secretEnv },
+    marks: { [tokenVariable]: token },
+  };
 }
 
-function fork({ launch: { command, args, ...options }, groups }: Prepared, stdio: ('ignore' | 'pipe' | number)[]): ChildProcess {
+function fork(
+  { launch: { command, args, ...options }, groups }: Prepared,
+  stdio: ('ignore' | 'pipe' | number)[],
+): ChildProcess {
   return spawnIn(groups, [command, ...args], { ...options, detached: true, stdio });
 }
 

@@ -1,7 +1,8 @@
 // Starts the processes of apps as transient units of systemd (ADR 25).
-// Guarantees: a unit runs the same command line as a detached process. No text of a record reaches systemd,
-// which shows the settings of units to all users: the command and the variables are a credential. If a limit can't be set, the program does
-// not start. A unit removes itself after its end, and its exit code stays until the next boot. systemd never restarts it.
+// Guarantees: a unit runs the same command line as a detached process. No text of a record reaches systemd, which shows
+// the settings of units to all users: the command and the variables are a credential. If a limit can't be set, the
+// program does not start. A unit removes itself after its end, and its exit code stays until the next boot. systemd
+// never restarts it.
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync, watch, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -58,7 +59,10 @@ const ofSandboxed = [
   'SystemCallErrorNumber=EPERM',
 ];
 
-/** Whether this process is the agent's own unit. Any other agent may have other namespaces than those in which systemd starts units. */
+/**
+ * Whether this process is the agent's own unit. Any other agent may have other namespaces than those in which systemd
+ * starts units.
+ */
 export function isAgentUnit(): boolean {
   const isUnit = /^0::(\/[^/]+\.slice)+\/photoncloud-agent\.service$/m.test(readOrEmpty('/proc/self/cgroup'));
   return isUnit && process.getuid?.() === 0 && hasSystemd();
@@ -104,7 +108,10 @@ export class TransientUnits {
     return oomKillsIn(this.groups(spec));
   }
 
-  /** Lists the app's processes, without the helpers that pass on its last output and save its exit code. `leader`: its first process. */
+  /**
+   * Lists the app's processes, without the helpers that pass on its last output and save its exit code. `leader`: its
+   * first process.
+   */
   members(spec: Named, leader: number | undefined): number[] {
     const isOfRoot = (pid: number): boolean => /^Uid:\s+0\s/m.test(readOrEmpty(`/proc/${pid}/status`));
     return membersOf(this.groups(spec)).filter((pid) => {
@@ -121,7 +128,11 @@ export class TransientUnits {
     if (!saved) return undefined;
     const signal = (constants.signals as Partial<Record<string, number>>)[`SIG${status}`];
     const exitCode = signal === undefined ? Number.parseInt(status, 10) : signalled + signal;
-    return { ...(!Number.isNaN(exitCode) && { exitCode }), endedAt: Math.round(saved.mtimeMs), oomKills: Number(kills) };
+    return {
+      ...(!Number.isNaN(exitCode) && { exitCode }),
+      endedAt: Math.round(saved.mtimeMs),
+      oomKills: Number(kills),
+    };
   }
 
   /** Resolves with the pid once the program starts. Throws `process_failed`. */
@@ -149,9 +160,13 @@ export class TransientUnits {
       const command = ['/bin/sh', `/run/credentials/${this.unitOf(name)}/start`];
       await this.#systemdRun(['--quiet', `--unit=${this.unitOf(name)}`, ...properties, '--', ...command]);
     } catch (thrown) {
-      throw new PhotonError('process_failed', `could not start the unit ${this.unitOf(name)}: ${asPhotonError(thrown).message}`, {
-        next: "Read its journal. With process.systemd = false in the agent's configuration, processes start without systemd",
-      });
+      throw new PhotonError(
+        'process_failed',
+        `could not start the unit ${this.unitOf(name)}: ${asPhotonError(thrown).message}`,
+        {
+          next: "Read its journal. With process.systemd = false in the agent's configuration, processes start without systemd",
+        },
+      );
     } finally {
       rmSync(this.#file(name, 'start'), { force: true });
     }
@@ -180,7 +195,10 @@ export class TransientUnits {
     }
   }
 
-  /** Calls systemd-run, and retries while systemd stops the journal namespace after its last app: it refuses new apps until then. */
+  /**
+   * Calls systemd-run, and retries while systemd stops the journal namespace after its last app: it refuses new apps
+   * until then.
+   */
   async #systemdRun(args: readonly string[]): Promise<string> {
     for (const until = this.#clock.monotonic() + setupTimeoutMs; ; await this.#clock.sleep(retryMs)) {
       try {
@@ -217,7 +235,10 @@ export class TransientUnits {
     ];
   }
 
-  /** Returns the script that starts the app. Its standard error is a file, with its pid and then `doneLine` or why it failed. */
+  /**
+   * Returns the script that starts the app. Its standard error is a file, with its pid and then `doneLine` or why it
+   * failed.
+   */
   #startScript({ exitFile, launch, spec }: UnitRun): string {
     const { isSandboxed, keepExit, name, uid = 0 } = spec;
     const pipe = commandLine([this.#file(name, 'pipe')]);
@@ -236,13 +257,17 @@ export class TransientUnits {
       ...(keepExit ? ['umask 077', `exec 3>${commandLine([exitFile])}`, 'umask 022'] : []),
       ...Object.entries(launch.env).map((variable) => commandLine(['export', variable.join('=')])),
       `echo ${doneLine} >&2`,
-      // With a journal of its own, a unit has a mount namespace, which would hide the mounts of an app from the machine.
+      // With a journal of its own, a unit has a mount namespace, which would hide the mounts of an app from the
+      // machine.
       `exec ${isSandboxed ? '' : 'nsenter --target=1 --mount -- '}${command} 2>&1`,
       '',
     ].join('\n');
   }
 
-  /** Returns shell lines that enforce the limits: systemd ignores one without its controller, and limits swap only with version 2. */
+  /**
+   * Returns shell lines that enforce the limits: systemd ignores one without its controller, and limits swap only with
+   * version 2.
+   */
   #limitSteps(spec: ProcessSpec): string[] {
     const { cpuMillicores, memoryBytes } = spec;
     const need = (controller: string, ofVersion1: string): string =>
@@ -251,11 +276,15 @@ export class TransientUnits {
     const swap = `${this.#group('memory', spec)}/memory.memsw.limit_in_bytes`;
     return [
       ...(cpuMillicores === undefined ? [] : [need('cpu', 'cfs_quota_us')]),
-      ...(memoryBytes === undefined ? [] : [need('memory', 'limit_in_bytes'), `[ ! -e ${swap} ] || echo ${memoryBytes} >${swap}`]),
+      ...(memoryBytes === undefined
+        ? []
+        : [need('memory', 'limit_in_bytes'), `[ ! -e ${swap} ] || echo ${memoryBytes} >${swap}`]),
     ];
   }
 
-  /** Returns the script that saves the exit status and the count of killed processes, whose cgroup ends with the unit. */
+  /**
+   * Returns the script that saves the exit status and the count of killed processes, whose cgroup ends with the unit.
+   */
   #stopScript({ spec, token }: UnitRun): string {
     const counts = [`${this.#group('', spec)}/memory.events`, `${this.#group('memory', spec)}/memory.oom_control`];
     return [
@@ -274,7 +303,8 @@ export class TransientUnits {
       const [pid, ...lines] = readOrEmpty(this.#file(name, 'setup')).split('\n');
       if (lines.includes(doneLine)) return Number(pid);
       if (!hasEnded && this.#clock.monotonic() < until) continue;
-      const problem = lines.join('\n').trim() || (hasEnded ? `its unit ${this.unitOf(name)} has exited at once` : 'timed out');
+      const problem =
+        lines.join('\n').trim() || (hasEnded ? `its unit ${this.unitOf(name)} has exited at once` : 'timed out');
       if (!hasEnded) await systemctl('kill', '--signal=KILL', this.unitOf(name));
       throw new PhotonError('process_failed', `could not start ${name}: ${problem}`);
     }

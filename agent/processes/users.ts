@@ -28,7 +28,9 @@ export async function resolveUser(user: string): Promise<UserIds> {
   if (ids) return { uid: Number(ids[1]), gid: Number(ids[2]) };
   const [name = '', group] = user.split(':');
   const numeric = /^\d+$/;
-  const account = (await entries('/etc/passwd')).find((fields) => (numeric.test(name) ? fields[2] === name : fields[0] === name));
+  const account = (await entries('/etc/passwd')).find((fields) =>
+    numeric.test(name) ? fields[2] === name : fields[0] === name,
+  );
   const uid = numeric.test(name) ? Number(name) : Number(account?.[2] ?? Number.NaN);
   let gid = Number(account?.[3] ?? (numeric.test(name) ? name : Number.NaN));
   if (group !== undefined) {
@@ -36,7 +38,9 @@ export async function resolveUser(user: string): Promise<UserIds> {
     gid = numeric.test(group) ? Number(group) : Number(found?.[2] ?? Number.NaN);
   }
   if (Number.isNaN(uid) || Number.isNaN(gid)) {
-    throw new PhotonError('process_failed', `user ${user} is unknown on this node`, { expected: 'a name in /etc/passwd, or uid:gid' });
+    throw new PhotonError('process_failed', `user ${user} is unknown on this node`, {
+      expected: 'a name in /etc/passwd, or uid:gid',
+    });
   }
   return { uid, gid };
 }

@@ -1,6 +1,6 @@
 // Updates a machine with apt, from the machine's own sources.
-// Guarantees: asks no question, removes no package, and keeps configuration files that the owner has changed. A repository that does not
-// respond, and a package that is not fully installed, are failures.
+// Guarantees: asks no question, removes no package, and keeps configuration files that the owner has changed. A
+// repository that does not respond, and a package that is not fully installed, are failures.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { readOs } from '#agent/nodes/os.ts';
 import { count } from '#model/core/count.ts';
@@ -17,7 +17,12 @@ interface AptOptions {
 }
 
 /** needrestart would restart the unit in which apt runs. */
-const env = { DEBIAN_FRONTEND: 'noninteractive', UCF_FORCE_CONFFOLD: '1', APT_LISTCHANGES_FRONTEND: 'none', NEEDRESTART_MODE: 'l' };
+const env = {
+  DEBIAN_FRONTEND: 'noninteractive',
+  UCF_FORCE_CONFFOLD: '1',
+  APT_LISTCHANGES_FRONTEND: 'none',
+  NEEDRESTART_MODE: 'l',
+};
 const keepChangedFiles = ['--force-confdef', '--force-confold'];
 /** A new kernel is a new package. */
 const upgrade = [
@@ -31,7 +36,10 @@ const upgrade = [
 const lockWaitMs = 5 * 60_000;
 const lockPauseMs = 2000;
 
-/** Runs apt-get or dpkg, and retries while another program has their lock. apt's own timeout covers neither `update` nor dpkg. */
+/**
+ * Runs apt-get or dpkg, and retries while another program has their lock. apt's own timeout covers neither `update` nor
+ * dpkg.
+ */
 async function run(program: string, args: readonly string[], { onWait, print, signal }: AptOptions): Promise<string> {
   for (let waitedMs = 0; ; waitedMs += lockPauseMs) {
     try {
@@ -56,7 +64,8 @@ async function unfinishedPackages(): Promise<string[]> {
 
 /** Reads the summary of `apt-get upgrade`. `keptBack`: a note for the result, or empty. */
 function summaryOf(output: string): { packages: number; keptBack: string } {
-  const [, upgraded, added, kept] = /^(\d+) upgraded, (\d+) newly installed, .* (\d+) not upgraded/m.exec(output)?.map(Number) ?? [];
+  const [, upgraded, added, kept] =
+    /^(\d+) upgraded, (\d+) newly installed, .* (\d+) not upgraded/m.exec(output)?.map(Number) ?? [];
   if (upgraded === undefined || added === undefined) throw new Error('apt-get upgrade has printed no summary');
   return { packages: upgraded + added, keptBack: kept ? `; apt keeps ${count(kept, 'package')} back` : '' };
 }
@@ -88,5 +97,7 @@ export async function installApt(options: AptOptions): Promise<StepResult> {
   if (typeof output !== 'string' || left.length > 0) throw new Error(problems.join('; '));
   const { keptBack, packages } = summaryOf(output);
   const message = `installed ${count(Math.max(packages, before.length), 'package')}${keptBack}`;
-  return (await needsReboot()) ? { state: 'needs_reboot', message } : { state: 'installed', message: `${message}; no reboot needed` };
+  return (await needsReboot())
+    ? { state: 'needs_reboot', message }
+    : { state: 'installed', message: `${message}; no reboot needed` };
 }

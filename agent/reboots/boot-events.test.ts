@@ -11,8 +11,10 @@ function createMachine() {
   const [saved, messages, disk] = [new Map<string, string>(), [] as string[], { isFull: false }];
   const files = {
     read: async (path: string) => saved.get(path),
-    readAs: async (path: string, parse: (text: string) => unknown) => (saved.has(path) ? parse(saved.get(path) ?? '') : undefined),
-    write: async (path: string, text: string) => (disk.isFull ? Promise.reject(new Error('ENOSPC')) : void saved.set(path, text)),
+    readAs: async (path: string, parse: (text: string) => unknown) =>
+      saved.has(path) ? parse(saved.get(path) ?? '') : undefined,
+    write: async (path: string, text: string) =>
+      disk.isFull ? Promise.reject(new Error('ENOSPC')) : void saved.set(path, text),
     remove: async (path: string) => void saved.delete(path),
   };
   const note = (notes: { message: string }[]) => messages.push(...notes.map(({ message }) => message));
@@ -20,7 +22,10 @@ function createMachine() {
     const options = { facts: { bootId }, files, log: silentLog, paths: { boot: 'boot', running: 'running' } };
     const part = new BootEvents(...([options, { note }] as unknown as Arguments));
     await part.start();
-    await part.follow({ snapshot: { isShuttingDown: false, nodeId: 'n1', trustLevel }, work: [] } as unknown as PassResult);
+    await part.follow({
+      snapshot: { isShuttingDown: false, nodeId: 'n1', trustLevel },
+      work: [],
+    } as unknown as PassResult);
     return part;
   };
   return { disk, messages, run };

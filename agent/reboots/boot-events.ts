@@ -1,6 +1,6 @@
 // Reports that the machine has rebooted, even if that was too short for the node to be lost.
-// Guarantees: the saved boot is replaced only once the agent can write events, so a restart without the store loses no reboot. A failed
-// write fails no pass.
+// Guarantees: the saved boot is replaced only once the agent can write events, so a restart without the store loses no
+// reboot. A failed write fails no pass.
 import { isObject } from '#model/core/json.ts';
 import { rebootEvents, type SavedBoot } from '#plan/loops/node/events.ts';
 import type { EventRecorder } from '#store/events.ts';
@@ -55,9 +55,11 @@ export class BootEvents implements Part {
     if (!this.#isReported) return;
     const { facts, files, log, paths } = this.#options;
     try {
-      if (isRunning !== this.#isSavedAsRunning) await (isRunning ? files.write(paths.running, '', 0o600) : files.remove(paths.running));
+      if (isRunning !== this.#isSavedAsRunning)
+        await (isRunning ? files.write(paths.running, '', 0o600) : files.remove(paths.running));
       this.#isSavedAsRunning = isRunning;
-      if (this.#savedId !== facts.bootId) await files.write(paths.boot, `${JSON.stringify({ boot_id: facts.bootId })}\n`, 0o600);
+      if (this.#savedId !== facts.bootId)
+        await files.write(paths.boot, `${JSON.stringify({ boot_id: facts.bootId })}\n`, 0o600);
       this.#savedId = facts.bootId;
     } catch (err) {
       log.debug({ err }, 'could not save the state of this boot; retrying');

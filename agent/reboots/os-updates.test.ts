@@ -27,7 +27,12 @@ async function machineOf(bed: Bed, hasSlots = false) {
     },
     async order(phase: Reboot['phase']): Promise<void> {
       const reboot = { boot_id: bed.host.bootId, phase, intent: 'active', requested_at: update, update };
-      await bed.put(keyOf(cluster, 'node', 'node-1'), { ...(await bed.node()), state: 'active', intent: 'draining', reboot });
+      await bed.put(keyOf(cluster, 'node', 'node-1'), {
+        ...(await bed.node()),
+        state: 'active',
+        intent: 'draining',
+        reboot,
+      });
       await bed.clock.advance(passMs);
     },
     async restart(slot?: string): Promise<void> {
@@ -67,13 +72,19 @@ test('an agent that restarts during an update starts no second updater, and repo
     await machine.finish({ state: 'installed', message: 'installed' });
     assert.equal((await machine.reported())?.state, 'installed');
     await bed.clock.advance(steadyMs);
-    assert.deepEqual([await machine.reported(), machine.starts], [{ updater: 'apt', update, state: 'done', message: 'installed' }, 2]);
+    assert.deepEqual(
+      [await machine.reported(), machine.starts],
+      [{ updater: 'apt', update, state: 'done', message: 'installed' }, 2],
+    );
   }));
 
 test('the report of a failure has neither the login nor the path of a URL', () =>
   withBed(async (bed) => {
     const machine = await machineOf(bed);
-    await machine.finish({ state: 'failed', message: 'Failed to fetch https://anna:secret@example.com/token/x.deb  404' });
+    await machine.finish({
+      state: 'failed',
+      message: 'Failed to fetch https://anna:secret@example.com/token/x.deb  404',
+    });
     assert.equal((await machine.reported())?.message, 'Failed to fetch https://example.com  404');
   }));
 

@@ -1,6 +1,6 @@
 // Runs the machine's own updater when the node's record orders it, and reports how the update has ended.
-// Guarantees: the state is on disk before an updater starts, so it survives a restart of the agent and a reboot. The agent does not change
-// it while an updater runs. Orders count only while the store is trusted.
+// Guarantees: the state is on disk before an updater starts, so it survives a restart of the agent and a reboot. The
+// agent does not change it while an updater runs. Orders count only while the store is trusted.
 import type { AgentPaths } from '#agent/config/config.ts';
 import type { AgentInterfaces, OsUpdater } from '#agent/core/interfaces.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
@@ -31,7 +31,8 @@ const pollMs = 2000;
 const longestText = 800;
 
 /** Every user of the cluster can read the report, and the URL of a repository may have a token. */
-const publicText = (text: string): string => text.replaceAll(/(\w+:\/\/)(?:[^\s/]*@)?([^\s/]*)\S*/g, '$1$2').slice(0, longestText);
+const publicText = (text: string): string =>
+  text.replaceAll(/(\w+:\/\/)(?:[^\s/]*@)?([^\s/]*)\S*/g, '$1$2').slice(0, longestText);
 
 export class OsUpdates implements Part {
   readonly #options: OsUpdatesOptions;
@@ -58,7 +59,8 @@ export class OsUpdates implements Part {
     // An update that continues after a reboot must not blame the shutdown.
     if (snapshot.isShuttingDown) return this.#closing.abort();
     this.#node = reading.trustLevel === 'trusted' ? reading.node : undefined;
-    this.#activeSinceMs = whyInactive(this.#node, facts.bootId) === undefined ? (this.#activeSinceMs ?? clock.monotonic()) : undefined;
+    this.#activeSinceMs =
+      whyInactive(this.#node, facts.bootId) === undefined ? (this.#activeSinceMs ?? clock.monotonic()) : undefined;
     // It rejects only when it is aborted.
     this.#loop ??= this.#repeat().catch(() => undefined);
   }
@@ -72,14 +74,22 @@ export class OsUpdates implements Part {
     const updater = this.#options.updater.name;
     if (!this.#saved) return { updater };
     const { message, state, update, waits_for: cause } = this.#saved;
-    return { updater, update, state, ...(message && { message: publicText(message) }), ...(cause && { waits_for: publicText(cause) }) };
+    return {
+      updater,
+      update,
+      state,
+      ...(message && { message: publicText(message) }),
+      ...(cause && { waits_for: publicText(cause) }),
+    };
   }
 
   async #repeat(): Promise<void> {
     const { clock, log, onChange } = this.#options;
     for (;;) {
       const before = this.#saved;
-      await this.#advance().catch((err: unknown) => log.warn({ err }, 'could not continue the update of the operating system; retrying'));
+      await this.#advance().catch((err: unknown) =>
+        log.warn({ err }, 'could not continue the update of the operating system; retrying'),
+      );
       if (!sameJson(before, this.#saved)) onChange();
       await clock.sleep(pollMs, this.#closing.signal);
     }

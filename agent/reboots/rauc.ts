@@ -1,6 +1,6 @@
 // Updates a machine with two slots through RAUC, which verifies each bundle with the machine's own keyring.
-// Guarantees: installs only while the booted slot is good, and only if a broken image can fall back. photoncloud-slot.service does that
-// without the agent, unless the agent names the booted slot as good in time.
+// Guarantees: installs only while the booted slot is good, and only if a broken image can fall back.
+// photoncloud-slot.service does that without the agent, unless the agent names the booted slot as good in time.
 import type { OsUpdater } from '#agent/core/interfaces.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
@@ -31,7 +31,11 @@ async function readSlot(): Promise<BootedSlot & { hash: string | undefined }> {
   const { booted: name, slots } = JSON.parse(await rauc(['status', '--detailed', '--output-format=json'])) as Status;
   const own = slots.flatMap((one) => Object.values(one)).find(({ state }) => state === 'booted');
   if (!own) throw new Error('RAUC knows no booted slot');
-  return { name, isGood: (await diskFiles.read(installPaths.goodSlot))?.trim() === name, hash: own.slot_status?.bundle?.hash };
+  return {
+    name,
+    isGood: (await diskFiles.read(installPaths.goodSlot))?.trim() === name,
+    hash: own.slot_status?.bundle?.hash,
+  };
 }
 
 async function requireFallback(): Promise<void> {
@@ -54,18 +58,33 @@ export const raucSlots: NonNullable<OsUpdater['slots']> = {
 };
 
 /** Verifies the bundle, and returns how messages name it. */
-async function inspect(bundle: string, signal: AbortSignal): Promise<{ title: string; slot: string; isBooted: boolean }> {
+async function inspect(
+  bundle: string,
+  signal: AbortSignal,
+): Promise<{ title: string; slot: string; isBooted: boolean }> {
   const slot = await readSlot();
   await requireFallback();
-  if (!slot.isGood) throw new Error(`the node has not been active on slot ${slot.name} yet, and an update would overwrite the other one`);
-  const { hash, version } = JSON.parse(await rauc(['info', '--output-format=json', bundle], signal)) as { hash?: string; version?: string };
-  return { title: version ? `version ${version}` : 'the bundle', slot: slot.name, isBooted: Boolean(hash) && hash === slot.hash };
+  if (!slot.isGood)
+    throw new Error(
+      `the node has not been active on slot ${slot.name} yet, and an update would overwrite the other one`,
+    );
+  const { hash, version } = JSON.parse(await rauc(['info', '--output-format=json', bundle], signal)) as {
+    hash?: string;
+    version?: string;
+  };
+  return {
+    title: version ? `version ${version}` : 'the bundle',
+    slot: slot.name,
+    isBooted: Boolean(hash) && hash === slot.hash,
+  };
 }
 
 /** Checks whether the bundle is another one than that of the booted slot. */
 export async function checkBundle(bundle: string, signal: AbortSignal): Promise<StepResult> {
   const { isBooted, title } = await inspect(bundle, signal);
-  return isBooted ? { state: 'installed', message: `nothing to update: it runs ${title}` } : { state: 'available', message: title };
+  return isBooted
+    ? { state: 'installed', message: `nothing to update: it runs ${title}` }
+    : { state: 'available', message: title };
 }
 
 /** Writes the bundle to the other slot, which the next boot tries. */

@@ -7,7 +7,13 @@ import type { Reboot } from '#plan/reboots/record.ts';
 import { type Bed, cluster, withBed } from '#agent/testing/testbed.ts';
 
 async function order(bed: Bed, reboot: Partial<Reboot> = {}, intent: Node['intent'] = 'draining'): Promise<void> {
-  const ordered = { boot_id: bed.host.bootId, phase: 'ordered', intent: 'active', requested_at: '2026-01-01T00:00:00Z', ...reboot };
+  const ordered = {
+    boot_id: bed.host.bootId,
+    phase: 'ordered',
+    intent: 'active',
+    requested_at: '2026-01-01T00:00:00Z',
+    ...reboot,
+  };
   await bed.put(keyOf(cluster, 'node', 'node-1'), { ...(await bed.node()), intent, reboot: ordered });
   await bed.clock.advance(60_000);
 }
@@ -43,7 +49,8 @@ test('after a reboot, the node reports that its routes are missing until Caddy h
     await bed.cluster('node-1');
     await bed.table([]);
     await order(bed, { boot_id: 'previous' });
-    const isMissing = async (): Promise<boolean> => (await bed.node()).conditions?.some(({ type }) => type === 'reboot_routes') === true;
+    const isMissing = async (): Promise<boolean> =>
+      (await bed.node()).conditions?.some(({ type }) => type === 'reboot_routes') === true;
     bed.host.caddy.up = false;
     bed.run();
     await bed.clock.until(isMissing, 60_000, 'the condition');

@@ -12,7 +12,10 @@ import { isUpdaterRunning, requireAgentUnit } from './updater.ts';
 
 type RebootsOptions = Pick<AgentInterfaces, 'facts' | 'log' | 'policy' | 'reboot'> & { onRefused: () => void };
 
-/** Reboots the machine. Throws if this agent would not return, or if that would interrupt the updater of a cancelled run. */
+/**
+ * Reboots the machine. Throws if this agent would not return, or if that would interrupt the updater of a cancelled
+ * run.
+ */
 export async function rebootMachine(): Promise<void> {
   await requireAgentUnit();
   if (await isUpdaterRunning()) throw new Error('an update of its operating system is still running');

@@ -1,5 +1,5 @@
-// Runs a step of an update as photoncloud-os-update.service. There it survives a restart of the agent, which the update may replace, and
-// has none of the limits of the agent's unit, which would break the scripts of packages.
+// Runs a step of an update as photoncloud-os-update.service. There it survives a restart of the agent, which the update
+// may replace, and has none of the limits of the agent's unit, which would break the scripts of packages.
 // Guarantees: only the machine's own configuration decides what runs. The step writes its result before it exits.
 import { type AgentConfig, defaultConfigFile, pathsOf } from '#agent/config/config.ts';
 import type { OsUpdater } from '#agent/core/interfaces.ts';
@@ -15,7 +15,10 @@ import { checkBundle, installBundle, raucSlots } from './rauc.ts';
 
 const unit = 'photoncloud-os-update.service';
 
-/** Throws unless this is the agent that systemd starts at each boot: any other does not own the machine, such as one of `dev` or of a test. */
+/**
+ * Throws unless this is the agent that systemd starts at each boot: any other does not own the machine, such as one of
+ * `dev` or of a test.
+ */
 export async function requireAgentUnit(): Promise<void> {
   const pid = hasSystemd() ? await systemctl('show', '--property=MainPID', '--value', 'photoncloud-agent.service') : '';
   if (Number(pid) !== process.pid) throw new Error('it does not run as photoncloud-agent.service');
@@ -23,17 +26,25 @@ export async function requireAgentUnit(): Promise<void> {
 
 /** Checks whether a step runs. Throws `process_failed`. */
 export async function isUpdaterRunning(): Promise<boolean> {
-  return hasSystemd() && !['inactive', 'failed'].includes((await systemctl('show', '--property=ActiveState', '--value', unit)).trim());
+  return (
+    hasSystemd() &&
+    !['inactive', 'failed'].includes((await systemctl('show', '--property=ActiveState', '--value', unit)).trim())
+  );
 }
 
 /** Parses the saved state of an update; undefined if it is damaged. */
 export function parseUpdate(text: string | undefined): SavedUpdate | undefined {
   const value = parseJsonObject(text);
-  return ['update', 'state', 'boot_id'].every((name) => typeof value?.[name] === 'string') ? (value as unknown as SavedUpdate) : undefined;
+  return ['update', 'state', 'boot_id'].every((name) => typeof value?.[name] === 'string')
+    ? (value as unknown as SavedUpdate)
+    : undefined;
 }
 
 /** Returns the updater that the configuration names; undefined if it names none. */
-export function openOsUpdater({ file = defaultConfigFile, os_update: { updater } = {} }: AgentConfig): OsUpdater | undefined {
+export function openOsUpdater({
+  file = defaultConfigFile,
+  os_update: { updater } = {},
+}: AgentConfig): OsUpdater | undefined {
   const start = async (): Promise<void> => {
     await requireAgentUnit();
     const command = [process.execPath, process.argv[1] ?? '', 'update-os', file];
@@ -41,11 +52,25 @@ export function openOsUpdater({ file = defaultConfigFile, os_update: { updater }
     await runProgram('systemd-run', ['--quiet', '--collect', `--unit=${unit}`, ...properties, ...command]);
   };
   const newerKernel = async (): Promise<string | undefined> => (await readOs()).newer_kernel;
-  return updater && { name: updater, start, isRunning: isUpdaterRunning, ...(updater === 'rauc' ? { slots: raucSlots } : { newerKernel }) };
+  return (
+    updater && {
+      name: updater,
+      start,
+      isRunning: isUpdaterRunning,
+      ...(updater === 'rauc' ? { slots: raucSlots } : { newerKernel }),
+    }
+  );
 }
 
-/** Carries out the step that the saved state names, and replaces the state with the result. Throws if there is no such step. */
-export async function runUpdateStep(config: AgentConfig, signal: AbortSignal, print: (text: string) => void): Promise<void> {
+/**
+ * Carries out the step that the saved state names, and replaces the state with the result. Throws if there is no such
+ * step.
+ */
+export async function runUpdateStep(
+  config: AgentConfig,
+  signal: AbortSignal,
+  print: (text: string) => void,
+): Promise<void> {
   const path = pathsOf(config.data_dir).osUpdate;
   const saved = parseUpdate(await diskFiles.read(path));
   const { bundle = '', updater } = config.os_update ?? {};
@@ -54,7 +79,10 @@ export async function runUpdateStep(config: AgentConfig, signal: AbortSignal, pr
   const save = (next: SavedUpdate): Promise<void> => diskFiles.write(path, `${JSON.stringify(next)}\n`, 0o600);
   const onWait = (cause: string): Promise<void> => save({ ...saved, waits_for: cause });
   const steps = {
-    apt: { checking: () => checkApt({ signal, print, onWait }), installing: () => installApt({ signal, print, onWait }) },
+    apt: {
+      checking: () => checkApt({ signal, print, onWait }),
+      installing: () => installApt({ signal, print, onWait }),
+    },
     rauc: { checking: () => checkBundle(bundle, signal), installing: () => installBundle(bundle, signal) },
   };
   const result = await steps[updater][saved.state]().then(

@@ -40,7 +40,14 @@ class Bed {
   });
 
   async install(): Promise<void> {
-    const instance: ServiceInstance = { instance_id: 'a', service: 'web', node_id: 'n', ip: '10.0.0.1', port: 1, state: 'starting' };
+    const instance: ServiceInstance = {
+      instance_id: 'a',
+      service: 'web',
+      node_id: 'n',
+      ip: '10.0.0.1',
+      port: 1,
+      state: 'starting',
+    };
     for (const [key, record] of [
       [instanceKey, instance],
       [livenessKey, {}],
@@ -84,7 +91,9 @@ const broken: NodeSnapshot = {
     ...healthy.engines,
     docker: {
       known: true,
-      value: healthy.engines.docker?.known ? healthy.engines.docker.value.map((unit) => ({ ...unit, state: 'exited' as const })) : [],
+      value: healthy.engines.docker?.known
+        ? healthy.engines.docker.value.map((unit) => ({ ...unit, state: 'exited' as const }))
+        : [],
     },
   },
 };
@@ -207,6 +216,10 @@ test('in a new session, the node confirms its reports only after all of them are
   await bed.clock.advance(100);
   const { kv: second } = await bed.hand.get(nodeKey);
   assert.ok(second && second.modRevision > first.modRevision, 'each session has its own confirmation');
-  assert.equal((await bed.hand.get(reportKey)).kv?.modRevision, report.modRevision, 'an unchanged report is not written again');
+  assert.equal(
+    (await bed.hand.get(reportKey)).kv?.modRevision,
+    report.modRevision,
+    'an unchanged report is not written again',
+  );
   await bed.reporter.close();
 });

@@ -1,6 +1,8 @@
-// Writes the agent's reports to the store, below the node's own prefix: states of instances, and the node's facts, conditions and heartbeat.
-// Guarantees: every write compares the report's mod_revision and the own session. After a conflict, the report is read and evaluated again.
-// Unchanged reports are not written. In a new session, the node's report is written last, as it confirms those of all instances.
+// Writes the agent's reports to the store, below the node's own prefix: states of instances, and the node's facts,
+// conditions and heartbeat.
+// Guarantees: every write compares the report's mod_revision and the own session. After a conflict, the report is read
+// and evaluated again. Unchanged reports are not written. In a new session, the node's report is written last, as it
+// confirms those of all instances.
 // The caller must: offer views only while the store is trusted, and call `forget` at the beginning of each session.
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { imageKey } from '#plan/core/node/images-view.ts';
@@ -53,7 +55,10 @@ export interface ReporterOptions extends NodePorts {
   /** Called after a report was written. */
   onInstance?: (before: ServiceInstance, after: ServiceInstance) => void;
   onNode?: (before: Partial<NodeReport>, after: NodeReport) => void;
-  /** Called if a report is due without any change: the node's heartbeat, or a delayed condition or report. The agent must offer a new view. */
+  /**
+   * Called if a report is due without any change: the node's heartbeat, or a delayed condition or report. The agent
+   * must offer a new view.
+   */
   onDue: (isHeartbeat: boolean) => void;
 }
 
@@ -68,7 +73,10 @@ const conditionsEveryMs = 5000;
 const reasonsEveryMs = 5000;
 /** An instance that starts faster is reported only once, when it is ready. */
 const startsAfterMs = 1000;
-/** Problems that end within this time are not reported, such as an overloaded engine or a Caddy that loads a new configuration. */
+/**
+ * Problems that end within this time are not reported, such as an overloaded engine or a Caddy that loads a new
+ * configuration.
+ */
 const steadyAfterMs = 5000;
 const readsAtOnce = 16;
 
@@ -136,7 +144,9 @@ export class Reporter {
     this.#heartbeatAtMs = 0;
   }
 
-  /** Forgets an instance's report if its assignment has changed: the writer may have changed the instance's record too. */
+  /**
+   * Forgets an instance's report if its assignment has changed: the writer may have changed the instance's record too.
+   */
   noteChange(key: string): void {
     const parsed = parseKey(this.#options.clusterId, key);
     if (parsed?.kind === 'assignment') this.#instances.delete(`${parsed.ids['service']}/${parsed.ids['instance_id']}`);
@@ -184,10 +194,17 @@ export class Reporter {
     if (isComplete && (await this.#write(view, fence, await this.#nodeWrite(view)))) this.#awaitDue();
   }
 
-  /** Sets the timer for the next report. Call at the end of a report: the pass that offered the view may have ended long before. */
+  /**
+   * Sets the timer for the next report. Call at the end of a report: the pass that offered the view may have ended long
+   * before.
+   */
   #awaitDue(): void {
     const { clock, onDue } = this.#options;
-    const dueMs = Math.min(this.#conditionsHeld ? this.#conditionsAtMs() : this.#heartbeatAtMs, this.#steadyAtMs, this.#heldUntilMs);
+    const dueMs = Math.min(
+      this.#conditionsHeld ? this.#conditionsAtMs() : this.#heartbeatAtMs,
+      this.#steadyAtMs,
+      this.#heldUntilMs,
+    );
     this.#timer?.cancel();
     this.#timer = clock.after(Math.max(10, dueMs - clock.monotonic()), () => onDue(dueMs === this.#heartbeatAtMs));
   }
@@ -212,7 +229,10 @@ export class Reporter {
       await Promise.all(due.slice(at, at + readsAtOnce).map((one) => this.#readInstance(one, now)));
   }
 
-  async #readInstance({ name, assignment: { instance_id: id, service } }: LocalInstance, readAtMs: number): Promise<void> {
+  async #readInstance(
+    { name, assignment: { instance_id: id, service } }: LocalInstance,
+    readAtMs: number,
+  ): Promise<void> {
     const [record, last] = await Promise.all([
       getRecord(this.#options, 'instance', service, id),
       this.#read('instance-report', this.#keyOf(service, id)),
@@ -248,7 +268,12 @@ export class Reporter {
     const { snapshot } = view;
     const nowMs = this.#options.clock.monotonic();
     const unit = one.unit.known ? one.unit.value : undefined;
-    const after = instanceAfter(before, instanceVerdictOf(snapshot, view.plan, one, before), unit, this.#factsOf(view, one, before));
+    const after = instanceAfter(
+      before,
+      instanceVerdictOf(snapshot, view.plan, one, before),
+      unit,
+      this.#factsOf(view, one, before),
+    );
     const isAsked = assignment.restored_at !== undefined;
     const report = instanceReport({ before, after, last: known.last.record, isAsked }, snapshot.nowMs);
     if (!report) {
@@ -257,8 +282,10 @@ export class Reporter {
     }
     const isReason = onlyReasonChanged(known.last.record, report) || onlySubsetChanged(known.last.record, report);
     // Other nodes refuse the container's calls until they know its address.
-    const isAwaited = snapshot.packetFilter?.ranges?.hasWireguard && report.container_address !== known.last.record?.container_address;
-    const isStart = report.state === 'starting' && report.reason === undefined && !assignment.job && !isAsked && !isAwaited;
+    const isAwaited =
+      snapshot.packetFilter?.ranges?.hasWireguard && report.container_address !== known.last.record?.container_address;
+    const isStart =
+      report.state === 'starting' && report.reason === undefined && !assignment.job && !isAsked && !isAwaited;
     let heldUntilMs = nowMs;
     if (isReason) heldUntilMs = (known.reasonAtMs ?? Number.NEGATIVE_INFINITY) + reasonsEveryMs;
     else if (isStart) heldUntilMs = known.readAtMs + startsAfterMs;
@@ -292,7 +319,8 @@ export class Reporter {
       restarts: before + (restarts.get(name) ?? 0),
       // Callers use these ports also before the instance is ready.
       ...(memory.listening && hasMeshPorts(view.snapshot.mesh.served, assignment) && { listening: memory.listening }),
-      hasImageVolumes: unit.known && (unit.value?.imageVolumes ?? []).some((volume) => isImageVolume(volume, assignment)),
+      hasImageVolumes:
+        unit.known && (unit.value?.imageVolumes ?? []).some((volume) => isImageVolume(volume, assignment)),
       secretVersions: secretVersionsOf(view.snapshot, work),
       copies: view.copies?.get(name),
       routed: routedAddressOf(view.snapshot, work),
@@ -309,7 +337,8 @@ export class Reporter {
     const last = (this.#node ??= await this.#read('node-report', key));
     const expect = last.kv?.modRevision ?? 0;
     // The previous write succeeded, but its answer was lost.
-    if (this.#sent && last.kv?.value === this.#sent.write.value && expect > this.#sent.write.expect) this.#sent.done(expect);
+    if (this.#sent && last.kv?.value === this.#sent.write.value && expect > this.#sent.write.expect)
+      this.#sent.done(expect);
     const before: Partial<NodeReport> = last.record ?? {};
     const nowMs = clock.monotonic();
     // `heartbeat_s` may have been lowered.
@@ -317,7 +346,8 @@ export class Reporter {
     const due = nowMs >= this.#heartbeatAtMs;
     const conditions = this.#steadyConditions(view, before.conditions ?? [], nowMs);
     const next = nodeReport(view.snapshot, before, { ...view.facts, conditions }, due);
-    this.#conditionsHeld = next !== undefined && !due && nowMs < this.#conditionsAtMs() && onlyConditionsChanged(before, next);
+    this.#conditionsHeld =
+      next !== undefined && !due && nowMs < this.#conditionsAtMs() && onlyConditionsChanged(before, next);
     if (!next || this.#conditionsHeld) return [];
     const value = encodeRecord(next);
     const done = (revision: number): void => {
@@ -332,12 +362,18 @@ export class Reporter {
     return [this.#sent];
   }
 
-  #steadyConditions({ snapshot, plan, facts }: ReportView, reported: readonly Condition[], nowMs: number): NodeFacts['conditions'] {
+  #steadyConditions(
+    { snapshot, plan, facts }: ReportView,
+    reported: readonly Condition[],
+    nowMs: number,
+  ): NodeFacts['conditions'] {
     const now = [...nodeConditionsOf(snapshot, plan), ...facts.conditions];
     const options = { nowMs, afterMs: steadyAfterMs };
     const { steady, seen } = steadyConditions(now, reported, this.#seen, options);
     this.#seen = seen;
-    const pending = [...seen.values()].flatMap(({ firstMs, goneMs }) => (goneMs === undefined ? firstMs + steadyAfterMs : []));
+    const pending = [...seen.values()].flatMap(({ firstMs, goneMs }) =>
+      goneMs === undefined ? firstMs + steadyAfterMs : [],
+    );
     this.#steadyAtMs = Math.min(...pending.filter((atMs) => atMs > nowMs));
     return steady;
   }
@@ -377,10 +413,18 @@ function written(key: string, value: string, modRevision: number): KeyValue {
 }
 
 function onlyReasonChanged(before: InstanceReport | undefined, after: InstanceReport): boolean {
-  const rest = ({ reason: _reason, reason_code: _code, reason_details: _details, reported_at: _at, ...others }: InstanceReport): object =>
-    others;
+  const rest = ({
+    reason: _reason,
+    reason_code: _code,
+    reason_details: _details,
+    reported_at: _at,
+    ...others
+  }: InstanceReport): object => others;
   return (
-    before?.reason !== undefined && after.reason !== undefined && before.reason !== after.reason && sameJson(rest(before), rest(after))
+    before?.reason !== undefined &&
+    after.reason !== undefined &&
+    before.reason !== after.reason &&
+    sameJson(rest(before), rest(after))
   );
 }
 
@@ -391,6 +435,7 @@ function onlySubsetChanged(before: InstanceReport | undefined, after: InstanceRe
 }
 
 function onlyConditionsChanged(before: Partial<NodeReport>, after: NodeReport): boolean {
-  const rest = ({ conditions: _conditions, last_heartbeat: _heartbeat, ...others }: Partial<NodeReport>): object => others;
+  const rest = ({ conditions: _conditions, last_heartbeat: _heartbeat, ...others }: Partial<NodeReport>): object =>
+    others;
   return sameJson(rest(before), rest(after));
 }

@@ -1,6 +1,6 @@
 // The versions of secrets that this node needs. For a boot without controllers, they are also on its disk.
-// Guarantees: the disk has only ciphertext, under a key of the node, and nothing with `policy.keep_secrets = false`. A failed write fails no
-// pass and delays no start.
+// Guarantees: the disk has only ciphertext, under a key of the node, and nothing with `policy.keep_secrets = false`. A
+// failed write fails no pass and delays no start.
 import type { Part, PassResult } from '#agent/core/part.ts';
 import type { AgentPaths } from '#agent/config/config.ts';
 import type { LocalPolicy } from '#agent/core/policy.ts';
@@ -23,7 +23,8 @@ export interface SecretCacheOptions {
 }
 
 /** Returns a hash as the file name of a version: scope, name and version together can be too long. */
-const fileOf = ({ name, scope, version }: SecretVersionId): string => sha256Hex(`${scope}/${name}/${version}`).slice(0, 32);
+const fileOf = ({ name, scope, version }: SecretVersionId): string =>
+  sha256Hex(`${scope}/${name}/${version}`).slice(0, 32);
 
 export class SecretCache implements Part {
   readonly #options: SecretCacheOptions;
@@ -61,7 +62,8 @@ export class SecretCache implements Part {
   /** Returns the value of a version that `list` has named. */
   get(id: SecretVersionId): Buffer {
     const found = this.#values.get(fileOf(id));
-    if (!found) throw new PhotonError('internal', `the agent no longer has version ${id.version}`, { where: secretTitle(id) });
+    if (!found)
+      throw new PhotonError('internal', `the agent no longer has version ${id.version}`, { where: secretTitle(id) });
     return found.value;
   }
 
@@ -72,7 +74,9 @@ export class SecretCache implements Part {
   async follow({ snapshot, work }: PassResult): Promise<void> {
     const kept = new Set(keptSecrets(snapshot, work));
     for (const id of snapshot.secrets.cached) if (!kept.has(id)) this.#values.delete(fileOf(id));
-    await this.#save().catch((error: unknown) => this.#options.log.warn({ err: error }, 'could not save the secrets for the next boot'));
+    await this.#save().catch((error: unknown) =>
+      this.#options.log.warn({ err: error }, 'could not save the secrets for the next boot'),
+    );
   }
 
   #mayKeep(): boolean {

@@ -1,6 +1,7 @@
 // The secrets of each instance, in a directory of its own in memory.
-// Guarantees: the directory says which versions it has, and which signal is due, also to the next agent. A file whose write was interrupted
-// counts as outdated. No other user of the machine can read a file, except the user of the instance's process.
+// Guarantees: the directory says which versions it has, and which signal is due, also to the next agent. A file whose
+// write was interrupted counts as outdated. No other user of the machine can read a file, except the user of the
+// instance's process.
 import { dirname } from 'node:path';
 import { resolveUser } from '#agent/processes/users.ts';
 import type { SecretsWrite, WrittenSecrets } from '#plan/core/node/snapshot.ts';
@@ -28,7 +29,8 @@ export class InstanceFiles {
   async view(full: boolean): Promise<ReadonlyMap<string, WrittenSecrets>> {
     if (this.#known && !full) return this.#known;
     const [found, changes] = [new Map<string, WrittenSecrets>(), this.#changes];
-    for (const name of (await this.#memory.list()).map((one) => one.replace('_', '/'))) found.set(name, await this.#read(name));
+    for (const name of (await this.#memory.list()).map((one) => one.replace('_', '/')))
+      found.set(name, await this.#read(name));
     if (changes === this.#changes) this.#known = found;
     return found;
   }
@@ -52,7 +54,10 @@ export class InstanceFiles {
         const mode = Number.parseInt(use.mode ?? '0444', 8);
         // All users can enter the directory of a process.
         const rights = isContainer ? { mode, uid: use.uid, gid: use.gid } : { mode: (mode & 0o700) | 0o400, uid };
-        await this.#memory.write(`${directory}/${file.path}`, value, { ...rights, ...(!file.isMounted && temporaryIn(directory)) });
+        await this.#memory.write(`${directory}/${file.path}`, value, {
+          ...rights,
+          ...(!file.isMounted && temporaryIn(directory)),
+        });
       }
       await this.#writeJson(directory, variablesFile, variables);
       await this.#writeJson(directory, stateFile, after);
@@ -75,7 +80,10 @@ export class InstanceFiles {
   }
 
   #writeJson(directory: string, file: string, value: object): Promise<void> {
-    return this.#memory.write(`${directory}/${file}`, Buffer.from(JSON.stringify(value)), { mode: 0o600, ...temporaryIn(directory) });
+    return this.#memory.write(`${directory}/${file}`, Buffer.from(JSON.stringify(value)), {
+      mode: 0o600,
+      ...temporaryIn(directory),
+    });
   }
 
   async #changing(change: () => Promise<void>): Promise<void> {

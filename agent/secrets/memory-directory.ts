@@ -1,6 +1,6 @@
 // The agent's directory in memory, for the secrets of its instances. It outlives the agent, but no boot.
-// Guarantees: nothing is written to a disk, and nothing is read from a directory that another user has made. A reader sees the old or the
-// new content of a file, unless it is overwritten in place. A tenth of the file system stays free.
+// Guarantees: nothing is written to a disk, and nothing is read from a directory that another user has made. A reader
+// sees the old or the new content of a file, unless it is overwritten in place. A tenth of the file system stays free.
 import { constants, existsSync, ftruncateSync, statfsSync, writeSync } from 'node:fs';
 import { chmod, type FileHandle, lstat, mkdir, open, rename, rm, statfs, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -39,11 +39,14 @@ export function openMemoryFiles(dataDir: string): MemoryFiles {
     if (!(await isOwn())) throw refused(`another user has created ${root}`, 'Remove it');
     await writeFile(`${root}/${ownerFile}`, dataDir, { mode: 0o600 });
   };
-  const explained = (work: Promise<void>): Promise<void> => work.catch((thrown: unknown) => Promise.reject(asFileError(thrown)));
+  const explained = (work: Promise<void>): Promise<void> =>
+    work.catch((thrown: unknown) => Promise.reject(asFileError(thrown)));
   return {
     root,
     list: async () =>
-      (await isOwn()) ? (await diskFiles.list(root)).filter((name) => name !== ownerFile && name !== ordersDirectory) : [],
+      (await isOwn())
+        ? (await diskFiles.list(root)).filter((name) => name !== ownerFile && name !== ordersDirectory)
+        : [],
     read: (path) => diskFiles.read(path),
     makeDirectory: (path, mode) => explained(prepare().then(() => makeDirectory(path, mode))),
     write: (path, content, file) => explained(write(path, content, file)),
@@ -72,10 +75,15 @@ async function write(path: string, content: Buffer, file: MemoryFile): Promise<v
   // An agent that is not root can't open a read-only file of its own.
   else if (existsSync(path) && process.getuid?.() !== 0) await chmod(path, file.mode | 0o200);
   // Root in a container can take a lease on its file, which would block the call.
-  const handle = await open(temporary ?? path, constants.O_WRONLY | constants.O_CREAT | constants.O_NOFOLLOW | constants.O_NONBLOCK, 0o600);
+  const handle = await open(
+    temporary ?? path,
+    constants.O_WRONLY | constants.O_CREAT | constants.O_NOFOLLOW | constants.O_NONBLOCK,
+    0o600,
+  );
   try {
     // Without a pause between the two.
-    if (writeSync(handle.fd, content) !== content.length) throw refused(`the file system of ${path} is full`, 'Free some of its space');
+    if (writeSync(handle.fd, content) !== content.length)
+      throw refused(`the file system of ${path} is full`, 'Free some of its space');
     ftruncateSync(handle.fd, content.length);
     await setOwner(handle, file);
     await handle.chmod(file.mode);
@@ -90,6 +98,9 @@ async function setOwner(handle: FileHandle, { gid = -1, mode, uid = -1 }: Memory
   await handle.chown(uid, gid).catch((thrown: NodeJS.ErrnoException) => {
     if (thrown.code !== 'EPERM') throw thrown;
     if ((mode & othersMayRead) === 0 && uid !== process.getuid?.())
-      throw refused('only root can give a file to another user or group', 'Run the agent as root, or give the secret the mode 0444');
+      throw refused(
+        'only root can give a file to another user or group',
+        'Run the agent as root, or give the secret the mode 0444',
+      );
   });
 }

@@ -17,13 +17,19 @@ const pair = (number: number): [SecretUse, string][] => [
 
 /** Assigns the instance with these values, or changes them. */
 async function give(bed: Bed, values: [SecretUse, string][], base: Run = { image: 'example/app:1' }): Promise<void> {
-  for (const [{ name }, value] of values) bed.authority.secrets.push({ name, version: versionOf(value), value: Buffer.from(value) });
+  for (const [{ name }, value] of values)
+    bed.authority.secrets.push({ name, version: versionOf(value), value: Buffer.from(value) });
   const run = { ...base, secrets: values.map(([use, value]) => ({ ...use, version: versionOf(value) })) };
   const assignment = await bed.read<Assignment>(key);
   await (assignment ? bed.put(key, { ...assignment, run }) : bed.assign('web-0', { run }));
 }
 
-async function started(bed: Bed, values: [SecretUse, string][], config: Partial<AgentConfig> = {}, run?: Run): Promise<void> {
+async function started(
+  bed: Bed,
+  values: [SecretUse, string][],
+  config: Partial<AgentConfig> = {},
+  run?: Run,
+): Promise<void> {
   await bed.cluster('node-1');
   bed.run('node-1', config);
   await give(bed, values, run);
@@ -31,13 +37,18 @@ async function started(bed: Bed, values: [SecretUse, string][], config: Partial<
 }
 
 const untilHas = (bed: Bed, value: string): Promise<void> =>
-  bed.clock.until(async () => (await bed.instance('web-0'))?.secret_versions?.includes(versionOf(value)) === true, 120_000, value);
+  bed.clock.until(
+    async () => (await bed.instance('web-0'))?.secret_versions?.includes(versionOf(value)) === true,
+    120_000,
+    value,
+  );
 const untilReason = (bed: Bed, code: string): Promise<void> =>
   bed.clock.until(async () => (await bed.instance('web-0'))?.reason_code === code, 120_000, code);
 const filesWith = (bed: Bed, text: string): string[] =>
   bed.host.files.all().filter((path) => [text, btoa(text)].some((one) => bed.host.files.read(path)?.includes(one)));
 const startsOf = (bed: Bed): number => bed.host.starts.filter(({ instance }) => instance === 'web-0').length;
-const loseControllers = (bed: Bed): void => bed.host.gate.plan('signer.secrets', { kind: 'fail' }, Number.POSITIVE_INFINITY);
+const loseControllers = (bed: Bed): void =>
+  bed.host.gate.plan('signer.secrets', { kind: 'fail' }, Number.POSITIVE_INFINITY);
 
 function restart(bed: Bed, { boots = false, ...config }: Partial<AgentConfig> & { boots?: boolean } = {}): void {
   bed.runs.at(-1)?.life.end();
@@ -115,7 +126,10 @@ test('with keep_secrets = false the disk loses its secrets, and after a boot the
     loseControllers(bed);
     restart(bed, { policy });
     await bed.clock.advance(60_000);
-    assert.deepEqual([bed.host.files.all().filter((path) => path.includes('secrets')), bed.units()], [[], ['web-0 running']]);
+    assert.deepEqual(
+      [bed.host.files.all().filter((path) => path.includes('secrets')), bed.units()],
+      [[], ['web-0 running']],
+    );
     restart(bed, { policy, boots: true });
     await untilReason(bed, 'secret_pending');
     assert.equal(startsOf(bed), 1);

@@ -34,6 +34,12 @@ export class AgentIdentity implements Part {
   liveness(): Omit<Liveness, 'session'> {
     const { facts, version } = this.#options;
     const address = this.#address;
-    return { agent_uid: this.#uid, machine_id: facts.machineId, boot_id: facts.bootId, ...(address !== undefined && { address }), version };
+    return {
+      agent_uid: this.#uid,
+      machine_id: facts.machineId,
+      boot_id: facts.bootId,
+      ...(address !== undefined && { address }),
+      version,
+    };
   }
 }

@@ -16,7 +16,8 @@ function storeWith(value: string, key = keyOf('demo', 'policy', 'a')): { entries
 test('the rules change with the networks of an address, and not with its other fields or an unreadable version', () => {
   const reader = new CallRulesReader('demo');
   const address = { address: '10.211.0.2', service: 'shop-db', stack: 'shop' };
-  const readText = (text: string) => reader.read(storeWith(text, keyOf('demo', 'service-address', address.address)), meta);
+  const readText = (text: string) =>
+    reader.read(storeWith(text, keyOf('demo', 'service-address', address.address)), meta);
   const read = (fields: object) => readText(JSON.stringify({ ...address, ...fields }));
   assert.deepEqual(readText('{').networksOf('shop-db'), []);
   const first = read({});

@@ -1,13 +1,18 @@
 // Reads the policies, and the addresses and networks of the services, for the firewall.
-// Guarantees: an unreadable record keeps its last valid version. The result is the same object until the cluster's record, a policy or the
-// networks of a service change.
+// Guarantees: an unreadable record keeps its last valid version. The result is the same object until the cluster's
+// record, a policy or the networks of a service change.
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { ClusterMeta, ServiceAddress } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import type { RecordByKind } from '#model/core/kinds.ts';
 import type { CallRules } from '#plan/network/firewall/local-targets.ts';
 import { meshAccessOf } from '#plan/network/policies/access-policy.ts';
-import { isSameNetworks, type JoinedNetworks, networkLookup, networksInAddresses } from '#plan/network/policies/networks.ts';
+import {
+  isSameNetworks,
+  type JoinedNetworks,
+  networkLookup,
+  networksInAddresses,
+} from '#plan/network/policies/networks.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Mirror } from '#store/mirror.ts';
 
@@ -29,7 +34,8 @@ export class CallRulesReader {
 
   read(mirror: Pick<Mirror, 'entries'>, meta: ClusterMeta): CallRules {
     const networks = this.#addresses.update(mirror) ? networksInAddresses(this.#addresses.records()) : this.#networks;
-    const isSame = !this.#policies.update(mirror) && (networks === this.#networks || isSameNetworks(networks, this.#networks));
+    const isSame =
+      !this.#policies.update(mirror) && (networks === this.#networks || isSameNetworks(networks, this.#networks));
     if (isSame && this.#last?.meta === meta) return this.#last.rules;
     const policies = this.#policies.records();
     const rules = {

@@ -1,12 +1,21 @@
 // Reads the node's desired state, and checks whether to trust the store.
-// Guarantees: only a live, complete mirror of a trusted store changes the desired state. Otherwise the last one stays, even after a restart
-// of the agent. After a boot it counts once the store has had time to answer. An unreadable record keeps its last valid version.
+// Guarantees: only a live, complete mirror of a trusted store changes the desired state. Otherwise the last one stays,
+// even after a restart of the agent. After a boot it counts once the store has had time to answer. An unreadable record
+// keeps its last valid version.
 import type { ConditionView } from '#plan/core/conditions.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { appAddrOf, timingsOf } from '#model/nodes/defaults.ts';
-import type { Assignment, ClusterMeta, ContainerRange, DriverName, Grant, IngressTable, Node } from '#model/core/generated.ts';
+import type {
+  Assignment,
+  ClusterMeta,
+  ContainerRange,
+  DriverName,
+  Grant,
+  IngressTable,
+  Node,
+} from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { explain, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
 import { withRunSpec } from '#model/apps/run-specs.ts';
@@ -53,7 +62,10 @@ interface Read {
   parsed: ParsedEntry | undefined;
 }
 
-/** A missing ingress record counts as deleted only after this time: if the whole store was emptied, the agent may notice that later. */
+/**
+ * A missing ingress record counts as deleted only after this time: if the whole store was emptied, the agent may notice
+ * that later.
+ */
 const tableGoneAfterMs = 3000;
 /** How long an agent tries the store after a boot: its instances may have moved while the machine was off. */
 const bootPatienceMs = 10_000;
@@ -116,7 +128,13 @@ export class DesiredStateReader {
     };
     if (reason !== undefined || !meta || !record || !node?.parsed?.ok || node.parsed.kind !== 'node') {
       const trustLevel = this.#isInEffect ? 'frozen' : 'waiting';
-      const desired = this.#desired ?? { environment: environment ?? '', appAddr: '127.0.0.1', assignments: [], broken: [], leaving: [] };
+      const desired = this.#desired ?? {
+        environment: environment ?? '',
+        appAddr: '127.0.0.1',
+        assignments: [],
+        broken: [],
+        leaving: [],
+      };
       return { ...common, trustLevel, reason, refusal, desired, conditions: [] };
     }
     const conditions: ConditionView[] = [];
@@ -153,7 +171,8 @@ export class DesiredStateReader {
     const kept = this.#keptStore;
     if (!memory || (kept && sameJson(kept.memory, memory))) return;
     // An upgrade of this machine reads the format there.
-    const isSame = kept && kept.format === this.#meta?.format && sameJson({ ...kept.memory, revision: memory.revision }, memory);
+    const isSame =
+      kept && kept.format === this.#meta?.format && sameJson({ ...kept.memory, revision: memory.revision }, memory);
     if (isSame && monotonicMs - kept.atMs < keepRevisionEveryMs) return;
     await writeKnownStore(files, paths, { memory, ...(this.#meta && { meta: this.#meta }) });
     this.#keptStore = { memory, format: this.#meta?.format, atMs: monotonicMs };
@@ -162,7 +181,8 @@ export class DesiredStateReader {
   /** Checks whether the saved state may be used without the store. Not on a deleted node: its apps run elsewhere. */
   async #mayUseSaved(): Promise<boolean> {
     const { clock, isRefused } = this.#options;
-    if (!this.#desired || this.#nodeGoneAtMs !== undefined || clock.monotonic() - this.#loadedAtMs < bootPatienceMs) return false;
+    if (!this.#desired || this.#nodeGoneAtMs !== undefined || clock.monotonic() - this.#loadedAtMs < bootPatienceMs)
+      return false;
     // After it has joined again, only the store knows which of its copies are outdated.
     this.#wasRefused ||= await isRefused();
     return !this.#wasRefused;
@@ -206,7 +226,10 @@ export class DesiredStateReader {
   #check(mirror: Mirror, node: Read | undefined): StoreRefusal | undefined {
     const { clusterId, log } = this.#options;
     const view = viewOfStore(clusterId, mirror.revision, (key) => this.#record(mirror, key)?.parsed);
-    const trust = trustStore(this.#store, { ...view, node: node ? (node.parsed?.ok ? 'present' : 'invalid') : 'absent' });
+    const trust = trustStore(this.#store, {
+      ...view,
+      node: node ? (node.parsed?.ok ? 'present' : 'invalid') : 'absent',
+    });
     this.#store = trust.memory;
     const isUnreadable = view.meta === 'invalid' && !this.#meta;
     const refusal = trust.trusted ? (isUnreadable ? reasonOf('invalid_meta') : undefined) : trust.refusal;
@@ -219,7 +242,10 @@ export class DesiredStateReader {
     return refusal;
   }
 
-  /** Checks whether the node is deleted, which a revoked certificate confirms. If its record is missing by mistake, that is still valid. */
+  /**
+   * Checks whether the node is deleted, which a revoked certificate confirms. If its record is missing by mistake, that
+   * is still valid.
+   */
   #isNodeDeleted(isGone: boolean): boolean | undefined {
     const { clock, isBarred } = this.#options;
     this.#nodeGoneAtMs = isGone ? (this.#nodeGoneAtMs ?? clock.monotonic()) : undefined;
@@ -245,7 +271,9 @@ export class DesiredStateReader {
       }
     }
     for (const key of this.#parsed.keys()) if (key.startsWith(prefix) && !keys.has(key)) this.#parsed.delete(key);
-    const routed = assignments.flatMap(({ mesh }) => mesh.streams ?? []).filter((route) => streamAccessOf(route).length > 0);
+    const routed = assignments
+      .flatMap(({ mesh }) => mesh.streams ?? [])
+      .filter((route) => streamAccessOf(route).length > 0);
     const placed = [...keys].map((key) => key.slice(prefix.length).split('/', 1)[0] ?? '');
     const grants = this.#grants(mirror, new Set([...placed, ...routed.map(({ service }) => service)]));
     const [table, ranges] = [this.#table(mirror, conditions), this.#ranges(mirror)];
@@ -257,7 +285,10 @@ export class DesiredStateReader {
     const ranges = new Map<string, ContainerRange | 'broken'>();
     for (const kv of mirror.entries(prefix)) {
       const parsed = this.#parse(kv);
-      ranges.set(kv.key.slice(prefix.length), parsed?.ok && parsed.kind === 'container-range' ? parsed.entry.record : 'broken');
+      ranges.set(
+        kv.key.slice(prefix.length),
+        parsed?.ok && parsed.kind === 'container-range' ? parsed.entry.record : 'broken',
+      );
     }
     return ranges;
   }
@@ -265,7 +296,8 @@ export class DesiredStateReader {
   #grants(mirror: Mirror, services: ReadonlySet<string>): DesiredRecords['grants'] {
     const { clusterId } = this.#options;
     const prefix = prefixOf(clusterId, 'grant');
-    for (const key of this.#parsed.keys()) if (key.startsWith(prefix) && !services.has(key.slice(prefix.length))) this.#parsed.delete(key);
+    for (const key of this.#parsed.keys())
+      if (key.startsWith(prefix) && !services.has(key.slice(prefix.length))) this.#parsed.delete(key);
     const grants = new Map<string, Grant | 'broken'>();
     for (const service of services) {
       const parsed = this.#record(mirror, keyOf(clusterId, 'grant', service))?.parsed;
@@ -286,8 +318,16 @@ export class DesiredStateReader {
   }
 }
 
-function conditionOf(type: 'invalid_assignment' | 'invalid_ingress', { invalid }: Extract<ParsedEntry, { ok: false }>): ConditionView {
+function conditionOf(
+  type: 'invalid_assignment' | 'invalid_ingress',
+  { invalid }: Extract<ParsedEntry, { ok: false }>,
+): ConditionView {
   const [problem] = invalid.problems;
   const details = { key: invalid.key, path: problem?.path, problem: problem?.message };
-  return { type, ...explain('invalid_record', details), key: invalid.key, ...(problem && { path: problem.path.slice(0, 512) }) };
+  return {
+    type,
+    ...explain('invalid_record', details),
+    key: invalid.key,
+    ...(problem && { path: problem.path.slice(0, 512) }),
+  };
 }

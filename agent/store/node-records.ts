@@ -1,5 +1,5 @@
-// Follows this node's records in the store: its assignments, orders, ingress table, node and liveness, the cluster's record, grants,
-// policies, ranges and service addresses.
+// Follows this node's records in the store: its assignments, orders, ingress table, node and liveness, the cluster's
+// record, grants, policies, ranges and service addresses.
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { retryOnce } from '#platform/exceptions.ts';
@@ -26,7 +26,8 @@ export class NodeRecords implements Part {
 
   /** Returns the mirror of the records. Throws `internal` before `start`. */
   get mirror(): Mirror {
-    if (!this.#mirror) throw new PhotonError('internal', "could not read the node's records: the agent has not started");
+    if (!this.#mirror)
+      throw new PhotonError('internal', "could not read the node's records: the agent has not started");
     return this.#mirror;
   }
 

@@ -1,6 +1,6 @@
 // Keeps a session while the node exists in a trusted store.
-// Guarantees: without a session no reading counts as trusted, as another agent may have this node id. Closing keeps the lease for the next
-// run; only the deletion of the node revokes it.
+// Guarantees: without a session no reading counts as trusted, as another agent may have this node id. Closing keeps the
+// lease for the next run; only the deletion of the node revokes it.
 import type { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { explain } from '#model/explain/reasons.ts';
@@ -56,7 +56,10 @@ export class NodeSession implements Part {
     await this.#session?.close({ revoke: false });
   }
 
-  /** Revokes the lease, so that the next machine with this node id, or this one, can join without waiting for its expiry. */
+  /**
+   * Revokes the lease, so that the next machine with this node id, or this one, can join without waiting for its
+   * expiry.
+   */
   #leave(): void {
     const session = this.#session;
     this.#session = undefined;
@@ -64,7 +67,8 @@ export class NodeSession implements Part {
   }
 
   #open(ttlS: number): Session {
-    const { store, clock, random, log, files, clusterId, nodeId, paths, identity, events, onChange, onRefused } = this.#options;
+    const { store, clock, random, log, files, clusterId, nodeId, paths, identity, events, onChange, onRefused } =
+      this.#options;
     return new Session({
       store,
       clock,

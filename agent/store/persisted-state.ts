@@ -36,13 +36,14 @@ export async function readAgent(files: Files, paths: AgentPaths): Promise<KnownA
 
 function parseAgent(text: string): KnownAgent | undefined {
   const { agent_uid: uid, cluster_id: clusterId, node_id: nodeId } = parseJsonObject(text) ?? {};
-  if (typeof uid !== 'string' || uid === '' || typeof clusterId !== 'string' || typeof nodeId !== 'string') return undefined;
+  if (typeof uid !== 'string' || uid === '' || typeof clusterId !== 'string' || typeof nodeId !== 'string')
+    return undefined;
   return { uid, owner: { clusterId, nodeId } };
 }
 
 /**
- * Returns the id of this agent, created at its first start. Throws `invalid_config` if the directory belongs to another node: two agents
- * would share a lease and stop each other's sidecar and Caddy.
+ * Returns the id of this agent, created at its first start. Throws `invalid_config` if the directory belongs to another
+ * node: two agents would share a lease and stop each other's sidecar and Caddy.
  */
 export async function agentUid(files: StateFiles, paths: AgentPaths, random: Random, self: Owner): Promise<string> {
   // There is a copy, because the store refuses an agent with a new id until the previous lease has expired.
@@ -84,7 +85,11 @@ export async function readKnownStore(files: StateFiles, paths: AgentPaths): Prom
 }
 
 /** Returns the last known endpoints of the store, or the configured ones if the operator has changed those since. */
-export async function readStorePlace(files: StateFiles, paths: AgentPaths, configured: readonly string[]): Promise<readonly string[]> {
+export async function readStorePlace(
+  files: StateFiles,
+  paths: AgentPaths,
+  configured: readonly string[],
+): Promise<readonly string[]> {
   return savedEndpoints(await files.readAs(paths.storePlace, asJson), configured);
 }
 
@@ -109,10 +114,20 @@ export async function readDesiredState(
 ): Promise<{ desired: DesiredState; sameBoot: boolean } | undefined> {
   const value = (await files.readAs(paths.desired, asJson)) as Partial<KeptDesiredState> | null | undefined;
   const desired = value?.desired as Partial<DesiredState> | undefined;
-  if (!desired || !Array.isArray(desired.assignments) || !Array.isArray(desired.leaving) || !Array.isArray(desired.broken))
+  if (
+    !desired ||
+    !Array.isArray(desired.assignments) ||
+    !Array.isArray(desired.leaving) ||
+    !Array.isArray(desired.broken)
+  )
     return undefined;
-  const runOf = (one: Assignment): Run | undefined => (one.spec_id === undefined ? undefined : value?.runs?.[one.spec_id]);
-  if ([...desired.assignments, ...desired.leaving].some((one) => !isObject(one) || (one.spec_id !== undefined && !runOf(one))))
+  const runOf = (one: Assignment): Run | undefined =>
+    one.spec_id === undefined ? undefined : value?.runs?.[one.spec_id];
+  if (
+    [...desired.assignments, ...desired.leaving].some(
+      (one) => !isObject(one) || (one.spec_id !== undefined && !runOf(one)),
+    )
+  )
     return undefined;
   const joined = withEach(desired as DesiredState, (one) => {
     const run = runOf(one);

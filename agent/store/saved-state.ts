@@ -41,6 +41,8 @@ export class SavedState implements Part {
 
   /** Returns the condition `disk_full` if the last write failed for that reason. */
   conditions(): ConditionView[] {
-    return this.#diskFull === undefined ? [] : [{ type: 'disk_full', ...explain('disk_full', { problem: this.#diskFull }) }];
+    return this.#diskFull === undefined
+      ? []
+      : [{ type: 'disk_full', ...explain('disk_full', { problem: this.#diskFull }) }];
   }
 }

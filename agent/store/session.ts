@@ -1,7 +1,8 @@
 // The session of an agent: its liveness record, which is bound to its lease, and the guard for all its writes.
-// Guarantees: never overwrites the record of another living agent, but is refused with an error that names both. A record of the same agent
-// (same uid and machine) is claimed, and taken over unless its run is still alive. An unreadable record never ends an agent: it is reported
-// with its key, and replaced when no living agent can own it. A lost lease ends the session, and the next lease begins a new one.
+// Guarantees: never overwrites the record of another living agent, but is refused with an error that names both. A
+// record of the same agent (same uid and machine) is claimed, and taken over unless its run is still alive. An
+// unreadable record never ends an agent: it is reported with its key, and replaced when no living agent can own it. A
+// lost lease ends the session, and the next lease begins a new one.
 import type { BasePorts, Files, Guard, KeyValue, Store } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Liveness } from '#model/core/generated.ts';
@@ -71,8 +72,8 @@ export class Session {
   }
 
   /**
-   * Takes the mirrored record and its store revision. If another program has changed or deleted the record, the agent checks its session
-   * again.
+   * Takes the mirrored record and its store revision. If another program has changed or deleted the record, the agent
+   * checks its session again.
    */
   seen(kv: KeyValue | undefined, revision: number): void {
     if (this.#modRevision !== undefined && (kv?.modRevision ?? revision) > this.#modRevision) this.recheck();
@@ -85,7 +86,8 @@ export class Session {
 
   /** Begins a session that had to wait for a trusted store. Call while the store is trusted. */
   proceed(): void {
-    if (this.#modRevision === undefined && !this.#closed.signal.aborted && this.#holder.current() !== undefined) this.#begin();
+    if (this.#modRevision === undefined && !this.#closed.signal.aborted && this.#holder.current() !== undefined)
+      this.#begin();
   }
 
   /** Ends the session. Unless it is revoked, the lease and the record stay for the next run. */
@@ -157,14 +159,22 @@ export class Session {
     }
     const guards = [ours, { key: nodeKey, createRevision: node.createRevision }];
     const put = async (before: Written | undefined, claims: boolean): Promise<Written | undefined> => {
-      const value = JSON.stringify({ session: this.#session, ...identity, ...(claims && { claims }) } satisfies Liveness);
+      const value = JSON.stringify({
+        session: this.#session,
+        ...identity,
+        ...(claims && { claims }),
+      } satisfies Liveness);
       const result = await store.transact(
         [...guards, { key, modRevision: before?.modRevision ?? 0 }],
         [{ type: 'put', key, value, lease }],
       );
       if (!result.succeeded) return undefined;
       const { revision: modRevision } = result;
-      const written = { modRevision, createRevision: before?.createRevision ?? modRevision, version: (before?.version ?? 0) + 1 };
+      const written = {
+        modRevision,
+        createRevision: before?.createRevision ?? modRevision,
+        version: (before?.version ?? 0) + 1,
+      };
       this.#wrote = written;
       return written;
     };
@@ -205,23 +215,40 @@ export class Session {
   #refusal(other: Holder, where: string): PhotonError {
     const { identity } = this.#options;
     const isTwin = other.agent_uid === identity.agent_uid;
-    return new PhotonError('identity_taken', `this node id is in use by ${nameOf(other)}; this is ${nameOf(identity)}`, {
-      where,
-      expected: 'one running agent for each node id',
-      next: isTwin
-        ? 'If this data_dir is a copy, delete it and the configuration file, and join this machine with its own token. Otherwise stop the other agent first'
-        : 'Give this node another node_id, or stop the other agent and wait until its lease expires',
-    });
+    return new PhotonError(
+      'identity_taken',
+      `this node id is in use by ${nameOf(other)}; this is ${nameOf(identity)}`,
+      {
+        where,
+        expected: 'one running agent for each node id',
+        next: isTwin
+          ? 'If this data_dir is a copy, delete it and the configuration file, and join this machine with its own token. Otherwise stop the other agent first'
+          : 'Give this node another node_id, or stop the other agent and wait until its lease expires',
+      },
+    );
   }
 }
 
-function nameOf({ agent_uid: uid, machine_id: machine, address, boot_id: boot }: Omit<Liveness, 'session' | 'version'>): string {
+function nameOf({
+  agent_uid: uid,
+  machine_id: machine,
+  address,
+  boot_id: boot,
+}: Omit<Liveness, 'session' | 'version'>): string {
   return `agent ${uid} on machine ${machine} (${address === undefined ? '' : `address ${address}, `}boot ${boot})`;
 }
 
 /** Returns the fields that identify an agent, also from records of later versions. */
 function readHolder(kv: KeyValue): Holder | undefined {
-  const { session, agent_uid, machine_id, boot_id, address, claims }: Partial<Liveness> = parseJsonObject(kv.value) ?? {};
+  const { session, agent_uid, machine_id, boot_id, address, claims }: Partial<Liveness> =
+    parseJsonObject(kv.value) ?? {};
   if (typeof session !== 'string' || typeof agent_uid !== 'string' || typeof machine_id !== 'string') return undefined;
-  return { session, agent_uid, machine_id, boot_id: String(boot_id), ...(address !== undefined && { address }), claims: claims === true };
+  return {
+    session,
+    agent_uid,
+    machine_id,
+    boot_id: String(boot_id),
+    ...(address !== undefined && { address }),
+    claims: claims === true,
+  };
 }

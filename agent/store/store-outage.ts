@@ -1,7 +1,7 @@
 // Measures how long no trusted store was reachable, also over restarts of the agent within one boot.
-// Guarantees: counts from the last contact on the monotonic clock; the wall clock covers the time between two runs of the agent. The time
-// is saved only if a service needs it (`disconnect.stop_after_s`), every ten seconds. After a crash, the outage may therefore seem up to
-// ten seconds longer.
+// Guarantees: counts from the last contact on the monotonic clock; the wall clock covers the time between two runs of
+// the agent. The time is saved only if a service needs it (`disconnect.stop_after_s`), every ten seconds. After a
+// crash, the outage may therefore seem up to ten seconds longer.
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import type { Clock } from '#platform/ports.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
@@ -50,7 +50,8 @@ export class OutageTimer {
     if (trusted) this.#contactMs = now;
     // The mirror knows the time of the last contact, which may be before or after the last pass.
     else if (this.#trusted)
-      this.#contactMs = mirror.state() === 'live' ? now : Math.max(this.#startedMs, Math.min(now, mirror.lastContactAt()));
+      this.#contactMs =
+        mirror.state() === 'live' ? now : Math.max(this.#startedMs, Math.min(now, mirror.lastContactAt()));
     this.#trusted = trusted;
     if (trusted) return { forMs: 0, triedForMs: 0 };
     return { forMs: now - this.#contactMs, triedForMs: now - Math.max(this.#contactMs, this.#startedMs) };
@@ -62,7 +63,11 @@ export class OutageTimer {
     const now = clock.monotonic();
     if (!isNeeded || (this.#keptTrusted === this.#trusted && now - this.#keptAtMs < keepEveryMs)) return;
     const trusted = this.#trusted;
-    const kept: Kept = { boot_id: bootId, at: Math.round(clock.now()), for_ms: trusted ? 0 : Math.round(now - this.#contactMs) };
+    const kept: Kept = {
+      boot_id: bootId,
+      at: Math.round(clock.now()),
+      for_ms: trusted ? 0 : Math.round(now - this.#contactMs),
+    };
     await files.write(path, `${JSON.stringify(kept)}\n`, 0o600);
     this.#keptAtMs = now;
     this.#keptTrusted = trusted;

@@ -28,7 +28,10 @@ export function caddyConformance(name: string, make: () => CaddyUnderTest): void
       await admin.put('apps/http/servers/ours', server('127.0.0.1:0'));
       await admin.put('apps/http/servers/ours', { ...server('127.0.0.1:0'), routes: [{ '@id': 'a', handle: [] }] });
       assert.deepEqual(Object.keys((await servers(admin)) ?? {}).sort(), ['foreign', 'ours']);
-      assert.deepEqual((await servers(admin))?.['ours'], { ...server('127.0.0.1:0'), routes: [{ '@id': 'a', handle: [] }] });
+      assert.deepEqual((await servers(admin))?.['ours'], {
+        ...server('127.0.0.1:0'),
+        routes: [{ '@id': 'a', handle: [] }],
+      });
       await admin.remove('apps/http/servers/ours');
       await admin.remove('apps/http/servers/ours');
       assert.deepEqual(await servers(admin), { foreign: server('127.0.0.2:0') });

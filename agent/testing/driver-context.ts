@@ -21,7 +21,11 @@ interface Place {
 /** Returns the context of one run of an agent. */
 export function driverContextOf({ clusterId, dataDir, docker, nodeId, startsUnits = false }: Place): DriverContext {
   const usual = configOf(nodeId, { data_dir: dataDir });
-  const config = { ...usual, cluster: { ...usual.cluster, cluster_id: clusterId }, docker: { ...usual.docker, ...docker } };
+  const config = {
+    ...usual,
+    cluster: { ...usual.cluster, cluster_id: clusterId },
+    docker: { ...usual.docker, ...docker },
+  };
   const files = new StateFiles(diskFiles, log, () => clock.now());
   return { config, clock, log, files, starter: new LocalStarter({ dataDir, clock, files, startsUnits }) };
 }

@@ -1,4 +1,5 @@
-// Tests that every driver must pass, for all that its row in the table of drivers claims. A simulated driver is only an engine.
+// Tests that every driver must pass, for all that its row in the table of drivers claims. A simulated driver is only an
+// engine.
 import assert from 'node:assert/strict';
 import { afterEach, describe, it, type TestContext } from 'node:test';
 import type { Driver } from '#agent/core/driver.ts';
@@ -45,7 +46,9 @@ export interface DriverUnderTest extends EngineUnderTest {
 const { signal } = new AbortController();
 const codeIs = (code: string) => (error: unknown) => (error as PhotonError).code === code;
 
-/** Adds a test of ports, signals or commands beside an app, unless the driver runs modules, which have none of these. */
+/**
+ * Adds a test of ports, signals or commands beside an app, unless the driver runs modules, which have none of these.
+ */
 function nativeTestsOf(driver: DriverName): (name: string, body: (t: TestContext) => Promise<void>) => void {
   return (name, body) => void (abilitiesOf({ driver }).isModule ?? it(name, body));
 }
@@ -93,7 +96,10 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
       await test.finish(engine.stop(running.id, 'SIGTERM', 5));
       await test.finish(engine.stop(running.id, 'SIGTERM', 5));
       const stopped = await unitOf(engine, 'life-1');
-      assert.deepEqual([stopped?.state, stopped?.exitCode, stopped?.pid], ['exited', row.isModule ? 143 : 0, undefined]);
+      assert.deepEqual(
+        [stopped?.state, stopped?.exitCode, stopped?.pid],
+        ['exited', row.isModule ? 143 : 0, undefined],
+      );
       assert.ok((stopped?.endedAt ?? 0) >= (stopped?.startedAt ?? 0), 'when it ended is known');
       const { text, cut } = await engine.output(running.id);
       assert.deepEqual([typeof text, cut], ['string', false]);
@@ -107,7 +113,13 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
       const engine = on(make());
       const check = !row.schedulesChecks && !row.isModule;
       assert.deepEqual(
-        { driver: engine.driver, images: !!engine.images, networks: !!engine.networks, volumes: !!engine.volumes, check: !!engine.check },
+        {
+          driver: engine.driver,
+          images: !!engine.images,
+          networks: !!engine.networks,
+          volumes: !!engine.volumes,
+          check: !!engine.check,
+        },
         { driver, images: row.hasImage, networks: row.hasOwnNetwork, volumes: row.isContainer, check },
       );
     });
@@ -117,7 +129,10 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
         const test = make();
         const engine = on(test);
         const images = engine.images ?? assert.fail();
-        const spec = { ...(await test.spec('node-1', 'image-1')), ...(test.image !== undefined && { image: test.image }) };
+        const spec = {
+          ...(await test.spec('node-1', 'image-1')),
+          ...(test.image !== undefined && { image: test.image }),
+        };
         const id = await created(test, engine, spec);
         const found = async () => (await images.list()).find(({ names }) => names.includes(spec.image ?? ''));
         assert.equal((await found())?.usedBy, 'cluster');
@@ -221,7 +236,10 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
         const [engine, other] = [on(test), on(test, 'node-2')];
         const volumes = engine.volumes ?? assert.fail();
         const spec = await test.spec('node-1', 'data-1');
-        const id = await created(test, engine, { ...spec, volumes: [{ source: 'conformance-data', target: '/data', readOnly: false }] });
+        const id = await created(test, engine, {
+          ...spec,
+          volumes: [{ source: 'conformance-data', target: '/data', readOnly: false }],
+        });
         const ofNode = async (one: Engine, ...names: string[]) =>
           (await one.volumes?.list(new Set(names)))?.map(({ isOwn, name }) => [name, isOwn]);
         assert.deepEqual(await ofNode(engine), [['conformance-data', true]]);
@@ -280,7 +298,8 @@ export function driverConformance(name: DriverName, make: () => DriverUnderTest)
       const id = await engine.create({ ...(await test.spec('node-1', instance)), ...app, ...image, ...change });
       t.after(() => engine.remove(id));
       await engine.start(id);
-      const unit = async () => (await engine.list()).find(({ labels }) => labels.instance === instance) ?? assert.fail('it is not listed');
+      const unit = async () =>
+        (await engine.list()).find(({ labels }) => labels.instance === instance) ?? assert.fail('it is not listed');
       return { test, driver, engine, unit };
     };
 
@@ -329,9 +348,17 @@ export function driverConformance(name: DriverName, make: () => DriverUnderTest)
 
     ifNative('reports a health command that passes, and the exit code and output of one that fails', async (t) => {
       const failureOf = async (instance: string, command: string[]): Promise<CheckFailure | undefined> => {
-        const check = { command, intervalMs: 200, timeoutMs: 60_000, startPeriodMs: 0, startIntervalMs: 200, retries: 1 };
+        const check = {
+          command,
+          intervalMs: 200,
+          timeoutMs: 60_000,
+          startPeriodMs: 0,
+          startIntervalMs: 200,
+          retries: 1,
+        };
         const { test, engine, unit } = await run(t, instance, schedulesChecks ? { check } : {});
-        if (!schedulesChecks) return engine.check ? engine.check(instance, command, check.timeoutMs) : assert.fail('it has no check');
+        if (!schedulesChecks)
+          return engine.check ? engine.check(instance, command, check.timeoutMs) : assert.fail('it has no check');
         await test.until('the first check', async () => ((await unit()).health?.state ?? 'starting') !== 'starting');
         return (await unit()).health?.failure;
       };

@@ -20,5 +20,10 @@ export const noFunctions = {
   builds: { build: refuse, forget: refuse, lines: (): never => assert.fail('not part of this test') },
   saved: undefined,
   archives: { add: refuse, find: refuse },
-  debug: new DebugSessions({ log: silentLog, policy: () => ({}), find: () => Promise.resolve(undefined), report: refuse }),
+  debug: new DebugSessions({
+    log: silentLog,
+    policy: () => ({}),
+    find: () => Promise.resolve(undefined),
+    report: refuse,
+  }),
 };

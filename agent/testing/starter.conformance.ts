@@ -34,7 +34,8 @@ export function starterConformance(name: string, make: () => StarterUnderTest): 
         [],
       );
     };
-    const only = async (starter: ProcessStarter, name: string) => (await starter.list()).find((process) => process.name === name);
+    const only = async (starter: ProcessStarter, name: string) =>
+      (await starter.list()).find((process) => process.name === name);
 
     it('starts a process once, stops it, starts it again, and removes it', async () => {
       const test = make();
@@ -67,7 +68,8 @@ export function starterConformance(name: string, make: () => StarterUnderTest): 
       assert.deepEqual([found?.pid, found?.startTime, found?.state], [started.pid, started.startTime, 'running']);
       assert.deepEqual(found?.spec.labels, { role: 'test' });
       assert.equal((await next.start(test.spec('adopted'))).pid, started.pid);
-      // The previous agent still runs in this test and saves its child's exit: wait for that, or the file would return after its removal.
+      // The previous agent still runs in this test and saves its child's exit: wait for that, or the file would return
+      // after its removal.
       const notified: string[] = [];
       const subscription = previous.subscribe((one) => notified.push(one));
       await test.finish(next.stop('adopted', 'SIGKILL', 0));

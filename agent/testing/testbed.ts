@@ -121,10 +121,13 @@ export class Bed {
     const copy = async (): Promise<void> => {
       const facts = { nowMs: this.clock.now(), storeEndpoints: [], ownAddresses: [], connections: new Map() };
       const { connect } = planReports(tables, tables.reports.keys(), facts);
-      for (const [id, address] of connect) facts.connections.set(id, { ...address, isThere: address.host === this.host.address });
+      for (const [id, address] of connect)
+        facts.connections.set(id, { ...address, isThere: address.host === this.host.address });
       const { actions } = planReports(tables, tables.reports.keys(), facts);
       const groups = actions.map(({ writes }) => ({
-        writes: writes.map(({ key, record, expect }) => (record ? { key, value: encodeRecord(record), expect } : { key, expect })),
+        writes: writes.map(({ key, record, expect }) =>
+          record ? { key, value: encodeRecord(record), expect } : { key, expect },
+        ),
       }));
       if (groups.length > 0) await commit(controller, groups);
     };
@@ -152,7 +155,12 @@ export class Bed {
     });
     for (const [at, nodeId] of nodeIds.entries()) {
       const ip = `127.0.0.${11 + at}`;
-      await this.put(keyOf(cluster, 'node', nodeId), { node_id: nodeId, ip, app_addr: ip, roles: ['worker'] } satisfies Node);
+      await this.put(keyOf(cluster, 'node', nodeId), {
+        node_id: nodeId,
+        ip,
+        app_addr: ip,
+        roles: ['worker'],
+      } satisfies Node);
     }
   }
 
@@ -193,7 +201,9 @@ export class Bed {
         osUpdater: this.osUpdater,
         localNetwork: {
           interfaces: () =>
-            Promise.resolve([{ name: 'eth0', cidrs: ['10.0.0.1/24'], isEthernet: true, hasCard: true, hasDefaultRoute: true }]),
+            Promise.resolve([
+              { name: 'eth0', cidrs: ['10.0.0.1/24'], isEthernet: true, hasCard: true, hasDefaultRoute: true },
+            ]),
           hasAvahi: () => Promise.resolve(false),
           open: () => Promise.reject(new Error('this machine announces no names')),
         },

@@ -1,5 +1,6 @@
 // The archives that `stack deploy` has sent for new volumes.
-// Guarantees: an archive has the hash in its name, and is a plain tar file. Only its own volume gets it. Together they have a limited size.
+// Guarantees: an archive has the hash in its name, and is a plain tar file. Only its own volume gets it. Together they
+// have a limited size.
 import { createHash, randomUUID } from 'node:crypto';
 import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -31,10 +32,14 @@ export class Archives {
     return rm(this.#pathOf(named), { force: true });
   }
 
-  /** Reads `bytes` from `chunks`. Throws `invalid_argument` if they are not this archive, and `conflict` if too many others are arriving. */
+  /**
+   * Reads `bytes` from `chunks`. Throws `invalid_argument` if they are not this archive, and `conflict` if too many
+   * others are arriving.
+   */
   async add(archive: VolumeArchive, chunks: AsyncIterable<Buffer>): Promise<void> {
     const reserved = [...this.#arriving.values()].reduce((sum, bytes) => sum + bytes, archive.bytes);
-    if (reserved > mostBytes / 2) throw new PhotonError('conflict', 'other directories are arriving at the moment; try again later');
+    if (reserved > mostBytes / 2)
+      throw new PhotonError('conflict', 'other directories are arriving at the moment; try again later');
     const name = randomUUID();
     const partial = join(this.#directory, name);
     this.#arriving.set(name, archive.bytes);
@@ -55,7 +60,9 @@ export class Archives {
 
   /** Removes the oldest files. Each is only a copy. */
   async #makeRoom(allowed: number): Promise<void> {
-    const paths = (await readdir(this.#directory)).filter((name) => !this.#arriving.has(name)).map((name) => join(this.#directory, name));
+    const paths = (await readdir(this.#directory))
+      .filter((name) => !this.#arriving.has(name))
+      .map((name) => join(this.#directory, name));
     const files = await Promise.all(
       paths.map(async (path) => {
         const { mtimeMs, size } = await stat(path).catch(() => ({ size: 0, mtimeMs: 0 }));
@@ -77,10 +84,12 @@ async function receive(path: string, { bytes, sha256 }: VolumeArchive, chunks: A
     await file.appendFile(chunk);
     if ((left -= chunk.length) <= 0 || chunk.length === 0) break;
   }
-  if (left !== 0 || hash.digest('hex') !== sha256) throw new PhotonError('invalid_argument', 'the files changed while they were sent');
+  if (left !== 0 || hash.digest('hex') !== sha256)
+    throw new PhotonError('invalid_argument', 'the files changed while they were sent');
   // For a compressed archive, Docker would run a program to unpack it.
   const first = Buffer.from(`${archiveRoot}/`);
   const { buffer } = await file.read(Buffer.alloc(first.length), 0, first.length, 0);
-  if (!buffer.equals(first)) throw new PhotonError('invalid_argument', `the archive is not a plain tar file of ${archiveRoot}/`);
+  if (!buffer.equals(first))
+    throw new PhotonError('invalid_argument', `the archive is not a plain tar file of ${archiveRoot}/`);
   await file.sync();
 }

@@ -1,19 +1,35 @@
-// Checks that this node has the copies that an app or an order needs, and identifies the copies on which apps have started (ADR 28).
-// Guarantees: each report of a started app names its copies, as `any` until their identities are read. No pass waits for a disk.
+// Checks that this node has the copies that an app or an order needs, and identifies the copies on which apps have
+// started (ADR 28).
+// Guarantees: each report of a started app names its copies, as `any` until their identities are read. No pass waits
+// for a disk.
 import type { FindCopy } from '#agent/core/interfaces.ts';
 import { isMachineFile, runOfSlot } from '#model/volumes/mounts.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
-import { anyCopy, copiesOf, databaseSuffix, isIdentified, isSameCopy, refines, uncheckedCopy } from '#plan/volumes/copy-ids.ts';
+import {
+  anyCopy,
+  copiesOf,
+  databaseSuffix,
+  isIdentified,
+  isSameCopy,
+  refines,
+  uncheckedCopy,
+} from '#plan/volumes/copy-ids.ts';
 import type { CopyIds } from '#plan/core/node/snapshot.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
 import { volumesWithData } from '#plan/volumes/unrecorded.ts';
 import type { Log } from '#platform/ports.ts';
 
 /** Throws `copy_missing` unless the node has all these copies, and the errors of `find`. */
-export async function requireCopies(find: FindCopy | undefined, node: string, copies: CopyIds = {}, next?: string): Promise<void> {
+export async function requireCopies(
+  find: FindCopy | undefined,
+  node: string,
+  copies: CopyIds = {},
+  next?: string,
+): Promise<void> {
   const volumes: string[] = [];
-  for (const [source, id] of Object.entries(copies)) if (find && !isSameCopy(id, await find(source, false))) volumes.push(source);
+  for (const [source, id] of Object.entries(copies))
+    if (find && !isSameCopy(id, await find(source, false))) volumes.push(source);
   if (volumes.length === 0) return;
   const problem = `the data of ${volumes.join(', ')} is missing on node ${node}, or is not the copy that the app last used`;
   throw new PhotonError('copy_missing', problem, { facts: { volumes }, next });
@@ -26,7 +42,9 @@ interface StartedCopiesOptions {
   onFound: () => void;
 }
 
-/** An app creates its database after its start. For this long, the agent reads its copies again, with growing pauses. */
+/**
+ * An app creates its database after its start. For this long, the agent reads its copies again, with growing pauses.
+ */
 const watchMs = 600_000;
 
 export class StartedCopies {
@@ -45,23 +63,32 @@ export class StartedCopies {
     for (const { assignment, name, unit: observed } of work) {
       const unit = observed.known ? observed.value : undefined;
       if (assignment.job || unit?.startedAt === undefined) continue;
-      // A boot may empty /tmp, and an app must then not wait for its scratch directory. A directory of a stack is data even there.
+      // A boot may empty /tmp, and an app must then not wait for its scratch directory. A directory of a stack is data
+      // even there.
       const mounted = volumesWithData(runOfSlot(assignment.run, assignment.slot)).flatMap(({ origin, source }) =>
         source.startsWith('/tmp/') && origin === undefined ? [] : source,
       );
-      const sources = [...mounted, ...(unit.imageVolumes ?? [])].filter((one) => !isMachineFile(one) && !harmlessFiles.includes(one));
+      const sources = [...mounted, ...(unit.imageVolumes ?? [])].filter(
+        (one) => !isMachineFile(one) && !harmlessFiles.includes(one),
+      );
       if (sources.length === 0) continue;
       const { read = new Map<string, string>(), readAtAgeMs = 0, sinceMs = monotonicMs } = before.get(name) ?? {};
       const [ageMs, isRunning] = [monotonicMs - sinceMs, unit.state === 'running'];
       const isDue = isRunning && readAtAgeMs < watchMs && ageMs > 2 * readAtAgeMs + 1000;
       this.#read.set(name, { read, sinceMs, readAtAgeMs: isDue ? ageMs : readAtAgeMs });
-      for (const source of sources) this.#followCopy(read, source, copiesOf(assignment).get(source), { isDue, isRunning });
+      for (const source of sources)
+        this.#followCopy(read, source, copiesOf(assignment).get(source), { isDue, isRunning });
       copies.set(name, Object.fromEntries(read));
     }
     return copies;
   }
 
-  #followCopy(read: Map<string, string>, source: string, assigned: string | undefined, when: { isDue: boolean; isRunning: boolean }): void {
+  #followCopy(
+    read: Map<string, string>,
+    source: string,
+    assigned: string | undefined,
+    when: { isDue: boolean; isRunning: boolean },
+  ): void {
     if (isIdentified(assigned) && !refines(read.get(source) ?? '', assigned)) read.set(source, assigned);
     const id = read.get(source);
     if (id === undefined) void this.#identify(read, source, when.isRunning);

@@ -56,7 +56,12 @@ for (const [kind, file] of [
     mkdirSync(`${path}/18/docker`, { recursive: true });
     const list = async () => [{ name: 'db', isOwn: true, path }];
     const find = copyFinder(
-      { list, identityOf: (_, identifies) => identityBeside(path, identifies), withData: async () => [], remove: async () => false },
+      {
+        list,
+        identityOf: (_, identifies) => identityBeside(path, identifies),
+        withData: async () => [],
+        remove: async () => false,
+      },
       'one',
     );
     const events = new EventEmitter();
@@ -82,7 +87,15 @@ for (const [kind, file] of [
 
 test('below /tmp, which a boot may empty, only a directory of a stack gets an identity', () => {
   const started = new StartedCopies({ find: async () => undefined, log: {} as Log, onFound: () => undefined });
-  const volumes = [{ source: '/tmp/shop/pgdata', origin: 'shop:./pgdata' }, { source: '/tmp/transcode' }, { source: '/tmp/.X11-unix' }];
-  const work = [{ name: 'db', assignment: { run: { volumes } }, unit: { known: true, value: { state: 'running', startedAt: 1 } } }];
-  assert.deepEqual(Object.keys(started.follow(work as unknown as LocalInstance[], 0).get('db') ?? {}), ['/tmp/shop/pgdata']);
+  const volumes = [
+    { source: '/tmp/shop/pgdata', origin: 'shop:./pgdata' },
+    { source: '/tmp/transcode' },
+    { source: '/tmp/.X11-unix' },
+  ];
+  const work = [
+    { name: 'db', assignment: { run: { volumes } }, unit: { known: true, value: { state: 'running', startedAt: 1 } } },
+  ];
+  assert.deepEqual(Object.keys(started.follow(work as unknown as LocalInstance[], 0).get('db') ?? {}), [
+    '/tmp/shop/pgdata',
+  ]);
 });

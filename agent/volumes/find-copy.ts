@@ -1,5 +1,6 @@
 // Reads the identity of a copy from the disk (ADR 28).
-// Guarantees: writes nothing into a volume, and nothing at all for a path of the machine. No identity changes with a boot.
+// Guarantees: writes nothing into a volume, and nothing at all for a path of the machine. No identity changes with a
+// boot.
 import { randomBytes } from 'node:crypto';
 import { mkdir, opendir, readFile, rm, stat, statfs, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -12,7 +13,10 @@ import { runTool } from '#platform/system/exec.ts';
 import { type OpenPath, withHostPath } from '#agent/grants/host-paths.ts';
 import { syncPath } from '#platform/system/files.ts';
 
-/** The file systems that keep the inode and the birth time of a directory. On others, such as FUSE, these may differ after each mount. */
+/**
+ * The file systems that keep the inode and the birth time of a directory. On others, such as FUSE, these may differ
+ * after each mount.
+ */
 const withBirthTimes = Object.values({
   ext4: 0xef53,
   xfs: 0x58465342,
@@ -40,7 +44,8 @@ export function copyFinder(named: VolumeStore | undefined, machineId: string): F
       });
     const id = await named?.identityOf?.(source, identifies);
     if (id === undefined) return undefined;
-    const path = id === anyCopy ? undefined : (await named?.list(new Set([source])))?.find(({ name }) => name === source)?.path;
+    const path =
+      id === anyCopy ? undefined : (await named?.list(new Set([source])))?.find(({ name }) => name === source)?.path;
     return path === undefined ? { id } : withContent(id, path, identifies);
   };
 }
@@ -52,16 +57,24 @@ async function describe({ held, stats }: OpenPath, machineId: string, identifies
   if (!stats.isDirectory()) return { id: anyCopy };
   // A new directory may get the inode of a deleted one, and a mount point the birth time of its source.
   const birth = withBirthTimes.includes(type) ? `${stats.ino} ${stats.birthtimeMs}` : '';
-  return withContent(`${sha256Hex(machineId).slice(0, 8)}.${sha256Hex(`${type} ${birth}`).slice(0, 12)}`, held, identifies);
+  return withContent(
+    `${sha256Hex(machineId).slice(0, 8)}.${sha256Hex(`${type} ${birth}`).slice(0, 12)}`,
+    held,
+    identifies,
+  );
 }
 
 async function withContent(id: string, directory: string, identifies: boolean): Promise<FoundCopy> {
-  if (identifies) return { id: (await hasFileNamed(directory, [...serverFiles, ...sqliteFiles])) ? id + databaseSuffix : id };
+  if (identifies)
+    return { id: (await hasFileNamed(directory, [...serverFiles, ...sqliteFiles])) ? id + databaseSuffix : id };
   const search = ['-mindepth', '1', '-name', '.*', '-prune', '-o', '-type', 'f', '-size', '+0', '-print', '-quit'];
   return { id, hasFiles: (await hasMatch(directory, search)) ?? true };
 }
 
-/** Returns whether a directory has files of PostgreSQL, MariaDB, MySQL or MongoDB near its top; undefined if that is unknown. */
+/**
+ * Returns whether a directory has files of PostgreSQL, MariaDB, MySQL or MongoDB near its top; undefined if that is
+ * unknown.
+ */
 export function hasDatabaseFiles(directory: string): Promise<boolean | undefined> {
   return hasFileNamed(directory, serverFiles);
 }
@@ -90,7 +103,10 @@ export async function isEmptyDirectory(path: string): Promise<boolean> {
   }
 }
 
-/** Returns the path of the identity, beside a named volume's directory: no container sees it, and it is deleted and copied with that. */
+/**
+ * Returns the path of the identity, beside a named volume's directory: no container sees it, and it is deleted and
+ * copied with that.
+ */
 function identityFile(directory: string): string {
   return join(directory, '../photoncloud-copy');
 }

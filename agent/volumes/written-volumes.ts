@@ -1,5 +1,6 @@
 // Finds out which volumes of images have data, in the background.
-// Guarantees: an instance whose container is removed stays pending until its volumes were checked again, so its last report has all its data.
+// Guarantees: an instance whose container is removed stays pending until its volumes were checked again, so its last
+// report has all its data.
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { Clock, Log, VolumeStore } from '#platform/ports.ts';
@@ -30,7 +31,8 @@ export class WrittenVolumes {
     for (const name of this.found.keys()) if (!work.some((one) => one.name === name)) this.found.delete(name);
     const changed = watched.filter((one) => this.#checked.get(one.name) !== phaseKey(one));
     if (this.#isRunning) this.#isBehind ||= changed.length > 0;
-    else if (changed.length > 0 || (watched.length > 0 && this.#options.clock.monotonic() >= this.#dueMs)) void this.#check(watched);
+    else if (changed.length > 0 || (watched.length > 0 && this.#options.clock.monotonic() >= this.#dueMs))
+      void this.#check(watched);
     return work.filter((one) => !(changed.includes(one) && isRemoved(one)));
   }
 
@@ -41,7 +43,9 @@ export class WrittenVolumes {
     const before = JSON.stringify([[...this.#checked], [...this.found]]);
     const states = new Map(watched.map((one) => [one.name, phaseKey(one)]));
     try {
-      const written = await store.withData((volume) => watched.some(({ assignment }) => isImageVolume(volume, assignment)));
+      const written = await store.withData((volume) =>
+        watched.some(({ assignment }) => isImageVolume(volume, assignment)),
+      );
       for (const { assignment, name } of watched)
         this.found.set(name, written.filter((volume) => isImageVolume(volume, assignment)).sort());
       this.#checked = states;

@@ -1,4 +1,5 @@
-// Measures the API for people, with a real etcd. This thread is the controller; its clients and an agent run in another process.
+// Measures the API for people, with a real etcd. This thread is the controller; its clients and an agent run in another
+// process.
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -27,9 +28,21 @@ function limited(name: string, value: number, unit: string, limit: number): Figu
 async function putServices({ store }: RunningApi): Promise<void> {
   const put = (key: string, record: object) => ({ type: 'put', key, value: JSON.stringify(record) }) as const;
   const writes = Array.from({ length: services }, (_, at) => `app-${at}`).flatMap((name) => {
-    const instance = { instance_id: `${name}-0`, service: name, node_id: 'node-0', ip: '127.0.0.1', port: 1, state: 'ready' };
+    const instance = {
+      instance_id: `${name}-0`,
+      service: name,
+      node_id: 'node-0',
+      ip: '127.0.0.1',
+      port: 1,
+      state: 'ready',
+    };
     return [
-      put(keyOf(clusterId, 'service', name), { name, protocol: 'http', ports: { http: 8080 }, run: { image: 'example/app:1' } }),
+      put(keyOf(clusterId, 'service', name), {
+        name,
+        protocol: 'http',
+        ports: { http: 8080 },
+        run: { image: 'example/app:1' },
+      }),
       put(keyOf(clusterId, 'instance', name, instance.instance_id), instance),
     ];
   });
@@ -93,7 +106,14 @@ async function streams(ask: Ask): Promise<Figure[]> {
     limited('until a change has reached 200 streams', median(delays), 'ms', 1000),
     limited('memory in use for 200 streams and 50 followers', used - usedBefore, 'MiB', 100),
     limited('its growth in 10 s, while one follower reads nothing', usedMiB() - used, 'MiB', 2),
-    { name: 'resident memory, with garbage', value: resident, unit: 'MiB', peer: 'before', peerValue: residentBefore, compared: 'ratio' },
+    {
+      name: 'resident memory, with garbage',
+      value: resident,
+      unit: 'MiB',
+      peer: 'before',
+      peerValue: residentBefore,
+      compared: 'ratio',
+    },
   ];
 }
 
@@ -103,7 +123,11 @@ export function api(): Promise<Figure[]> {
   const authorities = createAuthorities({ clusterId, now: Date.now() });
   return withApi(authorities, async (running) => {
     await putServices(running);
-    const clients = fork(join(import.meta.dirname, 'clients.ts'), [String(running.port), authorities.root.certPem, ...running.endpoints]);
+    const clients = fork(join(import.meta.dirname, 'clients.ts'), [
+      String(running.port),
+      authorities.root.certPem,
+      ...running.endpoints,
+    ]);
     const ended = new AbortController();
     clients.once('exit', () => ended.abort(new Error('the clients have failed')));
     const answer = async (): Promise<number> => Number((await once(clients, 'message', { signal: ended.signal }))[0]);

@@ -1,4 +1,5 @@
-// The clients of the section `api`, and the agent whose logs they follow. Runs each step that its parent names, and answers with a number.
+// The clients of the section `api`, and the agent whose logs they follow. Runs each step that its parent names, and
+// answers with a number.
 import assert from 'node:assert/strict';
 import { on, once } from 'node:events';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
@@ -60,7 +61,12 @@ async function startAgent(): Promise<void> {
 
 /** Each stream has its own connection, as those of different browsers have. */
 const open = (): ClientHttp2Session => connect(`https://127.0.0.1:${port}`, { ca, cert: own.certPem, key: own.keyPem });
-const call = (session: ClientHttp2Session, name: string, input: object, accept = 'application/json'): ClientHttp2Stream =>
+const call = (
+  session: ClientHttp2Session,
+  name: string,
+  input: object,
+  accept = 'application/json',
+): ClientHttp2Stream =>
   session
     .request({ ':method': 'POST', ':path': operationPath(name), 'content-type': 'application/json', accept })
     .end(JSON.stringify(input));
@@ -98,7 +104,10 @@ const followers: ClientHttp2Session[] = [];
 function follow(at: number, tail?: number): ClientHttp2Stream {
   const session = open();
   followers.push(session);
-  return call(session, 'readLogs', { subjects: [`app-${at}`], follow: true, tail }, mediaTypes.lines).on('error', () => undefined);
+  return call(session, 'readLogs', { subjects: [`app-${at}`], follow: true, tail }, mediaTypes.lines).on(
+    'error',
+    () => undefined,
+  );
 }
 
 const steps = {
@@ -125,7 +134,10 @@ const steps = {
     const name = `new-${systemRandom.hex(4)}`;
     const arrivals = streams.map((stream) => receive(stream, name));
     return timeOf(() =>
-      Promise.all([put(keyOf(clusterId, 'service', name), { name, protocol: 'http', ports: { http: 80 } }), ...arrivals]),
+      Promise.all([
+        put(keyOf(clusterId, 'service', name), { name, protocol: 'http', ports: { http: 80 } }),
+        ...arrivals,
+      ]),
     );
   },
   // A new one: the controller disconnects such a follower after a minute.

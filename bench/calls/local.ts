@@ -1,5 +1,5 @@
-// Calls by name on one booted machine, beside the same containers on one Docker bridge. That bridge is on a machine without an agent,
-// because its packets would otherwise pass the agent's rules too.
+// Calls by name on one booted machine, beside the same containers on one Docker bridge. That bridge is on a machine
+// without an agent, because its packets would otherwise pass the agent's rules too.
 import { installCluster } from '#e2e/machines/cluster.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
 import type { Figure } from '#bench/harness/report.ts';
@@ -31,7 +31,15 @@ export async function localCalls(): Promise<Figure[]> {
     for (const load of loads) {
       const [value = NaN, peerValue = NaN] = await ratesOf(load, clients);
       const target = { at_least: load.share };
-      figures.push({ name: load.name, value, unit: '/s', peer: 'one Docker bridge', peerValue, compared: 'ratio', target });
+      figures.push({
+        name: load.name,
+        value,
+        unit: '/s',
+        peer: 'one Docker bridge',
+        peerValue,
+        compared: 'ratio',
+        target,
+      });
     }
     return figures;
   } finally {

@@ -1,5 +1,6 @@
-// Calls by name from one booted machine to another: routed over WireGuard, through the sidecars with mTLS, through two HAProxys with mTLS,
-// and over Swarm's overlay network, which is not encrypted. The first has a cluster of its own, so that the others pass no tunnel.
+// Calls by name from one booted machine to another: routed over WireGuard, through the sidecars with mTLS, through two
+// HAProxys with mTLS, and over Swarm's overlay network, which is not encrypted. The first has a cluster of its own, so
+// that the others pass no tunnel.
 import { readFileSync, rmSync } from 'node:fs';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
@@ -66,26 +67,40 @@ export async function remoteCalls(): Promise<Figure[]> {
 /** Waits until the client's calls pass no sidecar, and returns the name of the WireGuard that carries them. */
 async function wireguardOf({ container, machine }: Client): Promise<string> {
   const isSeen = 'echo CLIENT INFO | nc cache 6379 | grep -F " addr=$(hostname -i):"';
-  await waitFor('Redis to see the address of its client', () => machine.must(`docker exec ${container} sh -c '${isSeen}'`));
-  return /\bwireguard\b/.test(await machine.must('ip -details link show photoncloud0')) ? "the kernel's WireGuard" : 'wireguard-go';
+  await waitFor('Redis to see the address of its client', () =>
+    machine.must(`docker exec ${container} sh -c '${isSeen}'`),
+  );
+  return /\bwireguard\b/.test(await machine.must('ip -details link show photoncloud0'))
+    ? "the kernel's WireGuard"
+    : 'wireguard-go';
 }
 
 /** Like the sidecars, the proxies are on the network of their machines, and the apps on a bridge. */
 async function startHaproxys(near: Machine, far: Machine): Promise<Client> {
   const dir = await ownDirectory('run');
   const identities = createIdentities(dir);
-  const start = async (machine: Machine, hop: Pick<Hop, 'from' | 'side' | 'to'>, bind: string, next: string): Promise<void> => {
+  const start = async (
+    machine: Machine,
+    hop: Pick<Hop, 'from' | 'side' | 'to'>,
+    bind: string,
+    next: string,
+  ): Promise<void> => {
     const identity = identities(hop.side);
     const config = `${dir}/${hop.from}.cfg`;
     for (const file of [identity.bundle, identity.combined]) await machine.write(file, readFileSync(file));
     await machine.write(config, haproxyConfig('tcp', { ...hop, dir, identity }, { bind, next }));
     await machine.must(`docker run -d --network host -v ${dir}:${dir}:ro ${image} ${haproxy} -db -f ${config}`);
   };
-  const gateway = (await near.must("docker network inspect -f '{{(index .IPAM.Config 0).Subnet}}' bridge")).replace(/0\/\d+\n/, '1');
+  const gateway = (await near.must("docker network inspect -f '{{(index .IPAM.Config 0).Subnet}}' bridge")).replace(
+    /0\/\d+\n/,
+    '1',
+  );
   for (const name of ['cache', 'db'] as const) {
     const { port } = programs[name];
     await far.must(`docker run -d ${dockerArguments(name)}`);
-    const address = (await far.must(`docker inspect -f '{{.NetworkSettings.Networks.bridge.IPAddress}}' ${name}`)).trim();
+    const address = (
+      await far.must(`docker inspect -f '{{.NetworkSettings.Networks.bridge.IPAddress}}' ${name}`)
+    ).trim();
     await start(far, { side: 'far', from: port, to: port }, far.ip, address);
     await start(near, { side: 'near', from: port, to: port }, gateway, far.ip);
   }
@@ -97,11 +112,16 @@ async function startHaproxys(near: Machine, far: Machine): Promise<Client> {
 async function startSwarm(near: Machine, far: Machine): Promise<Client> {
   await onAll([near, far], allowSwarm);
   await near.must(`docker swarm init --advertise-addr ${near.ip}; docker network create --driver overlay peer`);
-  await far.must(`docker swarm join --token ${(await near.must('docker swarm join-token -q worker')).trim()} ${near.ip}`);
+  await far.must(
+    `docker swarm join --token ${(await near.must('docker swarm join-token -q worker')).trim()} ${near.ip}`,
+  );
   for (const name of programNames) {
     const place = `--constraint node.hostname==${(name === 'client' ? near : far).name}`;
-    await near.must(`docker service create -d --no-resolve-image --network peer --endpoint-mode dnsrr ${place} ${dockerArguments(name)}`);
+    await near.must(
+      `docker service create -d --no-resolve-image --network peer --endpoint-mode dnsrr ${place} ${dockerArguments(name)}`,
+    );
   }
-  const find = async (): Promise<string> => (await near.must('docker ps -q --filter label=com.docker.swarm.service.name=client')).trim();
+  const find = async (): Promise<string> =>
+    (await near.must('docker ps -q --filter label=com.docker.swarm.service.name=client')).trim();
   return { machine: near, container: await waitFor("Swarm's client", find) };
 }

@@ -1,6 +1,7 @@
-// Measures certificates: how many one core signs, and how long the event loop of a controller is blocked while 500 nodes request
-// certificates for five services each, within a minute and all at once, with a real etcd. The requests come from another thread. Signing is
-// compared with its cryptography alone: one verified and one new signature by node:crypto.
+// Measures certificates: how many one core signs, and how long the event loop of a controller is blocked while 500
+// nodes request certificates for five services each, within a minute and all at once, with a real etcd. The requests
+// come from another thread. Signing is compared with its cryptography alone: one verified and one new signature by
+// node:crypto.
 import { sign, verify } from 'node:crypto';
 import { setFlagsFromString } from 'node:v8';
 import { paths } from '#api/protocol.ts';
@@ -16,7 +17,10 @@ import { blockFigure, clusterId, identities, sendRequests, spentMs, withApi } fr
 import { type Figure, median } from '#bench/harness/report.ts';
 
 const nodes = 500;
-/** Real renewals are spread over days, or over an hour after a CA rotation, so that this is at least sixty times the real rate. */
+/**
+ * Real renewals are spread over days, or over an hour after a CA rotation, so that this is at least sixty times the
+ * real rate.
+ */
 const spreadMs = 60_000;
 const longestBlockMs = 20;
 /** Limit if all requests come at once, which jitter prevents: still too short for a lease or a caller to notice. */
@@ -39,7 +43,11 @@ function signing({ issuing }: Authorities): Figure {
   const csr = createCsr(privateKey);
   const now = Date.now();
   const issue = (): void =>
-    void issueLeaf(issuing, { identity: { clusterId, kind: 'service', name: 's0' }, publicKey: readCsr(csr).publicKey, now });
+    void issueLeaf(issuing, {
+      identity: { clusterId, kind: 'service', name: 's0' },
+      publicKey: readCsr(csr).publicKey,
+      now,
+    });
   const body = issuing.certificate.raw;
   const signature = sign('sha256', body, privateKey);
   const { publicKey } = readCsr(csr);
@@ -62,7 +70,11 @@ function signing({ issuing }: Authorities): Figure {
 async function declare(store: Store): Promise<void> {
   const groups = Array.from({ length: nodes }, (_, at) => {
     const id = `node-${at}`;
-    const node = { key: keyOf(clusterId, 'node', id), expect: 0, value: encodeRecord({ node_id: id, ip: '127.0.0.1' }) };
+    const node = {
+      key: keyOf(clusterId, 'node', id),
+      expect: 0,
+      value: encodeRecord({ node_id: id, ip: '127.0.0.1' }),
+    };
     const assigned = services.map((service) => ({
       key: keyOf(clusterId, 'assignment', id, service, `${service}-${at}`),
       expect: 0,
@@ -79,7 +91,10 @@ function measureRequests(authorities: Authorities, withinMs: number): Promise<{ 
     await declare(api.store);
     const bodiesOf = (csr: string): object[] => services.map((service) => ({ service, csr_pem: csr }));
     const senders = identities(authorities, nodes).map(({ csr, ...own }) => ({ ...own, bodies: bodiesOf(csr) }));
-    return sendRequests({ port: api.port, ca: authorities.root.certPem, path: paths.certificates, nodes: senders }, withinMs);
+    return sendRequests(
+      { port: api.port, ca: authorities.root.certPem, path: paths.certificates, nodes: senders },
+      withinMs,
+    );
   });
 }
 
@@ -87,12 +102,17 @@ function measureRequests(authorities: Authorities, withinMs: number): Promise<{ 
 const shortest = (runs: readonly { blockMs: number }[]): number => Math.min(...runs.map(({ blockMs }) => blockMs));
 
 export async function identity(): Promise<Figure[]> {
-  // The same V8 flag that build.ts sets for the controller. It does not shrink an existing heap, so that this section must run first.
+  // The same V8 flag that build.ts sets for the controller. It does not shrink an existing heap, so that this section
+  // must run first.
   setFlagsFromString('--semi-space-growth-factor=1');
   const authorities = createAuthorities({ clusterId, now: Date.now() });
   const signed = signing(authorities);
   const spread = [await measureRequests(authorities, spreadMs), await measureRequests(authorities, spreadMs)];
-  const bursts = [await measureRequests(authorities, 0), await measureRequests(authorities, 0), await measureRequests(authorities, 0)];
+  const bursts = [
+    await measureRequests(authorities, 0),
+    await measureRequests(authorities, 0),
+    await measureRequests(authorities, 0),
+  ];
   const requests = `${nodes} nodes request ${nodes * services.length} certificates`;
   const atOnce = `${requests} at once`;
   return [

@@ -1,5 +1,5 @@
-// An operator revokes the certificate of a service. Measures from the start of the command until a sidecar refuses that certificate, and
-// until it accepts the next one.
+// An operator revokes the certificate of a service. Measures from the start of the command until a sidecar refuses that
+// certificate, and until it accepts the next one.
 import { startCluster } from '#e2e/harness/cluster.ts';
 import { demoAppPath } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';

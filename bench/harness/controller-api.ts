@@ -51,7 +51,13 @@ export async function withApi<T>(authorities: Authorities, use: (api: RunningApi
   const ports = { store, clock: systemClock, random: systemRandom, log: silentLog, clusterId };
   const caDirectory = await CaDirectory.open({ ...ports, caDir });
   const audit = openAuditChain({ ...ports, name: 'bench', key: await auditKey(undefined) });
-  const api = await createApi({ ...ports, authorities: caDirectory, audit, listen: '127.0.0.1:0', endpoints: () => etcd.endpoints });
+  const api = await createApi({
+    ...ports,
+    authorities: caDirectory,
+    audit,
+    listen: '127.0.0.1:0',
+    endpoints: () => etcd.endpoints,
+  });
   try {
     const meta = { cluster_id: clusterId, environment: 'test' as const, created_at: timestamp(Date.now()) };
     await store.transact([], [{ type: 'put', key: keyOf(clusterId, 'cluster'), value: encodeRecord(meta) }]);
@@ -97,7 +103,10 @@ export async function longestBlock(run: () => Promise<void>): Promise<number> {
 }
 
 /** Spreads the nodes over `withinMs`. `rate`: answers for a second of this thread's processor time. */
-export async function sendRequests(workerData: RequesterData, withinMs: number): Promise<{ blockMs: number; rate: number }> {
+export async function sendRequests(
+  workerData: RequesterData,
+  withinMs: number,
+): Promise<{ blockMs: number; rate: number }> {
   const count = workerData.nodes.flatMap(({ bodies }) => bodies).length;
   const worker = new Worker(new URL('./node-requests.ts', import.meta.url), { workerData });
   await once(worker, 'message');

@@ -1,4 +1,5 @@
-// Sends the requests of many nodes, spread over a given time, in a separate thread. Answers with the number of successful ones.
+// Sends the requests of many nodes, spread over a given time, in a separate thread. Answers with the number of
+// successful ones.
 import { Agent, request } from 'node:https';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { RequesterData } from './controller-api.ts';

@@ -19,13 +19,28 @@ export async function withNomad<T>(socketPath: string | undefined, use: (nomad?:
   try {
     const [host, ports] = ['127.0.0.1', { http: await freePort(), rpc: await freePort(), serf: await freePort() }];
     const server = { enabled: true, bootstrap_expect: 1, ...(socketPath === undefined && { num_schedulers: 0 }) };
-    const config = { data_dir: scratch.dir, bind_addr: host, advertise: { http: host, rpc: host, serf: host }, ports, server };
+    const config = {
+      data_dir: scratch.dir,
+      bind_addr: host,
+      advertise: { http: host, rpc: host, serf: host },
+      ports,
+      server,
+    };
     const file = join(scratch.dir, 'nomad.json');
     const client = socketPath === undefined ? {} : clientOf(socketPath, `${host}:${ports.rpc}`);
     await writeFile(file, JSON.stringify({ ...config, ...client, disable_update_check: true }));
-    startProgram(scratch, { name: 'nomad', command: 'nomad', args: ['agent', '-config', file], logFile: join(scratch.dir, 'log') });
+    startProgram(scratch, {
+      name: 'nomad',
+      command: 'nomad',
+      args: ['agent', '-config', file],
+      logFile: join(scratch.dir, 'log'),
+    });
     const ask: Nomad['ask'] = async (method, path, body) => {
-      const options = { method, headers: { 'accept-encoding': 'identity' }, ...(body !== undefined && { body: JSON.stringify(body) }) };
+      const options = {
+        method,
+        headers: { 'accept-encoding': 'identity' },
+        ...(body !== undefined && { body: JSON.stringify(body) }),
+      };
       const response = await fetch(`http://${host}:${ports.http}/v1/${path}`, options);
       const text = await response.text();
       assert.ok(response.ok, text);
@@ -43,8 +58,13 @@ export async function withNomad<T>(socketPath: string | undefined, use: (nomad?:
 
 function clientOf(socketPath: string, server: string): object {
   // Each of these would call the metadata service of a cloud.
-  const options = { 'fingerprint.denylist': 'env_aws,env_gce,env_azure,env_digitalocean', 'driver.allowlist': 'docker' };
-  const config = [{ endpoint: `unix://${socketPath}`, gc: [{ image: false, dangling_containers: [{ enabled: false }] }] }];
+  const options = {
+    'fingerprint.denylist': 'env_aws,env_gce,env_azure,env_digitalocean',
+    'driver.allowlist': 'docker',
+  };
+  const config = [
+    { endpoint: `unix://${socketPath}`, gc: [{ image: false, dangling_containers: [{ enabled: false }] }] },
+  ];
   return {
     client: { enabled: true, servers: [server], network_interface: 'lo', cpu_total_compute: 64_000, options },
     plugin: [{ docker: [{ config }] }],

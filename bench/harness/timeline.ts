@@ -45,7 +45,11 @@ const ofService: Readonly<Record<string, Phase>> = {
   issue_certificate: 'certificate',
   write_packet_filter: 'firewall',
 };
-const ofInstance: Readonly<Record<string, Phase>> = { ensure_image: 'image', create_unit: 'created', start_unit: 'started' };
+const ofInstance: Readonly<Record<string, Phase>> = {
+  ensure_image: 'image',
+  create_unit: 'created',
+  start_unit: 'started',
+};
 
 /** Times since `apply` of one start, by phase. `logs`: files of the agents. */
 export function timelineOf(seen: Seen, logs: readonly string[]): Timeline {
@@ -57,7 +61,8 @@ export function timelineOf(seen: Seen, logs: readonly string[]): Timeline {
   const last = Math.max(...seen.ready.values());
   for (const line of logs.flatMap(linesOf)) {
     const at = Date.parse(line.time);
-    if (at >= seen.beganAt && at <= last) for (const [phase, when] of phasesOf(line, at, seen.placed)) note(phase, when);
+    if (at >= seen.beganAt && at <= last)
+      for (const [phase, when] of phasesOf(line, at, seen.placed)) note(phase, when);
   }
   return found;
 }
@@ -72,7 +77,9 @@ function phasesOf(line: Line, at: number, placed: ReadonlyMap<string, number>): 
   const { msg, kind = '', key = '', keys = [], instance = '', duration_ms: durationMs = 0 } = line;
   const isOurs = (name: string): boolean => placed.has(name.slice(name.lastIndexOf('/') + 1));
   if (msg === 'records changed')
-    return keys.filter((one) => one.includes('/assignments/') && !one.includes('/_specs/') && isOurs(one)).map(() => ['agent saw it', at]);
+    return keys
+      .filter((one) => one.includes('/assignments/') && !one.includes('/_specs/') && isOurs(one))
+      .map(() => ['agent saw it', at]);
   if (msg === 'the probe succeeds' && isOurs(instance)) {
     return [
       ['first probe', at - durationMs],
@@ -96,6 +103,8 @@ export function timelineText(timeline: Timeline): string {
   const cells = rows.map(([phase, times]) => [phase, String(round(median(times))), String(Math.max(...times))]);
   const lines = [['ms since apply', 'median', 'slowest'], ...cells];
   return lines
-    .map(([phase = '', middle = '', slowest = '']) => `${phase.padEnd(20)}${middle.padStart(8)}${slowest.padStart(9)}\n`)
+    .map(
+      ([phase = '', middle = '', slowest = '']) => `${phase.padEnd(20)}${middle.padStart(8)}${slowest.padStart(9)}\n`,
+    )
     .join('');
 }

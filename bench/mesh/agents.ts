@@ -1,5 +1,6 @@
-// Our own proxies: two mesh agents (the built program with configuration files and a real etcd), one for the callers and one for the
-// callees. Each path has its own pair of processes, so that it does not affect the compiled code or memory of the others.
+// Our own proxies: two mesh agents (the built program with configuration files and a real etcd), one for the callers
+// and one for the callees. Each path has its own pair of processes, so that it does not affect the compiled code or
+// memory of the others.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stringify } from 'smol-toml';
@@ -54,10 +55,19 @@ async function put(store: Store, key: string, record: Parameters<typeof encodeRe
 }
 
 export function declareCluster(store: Store): Promise<void> {
-  return put(store, keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment, created_at: timestamp(Date.now()) });
+  return put(store, keyOf(clusterId, 'cluster'), {
+    cluster_id: clusterId,
+    environment,
+    created_at: timestamp(Date.now()),
+  });
 }
 
-async function declareService(store: Store, name: string, { path: protocol, traffic }: Kind, meshPort: number): Promise<void> {
+async function declareService(
+  store: Store,
+  name: string,
+  { path: protocol, traffic }: Kind,
+  meshPort: number,
+): Promise<void> {
   // An open connection counts as a running request, so allow as many as the ports accept.
   const service: Service = { name, protocol, ports: { [protocol]: 8080 }, traffic: { max_requests: 4096, ...traffic } };
   await put(store, keyOf(clusterId, 'call-target', name), { service: name, spec: targetSpecOf(service) });
@@ -80,7 +90,12 @@ interface Agent extends Program {
 }
 
 /** Starts an agent and waits until it is ready. */
-async function startAgent(options: AgentsOptions, name: string, protocol: Path, services: Map<string, Configured>): Promise<Agent> {
+async function startAgent(
+  options: AgentsOptions,
+  name: string,
+  protocol: Path,
+  services: Map<string, Configured>,
+): Promise<Agent> {
   const { scratch, identities, endpoints, program, profileDir } = options;
   const dir = join(scratch.dir, name);
   mkdirSync(join(dir, 'mtls-agent.d'), { recursive: true });
@@ -95,9 +110,25 @@ async function startAgent(options: AgentsOptions, name: string, protocol: Path, 
     writeFileSync(join(dir, 'mtls-agent.d', `${service}.toml`), stringify(config));
   }
   const health = local(await freePort());
-  const profile = profileDir === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${profileDir}`, `--cpu-prof-name=${name}.cpuprofile`];
-  const args = [program, '--config', join(dir, 'mtls-agent.d'), '--state-dir', join(dir, 'state'), '--health-listen', health];
-  const started = startProgram(scratch, { name, command: process.execPath, args: [...profile, ...args], logFile: join(dir, 'agent.log') });
+  const profile =
+    profileDir === undefined
+      ? []
+      : ['--cpu-prof', `--cpu-prof-dir=${profileDir}`, `--cpu-prof-name=${name}.cpuprofile`];
+  const args = [
+    program,
+    '--config',
+    join(dir, 'mtls-agent.d'),
+    '--state-dir',
+    join(dir, 'state'),
+    '--health-listen',
+    health,
+  ];
+  const started = startProgram(scratch, {
+    name,
+    command: process.execPath,
+    args: [...profile, ...args],
+    logFile: join(dir, 'agent.log'),
+  });
   await waitFor(`${name} to be ready`, async () => (await fetch(`http://${health}/readyz`)).ok);
   return { ...started, url: `http://${health}` };
 }
@@ -105,7 +136,9 @@ async function startAgent(options: AgentsOptions, name: string, protocol: Path, 
 /** Calls without an answer of status 200, as counted by the caller's sidecar. */
 async function failuresAt({ url }: Agent): Promise<number> {
   const metrics = await (await fetch(`${url}/metrics`)).text();
-  const calls = [...metrics.matchAll(/^photoncloud_mesh_requests_total\{.*status="(?<status>\w+)".*\} (?<count>\d+)$/gm)];
+  const calls = [
+    ...metrics.matchAll(/^photoncloud_mesh_requests_total\{.*status="(?<status>\w+)".*\} (?<count>\d+)$/gm),
+  ];
   return calls.reduce((sum, { groups }) => sum + (groups?.['status'] === '200' ? 0 : Number(groups?.['count'])), 0);
 }
 
@@ -121,7 +154,8 @@ export async function startAgents(options: AgentsOptions, name: string, kind: Ki
     const [meshPort, port] = [await freePort(), await freePort()];
     const callee = `${name}-callee-${pair}`;
     callees.set(callee, { instance: [{ id: callee, app_addr: local(app.port), mesh_bind_addr: local(meshPort) }] });
-    const listener = path === 'tcp' ? { upstream: [{ service: callee, bind: local(port) }] } : { control_addr: local(port) };
+    const listener =
+      path === 'tcp' ? { upstream: [{ service: callee, bind: local(port) }] } : { control_addr: local(port) };
     callers.set(`${name}-caller-${pair}`, listener);
     listeners.push({ port, host: callee });
     await declareService(options.store, callee, kind, meshPort);
@@ -148,5 +182,11 @@ export async function startNode(options: AgentsOptions, count: number, app: App)
   }
   const agent = await startAgent(options, name, 'http', services);
   const config = services.get(`${name}-0`);
-  return { name, path: 'node', listeners: [{ port: Number(config?.control_addr?.split(':')[1]), host: `${name}-1` }], hops: [agent], app };
+  return {
+    name,
+    path: 'node',
+    listeners: [{ port: Number(config?.control_addr?.split(':')[1]), host: `${name}-1` }],
+    hops: [agent],
+    app,
+  };
 }

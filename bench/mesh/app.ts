@@ -1,5 +1,5 @@
-// The apps behind all proxies: nginx for HTTP/1 and `grpc-app.ts` for gRPC. Both answer from memory and count connections and requests.
-// Their own cost is not measured.
+// The apps behind all proxies: nginx for HTTP/1 and `grpc-app.ts` for gRPC. Both answer from memory and count
+// connections and requests. Their own cost is not measured.
 import { mkdirSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
@@ -27,7 +27,9 @@ events { worker_connections 16000; }`;
 
 /** Basic settings of the http block. */
 export function nginxHttpBasics(dir: string): string {
-  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${dir}/${name};`);
+  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
+    (name) => `${name}_temp_path ${dir}/${name};`,
+  );
   return `access_log off; keepalive_requests 1000000000; keepalive_timeout 3600s; ${temporary.join(' ')}`;
 }
 
@@ -65,8 +67,14 @@ http {
 export async function startGrpcApp(scratch: Scratch): Promise<App> {
   const [port, countersPort] = [await freePort(), await freePort()];
   const args = [join(import.meta.dirname, 'grpc-app.ts'), String(port), String(countersPort)];
-  const app = startProgram(scratch, { name: 'grpc-app', command: process.execPath, args, logFile: join(scratch.dir, 'grpc-app.log') });
-  const counters = async (): Promise<Counters> => (await (await fetch(`http://127.0.0.1:${countersPort}/`)).json()) as Counters;
+  const app = startProgram(scratch, {
+    name: 'grpc-app',
+    command: process.execPath,
+    args,
+    logFile: join(scratch.dir, 'grpc-app.log'),
+  });
+  const counters = async (): Promise<Counters> =>
+    (await (await fetch(`http://127.0.0.1:${countersPort}/`)).json()) as Counters;
   await waitFor('the gRPC app', () => (app.running() ? counters() : Promise.reject(new Error(app.log()))));
   return { port, counters };
 }

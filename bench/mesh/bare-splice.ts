@@ -1,4 +1,5 @@
-// One hop that only uses the streams of Node.js, to measure their cost. Started with a JSON file that describes the hop.
+// One hop that only uses the streams of Node.js, to measure their cost. Started with a JSON file that describes the
+// hop.
 import { readFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls';
@@ -21,6 +22,8 @@ function join(near: Socket, far: Socket): void {
 
 const server =
   side === 'near'
-    ? createServer({ noDelay: true }, (near) => join(near, connectTls({ ...next, ...tls, checkServerIdentity: () => undefined })))
+    ? createServer({ noDelay: true }, (near) =>
+        join(near, connectTls({ ...next, ...tls, checkServerIdentity: () => undefined })),
+      )
     : createTlsServer({ ...tls, noDelay: true, requestCert: true }, (near) => join(near, connect(next)));
 server.listen(from, '127.0.0.1', 4096);

@@ -24,9 +24,11 @@ export interface Generator {
   ended: Promise<void>;
 }
 
-export const urlOf = ({ port }: Listener, reply: keyof typeof replies): string => `http://127.0.0.1:${port}${replies[reply]}`;
+export const urlOf = ({ port }: Listener, reply: keyof typeof replies): string =>
+  `http://127.0.0.1:${port}${replies[reply]}`;
 
-export const startLoad = (proxy: Proxy, load: Load): Generator => (proxy.path === 'grpc' ? startH2load : startWrk)(proxy, load);
+export const startLoad = (proxy: Proxy, load: Load): Generator =>
+  (proxy.path === 'grpc' ? startH2load : startWrk)(proxy, load);
 
 function startWrk({ name, listeners: [listener] }: Proxy, { connections, reply, fresh }: Load): Generator {
   const headers = ['-H', `Host: ${listener.host}`, ...(fresh ? ['-H', 'Connection: close'] : [])];
@@ -51,7 +53,9 @@ function startH2load({ name, listeners: [{ port, host }] }: Proxy, { connections
   const headers = Object.entries(callFields).flatMap(([name, value]) => ['-H', `${name}: ${value}`]);
   const amount = ['-n1000000000', `-c${connections}`, `-m${calls}`];
   const where = [`--connect-to=127.0.0.1:${port}`, `http://${host}${replies[reply]}`];
-  const h2load = spawn('h2load', [...amount, ...headers, `--data=${body}`, `--log-file=${log}`, ...where], { stdio: 'ignore' });
+  const h2load = spawn('h2load', [...amount, ...headers, `--data=${body}`, `--log-file=${log}`, ...where], {
+    stdio: 'ignore',
+  });
   return { process: h2load, ended: checkH2load(h2load, log, name).finally(() => rmSync(dir, { recursive: true })) };
 }
 
@@ -70,6 +74,8 @@ export function requestsIn(log: string, proxy: string): number[][] {
     .map((line) => line.split('\t').map(Number));
   const failed = requests.flatMap(([, status]) => (status === 200 ? [] : [status]));
   if (failed.length > 0)
-    throw new Error(`${proxy}: ${failed.length} of ${requests.length} requests failed, with status ${[...new Set(failed)].join(', ')}`);
+    throw new Error(
+      `${proxy}: ${failed.length} of ${requests.length} requests failed, with status ${[...new Set(failed)].join(', ')}`,
+    );
   return requests;
 }

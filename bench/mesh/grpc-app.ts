@@ -1,5 +1,5 @@
-// The gRPC app behind all proxies. Answers from memory and counts requests. Arguments: the port for calls and the port for the counters.
-// Uses the gRPC server of the embedded store, which needs a fraction of a proxy's processor time.
+// The gRPC app behind all proxies. Answers from memory and counts requests. Arguments: the port for calls and the port
+// for the counters. Uses the gRPC server of the embedded store, which needs a fraction of a proxy's processor time.
 import { createServer as createHttpServer } from 'node:http';
 import { createServer } from 'node:net';
 import { GrpcServer, unary } from '#chainfire/grpc.ts';

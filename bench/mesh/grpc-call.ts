@@ -29,7 +29,12 @@ export async function call({ port, host }: Listener, path: string, signal: Abort
     stream.end(question);
     const message = Buffer.concat(await stream.toArray());
     const isWhole = message.length > prefixBytes && message.length === prefixBytes + message.readUInt32BE(1);
-    if (found['status'] !== 200 || found['type'] !== callFields['content-type'] || found['grpcStatus'] !== '0' || !isWhole)
+    if (
+      found['status'] !== 200 ||
+      found['type'] !== callFields['content-type'] ||
+      found['grpcStatus'] !== '0' ||
+      !isWhole
+    )
       throw new Error(`unexpected answer to a call: ${JSON.stringify(found)} with ${message.length} bytes`);
   }
 }

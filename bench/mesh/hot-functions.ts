@@ -1,4 +1,5 @@
-// Evaluates CPU profiles: `node bench/mesh/hot-functions.ts FILE.cpuprofile …` prints for each file the functions with the most self time.
+// Evaluates CPU profiles: `node bench/mesh/hot-functions.ts FILE.cpuprofile …` prints for each file the functions with
+// the most self time.
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { printTable } from '#bench/harness/report.ts';

@@ -1,5 +1,5 @@
-// Measures several proxies alternately, so that other load on the machine affects all of them alike. A proxy that fails is dropped, because
-// its figures would be misleading; the others continue.
+// Measures several proxies alternately, so that other load on the machine affects all of them alike. A proxy that fails
+// is dropped, because its figures would be misleading; the others continue.
 import type { Measure, Measurement, Values } from './measures.ts';
 import type { Proxy } from './proxy.ts';
 

@@ -1,4 +1,5 @@
-// Puts load on one proxy and measures its cost: requests as the app counts them, and processor time from /proc, over the same period.
+// Puts load on one proxy and measures its cost: requests as the app counts them, and processor time from /proc, over
+// the same period.
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -45,7 +46,10 @@ async function settled(app: App): Promise<void> {
   }
 }
 
-/** A load generator that is paused between its turns. It keeps its connections, because opening one costs far more than a request. */
+/**
+ * A load generator that is paused between its turns. It keeps its connections, because opening one costs far more than
+ * a request.
+ */
 export class SteadyLoad {
   readonly #proxy: Proxy;
   readonly #generator: Generator;
@@ -83,10 +87,14 @@ export class SteadyLoad {
     const after = await this.#read();
     process.kill('SIGSTOP');
     const failures = await this.#proxy.failures?.();
-    if (failures !== failuresBefore) throw new Error(`calls failed: ${failures} so far, ${failuresBefore} of them before this turn`);
+    if (failures !== failuresBefore)
+      throw new Error(`calls failed: ${failures} so far, ${failuresBefore} of them before this turn`);
     const requests = after.requests - before.requests;
     if (requests === 0) throw new Error('no request reached the app');
-    return { cpu: (1000 * (after.spentMs - before.spentMs)) / requests, rate: (1000 * requests) / (after.at - before.at) };
+    return {
+      cpu: (1000 * (after.spentMs - before.spentMs)) / requests,
+      rate: (1000 * requests) / (after.at - before.at),
+    };
   }
 
   async end(): Promise<void> {
@@ -108,7 +116,11 @@ export class SteadyLoad {
   }
 
   async #read(): Promise<{ at: number; spentMs: number; requests: number }> {
-    return { at: performance.now(), spentMs: spentBy(this.#proxy), requests: (await this.#proxy.app.counters()).requests };
+    return {
+      at: performance.now(),
+      spentMs: spentBy(this.#proxy),
+      requests: (await this.#proxy.app.counters()).requests,
+    };
   }
 }
 
@@ -135,12 +147,17 @@ export async function streamOf(proxy: Proxy): Promise<{ speed: number; cpuPerGb:
 const latencyConnections = 32;
 
 /** Response times in ms at a fixed request rate, which is the same for all proxies. */
-export async function latencyOf(proxy: Proxy, ratePerS: number, seconds: number): Promise<{ p50: number; p99: number }> {
+export async function latencyOf(
+  proxy: Proxy,
+  ratePerS: number,
+  seconds: number,
+): Promise<{ p50: number; p99: number }> {
   const [{ port, host }] = proxy.listeners;
   const dir = mkdtempSync(join(tmpdir(), 'photoncloud-latency-'));
   const file = join(dir, 'log');
   const perConnection = ratePerS / latencyConnections;
-  // Spreads the start of the connections over one request interval. Otherwise all connections would send at the same moment.
+  // Spreads the start of the connections over one request interval. Otherwise all connections would send at the same
+  // moment.
   const periodMs = Math.max(1, Math.round(1000 / perConnection / latencyConnections));
   const pace = [`--rps=${perConnection}`, '-r1', `--rate-period=${periodMs}ms`, `-n${ratePerS * (seconds + 1)}`];
   const where = [`--connect-to=127.0.0.1:${port}`, `http://${host}${replies.small}`];

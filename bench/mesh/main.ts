@@ -1,4 +1,5 @@
-// `make bench-mesh`: compares our mesh agents with proxies from Debian's packages, alternately and under the same load. See --help.
+// `make bench-mesh`: compares our mesh agents with proxies from Debian's packages, alternately and under the same load.
+// See --help.
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { createScratch } from '#e2e/harness/scratch.ts';
@@ -43,14 +44,23 @@ function chosen(flag: string, value: string | undefined, known: readonly string[
 
 function readSettings(): Settings {
   const text = { type: 'string' } as const;
-  const options = { only: text, peers: text, paths: text, rounds: text, baseline: text, profile: text, help: { type: 'boolean' } } as const;
+  const options = {
+    only: text,
+    peers: text,
+    paths: text,
+    rounds: text,
+    baseline: text,
+    profile: text,
+    help: { type: 'boolean' },
+  } as const;
   const { values } = parseArgs({ options });
   if (values.help) {
     process.stdout.write(usage);
     process.exit(0);
   }
   const rounds = Number(values.rounds ?? 3);
-  if (!Number.isInteger(rounds) || rounds < 1) fail(`--rounds: found ${values.rounds}; expected a whole number of at least 1`);
+  if (!Number.isInteger(rounds) || rounds < 1)
+    fail(`--rounds: found ${values.rounds}; expected a whole number of at least 1`);
   const only = chosen('--only', values.only, Object.keys(measures));
   return {
     only,

@@ -43,7 +43,11 @@ const latencySeconds = 2;
 /** Paths for HTTP/1. */
 const http1 = ['tcp', 'http'] as const;
 
-const under = (paths: Measure['paths'], load: Load): Measure => ({ paths, turns: 3, begin: (proxy) => SteadyLoad.start(proxy, load) });
+const under = (paths: Measure['paths'], load: Load): Measure => ({
+  paths,
+  turns: 3,
+  begin: (proxy) => SteadyLoad.start(proxy, load),
+});
 
 function each(run: (proxy: Proxy) => Promise<Values>): Measure['begin'] {
   return (proxy) => Promise.resolve({ turn: () => run(proxy), end: () => Promise.resolve() });
@@ -58,7 +62,12 @@ export const measures: Record<string, Measure> = {
   '64k-32': under(http1, { connections: 32, reply: 'large' }),
   '64k-256': under(http1, { connections: 256, reply: 'large' }),
   handshakes: under(['tcp'], { connections: 32, reply: 'small', fresh: true }),
-  latency: { paths: http1, direct: true, turns: 1, begin: each((proxy) => latencyOf(proxy, latencyRatePerS, latencySeconds)) },
+  latency: {
+    paths: http1,
+    direct: true,
+    turns: 1,
+    begin: each((proxy) => latencyOf(proxy, latencyRatePerS, latencySeconds)),
+  },
   stream: { paths: http1, turns: 1, begin: each(streamOf) },
   'grpc-32': under(['grpc'], { connections: 32, calls: 1, reply: 'small' }),
   'grpc-256': under(['grpc'], { connections: 256, calls: 1, reply: 'small' }),

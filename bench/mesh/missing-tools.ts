@@ -11,5 +11,7 @@ export function isInstalled(command: string): boolean {
 }
 
 export function missingTools(): string[] {
-  return Object.entries(tools).flatMap(([command, name]) => (isInstalled(command) ? [] : [`${command} (Debian's package ${name})`]));
+  return Object.entries(tools).flatMap(([command, name]) =>
+    isInstalled(command) ? [] : [`${command} (Debian's package ${name})`],
+  );
 }

@@ -15,7 +15,8 @@ async function open({ port, host }: Listener): Promise<Socket> {
   const socket = connect({ host: '127.0.0.1', port });
   socket.write(`GET ${replies.small} HTTP/1.1\r\nHost: ${host}\r\n\r\n`);
   const [answer] = (await once(socket, 'data')) as [Buffer];
-  if (!answer.toString('latin1').startsWith('HTTP/1.1 200')) throw new Error(`port ${port} answered ${answer.toString('latin1', 0, 80)}`);
+  if (!answer.toString('latin1').startsWith('HTTP/1.1 200'))
+    throw new Error(`port ${port} answered ${answer.toString('latin1', 0, 80)}`);
   socket.on('error', () => undefined);
   return socket;
 }
@@ -36,7 +37,9 @@ export async function memoryOf(proxy: Proxy): Promise<{ idle: number; with1000: 
   const sockets: Socket[] = [];
   const fill = async (count: number): Promise<number> => {
     while (sockets.length < count) {
-      const some = Array.from({ length: batchSize }, (_, at) => open(proxy.listeners[at % proxy.listeners.length] ?? proxy.listeners[0]));
+      const some = Array.from({ length: batchSize }, (_, at) =>
+        open(proxy.listeners[at % proxy.listeners.length] ?? proxy.listeners[0]),
+      );
       sockets.push(...(await Promise.all(some)));
     }
     await sleep(settleMs);

@@ -1,6 +1,7 @@
-// Configurations of the proxies from Debian's packages for two hops with mTLS, as their documentation recommends: TLS 1.3, certificates of
-// one CA on both sides, no session resumption (like our agent), one worker, and kept connections to the next hop if requests are read.
-// nginx and Caddy don't verify the peer's certificate: they could only check DNS names, which SPIFFE certificates don't have.
+// Configurations of the proxies from Debian's packages for two hops with mTLS, as their documentation recommends: TLS
+// 1.3, certificates of one CA on both sides, no session resumption (like our agent), one worker, and kept connections
+// to the next hop if requests are read. nginx and Caddy don't verify the peer's certificate: they could only check DNS
+// names, which SPIFFE certificates don't have.
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +24,11 @@ interface Peer {
 }
 
 /** Plaintext HTTP/2 can't be negotiated, so that both sides are configured for it. */
-export function haproxyConfig(path: Path, { side, from, to, identity }: Hop, { bind = '127.0.0.1', next = '127.0.0.1' } = {}): string {
+export function haproxyConfig(
+  path: Path,
+  { side, from, to, identity }: Hop,
+  { bind = '127.0.0.1', next = '127.0.0.1' } = {},
+): string {
   const mode = path === 'tcp' ? 'tcp' : 'http';
   const [known, chosen] = path === 'grpc' ? ['proto h2', 'alpn h2'] : ['', ''];
   const tls = `ssl verify required ca-file ${identity.bundle} crt ${identity.combined} ssl-min-ver TLSv1.3`;
@@ -43,7 +48,13 @@ listen ${side}
 }
 
 function haproxy(path: Path): Peer {
-  return { path, command: 'haproxy', package: 'haproxy', config: (hop) => haproxyConfig(path, hop), args: (file) => ['-db', '-f', file] };
+  return {
+    path,
+    command: 'haproxy',
+    package: 'haproxy',
+    config: (hop) => haproxyConfig(path, hop),
+    args: (file) => ['-db', '-f', file],
+  };
 }
 
 function stunnel({ side, from, to, identity }: Hop): string {
@@ -101,7 +112,10 @@ function nginxHttp(hop: Hop): string {
 }
 
 function nginxGrpc(hop: Hop): string {
-  return nginxRequests(hop, `${nginxTls(hop, 'grpc')} location / { grpc_pass ${hop.side === 'near' ? 'grpcs' : 'grpc'}://next; }`);
+  return nginxRequests(
+    hop,
+    `${nginxTls(hop, 'grpc')} location / { grpc_pass ${hop.side === 'near' ? 'grpcs' : 'grpc'}://next; }`,
+  );
 }
 
 function nginxRequests({ dir, to }: Hop, server: string): string {
@@ -181,7 +195,13 @@ export function missingPackage({ command, isComplete, package: name }: Peer): st
   return isInstalled(command) && (isComplete?.() ?? true) ? undefined : name;
 }
 
-export async function startPeer(scratch: Scratch, name: string, peer: Peer, identities: Identities, app: App): Promise<Proxy> {
+export async function startPeer(
+  scratch: Scratch,
+  name: string,
+  peer: Peer,
+  identities: Identities,
+  app: App,
+): Promise<Proxy> {
   const [near, far] = [await freePort(), await freePort()];
   const start = (side: Hop['side'], from: number, to: number): Program => {
     const dir = join(scratch.dir, `${name}-${side}`);

@@ -1,10 +1,11 @@
-// A proxy in this benchmark: two hops between client and app. Each hop is a process (with its children), like a sidecar.
+// A proxy in this benchmark: two hops between client and app. Each hop is a process (with its children), like a
+// sidecar.
 import type { Program } from '#e2e/harness/scratch.ts';
 import type { App } from './app.ts';
 
 /**
- * tcp: forwards bytes. http: reads requests, and keeps and shares connections to the peer. grpc: the same with HTTP/2 on every
- * connection.
+ * tcp: forwards bytes. http: reads requests, and keeps and shares connections to the peer. grpc: the same with HTTP/2
+ * on every connection.
  */
 export type Path = 'tcp' | 'http' | 'grpc';
 
@@ -40,7 +41,10 @@ export interface Identity {
   combined: string;
 }
 
-/** One hop: forwards from one local port to another. The near hop (caller's side) connects with TLS, the far hop accepts TLS. */
+/**
+ * One hop: forwards from one local port to another. The near hop (caller's side) connects with TLS, the far hop accepts
+ * TLS.
+ */
 export interface Hop {
   side: 'near' | 'far';
   from: number;

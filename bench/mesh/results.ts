@@ -1,4 +1,5 @@
-// Collects the measured values by quantity and proxy, as medians of all rounds, and compares them with the targets of the mesh.
+// Collects the measured values by quantity and proxy, as medians of all rounds, and compares them with the targets of
+// the mesh.
 import { type Figure, keep, median, printTable, report, round } from '#bench/harness/report.ts';
 import { type Quantity, units, type Values } from './measures.ts';
 
@@ -22,9 +23,17 @@ export class Results {
   /** Prints all measured values and the comparison with the targets, and writes both to bench/out/. */
   report(): void {
     const proxies = [...new Set([...this.#found.values()].flatMap((row) => [...row.keys()]))];
-    const rows = [...this.#found.keys()].map((name) => ({ name, unit: unitOf(name), values: this.#row(name, proxies) }));
+    const rows = [...this.#found.keys()].map((name) => ({
+      name,
+      unit: unitOf(name),
+      values: this.#row(name, proxies),
+    }));
     keep('mesh-measured', rows);
-    const cells = rows.map(({ name, unit, values }) => [name, unit, ...proxies.map((proxy) => String(values[proxy] ?? ''))]);
+    const cells = rows.map(({ name, unit, values }) => [
+      name,
+      unit,
+      ...proxies.map((proxy) => String(values[proxy] ?? '')),
+    ]);
     printTable('all measured values', [['', '', ...proxies], ...cells]);
     const figures = targets.flatMap((target) => this.#figure(target));
     if (figures.length > 0) report('mesh', figures);

@@ -35,7 +35,10 @@ export async function startProxies(scratch: Scratch, selection: Selection, apps:
   const identityDir = join(scratch.dir, 'identities');
   mkdirSync(identityDir);
   const identities = createIdentities(identityDir);
-  const proxies = [...(await startOurs(scratch, selection, identities, apps)), ...(await startPeers(scratch, selection, identities, apps))];
+  const proxies = [
+    ...(await startOurs(scratch, selection, identities, apps)),
+    ...(await startPeers(scratch, selection, identities, apps)),
+  ];
   await Promise.all(proxies.map(answers));
   // Node writes CPU profiles only when the process ends normally.
   scratch.onClose(async () => void (await Promise.all(proxies.flatMap(({ hops }) => hops.map((hop) => hop.stop())))));
@@ -51,25 +54,40 @@ async function startOurs(scratch: Scratch, selection: Selection, identities: Ide
   await declareCluster(store);
   await buildPrograms(scratch.dir, ['photoncloud-mesh-agent']);
   const program = join(scratch.dir, 'photoncloud-mesh-agent');
-  const options: AgentsOptions = { scratch, store, endpoints: etcd.endpoints, identities, program, profileDir: selection.profileDir };
+  const options: AgentsOptions = {
+    scratch,
+    store,
+    endpoints: etcd.endpoints,
+    identities,
+    program,
+    profileDir: selection.profileDir,
+  };
   const { baseline } = selection;
   const starting = selection.paths.flatMap((name) => {
     const kind = ours[name];
     const app = apps[kind.path];
     return [
       startAgents(options, `photoncloud-${name}`, kind, app),
-      ...(baseline === undefined ? [] : [startAgents({ ...options, program: baseline }, `baseline-${name}`, kind, app)]),
+      ...(baseline === undefined
+        ? []
+        : [startAgents({ ...options, program: baseline }, `baseline-${name}`, kind, app)]),
     ];
   });
   return Promise.all([...starting, ...(selection.node ? [startNode(options, servicesOfNode, apps.http)] : [])]);
 }
 
-async function startPeers(scratch: Scratch, selection: Selection, identities: Identities, apps: Apps): Promise<Proxy[]> {
+async function startPeers(
+  scratch: Scratch,
+  selection: Selection,
+  identities: Identities,
+  apps: Apps,
+): Promise<Proxy[]> {
   const proxies: Proxy[] = [];
   for (const name of selection.peers) {
     const peer = peers[name];
     const missing = peer && missingPackage(peer);
-    if (missing !== undefined) process.stderr.write(`${name} is skipped; to include it, install the Debian package ${missing}\n`);
+    if (missing !== undefined)
+      process.stderr.write(`${name} is skipped; to include it, install the Debian package ${missing}\n`);
     else if (peer) proxies.push(await startPeer(scratch, name, peer, identities, apps[peer.path]));
   }
   return proxies;
@@ -84,7 +102,9 @@ async function answers({ name, path, listeners: [listener], hops }: Proxy): Prom
       for (const reply of [replies.small, replies.large])
         await (path === 'grpc' ? call : get200)(listener, reply, AbortSignal.timeout(answerMs));
     } catch (thrown) {
-      throw new Error(`${String(thrown)}; ${hops.map((hop) => `${hop.name}: ${hop.log().slice(-500)}`).join('; ')}`, { cause: thrown });
+      throw new Error(`${String(thrown)}; ${hops.map((hop) => `${hop.name}: ${hop.log().slice(-500)}`).join('; ')}`, {
+        cause: thrown,
+      });
     }
     return true;
   });

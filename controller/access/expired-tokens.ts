@@ -1,4 +1,5 @@
-// Deletes old join tokens, waiting machines, and the records of people's expired certificates and credentials. Every controller does so: each deletion is guarded by the revision that it read.
+// Deletes old join tokens, waiting machines, and the records of people's expired certificates and credentials. Every
+// controller does so: each deletion is guarded by the revision that it read.
 import type { ClusterPorts, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
@@ -15,7 +16,10 @@ export function startSweeping(options: ClusterPorts): { cancel(): void } {
   const arm = (): void => {
     timer = clock.after(jittered(random, everyMs, 0.5), () => {
       sweep(options).catch((error: unknown) =>
-        log.warn({ err: error }, 'could not delete old join tokens, waiting machines and certificates yet; retrying later'),
+        log.warn(
+          { err: error },
+          'could not delete old join tokens, waiting machines and certificates yet; retrying later',
+        ),
       );
       arm();
     });
@@ -34,7 +38,8 @@ export async function sweep({ store, clock, clusterId }: ClusterPorts): Promise<
       const parsed = parseEntry(clusterId, kv);
       if (!parsed?.ok) return false;
       if (parsed.kind === 'join-token') return isOldToken(parsed.entry.record, clock.now());
-      if (parsed.kind === 'client-certificate' || parsed.kind === 'credential') return isExpired(parsed.entry.record, clock.now());
+      if (parsed.kind === 'client-certificate' || parsed.kind === 'credential')
+        return isExpired(parsed.entry.record, clock.now());
       return parsed.kind === 'waiting-machine' && isOldMachine(parsed.entry.record, clock.now());
     });
   const outcomes = await commit(

@@ -19,8 +19,14 @@ async function bed(t: TestContext) {
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: since });
   const add = (name: string) => addAlertChannel(context, { name, format: 'json', url: 'https://hooks.example/x' });
   await add('ops');
-  const world = { isFull: false, answer: (_channel: string, _alert: Alert): string | undefined => undefined, term: {}, leaderRevision: 0 };
-  const elect = async (): Promise<void> => void Object.assign(world, { term: {}, leaderRevision: await putAs(context, 'leader', 'c') });
+  const world = {
+    isFull: false,
+    answer: (_channel: string, _alert: Alert): string | undefined => undefined,
+    term: {},
+    leaderRevision: 0,
+  };
+  const elect = async (): Promise<void> =>
+    void Object.assign(world, { term: {}, leaderRevision: await putAs(context, 'leader', 'c') });
   await elect();
   const sent: (Alert & { channel: string })[] = [];
   let kvs = (await store.list('')).kvs;
@@ -28,7 +34,8 @@ async function bed(t: TestContext) {
   const alerts = new Alerts({
     ...context,
     store: overriding(store, {
-      transact: (...asked) => (world.isFull ? Promise.reject(new PhotonError('store_full', 'full')) : store.transact(...asked)),
+      transact: (...asked) =>
+        world.isFull ? Promise.reject(new PhotonError('store_full', 'full')) : store.transact(...asked),
     }),
     log: silentLog,
     vault: vaultOf(context),
@@ -51,9 +58,12 @@ async function bed(t: TestContext) {
     assert.ok(!record || parseEntry('demo', record)?.ok);
     return sent
       .slice(before)
-      .map(({ firing, resolved }) => [...firing.map(({ key }) => `+${key}`), ...resolved.map(({ key }) => `-${key}`)].join());
+      .map(({ firing, resolved }) =>
+        [...firing.map(({ key }) => `+${key}`), ...resolved.map(({ key }) => `-${key}`)].join(),
+      );
   };
-  const node = (id: string, fields: object = {}) => putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', ...fields });
+  const node = (id: string, fields: object = {}) =>
+    putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', ...fields });
   const service = (ready: number, reason?: string) => {
     const blocked = reason === undefined ? [] : [{ slot: ready, reason, message: reason, since }];
     const status = { observed_mod_revision: 1, desired: 2, ready, updated: ready, blocked, conditions: [] };
@@ -162,7 +172,12 @@ test('a full store gets its alert, although the state cannot be written', async 
 
 test('a node with many conditions and invalid reports takes few places, and its texts are single short lines', async (t) => {
   const { context, node, pass, sent } = await bed(t);
-  const conditions = Array.from({ length: 64 }, (_, at) => ({ type: `c${at}`, reason: 'x', message: 'a\r\n\u202e'.repeat(500), since }));
+  const conditions = Array.from({ length: 64 }, (_, at) => ({
+    type: `c${at}`,
+    reason: 'x',
+    message: 'a\r\n\u202e'.repeat(500),
+    since,
+  }));
   await node('a', { conditions });
   for (let at = 0; at < 30; at++) await putAs(context, keyOf('demo', 'instance-report', 'a', 'web', `i${at}`), 'junk');
   await pass(100);

@@ -1,6 +1,7 @@
 // The leading controller sends the alerts of each channel.
-// Guarantees: an alert is in the store before it is sent, so the next leader repeats an unconfirmed one with the same id. Only while the
-// store is full or frozen does the state stay in memory. A slow channel delays no other. Without a channel, no record is parsed.
+// Guarantees: an alert is in the store before it is sent, so the next leader repeats an unconfirmed one with the same
+// id. Only while the store is full or frozen does the state stay in memory. A slow channel delays no other. Without a
+// channel, no record is parsed.
 // Callers must: call `close`.
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
@@ -87,17 +88,21 @@ export class Alerts {
     const lead = this.#options.lead();
     if (!lead) return;
     const names = (kind: 'alert-channel' | 'alert-state'): Map<string, KeyValue> =>
-      new Map([...lead.entries(prefixOf(clusterId, kind))].map((kv) => [kv.key.slice(prefixOf(clusterId, kind).length), kv]));
+      new Map(
+        [...lead.entries(prefixOf(clusterId, kind))].map((kv) => [kv.key.slice(prefixOf(clusterId, kind).length), kv]),
+      );
     const channels = names('alert-channel');
     for (const name of this.#progress.keys()) if (!channels.has(name)) this.#progress.delete(name);
     for (const [name, { key, modRevision }] of names('alert-state'))
-      if (!channels.has(name) && lead.fence) await commitOne(store, { writes: [{ key, expect: modRevision }] }, lead.fence);
+      if (!channels.has(name) && lead.fence)
+        await commitOne(store, { writes: [{ key, expect: modRevision }] }, lead.fence);
     if (channels.size === 0) return;
     // Without an answer, a full store does not count as repaired.
     this.#access = await this.#options.inspect().catch(() => this.#access);
     const facts = factsOf(clusterId, lead, { leader: 'this', nowMs: clock.now(), access: this.#access });
     const problems = findProblems(facts);
-    for (const channel of validRecordsOf(facts.all, 'alert-channel')) this.#begin(channel.name, () => this.#serve(lead, channel, problems));
+    for (const channel of validRecordsOf(facts.all, 'alert-channel'))
+      this.#begin(channel.name, () => this.#serve(lead, channel, problems));
   }
 
   async #serve({ term }: Lead, channel: AlertChannel, problems: readonly ClusterProblem[]): Promise<void> {
@@ -107,7 +112,12 @@ export class Alerts {
     const [nowMs, monotonicMs] = [clock.now(), clock.monotonic()];
     Object.assign(progress, planAlert({ ...progress, channel, problems, nowMs, monotonicMs, id: random.hex(16) }));
     if (!(await this.#save(progress))) return;
-    const alert = nextAlert(channel, progress.state, monotonicMs - progress.attemptMs >= retryPauseMs(progress.failures), nowMs);
+    const alert = nextAlert(
+      channel,
+      progress.state,
+      monotonicMs - progress.attemptMs >= retryPauseMs(progress.failures),
+      nowMs,
+    );
     if (!alert) return;
     let problem = await this.#send(channel, alert);
     const bare = problem !== undefined && withoutTexts(alert, progress.failures);
@@ -126,7 +136,14 @@ export class Alerts {
     const { kv } = await store.get(keyOf(clusterId, 'alert-state', name));
     const state = parseRecord(clusterId, 'alert-state', kv) ?? { name, open: [] };
     const memory = { startMs: clock.monotonic(), seen: new Map() };
-    const progress = { term, memory, state, saved: { state, modRevision: kv?.modRevision ?? 0 }, failures: 0, attemptMs: memory.startMs };
+    const progress = {
+      term,
+      memory,
+      state,
+      saved: { state, modRevision: kv?.modRevision ?? 0 },
+      failures: 0,
+      attemptMs: memory.startMs,
+    };
     this.#progress.set(name, progress);
     return progress;
   }
@@ -138,7 +155,11 @@ export class Alerts {
     const lead = this.#options.lead();
     if (lead?.term !== term) return false;
     if (!lead.fence || sameJson(state, saved.state)) return true;
-    const write = { key: keyOf(clusterId, 'alert-state', state.name), expect: saved.modRevision, value: encodeRecord(state) };
+    const write = {
+      key: keyOf(clusterId, 'alert-state', state.name),
+      expect: saved.modRevision,
+      value: encodeRecord(state),
+    };
     const outcome = await commitOne(store, { writes: [write] }, lead.fence);
     if (outcome.status === 'failed') {
       if (outcome.error.code === 'store_full') return true;

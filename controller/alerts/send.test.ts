@@ -23,7 +23,15 @@ const problem = {
 const alert: Alert = { id: 'abc123', at, firing: [problem], firing_count: 1, resolved: [], resolved_count: 0 };
 
 function send(format: AlertChannel['format'], url: string, sent = alert): Promise<string | undefined> {
-  const channel = { name: 'ops', format, host: '', url_version: '', delay_s: 0, from: 'cluster@example.org', to: ['anna@example.org'] };
+  const channel = {
+    name: 'ops',
+    format,
+    host: '',
+    url_version: '',
+    delay_s: 0,
+    from: 'cluster@example.org',
+    to: ['anna@example.org'],
+  };
   return sendAlert({ clusterId: 'demo', channel, url, alert: sent });
 }
 
@@ -42,14 +50,31 @@ async function receiver(t: TestContext) {
 
 test('a webhook gets JSON with the id, Slack gets no markup, and ntfy gets no foreign header and no long text', async (t) => {
   const { requests, url } = await receiver(t);
-  const many = { ...alert, firing: Array.from({ length: 20 }, () => ({ ...problem, advice: '語'.repeat(300) })), firing_count: 1000 };
-  assert.deepEqual([await send('json', url), await send('slack', url), await send('ntfy', url, many)], [undefined, undefined, undefined]);
+  const many = {
+    ...alert,
+    firing: Array.from({ length: 20 }, () => ({ ...problem, advice: '語'.repeat(300) })),
+    firing_count: 1000,
+  };
+  assert.deepEqual(
+    [await send('json', url), await send('slack', url), await send('ntfy', url, many)],
+    [undefined, undefined, undefined],
+  );
   const [json, slack, ntfy] = requests;
-  assert.deepEqual(JSON.parse(json?.body ?? ''), { cluster: 'demo', title: 'PhotonCloud demo: CRITICAL, 1 problem', ...alert });
-  assert.partialDeepStrictEqual(json?.headers, { 'idempotency-key': 'abc123', authorization: `Basic ${btoa(':token')}` });
+  assert.deepEqual(JSON.parse(json?.body ?? ''), {
+    cluster: 'demo',
+    title: 'PhotonCloud demo: CRITICAL, 1 problem',
+    ...alert,
+  });
+  assert.partialDeepStrictEqual(json?.headers, {
+    'idempotency-key': 'abc123',
+    authorization: `Basic ${btoa(':token')}`,
+  });
   assert.match(slack?.body ?? '', /&lt;!channel&gt;.*"mrkdwn":false/);
   assert.doesNotMatch(slack?.body ?? '', /[<>]|@everyone|\]\(/);
-  assert.partialDeepStrictEqual(ntfy?.headers, { title: 'PhotonCloud demo: CRITICAL, 1000 problems', priority: 'high' });
+  assert.partialDeepStrictEqual(ntfy?.headers, {
+    title: 'PhotonCloud demo: CRITICAL, 1000 problems',
+    priority: 'high',
+  });
   assert.ok(Buffer.byteLength(ntfy?.body ?? '') <= 4096);
   assert.match(ntfy?.body ?? '', /and 997 more.*\nid abc123$/);
 });
@@ -99,7 +124,14 @@ test('a refused recipient fails a test, but not an alert that another one has go
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.after(() => new Promise<void>((resolve) => server.close(resolve)));
   const url = `smtp://127.0.0.1:${(server.server.address() as AddressInfo).port}`;
-  const channel = { name: 'ops', format: 'email' as const, from: 'cluster@example.org', to: ['anna@example.org', 'typo@example.org'] };
-  const answers = [alert, testAlert('abc123', 0)].map((one) => sendAlert({ clusterId: 'demo', channel, url, alert: one }));
+  const channel = {
+    name: 'ops',
+    format: 'email' as const,
+    from: 'cluster@example.org',
+    to: ['anna@example.org', 'typo@example.org'],
+  };
+  const answers = [alert, testAlert('abc123', 0)].map((one) =>
+    sendAlert({ clusterId: 'demo', channel, url, alert: one }),
+  );
   assert.deepEqual(await Promise.all(answers), [undefined, 'it refused 1 recipient']);
 });

@@ -1,6 +1,6 @@
 // Sends one alert to a webhook or to a mail server.
-// Guarantees: ends by a deadline; follows no redirect; a password goes to another machine's mail server only over TLS. The result has
-// nothing of the URL or of the receiver's answer, which may repeat the URL.
+// Guarantees: ends by a deadline; follows no redirect; a password goes to another machine's mail server only over TLS.
+// The result has nothing of the URL or of the receiver's answer, which may repeat the URL.
 import { urlToHttpOptions } from 'node:url';
 import { isLocalHost } from '#model/core/address.ts';
 import { count } from '#model/core/count.ts';
@@ -29,7 +29,11 @@ export async function sendAlert(delivery: Delivery): Promise<string | undefined>
     if (channel.format === 'email') return await mail(url, delivery);
     const { body, headers } = webhookRequest(channel.format, clusterId, alert);
     const tls = url.protocol === 'https:' && { agent: agentFor(url), ca: knownCas() };
-    const { response } = await openResponse({ ...urlToHttpOptions(url), ...tls, method: 'POST', headers }, timeoutMs, body);
+    const { response } = await openResponse(
+      { ...urlToHttpOptions(url), ...tls, method: 'POST', headers },
+      timeoutMs,
+      body,
+    );
     response.destroy();
     const { statusCode: status = 0 } = response;
     return status >= 200 && status < 300 ? undefined : `it answered ${status}`;

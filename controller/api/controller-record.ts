@@ -1,4 +1,5 @@
-// Writes this controller's record: the addresses of its API, and its CAs. A lease deletes the record soon after the process has ended.
+// Writes this controller's record: the addresses of its API, and its CAs. A lease deletes the record soon after the
+// process has ended.
 import { hostname } from 'node:os';
 import { noteException } from '#platform/exceptions.ts';
 import type { ClusterPorts, Guard } from '#platform/ports.ts';
@@ -63,7 +64,8 @@ export function announce(options: PresenceOptions): Presence {
     if (closed || lease === undefined || value + lease === written) return;
     const ours = options.ofOurStore();
     try {
-      if (ours && (await store.transact([ours], [{ type: 'put', key, value, lease }])).succeeded) written = value + lease;
+      if (ours && (await store.transact([ours], [{ type: 'put', key, value, lease }])).succeeded)
+        written = value + lease;
     } catch (thrown) {
       log.warn({ err: thrown }, 'could not write the record of this controller yet; retrying');
     }

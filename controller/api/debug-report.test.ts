@@ -37,7 +37,11 @@ before(async () => {
   await saveAuthorities(dir, authorities);
   const ports = { store, clock: systemClock, random: systemRandom, log: silentLog, clusterId };
   caDirectory = await CaDirectory.open({ ...ports, caDir: dir });
-  await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) });
+  await put(keyOf(clusterId, 'cluster'), {
+    cluster_id: clusterId,
+    environment: 'test',
+    created_at: timestamp(Date.now()),
+  });
   await put(keyOf(clusterId, 'assignment', 'node-1', 'web', 'web-0'), {});
   await put(keyOf(clusterId, 'assignment', 'node-2', 'web', 'web-1'), {});
   const audit = openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) });
@@ -64,7 +68,13 @@ function optionsOf(nodeId: string): SignerOptions {
   const identity = { clusterId, kind: 'node', name: nodeId } as const;
   const { certPem } = issueLeaf(authorities.issuing, { identity, publicKey: privateKey, now: Date.now() });
   const own = { certPem: certPem + authorities.issuing.certPem, keyPem, bundlePem: authorities.root.certPem };
-  return { clusterId, nodeId, clock: systemClock, credentials: () => Promise.resolve(own), api: `https://127.0.0.1:${api.address.port}` };
+  return {
+    clusterId,
+    nodeId,
+    clock: systemClock,
+    credentials: () => Promise.resolve(own),
+    api: `https://127.0.0.1:${api.address.port}`,
+  };
 }
 
 test('a node reports shells beside its own instances only, and is their actor', async () => {
@@ -75,7 +85,9 @@ test('a node reports shells beside its own instances only, and is their actor', 
   await waitFor('the report to be accepted', () => report('web-0').then(() => true));
   await assert.rejects(report('web-1'), { code: 'api_denied' });
   const { kvs } = await store.list(prefixOf(clusterId, 'audit-record'));
-  const acts = kvs.map(({ value }) => JSON.parse(value) as AuditRecord).filter(({ action }) => action === 'debug_requested');
+  const acts = kvs
+    .map(({ value }) => JSON.parse(value) as AuditRecord)
+    .filter(({ action }) => action === 'debug_requested');
   assert.deepEqual(
     acts.map(({ actor, reason, subject }) => [actor, subject, reason]),
     [['spiffe://photoncloud/demo/node/node-1', 'instance/web/web-0', 'anna: debug web-0']],
@@ -85,7 +97,9 @@ test('a node reports shells beside its own instances only, and is their actor', 
 test('a node learns which images the cluster needs, and gets an error if the controller does not know that', async () => {
   const signer = createSigner(optionsOf('node-1'));
   const names = Array.from({ length: mostImages }, (_, at) => `registry.example/${'a'.repeat(490)}:${at}`);
-  await waitFor('an answer', () => assert.rejects(signer.neededImages(names), /does not know now which images/).then(() => true));
+  await waitFor('an answer', () =>
+    assert.rejects(signer.neededImages(names), /does not know now which images/).then(() => true),
+  );
   neededImages = (images) => images.slice(1);
   assert.deepEqual(await signer.neededImages(names), names.slice(1));
   await assert.rejects(signer.neededImages([...names, 'one-more']), /images is invalid/);
@@ -94,9 +108,13 @@ test('a node learns which images the cluster needs, and gets an error if the con
 test('a node reports the deletion of a volume, and is its actor', async () => {
   const report = () => reportVolume(optionsOf('node-1'), { user: 'anna', volume: 'db-data' });
   await waitFor('the report to be accepted', () => report().then(() => true));
-  const acts = (await store.list(prefixOf(clusterId, 'audit-record'))).kvs.map(({ value }) => JSON.parse(value) as AuditRecord);
+  const acts = (await store.list(prefixOf(clusterId, 'audit-record'))).kvs.map(
+    ({ value }) => JSON.parse(value) as AuditRecord,
+  );
   assert.deepEqual(
-    acts.filter(({ action }) => action === 'volume_delete_requested').map(({ actor, reason, subject }) => [actor, subject, reason]),
+    acts
+      .filter(({ action }) => action === 'volume_delete_requested')
+      .map(({ actor, reason, subject }) => [actor, subject, reason]),
     [['spiffe://photoncloud/demo/node/node-1', 'volume db-data on node-1', 'anna']],
   );
 });

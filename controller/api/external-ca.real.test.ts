@@ -1,4 +1,5 @@
-// The API of a cluster with an external CA: which clients can verify it, and which certificates of the PKI the cluster accepts.
+// The API of a cluster with an external CA: which clients can verify it, and which certificates of the PKI the cluster
+// accepts.
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
@@ -18,7 +19,13 @@ import { type Authorities, createAuthorities, generationOf, saveAuthorities } fr
 import { firstRecord } from '#pki/ca/authority-record.ts';
 import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { externalGeneration } from '#pki/ca/external.ts';
-import { issueAnchor, issueLeaf, issueServerCertificate, issueStoreCertificate, requestAuthority } from '#pki/ca/issue.ts';
+import {
+  issueAnchor,
+  issueLeaf,
+  issueServerCertificate,
+  issueStoreCertificate,
+  requestAuthority,
+} from '#pki/ca/issue.ts';
 import { trustAnchors, verifyPeer } from '#pki/verify.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import { createCsr } from '#pki/x509/csr.ts';
@@ -42,14 +49,21 @@ let authorities: CaDirectory;
 let api: Api;
 let url: string;
 
-const put = (at: string, record: unknown) => store.transact([], [{ type: 'put', key: at, value: JSON.stringify(record) }]);
+const put = (at: string, record: unknown) =>
+  store.transact([], [{ type: 'put', key: at, value: JSON.stringify(record) }]);
 
 before(async () => {
   pki = new CompanyPki();
   const [caDir, now, caKey] = [join(pki.dir, 'ca'), Date.now(), generateKey().privateKey];
   // These constraints forbid `localhost`, which the API would otherwise name.
-  const extensions = [...caExtensions(0), 'extendedKeyUsage = serverAuth', 'nameConstraints = critical, permitted;DNS:corp.example'];
-  const answer = pki.answer(requestAuthority(clusterId, caKey), { extensions }).map((file) => new X509Certificate(readFileSync(file)));
+  const extensions = [
+    ...caExtensions(0),
+    'extendedKeyUsage = serverAuth',
+    'nameConstraints = critical, permitted;DNS:corp.example',
+  ];
+  const answer = pki
+    .answer(requestAuthority(clusterId, caKey), { extensions })
+    .map((file) => new X509Certificate(readFileSync(file)));
   ca = await externalGeneration(answer, { clusterId, key: caKey, names: ['127.0.0.1'], now });
   // The controller must start beside a previous CA that has expired.
   for (const one of [createAuthorities({ clusterId, now: now - 4000 * dayMs }), ca]) await saveAuthorities(caDir, one);
@@ -58,7 +72,13 @@ before(async () => {
   await put(keyOf(clusterId, 'ca'), firstRecord([ca], undefined, now));
   authorities = await CaDirectory.open({ ...ports, caDir });
   const audit = openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) });
-  api = await createApi({ ...ports, authorities, audit, listen: '127.0.0.1:0', endpoints: () => ['http://127.0.0.1:1'] });
+  api = await createApi({
+    ...ports,
+    authorities,
+    audit,
+    listen: '127.0.0.1:0',
+    endpoints: () => ['http://127.0.0.1:1'],
+  });
   await waitFor('the controller', async () => (await store.list(prefixOf(clusterId, 'controller'))).kvs.length > 0);
   url = `https://127.0.0.1:${api.address.port}`;
 });
@@ -71,7 +91,11 @@ after(async () => {
 });
 
 /** Returns why a client with these roots refuses a server with this chain; undefined if it accepts it. */
-async function refusalOf(chain: { cert: string; key: string }, roots: string, servername?: string): Promise<string | undefined> {
+async function refusalOf(
+  chain: { cert: string; key: string },
+  roots: string,
+  servername?: string,
+): Promise<string | undefined> {
   const server = createServer(chain, (socket) => socket.on('error', () => undefined)).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const socket = connect({ host: '127.0.0.1', port: (server.address() as AddressInfo).port, ca: roots, servername });
@@ -84,7 +108,8 @@ async function refusalOf(chain: { cert: string; key: string }, roots: string, se
 }
 
 test("curl verifies the API with only the PKI's root, and with only the cluster's", async () => {
-  const fetchWith = (roots: string) => runProgram('curl', ['-fsS', '--noproxy', '*', '--cacert', pki.write(roots), url + paths.ca]);
+  const fetchWith = (roots: string) =>
+    runProgram('curl', ['-fsS', '--noproxy', '*', '--cacert', pki.write(roots), url + paths.ca]);
   for (const roots of [pki.root.certPem, ca.root.certPem])
     assert.deepEqual(JSON.parse(await fetchWith(roots)), { bundle_pem: ca.root.certPem });
   await assert.rejects(fetchWith(createAuthorities({ clusterId, now: Date.now() }).root.certPem), /failed to verify/);
@@ -101,13 +126,24 @@ test("a machine that joins, and a user who logs in, pin the cluster's root and n
 test('no other certificate of the PKI is a node, a controller or a server of the cluster', async () => {
   const rules = { anchors: trustAnchors(ca.root.certPem), clusterId, now: Date.now(), revoked: new Set<string>() };
   const request = { clusterId, publicKey, now: Date.now(), lifetimeMs: dayMs };
-  const node = issueLeaf(ca.issuing, { ...request, identity: { clusterId, kind: 'node', name: 'node-1' } }).certPem + ca.issuing.certPem;
+  const node =
+    issueLeaf(ca.issuing, { ...request, identity: { clusterId, kind: 'node', name: 'node-1' } }).certPem +
+    ca.issuing.certPem;
   assert.equal(verifyPeer(readCertificates(node), rules).ok, true);
   const askForKey = async (certPem: string, keyPem: string): Promise<number> => {
     const body = { id: (await authorities.masterKeys.ids())[0] };
-    return (await callApi(url, { method: 'POST', path: paths.keyOfPeer, roots: ca.root.certPem, own: { certPem, keyPem }, body })).status;
+    return (
+      await callApi(url, {
+        method: 'POST',
+        path: paths.keyOfPeer,
+        roots: ca.root.certPem,
+        own: { certPem, keyPem },
+        body,
+      })
+    ).status;
   };
-  const controller = issueStoreCertificate(ca.issuing, { ...request, client: { kind: 'controller' } }).certPem + ca.issuing.certPem;
+  const controller =
+    issueStoreCertificate(ca.issuing, { ...request, client: { kind: 'controller' } }).certPem + ca.issuing.certPem;
   assert.equal(await askForKey(controller, key), 200);
   for (const impostor of pki.impostors(clusterId)) {
     assert.equal(await refusalOf(impostor, pki.root.certPem), undefined, 'the PKI has really issued it');
@@ -142,11 +178,20 @@ test("the PKI's clients accept no route as the API, the dashboard or the store",
   const urls = { api: [`https://${ofApi}:8443`], endpoints: [`https://${ofStore}:2379`] };
   const other = { controller_id: 'other', ...urls, master_key_ids: [], node_addresses: [], ca_ids: [], version: '1' };
   await put(keyOf(clusterId, 'controller', 'other'), other);
-  const meta = { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()), dashboard_host: ofDashboard };
+  const meta = {
+    cluster_id: clusterId,
+    environment: 'test',
+    created_at: timestamp(Date.now()),
+    dashboard_host: ofDashboard,
+  };
   await put(keyOf(clusterId, 'cluster'), meta);
   for (const host of [ofApi, ofDashboard, ofStore])
     for (const name of [host, host.replace(/^\w+/, '*')])
-      assert.match((await refusalOf(await routeOf(name), pki.root.certPem, host)) ?? 'accepted', /unable to verify/, name);
+      assert.match(
+        (await refusalOf(await routeOf(name), pki.root.certPem, host)) ?? 'accepted',
+        /unable to verify/,
+        name,
+      );
   assert.equal(await refusalOf(await routeOf('*.d.corp.example'), pki.root.certPem, 'shop.d.corp.example'), undefined);
 });
 
@@ -157,9 +202,15 @@ test("after the PKI's certificate has expired, only its own clients refuse the c
   // OpenSSL checks an answer by the real time, so the generation is built without that check.
   const anchor = issueAnchor(answer[0]?.raw ?? assert.fail(), { clusterId, key: caKey, now: now - 400 * dayMs });
   const { issuing } = generationOf(anchor, answer.join(''), caKey);
-  const cert = issueServerCertificate(issuing, { dns: [], ips: ['127.0.0.1'], publicKey, now }).certPem + issuing.certPem + anchor;
+  const cert =
+    issueServerCertificate(issuing, { dns: [], ips: ['127.0.0.1'], publicKey, now }).certPem + issuing.certPem + anchor;
   assert.match((await refusalOf({ cert, key }, pki.root.certPem)) ?? '', /expired|self-signed/);
   assert.equal(await refusalOf({ cert, key }, anchor), undefined);
-  const node = issueLeaf(issuing, { identity: { clusterId, kind: 'node', name: 'node-1' }, publicKey, now }).certPem + issuing.certPem;
-  assert.equal(verifyPeer(readCertificates(node), { anchors: trustAnchors(anchor), clusterId, now, revoked: new Set() }).ok, true);
+  const node =
+    issueLeaf(issuing, { identity: { clusterId, kind: 'node', name: 'node-1' }, publicKey, now }).certPem +
+    issuing.certPem;
+  assert.equal(
+    verifyPeer(readCertificates(node), { anchors: trustAnchors(anchor), clusterId, now, revoked: new Set() }).ok,
+    true,
+  );
 });

@@ -65,7 +65,13 @@ after(async () => {
 const put = (key: string, record: object) => store.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
 
 async function ask(options: RequestOptions, body?: object): Promise<number | undefined> {
-  const sent = request({ host: '127.0.0.1', port: api.address.port, ca: authorities.root.certPem, agent: false, ...options });
+  const sent = request({
+    host: '127.0.0.1',
+    port: api.address.port,
+    ca: authorities.root.certPem,
+    agent: false,
+    ...options,
+  });
   sent.end(body && JSON.stringify(body));
   const [response] = (await once(sent, 'response')) as [IncomingMessage];
   await text(response);
@@ -100,7 +106,11 @@ test('thousands of silent connections from three addresses lock out neither a no
 
 test('silent connections from hundreds of addresses end no request of a person', async () => {
   const { privateKey, privateKeyPem: keyPem } = generateKey();
-  const { certPem, fingerprintSha256: fingerprint_sha256 } = selfSigned('test', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
+  const { certPem, fingerprintSha256: fingerprint_sha256 } = selfSigned('test', {
+    privateKey,
+    now: Date.now(),
+    lifetimeMs: 3_600_000,
+  });
   const live = '{"live":true}\n';
   const responses: ServerResponse[] = [];
   const agent = await openHttpsListener({
@@ -116,14 +126,30 @@ test('silent connections from hundreds of addresses end no request of a person',
     next: '',
   });
   const expires_at = timestamp(Date.now() + 3_600_000);
-  const binding = { subject: 'spiffe://photoncloud/demo/node/n', ca_id: '0123456789abcdef', last_rotated_at: timestamp(0) };
+  const binding = {
+    subject: 'spiffe://photoncloud/demo/node/n',
+    ca_id: '0123456789abcdef',
+    last_rotated_at: timestamp(0),
+  };
   await put(keyOf(clusterId, 'node', 'n'), { node_id: 'n', ip: '127.0.0.1', api_port: agent.address.port });
   await put(keyOf(clusterId, 'node-certificate', 'n'), { ...binding, expires_at, fingerprint_sha256 });
-  await put(keyOf(clusterId, 'client-certificate', fingerprint_sha256), { fingerprint_sha256, user: 'anna', role: 'operator', expires_at });
-  const server = { name: 'a controller', host: '127.0.0.1', port: api.address.port, certificates: { rootPem: authorities.root.certPem } };
+  await put(keyOf(clusterId, 'client-certificate', fingerprint_sha256), {
+    fingerprint_sha256,
+    user: 'anna',
+    role: 'operator',
+    expires_at,
+  });
+  const server = {
+    name: 'a controller',
+    host: '127.0.0.1',
+    port: api.address.port,
+    certificates: { rootPem: authorities.root.certPem },
+  };
   const path = relayPath('n', '/v1/logs/web/web-0?follow=true');
   const gone = new AbortController();
-  const open = Array.from({ length: 30 }, () => readItems({ server, own: { certPem, keyPem }, path, signal: gone.signal }));
+  const open = Array.from({ length: 30 }, () =>
+    readItems({ server, own: { certPem, keyPem }, path, signal: gone.signal }),
+  );
   let flood: Socket[] = [];
   try {
     await Promise.all(open.map((one) => one.next()));

@@ -1,6 +1,6 @@
 // Finds out which node a request is from, and answers the requests of machines that fail.
-// Guarantees: each refusal is logged with its reason and request id, and counted in the audit log, never with a secret. Only errors in the
-// request itself are explained to the caller.
+// Guarantees: each refusal is logged with its reason and request id, and counted in the audit log, never with a secret.
+// Only errors in the request itself are explained to the caller.
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import type { FastifyRequest } from 'fastify';
@@ -55,17 +55,23 @@ export class MachineCallers {
     this.#failures = new FailureLimit({ clock: options.clock, burst: 20, refillMs: 3000, maxAddresses: 4096 });
   }
 
-  /** Returns the id of the node that a connection belongs to, if that is certain now. Its requests are checked again. */
+  /**
+   * Returns the id of the node that a connection belongs to, if that is certain now. Its requests are checked again.
+   */
   nodeOf(socket: TLSSocket): string | undefined {
     return unlessThrown(() => this.callerOf(socket, true).nodeId);
   }
 
   /** Logs a connection that ended before a request. */
   dropped(remote: string, reason: string): void {
-    if (this.#failures.fail(senderOf(remote)) !== 'limited') this.#options.log.warn({ remote, reason }, 'dropped an API connection');
+    if (this.#failures.fail(senderOf(remote)) !== 'limited')
+      this.#options.log.warn({ remote, reason }, 'dropped an API connection');
   }
 
-  /** Authenticates the caller by its certificate. A revoked one is accepted only if its owner may replace it now. Throws `Unauthenticated`. */
+  /**
+   * Authenticates the caller by its certificate. A revoked one is accepted only if its owner may replace it now. Throws
+   * `Unauthenticated`.
+   */
   callerOf(socket: TLSSocket, mayReplace = false): NodeCaller {
     const { authorities, known, clusterId, clock } = this.#options;
     const rules = {
@@ -81,9 +87,11 @@ export class MachineCallers {
     const verdict = verifyPeer(chain, { ...rules, revoked: new Set<string>() });
     if (!verdict.ok) throw new Unauthenticated(verdict.reason, 'anonymous');
     const { identity, spiffeId: id, fingerprintSha256: fingerprint } = verdict;
-    // TLS has checked the chain when the connection began, and against all roots in the directory: one of them may be retired by now.
+    // TLS has checked the chain when the connection began, and against all roots in the directory: one of them may be
+    // retired by now.
     const issuer = this.#issuerOf(chain[0] as Buffer, fingerprint);
-    if (!authorities.trusted().some(({ issuing }) => issuing.caId === issuer)) throw new Unauthenticated('untrusted_ca', 'anonymous');
+    if (!authorities.trusted().some(({ issuing }) => issuing.caId === issuer))
+      throw new Unauthenticated('untrusted_ca', 'anonymous');
     if (identity.kind !== 'node') throw new Unauthenticated('wrong_kind', id);
     const revoked = known.revoked.has(fingerprint);
     const record = known.revocationOf(fingerprint);
@@ -94,14 +102,16 @@ export class MachineCallers {
   }
 
   /**
-   * Returns the id of the CA that signed this certificate. Cached: finding it costs a signature, and nodes keep a certificate for weeks.
+   * Returns the id of the CA that signed this certificate. Cached: finding it costs a signature, and nodes keep a
+   * certificate for weeks.
    */
   #issuerOf(leaf: Buffer, fingerprint: string): string | undefined {
     const known = this.#issuers.get(fingerprint);
     if (known !== undefined) return known;
     const certificate = new X509Certificate(leaf);
     const { authorities } = this.#options;
-    const found = authorities.trusted().find(({ issuing }) => certificate.verify(issuing.certificate.publicKey))?.issuing.caId;
+    const found = authorities.trusted().find(({ issuing }) => certificate.verify(issuing.certificate.publicKey))
+      ?.issuing.caId;
     if (this.#issuers.size >= maxIssuers) this.#issuers.clear();
     if (found !== undefined) this.#issuers.set(fingerprint, found);
     return found;
@@ -114,7 +124,8 @@ export class MachineCallers {
   refusal(thrown: unknown, request: FastifyRequest): Answer {
     const [requestId, remote, log] = [request.id, remoteOf(request), this.logOf(request)];
     const { refusals, onOutcome } = this.#options;
-    if (thrown instanceof WrongToken || thrown instanceof Unauthenticated) return this.#unauthenticated(thrown, request);
+    if (thrown instanceof WrongToken || thrown instanceof Unauthenticated)
+      return this.#unauthenticated(thrown, request);
     const error = asPhotonError(thrown);
     const answer = answerOf(error, requestId);
     onOutcome?.(answer.status < 500 ? 'refused' : 'failed');
@@ -148,11 +159,16 @@ export class MachineCallers {
   }
 }
 
-/** Returns the response for a node with a revoked certificate, which must join again. A secured store no longer lets it read the reason. */
+/**
+ * Returns the response for a node with a revoked certificate, which must join again. A secured store no longer lets it
+ * read the reason.
+ */
 function joinAgain(nodeId: string, reason: string | undefined): object {
   const next = `To have this machine join again: photoncloud-ctl node token create --node ${nodeId} --replace`;
   const message =
-    reason === nodeDeleted ? 'an operator deleted this node' : `the certificate of the node ${nodeId} is revoked and will not be replaced`;
+    reason === nodeDeleted
+      ? 'an operator deleted this node'
+      : `the certificate of the node ${nodeId} is revoked and will not be replaced`;
   return { code: 'identity_revoked', message, next };
 }
 
@@ -172,7 +188,12 @@ export class Unauthenticated extends Error {
 }
 
 /** Codes for errors in the request itself. */
-const requestErrors: ReadonlySet<ErrorCode> = new Set(['invalid_argument', 'too_large', 'certificate_invalid', 'identity_taken']);
+const requestErrors: ReadonlySet<ErrorCode> = new Set([
+  'invalid_argument',
+  'too_large',
+  'certificate_invalid',
+  'identity_taken',
+]);
 
 /** Errors in the request are returned to the caller; other reasons appear only in the log. */
 function answerOf(error: PhotonError, requestId: string): Answer {
@@ -181,8 +202,12 @@ function answerOf(error: PhotonError, requestId: string): Answer {
     const status = error.code === 'too_large' ? 413 : error.code === 'identity_taken' ? 409 : 400;
     return { status, body: { code: error.code, message: error.message, next: error.next, request_id: requestId } };
   }
-  if (error.code === 'api_denied') return { status: 403, body: { code: 'api_denied', message: `refused${seeLog}`, request_id: requestId } };
-  return { status: 503, body: { code: 'api_unreachable', message: `not possible now${seeLog}`, request_id: requestId } };
+  if (error.code === 'api_denied')
+    return { status: 403, body: { code: 'api_denied', message: `refused${seeLog}`, request_id: requestId } };
+  return {
+    status: 503,
+    body: { code: 'api_unreachable', message: `not possible now${seeLog}`, request_id: requestId },
+  };
 }
 
 export function remoteOf(request: FastifyRequest): string {

@@ -1,10 +1,17 @@
-// The routes for machines: joining, certificates, trusted roots, secrets of instances. src/api/protocol.ts defines them.
-// Guarantees: a caller without a valid node certificate or token gets 401, whatever else is wrong; sizes and open work are limited.
-// join.ts, sign.ts and secrets.ts decide what a caller gets.
+// The routes for machines: joining, certificates, trusted roots, secrets of instances. src/api/protocol.ts defines
+// them.
+// Guarantees: a caller without a valid node certificate or token gets 401, whatever else is wrong; sizes and open work
+// are limited. join.ts, sign.ts and secrets.ts decide what a caller gets.
 import type { TLSSocket } from 'node:tls';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import PQueue from 'p-queue';
-import { type CertificateAnswer, type ClusterFacts, type ImagesAnswer, type KeyNeededAnswer, paths } from '#api/protocol.ts';
+import {
+  type CertificateAnswer,
+  type ClusterFacts,
+  type ImagesAnswer,
+  type KeyNeededAnswer,
+  paths,
+} from '#api/protocol.ts';
 import { isLocalHost } from '#model/core/address.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -74,7 +81,9 @@ export class MachineRoutes {
   readonly #asked: FailureLimit;
   /** By node: requests for secrets and addresses, which write nothing. */
   readonly #fetched: FailureLimit;
-  /** By sender and receiver of an image: a receiver makes its sender ask, and must use up no other limit of that node. */
+  /**
+   * By sender and receiver of an image: a receiver makes its sender ask, and must use up no other limit of that node.
+   */
   readonly #sought: FailureLimit;
   /** By node: each change of its address changes the firewall of all nodes. */
   readonly #moved: FailureLimit;
@@ -97,7 +106,9 @@ export class MachineRoutes {
   readonly plugin = async (app: FastifyInstance): Promise<void> => {
     const { authorities, keys, secrets } = this.#options;
     app.removeAllContentTypeParsers();
-    app.addContentTypeParser('*', { parseAs: 'buffer' }, async (_: FastifyRequest, body: Buffer) => bodies.parseBody(body));
+    app.addContentTypeParser('*', { parseAs: 'buffer' }, async (_: FastifyRequest, body: Buffer) =>
+      bodies.parseBody(body),
+    );
     app.setErrorHandler((thrown, request, reply) => {
       // Do not wait for the rest of a refused body.
       if (!request.raw.complete && request.raw.httpVersionMajor === 1) reply.header('connection', 'close');
@@ -123,19 +134,27 @@ export class MachineRoutes {
     const admitted = new WeakMap<FastifyRequest, NodeCaller>();
     const onRequest = async (request: FastifyRequest): Promise<void> => {
       const mayReplace = request.routeOptions.url === paths.certificates;
-      admitted.set(request, await this.#slices.run(() => this.callers.callerOf(request.socket as TLSSocket, mayReplace)));
+      admitted.set(
+        request,
+        await this.#slices.run(() => this.callers.callerOf(request.socket as TLSSocket, mayReplace)),
+      );
     };
     const forNodes = (path: string, answer: NodeHandler, limits: { bodyLimit?: number } = {}): unknown =>
       app.post(path, { ...limits, onRequest }, async (request, reply) =>
         send(reply, await answer(admitted.get(request) as NodeCaller, request.body, this.callers.logOf(request))),
       );
-    const forSecrets = <R extends object>(path: string, read: (body: unknown) => R, give: (node: string, asked: R) => Promise<object>) =>
-      forNodes(path, (caller, body, log) => this.#secrets(caller, read(body), log, give));
+    const forSecrets = <R extends object>(
+      path: string,
+      read: (body: unknown) => R,
+      give: (node: string, asked: R) => Promise<object>,
+    ) => forNodes(path, (caller, body, log) => this.#secrets(caller, read(body), log, give));
     app.get(paths.cluster, { onRequest }, (request) => {
       this.#noteSource((admitted.get(request) as NodeCaller).nodeId, request);
       return this.#facts();
     });
-    app.get(paths.repository, { onRequest }, (request, reply) => this.#repository(admitted.get(request) as NodeCaller, request, reply));
+    app.get(paths.repository, { onRequest }, (request, reply) =>
+      this.#repository(admitted.get(request) as NodeCaller, request, reply),
+    );
     forNodes(paths.certificates, (caller, body, log) => this.#certificate(caller, body, log));
     forNodes(paths.refusals, (caller, body) => this.#refused(caller, body));
     forNodes(paths.debug, (caller, body) => this.#debugged(caller, body));
@@ -145,7 +164,9 @@ export class MachineRoutes {
     forNodes(paths.addresses, (caller, body) => this.#addresses(caller, body));
     forNodes(paths.images, (caller, body) => this.#images(caller, body), { bodyLimit: bodies.imagesBytes });
     forNodes(paths.imageSources, (caller, body) => this.#imageSources(caller, body));
-    forSecrets(paths.instanceSecrets, bodies.readInstanceSecretsRequest, (node, asked) => secrets.ofInstance(node, asked));
+    forSecrets(paths.instanceSecrets, bodies.readInstanceSecretsRequest, (node, asked) =>
+      secrets.ofInstance(node, asked),
+    );
     forSecrets(paths.backupKeys, bodies.readBackupKeysRequest, (node, asked) => secrets.ofOrder(node, asked));
     forSecrets(paths.login, bodies.readLoginRequest, (node, asked) => secrets.loginOf(node, asked));
     forSecrets(paths.routeSecrets, bodies.readRouteSecretRequest, (node, asked) => secrets.ofRoute(node, asked));
@@ -178,19 +199,32 @@ export class MachineRoutes {
     const { leaf, chainPem, nodeId, wireguard } = outcome.joined;
     onOutcome?.('issued');
     const log = this.callers.logOf(request);
-    log.info({ node_id: nodeId, machine_id: asked.machine_id, fingerprint_sha256: leaf.fingerprintSha256 }, 'a machine joined');
-    const identity = { node_id: nodeId, cert_pem: leaf.certPem, chain_pem: chainPem, bundle_pem: authorities.bundlePem() };
+    log.info(
+      { node_id: nodeId, machine_id: asked.machine_id, fingerprint_sha256: leaf.fingerprintSha256 },
+      'a machine joined',
+    );
+    const identity = {
+      node_id: nodeId,
+      cert_pem: leaf.certPem,
+      chain_pem: chainPem,
+      bundle_pem: authorities.bundlePem(),
+    };
     return { status: 200, body: { ...identity, ...this.#facts(), ...(wireguard && { wireguard }) } };
   }
 
-  /** Records a node's source address in the background: a node asks if it can't reach the store, as when a firewall lacks its address. */
+  /**
+   * Records a node's source address in the background: a node asks if it can't reach the store, as when a firewall
+   * lacks its address.
+   */
   #noteSource(nodeId: string, request: FastifyRequest): void {
     const { known, store } = this.#options;
     const node = known.node(nodeId);
     const record = node && withSource(node.record, remoteOf(request));
     if (!record || this.#moved.fail(nodeId) === 'limited') return;
     writeSource(store, node, record).catch((err: unknown) =>
-      this.callers.logOf(request).warn({ node_id: nodeId, err }, 'could not record the address from which a node connects'),
+      this.callers
+        .logOf(request)
+        .warn({ node_id: nodeId, err }, 'could not record the address from which a node connects'),
     );
   }
 
@@ -206,7 +240,11 @@ export class MachineRoutes {
     if (caller.revoked && service !== undefined) throw new Unauthenticated('revoked', caller.spiffeId);
     const ask = { nodeId: caller.nodeId, shown: caller.fingerprint, csrPem };
     const { leaf, chainPem } = await queued(this.#certificates, () =>
-      this.#options.signing.sign({ ...ask, ...(service !== undefined && { service }), ...(inUse !== undefined && { inUse }) }),
+      this.#options.signing.sign({
+        ...ask,
+        ...(service !== undefined && { service }),
+        ...(inUse !== undefined && { inUse }),
+      }),
     );
     const { subject, serial, fingerprintSha256: fingerprint } = leaf;
     log.info({ node_id: caller.nodeId, subject, serial, fingerprint_sha256: fingerprint }, 'issued a certificate');
@@ -216,7 +254,10 @@ export class MachineRoutes {
     return { status: 200, body: { ...certificate, controllers: known.controllers() } satisfies CertificateAnswer };
   }
 
-  /** Answers a request for secrets. The node learns the cause of a failure, as users read it in the reason of its instance or route. */
+  /**
+   * Answers a request for secrets. The node learns the cause of a failure, as users read it in the reason of its
+   * instance or route.
+   */
   async #secrets<R extends object>(
     { nodeId, spiffeId: actor }: NodeCaller,
     asked: R,
@@ -231,8 +272,12 @@ export class MachineRoutes {
       const error = asPhotonError(thrown);
       if (error.code === 'internal') throw error;
       const isDenied = error.code === 'api_denied';
-      if (isDenied) refusals.note({ actor, action: 'secret_refused', subject: `node/${nodeId}`, reason: 'not assigned' });
-      log.warn({ node_id: nodeId, ...asked, err: error }, 'could not give a node the secrets of an instance, a route or an order');
+      if (isDenied)
+        refusals.note({ actor, action: 'secret_refused', subject: `node/${nodeId}`, reason: 'not assigned' });
+      log.warn(
+        { node_id: nodeId, ...asked, err: error },
+        'could not give a node the secrets of an instance, a route or an order',
+      );
       return {
         status: isDenied ? 403 : error.code === 'unsupported' ? 424 : 503,
         body: { code: error.code, message: error.describe(), next: error.next },
@@ -242,7 +287,8 @@ export class MachineRoutes {
 
   async #repository(caller: NodeCaller, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
     const socket = request.socket as TLSSocket;
-    if (!(request.raw as { upgrade?: boolean }).upgrade) throw new PhotonError('invalid_argument', 'the request must ask for an upgrade');
+    if (!(request.raw as { upgrade?: boolean }).upgrade)
+      throw new PhotonError('invalid_argument', 'the request must ask for an upgrade');
     const asked = bodies.readBackupKeysRequest({ ...(request.query as object) });
     const answer = await this.#secrets(caller, asked, this.callers.logOf(request), async () => {
       const serve = await this.#options.repositories.admit(() => this.callers.callerOf(socket).nodeId, asked.order_id);
@@ -260,14 +306,24 @@ export class MachineRoutes {
     if (this.#asked.fail(nodeId) === 'limited') return limited;
     const { kv } = await store.get(keyOf(clusterId, 'assignment', nodeId, service, instance));
     if (!kv) throw denied(`the instance ${service}/${instance} is not assigned to the node ${nodeId}`);
-    return this.#record({ actor, action: 'debug_requested', subject: `instance/${service}/${instance}`, reason: `${user}: ${command}` });
+    return this.#record({
+      actor,
+      action: 'debug_requested',
+      subject: `instance/${service}/${instance}`,
+      reason: `${user}: ${command}`,
+    });
   }
 
   /** Audits the deletion of a volume, with the node as the actor. */
   async #volumeDeleted({ nodeId, spiffeId: actor }: NodeCaller, body: unknown): Promise<Answer> {
     const { user, volume } = bodies.readVolumeReport(body);
     if (this.#asked.fail(nodeId) === 'limited') return limited;
-    return this.#record({ actor, action: 'volume_delete_requested', subject: `volume ${volume} on ${nodeId}`, reason: user });
+    return this.#record({
+      actor,
+      action: 'volume_delete_requested',
+      subject: `volume ${volume} on ${nodeId}`,
+      reason: user,
+    });
   }
 
   /** Audits the push of an image, with the node as the actor. */
@@ -304,9 +360,11 @@ export class MachineRoutes {
 
   #imageSources({ nodeId }: NodeCaller, body: unknown): Answer {
     const { image, receiver } = bodies.readImageSourcesRequest(body);
-    if (this.#sought.fail(this.#options.known.node(receiver) ? `${nodeId} ${receiver}` : nodeId) === 'limited') return limited;
+    if (this.#sought.fail(this.#options.known.node(receiver) ? `${nodeId} ${receiver}` : nodeId) === 'limited')
+      return limited;
     const sources = this.#options.imageSources?.(image, receiver);
-    if (!sources) throw new PhotonError('store_unreachable', 'this controller does not know now which nodes have the image');
+    if (!sources)
+      throw new PhotonError('store_unreachable', 'this controller does not know now which nodes have the image');
     return { status: 200, body: { sources } };
   }
 
@@ -314,7 +372,13 @@ export class MachineRoutes {
     const { clusterId, refusals } = this.#options;
     for (const { service, peer, reason, count } of bodies.readRefusals(body)) {
       const subject = spiffeId({ clusterId, kind: 'service', name: service });
-      refusals.note({ actor: peer ?? 'anonymous', action: 'handshakes_refused', subject: `${subject} on ${caller.nodeId}`, reason, count });
+      refusals.note({
+        actor: peer ?? 'anonymous',
+        action: 'handshakes_refused',
+        subject: `${subject} on ${caller.nodeId}`,
+        reason,
+        count,
+      });
     }
     return { status: 204 };
   }
@@ -322,7 +386,8 @@ export class MachineRoutes {
   #facts(): ClusterFacts {
     const { clusterId, known, endpoints } = this.#options;
     const environment = known.environment();
-    if (environment === undefined) throw new PhotonError('store_unreachable', 'the record of the cluster is not known yet');
+    if (environment === undefined)
+      throw new PhotonError('store_unreachable', 'the record of the cluster is not known yet');
     return { cluster_id: clusterId, environment, endpoints: [...endpoints()], controllers: known.controllers() };
   }
 }

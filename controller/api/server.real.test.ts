@@ -112,7 +112,13 @@ describe('the API for machines', () => {
     const secret = randomBytes(32).toString('base64url');
     const hash = createHash('sha256').update(secret).digest('hex');
     const [from, to] = [timestamp(Date.now()), timestamp(Date.now() + 3_600_000)];
-    await put(keyOf(clusterId, 'join-token', id), { token_id: id, hash_sha256: hash, created_at: from, expires_at: to, ...fields });
+    await put(keyOf(clusterId, 'join-token', id), {
+      token_id: id,
+      hash_sha256: hash,
+      created_at: from,
+      expires_at: to,
+      ...fields,
+    });
     return `${id}.${secret}`;
   };
 
@@ -123,7 +129,11 @@ describe('the API for machines', () => {
     authorities = createAuthorities({ clusterId, now: Date.now() });
     await saveAuthorities(dir, authorities);
     caDirectory = await CaDirectory.open({ caDir: dir, clusterId, clock: systemClock, log });
-    await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) });
+    await put(keyOf(clusterId, 'cluster'), {
+      cluster_id: clusterId,
+      environment: 'test',
+      created_at: timestamp(Date.now()),
+    });
     await put(keyOf(clusterId, 'assignment', 'node-1', 'iam', 'iam-0-a'), {});
     api = await start();
     await waitFor('the record of the CA', async () => (await store.get(keyOf(clusterId, 'ca'))).kv !== undefined);
@@ -162,7 +172,10 @@ describe('the API for machines', () => {
           text += chunk;
         });
         response.on('end', () =>
-          resolve({ status: response.statusCode ?? 0, body: text === '' ? {} : (JSON.parse(text) as Record<string, unknown>) }),
+          resolve({
+            status: response.statusCode ?? 0,
+            body: text === '' ? {} : (JSON.parse(text) as Record<string, unknown>),
+          }),
         );
         response.on('error', reject);
       });
@@ -177,7 +190,10 @@ describe('the API for machines', () => {
 
   const nobody = { key: undefined, cert: undefined };
   const join1 = (fields: object, options: RequestOptions = {}): Promise<Answered> =>
-    ask({ machine_id: 'm-1', hostname: 'host-1', csr_pem: csr(), ...fields }, { path: '/v1/join', ...nobody, ...options });
+    ask(
+      { machine_id: 'm-1', hostname: 'host-1', csr_pem: csr(), ...fields },
+      { path: '/v1/join', ...nobody, ...options },
+    );
   const csr = (): string => createCsr(generateKey().privateKey);
   const asking = (...extensions: string[]) => ({ csr_pem: openssl.request({ extensions }) });
   const nodeAsk = () => ({ csr_pem: csr(), in_use_sha256: fingerprintSha256(node.cert) });
@@ -206,17 +222,28 @@ describe('the API for machines', () => {
       const key = generateKey();
       const shown = await token({ roles: ['worker'], labels: { zone: 'a' } });
       const capacity = { cpu_millicores: 4000, memory_bytes: 1 << 30 };
-      const { status, body } = await join1({ token: shown, hostname: 'Host_7', capacity, csr_pem: createCsr(key.privateKey) });
+      const { status, body } = await join1({
+        token: shown,
+        hostname: 'Host_7',
+        capacity,
+        csr_pem: createCsr(key.privateKey),
+      });
       assert.equal(status, 200, JSON.stringify(body));
       assert.equal(body['node_id'], 'host-7');
-      assert.deepEqual([body['cluster_id'], body['environment'], body['endpoints']], [clusterId, 'test', etcd.endpoints]);
-      const verdict = verifyPeer([...readCertificates(String(body['cert_pem'])), ...readCertificates(String(body['chain_pem']))], {
-        anchors: trustAnchors(String(body['bundle_pem'])),
-        clusterId,
-        expect: { kind: 'node', name: 'host-7' },
-        now: Date.now(),
-        revoked: new Set(),
-      });
+      assert.deepEqual(
+        [body['cluster_id'], body['environment'], body['endpoints']],
+        [clusterId, 'test', etcd.endpoints],
+      );
+      const verdict = verifyPeer(
+        [...readCertificates(String(body['cert_pem'])), ...readCertificates(String(body['chain_pem']))],
+        {
+          anchors: trustAnchors(String(body['bundle_pem'])),
+          clusterId,
+          expect: { kind: 'node', name: 'host-7' },
+          now: Date.now(),
+          revoked: new Set(),
+        },
+      );
       assert.ok(verdict.ok, JSON.stringify(verdict));
       assert.ok(new X509Certificate(String(body['cert_pem'])).checkPrivateKey(key.privateKey));
       const { state, roles, labels, machine_id, ip } = await recordAt(keyOf(clusterId, 'node', 'host-7'));
@@ -227,7 +254,10 @@ describe('the API for machines', () => {
       const binding = await recordAt(keyOf(clusterId, 'node-certificate', 'host-7'));
       assert.equal(binding['fingerprint_sha256'], fingerprintSha256(String(body['cert_pem'])));
       const act = (await acts()).find(({ subject }) => subject === binding['subject']);
-      assert.deepEqual([act?.['action'], act?.['actor'], act?.['result']], ['node_joined', `token/${shown.split('.')[0]}`, 'done']);
+      assert.deepEqual(
+        [act?.['action'], act?.['actor'], act?.['result']],
+        ['node_joined', `token/${shown.split('.')[0]}`, 'done'],
+      );
     });
 
     test('after a lost response, the machine can ask again with the same key; a replayed request, another machine and a used token are refused', async () => {
@@ -264,7 +294,11 @@ describe('the API for machines', () => {
       const replaced = await join1({ token: await token({ node_id: 'node-2', replace: true }), machine_id: 'm-9' });
       assert.equal(replaced.status, 200, JSON.stringify(replaced.body));
       const revoked = await recordAt(keyOf(clusterId, 'revoked-certificate', String(previous)));
-      assert.deepEqual([revoked['reason'], revoked['reissue']], ['replaced', false], "the previous machine's certificates are revoked");
+      assert.deepEqual(
+        [revoked['reason'], revoked['reissue']],
+        ['replaced', false],
+        "the previous machine's certificates are revoked",
+      );
     });
 
     test('a declared node stays as declared, and only the named machine can join as it', async () => {
@@ -281,7 +315,10 @@ describe('the API for machines', () => {
         Array.from({ length: 50 }, (_, at) => join1({ token: shown, node_id: `many-${at}`, machine_id: `many-${at}` })),
       );
       assert.equal(answers.filter(({ status }) => status === 200).length, 10);
-      assert.equal((await recordAt(keyOf(clusterId, 'join-token', shown.split('.')[0] ?? '')))['used']?.constructor, Array);
+      assert.equal(
+        (await recordAt(keyOf(clusterId, 'join-token', shown.split('.')[0] ?? '')))['used']?.constructor,
+        Array,
+      );
     });
 
     test('without a token a machine waits for an operator, and is identified by its key', async () => {
@@ -297,7 +334,13 @@ describe('the API for machines', () => {
       const { revision } = await store.get(key);
       assert.equal((await asks()).status, 202);
       assert.equal((await store.get(key)).revision, revision, 'waiting writes nothing');
-      const approved = { ...record, decision: 'approved', decided_at: timestamp(Date.now()), decided_by: 'me@ops', node_id: 'node-7' };
+      const approved = {
+        ...record,
+        decision: 'approved',
+        decided_at: timestamp(Date.now()),
+        decided_by: 'me@ops',
+        node_id: 'node-7',
+      };
       await put(key, approved);
       assert.equal((await join1({ machine_id: 'm-wait' })).status, 403, 'another key');
       const joined = await asks();
@@ -312,9 +355,11 @@ describe('the API for machines', () => {
       const own = await start();
       const agent = new Agent({ keepAlive: true, maxSockets: 8 });
       const options = { port: own.address.port, agent };
-      const asks = (at: number, localAddress: string) => join1({ machine_id: `crowd-${at}` }, { ...options, localAddress });
+      const asks = (at: number, localAddress: string) =>
+        join1({ machine_id: `crowd-${at}` }, { ...options, localAddress });
       const listed = async () =>
-        (await store.list(prefixOf(clusterId, 'waiting-machine'))).kvs.filter(({ key }) => key.includes('crowd-')).length;
+        (await store.list(prefixOf(clusterId, 'waiting-machine'))).kvs.filter(({ key }) => key.includes('crowd-'))
+          .length;
       try {
         const answers = await Promise.all(Array.from({ length: 130 }, (_, at) => asks(at, '127.0.0.1')));
         assert.ok(answers.every(({ status }) => status === 202));
@@ -351,7 +396,9 @@ describe('the API for machines', () => {
       assert.ok(many.some(({ status }) => status === 429));
       assert.ok(lines.length - seen < 40, 'a flood does not fill the log');
       await other.close();
-      const refused = (await acts()).filter(({ action, reason }) => action === 'token_refused' && reason === 'wrong_token');
+      const refused = (await acts()).filter(
+        ({ action, reason }) => action === 'token_refused' && reason === 'wrong_token',
+      );
       assert.equal(
         refused.reduce((sum, { count }) => sum + Number(count ?? 1), 0),
         wrong.length + many.length,
@@ -387,7 +434,8 @@ describe('the API for machines', () => {
       const socket = connect({ host: '127.0.0.1', port: api.address.port, rejectUnauthorized: false });
       await new Promise((resolve) => socket.once('secureConnect', resolve));
       const shown: string[] = [];
-      for (let at = socket.getPeerX509Certificate(); at; at = at.issuerCertificate) shown.push(fingerprintSha256(at.raw));
+      for (let at = socket.getPeerX509Certificate(); at; at = at.issuerCertificate)
+        shown.push(fingerprintSha256(at.raw));
       socket.destroy();
       assert.equal(shown.at(-1), fingerprintSha256(authorities.root.certPem));
     });
@@ -409,7 +457,8 @@ describe('the API for machines', () => {
     assert.ok(previous.some(({ fingerprint_sha256: of }) => of === fingerprintSha256(String(first.body['cert_pem']))));
     await waitFor(
       'the new certificate',
-      async () => (await recordAt(keyOf(clusterId, 'service-certificate', 'iam')))['fingerprint_sha256'] === fingerprint,
+      async () =>
+        (await recordAt(keyOf(clusterId, 'service-certificate', 'iam')))['fingerprint_sha256'] === fingerprint,
     );
     assert.equal(lines.find((line) => line.fields['fingerprint_sha256'] === fingerprint)?.level, 'info');
   });
@@ -418,7 +467,9 @@ describe('the API for machines', () => {
     await put(keyOf(clusterId, 'assignment', 'node-1', 'greedy', 'greedy-0-a'), {});
     const { body } = await ask({ ...serviceAsk(), service: 'greedy' });
     for (let at = 0; at < 16; at++) assert.equal((await ask({ ...serviceAsk(), service: 'greedy' })).status, 200);
-    const revoked = await recordAt(keyOf(clusterId, 'revoked-certificate', fingerprintSha256(String(body['cert_pem']))));
+    const revoked = await recordAt(
+      keyOf(clusterId, 'revoked-certificate', fingerprintSha256(String(body['cert_pem']))),
+    );
     assert.match(String(revoked['reason']), /superseded/);
   });
 
@@ -428,7 +479,12 @@ describe('the API for machines', () => {
     const { fingerprint_sha256, expires_at } = await asks().then(() =>
       recordAt(keyOf(clusterId, 'issued-certificate', 'renewed', 'node-1')),
     );
-    const record = { fingerprint_sha256, subject: 'spiffe://photoncloud/demo/service/renewed', reason: 'renewed', until: expires_at };
+    const record = {
+      fingerprint_sha256,
+      subject: 'spiffe://photoncloud/demo/service/renewed',
+      reason: 'renewed',
+      until: expires_at,
+    };
     await put(keyOf(clusterId, 'revoked-certificate', String(fingerprint_sha256)), {
       ...record,
       revoked_at: timestamp(Date.now() + dayMs),
@@ -461,7 +517,10 @@ describe('the API for machines', () => {
   });
 
   test("public requests: health and trusted roots; for nodes only: the cluster's addresses", async () => {
-    assert.deepEqual(await ask('', { method: 'GET', path: '/v1/health', ...nobody }), { status: 200, body: { status: 'ok' } });
+    assert.deepEqual(await ask('', { method: 'GET', path: '/v1/health', ...nobody }), {
+      status: 200,
+      body: { status: 'ok' },
+    });
     const { body } = await ask('', { method: 'GET', path: '/v1/ca', ...nobody });
     assert.equal(fingerprintSha256(String(body['bundle_pem'])), fingerprintSha256(authorities.root.certPem));
     assert.equal((await ask('', { method: 'GET', path: '/v1/cluster', ...nobody })).status, 401);
@@ -532,7 +591,9 @@ describe('the API for machines', () => {
       try {
         await waitFor('its admission', async () => (await ask(nodeAsk(), { ...who, agent })).status === 200);
         const isRetired = ({ ca_id: id }: { ca_id: string }) => id === retired.root.caId;
-        await put(key, { authorities: record.authorities.map((one) => (isRetired(one) ? { ...one, state: 'retired' } : one)) });
+        await put(key, {
+          authorities: record.authorities.map((one) => (isRetired(one) ? { ...one, state: 'retired' } : one)),
+        });
         await waitFor('its refusal', async () => (await ask(nodeAsk(), { ...who, agent })).status === 401);
         assert.equal((await ask(nodeAsk(), who)).status, 401, 'a new connection');
       } finally {
@@ -548,8 +609,17 @@ describe('the API for machines', () => {
       const who = leaf(authorities, 'node', 'node-1');
       const revoke = async (fingerprint: string, subject: string): Promise<void> => {
         const times = { revoked_at: timestamp(Date.now()), until: timestamp(Date.now() + dayMs) };
-        const record = { fingerprint_sha256: fingerprint, subject: `spiffe://photoncloud/demo/${subject}`, reason: 'stolen', ...times };
-        await put(keyOf(clusterId, 'revoked-certificate', fingerprint), { ...record, node_id: 'node-1', reissue: false });
+        const record = {
+          fingerprint_sha256: fingerprint,
+          subject: `spiffe://photoncloud/demo/${subject}`,
+          reason: 'stolen',
+          ...times,
+        };
+        await put(keyOf(clusterId, 'revoked-certificate', fingerprint), {
+          ...record,
+          node_id: 'node-1',
+          reissue: false,
+        });
       };
       // A controller with outdated records, as if the request had been checked before the revocation.
       const deaf = await start({
@@ -558,7 +628,9 @@ describe('the API for machines', () => {
       const options = { ...who, port: deaf.address.port };
       try {
         assert.equal((await ask(serviceAsk(), options)).status, 200);
-        const latest = String((await recordAt(keyOf(clusterId, 'issued-certificate', 'iam', 'node-1')))['fingerprint_sha256']);
+        const latest = String(
+          (await recordAt(keyOf(clusterId, 'issued-certificate', 'iam', 'node-1')))['fingerprint_sha256'],
+        );
         await revoke(latest, 'service/iam');
         assert.equal((await ask(serviceAsk(), options)).status, 403, 'the service');
         await store.transact([], [{ type: 'delete', key: keyOf(clusterId, 'revoked-certificate', latest) }]);
@@ -592,7 +664,9 @@ describe('the API for machines', () => {
 
   test('refused handshakes that a node reports appear in the audit log', async () => {
     const own = await start();
-    const refusals = [{ service: 'iam', peer: 'spiffe://photoncloud/demo/service/x', reason: 'policy_refuses_mtls', count: 7 }];
+    const refusals = [
+      { service: 'iam', peer: 'spiffe://photoncloud/demo/service/x', reason: 'policy_refuses_mtls', count: 7 },
+    ];
     const target = { path: '/v1/refusals', port: own.address.port };
     assert.equal((await ask({ refusals }, target)).status, 204);
     assert.equal((await ask({ refusals: [{ service: 'iam' }] }, target)).status, 400);
@@ -625,7 +699,12 @@ describe('the API for machines', () => {
     ['another curve', 400, 'certificate_invalid', () => ({ csr_pem: createCsr(ecKey('secp384r1')) })],
     ['an RSA key', 400, 'certificate_invalid', () => ({ csr_pem: openssl.request({ key: 'rsa' }) })],
     ['a request for a CA certificate', 400, 'certificate_invalid', () => asking('basicConstraints = critical,CA:true')],
-    ['the name of another service', 403, 'api_denied', () => asking('subjectAltName = URI:spiffe://photoncloud/demo/service/billing')],
+    [
+      'the name of another service',
+      403,
+      'api_denied',
+      () => asking('subjectAltName = URI:spiffe://photoncloud/demo/service/billing'),
+    ],
     [
       'its own name and another',
       403,
@@ -683,7 +762,12 @@ describe('the API for machines', () => {
     garbage.on('data', (chunk: Buffer) => chunks.push(chunk)).on('error', () => undefined);
     await new Promise((resolve) => garbage.on('close', resolve));
     assert.match(Buffer.concat(chunks).toString(), /^(HTTP\/1.1 400|$)/);
-    const old = connect({ host: '127.0.0.1', port: api.address.port, ca: authorities.root.certPem, maxVersion: 'TLSv1.2' });
+    const old = connect({
+      host: '127.0.0.1',
+      port: api.address.port,
+      ca: authorities.root.certPem,
+      maxVersion: 'TLSv1.2',
+    });
     const error = await new Promise<NodeJS.ErrnoException>((resolve) => old.on('error', resolve));
     assert.match(String(error.code), /TLSV1_ALERT_PROTOCOL_VERSION/);
     await stillServes();
@@ -701,7 +785,9 @@ describe('the API for machines', () => {
     ];
     const answers = await Promise.all(Array.from({ length: 200 }, () => kinds.map((make) => make())).flat());
     const statuses = answers.map((answer, at) => `${at % kinds.length}:${answer.status}`);
-    const counts = Object.fromEntries([...new Set(statuses)].map((status) => [status, statuses.filter((s) => s === status).length]));
+    const counts = Object.fromEntries(
+      [...new Set(statuses)].map((status) => [status, statuses.filter((s) => s === status).length]),
+    );
     assert.equal(counts['0:200'], 200, JSON.stringify(counts));
     assert.equal(counts['1:200'], 200, JSON.stringify(counts));
     assert.equal(counts['2:400'], 200, JSON.stringify(counts));
@@ -756,7 +842,9 @@ describe('the API for machines', () => {
     const second = await start();
     try {
       const ports = [api.address.port, second.address.port];
-      const answers = await Promise.all(Array.from({ length: 60 }, (_, at) => ask(serviceAsk(), { port: ports[at % 2] ?? 0 })));
+      const answers = await Promise.all(
+        Array.from({ length: 60 }, (_, at) => ask(serviceAsk(), { port: ports[at % 2] ?? 0 })),
+      );
       const fingerprints = answers.map(({ status, body }) => {
         assert.equal(status, 200, JSON.stringify(body));
         return fingerprintSha256(String(body['cert_pem']));
@@ -764,14 +852,17 @@ describe('the API for machines', () => {
       const issued = await recordAt(keyOf(clusterId, 'issued-certificate', 'iam', 'node-1'));
       assert.ok(fingerprints.includes(String(issued['fingerprint_sha256'])));
       const binding = () => recordAt(keyOf(clusterId, 'service-certificate', 'iam'));
-      await waitFor('the new binding', async () => fingerprints.includes(String((await binding())['fingerprint_sha256'])));
+      await waitFor('the new binding', async () =>
+        fingerprints.includes(String((await binding())['fingerprint_sha256'])),
+      );
     } finally {
       await second.close();
     }
   });
 
   test('nothing is issued while the store is unreachable, or refuses writes', async () => {
-    const unreachable = (): Promise<never> => Promise.reject(new PhotonError('store_unreachable', 'etcd at 10.1.2.3 is unreachable'));
+    const unreachable = (): Promise<never> =>
+      Promise.reject(new PhotonError('store_unreachable', 'etcd at 10.1.2.3 is unreachable'));
     for (const broken of [
       { ...bound(store), get: unreachable },
       { ...bound(store), transact: unreachable },
@@ -794,7 +885,11 @@ describe('the API for machines', () => {
     try {
       for (let at = 0; at < 3; at++) assert.equal((await ask(serviceAsk())).status, 200);
       assert.equal((await store.get(key)).kv?.value, '{"authorities": 1}');
-      assert.equal(lines.filter(({ level, fields }) => level === 'warn' && fields['key'] === key).length, 1, 'it is reported once');
+      assert.equal(
+        lines.filter(({ level, fields }) => level === 'warn' && fields['key'] === key).length,
+        1,
+        'it is reported once',
+      );
     } finally {
       await store.transact([], [{ type: 'put', key, value: kv?.value ?? '' }]);
     }
@@ -814,7 +909,9 @@ describe('the API for machines', () => {
   });
 
   test('no log line contains a token or a key', () => {
-    const all = JSON.stringify(lines, (_, value: unknown) => (value instanceof Error ? `${value.message} ${value.stack}` : value));
+    const all = JSON.stringify(lines, (_, value: unknown) =>
+      value instanceof Error ? `${value.message} ${value.stack}` : value,
+    );
     assert.doesNotMatch(all, /[a-z0-9]{10}\.[A-Za-z0-9_-]{43}/);
     assert.equal(all.includes('-----BEGIN'), false);
   });

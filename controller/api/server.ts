@@ -1,4 +1,5 @@
-// The controller's API, for machines and for people: one application behind one listener. Every controller serves it, leader or not.
+// The controller's API, for machines and for people: one application behind one listener. Every controller serves it,
+// leader or not.
 // Guarantees: times and connections are limited; no input ends the program.
 import { hostname } from 'node:os';
 import type { Random } from '#platform/ports.ts';
@@ -69,12 +70,36 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   await keyring.open();
   const keys = new KeyApi({ ...options, known, isTrusted: () => !refusal, keyring, refusals });
   const vault = new Vault({ ...options, keys: keyring });
-  const secrets: SecretsApi = new SecretsApi({ ...options, refusals, vault, testTarget: (...tried) => repositories.test(...tried) });
+  const secrets: SecretsApi = new SecretsApi({
+    ...options,
+    refusals,
+    vault,
+    testTarget: (...tried) => repositories.test(...tried),
+  });
   const joining = new Joining({ ...options, known }, signing);
   const repositories = new Repositories({ clock, secrets, vault });
   const logs = new LogRelay({ ...options, vault });
-  const machines = new MachineRoutes({ ...options, known, refusals, signing, secrets, keys, joining, repositories, logs });
-  const parts = { know, relay, secrets, keys, refusals, vault, credentials: new Credentials(options), machineRoutes: machines.plugin };
+  const machines = new MachineRoutes({
+    ...options,
+    known,
+    refusals,
+    signing,
+    secrets,
+    keys,
+    joining,
+    repositories,
+    logs,
+  });
+  const parts = {
+    know,
+    relay,
+    secrets,
+    keys,
+    refusals,
+    vault,
+    credentials: new Credentials(options),
+    machineRoutes: machines.plugin,
+  };
   const people = await createPeopleApi({ ...options, ...parts });
   const listener: Listener = await openListener({
     ...options,
@@ -155,6 +180,8 @@ function isOlderFormat(refusal: StoreRefusal | undefined): boolean {
 /** Explains why the store is not trusted. Other programs show this reason, so it can't speak of "this program". */
 function explainDistrust(refusal: StoreRefusal): Controller['distrust'] {
   return explainReason(
-    refusal.code === 'unsupported_format' ? withDetails(refusal, { program: `the controller on ${hostname()}` }) : refusal,
+    refusal.code === 'unsupported_format'
+      ? withDetails(refusal, { program: `the controller on ${hostname()}` })
+      : refusal,
   );
 }

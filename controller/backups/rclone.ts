@@ -1,5 +1,6 @@
 // Runs `rclone serve restic`, from version 1.60, for the targets that are in use.
-// Guarantees: it listens on loopback, with a random password. No key is in an argument, a file or an error. It ends with this process.
+// Guarantees: it listens on loopback, with a random password. No key is in an argument, a file or an error. It ends
+// with this process.
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { Agent, type RequestOptions } from 'node:http';
@@ -24,11 +25,15 @@ export class Rclones {
     this.#clock = clock;
   }
 
-  /** Returns the server of one repository. The caller must check each path: rclone serves the whole target, and follows `..`. */
+  /**
+   * Returns the server of one repository. The caller must check each path: rclone serves the whole target, and follows
+   * `..`.
+   */
   serverOf({ path, storage }: BackupRepository, keys: TargetKeys, access: Access): RestServer {
     const name = JSON.stringify([storage, keys, access]);
     return (request) => {
-      const rclone = this.#running.get(name) ?? new Rclone({ storage, keys, access }, this.#clock, () => this.#running.delete(name));
+      const rclone =
+        this.#running.get(name) ?? new Rclone({ storage, keys, access }, this.#clock, () => this.#running.delete(name));
       this.#running.set(name, rclone);
       return rclone.send({ ...request, path: `/${path}${request.path}` });
     };
@@ -47,13 +52,31 @@ class Rclone {
   #idle: Timer | undefined;
   #said = '';
 
-  constructor({ access, keys, storage }: { storage: BackupStorage; keys: TargetKeys; access: Access }, clock: Clock, onEnd: () => void) {
+  constructor(
+    { access, keys, storage }: { storage: BackupStorage; keys: TargetKeys; access: Access },
+    clock: Clock,
+    onEnd: () => void,
+  ) {
     this.#clock = clock;
     const password = randomBytes(24).toString('hex');
     const { before, remote } = storage.type === 'sftp' ? sftpOf(storage) : s3Of(storage);
     // Other programs change the repositories too, so a cache would be wrong.
-    const flags = ['--config=', '--addr=127.0.0.1:0', '--cache-objects=false', '--buffer-size=0', '--low-level-retries=3'];
-    const command = [...dependent, 'rclone', 'serve', 'restic', `--append-only=${access === 'append-only'}`, ...flags, ...remote];
+    const flags = [
+      '--config=',
+      '--addr=127.0.0.1:0',
+      '--cache-objects=false',
+      '--buffer-size=0',
+      '--low-level-retries=3',
+    ];
+    const command = [
+      ...dependent,
+      'rclone',
+      'serve',
+      'restic',
+      `--append-only=${access === 'append-only'}`,
+      ...flags,
+      ...remote,
+    ];
     const env = { ...loginEnvironment(keys), HOME: '/', RCLONE_USER: 'controller', RCLONE_PASS: password };
     const child = spawn('nice', [...before, ...command], { env, cwd: '/', stdio: ['ignore', 'ignore', 'pipe'] });
     const agent = new Agent({ keepAlive: true, timeout: idleMs / 2 });
@@ -83,12 +106,14 @@ class Rclone {
     this.#requests++;
     this.#idle?.cancel();
     const release = (): void => {
-      if (--this.#requests === 0 && !this.#ended.signal.aborted) this.#idle = this.#clock.after(idleMs, () => this.end());
+      if (--this.#requests === 0 && !this.#ended.signal.aborted)
+        this.#idle = this.#clock.after(idleMs, () => this.end());
     };
     const sending = this.#address.then((address) => sendRest(address, request));
     sending.then(({ body }) => body.once('close', release), release);
     const response = await sending;
-    // rclone 1.60 responds with 404 if it cannot list a directory. restic takes that for an empty one, and would prune all data.
+    // rclone 1.60 responds with 404 if it cannot list a directory. restic takes that for an empty one, and would prune
+    // all data.
     if (request.path.endsWith('/') ? response.status === 200 : response.status < 500) return response;
     response.body.destroy();
     throw this.#failure('failed');
@@ -100,7 +125,9 @@ class Rclone {
 
   #failure(what: string): PhotonError {
     const next = advice.find(([pattern]) => pattern.test(this.#said))?.[1];
-    return new PhotonError('process_failed', `the controller's rclone ${what}:${this.#said || ' it gave no reason'}`, { next });
+    return new PhotonError('process_failed', `the controller's rclone ${what}:${this.#said || ' it gave no reason'}`, {
+      next,
+    });
   }
 }
 
@@ -116,14 +143,23 @@ function s3Of({ location, region }: BackupStorage) {
   return { before: [], remote: [...flags.map((flag) => `--s3-${flag}`), `:s3:${pathname.slice(1)}`] };
 }
 
-/** Returns the settings for SFTP. rclone chooses the host key's type, so OpenSSH first asks the pinned server for its other keys. */
+/**
+ * Returns the settings for SFTP. rclone chooses the host key's type, so OpenSSH first asks the pinned server for its
+ * other keys.
+ */
 function sftpOf({ host_key: hostKey = '', location }: BackupStorage) {
   const url = new URL(location);
   const port = url.port || 22;
   const learnKeys = `keys=$(mktemp -d); trap 'rm -r "$keys"' EXIT; echo 'target ${hostKey}' >"$keys/ssh"
     sftp -b /dev/null ${sshFlags(url, ['UpdateHostKeys=yes'])} -oUserKnownHostsFile="$keys/ssh" '${url.hostname}'
     sed 's/^target/[*]:${port}/' "$keys/ssh" >"$keys/rclone"; exec 3<"$keys/rclone"; rm -r "$keys"; exec "$@"`;
-  const server = [`host=${url.hostname}`, `port=${port}`, `user=${url.username}`, 'known-hosts-file=/dev/fd/3', 'key-use-agent'];
+  const server = [
+    `host=${url.hostname}`,
+    `port=${port}`,
+    `user=${url.username}`,
+    'known-hosts-file=/dev/fd/3',
+    'key-use-agent',
+  ];
   const flags = [...server, 'shell-type=none', 'disable-hashcheck', 'set-modtime=false'];
   return {
     before: [...withSshKey, 'sh', '-ec', learnKeys, 'sh'],

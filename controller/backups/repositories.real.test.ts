@@ -1,4 +1,5 @@
-// A hostile node against the controller's API, with real rclone, restic and sshd. e2e/machines/attacks/backups.real.test.ts has S3 too.
+// A hostile node against the controller's API, with real rclone, restic and sshd.
+// e2e/machines/attacks/backups.real.test.ts has S3 too.
 import assert from 'node:assert/strict';
 import { createCipheriv, hash, randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
@@ -38,7 +39,12 @@ before(async () => {
     `ListenAddress 127.0.0.1:${port}\nHostKey ${dir}/pinned\nHostKey ${dir}/other\nAuthorizedKeysFile ${dir}/user.pub
     StrictModes no\nPidFile none\nSubsystem sftp internal-sftp\nForceCommand internal-sftp\n`,
   );
-  const sshd = startProgram(scratch, { name: 'sshd', command: '/usr/sbin/sshd', args: ['-Def', `${dir}/config`], logFile: `${dir}/log` });
+  const sshd = startProgram(scratch, {
+    name: 'sshd',
+    command: '/usr/sbin/sshd',
+    args: ['-Def', `${dir}/config`],
+    logFile: `${dir}/log`,
+  });
   await waitFor('sshd', () => sshd.log().includes('listening'));
   storage = { type: 'sftp', location: `sftp://root@127.0.0.1:${port}${dir}/far`, host_key: publicKey('pinned') };
   keys = { private_key: readFileSync(`${dir}/user`, 'utf8') };
@@ -55,14 +61,18 @@ async function node(on = api) {
     await contentOf(response);
     return response.status;
   };
-  const add = (folder: string, content: Buffer | string) => send('POST', `/${folder}/${hash('sha256', content)}`, content);
+  const add = (folder: string, content: Buffer | string) =>
+    send('POST', `/${folder}/${hash('sha256', content)}`, content);
   return { ...ordered, send, add, dir: `${scratch.dir}/far/${ordered.repository.path}` };
 }
 
 test('a node adds only files that are named by their content, and only while it has an order for a backup', async () => {
   const [{ add, dir, endOrder, order, reach, send }, other] = [await node(), await node()];
   const id = hash('sha256', 'rows');
-  assert.deepEqual([await add('index', 'rows'), await add('index', 'rows'), await add('locks', 'lock')], [200, 200, 200]);
+  assert.deepEqual(
+    [await add('index', 'rows'), await add('index', 'rows'), await add('locks', 'lock')],
+    [200, 200, 200],
+  );
   const attacks = [
     send('POST', `/index/${id}`, 'longer rows'),
     send('DELETE', `/index/${id}`),
@@ -79,7 +89,10 @@ test('a node adds only files that are named by their content, and only while it 
   await endOrder();
   // An idle connection may have closed.
   assert.equal(await send('GET', `/index/${id}`).catch(() => 403), 403);
-  assert.deepEqual([readdirSync(dir, { recursive: true }), readFileSync(`${dir}/index/${id}`, 'utf8')], [['index', `index/${id}`], 'rows']);
+  assert.deepEqual(
+    [readdirSync(dir, { recursive: true }), readFileSync(`${dir}/index/${id}`, 'utf8')],
+    [['index', `index/${id}`], 'rows'],
+  );
 });
 
 test('a snapshot with the short id of another one is refused', async () => {
@@ -87,7 +100,10 @@ test('a snapshot with the short id of another one is refused', async () => {
   const seen = new Map<string, number>();
   const shortId = (number: number): string => hash('sha256', String(number)).slice(0, 8);
   while (!seen.has(shortId(seen.size))) seen.set(shortId(seen.size), seen.size);
-  assert.deepEqual([await add('snapshots', String(seen.get(shortId(seen.size)))), await add('snapshots', String(seen.size))], [200, 403]);
+  assert.deepEqual(
+    [await add('snapshots', String(seen.get(shortId(seen.size)))), await add('snapshots', String(seen.size))],
+    [200, 403],
+  );
 });
 
 test('after the loss of a controller, a retry at the next one completes a partial file', async (t) => {
@@ -105,11 +121,18 @@ test('after the loss of a controller, a retry at the next one completes a partia
 test('rclone does not reach a server with another host key', async () => {
   const { server } = await orderedRepository(api, { ...storage, host_key: publicKey('user') }, keys);
   assert.match((await server({ method: 'GET', path: '/keys/' })).reason ?? '', /Host key verification failed/);
-  await assert.rejects(openThroughController(server), { code: 'process_failed', message: /the server has another host key/ });
+  await assert.rejects(openThroughController(server), {
+    code: 'process_failed',
+    message: /the server has another host key/,
+  });
 });
 
 test('a target that is down fails the order with its cause, and does not count against the backup', async () => {
-  const { server } = await orderedRepository(api, { ...storage, location: `sftp://root@127.0.0.1:${await freePort()}/far` }, keys);
+  const { server } = await orderedRepository(
+    api,
+    { ...storage, location: `sftp://root@127.0.0.1:${await freePort()}/far` },
+    keys,
+  );
   const error = await openThroughController(server).catch((thrown: unknown) => thrown);
   assert.ok(error instanceof ResticUnfinished, String(error));
   // The agent would retry api_unreachable for a day.
@@ -125,7 +148,8 @@ function sealed(masterKey: string, content: object): Buffer {
   const text = createCipheriv('aes-256-ctr', bytes(encrypt), nonce).update(JSON.stringify(content));
   const factor = number(bytes(mac.r)) & 0x0ffffffc0ffffffc0ffffffc0fffffffn;
   let sum = 0n;
-  for (let at = 0; at < text.length; at += 16) sum = ((sum + number([...text.subarray(at, at + 16), 1])) * factor) % (2n ** 130n - 5n);
+  for (let at = 0; at < text.length; at += 16)
+    sum = ((sum + number([...text.subarray(at, at + 16), 1])) * factor) % (2n ** 130n - 5n);
   sum += number(createCipheriv('aes-128-ecb', bytes(mac.k), null).update(nonce));
   return Buffer.concat([nonce, text, Buffer.from(sum.toString(16).padStart(32, '0').slice(-32), 'hex').reverse()]);
 }
@@ -134,30 +158,42 @@ async function forgeIndex(program: string): Promise<void> {
   const { add, dir, password, repository, server } = await node();
   await openThroughController(server);
   const restic = new Restic(repository, { password }, { program, server });
-  const save = async (text: string, ...tags: string[]) => (await restic.backup({ name: 'f', content: Buffer.from(text) }, { tags })).id;
+  const save = async (text: string, ...tags: string[]) =>
+    (await restic.backup({ name: 'f', content: Buffer.from(text) }, { tags })).id;
   const [old, saved] = [await save('old'), await save('rows'), await save('part', unfinishedTag)];
   // An unreadable file must leave no snapshot, although the node can delete none.
   mkdirSync(`${dir}-files`);
   writeFileSync(`${dir}-files/closed`, 'rows', { mode: 0 });
-  const confine = (command: string[]): string[] => ['setpriv', '--bounding-set=-dac_override,-dac_read_search', ...command];
+  const confine = (command: string[]): string[] => [
+    'setpriv',
+    '--bounding-set=-dac_override,-dac_read_search',
+    ...command,
+  ];
   await assert.rejects(restic.backup([`${dir}-files`], { confine }), /closed/);
 
-  const masterKey = await runProgram(program, ['-r', dir, '--no-cache', 'cat', 'masterkey'], { env: { RESTIC_PASSWORD: password } });
+  const masterKey = await runProgram(program, ['-r', dir, '--no-cache', 'cat', 'masterkey'], {
+    env: { RESTIC_PASSWORD: password },
+  });
   // Each has the size of a pack with this one blob.
   const garbage = Array.from({ length: 20 }, () => randomBytes(109));
   const blobs = [{ id: hash('sha256', 'rows'), type: 'data', offset: 0, length: 36 }];
   const index = sealed(masterKey, { packs: garbage.map((pack) => ({ id: hash('sha256', pack), blobs })) });
   for (const pack of garbage) await add('data', pack);
   assert.equal(await add('index', index), 200);
-  const prune = (by: string) => new Repository(rclones, repository, { ...keys, password }, { program: by }).prune({ forget: [old], saved });
+  const prune = (by: string) =>
+    new Repository(rclones, repository, { ...keys, password }, { program: by }).prune({ forget: [old], saved });
   await assert.rejects(prune(program), /it is damaged/);
   assert.equal(readdirSync(`${dir}/snapshots`).length, 3);
 
   const forged = `${dir}/index/${hash('sha256', index)}`;
   await runProgram('mv', [forged, `${dir}-index`]);
-  writeFileSync(`${dir}-late`, `#!/bin/sh\ncase "$*" in *--prune*) cp ${dir}-index ${forged}; esac; exec ${program} "$@"`, {
-    mode: 0o755,
-  });
+  writeFileSync(
+    `${dir}-late`,
+    `#!/bin/sh\ncase "$*" in *--prune*) cp ${dir}-index ${forged}; esac; exec ${program} "$@"`,
+    {
+      mode: 0o755,
+    },
+  );
   assert.deepEqual(await prune(`${dir}-late`), [saved]);
   // Which copy restic would keep is random, but it replaces each index file with duplicates that it has read.
   assert.ok(existsSync(forged));
@@ -180,14 +216,24 @@ test('a prune that names the snapshots to keep deletes the others, except later 
   const [saved] = [await save(), await save()];
   const since = new Date().toISOString();
   const later = await save();
-  const staying = await new Repository(rclones, repository, { ...keys, password }).prune({ forget: [], keep: [saved], saved, since });
+  const staying = await new Repository(rclones, repository, { ...keys, password }).prune({
+    forget: [],
+    keep: [saved],
+    saved,
+    since,
+  });
   assert.deepEqual([staying, (await restic.snapshots()).length], [[later, saved], 2]);
 });
 
 test('a target is saved only if a file can be written there, so a typo leaves a working one as it is', async () => {
   const operator = { headers: await api.token([{ role: 'operator' }]) };
   const testOf = async (change: object): Promise<string> => {
-    const target = { name: 'tried', location: `${storage.location}-tried`, hostKey: storage.host_key, privateKey: keys.private_key };
+    const target = {
+      name: 'tried',
+      location: `${storage.location}-tried`,
+      hostKey: storage.host_key,
+      privateKey: keys.private_key,
+    };
     const { body, status } = await api.call('addBackupTarget', { ...target, ...change }, operator);
     assert.doesNotMatch(JSON.stringify(body), /PRIVATE KEY/);
     return `${status === 200 ? 'passed' : 'failed'} ${JSON.stringify(body)}`;

@@ -1,5 +1,6 @@
 // Connects nodes with the repositories of their orders, and prunes for the planner. The keys of targets stay here.
-// Guarantees: each request needs a valid certificate, and an order that the store has now. The work for each order is limited.
+// Guarantees: each request needs a valid certificate, and an order that the store has now. The work for each order is
+// limited.
 import { createServer } from 'node:http';
 import type { Socket } from 'node:net';
 import { hostname } from 'node:os';
@@ -55,7 +56,8 @@ export class Repositories {
   }
 
   /**
-   * Returns a function that serves the order's repository on a connection. `nodeOf` authenticates that connection, or throws.
+   * Returns a function that serves the order's repository on a connection. `nodeOf` authenticates that connection, or
+   * throws.
    * Throws `api_denied`, `unsupported`, and as `Vault.value`.
    */
   async admit(nodeOf: () => string, orderId: string): Promise<(socket: Socket) => void> {
@@ -72,16 +74,23 @@ export class Repositories {
           () => ({ status: 200, body: [] }),
           (error: unknown) => {
             if (!(error instanceof PhotonError)) throw error;
-            return { status: error instanceof ResticUnfinished ? repositoryProtocol.unfinished : 424, reason: error.explain(), body: [] };
+            return {
+              status: error instanceof ResticUnfinished ? repositoryProtocol.unfinished : 424,
+              reason: error.explain(),
+              body: [],
+            };
           },
         );
     };
     const listener = createServer({ requestTimeout: 0, keepAliveTimeout: 0 }, (request, response) => {
-      if (!this.#enqueue(`${order.node_id} ${orderId}`, () => serveRest(server, request, response))) request.socket.destroy();
+      if (!this.#enqueue(`${order.node_id} ${orderId}`, () => serveRest(server, request, response)))
+        request.socket.destroy();
     });
     return (socket) => {
       socket.setKeepAlive(true, keepAliveMs);
-      socket.write(`HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: ${repositoryProtocol.name}\r\n\r\n`);
+      socket.write(
+        `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: ${repositoryProtocol.name}\r\n\r\n`,
+      );
       listener.emit('connection', socket);
     };
   }
@@ -94,11 +103,16 @@ export class Repositories {
     );
   }
 
-  /** Tests an S3 or SFTP target as `Repository.test`, in a folder that has no backups. `keys`: in place of the stored ones. */
+  /**
+   * Tests an S3 or SFTP target as `Repository.test`, in a folder that has no backups. `keys`: in place of the stored
+   * ones.
+   */
   async test(target: BackupTarget, keys?: TargetKeys): Promise<LoginTest> {
     if (!isRemote(target)) return { warning: 'the target is a directory of each node' };
     return this.#testing
-      .add(async () => (await this.#repository(repositoryOf({ repository: '_test' }, target), this.#closed.signal, keys)).test())
+      .add(async () =>
+        (await this.#repository(repositoryOf({ repository: '_test' }, target), this.#closed.signal, keys)).test(),
+      )
       .catch((thrown: unknown) => ({ problem: asPhotonError(thrown).explain() }));
   }
 
@@ -114,7 +128,9 @@ export class Repositories {
       throw new PhotonError('unsupported', `the controller on ${hostname()} lacks ${missing.join(' and ')}`, {
         next: `Install that there. On Debian 12 and 13: apt install ${missing.join(' ')}`,
       });
-    return new Repository(this.#rclones, repository, await openRepository(this.#options.vault, repository, keys), { signal });
+    return new Repository(this.#rclones, repository, await openRepository(this.#options.vault, repository, keys), {
+      signal,
+    });
   }
 
   /** Returns false if too many requests wait. */

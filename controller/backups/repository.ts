@@ -1,5 +1,6 @@
 // A repository at an S3 or SFTP target: what a node may do there, and how the controller deletes old backups (ADR 27).
-// Guarantees: no request of a node changes the content of a file. Whatever a node has added, a prune deletes nothing that another backup needs.
+// Guarantees: no request of a node changes the content of a file. Whatever a node has added, a prune deletes nothing
+// that another backup needs.
 import { createHash, randomBytes, randomUUID } from 'node:crypto';
 import { open, rm } from 'node:fs/promises';
 import { basename } from 'node:path';
@@ -25,7 +26,12 @@ export class Repository {
   readonly #appendOnly: RestServer;
   readonly #full: RestServer;
 
-  constructor(rclones: Rclones, repository: BackupRepository, { password, ...keys }: ResticKeys, options: ResticOptions = {}) {
+  constructor(
+    rclones: Rclones,
+    repository: BackupRepository,
+    { password, ...keys }: ResticKeys,
+    options: ResticOptions = {},
+  ) {
     this.#restic = (more) => new Restic(repository, { password, ...(!more.server && keys) }, { ...options, ...more });
     this.#appendOnly = rclones.serverOf(repository, keys, 'append-only');
     this.#full = rclones.serverOf(repository, keys, 'full');
@@ -39,7 +45,9 @@ export class Repository {
     await list(this.#appendOnly, 'keys');
   }
 
-  /** Logs in with restic, and writes, reads and deletes a file with rclone: backups use both. Throws `process_failed`. */
+  /**
+   * Logs in with restic, and writes, reads and deletes a file with rclone: backups use both. Throws `process_failed`.
+   */
   async test(): Promise<LoginTest> {
     await this.#restic({})
       .open('read')
@@ -51,10 +59,18 @@ export class Repository {
       const response = await this.#full({ ...request, path });
       const body = await contentOf(response);
       if (response.status === 200) return body;
-      throw new PhotonError('process_failed', `the controller's rclone responded with ${response.status} to ${request.method} of a file`);
+      throw new PhotonError(
+        'process_failed',
+        `the controller's rclone responded with ${response.status} to ${request.method} of a file`,
+      );
     };
-    await send({ method: 'POST', headers: { 'content-length': String(content.length) }, body: Readable.from([content]) });
-    if (!content.equals(await send({ method: 'GET' }))) throw new PhotonError('process_failed', 'the target has changed a file');
+    await send({
+      method: 'POST',
+      headers: { 'content-length': String(content.length) },
+      body: Readable.from([content]),
+    });
+    if (!content.equals(await send({ method: 'GET' })))
+      throw new PhotonError('process_failed', 'the target has changed a file');
     return send({ method: 'DELETE' }).then(
       () => ({}),
       (thrown: unknown) => ({
@@ -68,14 +84,15 @@ export class Repository {
     const access = repositoryAccessOf(task, request.method, request.path);
     if (access === 'refuse') throw denied('a node may only read its repository, and add to it during a backup');
     if (access === 'ignore') return done;
-    // The lock of a controller that was lost during a prune would stop the WAL for half an hour. The planner orders the two.
+    // The lock of a controller that was lost during a prune would stop the WAL for half an hour. The planner orders the
+    // two.
     if (task === 'archive' && request.path === '/locks/') return { status: 200, body: [Buffer.from('[]')] };
     return access === 'read' ? this.#appendOnly(request) : this.#add(request);
   }
 
   /**
-   * Uploads a file once it has arrived completely, and its name is its SHA-256. rclone alone would let a slow upload overwrite a file that
-   * was created meanwhile, and any file whose existence it cannot check.
+   * Uploads a file once it has arrived completely, and its name is its SHA-256. rclone alone would let a slow upload
+   * overwrite a file that was created meanwhile, and any file whose existence it cannot check.
    */
   async #add({ body, path }: RestRequest): Promise<RestResponse> {
     // /tmp may be in memory.
@@ -98,26 +115,43 @@ export class Repository {
     // Over SFTP, an interrupted upload leaves a part, which would break the repository.
     const server = (existingSize ?? size) < size ? this.#full : this.#appendOnly;
     const content = spool.createReadStream({ start: 0, highWaterMark: 1_048_576 });
-    return await server({ method: 'POST', path, headers: { 'content-length': String(size) }, body: content }).finally(() =>
-      content.destroy(),
+    return await server({ method: 'POST', path, headers: { 'content-length': String(size) }, body: content }).finally(
+      () => content.destroy(),
     );
   }
 
-  /** Throws if another snapshot has the same first eight digits: records and users name a backup by them, and a node could match them. */
+  /**
+   * Throws if another snapshot has the same first eight digits: records and users name a backup by them, and a node
+   * could match them.
+   */
   async #checkShortId(id: string): Promise<void> {
     const files = JSON.parse(String(await contentOf(await list(this.#appendOnly, 'snapshots')))) as { name: string }[];
-    if (files.some(({ name }) => name !== id && name.startsWith(id.slice(0, 8)))) throw denied('another snapshot has this short id');
+    if (files.some(({ name }) => name !== id && name.startsWith(id.slice(0, 8))))
+      throw denied('another snapshot has this short id');
   }
 
-  /** Deletes the named snapshots, the unfinished ones, and data that no other one needs. Returns the ids of those that stay. */
-  async prune({ forget, keep, saved, since = '' }: Pick<Prune, 'forget' | 'saved'> & Partial<Prune>): Promise<string[]> {
-    // An upload may still be under way, even at another controller. restic must prune by the index files that it has checked.
+  /**
+   * Deletes the named snapshots, the unfinished ones, and data that no other one needs. Returns the ids of those that
+   * stay.
+   */
+  async prune({
+    forget,
+    keep,
+    saved,
+    since = '',
+  }: Pick<Prune, 'forget' | 'saved'> & Partial<Prune>): Promise<string[]> {
+    // An upload may still be under way, even at another controller. restic must prune by the index files that it has
+    // checked.
     const indexes = await list(this.#full, 'index');
-    const restic = this.#restic({ server: async (request) => (request.path === '/index/' ? indexes : this.#full(request)) });
+    const restic = this.#restic({
+      server: async (request) => (request.path === '/index/' ? indexes : this.#full(request)),
+    });
     const all = await restic.snapshots();
     const finished = all.filter(({ tags }) => !tags.includes(unfinishedTag)).map(({ id }) => id);
     if (!finished.includes(saved)) return finished;
-    const surplus = all.flatMap((one) => (forget.includes(one.id) || (keep && isSurplus(one, keep, since)) ? one.id : []));
+    const surplus = all.flatMap((one) =>
+      forget.includes(one.id) || (keep && isSurplus(one, keep, since)) ? one.id : [],
+    );
     const staying = finished.filter((id) => !surplus.includes(id));
     if (staying.length === all.length) return staying;
     await restic.unlock();
@@ -130,11 +164,16 @@ export class Repository {
 
 /** Returns the listing of a folder, as a response that can be read repeatedly. */
 async function list(server: RestServer, folder: string): Promise<RestResponse> {
-  const response = await server({ method: 'GET', path: `/${folder}/`, headers: { accept: 'application/vnd.x.restic.rest.v2' } });
+  const response = await server({
+    method: 'GET',
+    path: `/${folder}/`,
+    headers: { accept: 'application/vnd.x.restic.rest.v2' },
+  });
   const body: Buffer[] = [];
   let size = 0;
   for await (const chunk of response.body) {
-    if ((size += chunk.length) > largestListingBytes) throw new PhotonError('too_large', `the repository has too many files in ${folder}/`);
+    if ((size += chunk.length) > largestListingBytes)
+      throw new PhotonError('too_large', `the repository has too many files in ${folder}/`);
     body.push(chunk);
   }
   return { ...response, body };

@@ -1,5 +1,5 @@
-// Records the latest certificate of each service. When 500 nodes renew at once, all would write the same key, so each controller writes
-// only its newest certificate now and then, and no request waits for it.
+// Records the latest certificate of each service. When 500 nodes renew at once, all would write the same key, so each
+// controller writes only its newest certificate now and then, and no request waits for it.
 // Guarantees: a newer certificate is never replaced by an older one; a failed write is retried.
 import type { Clock, Log, Store, Timer } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -67,7 +67,8 @@ export class LatestBindings {
     const key = keyOf(clusterId, 'service-certificate', service);
     const { kv } = await store.get(key);
     const before = parseRecord(clusterId, 'service-certificate', kv);
-    if ((parseTimestamp(before?.last_rotated_at ?? '') ?? 0) > (parseTimestamp(binding.last_rotated_at) ?? 0)) return { writes: [] };
+    if ((parseTimestamp(before?.last_rotated_at ?? '') ?? 0) > (parseTimestamp(binding.last_rotated_at) ?? 0))
+      return { writes: [] };
     return { writes: [{ key, value: encodeRecord({ ...before, ...binding }), expect: kv?.modRevision ?? 0 }] };
   }
 }

@@ -1,6 +1,6 @@
 // The API's copy of cluster records: the states of the authorities, revoked certificates, live controllers, nodes.
-// Guarantees: a record that becomes invalid keeps its previous content; while the store is unreachable, the last known records stay in
-// effect.
+// Guarantees: a record that becomes invalid keeps its previous content; while the store is unreachable, the last known
+// records stay in effect.
 // Callers must: call `close`.
 import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
@@ -72,7 +72,10 @@ export function openClusterCache(options: ClusterCacheOptions) {
   return {
     environment: () => meta?.environment,
     floating: { current: () => floatingAddressOf(meta), onChange: subscriberOf(mirror, [metaKey]) },
-    /** Returns a guard that holds only in a store of this cluster; undefined if the store's cluster is another one or unknown. */
+    /**
+     * Returns a guard that holds only in a store of this cluster; undefined if the store's cluster is another one or
+     * unknown.
+     */
     ofOurStore: (): Guard | undefined => {
       const kv = mirror.get(metaKey);
       return kv && { key: metaKey, modRevision: kv.modRevision };
@@ -97,7 +100,9 @@ export function openClusterCache(options: ClusterCacheOptions) {
     },
     /** Returns the record that revokes a certificate, now or later. */
     revocation: (fingerprint: string) => mirror.get(keyOf(clusterId, 'revoked-certificate', fingerprint)),
-    /** Returns why an operator has barred this service from certificates on that node; undefined if it is not barred. */
+    /**
+     * Returns why an operator has barred this service from certificates on that node; undefined if it is not barred.
+     */
     barred: (subject: string, nodeId: string) =>
       [...revoked.values()].find(
         (record) => record.reissue === false && record.subject === subject && (record.node_id ?? nodeId) === nodeId,

@@ -6,10 +6,17 @@ import type { Act } from '#plan/core/cluster/actions.ts';
 import { Refusals } from './handshake-refusals.ts';
 
 const auditInto = (records: Act[]) => ({
-  commit: (_: unknown, acts: readonly Act[]) => Promise.resolve({ status: 'done' as const, revision: records.push(...acts) }),
+  commit: (_: unknown, acts: readonly Act[]) =>
+    Promise.resolve({ status: 'done' as const, revision: records.push(...acts) }),
   close: () => Promise.resolve(),
 });
-const log: Log = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined, child: () => log };
+const log: Log = {
+  debug: () => undefined,
+  info: () => undefined,
+  warn: () => undefined,
+  error: () => undefined,
+  child: () => log,
+};
 
 test('continuous refusals reach the audit log soon, in few records, and none is lost', async () => {
   let nowMs = 0;
@@ -19,7 +26,11 @@ test('continuous refusals reach the audit log soon, in few records, and none is 
     return { cancel: () => undefined };
   };
   const records: Act[] = [];
-  const refusals = new Refusals({ audit: auditInto(records), log, clock: { ...systemClock, monotonic: () => nowMs, after } });
+  const refusals = new Refusals({
+    audit: auditInto(records),
+    log,
+    clock: { ...systemClock, monotonic: () => nowMs, after },
+  });
   const secondsOfDay = 86_400;
   for (let second = 0; second < secondsOfDay; second++) {
     nowMs = second * 1000;
@@ -52,7 +63,8 @@ test("a user who varies its refused requests adds few records, and hides no othe
   const records: Act[] = [];
   const clock = { ...systemClock, monotonic: () => 0, after: () => ({ cancel: () => undefined }) };
   const refusals = new Refusals({ audit: auditInto(records), log, clock });
-  for (let at = 0; at < 1000; at++) refusals.noteRequest({ actor: 'eve', subject: `stack/s${at}`, reason: `operation${at}` });
+  for (let at = 0; at < 1000; at++)
+    refusals.noteRequest({ actor: 'eve', subject: `stack/s${at}`, reason: `operation${at}` });
   refusals.noteRequest({ actor: 'bob', subject: 'stack/shop', reason: 'stackStatus' });
   await refusals.flush();
   assert.deepEqual([records.length, records.at(-2)?.count, records.at(-1)?.actor], [22, 980, 'bob']);

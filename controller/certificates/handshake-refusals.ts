@@ -1,6 +1,6 @@
 // Counts refused callers for the audit log, so that a flood becomes a few records, and no record waits for long.
-// Guarantees: limited memory; counts are kept and retried if the store fails; continuous refusals do not push other acts out of the audit log
-// chain, whose length is limited.
+// Guarantees: limited memory; counts are kept and retried if the store fails; continuous refusals do not push other
+// acts out of the audit log chain, whose length is limited.
 // Callers must: call `flush` at the end.
 import { contain } from '#platform/exceptions.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
@@ -46,17 +46,24 @@ export class Refusals {
     this.#allAtOnce = new FailureLimit({ clock, ...allAtOnce, maxAddresses: 1 });
   }
 
-  /** As `note`, but writes the first refusals of this actor at once, unless those of many actors have used up the common budget. */
+  /**
+   * As `note`, but writes the first refusals of this actor at once, unless those of many actors have used up the common
+   * budget.
+   */
   noteAtOnce(refused: Refused): void {
     if (this.#atOnce.fail(refused.actor) === 'limited' || this.#allAtOnce.fail('all') === 'limited') this.note(refused);
     else contain('refusals', undefined, () => this.#write([{ count: 1, ...refused }]))();
   }
 
-  /** As `note`, for a user's request. The user chooses its subject and reason, so beyond a few kinds only the number is kept. */
+  /**
+   * As `note`, for a user's request. The user chooses its subject and reason, so beyond a few kinds only the number is
+   * kept.
+   */
   noteRequest(request: Omit<Refused, 'action'>): void {
     const refused = { ...request, action: 'request_refused' };
     const own = [...this.#counted.values()].filter(({ actor }) => actor === refused.actor);
-    const hasRoom = this.#counted.has(keyOf(refused)) || (own.length < maxKindsOfActor && this.#counted.size < maxKinds);
+    const hasRoom =
+      this.#counted.has(keyOf(refused)) || (own.length < maxKindsOfActor && this.#counted.size < maxKinds);
     this.note(hasRoom ? refused : { ...refused, subject: 'others', reason: 'others' });
   }
 
@@ -79,7 +86,8 @@ export class Refusals {
     this.#timer = undefined;
     const all = [...this.#counted.values()];
     this.#counted.clear();
-    if (all.length > 0 && (await this.#write(all))) this.#lastsMs = Math.max(this.#lastsMs, this.#clock.monotonic()) + everyMs;
+    if (all.length > 0 && (await this.#write(all)))
+      this.#lastsMs = Math.max(this.#lastsMs, this.#clock.monotonic()) + everyMs;
   }
 
   /** Returns whether the refusals were written. If not, they are counted again. */

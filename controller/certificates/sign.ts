@@ -1,7 +1,7 @@
 // Issues certificates for joined nodes: their own, and those of their assigned services.
-// Guarantees: a service's certificate needs an assignment on the node, read from the store itself; deleted and barred nodes get nothing,
-// checked until the certificate is recorded; of a request only the public key is used. A certificate and its audit record are in the store
-// before it is returned. Runs on any controller.
+// Guarantees: a service's certificate needs an assignment on the node, read from the store itself; deleted and barred
+// nodes get nothing, checked until the certificate is recorded; of a request only the public key is used. A certificate
+// and its audit record are in the store before it is returned. Runs on any controller.
 // Callers must: authenticate the node.
 import type { KeyObject } from 'node:crypto';
 import type { ClusterPorts, Guard, KeyValue } from '#platform/ports.ts';
@@ -41,7 +41,9 @@ export interface SigningRequest {
   nodeId: string;
   /** Absent: the node's own certificate. */
   service?: string;
-  /** Fingerprint of the certificate that authenticates the call. A revoked one works once, to replace the node's own. */
+  /**
+   * Fingerprint of the certificate that authenticates the call. A revoked one works once, to replace the node's own.
+   */
   shown: string;
   /** Fingerprint of the certificate that stays in use until then. */
   inUse?: string;
@@ -67,8 +69,8 @@ export class Signing {
   }
 
   /**
-   * Signs a certificate. Throws `api_denied` if the caller may not have the certificate, `certificate_invalid` or `too_large` for its
-   * request, store_* if it cannot be decided now.
+   * Signs a certificate. Throws `api_denied` if the caller may not have the certificate, `certificate_invalid` or
+   * `too_large` for its request, store_* if it cannot be decided now.
    */
   async sign(ask: SigningRequest): Promise<Signed> {
     const { clusterId, known } = this.#options;
@@ -83,7 +85,8 @@ export class Signing {
       const request = readCsr(ask.csrPem);
       refuseForeignNames(request, subject);
       const barred = service === undefined ? undefined : known.barred(subject, nodeId);
-      if (barred !== undefined) throw denied(`${subject} was revoked on ${nodeId} and gets no other certificate: ${barred}`);
+      if (barred !== undefined)
+        throw denied(`${subject} was revoked on ${nodeId} and gets no other certificate: ${barred}`);
       return this.issue(identity, request.publicKey);
     });
     await this.#mutex.take(`${nodeId} ${subject}`, () => this.#record(ask, identity, signed.leaf));
@@ -96,19 +99,29 @@ export class Signing {
     const { nodeId, service } = ask;
     const { subject } = leaf;
     const key =
-      service === undefined ? keyOf(clusterId, 'node-certificate', nodeId) : keyOf(clusterId, 'issued-certificate', service, nodeId);
+      service === undefined
+        ? keyOf(clusterId, 'node-certificate', nodeId)
+        : keyOf(clusterId, 'issued-certificate', service, nodeId);
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       const [current, node] = await Promise.all([store.get(key), this.#authorize(ask)]);
       const revocations = await this.#checkRevocations(ask, current.kv, attempt > 0);
       const writes = [...this.recordsOf(identity, ask, leaf, current.kv), ...revocations.writes];
       const action = current.kv ? 'certificate_renewed' : 'certificate_issued';
       const actor = spiffeId({ clusterId, kind: 'node', name: nodeId });
-      if (isDone(await audit.commit({ writes, guards: [node, ...revocations.guards] }, [{ actor, action, subject, result: 'done' }])))
+      if (
+        isDone(
+          await audit.commit({ writes, guards: [node, ...revocations.guards] }, [
+            { actor, action, subject, result: 'done' },
+          ]),
+        )
+      )
         return;
       // A random pause, as two controllers with the same pace could conflict for long.
       await clock.sleep(jittered(random, conflictPauseMs, 0.9));
     }
-    throw new PhotonError('conflict', `the record changed during all ${maxAttempts} attempts to write it`, { where: key });
+    throw new PhotonError('conflict', `the record changed during all ${maxAttempts} attempts to write it`, {
+      where: key,
+    });
   }
 
   /** Issues a certificate without a record: the caller must write `recordsOf` it before it returns the certificate. */
@@ -116,7 +129,12 @@ export class Signing {
     const { authorities, clock, leafLifetimeMs } = this.#options;
     const issuer = authorities.signing();
     try {
-      const leaf = issueLeaf(issuer, { identity, publicKey, now: clock.now(), ...(leafLifetimeMs && { lifetimeMs: leafLifetimeMs }) });
+      const leaf = issueLeaf(issuer, {
+        identity,
+        publicKey,
+        now: clock.now(),
+        ...(leafLifetimeMs && { lifetimeMs: leafLifetimeMs }),
+      });
       return { leaf, chainPem: authorities.chainPem(issuer) };
     } catch (error) {
       // An expired CA is not an error of the request.
@@ -167,8 +185,8 @@ export class Signing {
   }
 
   /**
-   * Refuses a caller that was revoked during its request, whether by the certificate that it presented or by the latest one on record.
-   * `fresh`: reads the store instead of the cached records.
+   * Refuses a caller that was revoked during its request, whether by the certificate that it presented or by the latest
+   * one on record. `fresh`: reads the store instead of the cached records.
    */
   async #checkRevocations(
     { shown, service }: SigningRequest,
@@ -177,7 +195,9 @@ export class Signing {
   ): Promise<Required<WriteGroup>> {
     const { store, clusterId, clock, known } = this.#options;
     const parsed = current && parseEntry(clusterId, current);
-    const latest = parsed?.ok ? (parsed.entry.record as CertificateBinding | IssuedCertificate).fingerprint_sha256 : shown;
+    const latest = parsed?.ok
+      ? (parsed.entry.record as CertificateBinding | IssuedCertificate).fingerprint_sha256
+      : shown;
     const found: Required<WriteGroup> = { writes: [], guards: [] };
     for (const fingerprint of new Set([shown, latest])) {
       const key = keyOf(clusterId, 'revoked-certificate', fingerprint);
@@ -186,9 +206,15 @@ export class Signing {
       found.guards = [...found.guards, { key, modRevision: kv?.modRevision ?? 0 }];
       if (!revocation) continue;
       const record = revocation.ok ? (revocation.entry.record as RevokedCertificate) : 'broken';
-      const verdict = checkReissue(record, { isShown: fingerprint === shown, ofService: service !== undefined }, clock.now());
-      if (verdict === 'denied') throw denied(`the certificate ${fingerprint} is revoked, and was already replaced or must not be`);
-      if (verdict === 'once' && record !== 'broken') found.writes = [revocationWrite(this.#options, { ...record, reissue: false }, kv)];
+      const verdict = checkReissue(
+        record,
+        { isShown: fingerprint === shown, ofService: service !== undefined },
+        clock.now(),
+      );
+      if (verdict === 'denied')
+        throw denied(`the certificate ${fingerprint} is revoked, and was already replaced or must not be`);
+      if (verdict === 'once' && record !== 'broken')
+        found.writes = [revocationWrite(this.#options, { ...record, reissue: false }, kv)];
     }
     return found;
   }
@@ -198,7 +224,9 @@ export class Signing {
     const { store, clusterId } = this.#options;
     const [node, assigned] = await Promise.all([
       store.get(keyOf(clusterId, 'node', nodeId)),
-      service === undefined ? undefined : store.list(prefixOf(clusterId, 'assignment', nodeId, service), { keysOnly: true }),
+      service === undefined
+        ? undefined
+        : store.list(prefixOf(clusterId, 'assignment', nodeId, service), { keysOnly: true }),
     ]);
     if (!node.kv) throw denied(`the node ${nodeId} does not exist`);
     if (assigned?.kvs.length === 0) throw denied(`the service ${service} has no assignment on the node ${nodeId}`);
@@ -219,7 +247,8 @@ export function revocationWrite(
 /** Throws if a request names anything but its subject: such a caller gets no certificate at all. */
 export function refuseForeignNames({ askedNames }: CertificateRequest, subject: string): void {
   const foreign = [...askedNames.uris.filter((uri) => uri !== subject), ...askedNames.dns, ...askedNames.ips];
-  if (foreign.length + askedNames.others > 0) throw denied(`the certificate request asks for names other than ${subject}`);
+  if (foreign.length + askedNames.others > 0)
+    throw denied(`the certificate request asks for names other than ${subject}`);
 }
 
 export function denied(message: string): PhotonError {

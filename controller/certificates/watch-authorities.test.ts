@@ -1,4 +1,5 @@
-// The signing CA while the record of the authorities is valid, broken, missing, or names another controller's CA. Over a store in memory.
+// The signing CA while the record of the authorities is valid, broken, missing, or names another controller's CA. Over
+// a store in memory.
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -58,8 +59,16 @@ class Bed {
   async issuedBy({ issuing }: Authorities): Promise<void> {
     await this.clock.advance(1000);
     const at = timestamp(this.clock.now());
-    const binding = { subject: `spiffe://photoncloud/${clusterId}/node/n`, ca_id: issuing.caId, expires_at: at, last_rotated_at: at };
-    await this.put(keyOf(clusterId, 'node-certificate', 'n'), encodeRecord({ ...binding, fingerprint_sha256: '0'.repeat(64) }));
+    const binding = {
+      subject: `spiffe://photoncloud/${clusterId}/node/n`,
+      ca_id: issuing.caId,
+      expires_at: at,
+      last_rotated_at: at,
+    };
+    await this.put(
+      keyOf(clusterId, 'node-certificate', 'n'),
+      encodeRecord({ ...binding, fingerprint_sha256: '0'.repeat(64) }),
+    );
   }
 }
 
@@ -87,7 +96,11 @@ test('a damaged record of the authorities changes nothing: the signing CA keeps 
 test('a controller that starts with a broken record follows the latest certificate', async () => {
   const bed = new Bed();
   await bed.put(caKey, 'not JSON');
-  assert.equal(await (await bed.start(bed.ours))(), bed.ours.issuing.caId, 'without certificates on record, it uses its own CA');
+  assert.equal(
+    await (await bed.start(bed.ours))(),
+    bed.ours.issuing.caId,
+    'without certificates on record, it uses its own CA',
+  );
   await bed.issuedBy(bed.theirs);
   await assert.rejects((await bed.start(bed.ours))(), foreign);
   assert.equal(await (await bed.start(bed.theirs, bed.ours))(), bed.theirs.issuing.caId);

@@ -1,6 +1,7 @@
 // Applies the store's record of the authorities to this controller: which CA signs, which roots are trusted.
-// Guarantees: an unreadable record is unknown, not absent: it is never overwritten, and the previous CA keeps signing, as this process last
-// read it or as the latest certificate on record shows. Without a record, this controller's CA becomes the cluster's.
+// Guarantees: an unreadable record is unknown, not absent: it is never overwritten, and the previous CA keeps signing,
+// as this process last read it or as the latest certificate on record shows. Without a record, this controller's CA
+// becomes the cluster's.
 import type { ClusterPorts, KeyValue } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
@@ -51,7 +52,10 @@ export class AuthorityWatch {
     const { store, clusterId, clock, authorities } = this.#options;
     const key = keyOf(clusterId, 'ca');
     const record = firstRecord(authorities.generations(), await this.#latestIssuer(), clock.now());
-    const { succeeded, current } = await store.transact([{ key, modRevision: 0 }], [{ type: 'put', key, value: encodeRecord(record) }]);
+    const { succeeded, current } = await store.transact(
+      [{ key, modRevision: 0 }],
+      [{ type: 'put', key, value: encodeRecord(record) }],
+    );
     if (succeeded) this.#apply(record);
     else await this.take(current.get(key));
   }
@@ -74,12 +78,18 @@ export class AuthorityWatch {
     }
     if (this.#loggedRevision === modRevision) return;
     this.#loggedRevision = modRevision;
-    log.warn({ key }, 'could not read the record of the authorities; the previous CA keeps signing. Fix the record, or delete it');
+    log.warn(
+      { key },
+      'could not read the record of the authorities; the previous CA keeps signing. Fix the record, or delete it',
+    );
   }
 
   /** Returns the CA of the latest certificate on record. */
   async #latestIssuer(): Promise<string | undefined> {
-    const lists = await Promise.all([getRecords(this.#options, 'service-certificate'), getRecords(this.#options, 'node-certificate')]);
+    const lists = await Promise.all([
+      getRecords(this.#options, 'service-certificate'),
+      getRecords(this.#options, 'node-certificate'),
+    ]);
     let latest: { caId: string; at: number } | undefined;
     for (const { ca_id: caId, last_rotated_at: text } of lists.flat()) {
       const at = parseTimestamp(text) ?? 0;

@@ -1,5 +1,13 @@
 // JSON Schema of controller.toml and its flags; config-validator.ts is generated from it.
-import { clusterSection, type ConfigSchema, described, healthSection, listenAddress, logSection, section } from '#platform/config.ts';
+import {
+  clusterSection,
+  type ConfigSchema,
+  described,
+  healthSection,
+  listenAddress,
+  logSection,
+  section,
+} from '#platform/config.ts';
 
 export const schema = {
   type: 'object',
@@ -19,7 +27,10 @@ export const schema = {
       required: ['ca_dir'],
       properties: {
         ca_dir: described({ type: 'string', minLength: 1 }, "Directory with the cluster's certificate authority (CA)."),
-        passphrase_file: described({ type: 'string', minLength: 1 }, "File with the passphrase of the CA's keys, if they are encrypted."),
+        passphrase_file: described(
+          { type: 'string', minLength: 1 },
+          "File with the passphrase of the CA's keys, if they are encrypted.",
+        ),
         store_endpoints: described(
           clusterSection.properties.endpoints,
           'URLs of the store for machines that join. Default: `cluster.endpoints`.',
@@ -40,7 +51,10 @@ export const schema = {
       description: "Configures the daily [backup of the cluster's configuration](docs/guides/cluster-backup.md).",
       additionalProperties: false,
       properties: {
-        keep: described({ type: 'integer', minimum: 1, maximum: 3650 }, 'Number of days for which a backup is kept. Default: 7.'),
+        keep: described(
+          { type: 'integer', minimum: 1, maximum: 3650 },
+          'Number of days for which a backup is kept. Default: 7.',
+        ),
         copy_command: described(
           { type: 'string', minLength: 1 },
           'A line of `sh` that copies each new backup elsewhere. `$1` is the file.',

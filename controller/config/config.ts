@@ -35,20 +35,31 @@ const flags = [
   ['--username <name>', 'user of the store', 'cluster', 'username'],
   ['--password-file <file>', 'file with the password of that user', 'cluster', 'password_file'],
   ['--ca-dir <dir>', 'directory of the CA that signs certificates', 'api', 'ca_dir'],
-  ['--passphrase-file <file>', "file with the passphrase of the CA's keys, if they are encrypted", 'api', 'passphrase_file'],
+  [
+    '--passphrase-file <file>',
+    "file with the passphrase of the CA's keys, if they are encrypted",
+    'api',
+    'passphrase_file',
+  ],
   ['--api-listen <addr>', 'address of the API for machines; default :8443', 'api', 'listen'],
   ['--health-listen <addr>', 'address for /healthz, /readyz and /metrics; default 127.0.0.1:8442', 'health', 'listen'],
   ['--log-format <format>', 'json or pretty', 'log', 'format'],
   ['--log-level <level>', 'debug, info, warn or error', 'log', 'level'],
 ] as const;
 
-/** Reads the settings; undefined if the command line only asks for help or the version. `args`: without the program's name. */
+/**
+ * Reads the settings; undefined if the command line only asks for help or the version. `args`: without the program's
+ * name.
+ */
 export async function readSettings(args: readonly string[]): Promise<ControllerSettings | undefined> {
   const command = new Command('photoncloud-controller')
     .description('place services on nodes, roll out revisions, admit machines and sign their certificates')
     .version(version, '--version')
     .option('--config <file>', 'configuration file in TOML; flags override it')
-    .option('--state-dir <dir>', 'directory of files that must survive restarts, such as the audit key and the identity of the store');
+    .option(
+      '--state-dir <dir>',
+      'directory of files that must survive restarts, such as the audit key and the identity of the store',
+    );
   for (const [flag, description] of flags) command.option(flag, description);
   if (!parseCommandLine(command, args)) return undefined;
   const given = command.opts<Record<string, string | undefined>>();

@@ -1,11 +1,14 @@
-// Builds the files of the dashboard from src/dashboard. build.ts replaces this module with its result, so only a controller that runs
-// from its sources loads esbuild.
+// Builds the files of the dashboard from src/dashboard. build.ts replaces this module with its result, so only a
+// controller that runs from its sources loads esbuild.
 import { basename, extname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import type { Metafile } from 'esbuild';
 
-/** The content of each file, gzipped and in base64, by its name. Only the name `index.html` has no digest of the content. */
+/**
+ * The content of each file, gzipped and in base64, by its name. Only the name `index.html` has no digest of the
+ * content.
+ */
 export type DashboardFiles = Record<string, string>;
 
 export async function dashboardFiles(): Promise<DashboardFiles> {
@@ -34,7 +37,9 @@ export async function bundleDashboard(): Promise<{ files: DashboardFiles; metafi
     ...outputFiles.map(({ contents, path }) => [basename(path), contents] as const),
     ['index.html', pageOf(metafile)] as const,
   ];
-  const packed = contents.map(async ([name, content]) => [name, (await promisify(gzip)(content)).toString('base64')] as const);
+  const packed = contents.map(
+    async ([name, content]) => [name, (await promisify(gzip)(content)).toString('base64')] as const,
+  );
   return { files: Object.fromEntries(await Promise.all(packed)), metafile };
 }
 

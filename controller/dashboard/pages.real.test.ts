@@ -1,5 +1,5 @@
-// Every page and tab of the dashboard in Chromium: empty, with 1,000 services, and while each of its requests is pending or has failed.
-// With SCREENSHOTS=1, it saves each view in .work/pages.
+// Every page and tab of the dashboard in Chromium: empty, with 1,000 services, and while each of its requests is
+// pending or has failed. With SCREENSHOTS=1, it saves each view in .work/pages.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
@@ -22,10 +22,14 @@ const subjects: Record<string, string[]> = {
   '/nodes/:id?': ['/nodes', '/nodes/node-1'],
   '/nodes/:id/logs': ['/nodes/node-1/logs'],
   '/secrets/:first?/:second?': ['/secrets', '/secrets/shop/password'],
-  '/advice': ['cert list', 'stack pull shop', 'edit cluster', 'cluster unseal'].map((words) => `/advice?command=photoncloud-ctl ${words}`),
+  '/advice': ['cert list', 'stack pull shop', 'edit cluster', 'cluster unseal'].map(
+    (words) => `/advice?command=photoncloud-ctl ${words}`,
+  ),
 };
 
-const addresses = [...readFileSync(`${root}/src/dashboard/routes.ts`, 'utf8').matchAll(/path: '(.*?)(?:\/:tab\?)?'/g)].flatMap(
+const addresses = [
+  ...readFileSync(`${root}/src/dashboard/routes.ts`, 'utf8').matchAll(/path: '(.*?)(?:\/:tab\?)?'/g),
+].flatMap(
   ([, path = '']) => subjects[path] ?? (path.includes(':') ? assert.fail(`${path} needs an entry in subjects`) : path),
 );
 
@@ -37,19 +41,29 @@ const open = new Set<Request>();
 /** The requests of operations since the page was loaded, by their name and input. */
 const sent = new Map<string, Request>();
 /** Of each page with 1,000 services: its texts, and the responses to its requests. */
-const loaded = new Map<string, { texts: Set<string>; responses: Map<string, { status: number; contentType: string; body: Buffer }> }>();
+const loaded = new Map<
+  string,
+  { texts: Set<string>; responses: Map<string, { status: number; contentType: string; body: Buffer }> }
+>();
 
 const isOperation = (url: string): boolean => url.includes(operationPath(''));
 /** Two parts of a page share a query, even if they order its fields differently. */
 const idOf = (request: Request): string =>
   `${request.url().split('/').at(-1)} ${request.postData()?.slice(1, -1).split(',').sort().join() ?? null}`;
-const isStream = (request: Request): boolean => request.resourceType() === 'fetch' && /^(read-logs |.* null$)/.test(idOf(request));
+const isStream = (request: Request): boolean =>
+  request.resourceType() === 'fetch' && /^(read-logs |.* null$)/.test(idOf(request));
 
 page.on('request', (request) => isStream(request) || open.add(request));
 page.on('requestfailed', (request) => open.delete(request));
-page.on('requestfinished', (request) => open.delete(request) && isOperation(request.url()) && sent.set(idOf(request), request));
+page.on(
+  'requestfinished',
+  (request) => open.delete(request) && isOperation(request.url()) && sent.set(idOf(request), request),
+);
 
-/** The texts of the page, without those that change by themselves, the notices of failed requests, and the problems shown instead. */
+/**
+ * The texts of the page, without those that change by themselves, the notices of failed requests, and the problems
+ * shown instead.
+ */
 const readTexts = `[...document.querySelectorAll('main *:not(time, time *, [role=log] *, [role=alert] *, .banner *, .problem *, .u-legend *)')]
   .map((one) => [...one.childNodes].map((node) => (node.nodeType === Node.TEXT_NODE ? node.data : '')).join('').trim())
   .filter((text) => /\\w/.test(text))`;
@@ -88,7 +102,8 @@ async function inspect(view: string): Promise<void> {
     await checkAccessible(page).catch(({ message }: Error) => faults.push(`${view}, ${colorScheme}: ${message}`));
     const clipped = new Set(await page.evaluate<string[]>(readClipped));
     if (clipped.size > 0) faults.push(`${view} at ${width} px clips ${[...clipped].join(', ')}`);
-    if ((await page.evaluate<number>('document.documentElement.scrollWidth')) > width) faults.push(`${view} is wider than ${width} px`);
+    if ((await page.evaluate<number>('document.documentElement.scrollWidth')) > width)
+      faults.push(`${view} is wider than ${width} px`);
     await save(`${colorScheme} ${view}`);
   }
 }
@@ -98,7 +113,9 @@ async function* visitAll(state: string): AsyncGenerator<string> {
   const all = new Set(addresses);
   for (const address of all) {
     await load(address);
-    await waitFor('the whole page', async () => quiet().then(async () => (await page.locator('.loading').count()) === 0));
+    await waitFor('the whole page', async () =>
+      quiet().then(async () => (await page.locator('.loading').count()) === 0),
+    );
     yield address;
     await inspect(`${state} ${address}`);
     for (const tab of await page.locator('.tabs a:not([aria-current])').all()) {
@@ -109,7 +126,8 @@ async function* visitAll(state: string): AsyncGenerator<string> {
 }
 
 test('every page of an empty cluster is accessible, fits a phone, and shows no error of the controller', async () => {
-  for await (const address of visitAll('empty')) if ((await page.locator('.banner').count()) > 0) faults.push(`${address} is incomplete`);
+  for await (const address of visitAll('empty'))
+    if ((await page.locator('.banner').count()) > 0) faults.push(`${address} is incomplete`);
 });
 
 test('with 1,000 services every page does so too, stays small, and makes no link of what an app wrote', async () => {
@@ -122,16 +140,25 @@ test('with 1,000 services every page does so too, stays small, and makes no link
       const response = (await request.response()) ?? assert.fail(id);
       return [
         id,
-        { status: response.status(), contentType: response.headers()['content-type'] ?? '', body: await response.body() },
+        {
+          status: response.status(),
+          contentType: response.headers()['content-type'] ?? '',
+          body: await response.body(),
+        },
       ] as const;
     });
-    loaded.set(address, { texts: new Set(await page.evaluate<string[]>(readTexts)), responses: new Map(await Promise.all(responses)) });
+    loaded.set(address, {
+      texts: new Set(await page.evaluate<string[]>(readTexts)),
+      responses: new Map(await Promise.all(responses)),
+    });
     const elements = await page.locator('*').count();
     const requests = [...sent.keys()].filter((id) => !id.startsWith('can-i ')).length;
     if (elements > most.elements) faults.push(`${address} has ${elements} elements`);
-    if (requests > most.requests || sent.size > 5 * most.requests) faults.push(`${address} sends ${sent.size} requests`);
+    if (requests > most.requests || sent.size > 5 * most.requests)
+      faults.push(`${address} sends ${sent.size} requests`);
     if ((await page.locator('.banner').count()) > 0) faults.push(`${address} is incomplete`);
-    if ((await page.locator('a[href*="node+delete"], a[href*=hostile]').count()) > 0) faults.push(`${address} links an app's output`);
+    if ((await page.locator('a[href*="node+delete"], a[href*=hostile]').count()) > 0)
+      faults.push(`${address} links an app's output`);
   }
   assert.match([...(loaded.get('/services/shop-app-7')?.texts ?? [])].join(), /photoncloud-ctl node delete node-1/);
 });

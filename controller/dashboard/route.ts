@@ -1,4 +1,5 @@
-// Serves the dashboard: its files below /assets, and its page at every other path outside of /v1. They are public, and hold no data.
+// Serves the dashboard: its files below /assets, and its page at every other path outside of /v1. They are public, and
+// hold no data.
 // Guarantees: the page runs only these scripts, reaches no other host, and can't be put into a frame.
 import { extname } from 'node:path';
 import { gunzipSync } from 'node:zlib';
@@ -13,7 +14,12 @@ const policy = [
   "require-trusted-types-for 'script'",
 ].join('; ');
 
-const types: Record<string, string> = { '.html': 'text/html', '.js': 'text/javascript', '.css': 'text/css', '.svg': 'image/svg+xml' };
+const types: Record<string, string> = {
+  '.html': 'text/html',
+  '.js': 'text/javascript',
+  '.css': 'text/css',
+  '.svg': 'image/svg+xml',
+};
 
 export function addDashboardRoute(app: FastifyInstance): void {
   let files: Promise<DashboardFiles> | undefined;

@@ -37,11 +37,25 @@ before(async () => {
     { key: 'a', event: { kind: 'stack', id: 'shop', stack: 'shop', ...deployed, ...times, mark: 'deployment' } },
     {
       key: 'b',
-      event: { kind: 'instance', id: 'shop-api-0-1a2b3c', service: 'shop-api', stack: 'shop', ...crash, ...times, mark: 'crash' },
+      event: {
+        kind: 'instance',
+        id: 'shop-api-0-1a2b3c',
+        service: 'shop-api',
+        stack: 'shop',
+        ...crash,
+        ...times,
+        mark: 'crash',
+      },
     },
     {
       key: 'c',
-      event: { kind: 'node', id: 'n1', reason: 'caddy_unreachable_over', message: 'resolved: Caddy does not respond', ...times },
+      event: {
+        kind: 'node',
+        id: 'n1',
+        reason: 'caddy_unreachable_over',
+        message: 'resolved: Caddy does not respond',
+        ...times,
+      },
     },
   ]);
   await api.eventLog.setProblems([
@@ -63,12 +77,21 @@ const region = (name: string) => page.getByRole('region', { name, exact: true })
 test('the overview leads from a crash of last night to its cause and logs, without routine events or internal jobs', async () => {
   await region('Recent changes').getByText('deployment 4 by anna').waitFor();
   await region('Services').getByRole('link', { name: 'shop-api' }).waitFor();
-  assert.doesNotMatch(await page.getByRole('main').innerText(), /Caddy does not respond|caddy_unreachable|shop-create-db/);
+  assert.doesNotMatch(
+    await page.getByRole('main').innerText(),
+    /Caddy does not respond|caddy_unreachable|shop-create-db/,
+  );
   await region('Recent changes').getByRole('link', { name: 'shop-api' }).click();
   await region('Recent crashes').getByRole('link', { name: 'All events' }).click();
   await region('Past problems').getByText('exited with code 139 (SIGSEGV)').waitFor();
-  await page.getByRole('group', { name: 'Last output of shop-api-0-1a2b3c' }).getByText('loading <b>orders</b>').waitFor();
-  const logs = new URL((await page.getByRole('link', { name: 'Logs before this crash' }).getAttribute('href')) ?? '', api.url());
+  await page
+    .getByRole('group', { name: 'Last output of shop-api-0-1a2b3c' })
+    .getByText('loading <b>orders</b>')
+    .waitFor();
+  const logs = new URL(
+    (await page.getByRole('link', { name: 'Logs before this crash' }).getAttribute('href')) ?? '',
+    api.url(),
+  );
   assert.equal(logs.searchParams.get('instance'), 'shop-api-0-1a2b3c');
   await checkAccessible(page);
   await page.getByLabel('Time range').selectOption('1h');
@@ -84,11 +107,26 @@ test('the overview leads from a crash of last night to its cause and logs, witho
 test('recent changes show a whole crash loop, a reboot, and a deployment that did not finish', async () => {
   const crashes = [3, 2].map((hours) => {
     const at = timestamp(Date.now() - hours * 3_600_000);
-    const crash = { ...explain('crashed', { problem: 'the app exited with code 3' }), count: 107, first_at: at, last_at: at };
+    const crash = {
+      ...explain('crashed', { problem: 'the app exited with code 3' }),
+      count: 107,
+      first_at: at,
+      last_at: at,
+    };
     return { kind: 'instance', id: `docs-${hours}`, service: 'docs', ...crash, mark: 'crash' } as const;
   });
-  const reboot = markEvent({ kind: 'node', id: 'n1', ...explain('rebooted', { how: 'unexpected' }), ...times }, 'n1', undefined);
-  const killed = { number: 2, created_at: night, created_by: 'bob', origin: { type: 'edit' }, state: 'writing' } as const;
+  const reboot = markEvent(
+    { kind: 'node', id: 'n1', ...explain('rebooted', { how: 'unexpected' }), ...times },
+    'n1',
+    undefined,
+  );
+  const killed = {
+    number: 2,
+    created_at: night,
+    created_by: 'bob',
+    origin: { type: 'edit' },
+    state: 'writing',
+  } as const;
   const events = [...crashes, reboot, ...deploymentEvents({ stack: 'wiki', deployments: [killed] }, Date.now())];
   await api.eventLog.add(events.map((event) => ({ key: event.id, event })));
   await page.goto(api.url());
@@ -103,7 +141,9 @@ test('recent changes show a whole crash loop, a reboot, and a deployment that di
 test('the API shows a viewer of another stack none of it', async () => {
   for (const [stack, counts] of Object.entries({ shop: [2, 1], blog: [0, 0] })) {
     const headers = await api.token([{ role: 'viewer', stack }]);
-    const answers = await Promise.all(['listEvents', 'listPastProblems'].map((name) => api.call(name, { since: '1d' }, { headers })));
+    const answers = await Promise.all(
+      ['listEvents', 'listPastProblems'].map((name) => api.call(name, { since: '1d' }, { headers })),
+    );
     assert.deepEqual(
       answers.map(({ body }) => (body as unknown[]).length),
       counts,
@@ -139,7 +179,13 @@ test('advice leads to an action or to the editor of a record, and nothing change
 
 test('a command in a message is no link, and one in the advice of a node is no action', async () => {
   const command = 'photoncloud-ctl node delete n1 --force';
-  const conditions = [{ type: 'engine_failed', ...explain('engine_failed', { problem: `see ${command}`, advice: command }), since: night }];
+  const conditions = [
+    {
+      type: 'engine_failed',
+      ...explain('engine_failed', { problem: `see ${command}`, advice: command }),
+      since: night,
+    },
+  ];
   await api.put(keyOf('demo', 'node', 'n2'), { node_id: 'n2', ip: '10.0.0.2', conditions });
   for (const [path, times] of Object.entries({ '/': 2, '/nodes/n2': 1 })) {
     await page.goto(api.url() + path);

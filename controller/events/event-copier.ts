@@ -1,7 +1,8 @@
-// Copies events, deployments and audited changes from the store into the controller's event log, and records problems there.
+// Copies events, deployments and audited changes from the store into the controller's event log, and records problems
+// there.
 // Every controller does so, leader or not.
-// Guarantees: what the store still has is copied after a restart or a failed write. More than 10 minutes without a complete round are
-// recorded as a gap. While the store is unreachable, that is a problem, and no other one ends.
+// Guarantees: what the store still has is copied after a restart or a failed write. More than 10 minutes without a
+// complete round are recorded as a gap. While the store is unreachable, that is a problem, and no other one ends.
 // Callers must: call `close`.
 import { clusterPrefix, keyOf, leaderKey, parseKey, prefixOf } from '#model/core/keys.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
@@ -67,7 +68,12 @@ export class EventCopier {
     for (const kv of mirror.entries(clusterPrefix(clusterId))) this.#note(kv.key, kv);
     this.#timers = [
       mirror.onChange(({ changes }) => changes.forEach(({ after, key }) => this.#note(key, after))),
-      repeat(clock, roundMs, 'event_log', () => (this.#round ??= this.#runRound().finally(() => (this.#round = undefined)))),
+      repeat(
+        clock,
+        roundMs,
+        'event_log',
+        () => (this.#round ??= this.#runRound().finally(() => (this.#round = undefined))),
+      ),
     ];
   }
 
@@ -108,9 +114,12 @@ export class EventCopier {
     const { clock, clusterId, eventLog, inspect, log, mirror } = this.#options;
     const wasLive = this.#wasLive;
     this.#wasLive = mirror.state() === 'live';
-    if (!this.#wasLive) return wasLive ? undefined : this.#attempt(() => eventLog.setProblems([storeOutage], { isPartial: true }));
+    if (!this.#wasLive)
+      return wasLive ? undefined : this.#attempt(() => eventLog.setProblems([storeOutage], { isPartial: true }));
     if (this.#rounds++ % roundsPerInspection === 0) this.#access = await inspect().catch(() => this.#access);
-    const acts = await this.#readActs().catch((err: unknown) => log.debug({ err }, 'could not read the audit log; retrying'));
+    const acts = await this.#readActs().catch((err: unknown) =>
+      log.debug({ err }, 'could not read the audit log; retrying'),
+    );
     if (this.#timers.length === 0) return;
     await this.#attempt(async () => {
       await this.#copyEvents();
@@ -128,7 +137,9 @@ export class EventCopier {
     return parsed && validRecordsOf([parsed], kind)[0];
   }
 
-  /** Returns the service that had a name when `source` was written, and its stack. A deleted one stays with its stack. */
+  /**
+   * Returns the service that had a name when `source` was written, and its stack. A deleted one stays with its stack.
+   */
   #find(name: string, source: KeyValue) {
     const { clusterId, eventLog, mirror } = this.#options;
     const kv = mirror.get(keyOf(clusterId, 'service', name));
@@ -155,7 +166,10 @@ export class EventCopier {
     const [status, stored] = [this.#record('service-status', kv), mirror.get(prefixOf(clusterId, 'service') + name)];
     // An older status says nothing of the deployment that has just changed the service.
     if (!status || !stored || status.observed_mod_revision < stored.modRevision) return undefined;
-    const stack = this.#record('stack', mirror.get(prefixOf(clusterId, 'stack') + (this.#record('service', stored)?.stack ?? '')));
+    const stack = this.#record(
+      'stack',
+      mirror.get(prefixOf(clusterId, 'stack') + (this.#record('service', stored)?.stack ?? '')),
+    );
     const event = stack && failedDeploymentEvent(stack, name, status);
     return event && this.#ofDeployment(event);
   }
@@ -185,7 +199,9 @@ export class EventCopier {
   async #readActs(): Promise<{ events: SourcedEvent[]; positions: Record<string, number> }> {
     const { clusterId, eventLog, mirror, store } = this.#options;
     const [events, positions]: [SourcedEvent[], Record<string, number>] = [[], {}];
-    const heads = [...this.#heads.entries(prefixOf(clusterId, 'audit-head'))].flatMap((kv) => this.#record('audit-head', kv) ?? []);
+    const heads = [...this.#heads.entries(prefixOf(clusterId, 'audit-head'))].flatMap(
+      (kv) => this.#record('audit-head', kv) ?? [],
+    );
     for (const { seq: newest, writer } of heads) {
       const read = eventLog.position(writer) ?? 0;
       // A restored store has an earlier end.
@@ -194,7 +210,9 @@ export class EventCopier {
         const { kv } = await store.get(keyOf(clusterId, 'audit-record', writer, String(seq).padStart(10, '0')));
         const act = this.#record('audit-record', kv);
         if (!kv || !act) continue;
-        const { service, stack = '' } = act.subject.startsWith('service/') ? this.#find(act.subject.slice('service/'.length), kv) : {};
+        const { service, stack = '' } = act.subject.startsWith('service/')
+          ? this.#find(act.subject.slice('service/'.length), kv)
+          : {};
         const event = eventOfAct(act, service, this.#record('stack', mirror.get(prefixOf(clusterId, 'stack') + stack)));
         if (event) events.push({ key: `audit/${writer}/${seq}`, event: this.#withStack(event, kv) });
       }
@@ -210,7 +228,9 @@ export class EventCopier {
     const meta = this.#record('cluster', mirror.get(keyOf(clusterId, 'cluster')));
     const fromMs = aliveMs ?? parseTimestamp(meta?.created_at ?? '') ?? nowMs;
     const isGap = nowMs - fromMs > 2 * aliveEveryMs;
-    await eventLog.add(isGap ? [{ key: `gap/${fromMs}`, event: gapEvent(clusterId, fromMs, nowMs) }] : [], { alive: nowMs });
+    await eventLog.add(isGap ? [{ key: `gap/${fromMs}`, event: gapEvent(clusterId, fromMs, nowMs) }] : [], {
+      alive: nowMs,
+    });
     // A gap may be a wrong clock, which has an hour to be corrected before entries expire.
     if (isGap) this.#rounds = 0;
   }

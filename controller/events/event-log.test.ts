@@ -80,7 +80,8 @@ async function bed(t: TestContext, mostBytes = 2 ** 24) {
   return { clock, context, eventLog, link, list, now, path, report, run, until };
 }
 
-const brief = (events: readonly ListedEvent[]): string[] => events.map(({ id, mark = '-', reason }) => `${id} ${reason} ${mark}`);
+const brief = (events: readonly ListedEvent[]): string[] =>
+  events.map(({ id, mark = '-', reason }) => `${id} ${reason} ${mark}`);
 
 test('a crash outlasts its event in the store and restarts of the controller, and each repetition counts once', async (t) => {
   const { clock, context, list, now, report, run } = await bed(t);
@@ -101,7 +102,10 @@ test('a crash outlasts its event in the store and restarts of the controller, an
   const times = async (selection?: EventSelection) =>
     (await list(selection)).map((one) => `${one.first_at.slice(11, 16)}-${one.last_at.slice(11, 16)} ${one.count}`);
   assert.deepEqual(await times(), ['00:00-00:01 3', '01:01-01:01 4']);
-  assert.deepEqual([await times({ since: '30m' }), await times({ until: '30m' })], [['01:01-01:01 4'], ['00:00-00:01 3']]);
+  assert.deepEqual(
+    [await times({ since: '30m' }), await times({ until: '30m' })],
+    [['01:01-01:01 4'], ['00:00-00:01 3']],
+  );
   for (const bad of [{ since: 'yesterday' }, { since: '1h', until: '2h' }, { limit: 5001 }])
     await assert.rejects(list(bad), { code: 'invalid_argument' });
 });
@@ -120,7 +124,8 @@ test('a viewer of a stack reads only its events, even of a deleted service, and 
   assert.deepEqual(brief(await list({}, ['shop'])), own);
   for (const subject of ['stack/shop', 'service/shop-web', 'shop-web', 'instance/shop-web-0-aaaaaa'])
     assert.deepEqual(brief(await list({ subject })), own);
-  for (const subject of ['stack/blog', 'blog-web', 'node/node-2']) assert.deepEqual(await list({ subject }, ['shop']), []);
+  for (const subject of ['stack/blog', 'blog-web', 'node/node-2'])
+    assert.deepEqual(await list({ subject }, ['shop']), []);
   assert.deepEqual(await list({}, []), []);
   const [forged] = await list({ subject: 'node/node-2' });
   assert.deepEqual([forged?.mark, forged?.by, forged?.last_at.slice(0, 4)], [undefined, 'agent/node-1', '2026']);
@@ -129,17 +134,30 @@ test('a viewer of a stack reads only its events, even of a deleted service, and 
 test('notable events name the authors of deployments and of changes, and show a deployment once', async (t) => {
   const { context, list, now, report, run, until } = await bed(t);
   const origin = { type: 'commit', commit: 'a'.repeat(40) };
-  const deployments = [{ number: 4, created_at: now(), created_by: context.operator, origin, state: 'written', services: ['shop-web'] }];
+  const deployments = [
+    { number: 4, created_at: now(), created_by: context.operator, origin, state: 'written', services: ['shop-web'] },
+  ];
   await putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments });
   await report('shop-web', 'caddy_unreachable_over');
   await report('', 'agent_started', { kind: 'node', id: 'node-1', service: undefined });
   const times = { count: 1, first_at: now(), last_at: now() };
-  const oneOff = { kind: 'job-run', id: 'web-run-1.a', service: 'web-run-1', reason: 'run_failed', message: 'exit code 1', ...times };
+  const oneOff = {
+    kind: 'job-run',
+    id: 'web-run-1.a',
+    service: 'web-run-1',
+    reason: 'run_failed',
+    message: 'exit code 1',
+    ...times,
+  };
   await putAs(context, keyOf('demo', 'event', oneOff.kind, oneOff.id, oneOff.reason), oneOff);
   await commitAudited(context, { writes: [{ key: 'other', value: '1', expect: 0 }] }, [
     { action: 'record_updated', subject: 'service/shop-web', changed: { changes: [{ path: '$.run.image' }] } },
     { action: 'record_updated', subject: 'service/blog-web', changed: { changes: [{ path: '$.replicas' }] } },
-    { action: 'record_created', subject: 'service/db-create', changed: { changes: [{ path: '$.kind', after: '"job"' }] } },
+    {
+      action: 'record_created',
+      subject: 'service/db-create',
+      changed: { changes: [{ path: '$.kind', after: '"job"' }] },
+    },
     { action: 'secret_read', subject: 'secret/shop/key' },
     { action: 'user_invited', subject: 'user/bob' },
   ]);
@@ -157,21 +175,31 @@ test('notable events name the authors of deployments and of changes, and show a 
 test('the secret with the environment variables of a stack is not called a secret, and a rollback is called a rollback', async (t) => {
   const { context, list, now, run, until } = await bed(t);
   const origin = { type: 'variables', rolled_back: 'shop-web' };
-  const deployments = [{ number: 4, created_at: now(), created_by: context.operator, origin, state: 'written', services: ['shop-web'] }];
+  const deployments = [
+    { number: 4, created_at: now(), created_by: context.operator, origin, state: 'written', services: ['shop-web'] },
+  ];
   await putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments });
   const variable = [{ path: '$.run.secrets[0].version' }, { path: '$.run.secrets[0].variables.THEME' }];
   const acts = [
     ['shop-web', variable],
     ['shop-web', [{ path: '$.run.secrets[1].version' }]],
     ['blog-web', variable],
-    ['blog-web', [{ path: '$.run.secrets', after: '[{"name":"web","variables":{"THEME":"1a"}}]' }, { path: '$.replicas' }]],
+    [
+      'blog-web',
+      [{ path: '$.run.secrets', after: '[{"name":"web","variables":{"THEME":"1a"}}]' }, { path: '$.replicas' }],
+    ],
   ] as const;
   await commitAudited(
     context,
     { writes: [{ key: 'other', value: '1', expect: 0 }] },
-    acts.map(([name, changes]) => ({ action: 'record_updated', subject: `service/${name}`, changed: { changes: [...changes] } })),
+    acts.map(([name, changes]) => ({
+      action: 'record_updated',
+      subject: `service/${name}`,
+      changed: { changes: [...changes] },
+    })),
   );
-  const changes = async () => (await list()).flatMap(({ id, message, reason }) => (reason === 'changed_by' ? `${id}: ${message}` : []));
+  const changes = async () =>
+    (await list()).flatMap(({ id, message, reason }) => (reason === 'changed_by' ? `${id}: ${message}` : []));
   await run(() => until('the audit log to be copied', async () => (await changes()).length === acts.length));
   assert.deepEqual((await changes()).sort(), [
     'blog-web: updated by anna@ops-1: environment variables',
@@ -197,7 +225,11 @@ test('a deployment is listed once, with its latest outcome, even if its command 
   await run(() => write('written'));
   assert.deepEqual(await listed(), ['deployed deployment 1']);
   await run(() => write('failed'));
-  assert.deepEqual(await listed(), ['deployed deployment 1'], 'the next deployment sets this state, for a failure at any time');
+  assert.deepEqual(
+    await listed(),
+    ['deployed deployment 1'],
+    'the next deployment sets this state, for a failure at any time',
+  );
 });
 
 test('a deployment fails with its own rollout and stays so, but not with an earlier or a later one', async (t) => {
@@ -244,7 +276,9 @@ test('a reboot is notable once for the cluster, and for each stack on the machin
   await report('shop-web', 'node_rebooted', { id: 'shop-web-1-aaaaaa', details: { node: 'node-2' } });
   await run(() => report('shop-web', 'node_rebooted', { details: { node: 'node-1' } }));
   assert.deepEqual(brief(await list({ notable: true })), ['node-1 rebooted reboot']);
-  assert.deepEqual(brief(await list({ notable: true, subject: 'stack/shop' }, ['shop'])), ['shop-web-0-aaaaaa node_rebooted reboot']);
+  assert.deepEqual(brief(await list({ notable: true, subject: 'stack/shop' }, ['shop'])), [
+    'shop-web-0-aaaaaa node_rebooted reboot',
+  ]);
 });
 
 test('a problem has a beginning and an end, also across a restart', async (t) => {
@@ -261,7 +295,10 @@ test('a problem has a beginning and an end, also across a restart', async (t) =>
   await putAs(context, key, { ...status, ready: 1, blocked: [] });
   await run(() => until('its end', async () => (await problems())[0]?.ended_at));
   const [found, ...others] = await problems();
-  assert.deepEqual([found?.severity, found?.reason, found?.since.slice(0, 19), others], ['critical', 'no_node', '2026-11-30T23:00:00', []]);
+  assert.deepEqual(
+    [found?.severity, found?.reason, found?.since.slice(0, 19), others],
+    ['critical', 'no_node', '2026-11-30T23:00:00', []],
+  );
   assert.deepEqual(await problems(['blog']), []);
 });
 
@@ -273,7 +310,14 @@ test('each cause of a problem is an entry with its own times and its worst state
   ];
   const pull = (text: string) => problem('warning', 'image_missing', { problem: text });
   const exit = (severity: ClusterProblem['severity'], code: number) => problem(severity, 'exited', { exit_code: code });
-  const night = [pull('no tag at 00:00'), pull('no tag at 00:01'), pull('no login'), exit('warning', 1), exit('critical', 1), []];
+  const night = [
+    pull('no tag at 00:00'),
+    pull('no tag at 00:01'),
+    pull('no login'),
+    exit('warning', 1),
+    exit('critical', 1),
+    [],
+  ];
   for (const found of [...night, exit('warning', 1), exit('critical', 139), []]) {
     await eventLog.setProblems(found);
     await clock.advance(minuteMs);
@@ -282,7 +326,10 @@ test('each cause of a problem is an entry with its own times and its worst state
   await eventLog.setProblems(exit('warning', 1).map(({ since: _since, ...one }) => one));
   const found = await ops.listPastProblems(context, { subject: 'web' });
   assert.deepEqual(
-    found.map((one) => `${one.since.slice(11, 16)}-${one.ended_at?.slice(11, 16)} ${one.severity} ${one.reason}: ${one.message}`),
+    found.map(
+      (one) =>
+        `${one.since.slice(11, 16)}-${one.ended_at?.slice(11, 16)} ${one.severity} ${one.reason}: ${one.message}`,
+    ),
     [
       '00:00-00:02 warning image_missing: no tag at 00:00',
       '00:02-00:03 warning image_missing: no login',
@@ -296,7 +343,8 @@ test('each cause of a problem is an entry with its own times and its worst state
 test('an hour without the store is a problem and a gap, and ends no other problem', async (t) => {
   const { clock, context, eventLog, link, list, now, run, until } = await bed(t);
   await context.store.transact([], [{ type: 'delete', key: leaderKey('demo') }]);
-  const open = async () => (await ops.listPastProblems(context, {})).flatMap(({ ended_at: end, reason }) => (end ? [] : reason));
+  const open = async () =>
+    (await ops.listPastProblems(context, {})).flatMap(({ ended_at: end, reason }) => (end ? [] : reason));
   await run(async () => {
     await until('the first round', () => Promise.resolve(eventLog.position('alive')));
     link.setPartition('refused');
@@ -314,7 +362,9 @@ test('an hour without the store is a problem and a gap, and ends no other proble
 test('while writes fail, every reader gets a gap, and the events are copied afterwards', async (t) => {
   const { list, report, run, until } = await bed(t);
   await run(async () => {
-    const full = t.mock.method(SqliteFile.prototype, 'write', () => Promise.reject(new Error('database or disk is full')));
+    const full = t.mock.method(SqliteFile.prototype, 'write', () =>
+      Promise.reject(new Error('database or disk is full')),
+    );
     await report('shop-web', 'crashed');
     await until('the gap', async () => (await list({}, ['shop'])).some(({ mark }) => mark === 'gap'));
     full.mock.restore();
@@ -327,7 +377,11 @@ test('a node with a wrong clock loses no crash, and each counts once', async (t)
   const { clock, list, report, run } = await bed(t);
   for (const count of [1, 5]) {
     for (const [service, year] of Object.entries({ 'blog-web': 1970, 'shop-web': 2099 }))
-      await report(service, 'crashed', { count, first_at: `${year}-01-01T00:00:00Z`, last_at: `${year}-01-01T00:00:0${count}Z` });
+      await report(service, 'crashed', {
+        count,
+        first_at: `${year}-01-01T00:00:00Z`,
+        last_at: `${year}-01-01T00:00:0${count}Z`,
+      });
     await run();
     await clock.advance(minuteMs);
   }
@@ -388,8 +442,19 @@ test('a noisy stack and a node that names many stacks fill only their own shares
   let made = 0;
   const add = async (count: number, node: string, fields: (at: number) => Partial<ListedEvent>): Promise<void> => {
     for (let left = count; left > 0; left -= eventsPerWrite) {
-      const base = { kind: 'instance', reason: 'ready', message: 'x'.repeat(200), count: 1, first_at: now(), last_at: now() } as const;
-      const batch = Array.from({ length: Math.min(left, eventsPerWrite) }, () => ({ ...base, id: `i${made}`, ...fields(made++) }));
+      const base = {
+        kind: 'instance',
+        reason: 'ready',
+        message: 'x'.repeat(200),
+        count: 1,
+        first_at: now(),
+        last_at: now(),
+      } as const;
+      const batch = Array.from({ length: Math.min(left, eventsPerWrite) }, () => ({
+        ...base,
+        id: `i${made}`,
+        ...fields(made++),
+      }));
       await eventLog.add(batch.map((event) => ({ key: event.id, node, event })));
       await clock.advance(1000);
     }
@@ -400,7 +465,10 @@ test('a noisy stack and a node that names many stacks fill only their own shares
   await add(4000, 'node-2', (at) => ({ stack: `s${at % 100}` }));
   const kept = await list({ limit: 5000 });
   assert.ok(kept.length < 5000);
-  assert.deepEqual([kept.filter(({ stack }) => stack === 'blog').length, kept.filter(({ mark }) => mark).length], [100, 1]);
+  assert.deepEqual(
+    [kept.filter(({ stack }) => stack === 'blog').length, kept.filter(({ mark }) => mark).length],
+    [100, 1],
+  );
   assert.ok(kept.some(({ id }) => id === `i${made - 1}`));
   await eventLog.close();
   assert.ok(statSync(path).size <= mostBytes);
@@ -448,7 +516,15 @@ test('a subject whose cause changes all the time keeps ten in an hour: the longe
 
 test("problems that fill the file delete none of their stack's deployments", async (t) => {
   const { clock, eventLog, list, now } = await bed(t, 2 ** 21);
-  const deployed = { kind: 'stack', id: 'shop', stack: 'shop', reason: 'deployed', message: '', mark: 'deployment', count: 1 } as const;
+  const deployed = {
+    kind: 'stack',
+    id: 'shop',
+    stack: 'shop',
+    reason: 'deployed',
+    message: '',
+    mark: 'deployment',
+    count: 1,
+  } as const;
   await eventLog.add([{ key: 'deployment', event: { ...deployed, first_at: now(), last_at: now() } }]);
   for (let round = 1; round <= 20; round++) {
     await clock.advance(hourMs);

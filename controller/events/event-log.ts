@@ -1,6 +1,7 @@
 // The events and problems of the last 30 days, in a file of this controller.
-// Guarantees: the file has a fixed size, and a stack or node that fills it loses only its own entries, routine ones first. Adding an event
-// again changes nothing. No entry is in the future. Writes block the event loop only in small steps. While they fail, readers get a gap.
+// Guarantees: the file has a fixed size, and a stack or node that fills it loses only its own entries, routine ones
+// first. Adding an event again changes nothing. No entry is in the future. Writes block the event loop only in small
+// steps. While they fail, readers get a gap.
 // Callers must: call `close`.
 import type { DatabaseSync } from 'node:sqlite';
 import { timestamp } from '#model/core/time.ts';
@@ -18,7 +19,15 @@ import {
   type SourcedEvent,
   subjectKeyOf,
 } from '#plan/explain/past-entries.ts';
-import { gapEvent, keptMs, type ListedEvent, type PastProblem, type PastQuery, planTrim, type Share } from '#plan/explain/past-events.ts';
+import {
+  gapEvent,
+  keptMs,
+  type ListedEvent,
+  type PastProblem,
+  type PastQuery,
+  planTrim,
+  type Share,
+} from '#plan/explain/past-events.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
 import { SqliteFile } from '#platform/system/sqlite.ts';
@@ -28,7 +37,10 @@ interface EventLogOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' | 'lo
   mostBytes?: number;
 }
 
-/** The columns are the fields of `EventEntry`, with its `value` as `json`. `by_time` has all that a grouped list adds up. */
+/**
+ * The columns are the fields of `EventEntry`, with its `value` as `json`. `by_time` has all that a grouped list adds
+ * up.
+ */
 const schema = `
   CREATE TABLE IF NOT EXISTS entries (
     is_problem, key, writer, owner, stack, service, kind, id, rank, topic, first_ms, last_ms, total, began, stamp, bytes, json);
@@ -67,7 +79,8 @@ export class EventLog {
       first_at: timestamp(firstMs),
       count: Math.min(count, Number.MAX_SAFE_INTEGER),
     }));
-    if (this.#failedMs !== undefined && this.#failedMs <= query.untilMs) events.push(gapEvent(clusterId, this.#failedMs, clock.now()));
+    if (this.#failedMs !== undefined && this.#failedMs <= query.untilMs)
+      events.push(gapEvent(clusterId, this.#failedMs, clock.now()));
     return events.slice(-query.limit);
   }
 
@@ -96,8 +109,14 @@ export class EventLog {
     const sql = `SELECT start AS first_ms, last_ms, coalesce(repeats, json ->> 'count') AS count, json
       FROM (${grouped ? groups : each}) JOIN entries ON entries.rowid = found ORDER BY ended, start, found`;
     const rank = notable ? (subject ? 1 : 2) : 0;
-    const about = { kind: subject?.kind ?? null, id: subject?.id ?? null, stacks: stacks ? JSON.stringify(stacks) : null };
-    return this.#file.read((db) => db.prepare(sql).all({ isProblem, sinceMs, untilMs, rank, limit, ...about }) as Found[]);
+    const about = {
+      kind: subject?.kind ?? null,
+      id: subject?.id ?? null,
+      stacks: stacks ? JSON.stringify(stacks) : null,
+    };
+    return this.#file.read(
+      (db) => db.prepare(sql).all({ isProblem, sinceMs, untilMs, rank, limit, ...about }) as Found[],
+    );
   }
 
   #all<T>(sql: string, ...values: (string | number)[]): T[] {
@@ -122,14 +141,22 @@ export class EventLog {
       const write = planEvent(one, last, this.#options.clock.now());
       if (write) save(db, 0, write, last);
     });
-    await this.#write(Object.entries(positions), (db, saved) => db.prepare('REPLACE INTO positions VALUES (?, ?)').run(...saved));
+    await this.#write(Object.entries(positions), (db, saved) =>
+      db.prepare('REPLACE INTO positions VALUES (?, ?)').run(...saved),
+    );
   }
 
-  /** Begins the problems that are new, and ends the absent ones unless the list is partial. `problems`: the most severe first. */
+  /**
+   * Begins the problems that are new, and ends the absent ones unless the list is partial. `problems`: the most severe
+   * first.
+   */
   async setProblems(problems: readonly ClusterProblem[], { isPartial = false } = {}): Promise<void> {
     const nowMs = this.#options.clock.now();
     const sql = "SELECT key, rowid, json ->> 'severity' AS severity FROM entries WHERE is_problem = 1 AND last_ms = ?";
-    const { changed, ended } = diffProblems(problems, this.#all<Row & { key: string; severity: ClusterProblem['severity'] }>(sql, openMs));
+    const { changed, ended } = diffProblems(
+      problems,
+      this.#all<Row & { key: string; severity: ClusterProblem['severity'] }>(sql, openMs),
+    );
     await this.#write(isPartial ? [] : ended, (db, { rowid }) =>
       db.prepare('UPDATE entries SET last_ms = max(first_ms, ?) WHERE rowid = ?').run(nowMs, rowid),
     );
@@ -166,14 +193,21 @@ export class EventLog {
     }
   }
 
-  /** Deletes a tenth of the entries that have ended, and returns whether there were any. Only indexes are read to choose them. */
+  /**
+   * Deletes a tenth of the entries that have ended, and returns whether there were any. Only indexes are read to choose
+   * them.
+   */
   async #trim(): Promise<boolean> {
-    const sizes = 'SELECT writer, owner, sum(bytes) AS bytes, count(*) AS entries FROM entries WHERE last_ms < ? GROUP BY 1, 2';
+    const sizes =
+      'SELECT writer, owner, sum(bytes) AS bytes, count(*) AS entries FROM entries WHERE last_ms < ? GROUP BY 1, 2';
     const cuts = planTrim(this.#all<Share & { entries: number }>(sizes, openMs));
-    const oldest = 'SELECT rowid FROM entries WHERE writer = ? AND owner = ? AND last_ms < ? ORDER BY rank, last_ms LIMIT ?';
+    const oldest =
+      'SELECT rowid FROM entries WHERE writer = ? AND owner = ? AND last_ms < ? ORDER BY rank, last_ms LIMIT ?';
     for (const step of stepsOf(cuts))
       await this.#remove(
-        step.flatMap(({ part, share }) => this.#all<Row>(oldest, share.writer, share.owner, openMs, Math.ceil(part * share.entries))),
+        step.flatMap(({ part, share }) =>
+          this.#all<Row>(oldest, share.writer, share.owner, openMs, Math.ceil(part * share.entries)),
+        ),
       );
     return cuts.length > 0;
   }

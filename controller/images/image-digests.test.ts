@@ -55,7 +55,10 @@ test('a silent registry is asked again after a minute; until then, others and ne
 
 test('a refusal is asked again after a minute, and stays while the registry is down or the login is unreadable', async () => {
   const clock = new SimulatedClock();
-  const refusal = new PhotonError('image_missing', 'it requires a login', { facts: { registry: 'docker.io' }, next: 'Log in' });
+  const refusal = new PhotonError('image_missing', 'it requires a login', {
+    facts: { registry: 'docker.io' },
+    next: 'Log in',
+  });
   const results = [refusal, new PhotonError('image_missing', 'it is down'), 'app@d'];
   const digestOf = (): Promise<string> => {
     const next = results.shift();
@@ -68,15 +71,23 @@ test('a refusal is asked again after a minute, and stays while the registry is d
     await turn();
     return digests.answers.get(question.image);
   };
-  for (const ms of [0, 59_000, 1000]) assert.deepEqual(await answerAfter(ms), { refusal: refusal.message, advice: 'Log in' });
+  for (const ms of [0, 59_000, 1000])
+    assert.deepEqual(await answerAfter(ms), { refusal: refusal.message, advice: 'Log in' });
   assert.deepEqual(await answerAfter(60_000), { digest: 'app@d' });
   const secret = { scope: '_', name: 'registry:docker.io', version: '0'.repeat(16) };
-  assert.match(JSON.stringify(await answerAfter(0, { image: 'app:2', secret })), /"refusal":"could not read the login for docker.io/);
+  assert.match(
+    JSON.stringify(await answerAfter(0, { image: 'app:2', secret })),
+    /"refusal":"could not read the login for docker.io/,
+  );
 });
 
 test('an image that its registry lacks is asked for again after a minute, and stays absent while the registry is down', async () => {
   const clock = new SimulatedClock();
-  const results = [new PhotonError('not_found', 'no such image'), new PhotonError('image_missing', 'it is down'), 'app@d'];
+  const results = [
+    new PhotonError('not_found', 'no such image'),
+    new PhotonError('image_missing', 'it is down'),
+    'app@d',
+  ];
   const digestOf = (): Promise<string> => {
     const next = results.shift();
     return typeof next === 'string' ? Promise.resolve(next) : Promise.reject(next);
@@ -103,7 +114,13 @@ test('a service starts with the digest of its tag within a second; if the regist
     uid: 'aaaaaaaa',
   });
   await put(keyOf(clusterId, 'node', 'n'), { node_id: 'n', ip: '10.0.0.1', machine_id: 'm' });
-  const session = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'm', boot_id: 'b', version: '1' };
+  const session = {
+    session: '0123456789abcdef',
+    agent_uid: '0123456789abcdef',
+    machine_id: 'm',
+    boot_id: 'b',
+    version: '1',
+  };
   await putWithLease(hand, keyOf(clusterId, 'liveness', 'n'), session);
   const files: Files = {
     read: () => Promise.resolve(undefined),
@@ -113,9 +130,18 @@ test('a service starts with the digest of its tag within a second; if the regist
     list: () => Promise.resolve([]),
   };
   const digestOf = (image: string): Promise<string> =>
-    image.startsWith('slow') ? clock.sleep(5000).then(() => Promise.reject(silence)) : clock.sleep(100).then(() => 'app@digest');
+    image.startsWith('slow')
+      ? clock.sleep(5000).then(() => Promise.reject(silence))
+      : clock.sleep(100).then(() => 'app@digest');
   const controller = await createController(
-    { store: server.client('one'), clock, random: seededRandom(1), log: silentLog, files, registries: { digestOf, architecturesOf } },
+    {
+      store: server.client('one'),
+      clock,
+      random: seededRandom(1),
+      log: silentLog,
+      files,
+      registries: { digestOf, architecturesOf },
+    },
     { clusterId, name: 'one' },
   );
   await clock.until(() => Promise.resolve(controller.leads()), 60_000, 'the lead');
@@ -128,7 +154,11 @@ test('a service starts with the digest of its tag within a second; if the regist
     ['slow', 'slow.example/app:1', 6000, undefined, silence.message],
   ] as const) {
     await put(keyOf(clusterId, 'service', name), { name, ports: { http: 80 }, protocol: 'http', run: { image } });
-    await clock.until(async () => (await first('assignment', 'n', name)) !== undefined, limitMs, `the start of ${name}`);
+    await clock.until(
+      async () => (await first('assignment', 'n', name)) !== undefined,
+      limitMs,
+      `the start of ${name}`,
+    );
     assert.equal((await first<Assignment>('assignment', 'n', name))?.image_digest, digest);
     const revision = await first<ServiceRevision>('revision', name);
     assert.deepEqual([revision?.image_digest, revision?.image_problem], [digest, problem]);

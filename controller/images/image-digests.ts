@@ -1,7 +1,7 @@
 // Asks registries for the digests and architectures of new revisions' images, while the controller plans.
-// Guarantees: each question is answered, even if its registry is not; a silent registry delays others by a few seconds, and only once a
-// minute. An answer belongs to one revision: another one asks again, because the tag may have moved. Without a digest, it asks
-// again after a minute. A refusal stays until the registry accepts the login.
+// Guarantees: each question is answered, even if its registry is not; a silent registry delays others by a few seconds,
+// and only once a minute. An answer belongs to one revision: another one asks again, because the tag may have moved.
+// Without a digest, it asks again after a minute. A refusal stays until the registry accepts the login.
 import PQueue from 'p-queue';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { ImageAnswer, ImageQuestion } from '#plan/core/cluster/snapshot.ts';
@@ -65,7 +65,8 @@ export class ImageDigests {
   /** Returns the architectures of an image; undefined if the registry fails, as the digest is still of use. */
   async #architecturesOf(digest: string, login: ClusterLogin): Promise<string[] | undefined> {
     const known = this.#architectures;
-    const found = known.get(digest) ?? (await this.#options.registries.architecturesOf(digest, login).catch(() => undefined));
+    const found =
+      known.get(digest) ?? (await this.#options.registries.architecturesOf(digest, login).catch(() => undefined));
     if (known.size >= mostKept) known.clear();
     if (found) known.set(digest, found);
     return found;

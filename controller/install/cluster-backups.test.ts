@@ -56,7 +56,9 @@ function createBed(t: TestContext, hasCommand = true) {
       keep: 3,
       recipient: () => Promise.resolve(world.recipient),
       basis: () =>
-        world.isTrusted ? { caIds: ['ca'], keyIds: ['key'], certificates: [], nodeIds: world.nodeIds, content: world.content } : undefined,
+        world.isTrusted
+          ? { caIds: ['ca'], keyIds: ['key'], certificates: [], nodeIds: world.nodeIds, content: world.content }
+          : undefined,
       write: step('write', written),
       ...(hasCommand && { copy: step('copy', copied) }),
       send: step('send', sent),

@@ -1,5 +1,7 @@
-// Writes a backup of the cluster each day and after changes, keeps the last ones, and copies the newest one to a target and by a command.
-// Guarantees: a store that this controller does not trust replaces no backup. A failed step is repeated with the next check.
+// Writes a backup of the cluster each day and after changes, keeps the last ones, and copies the newest one to a target
+// and by a command.
+// Guarantees: a store that this controller does not trust replaces no backup. A failed step is repeated with the next
+// check.
 import { join } from 'node:path';
 import type { Controller } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -45,7 +47,9 @@ export interface BackupOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' 
   files: Pick<Files, 'list' | 'read' | 'write' | 'remove'>;
   /** Returns the basis of a backup; undefined while the store is unreachable or not trusted. */
   basis(): Omit<BackupBasis, 'recipient'> | undefined;
-  /** Returns the target; undefined unless this controller leads: several would lock each other out of the repository. */
+  /**
+   * Returns the target; undefined unless this controller leads: several would lock each other out of the repository.
+   */
   target(): ClusterTarget | undefined;
   /** From `dataPlaces`. */
   places(): ReadonlySet<string>;
@@ -66,7 +70,8 @@ export function startBackups(options: BackupOptions): { close(): void } {
       const status = await check(options, facts, target, closed.signal);
       options.onStatus(status);
       const pauseMs = target && !status?.failed ? withTargetMs : everyMs;
-      // A new target, new keys for one, or a new recovery key get a backup at once. So does the store, once it can be read.
+      // A new target, new keys for one, or a new recovery key get a backup at once. So does the store, once it can be
+      // read.
       for (let leftMs = facts ? pauseMs : tickMs; leftMs > 0 && sameJson(target, options.target()); leftMs -= tickMs) {
         await options.clock.sleep(tickMs, closed.signal);
         if (status?.recipient !== (await options.recipient().catch(() => status?.recipient))) break;
@@ -122,7 +127,9 @@ async function check(
       await files.write(join(dir, note), text, 0o600);
     };
     const copies = [
-      ...(target ? [copyOnce('.sent', JSON.stringify([newest.name, target]), (...args) => options.send(...args, target.name))] : []),
+      ...(target
+        ? [copyOnce('.sent', JSON.stringify([newest.name, target]), (...args) => options.send(...args, target.name))]
+        : []),
       ...(copy ? [copyOnce('.copied', newest.name, copy)] : []),
     ];
     // A failure of one must not prevent the other.
@@ -136,7 +143,10 @@ async function check(
   }
 }
 
-/** Returns the basis of a backup: these records, and `[backup]`, which a restore keeps. A drill has none, so it writes and copies no backup. */
+/**
+ * Returns the basis of a backup: these records, and `[backup]`, which a restore keeps. A drill has none, so it writes
+ * and copies no backup.
+ */
 export function basisIn(
   tables: ClusterTables,
   caIds: string[],
@@ -144,15 +154,17 @@ export function basisIn(
 ): Omit<BackupBasis, 'recipient'> | undefined {
   if (whyReadOnly(tables.meta?.record)) return undefined;
   const { masterKeys, nodes, revoked } = tables;
-  const certificates = [...revoked].flatMap(([fingerprint, { record }]) => (record.reason === 'service_removed' ? [] : fingerprint));
+  const certificates = [...revoked].flatMap(([fingerprint, { record }]) =>
+    record.reason === 'service_removed' ? [] : fingerprint,
+  );
   const keyIds = masterKeys ? keysInUse(masterKeys.record) : [];
   const content = [...restoredContent(tables), JSON.stringify(backup ?? {})];
   return { content, caIds, keyIds, nodeIds: [...nodes.keys()], certificates };
 }
 
 /**
- * Returns the steps of this controller; undefined without a CA or a state directory. A worker process writes the file, so that the size of
- * the store costs the controller neither memory nor time on its event loop.
+ * Returns the steps of this controller; undefined without a CA or a state directory. A worker process writes the file,
+ * so that the size of the store costs the controller neither memory nor time on its event loop.
  */
 export function backupStepsOf(
   { api, backup = {}, cluster, state_dir: stateDir }: ControllerSettings,
@@ -173,10 +185,16 @@ export function backupStepsOf(
       const request: BackupRequest = { cluster, caDir: api.ca_dir, passphraseFile: api.passphrase_file, file };
       return runProgram(process.execPath, [program, backupArgument], { input: JSON.stringify(request), signal });
     },
-    ...(command !== undefined && { copy: (file, signal) => runProgram('sh', ['-c', command, 'copy_command', file], { env, signal }) }),
+    ...(command !== undefined && {
+      copy: (file, signal) => runProgram('sh', ['-c', command, 'copy_command', file], { env, signal }),
+    }),
     send: (file, signal, target) => {
-      const onKept = (err: unknown): void => log.warn({ err, target }, 'could not delete old backups of the cluster in the target');
-      return sendClusterBackup({ ...ports, clusterId: cluster.cluster_id, target, signal, daily: { keep, onKept } }, file);
+      const onKept = (err: unknown): void =>
+        log.warn({ err, target }, 'could not delete old backups of the cluster in the target');
+      return sendClusterBackup(
+        { ...ports, clusterId: cluster.cluster_id, target, signal, daily: { keep, onKept } },
+        file,
+      );
     },
   };
 }

@@ -1,9 +1,18 @@
 // Sends lines to the cluster's receiver of logs.
-// Guarantees: ends by a deadline, and follows no redirect. The result has nothing of the URL or of the receiver's response.
+// Guarantees: ends by a deadline, and follows no redirect. The result has nothing of the URL or of the receiver's
+// response.
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { urlToHttpOptions } from 'node:url';
 import { PhotonError } from '#model/core/errors.ts';
-import { batchBytes, type Delivery, deliveryMs, deliveryOf, type LogReceiver, type LogStream, testStream } from '#plan/logs/forwarding.ts';
+import {
+  batchBytes,
+  type Delivery,
+  deliveryMs,
+  deliveryOf,
+  type LogReceiver,
+  type LogStream,
+  testStream,
+} from '#plan/logs/forwarding.ts';
 import { openResponse, readBody } from '#platform/net/http-request.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
 import { agentFor, knownCas } from '#registry/client.ts';
@@ -19,19 +28,27 @@ export async function pushLogs(receiver: Buffer, streams: readonly LogStream[]):
   try {
     const { headers: own, url: text } = JSON.parse(String(receiver)) as LogReceiver;
     const [url, headers] = [new URL(text), { ...own, 'content-type': 'application/json' }];
-    const tls = url.protocol === 'https:' && { agent: agentFor(url), secureContext: (trusted ??= createSecureContext({ ca: knownCas() })) };
+    const tls = url.protocol === 'https:' && {
+      agent: agentFor(url),
+      secureContext: (trusted ??= createSecureContext({ ca: knownCas() })),
+    };
     const request = { ...urlToHttpOptions(url), ...tls, method: 'POST', headers };
     const { response } = await openResponse(request, deliveryMs, JSON.stringify({ streams }));
     const reasons = response.statusCode === 400 ? await readBody(response, reasonBounds).catch(() => '') : '';
     response.destroy();
     return deliveryOf(response.statusCode ?? 0, reasons);
   } catch (thrown) {
-    return { problem: `the connection to the receiver failed (${(thrown as NodeJS.ErrnoException).code ?? 'unknown error'})` };
+    return {
+      problem: `the connection to the receiver failed (${(thrown as NodeJS.ErrnoException).code ?? 'unknown error'})`,
+    };
   }
 }
 
 /** Sends a test line. Throws `invalid_argument` unless the receiver accepts it. */
-export async function checkReceiver({ clock, clusterId }: Pick<ClusterPorts, 'clock' | 'clusterId'>, receiver: Buffer): Promise<void> {
+export async function checkReceiver(
+  { clock, clusterId }: Pick<ClusterPorts, 'clock' | 'clusterId'>,
+  receiver: Buffer,
+): Promise<void> {
   const { stream, values } = testStream(clock.now());
   const { problem } = await pushLogs(receiver, [{ stream: { ...stream, cluster: clusterId }, values }]);
   if (problem === undefined) return;

@@ -19,10 +19,16 @@ test('only an operator sets a receiver that accepts a line, and a node neither l
     return [await answer, 'swordfish has timestamp too old'];
   });
   t.after(() => api.close());
-  const [operator, deployer] = [{ headers: await api.token([{ role: 'operator' }]) }, { headers: await api.token([{ role: 'deployer' }]) }];
+  const [operator, deployer] = [
+    { headers: await api.token([{ role: 'operator' }]) },
+    { headers: await api.token([{ role: 'deployer' }]) },
+  ];
   const input = { url: `${origin}/push`, password: 'swordfish', tenant: 'team' };
   assert.equal((await api.call('enableLogForwarding', input, deployer)).status, 403);
-  assert.match(JSON.stringify((await api.call('enableLogForwarding', input, operator)).body), /responded with 401; nothing was written/);
+  assert.match(
+    JSON.stringify((await api.call('enableLogForwarding', input, operator)).body),
+    /responded with 401; nothing was written/,
+  );
   assert.deepEqual((await api.call('logForwardingStatus', {}, deployer)).body, { problems: [] });
   answer = Promise.resolve(204);
   assert.equal((await api.call('enableLogForwarding', input, operator)).status, 200);
@@ -37,8 +43,11 @@ test('only an operator sets a receiver that accepts a line, and a node neither l
   });
   const credentials = async () => ({ certPem: certPem + issuing.certPem, keyPem, bundlePem: root.certPem });
   const values: LogStream['values'] = [['1', 'hello']];
-  const send = (stream: LogStream['stream']) => sendLogBatch({ ...api, nodeId: 'n', credentials, api: api.url() }, [{ stream, values }]);
-  assert.deepEqual(await waitFor('a response', () => send({})), { problem: 'the cluster forwards no logs of this node' });
+  const send = (stream: LogStream['stream']) =>
+    sendLogBatch({ ...api, nodeId: 'n', credentials, api: api.url() }, [{ stream, values }]);
+  assert.deepEqual(await waitFor('a response', () => send({})), {
+    problem: 'the cluster forwards no logs of this node',
+  });
   await api.put(keyOf('demo', 'node', 'n'), { node_id: 'n', ip: '127.0.0.1' });
   await assert.rejects(send({ node: 'other' }), /stream is invalid/);
   assert.deepEqual(await send({ service: 'web' }), {});

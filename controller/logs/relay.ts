@@ -1,6 +1,6 @@
 // Passes the logs of nodes on to the cluster's receiver (ADR 42).
-// Guarantees: a node learns neither the URL nor the login, and its lines have its own id as the label `node`. Keeps at most one batch of
-// each node, and nothing after its response.
+// Guarantees: a node learns neither the URL nor the login, and its lines have its own id as the label `node`. Keeps at
+// most one batch of each node, and nothing after its response.
 import { logReceiverSecret } from '#model/secrets/secrets.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
@@ -28,13 +28,20 @@ export class LogRelay {
   /** Returns undefined over a limit. The caller must authenticate the node. Throws as `Vault.value`. */
   async pass(nodeId: string, streams: readonly LogStream[]): Promise<Delivery | undefined> {
     const { clusterId, store, vault } = this.#options;
-    if (this.#sending.has(nodeId) || this.#sending.size >= atOnce || this.#batches.fail(nodeId) === 'limited') return undefined;
+    if (this.#sending.has(nodeId) || this.#sending.size >= atOnce || this.#batches.fail(nodeId) === 'limited')
+      return undefined;
     this.#sending.add(nodeId);
     try {
-      const [meta, node] = await Promise.all([store.get(keyOf(clusterId, 'cluster')), store.get(keyOf(clusterId, 'node', nodeId))]);
+      const [meta, node] = await Promise.all([
+        store.get(keyOf(clusterId, 'cluster')),
+        store.get(keyOf(clusterId, 'node', nodeId)),
+      ]);
       const setting = parseRecord(clusterId, 'cluster', meta.kv)?.log_forwarding;
       if (!setting || !node.kv) return { problem: 'the cluster forwards no logs of this node' };
-      const labelled = streams.map(({ stream, values }) => ({ stream: { ...stream, cluster: clusterId, node: nodeId }, values }));
+      const labelled = streams.map(({ stream, values }) => ({
+        stream: { ...stream, cluster: clusterId, node: nodeId },
+        values,
+      }));
       return await pushLogs(await vault.value({ ...logReceiverSecret, version: setting.version }), labelled);
     } finally {
       this.#sending.delete(nodeId);

@@ -11,7 +11,12 @@ test('a node causes one connection in ten seconds, and only a failure is remembe
     ports.push(port);
     return port === 9102 ? Promise.resolve() : Promise.reject(new Error('refused'));
   };
-  const network = { storeEndpoints: () => [], ownAddresses: () => [], reachAgent, machineAnswers: () => Promise.resolve(true) };
+  const network = {
+    storeEndpoints: () => [],
+    ownAddresses: () => [],
+    reachAgent,
+    machineAnswers: () => Promise.resolve(true),
+  };
   const checks = new AddressChecks({ clock, log: silentLog, network, onResult: () => undefined });
   const state = async (port: number, forMs: number): Promise<boolean | undefined> => {
     checks.connect(new Map([['a', { host: '10.0.0.7', port }]]));

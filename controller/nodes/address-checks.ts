@@ -1,6 +1,6 @@
 // Connects to the addresses that nodes state, while the controller plans.
-// Guarantees: a node causes at most one connection at a time, and one in ten seconds. It never learns why a connection failed, so it
-// cannot use the controller to scan ports. A success counts for ten seconds.
+// Guarantees: a node causes at most one connection at a time, and one in ten seconds. It never learns why a connection
+// failed, so it cannot use the controller to scan ports. A success counts for ten seconds.
 import type { AddressFacts, AgentAddress } from '#plan/nodes/stated-address.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 
@@ -9,7 +9,10 @@ export interface NodeNetwork {
   storeEndpoints(): readonly string[];
   /** Addresses of this machine. */
   ownAddresses(): readonly string[];
-  /** Resolves if the server there has the key of a valid certificate of the node. Rejects otherwise, within a time limit. */
+  /**
+   * Resolves if the server there has the key of a valid certificate of the node. Rejects otherwise, within a time
+   * limit.
+   */
   reachAgent(nodeId: string, address: AgentAddress): Promise<void>;
   /** Checks whether a machine accepts or refuses a connection there, within a time limit. */
   machineAnswers(address: AgentAddress): Promise<boolean>;
@@ -55,7 +58,8 @@ export class AddressChecks {
   /** Starts the connections that are due. `addresses`: by node id. */
   connect(addresses: ReadonlyMap<string, AgentAddress>): void {
     const { network } = this.#options;
-    for (const [nodeId, address] of addresses) if (network && !this.#nextMs.has(nodeId)) void this.#check(network, nodeId, address);
+    for (const [nodeId, address] of addresses)
+      if (network && !this.#nextMs.has(nodeId)) void this.#check(network, nodeId, address);
   }
 
   async #check(network: NodeNetwork, nodeId: string, address: AgentAddress): Promise<void> {

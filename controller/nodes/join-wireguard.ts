@@ -1,5 +1,6 @@
 // Gives a machine that joins its place in the WireGuard mesh.
-// Guarantees: the address depends on nothing that the machine states. Its record is written with the node's, or not at all.
+// Guarantees: the address depends on nothing that the machine states. Its record is written with the node's, or not at
+// all.
 import type { JoinAnswer, JoinRequest } from '#api/protocol.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';

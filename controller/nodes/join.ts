@@ -1,7 +1,7 @@
 // Lets machines join, with a token or an operator's approval. src/plan/nodes/join-admission.ts decides.
-// Guarantees: secrets are compared in constant time; the token's use, the node's records and the audit record are written in one
-// transaction before the certificate is returned; a replayed request is refused. Machines without a token wait in the store, in a limited
-// list, and are identified by their key.
+// Guarantees: secrets are compared in constant time; the token's use, the node's records and the audit record are
+// written in one transaction before the certificate is returned; a replayed request is refused. Machines without a
+// token wait in the store, in a limited list, and are identified by their key.
 import { timingSafeEqual } from 'node:crypto';
 import type { Guard, KeyValue } from '#platform/ports.ts';
 import { isLoopback, normalizedIp, senderOf } from '#model/core/address.ts';
@@ -102,7 +102,8 @@ export class Joining {
   }
 
   /**
-   * Admits a machine, or lets it wait. `from`: the caller's address. `isOneMachine`: the store or this API is on loopback only.
+   * Admits a machine, or lets it wait. `from`: the caller's address. `isOneMachine`: the store or this API is on
+   * loopback only.
    * Throws WrongToken; `api_denied` if it may not join; `identity_taken`
    * if another node id would work; `certificate_invalid`, `too_large` or `invalid_argument` for the request; store_*.
    */
@@ -130,7 +131,8 @@ export class Joining {
     const { clusterId, store } = this.#options;
     const { kv } = await store.get(keyOf(clusterId, 'cluster'));
     const parsed = kv && parseEntry(clusterId, kv);
-    if (parsed?.ok === false) throw new PhotonError('invalid_record', 'the record of the cluster is invalid, so its network is unknown');
+    if (parsed?.ok === false)
+      throw new PhotonError('invalid_record', 'the record of the cluster is invalid, so its network is unknown');
     return parsed?.kind === 'cluster' ? wireguardRangeOf(parsed.entry.record) : undefined;
   }
 
@@ -160,7 +162,10 @@ export class Joining {
     const key = keyOf(clusterId, 'join-token', id || 'none');
     const { kv } = await store.get(key);
     const record = parseRecord(clusterId, 'join-token', kv);
-    const same = timingSafeEqual(Buffer.from(sha256Hex(secret), 'hex'), Buffer.from(record?.hash_sha256 ?? sha256Hex(''), 'hex'));
+    const same = timingSafeEqual(
+      Buffer.from(sha256Hex(secret), 'hex'),
+      Buffer.from(record?.hash_sha256 ?? sha256Hex(''), 'hex'),
+    );
     if (!record || !same || secret === '') throw new WrongToken();
     return {
       admission: admissionOfToken(record, clock.now()),
@@ -170,7 +175,10 @@ export class Joining {
     };
   }
 
-  /** Returns the operator's decision about this machine; 'written' if it must wait; undefined if the record has changed meanwhile. */
+  /**
+   * Returns the operator's decision about this machine; 'written' if it must wait; undefined if the record has changed
+   * meanwhile.
+   */
   async #admissionByOperator(facts: JoinFacts): Promise<AdmissionRecord | 'written' | undefined> {
     const { clusterId, store, clock } = this.#options;
     const key = keyOf(clusterId, 'waiting-machine', facts.request.machine_id);
@@ -184,11 +192,19 @@ export class Joining {
       admission: verdict.admission,
       actor: record?.decided_by ?? 'operator',
       revision: kv?.modRevision ?? 0,
-      used: (used) => ({ key, value: encodeRecord({ ...(record as WaitingMachine), used }), expect: kv?.modRevision ?? 0 }),
+      used: (used) => ({
+        key,
+        value: encodeRecord({ ...(record as WaitingMachine), used }),
+        expect: kv?.modRevision ?? 0,
+      }),
     };
   }
 
-  async #putWaiting({ request, keySha256, ip, remote }: JoinFacts, kv: KeyValue | undefined, isKnown: boolean): Promise<boolean> {
+  async #putWaiting(
+    { request, keySha256, ip, remote }: JoinFacts,
+    kv: KeyValue | undefined,
+    isKnown: boolean,
+  ): Promise<boolean> {
     const { clusterId, clock, audit } = this.#options;
     // The machine keeps asking, and is listed later.
     if (!kv && !this.#mayAnnounce(remote)) return true;
@@ -203,8 +219,16 @@ export class Joining {
       announced_at: timestamp(clock.now()),
       ...(capacity && { capacity }),
     });
-    const writes: Write[] = [{ key, value, expect: kv?.modRevision ?? 0 }, ...(kv ? [] : await this.#replacedBy(remote))];
-    const act = { actor: 'anonymous', action: 'machine_waiting', subject: `machine/${machine_id}`, result: 'done' as const };
+    const writes: Write[] = [
+      { key, value, expect: kv?.modRevision ?? 0 },
+      ...(kv ? [] : await this.#replacedBy(remote)),
+    ];
+    const act = {
+      actor: 'anonymous',
+      action: 'machine_waiting',
+      subject: `machine/${machine_id}`,
+      result: 'done' as const,
+    };
     return isDone(await audit.commit({ writes }, isKnown ? [] : [act]));
   }
 
@@ -228,7 +252,10 @@ export class Joining {
     );
     return listed.flatMap(({ record, key, modRevision }) => {
       if (record !== replaced) return [];
-      log.warn({ remote: replaced.remote_ip, machine_id: replaced.machine_id }, 'too many machines wait: this one is no longer listed');
+      log.warn(
+        { remote: replaced.remote_ip, machine_id: replaced.machine_id },
+        'too many machines wait: this one is no longer listed',
+      );
       return [{ key, expect: modRevision }];
     });
   }
@@ -238,7 +265,8 @@ export class Joining {
     const { clusterId, clock, store, audit } = this.#options;
     const { request, csr, keySha256, requestSha256 } = facts;
     const nodeId = record.admission.nodeId ?? request.node_id ?? nodeIdOf(request.hostname);
-    if (nodeId === undefined) throw new PhotonError('invalid_argument', 'the host name cannot be used as a node id; choose one');
+    if (nodeId === undefined)
+      throw new PhotonError('invalid_argument', 'the host name cannot be used as a node id; choose one');
     const identity: SpiffeIdentity = { clusterId, kind: 'node', name: nodeId };
     const subject = spiffeId(identity);
     refuseForeignNames(csr, subject);
@@ -247,22 +275,33 @@ export class Joining {
       liveness: keyOf(clusterId, 'liveness', nodeId),
       certificate: keyOf(clusterId, 'node-certificate', nodeId),
     };
-    const [node, liveness, certificate] = await Promise.all([store.get(keys.node), store.get(keys.liveness), store.get(keys.certificate)]);
+    const [node, liveness, certificate] = await Promise.all([
+      store.get(keys.node),
+      store.get(keys.liveness),
+      store.get(keys.certificate),
+    ]);
     const existing: ClaimedNode = {
       declared: node.kv !== undefined,
       alive: liveness.kv !== undefined,
       certified: this.#isCertified(certificate.kv),
       renewed: (certificate.kv?.modRevision ?? 0) > record.revision,
     };
-    const candidate: Candidate = { nodeId: request.node_id ?? nodeId, machineId: request.machine_id, keySha256, requestSha256 };
+    const candidate: Candidate = {
+      nodeId: request.node_id ?? nodeId,
+      machineId: request.machine_id,
+      keySha256,
+      requestSha256,
+    };
     const verdict = checkJoin(record.admission, candidate, existing, clock.now());
     if (!verdict.ok) {
-      if (request.token !== undefined && verdict.reason.startsWith('token_')) throw new SpentToken('api_denied', verdict.reason);
+      if (request.token !== undefined && verdict.reason.startsWith('token_'))
+        throw new SpentToken('api_denied', verdict.reason);
       throw joinError(verdict.reason, nodeId);
     }
     const place = await this.#place(nodeId, facts);
     const signed = this.#signing.issue(identity, csr.publicKey);
-    const revoked = verdict.used.length > record.admission.used.length ? this.#replaced(certificate.kv, record.actor) : [];
+    const revoked =
+      verdict.used.length > record.admission.used.length ? this.#replaced(certificate.kv, record.actor) : [];
     const act = { actor: record.actor, subject, result: 'done' as const };
     const guards: Guard[] = existing.alive ? [] : [{ key: keys.liveness, modRevision: 0 }];
     const writes = [
@@ -279,7 +318,9 @@ export class Joining {
     ];
     const group = { writes: [...new Map(writes.map((write) => [write.key, write])).values()], guards };
     const outcome = await audit.commit(group, [
-      ...(revoked.length > 0 ? [{ ...act, action: 'certificate_revoked', reason: 'replaced', count: revoked.length }] : []),
+      ...(revoked.length > 0
+        ? [{ ...act, action: 'certificate_revoked', reason: 'replaced', count: revoked.length }]
+        : []),
       { ...act, action: 'node_joined' },
     ]);
     return isDone(outcome) ? { ...signed, nodeId, ...(place && { wireguard: place.answer }) } : undefined;
@@ -289,8 +330,8 @@ export class Joining {
   #replaced(kv: KeyValue | undefined, by: string): Write[] {
     const { clusterId, clock } = this.#options;
     const nodes = parseRecords(clusterId, 'node-certificate', kv ? [kv] : []);
-    return revocationsOf({ nodes, issued: [] }, { reason: 'replaced', by, atMs: clock.now(), reissue: false }).map((record) =>
-      revocationWrite(this.#options, record),
+    return revocationsOf({ nodes, issued: [] }, { reason: 'replaced', by, atMs: clock.now(), reissue: false }).map(
+      (record) => revocationWrite(this.#options, record),
     );
   }
 
@@ -305,22 +346,38 @@ export class Joining {
 
 function waitingRefusal(reason: 'other_key_waits' | 'rejected', machineId: string): PhotonError {
   if (reason === 'rejected') return denied(`an operator has rejected the machine ${machineId}`);
-  return denied(`the machine ${machineId} is waiting with another key. To make room for this one: photoncloud-ctl node reject`);
+  return denied(
+    `the machine ${machineId} is waiting with another key. To make room for this one: photoncloud-ctl node reject`,
+  );
 }
 
-/** Keeps the record of a node that an operator has declared, and only changes its state to `provisioning`, and its address in a mesh. */
-function nodeWrites(clusterId: string, kv: KeyValue | undefined, node: Node, place: Place | undefined, remote: string): Write[] {
+/**
+ * Keeps the record of a node that an operator has declared, and only changes its state to `provisioning`, and its
+ * address in a mesh.
+ */
+function nodeWrites(
+  clusterId: string,
+  kv: KeyValue | undefined,
+  node: Node,
+  place: Place | undefined,
+  remote: string,
+): Write[] {
   const ofPeer = place ? [place.write] : [];
   const declared = parseRecord(clusterId, 'node', kv);
   const isPending = (declared?.state ?? 'pending') === 'pending';
   if (kv && (!declared || (!isPending && !place))) return ofPeer;
   const record: Node = { ...(declared ?? node), ...(isPending && { state: 'provisioning' }) };
   const { joined_from: _caller, ...verified } = record;
-  const value = encodeRecord(place ? nodeAtAddress(verified, place.answer.address) : (withSource(record, remote) ?? record));
+  const value = encodeRecord(
+    place ? nodeAtAddress(verified, place.answer.address) : (withSource(record, remote) ?? record),
+  );
   return [...ofPeer, { key: keyOf(clusterId, 'node', node.node_id), value, expect: kv?.modRevision ?? 0 }];
 }
 
-/** Returns the error for a refused join. The caller of a valid token gets advice, but does not learn that the token is used up. */
+/**
+ * Returns the error for a refused join. The caller of a valid token gets advice, but does not learn that the token is
+ * used up.
+ */
 function joinError(reason: JoinRefusal, nodeId: string): PhotonError {
   const again = `photoncloud-ctl node token create --node ${nodeId}`;
   const advice: Partial<Record<JoinRefusal, [message: string, next: string]>> = {

@@ -9,11 +9,29 @@ test('an agent gets only verified addresses of nodes, and only the ports of thei
   const context = opContext();
   await putAs(context, keyOf('demo', 'node', 'a'), { node_id: 'a', ip: '10.0.0.1', api_port: 9102 });
   await putAs(context, keyOf('demo', 'node', 'b'), { node_id: 'b', ip: '10.0.0.2' });
-  await putAs(context, keyOf('demo', 'node', 'new'), { node_id: 'new', ip: '10.9.9.9', api_port: 22, joined_from: '10.0.0.3' });
-  const instance = { instance_id: 'web-1', service: 'web', node_id: 'a', ip: '10.9.9.9', port: 1, mesh_port: 20_001, state: 'ready' };
+  await putAs(context, keyOf('demo', 'node', 'new'), {
+    node_id: 'new',
+    ip: '10.9.9.9',
+    api_port: 22,
+    joined_from: '10.0.0.3',
+  });
+  const instance = {
+    instance_id: 'web-1',
+    service: 'web',
+    node_id: 'a',
+    ip: '10.9.9.9',
+    port: 1,
+    mesh_port: 20_001,
+    state: 'ready',
+  };
   await putAs(context, keyOf('demo', 'instance', 'web', 'web-1'), instance);
   assert.deepEqual(
-    await readAddresses({ store: context.store, clusterId: 'demo' }, ['a/web/web-1', 'b/web/web-1', 'new', '169.254.169.254']),
+    await readAddresses({ store: context.store, clusterId: 'demo' }, [
+      'a/web/web-1',
+      'b/web/web-1',
+      'new',
+      '169.254.169.254',
+    ]),
     [
       { node_id: 'a', ip: '10.0.0.1', ports: [9102, 20_001] },
       { node_id: 'b', ip: '10.0.0.2', ports: [] },

@@ -29,7 +29,9 @@ export function withSource({ source_ip: before, ...node }: Node, remote: string)
   return source === before ? undefined : { ...node, ...(source !== undefined && { source_ip: source }) };
 }
 
-/** Writes that record, unless the node has changed meanwhile: a node that reaches no store asks again. Throws store_*. */
+/**
+ * Writes that record, unless the node has changed meanwhile: a node that reaches no store asks again. Throws store_*.
+ */
 export async function writeSource(store: Store, { key, modRevision }: Entry<Node>, record: Node): Promise<void> {
   await store.transact([{ key, modRevision }], [{ type: 'put', key, value: encodeRecord(record) }]);
 }

@@ -1,6 +1,6 @@
 // Answers operators who rotate, seal and unseal the master key, and controllers that lack it.
-// Guarantees: a key leaves this controller only for a client that has proved that it has the cluster's CA. Shares stay in memory. Each
-// request is in the audit log before it has an effect.
+// Guarantees: a key leaves this controller only for a client that has proved that it has the cluster's CA. Shares stay
+// in memory. Each request is in the audit log before it has an effect.
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import { combine, split } from 'shamir-secret-sharing';
@@ -13,7 +13,15 @@ import { presentedLeaf } from '#pki/verify.ts';
 import { storeUser } from '#plan/access/access-roles.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
 import type { Person } from '#plan/access/person.ts';
-import { isSealed, type KeyAnswer, type KeyRequest, keysInUse, lostKeys, neededKeys, startRotation } from '#plan/secrets/master-keys.ts';
+import {
+  isSealed,
+  type KeyAnswer,
+  type KeyRequest,
+  keysInUse,
+  lostKeys,
+  neededKeys,
+  startRotation,
+} from '#plan/secrets/master-keys.ts';
 import { parseShare, type Share, shareCount, sharesNeeded, shareText } from '#plan/secrets/master-key-shares.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
 import { isDone, type Write } from '#store/commit.ts';
@@ -35,7 +43,10 @@ export class KeyApi {
     this.#options = options;
   }
 
-  /** Checks whether the peer is a controller: only a trusted CA can sign the name under which one has full access to the store. */
+  /**
+   * Checks whether the peer is a controller: only a trusted CA can sign the name under which one has full access to the
+   * store.
+   */
   isController(socket: TLSSocket): boolean {
     const { authorities, clock, clusterId } = this.#options;
     return presentedLeaf(socket).some((der) => {
@@ -51,14 +62,24 @@ export class KeyApi {
   /** Gives a master key to another controller. The caller must check `isController`. */
   async keyOfPeer(id: string, remote: string): Promise<{ key: string }> {
     const { key } = await this.#options.keyring.find(id);
-    await this.#commit([], { actor: 'controller', action: 'master_key_sent', subject: keyTitle(id), reason: `to ${remote}` });
+    await this.#commit([], {
+      actor: 'controller',
+      action: 'master_key_sent',
+      subject: keyTitle(id),
+      reason: `to ${remote}`,
+    });
     return { key: key.toString('hex') };
   }
 
   async answer(person: Person, request: KeyRequest): Promise<KeyAnswer> {
     const [user, refusal] = [person.name, whyForbidden(person, { type: 'master-key' })];
     if (refusal !== undefined) {
-      this.#options.refusals.note({ actor: user, action: 'master_key_refused', subject: 'master-keys', reason: request.action });
+      this.#options.refusals.note({
+        actor: user,
+        action: 'master_key_refused',
+        subject: 'master-keys',
+        reason: request.action,
+      });
       throw new PhotonError('api_denied', refusal);
     }
     const shares = (request.shares ?? []).map(parseShare);
@@ -81,19 +102,25 @@ export class KeyApi {
     // The library refuses a Buffer.
     const parts = await split(new Uint8Array(key), shareCount, sharesNeeded);
     await this.#commit([], { actor, action: 'master_key_split', subject: keyTitle(keyId) });
-    return { key_id: keyId, shares: parts.map((part) => shareText({ keyId, data: Buffer.from(part).toString('hex') })) };
+    return {
+      key_id: keyId,
+      shares: parts.map((part) => shareText({ keyId, data: Buffer.from(part).toString('hex') })),
+    };
   }
 
   /** Returns the lost keys. */
   #checkRotation(record: MasterKeys | undefined, { is_lost: isLost = false }: Pick<KeyRequest, 'is_lost'>): string[] {
     const { isTrusted, keyring, known } = this.#options;
-    if (!isTrusted()) throw new PhotonError('store_foreign', 'the cluster is frozen', { next: 'See: photoncloud-ctl status' });
+    if (!isTrusted())
+      throw new PhotonError('store_foreign', 'the cluster is frozen', { next: 'See: photoncloud-ctl status' });
     if (!record && !isLost) throw noKey();
     if (!record) return [];
     const lost = lostKeys(record, keyring.reported(), known.liveControllers());
     if (lost[0] !== undefined && !isLost) throw lacksKey(record, lost[0]);
     if (lost[0] === undefined && isLost)
-      throw new PhotonError('invalid_argument', 'the master key is not lost: a controller has it', { next: 'Omit --key-is-lost' });
+      throw new PhotonError('invalid_argument', 'the master key is not lost: a controller has it', {
+        next: 'Omit --key-is-lost',
+      });
     return lost;
   }
 
@@ -127,13 +154,20 @@ export class KeyApi {
     return { key_id: key.id };
   }
 
-  /** Replaces the cluster's own keys, but only after a rotation: before its end, the previous master key would encrypt the new ones. */
+  /**
+   * Replaces the cluster's own keys, but only after a rotation: before its end, the previous master key would encrypt
+   * the new ones.
+   */
   async #replaceOwn(actor: string): Promise<KeyAnswer> {
     const { record } = (await readMasterKeys(this.#options)) ?? {};
     this.#checkRotation(record, {});
     if (record && neededKeys(record).length > 1)
       throw new PhotonError('conflict', 'another rotation has started', { next: 'Run the command again' });
-    await this.#commit(await ownKeyDeletions(this.#options, []), { actor, action: 'master_key_own_keys_replaced', subject: 'master-keys' });
+    await this.#commit(await ownKeyDeletions(this.#options, []), {
+      actor,
+      action: 'master_key_own_keys_replaced',
+      subject: 'master-keys',
+    });
     return {};
   }
 
@@ -143,9 +177,13 @@ export class KeyApi {
     const sealed = record ? keysInUse(record).filter((id) => isSealed(record, id)) : [];
     const foreign = shares.find(({ keyId }) => !sealed.includes(keyId));
     if (foreign)
-      throw new PhotonError('invalid_argument', `this share belongs to the key ${foreign.keyId}, which the cluster does not use`, {
-        ...(sealed.length > 0 && { expected: sealed.map((id) => `share-${id}-…`).join(' or ') }),
-      });
+      throw new PhotonError(
+        'invalid_argument',
+        `this share belongs to the key ${foreign.keyId}, which the cluster does not use`,
+        {
+          ...(sealed.length > 0 && { expected: sealed.map((id) => `share-${id}-…`).join(' or ') }),
+        },
+      );
     for (const share of shares) {
       const { data, keyId } = share;
       if (keyring.get(keyId)) continue;

@@ -1,5 +1,7 @@
-// The master keys of this controller: reads and saves them, fetches missing ones from other controllers, and continues a rotation.
-// Guarantees: values are encrypted only with the key that the store names in the same transaction. No key enters the store or a log.
+// The master keys of this controller: reads and saves them, fetches missing ones from other controllers, and continues
+// a rotation.
+// Guarantees: values are encrypted only with the key that the store names in the same transaction. No key enters the
+// store or a log.
 // Callers must: call `close`.
 import { callApi, controllerError } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
@@ -11,7 +13,14 @@ import { reasonOf, sentenceOf } from '#model/explain/reasons.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { type MasterKey, masterKeyOf } from '#pki/ca/master-keys.ts';
-import { isSealed, type KeyAction, neededKeys, type OwnKeys, planKeys, reportedKeys } from '#plan/secrets/master-keys.ts';
+import {
+  isSealed,
+  type KeyAction,
+  neededKeys,
+  type OwnKeys,
+  planKeys,
+  reportedKeys,
+} from '#plan/secrets/master-keys.ts';
 import type { ClusterPorts, Guard, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
@@ -142,7 +151,8 @@ export class Keyring implements VaultKeys {
       await act();
     } catch (thrown) {
       const err = asPhotonError(thrown);
-      if (!this.#errors.has(err.describe())) this.#options.log.error({ err }, `could not ${verb} a master key; retrying`);
+      if (!this.#errors.has(err.describe()))
+        this.#options.log.error({ err }, `could not ${verb} a master key; retrying`);
       errors.add(err.describe());
     }
   }
@@ -177,7 +187,9 @@ export class Keyring implements VaultKeys {
   /** Writes the record with an audit entry. After a conflict, the changed record starts the next pass. */
   async #write({ key, modRevision }: Entry<MasterKeys>, record: MasterKeys, action: string, id: string): Promise<void> {
     const writes = [{ key, expect: modRevision, value: encodeRecord(record) }];
-    const outcome = await this.#options.audit.commit({ writes }, [{ actor: 'controller', action, subject: keyTitle(id), result: 'done' }]);
+    const outcome = await this.#options.audit.commit({ writes }, [
+      { actor: 'controller', action, subject: keyTitle(id), result: 'done' },
+    ]);
     if (outcome.status === 'failed') throw outcome.error;
   }
 
@@ -185,7 +197,13 @@ export class Keyring implements VaultKeys {
   async #fetch(id: string, apis: readonly string[]): Promise<MasterKey> {
     const { authorities } = this.#options;
     const { cert: certPem = '', key: keyPem = '' } = this.#certificateOf(authorities.signing());
-    const call = { method: 'POST', path: paths.keyOfPeer, roots: authorities.bundlePem(), own: { certPem, keyPem }, body: { id } } as const;
+    const call = {
+      method: 'POST',
+      path: paths.keyOfPeer,
+      roots: authorities.bundlePem(),
+      own: { certPem, keyPem },
+      body: { id },
+    } as const;
     return Promise.any(
       apis.map(async (api) => {
         const answer = await callApi(api, call);
@@ -206,6 +224,10 @@ export const noKey = (): PhotonError =>
 
 export function lacksKey(record: MasterKeys, key: string): PhotonError {
   return isSealed(record, key)
-    ? new PhotonError('invalid_config', sentenceOf(reasonOf('sealed', { key })), { next: nextStep('sealed', {}, { key }) })
-    : new PhotonError('invalid_config', `this controller lacks the master key ${key}`, { next: 'See: photoncloud-ctl status' });
+    ? new PhotonError('invalid_config', sentenceOf(reasonOf('sealed', { key })), {
+        next: nextStep('sealed', {}, { key }),
+      })
+    : new PhotonError('invalid_config', `this controller lacks the master key ${key}`, {
+        next: 'See: photoncloud-ctl status',
+      });
 }

@@ -36,7 +36,8 @@ import { whyForbidden } from '#plan/access/authorize.ts';
 const clusterId = 'demo';
 const passphrase = 'correct horse';
 const authorities = createAuthorities({ clusterId, now: Date.now() - 86_400_000 });
-const writesValue = (operations: readonly Operation[]): boolean => operations.some(({ key }) => key.startsWith(secretsPrefix(clusterId)));
+const writesValue = (operations: readonly Operation[]): boolean =>
+  operations.some(({ key }) => key.startsWith(secretsPrefix(clusterId)));
 
 /** Only the first directory has the key at the start. `hooks.before` runs before each transaction of a controller. */
 async function bed(t: TestContext) {
@@ -53,12 +54,23 @@ async function bed(t: TestContext) {
   const start = async (...caDirs: string[]): Promise<void> => {
     for (const caDir of caDirs) {
       const directory = await CaDirectory.open({ ...ports, caDir, passphrase });
-      const own = { ...ports, store: hooked, authorities: directory, listen: '127.0.0.1:0', endpoints: () => ['http://127.0.0.1:1'] };
-      const api = await createApi({ ...own, audit: openAuditChain({ ...own, name: 'test', key: await auditKey(undefined) }) });
+      const own = {
+        ...ports,
+        store: hooked,
+        authorities: directory,
+        listen: '127.0.0.1:0',
+        endpoints: () => ['http://127.0.0.1:1'],
+      };
+      const api = await createApi({
+        ...own,
+        audit: openAuditChain({ ...own, name: 'test', key: await auditKey(undefined) }),
+      });
       const url = `https://127.0.0.1:${api.address.port}`;
       running.set(caDir, { url, close: () => api.close().finally(() => directory.close()) });
       await waitFor('its record', async () => (await all(prefixOf(clusterId, 'controller'))).join().includes(url));
-      await waitFor('its API', () => callApi(url, { method: 'GET', path: paths.health, roots: authorities.root.certPem }));
+      await waitFor('its API', () =>
+        callApi(url, { method: 'GET', path: paths.health, roots: authorities.root.certPem }),
+      );
     }
   };
   const stop = async (...caDirs: string[]): Promise<void> => {
@@ -83,7 +95,11 @@ async function bed(t: TestContext) {
   });
   for (const dir of dirs) await saveAuthorities(dir, authorities);
   await addMasterKey(store, clusterId, dirs[0]);
-  await putAs(context, keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) });
+  await putAs(context, keyOf(clusterId, 'cluster'), {
+    cluster_id: clusterId,
+    environment: 'test',
+    created_at: timestamp(Date.now()),
+  });
   await start(...dirs);
   const findings = async (): Promise<string> =>
     (await clusterStatus(context)).findings.flatMap(({ reason }) => (reason === 'no_leader' ? [] : reason)).join();
@@ -101,9 +117,12 @@ async function bed(t: TestContext) {
     stop,
     set: (name: string, text: string) => secrets.put({ scope: '_', name, value: Buffer.from(text) }),
     read: async (name: string) => String((await secrets.read({ scope: '_', name })).value),
-    rotate: async (input: Parameters<typeof rotateKey>[1] = {}) => (await collect(rotateKey(context, input))).result.key_id,
+    rotate: async (input: Parameters<typeof rotateKey>[1] = {}) =>
+      (await collect(rotateKey(context, input))).result.key_id,
     record: async () => JSON.parse((await all(keyOf(clusterId, 'master-keys'))).join()) as MasterKeys,
-    keysOfValues: async () => [...new Set((await all(secretsPrefix(clusterId))).map((text) => (JSON.parse(text) as SecretValue).key_id))],
+    keysOfValues: async () => [
+      ...new Set((await all(secretsPrefix(clusterId))).map((text) => (JSON.parse(text) as SecretValue).key_id)),
+    ],
     onDisk: () => Promise.all(dirs.map((dir) => new MasterKeyFiles(dir).ids())),
   };
 }
@@ -117,7 +136,8 @@ test('after a rotation, the store and its history have only values of the new ke
   await assert.rejects(ports.store.list(secretsPrefix(clusterId), { revision }), { code: 'store_compacted' });
   const { key } = await new MasterKeyFiles(dirs[1], passphrase).read(id);
   assert.match(await readFile(join(dirs[1], `master-${id}.key`), 'utf8'), /ENCRYPTED/);
-  for (const encoding of ['hex', 'base64'] as const) assert.ok(!(await all('')).join().includes(key.toString(encoding)));
+  for (const encoding of ['hex', 'base64'] as const)
+    assert.ok(!(await all('')).join().includes(key.toString(encoding)));
 });
 
 test('a value that is encrypted before a switch of the key, and written after it, is encrypted again', async (t) => {
@@ -172,7 +192,10 @@ test('a controller that has missed a rotation writes nothing, keeps its key, and
   await start(dirs[1]);
   await assert.rejects(set('b', 'b'), new RegExp(`lacks the master key ${id}`));
   await assert.rejects(rotate(), /lacks the master key/);
-  assert.deepEqual([await findings(), await keysOfValues(), (await onDisk())[1]?.includes(old)], ['master_key_lost', [id], true]);
+  assert.deepEqual(
+    [await findings(), await keysOfValues(), (await onDisk())[1]?.includes(old)],
+    ['master_key_lost', [id], true],
+  );
   await start(dirs[0]);
   await waitFor('only the new key', async () => (await onDisk()).join() === `${id},${id}`);
   await waitFor('the repaired file', () => new MasterKeyFiles(dirs[1], passphrase).read(id));
@@ -196,7 +219,12 @@ test('only a controller of this cluster gets the key, and only an operator rotat
   };
   const certificates = [
     issueStoreCertificate(issuing, { ...request, client: { kind: 'controller' } }),
-    issueStoreCertificate(issuing, { ...request, client: { kind: 'controller' }, now: Date.now() - 7_200_000, lifetimeMs: 1000 }),
+    issueStoreCertificate(issuing, {
+      ...request,
+      client: { kind: 'controller' },
+      now: Date.now() - 7_200_000,
+      lifetimeMs: 1000,
+    }),
     issueStoreCertificate(foreign.issuing, { ...request, client: { kind: 'controller' } }),
     issueStoreCertificate(issuing, { ...request, client: { kind: 'operator', name: 'controller' } }),
     issueLeaf(issuing, { ...request, identity: { clusterId, kind: 'node', name: 'controller' } }),
@@ -219,16 +247,21 @@ test('a sealed key is on no disk, and only three different, genuine shares of it
   assert.equal(await findings(), 'sealed');
   await assert.rejects(read('a'), { message: /is sealed/, next: /cluster unseal/ });
   await assert.rejects(splitNewKey(context, {}), /is sealed/);
-  const give = async (...given: (string | undefined)[]) => (await unsealKey(context, { shares: given.map(String) })).shares_needed;
+  const give = async (...given: (string | undefined)[]) =>
+    (await unsealKey(context, { shares: given.map(String) })).shares_needed;
   await assert.rejects(give(unused[0]), /which the cluster does not use/);
   const third = parseShare(shares[2] ?? '');
   const forged = shareText({ ...third, data: randomBytes(32).toString('hex') + third.data.slice(-2) });
   await assert.rejects(give(shares[0], shares[1], forged), /is forged/);
-  assert.deepEqual([await give(shares[4]), await give(shares[4]), await give(shares[1]), await give(shares[3])], [2, 2, 1, 0]);
+  assert.deepEqual(
+    [await give(shares[4]), await give(shares[4]), await give(shares[1]), await give(shares[3])],
+    [2, 2, 1, 0],
+  );
   assert.equal(await read('a'), 'a');
   const stored = (await all('')).join();
   for (const share of shares) assert.ok(!stored.includes(parseShare(share).data));
-  for (const action of ['split', 'sealed', 'current', 'retired', 'share_given']) assert.ok(stored.includes(`master_key_${action}`), action);
+  for (const action of ['split', 'sealed', 'current', 'retired', 'share_given'])
+    assert.ok(stored.includes(`master_key_${action}`), action);
 });
 
 test('after the loss of the key, a new one needs --key-is-lost, and secrets can be set again', async (t) => {
@@ -249,7 +282,11 @@ test("after a theft, the cluster's own keys are replaced when the rotation has e
   const { all, context, hooks, read, rotate, secrets, set } = await bed(t);
   const { version } = await set('a', 'a');
   const content = { scope: '_', name: 'a', value: Buffer.from('a') };
-  const own = async () => [await secrets.publicKey(), await secrets.internalRoot(), ...(await secrets.versionsOf([content]))];
+  const own = async () => [
+    await secrets.publicKey(),
+    await secrets.internalRoot(),
+    ...(await secrets.versionsOf([content])),
+  ];
   const before = await own();
   let early: Promise<unknown> | undefined;
   hooks.before = async (operations) => {

@@ -14,19 +14,27 @@ export async function tryLogin(isOperator: boolean, registry: string, value: Buf
   const login = parsedObject(String(value)) ?? {};
   const problem = isRegistryHost(registry) ? passwordProblem(login) : `${registry} is not the host of a registry`;
   if (problem !== undefined) throw new PhotonError('invalid_argument', problem);
-  if (!isOperator && isLoopbackRegistry(registry)) return { warning: 'only an operator can make a controller ask a registry on loopback' };
+  if (!isOperator && isLoopbackRegistry(registry))
+    return { warning: 'only an operator can make a controller ask a registry on loopback' };
   try {
     const isAsked = await registries.tryLogin(registry, login as unknown as RegistryPassword);
     return isAsked ? {} : { warning: `the registry ${registry} asks for a login only with an image` };
   } catch (thrown) {
     const { facts, message } = asPhotonError(thrown);
-    return facts.registry === undefined ? { warning: message } : { problem: `the registry ${registry} refuses this login` };
+    return facts.registry === undefined
+      ? { warning: message }
+      : { problem: `the registry ${registry} refuses this login` };
   }
 }
 
-/** Tries a new login, and returns why it could not; undefined if the registry accepts it. Throws `invalid_argument` if invalid or refused. */
+/**
+ * Tries a new login, and returns why it could not; undefined if the registry accepts it. Throws `invalid_argument` if
+ * invalid or refused.
+ */
 export async function checkLogin(isOperator: boolean, registry: string, value: Buffer): Promise<string | undefined> {
   const { problem, warning } = await tryLogin(isOperator, registry, value);
   if (problem === undefined) return warning;
-  throw new PhotonError('invalid_argument', `${problem}; nothing was saved`, { next: 'Check the user name and the password' });
+  throw new PhotonError('invalid_argument', `${problem}; nothing was saved`, {
+    next: 'Check the user name and the password',
+  });
 }

@@ -46,7 +46,11 @@ let dir: string;
 let caDirectory: CaDirectory;
 let api: Api;
 const space = { isOn: true, isFull: false, isAlmostFull: false, version: '3.5.0', peerUrls: [] };
-const inspector = { state: () => Promise.resolve(space), people: () => Promise.resolve([]), voters: () => Promise.resolve([]) };
+const inspector = {
+  state: () => Promise.resolve(space),
+  people: () => Promise.resolve([]),
+  voters: () => Promise.resolve([]),
+};
 
 const put = (key: string, record: unknown) => store.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
 
@@ -55,7 +59,11 @@ before(async () => {
   await saveAuthorities(dir, authorities);
   await addMasterKey(store, clusterId, dir);
   caDirectory = await CaDirectory.open({ ...ports, caDir: dir });
-  await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) });
+  await put(keyOf(clusterId, 'cluster'), {
+    cluster_id: clusterId,
+    environment: 'test',
+    created_at: timestamp(Date.now()),
+  });
   const audit = openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) });
   api = await createApi({
     ...ports,
@@ -130,7 +138,9 @@ test("a deployer and an operator write and read the largest value; a viewer gets
 });
 
 test('a node gets the version that its assignment names, and only while it has the assignment', async () => {
-  const { version } = await as('deployer', (secrets) => secrets.put({ scope: '_', name: 'token', value: Buffer.from('one') }));
+  const { version } = await as('deployer', (secrets) =>
+    secrets.put({ scope: '_', name: 'token', value: Buffer.from('one') }),
+  );
   await as('deployer', (secrets) => secrets.put({ scope: '_', name: 'token', value: Buffer.from('two') }));
   const asked = { service: 'web', instance_id: 'web-0' };
   const key = keyOf(clusterId, 'assignment', 'node-1', 'web', 'web-0');
@@ -140,7 +150,9 @@ test('a node gets the version that its assignment names, and only while it has t
   await put(keyOf(clusterId, 'run-spec', 'node-1', 'web', spec.spec_id), { ...spec, run });
   await put(key, { ...example, ...asked, ...spec, run: undefined });
   for (const node of ['node-1', 'node-2']) await put(keyOf(clusterId, 'node', node), {});
-  assert.deepEqual((await fetchAs('node-1', asked)).fields, { secrets: [{ name: 'token', version, value: btoa('one') }] });
+  assert.deepEqual((await fetchAs('node-1', asked)).fields, {
+    secrets: [{ name: 'token', version, value: btoa('one') }],
+  });
   assert.equal((await fetchAs('node-2', asked)).status, 403);
   await store.transact([], [{ type: 'delete', key: keyOf(clusterId, 'secret-value', '_', 'token', version) }]);
   const { fields, status } = await fetchAs('node-1', asked);
@@ -195,10 +207,14 @@ test('an alert channel gets another URL only if that accepts a test, and a trial
   const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const stored = async () => (await getRecord(ports, 'alert-channel', 'ops')) ?? assert.fail();
   const person = { name: 'anna', roles: [{ role: 'operator' as const }] };
-  const openSecrets = async () => ClusterSecrets.inController((request) => api.secrets.answer(person, readSecretsRequest(request)));
+  const openSecrets = async () =>
+    ClusterSecrets.inController((request) => api.secrets.answer(person, readSecretsRequest(request)));
   const audit = openAuditChain({ ...ports, name: 'anna', key: await auditKey(undefined) });
   const add = (path: string) =>
-    addAlertChannel({ ...opContext(), ...ports, audit, openSecrets }, { name: 'ops', format: 'json', url: base + path });
+    addAlertChannel(
+      { ...opContext(), ...ports, audit, openSecrets },
+      { name: 'ops', format: 'json', url: base + path },
+    );
   await add('/first');
   const first = await stored();
   await assert.rejects(add('/typo'), /stays as it was: it answered 404/);
@@ -209,17 +225,24 @@ test('an alert channel gets another URL only if that accepts a test, and a trial
     await assert.rejects(secrets.test(alertSecret('ops'), trial), /the role operator/);
     await assert.rejects(secrets.test({ scope: 'shop', name: 'own' }, trial), { code: 'invalid_argument' });
   });
-  const targetAt = (location: string) => ({ name: 'far', storage: { type: 's3', location }, created_at: timestamp(0) }) as const;
+  const targetAt = (location: string) =>
+    ({ name: 'far', storage: { type: 's3', location }, created_at: timestamp(0) }) as const;
   await put(keyOf(clusterId, 'backup-target', 'far'), targetAt('https://s3.example/own'));
   const elsewhere = { target: targetAt(`${base}/other`) };
-  await as('operator', (secrets) => assert.rejects(secrets.test(targetSecret('far'), elsewhere), { code: 'invalid_argument' }));
+  await as('operator', (secrets) =>
+    assert.rejects(secrets.test(targetSecret('far'), elsewhere), { code: 'invalid_argument' }),
+  );
 });
 
 test("a node gets a login only for the image of an instance that is assigned to it, and only that of the instance's stack", async () => {
   // Without a port, no registry is asked.
   const [registry, other] = ['localhost', 'other.localhost'];
   await as('operator', async (secrets) => {
-    for (const one of [loginOf(registry, 'shop', 'of shop'), loginOf(registry, undefined, 'of all'), loginOf(other, undefined)])
+    for (const one of [
+      loginOf(registry, 'shop', 'of shop'),
+      loginOf(registry, undefined, 'of all'),
+      loginOf(other, undefined),
+    ])
       await secrets.put(one);
   });
   const instance = { service: 'app', instance_id: 'app-0' };
@@ -242,7 +265,8 @@ test("a node gets a login only for the image of an instance that is assigned to 
   const order = { node_id: 'node-1', order_id: 'o', owner: 'move/x', task: 'receive', volumes: [], images };
   await put(keyOf(clusterId, 'volume-order', 'node-1', 'o'), order);
   await put(keyOf(clusterId, 'service', 'app'), { name: 'app', protocol: 'http', ports: { http: 80 } });
-  const askForOrder = (nodeId: string, host = registry) => fetchAs(nodeId, { service: 'app', order_id: 'o', registry: host }, paths.login);
+  const askForOrder = (nodeId: string, host = registry) =>
+    fetchAs(nodeId, { service: 'app', order_id: 'o', registry: host }, paths.login);
   assert.deepEqual((await askForOrder('node-1')).fields, { login: { username: 'ops', password: 'of all' } });
   assert.deepEqual([(await askForOrder('node-2')).status, (await askForOrder('node-1', other)).status], [403, 403]);
   await store.transact([], [{ type: 'delete', key: keyOf(clusterId, 'service', 'app') }]);
@@ -273,7 +297,13 @@ test('a node gets only the secrets and the internal certificates that its table 
     { host: 'shop.org', tls: 'acme' },
   ];
   for (const node of ['edge', 'lost', 'deleted'])
-    await put(keyOf(clusterId, 'ingress', node), { revision: 1, listen: [], routes: [], https: { hosts, peers: [] }, secrets: [secret] });
+    await put(keyOf(clusterId, 'ingress', node), {
+      revision: 1,
+      listen: [],
+      routes: [],
+      https: { hosts, peers: [] },
+      secrets: [secret],
+    });
   for (const node of ['edge', 'worker', 'deleted']) await put(keyOf(clusterId, 'liveness', node), {});
   for (const node of ['edge', 'worker', 'lost']) await put(keyOf(clusterId, 'node', node), {});
   const ask = (node: string, body: object) => fetchAs(node, body, paths.routeSecrets);
@@ -289,7 +319,9 @@ test('a node gets only the secrets and the internal certificates that its table 
     ask('edge', { ...internal, host: 'shop.org' }),
   ];
   for (const { status } of await Promise.all(refused)) assert.equal(status, 403);
-  const audited = (await store.list(deployerPrefix(clusterId))).kvs.filter(({ value }) => value.includes('certificate_issued'));
+  const audited = (await store.list(deployerPrefix(clusterId))).kvs.filter(({ value }) =>
+    value.includes('certificate_issued'),
+  );
   assert.partialDeepStrictEqual(
     audited.map(({ value }) => JSON.parse(value) as object),
     [{ actor: 'spiffe://photoncloud/demo/node/edge', subject: 'host/wiki.internal' }],
@@ -297,12 +329,29 @@ test('a node gets only the secrets and the internal certificates that its table 
 });
 
 test('a node gets the password of a repository only for its own order, and that password opens no other one', async () => {
-  await as('operator', (secrets) => secrets.put({ ...targetSecret('far'), value: Buffer.from('{"private_key":"key"}') }));
-  const { version } = await as('deployer', (secrets) => secrets.put({ scope: 'shop', name: 'dump', value: Buffer.from('login') }));
-  const app = { service: 'shop-db', stack: 'shop', slot: 0, run: { image: 'db:1', secrets: [{ name: 'dump', version }] } };
+  await as('operator', (secrets) =>
+    secrets.put({ ...targetSecret('far'), value: Buffer.from('{"private_key":"key"}') }),
+  );
+  const { version } = await as('deployer', (secrets) =>
+    secrets.put({ scope: 'shop', name: 'dump', value: Buffer.from('login') }),
+  );
+  const app = {
+    service: 'shop-db',
+    stack: 'shop',
+    slot: 0,
+    run: { image: 'db:1', secrets: [{ name: 'dump', version }] },
+  };
   for (const node of ['one', 'two', 'removed']) {
     const repository = { target: 'far', storage: { type: 'directory', location: '/far' }, path: `demo/shop/${node}/0` };
-    const order = { node_id: node, order_id: node, owner: 'backup/shop-db/0', task: 'backup', volumes: [], app, repository };
+    const order = {
+      node_id: node,
+      order_id: node,
+      owner: 'backup/shop-db/0',
+      task: 'backup',
+      volumes: [],
+      app,
+      repository,
+    };
     await put(keyOf(clusterId, 'volume-order', node, node), order);
     if (node !== 'removed') await put(keyOf(clusterId, 'node', node), {});
   }
@@ -315,7 +364,8 @@ test('a node gets the password of a repository only for its own order, and that 
   const other = await ask('two');
   assert.deepEqual([other.status, JSON.stringify(other.fields).includes(password)], [200, false]);
   await store.transact([], [{ type: 'delete', key: keyOf(clusterId, 'volume-order', 'two', 'two') }]);
-  for (const { status } of await Promise.all([ask('two', 'one'), ask('two'), ask('removed')])) assert.equal(status, 403);
+  for (const { status } of await Promise.all([ask('two', 'one'), ask('two'), ask('removed')]))
+    assert.equal(status, 403);
   assert.ok(!JSON.stringify(await store.list('')).includes(password));
 });
 
@@ -345,7 +395,11 @@ test('a deployer that writes without a pause is refused, and an operator is not'
   const flood = async (secrets: Secrets): Promise<void> => {
     for (let sent = 0; sent <= deployerRate.burst; sent += blocksOf(largestSecretBytes)) await secrets.put(content);
   };
-  await assert.rejects(as('deployer', flood), { code: 'too_many_requests', message: /too many secrets/, next: /Try again/ });
+  await assert.rejects(as('deployer', flood), {
+    code: 'too_many_requests',
+    message: /too many secrets/,
+    next: /Try again/,
+  });
   await as('operator', (secrets) => secrets.put(content));
 });
 
@@ -355,7 +409,9 @@ test('a tag is resolved with the login of its stack; a viewer asks nothing, and 
   const registry = createServer(({ headers }, response) => {
     requests++;
     const isKnown = headers.authorization === `Basic ${btoa('anna:sesame')}`;
-    response.writeHead(isKnown ? 200 : 401, { 'www-authenticate': 'Basic realm="r"', 'docker-content-digest': digest }).end();
+    response
+      .writeHead(isKnown ? 200 : 401, { 'www-authenticate': 'Basic realm="r"', 'docker-content-digest': digest })
+      .end();
   }).listen(0, '127.0.0.1');
   t.after(() => registry.close());
   await once(registry, 'listening');
@@ -367,8 +423,18 @@ test('a tag is resolved with the login of its stack; a viewer asks nothing, and 
     JSON.stringify(await as(role, (secrets) => secrets.digestsOf(stack, [{ service: 'tags-web', image }])));
   await assert.rejects(ask('viewer', 'tags'), { code: 'api_denied' });
   assert.match(await ask('deployer', 'tags'), /needs a grant/);
-  await put(keyOf(clusterId, 'service', 'tags-web'), { name: 'tags-web', stack: 'tags', ports: {}, protocol: 'tcp', run: { image } });
-  await put(keyOf(clusterId, 'grant', 'tags-web'), { service: 'tags-web', access: [`loopback:${port}`], later_revisions: true });
+  await put(keyOf(clusterId, 'service', 'tags-web'), {
+    name: 'tags-web',
+    stack: 'tags',
+    ports: {},
+    protocol: 'tcp',
+    run: { image },
+  });
+  await put(keyOf(clusterId, 'grant', 'tags-web'), {
+    service: 'tags-web',
+    access: [`loopback:${port}`],
+    later_revisions: true,
+  });
   assert.match(await ask('deployer', 'other'), /needs a grant/);
   assert.equal(requests, 0);
   assert.equal(await ask('deployer', 'tags'), JSON.stringify([{ digest: `${image}@${digest}` }]));

@@ -1,6 +1,7 @@
 // Gives secrets to people, and to the nodes of the instances that use them.
-// Guarantees: a node gets exactly the versions that one of its assignments, routes or orders names, as the store itself has it now, and the login
-// for its image. A person's reads, changes and refused requests are audited, and so is each internal certificate.
+// Guarantees: a node gets exactly the versions that one of its assignments, routes or orders names, as the store itself
+// has it now, and the login for its image. A person's reads, changes and refused requests are audited, and so is each
+// internal certificate.
 import { randomBytes } from 'node:crypto';
 import type {
   BackupKeysAnswer,
@@ -84,7 +85,10 @@ export class SecretsApi {
     this.#written = new FailureLimit({ clock: options.clock, ...deployerRate, maxAddresses: 1 });
   }
 
-  /** Returns the secrets of an instance. The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`. */
+  /**
+   * Returns the secrets of an instance. The caller must authenticate the node. Throws `api_denied`, and as
+   * `Vault.value`.
+   */
   async ofInstance(nodeId: string, request: InstanceSecretsRequest): Promise<InstanceSecretsAnswer> {
     return this.#ofApp(await this.#assignment(nodeId, request));
   }
@@ -92,7 +96,10 @@ export class SecretsApi {
   /** Returns the repository's password and the app's secrets for an order. The rules of `ofInstance` apply. */
   async ofOrder(nodeId: string, { order_id: id }: BackupKeysRequest): Promise<BackupKeysAnswer> {
     const { app = {}, repository } = await this.orderOf(nodeId, id);
-    return { keys: { password: await this.#options.vault.repositoryPassword(repository.path) }, ...(await this.#ofApp(app)) };
+    return {
+      keys: { password: await this.#options.vault.repositoryPassword(repository.path) },
+      ...(await this.#ofApp(app)),
+    };
   }
 
   /** Reads an order of the node that names a repository. Throws `api_denied`. */
@@ -112,11 +119,15 @@ export class SecretsApi {
     const used = secretsOf(app).flatMap(({ version, ...id }) => (version === undefined ? [] : [{ ...id, version }]));
     const secrets: InstanceSecretsAnswer['secrets'] = [];
     // One after another: the answers to hundreds of reads would arrive together, and block the event loop.
-    for (const id of used) secrets.push({ name: id.name, version: id.version, value: (await vault.value(id)).toString('base64') });
+    for (const id of used)
+      secrets.push({ name: id.name, version: id.version, value: (await vault.value(id)).toString('base64') });
     return { secrets };
   }
 
-  /** Returns the registry login for the image of an instance or an order, or for a build of a stack. The rules of `ofInstance` apply. */
+  /**
+   * Returns the registry login for the image of an instance or an order, or for a build of a stack. The rules of
+   * `ofInstance` apply.
+   */
   async loginOf(nodeId: string, { registry, ...request }: LoginRequest): Promise<ClusterLogin> {
     const { clusterId, store, vault } = this.#options;
     if ('stack' in request) {
@@ -128,16 +139,25 @@ export class SecretsApi {
         return currentLogin(vault, registry, request.stack);
       throw denied(`the node ${nodeId} is no builder, or the stack ${request.stack} follows no repository`);
     }
-    const assignment = await ('order_id' in request ? this.#orderedImage(nodeId, request) : this.#assignment(nodeId, request));
+    const assignment = await ('order_id' in request
+      ? this.#orderedImage(nodeId, request)
+      : this.#assignment(nodeId, request));
     const refusal = loginRefusal(assignment, registry);
     if (refusal !== undefined) throw denied(refusal);
     return currentLogin(vault, registry, assignment.stack);
   }
 
   /** Returns the image that an order of the node names for a service. */
-  async #orderedImage(nodeId: string, { order_id: id, service }: { service: string; order_id: string }): Promise<ImageUser> {
+  async #orderedImage(
+    nodeId: string,
+    { order_id: id, service }: { service: string; order_id: string },
+  ): Promise<ImageUser> {
     const { clusterId, store } = this.#options;
-    const keys = [keyOf(clusterId, 'node', nodeId), keyOf(clusterId, 'volume-order', nodeId, id), keyOf(clusterId, 'service', service)];
+    const keys = [
+      keyOf(clusterId, 'node', nodeId),
+      keyOf(clusterId, 'volume-order', nodeId, id),
+      keyOf(clusterId, 'service', service),
+    ];
     const found = await Promise.all(keys.map((key) => store.get(key)));
     const [node, order, owner] = found.map(({ kv }) => kv && parseEntry(clusterId, kv));
     const images = node && order?.ok && order.kind === 'volume-order' ? imagesOfOrder(order.entry.record) : [];
@@ -145,7 +165,13 @@ export class SecretsApi {
     if (image === undefined || !owner?.ok || owner.kind !== 'service')
       throw denied(`the node ${nodeId} has no order ${id} with an image of ${service}`);
     const { stack } = owner.entry.record;
-    return { service, instance_id: id, run: { image }, ...(digest && { image_digest: digest }), ...(stack && { stack }) };
+    return {
+      service,
+      instance_id: id,
+      run: { image },
+      ...(digest && { image_digest: digest }),
+      ...(stack && { stack }),
+    };
   }
 
   async #assignment(nodeId: string, { instance_id: instance, service }: InstanceSecretsRequest): Promise<Assignment> {
@@ -158,23 +184,34 @@ export class SecretsApi {
     throw denied(`the instance ${service}/${instance} is not assigned to the node ${nodeId}`);
   }
 
-  /** Returns the secret of a route. The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`. */
+  /**
+   * Returns the secret of a route. The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`.
+   */
   async ofRoute(nodeId: string, asked: RouteSecretRequest): Promise<RouteSecretAnswer> {
     const { audit, clock, clusterId, store, vault } = this.#options;
     const read = async (kind: 'ingress' | 'liveness' | 'node') => (await store.get(keyOf(clusterId, kind, nodeId))).kv;
     const [node, liveness, kv] = await Promise.all([read('node'), read('liveness'), read('ingress')]);
     const table = parseRecord(clusterId, 'ingress', kv);
-    const refusal = routeRefusal({ id: nodeId, exists: node !== undefined, isAlive: liveness !== undefined, table }, asked);
+    const refusal = routeRefusal(
+      { id: nodeId, exists: node !== undefined, isAlive: liveness !== undefined, table },
+      asked,
+    );
     if (refusal !== undefined) throw denied(refusal);
     if (!('host' in asked))
-      return { value: (await (secretKey(asked) === secretKey(proxyKey) ? this.proxyKey() : vault.value(asked))).toString('base64') };
+      return {
+        value: (await (secretKey(asked) === secretKey(proxyKey) ? this.proxyKey() : vault.value(asked))).toString(
+          'base64',
+        ),
+      };
     const { csr_pem: csr, host } = asked;
     if (this.#issued.fail(nodeId) === 'limited') throw denied(`the node ${nodeId} has asked for too many certificates`);
     const [own, external] = [await this.#internalCa(), await this.#externalCa()];
     const issuer = external && mayCertify(external, host) && !(await this.#isOwnHost(host)) ? external : own;
     const certificate = issueForRoute(issuer, { host, publicKey: readCsr(csr).publicKey, now: clock.now() });
     const actor = spiffeId({ clusterId, kind: 'node', name: nodeId });
-    const outcome = await audit.commit({ writes: [] }, [{ actor, action: 'certificate_issued', subject: `host/${host}`, result: 'done' }]);
+    const outcome = await audit.commit({ writes: [] }, [
+      { actor, action: 'certificate_issued', subject: `host/${host}`, result: 'done' },
+    ]);
     if (outcome.status === 'failed') throw outcome.error;
     return { value: Buffer.from(certificate).toString('base64') };
   }
@@ -189,19 +226,29 @@ export class SecretsApi {
     return readRouteCa(await vault.own(internalCa.name, () => createRouteCa(clusterId, clock.now())));
   }
 
-  /** Returns the signing CA if it is external. Asks the store: a node's table may name a new CA before this controller has seen it. */
+  /**
+   * Returns the signing CA if it is external. Asks the store: a node's table may name a new CA before this controller
+   * has seen it.
+   */
   async #externalCa(): Promise<Authority | undefined> {
     const { authorities } = this.#options;
     const record = await getRecord(this.#options, 'ca');
     const named = record && signingCa(record);
     if (named && named.external_issuer === undefined) return undefined;
-    const signing = authorities.generations().find(({ issuing }) => issuing.caId === named?.ca_id)?.issuing ?? authorities.signing();
+    const signing =
+      authorities.generations().find(({ issuing }) => issuing.caId === named?.ca_id)?.issuing ?? authorities.signing();
     return signing.externalRootPem === undefined ? undefined : signing;
   }
 
-  /** Checks whether a certificate for a route's host would pass for the API, the dashboard or the store. Browsers and Go can't tell. */
+  /**
+   * Checks whether a certificate for a route's host would pass for the API, the dashboard or the store. Browsers and Go
+   * can't tell.
+   */
   async #isOwnHost(host: string): Promise<boolean> {
-    const [controllers, meta] = await Promise.all([getRecords(this.#options, 'controller'), getRecord(this.#options, 'cluster')]);
+    const [controllers, meta] = await Promise.all([
+      getRecords(this.#options, 'controller'),
+      getRecord(this.#options, 'cluster'),
+    ]);
     const announced = hostsOfUrls(controllers.flatMap(({ api, endpoints }) => [...api, ...endpoints]));
     return ['localhost', ...announced, meta?.dashboard_host ?? []].flat().some((own) => matchesHost(host, own));
   }
@@ -215,8 +262,8 @@ export class SecretsApi {
   }
 
   /**
-   * Answers a user's request. The caller must authenticate the person, and check the form of the request. `isInController`: the answer goes
-   * to an operation that this controller runs.
+   * Answers a user's request. The caller must authenticate the person, and check the form of the request.
+   * `isInController`: the answer goes to an operation that this controller runs.
    */
   async answer(
     person: Person,
@@ -227,7 +274,8 @@ export class SecretsApi {
     if (request.action === 'public-key') return { public_key: await publicKeyOf(vault) };
     if (request.action === 'digests') return { digests: await digestsFor(this.#options, person, request) };
     const { action, is_encrypted: isEncrypted = false, name, scope, value = '', version } = request;
-    if (action === 'root') return { value: ((await this.#externalCa())?.externalRootPem ?? '') + (await this.#internalCa()).certPem };
+    if (action === 'root')
+      return { value: ((await this.#externalCa())?.externalRootPem ?? '') + (await this.#internalCa()).certPem };
     const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
     const [user, isOperator] = [person.name, hasRole(person, 'operator')];
     const refusal = whyForbidden(person, {
@@ -252,7 +300,10 @@ export class SecretsApi {
         const plain = await decryptContent(vault, content);
         if (isLogReceiverSecret(plain)) await checkReceiver(this.#options, plain.value);
         const unchecked = await this.#checkLogin(plain, isOperator);
-        return { ...(await vault.put(plain, user, action === 'create')), ...(unchecked !== undefined && { unchecked }) };
+        return {
+          ...(await vault.put(plain, user, action === 'create')),
+          ...(unchecked !== undefined && { unchecked }),
+        };
       }
       case 'stage':
         await keepReserve(this.#options.inspector, person);
@@ -271,7 +322,10 @@ export class SecretsApi {
     }
   }
 
-  /** Checks a registry login as `checkLogin`. Throws `conflict` if an unchecked one would replace another, which no user can read back. */
+  /**
+   * Checks a registry login as `checkLogin`. Throws `conflict` if an unchecked one would replace another, which no user
+   * can read back.
+   */
   async #checkLogin(content: SecretContent, isOperator: boolean): Promise<string | undefined> {
     const [{ vault }, login] = [this.#options, loginIn(content)];
     const unchecked = login && (await checkLogin(isOperator, login.registry, content.value));
@@ -286,7 +340,8 @@ export class SecretsApi {
   async #test(id: SecretId, isOperator: boolean): Promise<LoginTest> {
     const { testTarget, vault } = this.#options;
     const [login, name, version] = [loginIn(id), targetIn(id), await vault.current(id)];
-    if (login && version !== undefined) return tryLogin(isOperator, login.registry, await vault.value({ ...id, version }));
+    if (login && version !== undefined)
+      return tryLogin(isOperator, login.registry, await vault.value({ ...id, version }));
     const target = name === undefined ? undefined : await getRecord(this.#options, 'backup-target', name);
     if (target) return testTarget(target);
     throw new PhotonError('not_found', 'is the login of no registry and no backup target', { where: secretTitle(id) });

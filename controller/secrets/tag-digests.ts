@@ -1,5 +1,6 @@
 // Asks registries what the tags of a stack name now, for a person who deploys it.
-// Guarantees: uses only the logins that hold for this stack. A deployer causes no request to loopback beyond the grant of a service.
+// Guarantees: uses only the logins that hold for this stack. A deployer causes no request to loopback beyond the grant
+// of a service.
 import type { DigestsRequest } from '#api/protocol.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
@@ -28,7 +29,10 @@ export function digestsFor(ports: Ports, person: Person, { stack, tags }: Digest
     const host = registryHostOf(image);
     const port = loopbackPortOf(host);
     if (port !== undefined && !hasRole(person, 'operator') && !(await isGranted(ports, stack, service, port)))
-      return { refusal: `the registry ${host} is on loopback, which needs a grant`, advice: 'Ask an operator to deploy the stack' };
+      return {
+        refusal: `the registry ${host} is on loopback, which needs a grant`,
+        advice: 'Ask an operator to deploy the stack',
+      };
     try {
       return { digest: await registries.digestOf(image, await currentLogin(ports.vault, host, stack)) };
     } catch (thrown) {

@@ -1,10 +1,18 @@
 // Tries the new settings of a backup target or an alert channel before they are saved.
-// Guarantees: stores nothing. The stored keys of a target go to no other location. The caller must check that the user may set the secret.
+// Guarantees: stores nothing. The stored keys of a target go to no other location. The caller must check that the user
+// may set the secret.
 import { type TargetKeys, targetSecret } from '#model/backups/backups.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupTarget } from '#model/core/generated.ts';
 import { isObject } from '#model/core/json.ts';
-import { alertSecret, type LoginTest, type SecretContent, type SecretId, secretKey, secretTitle } from '#model/secrets/secrets.ts';
+import {
+  alertSecret,
+  type LoginTest,
+  type SecretContent,
+  type SecretId,
+  secretKey,
+  secretTitle,
+} from '#model/secrets/secrets.ts';
 import { validateInput } from '#model/validation/input.ts';
 import { testAlert } from '#plan/explain/problems/alerts.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
@@ -16,14 +24,22 @@ export interface TrialOptions extends ClusterPorts {
   testTarget: (target: BackupTarget, keys?: TargetKeys) => Promise<LoginTest>;
 }
 
-/** Runs the `Trial` that the value has in JSON. Throws `invalid_argument` unless it is valid, and belongs to that secret. */
+/**
+ * Runs the `Trial` that the value has in JSON. Throws `invalid_argument` unless it is valid, and belongs to that
+ * secret.
+ */
 export async function runTrial(options: TrialOptions, content: SecretContent): Promise<LoginTest> {
   const { clock, clusterId, random, testTarget } = options;
   const { channel: givenChannel, keys, target: givenTarget, url } = parsedObject(String(content.value)) ?? {};
   const isFor = (id: SecretId): boolean => secretKey(id) === secretKey(content);
   const [channel, target] = [validateInput('alert-channel', givenChannel), validateInput('backup-target', givenTarget)];
   if (channel.ok && typeof url === 'string' && isFor(alertSecret(channel.record.name))) {
-    const problem = await sendAlert({ clusterId, channel: channel.record, url, alert: testAlert(random.hex(16), clock.now()) });
+    const problem = await sendAlert({
+      clusterId,
+      channel: channel.record,
+      url,
+      alert: testAlert(random.hex(16), clock.now()),
+    });
     return problem === undefined ? {} : { problem };
   }
   if (target.ok && isFor(targetSecret(target.record.name))) {

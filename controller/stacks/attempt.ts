@@ -1,6 +1,6 @@
 // Fetches, builds and writes one commit of a stack. rollout.ts then waits for its services.
-// Guarantees: it can be repeated at any point, so another leader continues it. Viewers and alerts read the status, so that gets only the
-// code of an error: each text may quote a variable or a file, and goes into a secret.
+// Guarantees: it can be repeated at any point, so another leader continues it. Viewers and alerts read the status, so
+// that gets only the code of an error: each text may quote a variable or a file, and goes into a secret.
 import { describeFinding } from '#compose/file/findings.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CommitAttempt, GitSource, StackStatus } from '#model/core/generated.ts';
@@ -20,13 +20,16 @@ export interface Work {
   context: StackContext;
   /** The records on which the work was decided. */
   followed: Followed;
-  /** Changes the status. Throws `aborted` after the end of the work, and `fenced` after that of the lead, or of a guard. */
+  /**
+   * Changes the status. Throws `aborted` after the end of the work, and `fenced` after that of the lead, or of a guard.
+   */
   save: (change: (status: StackStatus) => StackStatus, ...guards: Guard[]) => Promise<void>;
 }
 
 /** Throws the first error of these records. */
 export function checkWritten(records: readonly Written[]): void {
-  for (const { error, id, kind } of records) if (error) throw new PhotonError(error.code, error.message, { where: `${kind}/${id}` });
+  for (const { error, id, kind } of records)
+    if (error) throw new PhotonError(error.code, error.message, { where: `${kind}/${id}` });
 }
 
 /** Throws the errors that are not the fault of the commit, after it has saved them. */
@@ -35,10 +38,16 @@ export async function attemptCommit({ context, followed, save }: Work, git: GitS
   const { stack } = record;
   const [errors, notes]: [string[], string[]] = [[], []];
   const step = (next: Omit<AttemptStep, 'commit' | 'request'>) =>
-    save((status) => afterStep({ ...followed, status }, { commit, request: git.request, ...next }, context.clock.now()));
+    save((status) =>
+      afterStep({ ...followed, status }, { commit, request: git.request, ...next }, context.clock.now()),
+    );
   /** The outcome must be saved even if the secret can't be. */
   const keptNotes = async (): Promise<Pick<CommitAttempt, 'notes_version'>> => {
-    const lines = [...errors, ...(errors.length > 0 && notes.length > 0 ? ['These notes are no errors:'] : []), ...notes];
+    const lines = [
+      ...errors,
+      ...(errors.length > 0 && notes.length > 0 ? ['These notes are no errors:'] : []),
+      ...notes,
+    ];
     const version = lines.length === 0 ? undefined : await putCommitNotes(context, stack, lines).catch(() => undefined);
     return version === undefined ? {} : { notes_version: version };
   };
@@ -46,25 +55,39 @@ export async function attemptCommit({ context, followed, save }: Work, git: GitS
   try {
     const [remote, variables] = [await remoteOf(context, stack, git), await readVariables(context, record)];
     const onBuild = () => step({ state: 'building', has_build_log: true });
-    const written = await follow(deployCommit(context, { record, git, remote, commit, variables, onBuild }), (event) => {
-      if (event.type === 'finding') (event.effect === 'refused' ? errors : notes).push(describeFinding(event));
-      if (event.type === 'warning' || event.type === 'note') notes.push(event.message);
-    });
+    const written = await follow(
+      deployCommit(context, { record, git, remote, commit, variables, onBuild }),
+      (event) => {
+        if (event.type === 'finding') (event.effect === 'refused' ? errors : notes).push(describeFinding(event));
+        if (event.type === 'warning' || event.type === 'note') notes.push(event.message);
+      },
+    );
     checkWritten(written);
   } catch (thrown) {
     context.signal.throwIfAborted();
     const error = asPhotonError(thrown);
     if (error instanceof GrantNeeded) {
-      errors.unshift(...error.requests.map(({ access, service }) => `${service} asks for ${access.map(describeHostAccess).join(', ')}`));
+      errors.unshift(
+        ...error.requests.map(
+          ({ access, service }) => `${service} asks for ${access.map(describeHostAccess).join(', ')}`,
+        ),
+      );
       // The operator's approval deploys it.
-      return step({ state: 'needs_grant', message: 'it needs host access', stack_revision: revision, ...(await keptNotes()) });
+      return step({
+        state: 'needs_grant',
+        message: 'it needs host access',
+        stack_revision: revision,
+        ...(await keptNotes()),
+      });
     }
     errors.unshift(error.explain());
     const kept = await keptNotes();
     const problem = error.code === 'process_failed' ? 'its build has failed' : 'it is refused';
     if (isFaultOfCommit(error.code)) return step({ state: 'failed', message: problem, ...kept });
     const message =
-      error.code === 'image_missing' ? 'could not get an image from its registry' : `could not deploy the commit (${error.code})`;
+      error.code === 'image_missing'
+        ? 'could not get an image from its registry'
+        : `could not deploy the commit (${error.code})`;
     const trouble = { code: error.code, message };
     await save((status) => afterRetry(status, commit, trouble, context.clock.now(), kept));
     throw error;

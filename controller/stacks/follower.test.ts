@@ -1,4 +1,5 @@
-// The follower with the controller's real permissions, vault and API, on a store in memory. The builder and the rollouts are simulated.
+// The follower with the controller's real permissions, vault and API, on a store in memory. The builder and the
+// rollouts are simulated.
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
@@ -44,7 +45,8 @@ async function bed(t: TestContext, controllers = 1) {
     const { parse: _inWorker, ...context } = api.apis[0]?.contextOf(person, signal) ?? assert.fail();
     const openSecrets = async () =>
       Object.assign(await context.openSecrets(), {
-        digestsOf: async (_stack: string, tags: readonly unknown[]) => tags.map(() => ({ problem: 'no registry answers' })),
+        digestsOf: async (_stack: string, tags: readonly unknown[]) =>
+          tags.map(() => ({ problem: 'no registry answers' })),
       });
     return { ...context, clock, openSecrets, openAgents: agents.openAgents };
   };
@@ -70,7 +72,8 @@ async function bed(t: TestContext, controllers = 1) {
         life.isKilled ||= life.writes-- <= 0;
         return life.isKilled ? Promise.reject(new PhotonError('store_unreachable', 'killed')) : write(...given);
       };
-    const storeOf = (store: Store): Store => overriding(store, { transact: mortal((...given) => store.transact(...given)) });
+    const storeOf = (store: Store): Store =>
+      overriding(store, { transact: mortal((...given) => store.transact(...given)) });
     const fence = { key: leaderKey('demo'), modRevision: (await api.put(leaderKey('demo'), 'c')).revision };
     const follower = new Follower({
       ...api,
@@ -99,25 +102,37 @@ async function bed(t: TestContext, controllers = 1) {
     if (images) await clock.advance(20);
     for (const { modRevision, record } of await readEntries(api, 'service')) {
       const { name, run } = record;
-      if (run?.image === 'slow' || (await readRecord(api, 'service-status', [name]))?.observed_mod_revision === modRevision) continue;
+      if (
+        run?.image === 'slow' ||
+        (await readRecord(api, 'service-status', [name]))?.observed_mod_revision === modRevision
+      )
+        continue;
       const revision = revisionOf(record);
       const rollout = run?.image?.startsWith('bad') && {
         rollout: { state: 'failed', revision, message: 'it crashes', since: '2026-12-01T00:00:00Z' },
       };
       const counts = { desired: 1, ready: 1, updated: 1, blocked: [], conditions: [] };
-      await api.put(keyOf('demo', 'service-status', name), { observed_mod_revision: modRevision, revision, ...counts, ...rollout });
+      await api.put(keyOf('demo', 'service-status', name), {
+        observed_mod_revision: modRevision,
+        revision,
+        ...counts,
+        ...rollout,
+      });
     }
   }
 
   /** Reports that the rollout of a service has ended. */
   async function report(name: string, hasFailed = false): Promise<void> {
-    const { modRevision, record } = (await readEntries(api, 'service')).find((one) => one.record.name === name) ?? assert.fail();
+    const { modRevision, record } =
+      (await readEntries(api, 'service')).find((one) => one.record.name === name) ?? assert.fail();
     const revision = revisionOf(record);
     await api.put(keyOf('demo', 'service-status', name), {
       ...(await readRecord(api, 'service-status', ['shop-web'])),
       observed_mod_revision: modRevision,
       revision,
-      ...(hasFailed && { rollout: { state: 'failed', revision, message: 'it crashes', since: '2026-12-01T00:00:00Z' } }),
+      ...(hasFailed && {
+        rollout: { state: 'failed', revision, message: 'it crashes', since: '2026-12-01T00:00:00Z' },
+      }),
     });
   }
 
@@ -136,11 +151,14 @@ async function bed(t: TestContext, controllers = 1) {
   const attemptOf = async (commit: string, states = ends, name = stack) => {
     await until(async () => {
       const [attempt, record] = [(await status(name))?.attempt, await readRecord(api, 'stack', [name])];
-      return attempt?.commit === commit && attempt.request === record?.source?.git?.request && states.includes(attempt.state);
+      return (
+        attempt?.commit === commit && attempt.request === record?.source?.git?.request && states.includes(attempt.state)
+      );
     });
     return (await status(name))?.attempt ?? assert.fail();
   };
-  const connect = (more: Partial<ConnectInput> = {}, context = admin) => collect(ops.connectStack(context, { stack, url, ...more }));
+  const connect = (more: Partial<ConnectInput> = {}, context = admin) =>
+    collect(ops.connectStack(context, { stack, url, ...more }));
   const push = (image: string, more?: string) => attemptOf(git.push(url, composeOf(image, more)));
   return {
     admin,
@@ -172,9 +190,14 @@ async function bed(t: TestContext, controllers = 1) {
       const enough = count() + 2;
       await until(() => count() >= enough);
     },
-    /** Returns the revisions of all keys, except that of the API's own record, which it writes when it has read its keys. */
+    /**
+     * Returns the revisions of all keys, except that of the API's own record, which it writes when it has read its
+     * keys.
+     */
     revisions: async () =>
-      (await api.store.list('')).kvs.flatMap(({ key, modRevision }) => (key.startsWith(prefixOf('demo', 'controller')) ? [] : modRevision)),
+      (await api.store.list('')).kvs.flatMap(({ key, modRevision }) =>
+        key.startsWith(prefixOf('demo', 'controller')) ? [] : modRevision,
+      ),
     notes: async () => (await ops.commitNotes(admin, { stack })).join('\n'),
     image: async () => (await readRecord(api, 'service', ['shop-web']))?.run?.image,
     history: async () => (await readRecord(api, 'stack', [stack]))?.deployments ?? [],
@@ -182,7 +205,8 @@ async function bed(t: TestContext, controllers = 1) {
       (await ops.listProblems(admin))
         .filter(({ subject }) => subject === 'stack/shop')
         .map(({ reason, severity }) => `${severity} ${reason}`),
-    described: async () => (await collect(ops.stackStatus(admin, { stack }))).events.map(({ message }) => message).join('\n'),
+    described: async () =>
+      (await collect(ops.stackStatus(admin, { stack }))).events.map(({ message }) => message).join('\n'),
   };
 }
 
@@ -200,13 +224,19 @@ test('a connected stack gets each new commit, and a poll that finds none writes 
   assert.deepEqual(await revisions(), before);
   const { commit } = await push('web:2');
   assert.deepEqual([await image(), await problems(), await wait()], ['web:2', [], 'failed']);
-  assert.partialDeepStrictEqual((await history())[0], { number: 2, created_by: 'git/shop', origin: { type: 'commit', commit } });
+  assert.partialDeepStrictEqual((await history())[0], {
+    number: 2,
+    created_by: 'git/shop',
+    origin: { type: 'commit', commit },
+  });
 });
 
 test('a refused commit changes nothing, only a deployer sees why, and only a user retries it', async (t) => {
   const { admin, api, attemptOf, contextOf, git, image, lead, notes, open, polled, problems, push } = await bed(t);
   await open();
-  await collect(ops.setStackVariables(admin, { stack, setVariables: { PORT: 'hunter2-secret', PAIR: 'ada:hunter2:x' } }));
+  await collect(
+    ops.setStackVariables(admin, { stack, setVariables: { PORT: 'hunter2-secret', PAIR: 'ada:hunter2:x' } }),
+  );
   await push('web:2', 'volumes: ["${PAIR}"]');
   assert.match(await notes(), /hunter2/);
   const { commit, state } = await push('web:2', 'ports: ["${PORT}"]');
@@ -214,7 +244,9 @@ test('a refused commit changes nothing, only a deployer sees why, and only a use
   assert.match(await notes(), /compose\.yaml:4/);
   assert.match(JSON.stringify(await ops.listProblems(admin)), /a deployer sees the details with/);
   assert.doesNotMatch(JSON.stringify((await api.store.list('')).kvs), /hunter2/);
-  await assert.rejects(ops.commitNotes(contextOf({ name: 'vera', roles: [{ role: 'viewer' }] }), { stack }), { code: 'api_denied' });
+  await assert.rejects(ops.commitNotes(contextOf({ name: 'vera', roles: [{ role: 'viewer' }] }), { stack }), {
+    code: 'api_denied',
+  });
   git.requests.length = 0;
   await lead();
   await collect(ops.setStackVariables(admin, { stack, setVariables: { PORT: '8080:80' } }));
@@ -229,7 +261,10 @@ test('a failed rollout restores the last commit that was ready, even after one t
   const { commit } = await open();
   await attemptOf(git.push(url, composeOf('slow')), ['deploying']);
   await until(async () => (await image()) === 'slow');
-  assert.match((await push('bad')).message ?? '', /^a rollback to deployment 1 was started, because shop-web: .*it crashes/);
+  assert.match(
+    (await push('bad')).message ?? '',
+    /^a rollback to deployment 1 was started, because shop-web: .*it crashes/,
+  );
   assert.equal(await image(), 'web:1');
   assert.match(await described(), new RegExp(`deployment 4 has commit ${commit.slice(0, 12)}`));
   assert.deepEqual([(await push('web:2')).state, await image()], ['deployed', 'web:2']);
@@ -250,7 +285,8 @@ test('a commit that still waits is rolled back when it fails, even after a refus
     assert.match(await described(), new RegExp(`${commit} has failed: a rollback to deployment \\d was started`));
   }
   assert.deepEqual(await problems(), ['warning commit_failed', 'notice following_paused']);
-  for (const text of [await described(), JSON.stringify(await ops.listProblems(admin))]) assert.match(text, /stack logs shop --previous/);
+  for (const text of [await described(), JSON.stringify(await ops.listProblems(admin))])
+    assert.match(text, /stack logs shop --previous/);
 });
 
 test('a dropped service is deleted when its commit is ready, even after a refused commit and a pause', async (t) => {
@@ -272,7 +308,10 @@ test('a hotfix during a rollout fails the commit, and is not rolled back', async
   await polled();
   const service = (await readRecord(api, 'service', ['shop-web'])) ?? assert.fail();
   await api.put(keyOf('demo', 'service', 'shop-web'), { ...service, run: { ...service.run, image: 'web:fixed' } });
-  assert.deepEqual([(await attemptOf(commit)).state, await image(), (await history()).length], ['failed', 'web:fixed', 2]);
+  assert.deepEqual(
+    [(await attemptOf(commit)).state, await image(), (await history()).length],
+    ['failed', 'web:fixed', 2],
+  );
 });
 
 test('a stop that only the next leader finds does not count as a deployed commit', async (t) => {
@@ -285,7 +324,11 @@ test('a stop that only the next leader finds does not count as a deployed commit
   const service = (await readRecord(api, 'service', ['shop-web'])) ?? assert.fail();
   const { revision } = await api.put(keyOf('demo', 'service', 'shop-web'), { ...service, stopped: true });
   const counts = { desired: 0, ready: 0, updated: 0, blocked: [], conditions: [] };
-  await api.put(keyOf('demo', 'service-status', 'shop-web'), { observed_mod_revision: revision, revision: revisionOf(service), ...counts });
+  await api.put(keyOf('demo', 'service-status', 'shop-web'), {
+    observed_mod_revision: revision,
+    revision: revisionOf(service),
+    ...counts,
+  });
   await lead();
   const { message = '', state } = await attemptOf(commit);
   assert.deepEqual([state, (await history()).length], ['failed', 2]);
@@ -354,7 +397,10 @@ test('a broken service that a commit does not change causes no rollback, but fai
 test('a commit says that a writable directory keeps its files, and is retried if a node could not be asked or get them', async (t) => {
   const { agents, attemptOf, api, git, notes, open, until } = await bed(t);
   await open();
-  await api.put(keyOf('demo', 'node', 'n1'), { ...(await readRecord(api, 'node', ['n1'])), last_heartbeat: '2026-12-01T00:00:00Z' });
+  await api.put(keyOf('demo', 'node', 'n1'), {
+    ...(await readRecord(api, 'node', ['n1'])),
+    last_heartbeat: '2026-12-01T00:00:00Z',
+  });
   const lost = () => Promise.reject(new PhotonError('api_unreachable', 'it restarts'));
   const [asks, sends] = [t.mock.method(agents, 'hasProject', lost), t.mock.method(agents, 'sendArchive', lost)];
   const more = '\n  db: { image: db, volumes: ["./html:/html", "data:/data"] }\nvolumes: { data: {} }';
@@ -374,7 +420,10 @@ test('a failed build is a failed commit, and a lost builder is not', async (t) =
   const builder = agents.nodes['n1'] ?? assert.fail();
   const files = { 'compose.yaml': 'services: { web: { build: . } }', Dockerfile: 'FROM scratch' };
   builder.buildFailure = new PhotonError('process_failed', 'the build has failed');
-  assert.deepEqual([(await attemptOf(git.push(url, files))).message, (await history()).length], ['its build has failed', 1]);
+  assert.deepEqual(
+    [(await attemptOf(git.push(url, files))).message, (await history()).length],
+    ['its build has failed', 1],
+  );
   builder.buildFailure = new PhotonError('api_unreachable', 'the builder is lost');
   const commit = git.push(url, files);
   await until(async () => (await status())?.attempt?.retry);
@@ -394,7 +443,10 @@ test('a build that reaches no registry ends the wait with its cause, and is retr
   assert.equal((await collect(ops.waitCommit(admin, { stack, request, timeoutMs: 1000 }))).result.outcome, 'failed');
   assert.match(await notes(), /no such host/);
   assert.match(await described(), /could not get an image from its registry\n/);
-  assert.match(JSON.stringify(await ops.listProblems(admin)), /sees the details with: photoncloud-ctl stack status shop/);
+  assert.match(
+    JSON.stringify(await ops.listProblems(admin)),
+    /sees the details with: photoncloud-ctl stack status shop/,
+  );
   builder.buildFailure = undefined;
   assert.equal((await attemptOf(commit)).state, 'deployed');
 });
@@ -412,11 +464,16 @@ test('a rollout that never ends delays no other stack, and fails after its time,
   await attemptOf(git.push(url, composeOf('slow')), ['deploying']);
   const other = git.push('https://git.example/blog.git', composeOf('blog'));
   await connect({ stack: 'blog', url: 'https://git.example/blog.git' });
-  assert.deepEqual([(await attemptOf(other, ends, 'blog')).state, (await status())?.attempt?.state], ['deployed', 'deploying']);
+  assert.deepEqual(
+    [(await attemptOf(other, ends, 'blog')).state, (await status())?.attempt?.state],
+    ['deployed', 'deploying'],
+  );
   await clock.advance(28 * 60_000);
   await lead();
   const lateMs = clock.now() + 10 * 60_000;
-  await until(async () => (clock.now() < lateMs && (await clock.advance(10_000)), (await status())?.attempt?.state === 'failed'));
+  await until(
+    async () => (clock.now() < lateMs && (await clock.advance(10_000)), (await status())?.attempt?.state === 'failed'),
+  );
   assert.match((await status())?.attempt?.message ?? '', /not ready after 30 minutes/);
   assert.equal(await image(), 'web:1');
 });
@@ -434,7 +491,9 @@ test('a leader that is killed before any one of its writes is continued by the n
       );
       await until(
         async () =>
-          life.isKilled || ((await status())?.attempt?.commit === commit && ends.includes((await status())?.attempt?.state ?? 'fetching')),
+          life.isKilled ||
+          ((await status())?.attempt?.commit === commit &&
+            ends.includes((await status())?.attempt?.state ?? 'fetching')),
       );
       wasKilled = life.isKilled;
       states.add((await status())?.attempt?.state);
@@ -442,10 +501,15 @@ test('a leader that is killed before any one of its writes is continued by the n
       // The claim of the killed deployment expires.
       await clock.advance(61_000);
       const { message, state } = await attemptOf(commit);
-      assert.deepEqual([state, await image()], isGood ? ['deployed', `web:${writes + 2}`] : ['failed', before], `${writes}: ${message}`);
+      assert.deepEqual(
+        [state, await image()],
+        isGood ? ['deployed', `web:${writes + 2}`] : ['failed', before],
+        `${writes}: ${message}`,
+      );
       assert.equal((await history())[0]?.state, 'written');
     }
-    for (const state of ['fetching', 'building', 'deploying', ...(isGood ? [] : ['restoring'])]) assert.ok(states.has(state), state);
+    for (const state of ['fetching', 'building', 'deploying', ...(isGood ? [] : ['restoring'])])
+      assert.ok(states.has(state), state);
   }
 });
 
@@ -497,7 +561,8 @@ test('host access waits for an operator, who approves exactly the commit that wa
   const first = await push(pinned, 'cap_add: [NET_ADMIN]');
   const { commit } = await push(pinned, 'privileged: true\n    container_name: of-operators');
   assert.deepEqual(await problems(), ['warning commit_needs_grant']);
-  const approve = (id: string, confirmed: string[] = []) => collect(ops.approveCommit(admin, { stack, commit: id, confirmed }));
+  const approve = (id: string, confirmed: string[] = []) =>
+    collect(ops.approveCommit(admin, { stack, commit: id, confirmed }));
   await assert.rejects(approve(first.commit), { code: 'conflict' });
   await lead(0);
   await collect(ops.setStackVariables(admin, { stack, setVariables: { UNCHECKED: '1' } }));
@@ -522,7 +587,10 @@ test('host access waits for an operator, who approves exactly the commit that wa
 test('an approval gives a commit no data of the Compose project that it names', async (t) => {
   const { admin, agents, api, open, push } = await bed(t);
   await open();
-  await api.put(keyOf('demo', 'node', 'n1'), { ...(await readRecord(api, 'node', ['n1'])), last_heartbeat: '2026-12-01T00:00:00Z' });
+  await api.put(keyOf('demo', 'node', 'n1'), {
+    ...(await readRecord(api, 'node', ['n1'])),
+    last_heartbeat: '2026-12-01T00:00:00Z',
+  });
   const uses = [{ container: 'bank-web-1', project: 'bank', service: 'web', target: '/data' }];
   Object.assign(agents.nodes['n1'] ?? {}, { foreign: [{ source: 'bank_db', is_empty: false, writers: [], uses }] });
   const searches = t.mock.method(agents, 'findData');
@@ -542,7 +610,10 @@ test('if an approved commit fails, and its rollback needs a grant, the problem n
   const asked = await collect(ops.approveCommit(admin, { stack, commit })).catch((thrown: unknown) => thrown);
   assert.ok(asked instanceof GrantNeeded, String(asked));
   await collect(ops.approveCommit(admin, { stack, commit, confirmed: asked.requests.map(({ id }) => id) }));
-  assert.match((await attemptOf(commit, ['deployed', 'failed'])).message ?? '', /could not roll back .*grant.* rollback shop --to 1 /);
+  assert.match(
+    (await attemptOf(commit, ['deployed', 'failed'])).message ?? '',
+    /could not roll back .*grant.* rollback shop --to 1 /,
+  );
 });
 
 test('a token is stored only after it has worked, never in plaintext, and goes to no other URL', async (t) => {
@@ -588,7 +659,10 @@ test('the host key is pinned, and the deploy key stays until it is replaced', as
   const [fingerprint = ''] = /SHA256:[\w+/]+/.exec((await connect(ssh)).events[0]?.message ?? '') ?? [];
   const record = await readRecord(admin, 'stack', [stack]);
   const source = { git: { ...record?.source?.git, host_key: `ssh-ed25519 ${'B'.repeat(68)}` } };
-  await admin.store.transact([], [{ type: 'put', key: keyOf('demo', 'stack', stack), value: JSON.stringify({ ...record, source }) }]);
+  await admin.store.transact(
+    [],
+    [{ type: 'put', key: keyOf('demo', 'stack', stack), value: JSON.stringify({ ...record, source }) }],
+  );
   await assert.rejects(connect(ssh), { code: 'host_key_changed' });
   await connect({ ...ssh, fingerprint });
 });
@@ -605,7 +679,10 @@ test('a path that the repository does not have is refused, and the stack keeps i
 test('a repository replaces the services of local files only with a confirmation', async (t) => {
   const { admin, connect, open } = await bed(t);
   await open();
-  assert.deepEqual([await ops.disconnectStack(admin, { stack }), await ops.disconnectStack(admin, { stack })], [true, false]);
+  assert.deepEqual(
+    [await ops.disconnectStack(admin, { stack }), await ops.disconnectStack(admin, { stack })],
+    [true, false],
+  );
   await assert.rejects(ops.pauseStack(admin, { stack }), { code: 'not_found' });
   await assert.rejects(connect(), /services from other files/);
   await connect({ prune: true });
@@ -642,11 +719,15 @@ test('a signed webhook at any controller causes a poll, and no other request doe
     const [before, lateMs] = [git.requests.length, polls.now() + 40_000];
     assert.equal(await send(headers, stack, text), 204);
     // The follower's time stops before its next regular poll.
-    await waitFor('a poll', async () => (polls.now() < lateMs && (await polls.advance(500)), git.requests.length > before));
+    await waitFor(
+      'a poll',
+      async () => (polls.now() < lateMs && (await polls.advance(500)), git.requests.length > before),
+    );
   }
   assert.notEqual(await send({ 'x-gitlab-token': secret }, stack, 'a'.repeat(27_000_000)).catch(() => 'closed'), 204);
   const statuses = [];
-  for (let sent = 0; sent < 5; sent++) statuses.push(await send({ 'x-gitlab-token': secret }, stack, 'a'.repeat(2_000_000)).catch(() => 0));
+  for (let sent = 0; sent < 5; sent++)
+    statuses.push(await send({ 'x-gitlab-token': secret }, stack, 'a'.repeat(2_000_000)).catch(() => 0));
   assert.notDeepEqual(new Set(statuses), new Set([204]), 'large bodies have a limit for all senders');
   assert.equal(await send(github), 204);
   assert.notEqual((await ops.stackWebhook(admin, { stack, rotate: true })).secret, secret);
@@ -662,7 +743,10 @@ test('a service that a commit drops runs until that commit is ready, unless anot
   const [before] = await readEntries(api, 'service');
   assert.equal((await commit('app: { image: bad }')).state, 'failed');
   assert.deepEqual(await readEntries(api, 'service'), [before]);
-  assert.deepEqual([(await commit('app: { image: app, ports: ["8080:80"] }')).state, await names()], ['deployed', ['shop-app']]);
+  assert.deepEqual(
+    [(await commit('app: { image: app, ports: ["8080:80"] }')).state, await names()],
+    ['deployed', ['shop-app']],
+  );
   assert.partialDeepStrictEqual((await history())[0], { services: ['shop-app'], dropped: ['shop-web'] });
   assert.equal((await commit('site: { image: app, ports: ["8080:80"] }')).state, 'deployed');
   assert.deepEqual([(await history())[0]?.dropped, await names()], [undefined, ['shop-site']]);

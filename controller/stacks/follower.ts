@@ -1,5 +1,7 @@
-// The leading controller polls the repository of each stack that follows one, deploys its commits, and observes their rollouts.
-// Guarantees: does so with the rights of a deployer of that stack. A slow stack delays no other. A poll that finds nothing new writes nothing.
+// The leading controller polls the repository of each stack that follows one, deploys its commits, and observes their
+// rollouts.
+// Guarantees: does so with the rights of a deployer of that stack. A slow stack delays no other. A poll that finds
+// nothing new writes nothing.
 // Callers must: call `close`.
 import type { Lead } from '#controller/alerts/alerts.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -82,11 +84,13 @@ export class Follower {
       // An invalid record may have a source.
       if (git || !record) statuses.delete(stack);
       if (!git) continue;
-      const following = this.#stacks.get(stack) ?? new Following(this.#options, { stack, git, term: lead.term, fence: lead.fence });
+      const following =
+        this.#stacks.get(stack) ?? new Following(this.#options, { stack, git, term: lead.term, fence: lead.fence });
       this.#stacks.set(stack, following);
       following.advance({ record, revision: kv.modRevision, status: ofStatus && this.#statusIn(ofStatus) });
     }
-    for (const { key, modRevision } of statuses.values()) void commitOne(store, { writes: [{ key, expect: modRevision }] }, lead.fence);
+    for (const { key, modRevision } of statuses.values())
+      void commitOne(store, { writes: [{ key, expect: modRevision }] }, lead.fence);
   }
 }
 
@@ -115,7 +119,10 @@ class Following {
   #head: string | undefined;
   #lastPoll: { nextMs: number; webhookAt: string | undefined } | undefined;
 
-  constructor(options: FollowerOptions, { fence, git, stack, term }: { stack: string; git: GitSource; term: object; fence: Guard }) {
+  constructor(
+    options: FollowerOptions,
+    { fence, git, stack, term }: { stack: string; git: GitSource; term: object; fence: Guard },
+  ) {
     this.#options = options;
     this.#stack = stack;
     this.#fence = fence;
@@ -148,11 +155,15 @@ class Following {
     if (step)
       this.#run('rollout', [step, step.type === 'wait' && followed.revision], async (work) => {
         const now = await this.#read(work);
-        if (sameJson(rolloutStep(now, work.context.clock.now()), step)) await takeStep({ ...work, followed: now }, step);
+        if (sameJson(rolloutStep(now, work.context.clock.now()), step))
+          await takeStep({ ...work, followed: now }, step);
       });
   }
 
-  /** Runs a task unless one of its kind runs, or has just failed with this subject. Ends a running one that has another subject. */
+  /**
+   * Runs a task unless one of its kind runs, or has just failed with this subject. Ends a running one that has another
+   * subject.
+   */
   #run(kind: 'poll' | 'attempt' | 'rollout', subject: unknown, run: (work: Tools) => Promise<void>): void {
     const { clock, log, random } = this.#options;
     const [stack, before] = [this.#stack, this.#tasks.get(kind)];
@@ -166,13 +177,21 @@ class Following {
       stop.signal.throwIfAborted();
       await changeStackStatus(this.#options, stack, change, this.#fence, ...guards);
     };
-    const context = this.#options.contextOf({ name: followerOf(stack), roles: [{ role: 'deployer', stack }] }, stop.signal);
+    const context = this.#options.contextOf(
+      { name: followerOf(stack), roles: [{ role: 'deployer', stack }] },
+      stop.signal,
+    );
     const retry = (err: unknown): void => {
       const { code } = asPhotonError(err);
       // The text of another error may quote a variable.
-      if (!stop.signal.aborted) log.warn({ stack, task: kind, code, ...(code === 'internal' && { err }) }, 'could not follow a repository');
+      if (!stop.signal.aborted)
+        log.warn({ stack, task: kind, code, ...(code === 'internal' && { err }) }, 'could not follow a repository');
       const backoff = kind === 'poll' ? pollBackoff : attemptBackoff;
-      this.#tasks.set(kind, { subject, stop, failures: afterFailure(backoff, failures, clock.monotonic(), random.next()) });
+      this.#tasks.set(kind, {
+        subject,
+        stop,
+        failures: afterFailure(backoff, failures, clock.monotonic(), random.next()),
+      });
     };
     const ended = run({ context, save })
       .then(() => void this.#tasks.delete(kind), retry)
@@ -183,7 +202,8 @@ class Following {
   /** Reads the records again, as the leader's copy may be behind. Throws `conflict` if the source has changed. */
   async #read({ context }: Tools): Promise<Followed> {
     const { modRevision, record } = await readValid(context, 'stack', [this.#stack]);
-    if (!sameJson(record.source?.git, this.git)) throw new PhotonError('conflict', 'the source of the stack has changed');
+    if (!sameJson(record.source?.git, this.git))
+      throw new PhotonError('conflict', 'the source of the stack has changed');
     return { record, revision: modRevision, status: await readRecord(context, 'stack-status', [this.#stack]) };
   }
 

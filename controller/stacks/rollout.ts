@@ -1,6 +1,7 @@
-// Takes one step of the rollout of a commit: waits for its services and deletes the dropped ones, or rolls the stack back.
-// Guarantees: a wait counts only if the stack has had no other deployment meanwhile. The status gets the text of a wait, which viewers
-// can read anyway, and of an error only its code.
+// Takes one step of the rollout of a commit: waits for its services and deletes the dropped ones, or rolls the stack
+// back.
+// Guarantees: a wait counts only if the stack has had no other deployment meanwhile. The status gets the text of a
+// wait, which viewers can read anyway, and of an error only its code.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -29,7 +30,13 @@ export async function takeStep(work: Work, step: RolloutStep): Promise<void> {
   const fail = (deployment: number, message: string, isRestoring = true) =>
     save(
       (status) =>
-        withFailure(status, { commit, deployment, message: plainText(message, longestMessage), since: now(), is_restoring: isRestoring }),
+        withFailure(status, {
+          commit,
+          deployment,
+          message: plainText(message, longestMessage),
+          since: now(),
+          is_restoring: isRestoring,
+        }),
       unchanged,
     );
   const end = (outcome: string) =>
@@ -39,9 +46,12 @@ export async function takeStep(work: Work, step: RolloutStep): Promise<void> {
     });
   try {
     if (step.type === 'fail') return await fail(step.deployment, step.message);
-    if (step.type === 'end') return await end(step.to === undefined ? '' : `a rollback to deployment ${step.to} was started, because `);
+    if (step.type === 'end')
+      return await end(step.to === undefined ? '' : `a rollback to deployment ${step.to} was started, because `);
     if (step.type === 'restore')
-      return checkWritten(await follow(rollbackStack(context, { stack, to: step.to, prune: true, basedOn: latest }), () => undefined));
+      return checkWritten(
+        await follow(rollbackStack(context, { stack, to: step.to, prune: true, basedOn: latest }), () => undefined),
+      );
     const leaving = droppedOf(followed.record);
     let failure = await observe(work, step, leaving);
     if (!failure && leaving.length > 0) {
@@ -58,7 +68,9 @@ export async function takeStep(work: Work, step: RolloutStep): Promise<void> {
     if (error.class === 'conflict') throw error;
     const cause = error instanceof GrantNeeded ? 'it needs a grant' : error.code;
     const command = step.type === 'restore' && `photoncloud-ctl stack rollback ${stack} --to ${step.to} --prune`;
-    const message = command ? `could not roll back (${cause}); to do it yourself: ${command}` : `could not check the rollout (${cause})`;
+    const message = command
+      ? `could not roll back (${cause}); to do it yourself: ${command}`
+      : `could not check the rollout (${cause})`;
     if (command && error.class !== 'retryable' && error.code !== 'internal') return end(`${message}. `);
     await save((status) => afterRetry(status, commit, { code: error.code, message }, context.clock.now()));
     throw error;
@@ -66,9 +78,17 @@ export async function takeStep(work: Work, step: RolloutStep): Promise<void> {
 }
 
 /** Waits for the services of a step, and returns as `failureOf`. */
-async function observe(work: Work, step: RolloutStep & { type: 'wait' }, leaving: string[]): Promise<ReturnType<typeof failureOf>> {
+async function observe(
+  work: Work,
+  step: RolloutStep & { type: 'wait' },
+  leaving: string[],
+): Promise<ReturnType<typeof failureOf>> {
   const problem = await waitReady(work, step, leaving);
-  return failureOf(work.followed.record, { awaited: step.services, problem, services: await readRecords(work.context, 'service') });
+  return failureOf(work.followed.record, {
+    awaited: step.services,
+    problem,
+    services: await readRecords(work.context, 'service'),
+  });
 }
 
 /** Returns why the services are not ready; undefined if they are. */
@@ -79,12 +99,20 @@ async function waitReady(
 ): Promise<string | undefined> {
   const timeoutMs = Math.max(shortestWaitMs, untilMs - context.clock.now());
   let text = '';
-  const { cause, outcome } = await follow(waitStack(context, { stack: followed.record.stack, services, leaving, timeoutMs }), (event) => {
-    if (event.type !== 'progress') return;
-    const row = event.rows.find(({ state }) => state === 'failed') ?? event.rows.find(({ state }) => state !== 'done');
-    text = `${row?.name}: ${row?.text}`;
-  });
+  const { cause, outcome } = await follow(
+    waitStack(context, { stack: followed.record.stack, services, leaving, timeoutMs }),
+    (event) => {
+      if (event.type !== 'progress') return;
+      const row =
+        event.rows.find(({ state }) => state === 'failed') ?? event.rows.find(({ state }) => state !== 'done');
+      text = `${row?.name}: ${row?.text}`;
+    },
+  );
   if (outcome === 'done') return undefined;
-  if (outcome === 'interrupted' || cause !== undefined) throw new PhotonError('store_unreachable', 'could not observe the rollout');
-  return plainText(outcome === 'failed' ? text : `not ready after ${rolloutMs / 60_000} minutes: ${text}`, longestMessage);
+  if (outcome === 'interrupted' || cause !== undefined)
+    throw new PhotonError('store_unreachable', 'could not observe the rollout');
+  return plainText(
+    outcome === 'failed' ? text : `not ready after ${rolloutMs / 60_000} minutes: ${text}`,
+    longestMessage,
+  );
 }

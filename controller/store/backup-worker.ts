@@ -19,5 +19,9 @@ export async function runBackupWorker(): Promise<void> {
   const { caDir, cluster, file, passphraseFile } = (await json(process.stdin)) as BackupRequest;
   // Loaded on demand: the controller itself needs none of that code.
   const { connectAndWriteBackup } = await import('#install/backup/write.ts');
-  await connectAndWriteBackup(cluster, { dir: caDir, passphrase: await readPassphrase(process.env, passphraseFile) }, file);
+  await connectAndWriteBackup(
+    cluster,
+    { dir: caDir, passphrase: await readPassphrase(process.env, passphraseFile) },
+    file,
+  );
 }

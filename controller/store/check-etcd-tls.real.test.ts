@@ -25,12 +25,21 @@ test('etcd accepts the next CA after a start with its root; a store without TLS 
   for (const one of [previous, next]) await saveAuthorities(caDir, one);
   const authorities = await CaDirectory.open({ caDir, clusterId, clock: systemClock, log: silentLog });
   const both = {
-    authorities: [...recordsOf(generationFacts(previous), 'signing', 0), ...recordsOf(generationFacts(next), 'published', 0)],
+    authorities: [
+      ...recordsOf(generationFacts(previous), 'signing', 0),
+      ...recordsOf(generationFacts(next), 'published', 0),
+    ],
   };
   const look = async (endpoints: readonly string[]): Promise<ReturnType<EtcdTlsCheck['current']>> => {
     authorities.apply(undefined);
     let changes = 0;
-    const trust = new EtcdTlsCheck({ endpoints: () => endpoints, authorities, clusterId, clock: systemClock, onChange: () => changes++ });
+    const trust = new EtcdTlsCheck({
+      endpoints: () => endpoints,
+      authorities,
+      clusterId,
+      clock: systemClock,
+      onChange: () => changes++,
+    });
     authorities.apply(both);
     await waitFor('an answer', () => changes > 0 || endpoints[0]?.startsWith('http:') === true);
     const seen = trust.current();

@@ -1,7 +1,7 @@
-// Checks which of the cluster's CAs etcd accepts for clients, and which it uses for its own certificates. A CA rotation waits for both,
-// because etcd reads its trusted CAs only at its start.
-// Guarantees: an unreachable member keeps its last result; without any result, it accepts no CA. A store with certificates of another CA
-// does not delay a rotation. Repeats the check only while the cluster has more than one CA.
+// Checks which of the cluster's CAs etcd accepts for clients, and which it uses for its own certificates. A CA rotation
+// waits for both, because etcd reads its trusted CAs only at its start.
+// Guarantees: an unreachable member keeps its last result; without any result, it accepts no CA. A store with
+// certificates of another CA does not delay a rotation. Repeats the check only while the cluster has more than one CA.
 // Callers must: call `close`.
 import type { X509Certificate } from 'node:crypto';
 import { noteException } from '#platform/exceptions.ts';
@@ -76,7 +76,8 @@ export class EtcdTlsCheck {
       .catch((thrown: unknown) => noteException('store_trust', thrown))
       .finally(() => {
         this.#looking = undefined;
-        if (!this.#closed && this.#trusted().length > 1) this.#timer = this.#options.clock.after(againMs, () => this.#look());
+        if (!this.#closed && this.#trusted().length > 1)
+          this.#timer = this.#options.clock.after(againMs, () => this.#look());
       });
   }
 

@@ -21,7 +21,8 @@ test('a controller shows the store a certificate of the signing CA; if that is u
   try {
     const identity = storeIdentity({ authorities, clusterId: 'demo', clock });
     const shown = () => new X509Certificate(identity().cert ?? '');
-    const by = (certificate: X509Certificate) => [one, other].findIndex(({ issuing }) => certificate.checkIssued(issuing.certificate));
+    const by = (certificate: X509Certificate) =>
+      [one, other].findIndex(({ issuing }) => certificate.checkIssued(issuing.certificate));
     const turns = [shown(), shown(), shown()].map(by);
     assert.ok(turns[0] !== turns[1] && turns[0] === turns[2], turns.join());
     authorities.apply(firstRecord(authorities.generations(), other.issuing.caId, clock.now()));

@@ -1,6 +1,6 @@
 // The controller's client certificate for the store, which it signs itself and keeps in memory only.
-// Guarantees: uses the signing CA of the cluster as soon as that is known, and before that each local CA in order, because the store may
-// not trust all of them. Renews the certificate at half of its lifetime.
+// Guarantees: uses the signing CA of the cluster as soon as that is known, and before that each local CA in order,
+// because the store may not trust all of them. Renews the certificate at half of its lifetime.
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import type { Clock } from '#platform/ports.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
@@ -17,7 +17,11 @@ export interface StoreIdentityOptions {
 }
 
 /** Returns a certificate of the given CA, from a cache until half of its lifetime. */
-export function ownCertificates({ authorities, clusterId, clock }: StoreIdentityOptions): (issuer: Authority) => StoreIdentity {
+export function ownCertificates({
+  authorities,
+  clusterId,
+  clock,
+}: StoreIdentityOptions): (issuer: Authority) => StoreIdentity {
   const made = new Map<string, { cert: string; key: string; untilMs: number }>();
   return (issuer) => {
     const now = clock.now();

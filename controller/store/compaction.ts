@@ -1,5 +1,6 @@
 // The leader compacts the store's history, so that it does not grow without limit.
-// Guarantees: never compacts revisions younger than `keepMs`, so that a watch can resume after an interruption of that length.
+// Guarantees: never compacts revisions younger than `keepMs`, so that a watch can resume after an interruption of that
+// length.
 import type { BasePorts, Store } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { repeat } from '#platform/time/periodic.ts';

@@ -40,7 +40,8 @@ test('with a newer format, the store of a controller accepts only the record of 
   const put = (key: string) => store.transact([], [{ type: 'put', key, value: '{}' }]);
   await put(keyOf('demo', 'node', 'a'));
   await operator.transact([], [{ type: 'put', key: keyOf('demo', 'cluster'), value: '{"format":99}' }]);
-  for (const key of [keyOf('demo', 'node', 'b'), leaderKey('demo')]) await assert.rejects(put(key), { code: 'store_unsupported' });
+  for (const key of [keyOf('demo', 'node', 'b'), leaderKey('demo')])
+    await assert.rejects(put(key), { code: 'store_unsupported' });
   assert.ok((await put(keyOf('demo', 'controller', 'c-1'))).succeeded);
   await operator.transact([], [{ type: 'put', key: keyOf('demo', 'cluster'), value: '{"format":2}' }]);
   await assert.rejects(put(keyOf('demo', 'controller', 'c-1')), { code: 'store_unsupported' });

@@ -1,6 +1,6 @@
 // The leader limits the number of events in the store.
-// Guarantees: deletes only above the limit, and then the oldest events of the writers with the most, so that no node pushes out the events
-// of others; never delays a plan.
+// Guarantees: deletes only above the limit, and then the oldest events of the writers with the most, so that no node
+// pushes out the events of others; never delays a plan.
 // Callers must: apply every change set of a mirror of the cluster, in order, and call `stop`.
 import type { ChangeSet } from '#store/follow.ts';
 import { contain } from '#platform/exceptions.ts';
@@ -70,7 +70,10 @@ export class EventBound {
         oldest.map(({ key, expect }) => ({ writes: [{ key, expect }] })),
         { fence: [guard] },
       );
-      log.info({ deleted: oldest.length }, `the store had more than ${this.#most} events: deleted those with the oldest updates`);
+      log.info(
+        { deleted: oldest.length },
+        `the store had more than ${this.#most} events: deleted those with the oldest updates`,
+      );
     }
     this.#timer = undefined;
     if (surplus > 0) this.#trimLater();

@@ -1,9 +1,16 @@
 // Remembers the identity of the store, so that the controller notices another or an older store.
-// Guarantees: with a file, the identity survives restarts; the controller fails at its start if it can't write that file.
+// Guarantees: with a file, the identity survives restarts; the controller fails at its start if it can't write that
+// file.
 import type { HistoryMark } from '#plan/store/store-history.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { parseStoreMemory, type StoreMemory, type StoreTrust, type StoreView, trustStore } from '#plan/store/store-trust.ts';
+import {
+  parseStoreMemory,
+  type StoreMemory,
+  type StoreTrust,
+  type StoreView,
+  trustStore,
+} from '#plan/store/store-trust.ts';
 
 interface Kept {
   clusterId: string;
@@ -25,8 +32,8 @@ export class StoreIdentity {
   }
 
   /**
-   * Reads the saved identity. Without a readable one the controller starts as on a new machine: agents have their own copy, and stop no app
-   * for a store that they do not trust.
+   * Reads the saved identity. Without a readable one the controller starts as on a new machine: agents have their own
+   * copy, and stop no app for a store that they do not trust.
    */
   async load(): Promise<void> {
     if (this.#path === undefined) return;
@@ -64,7 +71,8 @@ export class StoreIdentity {
     const text = `${JSON.stringify({ cluster_id: this.#clusterId, ...memory })}\n`;
     if (text === this.#saved?.text) return;
     const before = this.#saved?.memory;
-    if (before && memory && isSameButRevision(before, memory) && memory.revision - before.revision < everyRevisions) return;
+    if (before && memory && isSameButRevision(before, memory) && memory.revision - before.revision < everyRevisions)
+      return;
     await this.#files.write(this.#path, text, 0o600);
     this.#saved = { text, memory };
   }

@@ -20,16 +20,29 @@ const nodeKey = keyOf(clusterId, 'node', 'a');
 const own = (path: string): string => reportsPrefix(clusterId, 'a') + path;
 const large = 'x'.repeat(1_000_000);
 const nothing = () => Promise.resolve(undefined);
-const files: Files = { read: nothing, write: nothing, remove: nothing, rename: nothing, list: () => Promise.resolve([]) };
+const files: Files = {
+  read: nothing,
+  write: nothing,
+  remove: nothing,
+  rename: nothing,
+  list: () => Promise.resolve([]),
+};
 
-/** Two controllers, of which the first leads, and the node `a`. `hasPermissions`: whether the store can refuse a node. */
+/**
+ * Two controllers, of which the first leads, and the node `a`. `hasPermissions`: whether the store can refuse a node.
+ */
 async function startCluster(t: TestContext, hasPermissions = true) {
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);
   const hand = server.client('hand');
   const put = (key: string, value: object | string) =>
     hand.transact([], [{ type: 'put', key, value: typeof value === 'string' ? value : JSON.stringify(value) }]);
-  await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(0), uid: 'uid00000' });
+  await put(keyOf(clusterId, 'cluster'), {
+    cluster_id: clusterId,
+    environment: 'test',
+    created_at: timestamp(0),
+    uid: 'uid00000',
+  });
   await put(nodeKey, { node_id: 'a', ip: '10.0.0.1', machine_id: 'm' });
   await putWithLease(hand, keyOf(clusterId, 'liveness', 'a'), {
     session: 's',
@@ -126,7 +139,10 @@ test('in a store without permissions, no node is called suspended', async (t) =>
 test('a node cannot report that it is suspended, and its keys are deleted with its record', async (t) => {
   const { clock, hand, keys, mayWrite, put } = await startCluster(t);
   const now = timestamp(clock.now());
-  await put(own('node'), { last_heartbeat: now, conditions: [{ type: 'suspended', reason: 'suspended', message: '', since: now }] });
+  await put(own('node'), {
+    last_heartbeat: now,
+    conditions: [{ type: 'suspended', reason: 'suspended', message: '', since: now }],
+  });
   await put(own('junk'), '');
   await clock.advance(1000);
   assert.deepEqual([mayWrite(), (await keys()).length], [true, 2]);
@@ -162,14 +178,26 @@ test('reports make no record large, and their copies wait when they have used up
   });
   await clock.advance(1000);
   const instances = async () => (await hand.list(prefixOf(clusterId, 'instance'))).kvs;
-  const details = (count: number) => Object.fromEntries(Array.from({ length: count }, (_, at) => [`d${at}`, 'x'.repeat(2000)]));
+  const details = (count: number) =>
+    Object.fromEntries(Array.from({ length: count }, (_, at) => [`d${at}`, 'x'.repeat(2000)]));
   const since = timestamp(clock.now());
   for (const [at, { value }] of (await instances()).entries()) {
     const report = { state: 'ready', reported_at: timestamp(0), reason_details: details(at === 0 ? 32 : 4) };
     await put(own(`instances/web/${(JSON.parse(value) as ServiceInstance).instance_id}`), report);
   }
-  const conditions = [0, 32].map((count) => ({ type: `c${count}`, reason: 'c', message: '', since, details: details(count) }));
-  await put(own('node'), { last_heartbeat: since, conditions, capacity: { more: large.slice(0, 1000) }, policy: { more: large } });
+  const conditions = [0, 32].map((count) => ({
+    type: `c${count}`,
+    reason: 'c',
+    message: '',
+    since,
+    details: details(count),
+  }));
+  await put(own('node'), {
+    last_heartbeat: since,
+    conditions,
+    capacity: { more: large.slice(0, 1000) },
+    policy: { more: large },
+  });
   await clock.advance(1000);
   const { capacity, conditions: copied, policy } = await node();
   assert.deepEqual([capacity, copied?.map(({ type }) => type), policy], [undefined, ['c0'], undefined]);

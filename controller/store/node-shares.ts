@@ -1,9 +1,9 @@
-// The leader keeps each node within its share of the store. A node that writes more loses its permission to write, then gets the condition
-// `suspended`, then loses its keys. A deleted node loses its keys too.
-// Guarantees: the permission goes first, as that needs no room in the store and no pass; nothing is suspended while the store has no
-// permissions; deletions never delay a plan.
-// Callers must: apply every change set of a mirror of the cluster, in order, and call the other methods only while they lead and trust the
-// store.
+// The leader keeps each node within its share of the store. A node that writes more loses its permission to write, then
+// gets the condition `suspended`, then loses its keys. A deleted node loses its keys too.
+// Guarantees: the permission goes first, as that needs no room in the store and no pass; nothing is suspended while the
+// store has no permissions; deletions never delay a plan.
+// Callers must: apply every change set of a mirror of the cluster, in order, and call the other methods only while they
+// lead and trust the store.
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { NodeClient } from '#plan/access/access-roles.ts';
 import { planSuspension, ShareUsages, suspensionOf } from '#plan/store/suspension.ts';
@@ -41,7 +41,10 @@ export class NodeShares {
     this.#options = options;
   }
 
-  /** Counts changes that the tables already have. Returns whether a node that wrote too much may still write: call `syncUsers` at once. */
+  /**
+   * Counts changes that the tables already have. Returns whether a node that wrote too much may still write: call
+   * `syncUsers` at once.
+   */
   apply({ changes, relisted }: ChangeSet): boolean {
     const { clock, tables, users } = this.#options;
     const how = { isWrite: !relisted, nowMs: clock.monotonic() };
@@ -63,7 +66,11 @@ export class NodeShares {
     const { onChange, tables, users } = this.#options;
     const broken = [...tables.invalid.values()].flatMap(({ kind, ids }) => (kind === 'node' ? Object.values(ids) : []));
     const nodes = [...tables.nodes.keys(), ...broken].map((name): NodeClient => {
-      return { kind: 'node', name, isSuspended: this.#over.has(name) || suspensionOf(tables.nodes.get(name)?.record) !== undefined };
+      return {
+        kind: 'node',
+        name,
+        isSuspended: this.#over.has(name) || suspensionOf(tables.nodes.get(name)?.record) !== undefined,
+      };
     });
     users?.sync(nodes, onChange);
   }
@@ -80,7 +87,9 @@ export class NodeShares {
   /** Starts to delete the keys that nodes may no longer have. The next pass continues after a failure. */
   clean(fence: Guard): void {
     this.#deleting ??= this.#clean(fence)
-      .catch((thrown: unknown) => this.#options.log.warn({ err: thrown }, 'could not delete keys of a node; the controller retries'))
+      .catch((thrown: unknown) =>
+        this.#options.log.warn({ err: thrown }, 'could not delete keys of a node; the controller retries'),
+      )
       .finally(() => {
         this.#deleting = undefined;
       });
@@ -102,10 +111,15 @@ export class NodeShares {
         log.info({ node: id }, 'deleted the keys of a node that may no longer write');
         continue;
       }
-      const groups = this.#usages.surplus(id).map(({ key, modRevision }) => ({ writes: [{ key, expect: modRevision }] }));
+      const groups = this.#usages
+        .surplus(id)
+        .map(({ key, modRevision }) => ({ writes: [{ key, expect: modRevision }] }));
       if (groups.length === 0) continue;
       await commit(store, groups, { fence: [fence] });
-      log.info({ node: id, deleted: groups.length }, 'a node had too much output or too many events in the store: deleted the oldest');
+      log.info(
+        { node: id, deleted: groups.length },
+        'a node had too much output or too many events in the store: deleted the oldest',
+      );
     }
   }
 

@@ -3,12 +3,19 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
 
-/** Throws `store_full` for a deployer if only the reserve is left. The store can't enforce that here: it sees only the controller. */
+/**
+ * Throws `store_full` for a deployer if only the reserve is left. The store can't enforce that here: it sees only the
+ * controller.
+ */
 export async function keepReserve(inspector: OpContext['inspector'], person: Person): Promise<void> {
   if (hasRole(person, 'operator')) return;
   const space = await inspector?.state().catch(() => undefined);
   if (space?.isAlmostFull)
-    throw new PhotonError('store_full', 'the store is almost full: the rest is reserved for controllers and operators', {
-      next: 'Delete what you do not need, and ask an operator to make room: photoncloud-ctl doctor store',
-    });
+    throw new PhotonError(
+      'store_full',
+      'the store is almost full: the rest is reserved for controllers and operators',
+      {
+        next: 'Delete what you do not need, and ask an operator to make room: photoncloud-ctl doctor store',
+      },
+    );
 }

@@ -1,6 +1,7 @@
-// Writes a mark into the store's history soon after a change, so that programs can recognise an older state of the store.
-// Guarantees: at most one write in `everyMs`, and none without changes; only the leader writes, and never overwrites another controller's
-// mark.
+// Writes a mark into the store's history soon after a change, so that programs can recognise an older state of the
+// store.
+// Guarantees: at most one write in `everyMs`, and none without changes; only the leader writes, and never overwrites
+// another controller's mark.
 // Callers must: note every change set of the mirror, and call `mark` only while they trust the store.
 import type { Change } from '#store/follow.ts';
 import type { Clock, Guard, KeyValue, Log, Random, Store } from '#platform/ports.ts';
@@ -31,7 +32,8 @@ export class HistoryWriter {
   }
 
   /**
-   * Writes a mark if one is due. `kv`: the current record; `known`: the latest remembered mark. Returns the milliseconds until the next call, or undefined if no mark is due.
+   * Writes a mark if one is due. `kv`: the current record; `known`: the latest remembered mark. Returns the
+   * milliseconds until the next call, or undefined if no mark is due.
    */
   async mark(fence: Guard, kv: KeyValue | undefined, known: HistoryMark | undefined): Promise<number | undefined> {
     const { store, clock, log } = this.#ports;

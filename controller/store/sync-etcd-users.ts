@@ -1,6 +1,7 @@
 // The leader creates etcd users for new nodes, deletes those of deleted nodes, and lets suspended nodes only read.
 // Guarantees: never delays a plan; changes nothing while etcd's authentication is off; retries after a failure.
-// Callers must: call `sync` only while they lead and know all nodes, including those with broken records, and call `close`.
+// Callers must: call `sync` only while they lead and know all nodes, including those with broken records, and call
+// `close`.
 import type { Clock, Log } from '#platform/ports.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { clientsOf, type NodeClient } from '#plan/access/access-roles.ts';
@@ -37,7 +38,8 @@ export class EtcdUserSync implements NodeUsers {
       .map(({ name, isSuspended }) => `${name}${isSuspended ? ' suspended' : ''}`)
       .sort()
       .join();
-    if (this.#running || nowMs < this.#notBeforeMs || (this.#done?.nodes === nodes && nowMs < this.#done.untilMs)) return;
+    if (this.#running || nowMs < this.#notBeforeMs || (this.#done?.nodes === nodes && nowMs < this.#done.untilMs))
+      return;
     const writers = new Set(clients.flatMap(({ name, isSuspended }) => (isSuspended ? [] : [name])));
     const before = this.#done?.writers;
     // An update that fails halfway leaves the permissions unknown.
@@ -50,7 +52,8 @@ export class EtcdUserSync implements NodeUsers {
       .catch((thrown: unknown) => {
         this.#notBeforeMs = nowMs + againMs;
         const text = asPhotonError(thrown).explain();
-        if (text !== this.#lastError) this.#options.log.warn({ err: thrown }, 'could not update the etcd users of the nodes; retrying');
+        if (text !== this.#lastError)
+          this.#options.log.warn({ err: thrown }, 'could not update the etcd users of the nodes; retrying');
         this.#lastError = text;
       })
       .finally(() => {
@@ -78,7 +81,9 @@ export class EtcdUserSync implements NodeUsers {
     const steps = await access.plan(clientsOf(nodes));
     if (steps.length === 0) return true;
     await access.apply(steps);
-    const users = steps.flatMap((step) => (step.step === 'add_user' || step.step === 'delete_user' ? [`${step.step} ${step.user}`] : []));
+    const users = steps.flatMap((step) =>
+      step.step === 'add_user' || step.step === 'delete_user' ? [`${step.step} ${step.user}`] : [],
+    );
     log.info({ users, changes: steps.length }, 'updated the users and permissions of etcd');
     return true;
   }

@@ -22,18 +22,26 @@ const miniSearch = {
     /** Keeps a name such as `keep_h` whole, and lets "backup" find "back up". */
     tokenize: (text: string): string[] =>
       text
-        .replaceAll(/\b(back up|roll back|log in|health check|let's encrypt)/gi, (words) => `${words} ${words.replaceAll(/\W/g, '')}`)
+        .replaceAll(
+          /\b(back up|roll back|log in|health check|let's encrypt)/gi,
+          (words) => `${words} ${words.replaceAll(/\W/g, '')}`,
+        )
         .match(/\w+/g) ?? [],
     /** Ignores the filler words of a question, and the ending of a plural. */
     processTerm: (term: string): string | null =>
-      /^(an?|the|to|of|for|with|my|i|how|do|can|is)$/i.test(term) ? null : term.toLowerCase().replace(/(?<=\w\w[^s_])s$/, ''),
+      /^(an?|the|to|of|for|with|my|i|how|do|can|is)$/i.test(term)
+        ? null
+        : term.toLowerCase().replace(/(?<=\w\w[^s_])s$/, ''),
   },
   searchOptions: {
     // A section need not have every word: MiniSearch multiplies its score by the number of words that match.
     combineWith: 'OR',
     // One wrong letter would turn SSO into SSH.
     fuzzy: (term: string): number => (term.length > 5 ? 0.2 : 0),
-    /** Guides come before the reference, that before the pages for developers, and the top of a page before its sections. */
+    /**
+     * Guides come before the reference, that before the pages for developers, and the top of a page before its
+     * sections.
+     */
     boostDocument: (id: string, _term: string, section?: { title?: string; titles?: string[] }): number => {
       if (section?.title === 'Next steps') return 0.1;
       const top = section?.titles?.length === 0 ? 2 : 1;
@@ -70,7 +78,13 @@ export default {
     ['link', { rel: 'icon', href: 'data:,' }],
   ],
   // The extensions of VitePress stay off, so that a page looks as it does in the repository.
-  markdown: { anchor: { slugify: (text: string) => slug(text) }, attrs: false, emoji: false, linkify: false, config: escapeBraces },
+  markdown: {
+    anchor: { slugify: (text: string) => slug(text) },
+    attrs: false,
+    emoji: false,
+    linkify: false,
+    config: escapeBraces,
+  },
   themeConfig: {
     nav: parts.filter((text) => text !== 'Development').map((text) => ({ text, link: `/#${slug(text)}` })),
     sidebar: sidebars,

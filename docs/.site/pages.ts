@@ -6,7 +6,11 @@ import { basename, dirname, extname, join, relative } from 'node:path';
 
 export const root = join(import.meta.dirname, '../..');
 
-const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard'], { cwd: root, encoding: 'utf8', maxBuffer: 2 ** 26 })
+const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard'], {
+  cwd: root,
+  encoding: 'utf8',
+  maxBuffer: 2 ** 26,
+})
   .split('\n')
   .filter((file) => file !== '' && existsSync(join(root, file)));
 const directories = new Set<string>();
@@ -17,7 +21,10 @@ export const filesIn = (directory: string): string[] => files.filter((file) => f
 export const titleOf = (page: string): string => /^# (.+)$/m.exec(read(page))?.[1] ?? basename(page);
 const isImage = (file: string): boolean => ['.png', '.svg'].includes(extname(file));
 
-/** Returns the place in the site of a file or directory of the repository. docs/ is the top, and all else is below repository/. */
+/**
+ * Returns the place in the site of a file or directory of the repository. docs/ is the top, and all else is below
+ * repository/.
+ */
 export function placeOf(path: string): string {
   const place = `${path}/`.startsWith('docs/') ? relative('docs', path) : join('repository', path);
   if (directories.has(path)) return join(place, 'index.md');
@@ -28,7 +35,8 @@ export function placeOf(path: string): string {
 /** Returns the Markdown for a path: the page itself, a list of the directory, or the file as a block of code. */
 function markdownOf(path: string): string {
   if (directories.has(path)) {
-    const entryOf = (file: string): string => `- [${file.endsWith('.md') ? titleOf(file) : relative(path, file)}](${relative(path, file)})`;
+    const entryOf = (file: string): string =>
+      `- [${file.endsWith('.md') ? titleOf(file) : relative(path, file)}](${relative(path, file)})`;
     return `# ${path}\n\n${filesIn(path).map(entryOf).join('\n')}\n`;
   }
   const language = /\.(ya?ml|json|toml|ts|m?js|sh)$/.exec(path)?.[1] ?? 'text';
@@ -51,7 +59,8 @@ export function sitePages(): Map<string, string | Buffer> {
       return `./${relative(dirname(place), placeOf(linked))}`;
     };
     // A directory with an index.md of its own keeps that.
-    if (!pages.has(place)) pages.set(place, isImage(path) ? readFileSync(join(root, path)) : markdownOf(path).replaceAll(targets, rewrite));
+    if (!pages.has(place))
+      pages.set(place, isImage(path) ? readFileSync(join(root, path)) : markdownOf(path).replaceAll(targets, rewrite));
   }
   return pages;
 }

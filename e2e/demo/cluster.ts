@@ -1,5 +1,7 @@
-// The demo on three nodes, as in production: three etcd members, Docker and Caddy, including the loss of a node. It begins with drain.ts.
-// Guarantees: exits 0 only if all checks pass, and leaves nothing running. On a terminal, the cluster keeps running until Ctrl-C.
+// The demo on three nodes, as in production: three etcd members, Docker and Caddy, including the loss of a node. It
+// begins with drain.ts.
+// Guarantees: exits 0 only if all checks pass, and leaves nothing running. On a terminal, the cluster keeps running
+// until Ctrl-C.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Cluster, run, startCluster } from '#e2e/harness/cluster.ts';
@@ -47,7 +49,8 @@ async function callThroughCaddy(cluster: Cluster, path: string): Promise<Answer>
   return JSON.parse(out.stdout) as Answer;
 }
 
-const addressOf = (cluster: Cluster, { node_id: nodeId }: Instance) => cluster.agents.find((agent) => agent.nodeId === nodeId)?.ip ?? '';
+const addressOf = (cluster: Cluster, { node_id: nodeId }: Instance) =>
+  cluster.agents.find((agent) => agent.nodeId === nodeId)?.ip ?? '';
 
 async function showMachines(cluster: Cluster): Promise<void> {
   heading('Three machines joined, each with the command that photoncloud-ctl node token create printed');
@@ -64,15 +67,24 @@ async function runPrivateImage(cluster: Cluster, docker: DockerEngineHandle): Pr
   heading('Run a private image: one login for all nodes');
   const registry = await startPasswordRegistry(cluster.scratch);
   const digest = await pushPrivate(docker, `${registry}/team/app`);
-  const service = { kind: 'Service', ...serviceOf('private', { mesh_mode: 'none' }, { image: `${registry}/team/app:1` }) };
+  const service = {
+    kind: 'Service',
+    ...serviceOf('private', { mesh_mode: 'none' }, { image: `${registry}/team/app:1` }),
+  };
   // A registry on loopback needs a grant.
   const refused = await cluster.ctl(['apply', '-f', '-', '--allow-host-access', '--wait'], JSON.stringify(service));
   say(refused.stdout + refused.stderr);
-  check(refused.stderr.includes(`registry login ${registry}`), 'without a login the service waits, and apply names the command');
+  check(
+    refused.stderr.includes(`registry login ${registry}`),
+    'without a login the service waits, and apply names the command',
+  );
   say(await must(cluster, ['registry', 'login', registry, '--user', registryLogin.username], registryLogin.password));
   await readyInstances(cluster, 'private', 1);
   const status = await cluster.ctlJson<{ image_digest?: string }>(['get', 'service-status', 'private']);
-  check(status.image_digest === `${registry}/team/app@${digest}`, 'the service has started by itself, with the digest of its tag');
+  check(
+    status.image_digest === `${registry}/team/app@${digest}`,
+    'the service has started by itself, with the digest of its tag',
+  );
   await must(cluster, ['delete', 'service', 'private', '--wait']);
 }
 
@@ -86,9 +98,17 @@ async function showHttps(cluster: Cluster): Promise<void> {
   writeFileSync(root, await must(cluster, ['tls', 'root']));
   const args = ['-sS', '--fail', '--cacert', root, '--resolve', `${host}:443:${ip}`, `https://${host}/`];
   say(`   curl ${args.join(' ')}`);
-  const answer = await waitFor('an answer over HTTPS', async () => JSON.parse((await run('curl', args)).stdout) as Answer);
-  check(answer.service === 'apigateway', 'curl trusts the certificate, with the root that photoncloud-ctl tls root prints');
-  await waitFor('the report of the certificate', async () => (await cluster.ctl(['tls', 'list'])).stdout.includes(' valid '));
+  const answer = await waitFor(
+    'an answer over HTTPS',
+    async () => JSON.parse((await run('curl', args)).stdout) as Answer,
+  );
+  check(
+    answer.service === 'apigateway',
+    'curl trusts the certificate, with the root that photoncloud-ctl tls root prints',
+  );
+  await waitFor('the report of the certificate', async () =>
+    (await cluster.ctl(['tls', 'list'])).stdout.includes(' valid '),
+  );
   say(await must(cluster, ['tls', 'list']));
 }
 
@@ -109,7 +129,10 @@ async function loseNode(cluster: Cluster): Promise<void> {
     'three instances run on the other nodes, and calls succeed',
   );
   victim.start();
-  await waitFor('node-3 to be active again', async () => (await readRecord(cluster, 'nodes/node-3'))?.['state'] === 'active');
+  await waitFor(
+    'node-3 to be active again',
+    async () => (await readRecord(cluster, 'nodes/node-3'))?.['state'] === 'active',
+  );
   await readyInstances(cluster, 'creditservice', 3);
   check(true, 'after the node returned there are still exactly three instances');
   say(await must(cluster, ['status']));
@@ -173,7 +196,9 @@ async function main(): Promise<number> {
     docker = await ensureDocker();
     await ensureImages(docker);
     net = await createNet();
-    heading('Create a cluster: three etcd members with TLS and access rights, a controller, and three agents on 127.0.0.11–13');
+    heading(
+      'Create a cluster: three etcd members with TLS and access rights, a controller, and three agents on 127.0.0.11–13',
+    );
     const startSecured = async (files: string): Promise<void> => {
       if (docker && net) etcd = await startMembers(docker, net, files);
     };
@@ -212,7 +237,9 @@ async function main(): Promise<number> {
 /** Stops the cluster. Returns a description of what is still running, if anything. */
 async function tearDown(cluster: Cluster, docker: DockerEngineHandle | undefined): Promise<string | undefined> {
   await cluster.stop();
-  const containers = docker ? await labelledContainers(docker.socketPath, `photoncloud.cluster=${cluster.clusterId}`) : [];
+  const containers = docker
+    ? await labelledContainers(docker.socketPath, `photoncloud.cluster=${cluster.clusterId}`)
+    : [];
   const processes = processesNaming(cluster.dir);
   if (containers.length + processes.length === 0) return undefined;
   return `left running: containers ${containers.join(', ')}; processes ${processes.join(', ')}`;

@@ -1,5 +1,6 @@
 // The demo on this machine alone, for any user and without installed programs, with photoncloud-ctl dev.
-// Guarantees: exits 0 only if all checks pass, and leaves nothing running. On a terminal, the cluster keeps running until Ctrl-C.
+// Guarantees: exits 0 only if all checks pass, and leaves nothing running. On a terminal, the cluster keeps running
+// until Ctrl-C.
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -38,7 +39,8 @@ interface Running {
 async function startDev(dir: string): Promise<Running> {
   const child = spawn(node, [ctl, 'dev', '--dir', dir], { stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
-  for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', (text: string) => (output += text));
+  for (const stream of [child.stdout, child.stderr])
+    stream.setEncoding('utf8').on('data', (text: string) => (output += text));
   const ended = new Promise<void>((resolve) => child.once('close', () => resolve()));
   const stop = async (): Promise<void> => {
     child.kill('SIGINT');
@@ -95,7 +97,13 @@ async function killApp(dir: string, { cluster, call }: Stage): Promise<void> {
 async function showSecret({ cluster }: Stage): Promise<void> {
   heading('Give an app a secret, and change it while the app runs');
   const secrets = [{ name: 'token', on_change: 'signal' }];
-  const service = { kind: 'Service', name: 'keeper', protocol: 'http', ports: { http: 80 }, run: { ...secretApp, secrets } };
+  const service = {
+    kind: 'Service',
+    name: 'keeper',
+    protocol: 'http',
+    ports: { http: 80 },
+    run: { ...secretApp, secrets },
+  };
   const waitForToken = async (): Promise<SecretDigests> => {
     const token = (await cluster.ctl(['secret', 'show', 'token'])).stdout;
     const [instance] = await instances(cluster, 'keeper');
@@ -132,7 +140,9 @@ async function show(dir: string, stage: Stage): Promise<void> {
     say(`   export PATH="$PWD/node_modules/.bin:$PATH" PHOTONCLOUD_CONFIG=${dir}/config.toml`);
     say(`   dist/photoncloud-ctl status`);
     say(`   The dashboard: ${(await cluster.ctlJson<{ url: string }>(['dashboard'])).url}`);
-    say('   The browser warns about its certificate. The link logs in once; `photoncloud-ctl dashboard` prints another.');
+    say(
+      '   The browser warns about its certificate. The link logs in once; `photoncloud-ctl dashboard` prints another.',
+    );
     await untilInterrupted();
     return;
   }

@@ -48,7 +48,9 @@ export function check(isTrue: boolean, what: string): void {
 function manifests(driver: DriverName): string {
   const files = [...(abilitiesOf({ driver }).hasImage ? ['nodes.yaml'] : []), 'services.yaml'];
   const documents = files.flatMap((file) =>
-    parseAllDocuments(readFileSync(join(examples, file), 'utf8')).map((document) => document.toJS() as Record<string, unknown>),
+    parseAllDocuments(readFileSync(join(examples, file), 'utf8')).map(
+      (document) => document.toJS() as Record<string, unknown>,
+    ),
   );
   if (!abilitiesOf({ driver }).hasImage) for (const document of documents) runAsProcess(document);
   return documents.map((document) => stringify(document)).join('---\n');
@@ -59,13 +61,19 @@ function runAsProcess(document: Record<string, unknown>): void {
   delete document['resources'];
   delete document['routes'];
   const found = document['run'] as { env?: Record<string, string> } | undefined;
-  if (found) document['run'] = { driver: 'process', command: [process.execPath, demoAppPath], env: { ...found.env, VERSION: '1' } };
+  if (found)
+    document['run'] = {
+      driver: 'process',
+      command: [process.execPath, demoAppPath],
+      env: { ...found.env, VERSION: '1' },
+    };
 }
 
 export async function must(cluster: Stage['cluster'], args: string[], input?: string): Promise<string> {
   say(`   $ photoncloud-ctl ${args.join(' ')}`);
   const out = await cluster.ctl(args, input);
-  if (out.code !== 0) throw new Error(`photoncloud-ctl ${args.join(' ')}: exit code ${out.code}\n${out.stdout}${out.stderr}`);
+  if (out.code !== 0)
+    throw new Error(`photoncloud-ctl ${args.join(' ')}: exit code ${out.code}\n${out.stdout}${out.stderr}`);
   return out.stdout;
 }
 
@@ -76,7 +84,9 @@ function plainRequest(address: string, port: number): Promise<string | undefined
     let text = '';
     socket.setEncoding('utf8').setTimeout(patienceMs, () => socket.destroy(new Error('the mesh port did not respond')));
     socket.on('data', (chunk: string) => (text += chunk));
-    socket.on('error', (error: NodeJS.ErrnoException) => (error.code === 'ECONNRESET' ? resolve(undefined) : reject(error)));
+    socket.on('error', (error: NodeJS.ErrnoException) =>
+      error.code === 'ECONNRESET' ? resolve(undefined) : reject(error),
+    );
     socket.on('close', () => resolve(text === '' ? undefined : text.split('\r\n')[0]));
     socket.write('GET / HTTP/1.1\r\nHost: creditservice\r\nConnection: close\r\n\r\n');
   });
@@ -96,7 +106,10 @@ export async function showCall({ cluster, call }: Stage): Promise<void> {
   const id = (service: string) => `spiffe://photoncloud/${cluster.clusterId}/service/${service}`;
   check(answer.service === 'apigateway', 'apigateway answers');
   check(answer.upstream?.service === 'creditservice', 'apigateway reached creditservice');
-  check(answer.upstream?.peer === id('apigateway'), `creditservice identified its caller by certificate as ${id('apigateway')}`);
+  check(
+    answer.upstream?.peer === id('apigateway'),
+    `creditservice identified its caller by certificate as ${id('apigateway')}`,
+  );
   check(answer.upstream?.upstream?.service === 'iam', 'creditservice reached iam');
 }
 
@@ -104,7 +117,10 @@ export async function allowCalls({ cluster, call, addressOf }: Stage): Promise<v
   heading('A service may call another one only if a policy allows it');
   const [instance] = await instances(cluster, 'creditservice');
   if (!instance?.mesh_port) throw new Error('creditservice has no mesh port');
-  check((await plainRequest(addressOf(instance), instance.mesh_port)) === undefined, 'a caller without a certificate is refused');
+  check(
+    (await plainRequest(addressOf(instance), instance.mesh_port)) === undefined,
+    'a caller without a certificate is refused',
+  );
   const refusal = await waitFor('a refused call', () =>
     call('/call').then(
       () => undefined,

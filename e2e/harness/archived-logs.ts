@@ -11,15 +11,26 @@ import { ownDirectory } from './owned.ts';
 
 export const nightMs = Date.now() - dayMs;
 
-/** Serves these outputs as the node `n`, with one line for each second from `nightMs` on. Returns the function that stops it. */
-export async function serveArchivedLogs(api: TestApi, outputs: readonly (Archived & { lines: string[] })[]): Promise<() => Promise<void>> {
+/**
+ * Serves these outputs as the node `n`, with one line for each second from `nightMs` on. Returns the function that
+ * stops it.
+ */
+export async function serveArchivedLogs(
+  api: TestApi,
+  outputs: readonly (Archived & { lines: string[] })[],
+): Promise<() => Promise<void>> {
   const dir = await ownDirectory('run', 'logs');
   const archive = new LogArchive({ ...api, dir: pathsOf(dir).logs, keepMs: dayMs, keepBytes: 1_000_000 });
   for (const { lines, ...instance } of outputs)
     await archive.keep(instance, async () =>
       ReadableStream.from(lines.map((text, at) => [{ time: timestamp(nightMs + 1000 * at), text, at: `1-${at}` }])),
     );
-  const logs = new NodeLogs({ data_dir: dir, logs: { keep_h: 24, keep_mb: 1 } } as AgentConfig, [], new LogFiles(dir, api.clock), api);
+  const logs = new NodeLogs(
+    { data_dir: dir, logs: { keep_h: 24, keep_mb: 1 } } as AgentConfig,
+    [],
+    new LogFiles(dir, api.clock),
+    api,
+  );
   const agent = await startAgentApi(api, { logs });
   return async () => {
     logs.close();

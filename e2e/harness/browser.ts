@@ -1,5 +1,6 @@
 // Debian's Chromium, for tests of the dashboard. e2e/setup.sh installs it.
-// Guarantees: every page records its uncaught errors, its violations of the content security policy and its requests to other hosts.
+// Guarantees: every page records its uncaught errors, its violations of the content security policy and its requests to
+// other hosts.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import axe from 'axe-core';
@@ -21,14 +22,21 @@ export async function startBrowser(named?: { host: string; address: string }): P
   // Passkeys need a page without an error of its certificate, so the flag is used instead of Playwright's option.
   const args = ['--ignore-certificate-errors', '--disable-gpu'];
   if (named) args.push(`--host-resolver-rules=MAP ${named.host} ${named.address}`);
-  const browser = await chromium.launch({ executablePath: join(import.meta.dirname, 'chromium.pl'), args, timeout: patienceMs });
+  const browser = await chromium.launch({
+    executablePath: join(import.meta.dirname, 'chromium.pl'),
+    args,
+    timeout: patienceMs,
+  });
   const faults: string[] = [];
   const open = async (link?: string): Promise<Page> => {
     const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, reducedMotion: 'reduce' });
     const page = await context.newPage();
     page.setDefaultTimeout(patienceMs);
     page.on('pageerror', (error) => faults.push(error.stack ?? error.message));
-    page.on('console', (message) => /Content Security Policy|Trusted/.test(message.text()) && faults.push(message.text()));
+    page.on(
+      'console',
+      (message) => /Content Security Policy|Trusted/.test(message.text()) && faults.push(message.text()),
+    );
     page.on('request', (request) => {
       if (new URL(request.url()).hostname === named?.host) return;
       if (!request.isNavigationRequest() && !/^https?:\/\/(127\.|localhost[:/])/.test(request.url()))

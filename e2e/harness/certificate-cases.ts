@@ -38,7 +38,11 @@ export const caExtensions = [
 ];
 
 /** A leaf of the issuing CA, or of `issuer`. */
-export function leafOf({ openssl, issuing }: Makers, leaf: Leaf = { extensions: svid(`URI:${id}`) }, issuer = issuing): Pair {
+export function leafOf(
+  { openssl, issuing }: Makers,
+  leaf: Leaf = { extensions: svid(`URI:${id}`) },
+  issuer = issuing,
+): Pair {
   return openssl.certificate(issuer, { subject: '/CN=leaf', ...leaf });
 }
 
@@ -52,7 +56,11 @@ const named = (name: string, verdict: Vector['verdict'], ...names: string[]): Ve
   verdict,
   show: { extensions: svid(...names) },
 });
-const extended = (name: string, verdict: Vector['verdict'], ...extensions: string[]): Vector => ({ name, verdict, show: { extensions } });
+const extended = (name: string, verdict: Vector['verdict'], ...extensions: string[]): Vector => ({
+  name,
+  verdict,
+  show: { extensions },
+});
 
 /** A valid leaf below a CA with these properties, which the root has signed. */
 function below(authority: Leaf): (makers: Makers) => Pair[] {
@@ -82,7 +90,13 @@ function foreign(subject: string): (makers: Makers) => Pair[] {
 const good = svid(`URI:${id}`);
 
 const names: Vector[] = [
-  named('other names beside the one URI (X509-SVID allows them)', 'accepted', `URI:${id}`, 'DNS:iam.example', 'IP:10.0.0.1'),
+  named(
+    'other names beside the one URI (X509-SVID allows them)',
+    'accepted',
+    `URI:${id}`,
+    'DNS:iam.example',
+    'IP:10.0.0.1',
+  ),
   named('two URI names', 'not_one_uri_san', `URI:${id}`, 'URI:spiffe://photoncloud/demo/service/billing'),
   named('the same URI name twice', 'not_one_uri_san', `URI:${id}`, `URI:${id}`),
   named('DNS names only', 'not_one_uri_san', 'DNS:iam', 'DNS:photoncloud'),
@@ -100,7 +114,11 @@ const names: Vector[] = [
   named('an e-mail address that looks like an id', 'not_one_uri_san', `email:${id}`),
   named('a web address', 'not_a_spiffe_id', 'URI:https://photoncloud/demo/service/iam'),
   named('another trust domain', 'wrong_trust_domain', 'URI:spiffe://elsewhere/demo/service/iam'),
-  named('a trust domain that ours is a prefix of', 'wrong_trust_domain', 'URI:spiffe://photoncloud.example/demo/service/iam'),
+  named(
+    'a trust domain that ours is a prefix of',
+    'wrong_trust_domain',
+    'URI:spiffe://photoncloud.example/demo/service/iam',
+  ),
   named('another cluster', 'wrong_cluster', 'URI:spiffe://photoncloud/other/service/iam'),
   named('a cluster that ours is a prefix of', 'wrong_cluster', 'URI:spiffe://photoncloud/demo2/service/iam'),
   named('another service', 'wrong_name', 'URI:spiffe://photoncloud/demo/service/billing'),
@@ -125,17 +143,56 @@ const names: Vector[] = [
 ];
 
 const uses: Vector[] = [
-  extended('keyCertSign on a leaf', 'wrong_key_usage', ca, 'keyUsage = critical,digitalSignature,keyCertSign', purposes, san(`URI:${id}`)),
-  extended('cRLSign on a leaf', 'wrong_key_usage', ca, 'keyUsage = critical,digitalSignature,cRLSign', purposes, san(`URI:${id}`)),
-  extended('no digitalSignature', 'wrong_key_usage', ca, 'keyUsage = critical,keyAgreement', purposes, san(`URI:${id}`)),
+  extended(
+    'keyCertSign on a leaf',
+    'wrong_key_usage',
+    ca,
+    'keyUsage = critical,digitalSignature,keyCertSign',
+    purposes,
+    san(`URI:${id}`),
+  ),
+  extended(
+    'cRLSign on a leaf',
+    'wrong_key_usage',
+    ca,
+    'keyUsage = critical,digitalSignature,cRLSign',
+    purposes,
+    san(`URI:${id}`),
+  ),
+  extended(
+    'no digitalSignature',
+    'wrong_key_usage',
+    ca,
+    'keyUsage = critical,keyAgreement',
+    purposes,
+    san(`URI:${id}`),
+  ),
   extended('no key usage', 'wrong_key_usage', ca, purposes, san(`URI:${id}`)),
   extended('no extended key usage', 'wrong_extended_key_usage', ca, usage, san(`URI:${id}`)),
-  extended('for servers only', 'wrong_extended_key_usage', ca, usage, 'extendedKeyUsage = serverAuth', san(`URI:${id}`)),
-  extended('for clients only', 'wrong_extended_key_usage', ca, usage, 'extendedKeyUsage = clientAuth', san(`URI:${id}`)),
+  extended(
+    'for servers only',
+    'wrong_extended_key_usage',
+    ca,
+    usage,
+    'extendedKeyUsage = serverAuth',
+    san(`URI:${id}`),
+  ),
+  extended(
+    'for clients only',
+    'wrong_extended_key_usage',
+    ca,
+    usage,
+    'extendedKeyUsage = clientAuth',
+    san(`URI:${id}`),
+  ),
   extended('an authority as a peer', 'leaf_is_ca', ...caExtensions, purposes, san(`URI:${id}`)),
   extended('an unknown critical extension', 'malformed_certificate', ...good, '1.2.3.4 = critical,DER:05:00'),
   extended('an unknown extension that is not critical', 'accepted', ...good, '1.2.3.4 = DER:05:00'),
-  { name: 'expired', verdict: 'expired', show: { extensions: good, startDate: '20200101000000Z', endDate: '20210101000000Z' } },
+  {
+    name: 'expired',
+    verdict: 'expired',
+    show: { extensions: good, startDate: '20200101000000Z', endDate: '20210101000000Z' },
+  },
   { name: 'not yet valid', verdict: 'not_yet_valid', show: { extensions: good, startDate: '20980101000000Z' } },
   { name: 'an RSA key', verdict: 'wrong_algorithm', show: { extensions: good, key: 'rsa' } },
   { name: 'a key of another curve', verdict: 'wrong_algorithm', show: { extensions: good, key: 'secp384r1' } },
@@ -145,11 +202,19 @@ const uses: Vector[] = [
 
 const chains: Vector[] = [
   { name: 'a root shown too', verdict: 'accepted', show: (makers) => [leafOf(makers), makers.issuing, makers.root] },
-  { name: 'issued by the root itself', verdict: 'accepted', show: (makers) => [leafOf(makers, undefined, makers.root)] },
+  {
+    name: 'issued by the root itself',
+    verdict: 'accepted',
+    show: (makers) => [leafOf(makers, undefined, makers.root)],
+  },
   { name: 'the intermediate missing', verdict: 'issuer_missing', show: (makers) => [leafOf(makers)] },
   { name: 'an unknown CA', verdict: 'untrusted_ca', show: foreign('/CN=elsewhere') },
   { name: 'an unknown CA of the same name', verdict: 'untrusted_ca', show: foreign('/CN=root') },
-  { name: 'self-signed', verdict: 'untrusted_ca', show: ({ openssl }) => [openssl.certificate(undefined, { extensions: good })] },
+  {
+    name: 'self-signed',
+    verdict: 'untrusted_ca',
+    show: ({ openssl }) => [openssl.certificate(undefined, { extensions: good })],
+  },
   {
     name: 'an issuer that has expired',
     verdict: 'issuer_invalid',

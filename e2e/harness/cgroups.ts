@@ -1,5 +1,6 @@
 // Cgroups of tests: a name at the top of each hierarchy, with everything below it. Works with cgroup v1 and v2.
-// They identify processes that have neither an owner in their environment nor a living parent, such as those of containers.
+// They identify processes that have neither an owner in their environment nor a living parent, such as those of
+// containers.
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { killAll, waitFor } from './scratch.ts';
@@ -11,8 +12,8 @@ function hierarchies(): string[] {
 }
 
 /**
- * By default, the kernel gives a whole cgroup as much processor time as a single program outside: on a machine that is busy with other
- * tests, apps would not respond for seconds. These are eight times the defaults of v1 and v2.
+ * By default, the kernel gives a whole cgroup as much processor time as a single program outside: on a machine that is
+ * busy with other tests, apps would not respond for seconds. These are eight times the defaults of v1 and v2.
  */
 const shares = { 'cpu.shares': '8192', 'cpu.weight': '800' };
 
@@ -21,10 +22,12 @@ export function createCgroups(name: string): string[] {
   return hierarchies().map((top) => {
     const group = join(top, name);
     mkdirSync(group, { recursive: true });
-    for (const [file, share] of Object.entries(shares)) if (existsSync(join(group, file))) writeFileSync(join(group, file), share);
+    for (const [file, share] of Object.entries(shares))
+      if (existsSync(join(group, file))) writeFileSync(join(group, file), share);
     // In v1, a new cpuset has no processors, and so accepts no process.
     for (const file of ['cpuset.cpus', 'cpuset.mems'])
-      if (existsSync(join(top, file)) && existsSync(join(group, file))) writeFileSync(join(group, file), readFileSync(join(top, file)));
+      if (existsSync(join(top, file)) && existsSync(join(group, file)))
+        writeFileSync(join(group, file), readFileSync(join(top, file)));
     return group;
   });
 }
@@ -52,7 +55,9 @@ export const cgroupsOf = (name: string): string[] => hierarchies().flatMap((top)
 
 /** Pids of all processes in the cgroup and below it. */
 export function cgroupPids(name: string): number[] {
-  const lines = cgroupsOf(name).flatMap((group) => ifPresent(() => readFileSync(join(group, 'cgroup.procs'), 'utf8').split('\n')));
+  const lines = cgroupsOf(name).flatMap((group) =>
+    ifPresent(() => readFileSync(join(group, 'cgroup.procs'), 'utf8').split('\n')),
+  );
   // A process of a foreign PID namespace is listed as 0.
   return [...new Set(lines.map(Number))].filter((pid) => pid > 0);
 }
@@ -60,7 +65,8 @@ export function cgroupPids(name: string): number[] {
 /** Kills all processes in the cgroup and below it, and removes it. */
 export async function removeCgroups(name: string): Promise<void> {
   // In v1, a paused container does not even end by SIGKILL.
-  for (const state of cgroupsOf(name).map((group) => join(group, 'freezer.state'))) if (existsSync(state)) writeFileSync(state, 'THAWED');
+  for (const state of cgroupsOf(name).map((group) => join(group, 'freezer.state')))
+    if (existsSync(state)) writeFileSync(state, 'THAWED');
   await killAll(() => Promise.resolve(cgroupPids(name)), `processes in the cgroup ${name}`);
   await waitFor(`the removal of the cgroup ${name}`, () => {
     for (const group of cgroupsOf(name)) rmdirSync(group);

@@ -1,5 +1,6 @@
 #!/usr/bin/perl
-# Starts Chromium without netlink sockets for routes. With them, it cancels all requests whenever a container gets a network interface.
+# Starts Chromium without netlink sockets for routes. With them, it cancels all requests whenever a container gets a
+# network interface.
 use strict;
 use POSIX qw(uname);
 

@@ -1,6 +1,7 @@
 // A whole cluster on this machine: a real etcd, controllers, and agents on 127.0.0.11 and up, each in its own process.
-// Guarantees: all files are in one scratch directory, and all processes end with it; the cluster id is random, so that two clusters on one
-// Docker engine never touch each other's containers. By default no lease expires, however busy the machine is: tests revoke leases.
+// Guarantees: all files are in one scratch directory, and all processes end with it; the cluster id is random, so that
+// two clusters on one Docker engine never touch each other's containers. By default no lease expires, however busy the
+// machine is: tests revoke leases.
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -14,7 +15,16 @@ import { type RunningEtcd, startStore } from './etcd.ts';
 import { commandOf } from './programs.ts';
 import { isHermetic } from './real-parts.ts';
 import { type Identity, readRecord, readStore, revokeLease, type Stored } from './records.ts';
-import { createScratch, freePort, patienceMs, type Program, processesNaming, type Scratch, startProgram, waitFor } from './scratch.ts';
+import {
+  createScratch,
+  freePort,
+  patienceMs,
+  type Program,
+  processesNaming,
+  type Scratch,
+  startProgram,
+  waitFor,
+} from './scratch.ts';
 import { isObject } from '#model/core/json.ts';
 import { presentedRoot } from '#api/find-root.ts';
 import { readLogin } from '#cli/api/logins.ts';
@@ -63,8 +73,8 @@ export interface ClusterOptions {
   /** Lifetime of certificates; default 90 days. */
   leafS?: number;
   /**
-   * photoncloud-ctl uses the store itself, as it does without controllers. By default it uses the API once the cluster runs, as the
-   * dashboard does; then a single command can take the flags `direct`.
+   * photoncloud-ctl uses the store itself, as it does without controllers. By default it uses the API once the cluster
+   * runs, as the dashboard does; then a single command can take the flags `direct`.
    */
   isDirect?: boolean;
 }
@@ -136,7 +146,11 @@ export function run(
   options: { env?: Record<string, string>; input?: string; cwd?: string } = {},
 ): Promise<Output> {
   return new Promise((resolve, reject) => {
-    const child = spawn(command, args, { env: { ...process.env, ...options.env }, cwd: options.cwd, stdio: ['pipe', 'pipe', 'pipe'] });
+    const child = spawn(command, args, {
+      env: { ...process.env, ...options.env },
+      cwd: options.cwd,
+      stdio: ['pipe', 'pipe', 'pipe'],
+    });
     let stdout = '';
     let stderr = '';
     child.stdout.setEncoding('utf8').on('data', (text: string) => (stdout += text));
@@ -157,7 +171,10 @@ export const ctlEnvironment = (dir: string) => ({
   ...(existsSync(join(dir, 'logins/photoncloud/contexts/admin.json')) && { PHOTONCLOUD_CONTEXT: 'admin' }),
 });
 
-async function runCtl(args: readonly string[], { env, input }: { env: Record<string, string>; input?: string }): Promise<Output> {
+async function runCtl(
+  args: readonly string[],
+  { env, input }: { env: Record<string, string>; input?: string },
+): Promise<Output> {
   const { printed, ended } = runHere(args, {
     env: { ...process.env, ...env },
     limitMs: 600_000,
@@ -269,14 +286,26 @@ export async function logIn(cluster: Cluster, role: PersonRole, ...flags: string
 }
 
 /** Lists a certificate for the user `admin`. From then on, photoncloud-ctl uses the API with it. */
-async function logInAsAdmin(cluster: Pick<Cluster, 'controllers' | 'dir'>, { clusterId, endpoints }: Stored): Promise<void> {
+async function logInAsAdmin(
+  cluster: Pick<Cluster, 'controllers' | 'dir'>,
+  { clusterId, endpoints }: Stored,
+): Promise<void> {
   const { privateKey, privateKeyPem } = generateKey();
-  const { certPem, fingerprintSha256, notAfter } = selfSigned('admin', { privateKey, now: Date.now(), lifetimeMs: 86_400_000 });
+  const { certPem, fingerprintSha256, notAfter } = selfSigned('admin', {
+    privateKey,
+    now: Date.now(),
+    lifetimeMs: 86_400_000,
+  });
   const [cert, key] = [join(cluster.dir, 'admin.crt'), join(cluster.dir, 'admin.key')];
   writeFileSync(cert, certPem, { mode: 0o600 });
   writeFileSync(key, privateKeyPem, { mode: 0o600 });
   const store = openEtcd({ endpoints });
-  const value = encodeRecord({ fingerprint_sha256: fingerprintSha256, user: 'admin', role: 'admin', expires_at: timestamp(notAfter) });
+  const value = encodeRecord({
+    fingerprint_sha256: fingerprintSha256,
+    user: 'admin',
+    role: 'admin',
+    expires_at: timestamp(notAfter),
+  });
   try {
     await store.transact([], [{ type: 'put', key: keyOf(clusterId, 'client-certificate', fingerprintSha256), value }]);
   } finally {
@@ -294,7 +323,10 @@ async function addContext(
   const [env, url] = [ctlEnvironment(dir), controllers[0]?.apiUrl ?? ''];
   await waitFor('a login that knows all controllers', async () => {
     const { fingerprint } = await presentedRoot(url, patienceMs);
-    const out = await runCtl(['login', url, '--context', name, '--ca-fingerprint', fingerprint, ...credential], { env, input });
+    const out = await runCtl(['login', url, '--context', name, '--ca-fingerprint', fingerprint, ...credential], {
+      env,
+      input,
+    });
     if (out.code !== 0) throw new Error(out.stderr);
     return (await readLogin(env, name)).controllers.length >= controllers.length;
   });
@@ -303,7 +335,10 @@ async function addContext(
 /** Changes timings in the record of the cluster. */
 export async function setTimings(ctl: Cluster['ctl'], timings: Partial<Timings>): Promise<void> {
   const meta = JSON.parse((await ctl(['get', 'cluster', '-o', 'json'])).stdout);
-  const put = await ctl(['put', 'cluster', '-f', '-'], JSON.stringify({ ...meta, timings: { ...meta.timings, ...timings } }));
+  const put = await ctl(
+    ['put', 'cluster', '-f', '-'],
+    JSON.stringify({ ...meta, timings: { ...meta.timings, ...timings } }),
+  );
   if (put.code !== 0) throw new Error(`could not set the timings: ${put.stderr}`);
 }
 
@@ -312,7 +347,8 @@ export async function failNodes(stored: Stored, ctl: Cluster['ctl'], nodeIds: re
   for (const id of nodeIds) await revokeLease(stored, `liveness/${id}`);
   // For twice `lease_s` after its election, a leader regards no node as lost. The other nodes keep their long leases.
   await setTimings(ctl, { lease_s: 2, node_grace_s: 0 });
-  for (const id of nodeIds) await waitFor(`${id} to fail`, async () => (await readRecord(stored, `nodes/${id}`))?.['state'] === 'failed');
+  for (const id of nodeIds)
+    await waitFor(`${id} to fail`, async () => (await readRecord(stored, `nodes/${id}`))?.['state'] === 'failed');
   await setTimings(ctl, before);
 }
 
@@ -346,7 +382,16 @@ async function controllerOf(parts: Parts, at: number): Promise<ControllerHandle>
   const config = join(scratch.dir, `${name}.toml`);
   const leaves = options.leafS === undefined ? {} : { api: { leaf_days: options.leafS / 86_400 } };
   writeFileSync(config, toml({ election: { lease_s: options.timings?.lease_s ?? longLeaseS }, ...leaves }));
-  args.push('--config', config, '--api-listen', `${address}:${api}`, '--health-listen', `127.0.0.1:${health}`, '--log-level', 'debug');
+  args.push(
+    '--config',
+    config,
+    '--api-listen',
+    `${address}:${api}`,
+    '--health-listen',
+    `127.0.0.1:${health}`,
+    '--log-level',
+    'debug',
+  );
   const begin = (more: readonly string[] = []) =>
     startProgram(scratch, { name, command, args: [...args, ...more], logFile: join(scratch.dir, `${name}.log`) });
   const handle: ControllerHandle = {
@@ -389,7 +434,9 @@ async function agentOf(parts: Parts, at: number, joinArgs: readonly string[]): P
       cluster: { cluster_id: clusterId, environment, endpoints },
       node: { node_id: nodeId },
       controller: { api: joinArgs.filter((arg) => arg.startsWith('https://')) },
-      docker: docker ? { enabled: true, socket: docker.agentSocketPath, network_pool: '10.212.0.0/16' } : { enabled: false },
+      docker: docker
+        ? { enabled: true, socket: docker.agentSocketPath, network_pool: '10.212.0.0/16' }
+        : { enabled: false },
       process: { enabled: true, user: processUser },
       // Without nftables, an agent of root starts processes only if its firewall is turned off.
       mesh: { enabled: true, command: commandOf('mesh-agent'), default_mode: 'auto', packet_filter: !isHermetic() },
@@ -428,7 +475,11 @@ async function addAgent(parts: Parts, agents: AgentHandle[], joinArgs: readonly 
 }
 
 /** The join arguments of a new token, with the addresses of all controllers. */
-async function joinArgsOf(ctl: Cluster['ctl'], controllers: readonly ControllerHandle[], flags: readonly string[]): Promise<string[]> {
+async function joinArgsOf(
+  ctl: Cluster['ctl'],
+  controllers: readonly ControllerHandle[],
+  flags: readonly string[],
+): Promise<string[]> {
   // Retry until a controller is ready, because a new token needs one.
   const made = await waitFor('a token to join with', async () => {
     const out = await ctl(['node', 'token', 'create', ...flags, '-o', 'json']);
@@ -438,7 +489,10 @@ async function joinArgsOf(ctl: Cluster['ctl'], controllers: readonly ControllerH
   return [...controllers.map(({ apiUrl }) => apiUrl), '--token', made.token, '--ca-fingerprint', made.ca_fingerprint];
 }
 
-/** Waits until the agent has joined. If a test applies the Node record earlier, the agent treats it as another machine's. */
+/**
+ * Waits until the agent has joined. If a test applies the Node record earlier, the agent treats it as another
+ * machine's.
+ */
 async function hasJoined({ nodeId, dataDir, program }: AgentHandle): Promise<void> {
   const identity = join(dataDir, 'identity');
   const ended = program.exited.then(() => {
@@ -461,7 +515,8 @@ async function killNode(parts: Parts, agents: AgentHandle[], nodeId: string): Pr
     }
   }
   const { docker } = parts.options;
-  if (docker) await removeLabelled(docker.socketPath, `photoncloud.cluster=${parts.clusterId}`, `photoncloud.node=${nodeId}`);
+  if (docker)
+    await removeLabelled(docker.socketPath, `photoncloud.cluster=${parts.clusterId}`, `photoncloud.node=${nodeId}`);
 }
 
 /** Returns the JSON lines of a program's log, without a line that the program is still writing. */

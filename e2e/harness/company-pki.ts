@@ -1,4 +1,5 @@
-// The PKI of a company, made with OpenSSL: an RSA root, and below it a CA with an EC key that signs the requests of clusters.
+// The PKI of a company, made with OpenSSL: an RSA root, and below it a CA with an EC key that signs the requests of
+// clusters.
 import { OpensslWorkshop, type OpensslTerms, type Pair } from './openssl.ts';
 
 /** Extensions of a CA. */
@@ -15,7 +16,11 @@ export const inDays = (days: number): string =>
 const clusterSubject = '/O=Example Corp/CN=Example Cluster CA';
 
 export class CompanyPki extends OpensslWorkshop {
-  readonly root = this.certificate(undefined, { key: 'rsa', subject: '/O=Example Corp/CN=Example Root', extensions: caExtensions(2) });
+  readonly root = this.certificate(undefined, {
+    key: 'rsa',
+    subject: '/O=Example Corp/CN=Example Root',
+    extensions: caExtensions(2),
+  });
   readonly issuer = this.authority();
 
   /** Creates a CA below the root. */
@@ -32,8 +37,8 @@ export class CompanyPki extends OpensslWorkshop {
   }
 
   /**
-   * Issues certificates that name the cluster's controller and its node `node-1`, each with its whole chain: by the root, by the issuer of
-   * the cluster's CA, and by a sibling of that CA with the same name.
+   * Issues certificates that name the cluster's controller and its node `node-1`, each with its whole chain: by the
+   * root, by the issuer of the cluster's CA, and by a sibling of that CA with the same name.
    */
   impostors(clusterId: string): { cert: string; key: string }[] {
     const sibling = this.certificate(this.issuer, { subject: clusterSubject, extensions: caExtensions(0) });

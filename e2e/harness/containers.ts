@@ -9,7 +9,10 @@ const run = promisify(execFile);
 const answerMs = 60_000;
 
 async function docker(socketPath: string, ...args: string[]): Promise<string[]> {
-  const { stdout } = await run('docker', ['-H', `unix://${socketPath}`, ...args], { timeout: answerMs, maxBuffer: 64 * 1024 * 1024 });
+  const { stdout } = await run('docker', ['-H', `unix://${socketPath}`, ...args], {
+    timeout: answerMs,
+    maxBuffer: 64 * 1024 * 1024,
+  });
   return stdout.split('\n').filter(Boolean);
 }
 
@@ -30,7 +33,9 @@ export async function removeLabelled(socketPath: string, ...labels: string[]): P
 
 const noteFile = 'containers';
 
-/** Saves in a run's directory that containers with this label belong to the run. Call it before the first one starts. */
+/**
+ * Saves in a run's directory that containers with this label belong to the run. Call it before the first one starts.
+ */
 export function noteContainers(dir: string, socketPath: string, label: string): void {
   appendFileSync(join(dir, noteFile), `${JSON.stringify({ socketPath, label })}\n`);
 }

@@ -1,5 +1,6 @@
 // The dashboard in Chromium without a cluster: a controller's API on a store in memory.
-// Guarantees: a test fails if one of its pages has recorded a fault, and everything closes after the last test of the file.
+// Guarantees: a test fails if one of its pages has recorded a fault, and everything closes after the last test of the
+// file.
 import assert from 'node:assert/strict';
 import { after, afterEach } from 'node:test';
 import type { Page } from 'playwright-core';
@@ -8,7 +9,9 @@ import { linkOf } from '#controller/api/people/testing/logins.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
 import { startBrowser } from './browser.ts';
 
-/** Starts the API and the browser. Await it at the top of a test file, before its hooks. `named`: as for `startBrowser`. */
+/**
+ * Starts the API and the browser. Await it at the top of a test file, before its hooks. `named`: as for `startBrowser`.
+ */
 export async function startDashboard(named?: Parameters<typeof startBrowser>[0]) {
   const [api, browser] = await Promise.all([startTestApi(), startBrowser(named)]);
   afterEach(() => assert.deepEqual(browser.faults.splice(0), []));

@@ -1,22 +1,25 @@
 // A Docker engine for tests: the engine of this machine, or a private dockerd.
 // Agents reach either through a proxy of its socket, which refuses what they should not need.
-// Guarantees: a private engine shares nothing with another engine on the machine: it has its own data root, exec root, containerd, bridge
-// and cgroup parent. Its containers keep running after kill() and restart() (live restore). stop() removes all its containers, networks,
-// mounts and interfaces.
+// Guarantees: a private engine shares nothing with another engine on the machine: it has its own data root, exec root,
+// containerd, bridge and cgroup parent. Its containers keep running after kill() and restart() (live restore). stop()
+// removes all its containers, networks, mounts and interfaces.
 // Callers must: call `stop`.
 //
 // Measured with Docker 20.10 on a host with cgroup v1:
-// - A second dockerd that manages iptables deletes and rebuilds the chain DOCKER, including the rules of the first one, and sets the policy
-//   of FORWARD to DROP for the whole machine. A private engine therefore does not manage iptables: docker-proxy serves the ports published
-//   on loopback, and a container reaches its gateway through INPUT, without any rule. (With managed iptables, a container can also reach
-//   its own gateway and those of other bridges. It keeps its source address, so that a listener can identify the caller by it.)
-// - The default bridge docker0 exists once on a machine, and two engines would assign the same addresses on it. A private engine therefore
-//   has its own bridge.
-// - If dockerd starts containerd itself, containerd ends with dockerd (parent death signal). While containerd is a zombie, the next dockerd
-//   trusts its pid file and fails after 15 s. The tests therefore start containerd separately, as systemd does.
-// - docker-proxy ends with dockerd too: published ports are closed until dockerd runs again, although the containers keep running.
-// - Container processes have none of the directories in their command line. After the end of their shim, only the cgroup parent identifies
-//   them.
+// - A second dockerd that manages iptables deletes and rebuilds the chain DOCKER, including the rules of the first one,
+//   and sets the policy of FORWARD to DROP for the whole machine. A private engine therefore does not manage iptables:
+//   docker-proxy serves the ports published on loopback, and a container reaches its gateway through INPUT, without any
+//   rule. (With managed iptables, a container can also reach its own gateway and those of other bridges. It keeps its
+//   source address, so that a listener can identify the caller by it.)
+// - The default bridge docker0 exists once on a machine, and two engines would assign the same addresses on it. A
+//   private engine therefore has its own bridge.
+// - If dockerd starts containerd itself, containerd ends with dockerd (parent death signal). While containerd is a
+//   zombie, the next dockerd trusts its pid file and fails after 15 s. The tests therefore start containerd separately,
+//   as systemd does.
+// - docker-proxy ends with dockerd too: published ports are closed until dockerd runs again, although the containers
+//   keep running.
+// - Container processes have none of the directories in their command line. After the end of their shim, only the
+//   cgroup parent identifies them.
 // - dockerd chooses the storage driver: overlay2 if the file system supports it, otherwise vfs.
 // - The path of a unix socket has at most 107 bytes, so the directory must be short.
 import { execFile, spawn } from 'node:child_process';
@@ -43,8 +46,8 @@ export interface DockerEngineHandle {
   /** Whether the tests started this engine: only then can they kill and restart it. */
   readonly isOurs: boolean;
   /**
-   * Stops a private engine and removes everything that belongs to it. Does nothing to another engine. Throws if an agent has sent a request
-   * that docs/guides/docker-socket-proxy.md does not list.
+   * Stops a private engine and removes everything that belongs to it. Does nothing to another engine. Throws if an
+   * agent has sent a request that docs/guides/docker-socket-proxy.md does not list.
    */
   stop(): Promise<void>;
   /** Sends SIGKILL to dockerd; its containers keep running. */
@@ -79,7 +82,8 @@ export async function ensureDocker(): Promise<DockerEngineHandle> {
   const dir = await ownDirectory('run', 'docker');
   const agentSocketPath = join(dir, 'agent.sock');
   const proxy = await startSocketProxy(socketPath, agentSocketPath);
-  const refusal = (): Error => new Error(`the engine at ${socketPath} is shared; to stop or pause one, use startPrivateDocker()`);
+  const refusal = (): Error =>
+    new Error(`the engine at ${socketPath} is shared; to stop or pause one, use startPrivateDocker()`);
   const refuse = (): never => {
     throw refusal();
   };
@@ -119,7 +123,8 @@ export interface PrivateDocker extends DockerEngineHandle {
 /** Starts a private dockerd; needs root. */
 export async function startPrivateDocker(options: PrivateDockerOptions = {}): Promise<PrivateDocker> {
   startsRealPart('Docker');
-  if (process.getuid?.() !== 0) throw new Error('no Docker engine answers, and only root can start one; start Docker or set DOCKER_HOST');
+  if (process.getuid?.() !== 0)
+    throw new Error('no Docker engine answers, and only root can start one; start Docker or set DOCKER_HOST');
   const engine = new PrivateEngine(await ownDirectory('docker'), options);
   try {
     await engine.mountDisk();
@@ -158,7 +163,8 @@ class PrivateEngine implements PrivateDocker {
     const bridge = await makeBridge(this.#id, this.#options.enter ?? []);
     createCgroups(`${kinds.docker}${this.#id}`);
     if (!runningFrom(this.#containerdPidFile, this.#dir)) await this.#startContainerd();
-    // A killed dockerd leaves its pid file. While the old process is a zombie, the next dockerd would treat it as running.
+    // A killed dockerd leaves its pid file. While the old process is a zombie, the next dockerd would treat it as
+    // running.
     if (!this.#pid()) rmSync(this.#pidFile, { force: true });
     const dockerd = this.#launch('dockerd', this.#arguments(bridge));
     await this.#until('dockerd to answer', () => answers(this.socketPath), dockerd);
@@ -184,7 +190,16 @@ class PrivateEngine implements PrivateDocker {
     const config = join(dir, 'containerd.toml');
     writeFileSync(config, 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n');
     rmSync(this.#containerdSocket, { force: true });
-    const args = ['--config', config, '--root', `${dir}/containerd`, '--state', `${dir}/cstate`, '--address', this.#containerdSocket];
+    const args = [
+      '--config',
+      config,
+      '--root',
+      `${dir}/containerd`,
+      '--state',
+      `${dir}/cstate`,
+      '--address',
+      this.#containerdSocket,
+    ];
     const containerd = this.#launch('containerd', args);
     writeFileSync(this.#containerdPidFile, String(containerd.pid));
     await this.#until('containerd to answer', () => existsSync(this.#containerdSocket), containerd);
@@ -205,7 +220,9 @@ class PrivateEngine implements PrivateDocker {
   }
 
   async #until(what: string, ready: () => Promise<boolean> | boolean, launched: Launched): Promise<void> {
-    const up = await waitFor(what, async () => (await ready()) || launched.failure, startTimeoutMs).catch((error: Error) => error.message);
+    const up = await waitFor(what, async () => (await ready()) || launched.failure, startTimeoutMs).catch(
+      (error: Error) => error.message,
+    );
     if (up !== true) throw new Error(`${up}\n${this.#lastOutputLine()}`);
   }
 
@@ -283,7 +300,10 @@ class PrivateEngine implements PrivateDocker {
   }
 }
 
-/** Pid from a pid file, if that process has the directory in its command line: an old file may have the pid of another process. */
+/**
+ * Pid from a pid file, if that process has the directory in its command line: an old file may have the pid of another
+ * process.
+ */
 function runningFrom(pidFile: string, dir: string): number | undefined {
   try {
     const pid = Number(readFileSync(pidFile, 'utf8'));
@@ -346,7 +366,9 @@ function bridgeName(id: string): string {
   return `pcd-${id}`;
 }
 
-/** Removes a private engine: containers and networks through its API if it answers, then processes, mounts and files. */
+/**
+ * Removes a private engine: containers and networks through its API if it answers, then processes, mounts and files.
+ */
 export async function removeEngine(dir: string): Promise<void> {
   const id = idOf(dir);
   const socketPath = join(dir, 'docker.sock');
@@ -358,7 +380,8 @@ export async function removeEngine(dir: string): Promise<void> {
   const bridges = [bridgeName(id), ...bridgesOf(dir)];
   for (const mount of mountsBelow(dir)) await run('umount', ['-l', mount]).catch(() => undefined);
   for (const bridge of bridges) {
-    if (existsSync(`/sys/class/net/${bridge}`)) await run('ip', ['link', 'delete', bridge], { env: { ...process.env, PATH: path } });
+    if (existsSync(`/sys/class/net/${bridge}`))
+      await run('ip', ['link', 'delete', bridge], { env: { ...process.env, PATH: path } });
   }
   rmSync(dir, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 });
 }

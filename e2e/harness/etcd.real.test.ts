@@ -27,7 +27,9 @@ test('etcd ends with the process that started it', async () => {
   const module = fileURLToPath(new URL('./etcd.ts', import.meta.url));
   const source = `const { startEtcd } = await import(${JSON.stringify(module)});
     const etcd = await startEtcd(); console.log(etcd.pid + ' ' + etcd.dataDir); setInterval(() => {}, 1000);`;
-  const child = spawn(process.execPath, ['--input-type=module', '-e', source], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, ['--input-type=module', '-e', source], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   const [line] = (await once(child.stdout, 'data')) as [Buffer];
   const [pid, dataDir] = line.toString().trim().split(' ') as [string, string];
   child.kill('SIGKILL');
@@ -37,7 +39,8 @@ test('etcd ends with the process that started it', async () => {
       ({ stdout }) => stdout.includes('etcd'),
       () => false,
     );
-  while ((existsSync(dataDir) || (await alive())) && performance.now() < deadline) await new Promise((resolve) => setTimeout(resolve, 50));
+  while ((existsSync(dataDir) || (await alive())) && performance.now() < deadline)
+    await new Promise((resolve) => setTimeout(resolve, 50));
   assert.equal(existsSync(dataDir), false);
   assert.equal(await alive(), false);
 });

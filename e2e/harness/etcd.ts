@@ -1,6 +1,6 @@
 // A real store with one member, etcd or Chainfire, on free ports and with its data in a temporary directory.
-// Guarantees: when startEtcd resolves, the store answers. The store ends with the calling process, even if that is killed, and its data is
-// removed.
+// Guarantees: when startEtcd resolves, the store answers. The store ends with the calling process, even if that is
+// killed, and its data is removed.
 // Callers must: call `stop`.
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
@@ -38,8 +38,8 @@ export interface RunningEtcd {
   pause(): void;
   resume(): void;
   /**
-   * Kills a running store and starts it again with the same data and ports; resolves when the store answers. `args` replace the additional
-   * arguments.
+   * Kills a running store and starts it again with the same data and ports; resolves when the store answers. `args`
+   * replace the additional arguments.
    */
   restart(args?: readonly string[]): Promise<void>;
   /** Runs etcdctl on the store, and returns its stdout. */
@@ -206,7 +206,12 @@ class Etcd implements RunningEtcd {
 
   #arguments(): string[] {
     const { tls, args = [] } = this.#options;
-    const place = { dataDir: this.dataDir, client: this.endpoints.join(','), peerUrl: this.#peerUrl, metricsUrl: this.metricsUrl };
+    const place = {
+      dataDir: this.dataDir,
+      client: this.endpoints.join(','),
+      peerUrl: this.#peerUrl,
+      metricsUrl: this.metricsUrl,
+    };
     const flags = this.#flavour.arguments(place, tls);
     return [...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`), ...args];
   }
@@ -222,7 +227,8 @@ class Etcd implements RunningEtcd {
     };
     const inTime = await waitFor('the store', () => hasEnded() || isHealthy(), readyTimeoutMs).catch(() => false);
     if (hasEnded()) throw new Error(`the store ended at its start: ${await this.#lastOutputLine()}`);
-    if (!inTime) throw new Error(`the store did not respond within ${readyTimeoutMs} ms: ${await this.#lastOutputLine()}`);
+    if (!inTime)
+      throw new Error(`the store did not respond within ${readyTimeoutMs} ms: ${await this.#lastOutputLine()}`);
   }
 
   async #lastOutputLine(): Promise<string> {

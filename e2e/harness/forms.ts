@@ -9,16 +9,22 @@ export async function fillIn(page: Page, action: string, fields: Record<string, 
   for (const [label, value] of Object.entries(fields)) {
     const field = page.getByRole('dialog').getByLabel(label, { exact: true });
     await field.waitFor();
-    await ((await field.and(page.locator('select')).count()) > 0 ? field.selectOption({ label: value }) : field.fill(value));
+    await ((await field.and(page.locator('select')).count()) > 0
+      ? field.selectOption({ label: value })
+      : field.fill(value));
   }
   await checkAccessible(page);
 }
 
-/** Confirms the open dialog, and waits until it has closed. With `result`, waits for that text, closes the dialog, and returns the text. */
+/**
+ * Confirms the open dialog, and waits until it has closed. With `result`, waits for that text, closes the dialog, and
+ * returns the text.
+ */
 export async function submit(page: Page, action: string, result?: string | RegExp): Promise<string> {
   const dialog = page.getByRole('dialog');
   const button = dialog.getByRole('button', { name: action, exact: true });
-  // Each repeat of the dry run disables the button. One that begins between Playwright's check and its click would discard that click.
+  // Each repeat of the dry run disables the button. One that begins between Playwright's check and its click would
+  // discard that click.
   await waitFor(`the button ${action}`, async () => {
     await button.click({ trial: true });
     return button.evaluate((one: { disabled: boolean; click(): void }) => {
@@ -36,7 +42,12 @@ export async function submit(page: Page, action: string, result?: string | RegEx
 }
 
 /** Runs an action as `fillIn` and `submit` do. */
-export async function act(page: Page, action: string, fields: Record<string, string> = {}, result?: string | RegExp): Promise<string> {
+export async function act(
+  page: Page,
+  action: string,
+  fields: Record<string, string> = {},
+  result?: string | RegExp,
+): Promise<string> {
   await fillIn(page, action, fields);
   return submit(page, action, result);
 }

@@ -3,8 +3,8 @@
 //   const git = await startGitServer(site.net.gateway);
 //   const commit = await git.push('shop', { 'compose.yaml': '…' });
 //
-// Builders refuse loopback, so it listens at this machine's address on a test network. An agent on this machine trusts it with
-// `GIT_SSL_CAINFO=caFile`. A booted machine needs `caPem` at the end of /etc/ssl/certs/ca-certificates.crt.
+// Builders refuse loopback, so it listens at this machine's address on a test network. An agent on this machine trusts
+// it with `GIT_SSL_CAINFO=caFile`. A booted machine needs `caPem` at the end of /etc/ssl/certs/ca-certificates.crt.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -36,7 +36,10 @@ export interface GitServer {
   intercept: ((request: IncomingMessage, response: ServerResponse) => boolean) | undefined;
   httpsUrl(name: string): string;
   sshUrl(name: string): string;
-  /** Moves a branch, by default `main`, to a commit with exactly these files, and returns its id. Creates the repository. */
+  /**
+   * Moves a branch, by default `main`, to a commit with exactly these files, and returns its id. Creates the
+   * repository.
+   */
   push(name: string, files: Readonly<Record<string, GitFile>>, options?: PushOptions): Promise<string>;
   /** Runs git in a repository. */
   git(name: string, args: readonly string[], input?: string | Buffer): Promise<string>;
@@ -85,7 +88,9 @@ async function serveGit(root: string, request: IncomingMessage, response: Server
   const output = Buffer.concat(await child.stdout.toArray());
   const end = output.indexOf('\r\n\r\n');
   const lines = output.toString('latin1', 0, end).split('\r\n');
-  const { Status: status = '200', ...others } = Object.fromEntries(lines.map((line) => line.split(': ', 2) as [string, string]));
+  const { Status: status = '200', ...others } = Object.fromEntries(
+    lines.map((line) => line.split(': ', 2) as [string, string]),
+  );
   response.writeHead(Number.parseInt(status, 10), others).end(output.subarray(end + 4));
 }
 
@@ -127,15 +132,21 @@ export async function startGitServer(address: string, names: readonly string[] =
   const scratch = await createScratch('git-server');
   const file = (name: string): string => join(scratch.dir, name);
   const workshop = new OpensslWorkshop();
-  const ca = workshop.certificate(undefined, { subject: '/CN=CA of a git server', extensions: ['basicConstraints = critical,CA:TRUE'] });
-  const own = workshop.certificate(ca, { extensions: [`subjectAltName = IP:${address}${names.map((name) => `,DNS:${name}`).join('')}`] });
+  const ca = workshop.certificate(undefined, {
+    subject: '/CN=CA of a git server',
+    extensions: ['basicConstraints = critical,CA:TRUE'],
+  });
+  const own = workshop.certificate(ca, {
+    extensions: [`subjectAltName = IP:${address}${names.map((name) => `,DNS:${name}`).join('')}`],
+  });
   workshop.close();
   writeFileSync(file('ca.pem'), ca.certPem, { mode: 0o644 });
 
   const https = createServer({ cert: own.certPem, key: own.keyPem }, (request, response) => {
     if (server.intercept?.(request, response)) return;
     const login = Buffer.from(request.headers.authorization?.replace('Basic ', '') ?? '', 'base64').toString();
-    if (request.url?.startsWith('/public') || login.endsWith(`:${server.token}`)) void serveGit(scratch.dir, request, response);
+    if (request.url?.startsWith('/public') || login.endsWith(`:${server.token}`))
+      void serveGit(scratch.dir, request, response);
     else response.writeHead(401, { 'www-authenticate': 'Basic realm="git"' }).end();
   });
   await once(https.listen(0, address), 'listening');
@@ -157,10 +168,14 @@ export async function startGitServer(address: string, names: readonly string[] =
     sshUrl: (name) => `ssh://root@${address}:${sshPort}${file(`${name}.git`)}`,
     git,
     async push(name, files, { branch = 'main', force = false, subject = 'Change the app' } = {}) {
-      if (!existsSync(file(`${name}.git`))) await git(name, ['init', '--bare', '--template=', `--initial-branch=${branch}`]);
+      if (!existsSync(file(`${name}.git`)))
+        await git(name, ['init', '--bare', '--template=', `--initial-branch=${branch}`]);
       const [ref, hasParent] = [`refs/heads/${branch}`, branches.has(`${name} ${branch}`) && !force];
       branches.add(`${name} ${branch}`);
-      const head = [`commit ${ref}\nmark :1\ncommitter Anna <a@example.com> ${1_790_000_000 + commits++} +0000\n`, ...data(subject)];
+      const head = [
+        `commit ${ref}\nmark :1\ncommitter Anna <a@example.com> ${1_790_000_000 + commits++} +0000\n`,
+        ...data(subject),
+      ];
       const parts = [
         ...head,
         hasParent ? `from ${ref}^0\n` : '',

@@ -1,4 +1,5 @@
-// Gitea on a host of a test network, with HTTPS, SSH and webhooks, and a user who pushes with the real git. Needs root and e2e/conda.sh.
+// Gitea on a host of a test network, with HTTPS, SSH and webhooks, and a user who pushes with the real git. Needs root
+// and e2e/conda.sh.
 // Guarantees: the server reaches only its test network. Its processes and files end with `close`.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -66,10 +67,16 @@ async function createRepository({ api, dir, host: { ip, netns }, origin }: Serve
   await api('POST', '/user/repos', { name, private: true, default_branch: 'main' });
   const [work, path, https] = [join(dir, '..', name), `/repos/${user}/${name}`, `${origin}/${user}/${name}.git`];
   const [enter, where] = entering(netns);
-  const settings = ['user.name=Ada', 'user.email=ada@example.org', `http.extraHeader=Authorization: Basic ${btoa(`${user}:${password}`)}`];
+  const settings = [
+    'user.name=Ada',
+    'user.email=ada@example.org',
+    `http.extraHeader=Authorization: Basic ${btoa(`${user}:${password}`)}`,
+  ];
   const env = { PATH: process.env['PATH'], GIT_SSL_CAINFO: join(dir, 'ca.pem'), GIT_CONFIG_NOSYSTEM: '1' };
   const git = async (...args: string[]): Promise<string> =>
-    (await execute(enter, [where, 'git', ...settings.flatMap((one) => ['-c', one]), ...args], { cwd: work, env })).stdout.trim();
+    (
+      await execute(enter, [where, 'git', ...settings.flatMap((one) => ['-c', one]), ...args], { cwd: work, env })
+    ).stdout.trim();
   mkdirSync(work);
   await git('init', '--initial-branch=main');
   return {
@@ -110,7 +117,10 @@ export async function startGitea(host: HostNet) {
   const scratch = await createScratch('gitea');
   const [dir, origin] = [join(scratch.dir, 'server'), `https://${ip}:3000`];
   const workshop = new OpensslWorkshop();
-  const ca = workshop.certificate(undefined, { subject: '/CN=git', extensions: ['basicConstraints = critical, CA:true'] });
+  const ca = workshop.certificate(undefined, {
+    subject: '/CN=git',
+    extensions: ['basicConstraints = critical, CA:true'],
+  });
   const { certPem, keyPem } = workshop.certificate(ca, { extensions: [`subjectAltName = IP:${ip}`] });
   workshop.close();
   mkdirSync(dir);
@@ -119,12 +129,27 @@ export async function startGitea(host: HostNet) {
   for (const [name, content] of Object.entries(files)) writeFileSync(join(dir, name), content);
   for (const name of ['', ...Object.keys(files)]) chownSync(join(dir, name), nobody, nobody);
   const [enter, where] = entering(netns);
-  const asNobody = [where, 'setpriv', `--reuid=${nobody}`, `--regid=${nobody}`, '--clear-groups', 'env', `--chdir=${dir}`, `HOME=${dir}`];
+  const asNobody = [
+    where,
+    'setpriv',
+    `--reuid=${nobody}`,
+    `--regid=${nobody}`,
+    '--clear-groups',
+    'env',
+    `--chdir=${dir}`,
+    `HOME=${dir}`,
+  ];
   const gitea = [...asNobody, `USER=${account}`, condaProgram('gitea'), '--config', join(dir, 'app.ini')];
 
   /** Calls Gitea's API as the user, and rejects unless it succeeds. */
   async function api<T = unknown>(method: string, path: string, body?: object): Promise<T> {
-    const options = { method, ca: ca.certPem, auth: `${user}:${password}`, headers: { 'content-type': 'application/json' }, agent: false };
+    const options = {
+      method,
+      ca: ca.certPem,
+      auth: `${user}:${password}`,
+      headers: { 'content-type': 'application/json' },
+      agent: false,
+    };
     const response = await new Promise<IncomingMessage>((resolve, reject) =>
       request(`${origin}/api/v1${path}`, options, resolve).on('error', reject).end(JSON.stringify(body)),
     );
@@ -136,7 +161,12 @@ export async function startGitea(host: HostNet) {
   let server: Program | undefined;
   async function start(): Promise<void> {
     const logFile = join(scratch.dir, 'gitea.log');
-    const started = (server = startProgram(scratch, { name: 'gitea', command: enter, args: [...gitea, 'web'], logFile }));
+    const started = (server = startProgram(scratch, {
+      name: 'gitea',
+      command: enter,
+      args: [...gitea, 'web'],
+      logFile,
+    }));
     await waitFor('Gitea', async () => !started.running() || (await api('GET', '/user')));
     assert.ok(started.running(), started.log());
   }
@@ -147,7 +177,12 @@ export async function startGitea(host: HostNet) {
     await execute('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', join(dir, 'host_key')]);
     chownSync(join(dir, 'host_key'), nobody, nobody);
     await execute(enter, [...gitea, 'migrate']);
-    const flags = [`--username=${user}`, `--password=${password}`, '--email=ada@example.org', '--must-change-password=false'];
+    const flags = [
+      `--username=${user}`,
+      `--password=${password}`,
+      '--email=ada@example.org',
+      '--must-change-password=false',
+    ];
     await execute(enter, [...gitea, 'admin', 'user', 'create', ...flags]);
     await start();
   } catch (error) {

@@ -1,9 +1,19 @@
 // Builds the images for tests and the demo, because there may be no registry to pull from.
-// Guarantees: after ensureImages() the engine has `localhost/demo-app:1` and `:2` (only Node.js, its shared libraries and the demo app)
-// and `benchImage` (a static busybox that serves /healthz on port 8080). Images with unchanged content are not built again.
+// Guarantees: after ensureImages() the engine has `localhost/demo-app:1` and `:2` (only Node.js, its shared libraries
+// and the demo app) and `benchImage` (a static busybox that serves /healthz on port 8080). Images with unchanged
+// content are not built again.
 import { execFile, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -21,7 +31,10 @@ export const benchImage = 'localhost/bench-app:1';
 export const etcdImage = 'localhost/etcd:1';
 /** Has this machine's nginx and busybox. */
 export const nginxImage = 'localhost/nginx:1';
-/** Has the user `app`, busybox, Node.js, tini, OpenSSH, a setuid `id`, and Caddy with the file capability of its own image. */
+/**
+ * Has the user `app`, busybox, Node.js, tini, OpenSSH, a setuid `id`, and Caddy with the file capability of its own
+ * image.
+ */
 export const programsImage = 'localhost/programs:1';
 
 interface Image {
@@ -47,8 +60,10 @@ export async function ensureBenchImage(engine: { socketPath: string }): Promise<
   if (image && (await builtDigest(docker, image.name)) !== image.digest) await build(docker, image);
 }
 
-export const ensureEtcdImage = (engine: { socketPath: string }): Promise<void> => ensureServerImage(engine, etcdImage, 'etcd');
-export const ensureNginxImage = (engine: { socketPath: string }): Promise<void> => ensureServerImage(engine, nginxImage, 'nginx');
+export const ensureEtcdImage = (engine: { socketPath: string }): Promise<void> =>
+  ensureServerImage(engine, etcdImage, 'etcd');
+export const ensureNginxImage = (engine: { socketPath: string }): Promise<void> =>
+  ensureServerImage(engine, nginxImage, 'nginx');
 
 async function ensureServerImage(engine: { socketPath: string }, name: string, program: string): Promise<void> {
   const docker = dockerClient({ socketPath: engine.socketPath });
@@ -68,7 +83,14 @@ async function ensureServerImage(engine: { socketPath: string }, name: string, p
 /** Builds `programsImage`. */
 export async function ensureProgramsImage(engine: { socketPath: string }): Promise<void> {
   const docker = dockerClient({ socketPath: engine.socketPath });
-  const programs = ['/usr/bin/tini', '/usr/bin/caddy', '/usr/sbin/setcap', '/usr/sbin/sshd', '/usr/bin/ssh', '/usr/bin/ssh-keygen'];
+  const programs = [
+    '/usr/bin/tini',
+    '/usr/bin/caddy',
+    '/usr/sbin/setcap',
+    '/usr/sbin/sshd',
+    '/usr/bin/ssh',
+    '/usr/bin/ssh-keygen',
+  ];
   const dockerfile = [
     'FROM scratch',
     'COPY root /',
@@ -94,7 +116,10 @@ export async function ensureProgramsImage(engine: { socketPath: string }): Promi
 }
 
 function images(): Image[] {
-  const app = createHash('sha256').update(`${process.version} ${process.arch} `).update(readFileSync(demoAppPath)).digest('hex');
+  const app = createHash('sha256')
+    .update(`${process.version} ${process.arch} `)
+    .update(readFileSync(demoAppPath))
+    .digest('hex');
   const versions = demoImages.map((name, at): Image => {
     const version = String(at + 1);
     const first = at === 0;
@@ -127,7 +152,9 @@ async function builtDigest(docker: Docker, name: string): Promise<string | undef
   }
 }
 
-/** Writes a root file system with Node.js, its shared libraries at the paths where the loader expects them, and the app. */
+/**
+ * Writes a root file system with Node.js, its shared libraries at the paths where the loader expects them, and the app.
+ */
 async function nodeRoot(dir: string): Promise<void> {
   const root = join(dir, 'root');
   mkdirSync(join(root, 'app'), { recursive: true });
@@ -163,7 +190,9 @@ async function build(docker: Docker, image: Image): Promise<void> {
   try {
     writeFileSync(join(dir, 'Dockerfile'), `${image.dockerfile}LABEL ${digestLabel}=${image.digest}\n`);
     await image.context(dir);
-    const tar = spawn('tar', ['-C', dir, '-c', '--owner=0', '--group=0', '-f', '-', '.'], { stdio: ['ignore', 'pipe', 'inherit'] });
+    const tar = spawn('tar', ['-C', dir, '-c', '--owner=0', '--group=0', '-f', '-', '.'], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
     const stream = await docker.buildImage(tar.stdout, { t: image.name });
     await finished(stream, image.name);
   } finally {

@@ -24,7 +24,9 @@ test('when a test run is killed, its network namespaces and interfaces are remov
     await net.addHost('left', 13);
     process.stdout.write(net.switchNs);
     setInterval(() => undefined, 1000);`;
-  const child = spawn(process.execPath, ['--input-type=module-typescript', '-e', script], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, ['--input-type=module-typescript', '-e', script], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   const left = await new Promise<string>((resolve, reject) => {
     child.stdout.once('data', (text: Buffer) => resolve(text.toString()));
     child.once('exit', () => reject(new Error('it ended before it had made a network')));

@@ -1,7 +1,7 @@
-// A test network on this machine: a bridge in a network namespace ("the switch") that connects other namespaces, containers, and this
-// machine at the address .1. Needs root.
-// Guarantees: only one interface and the named namespaces are visible outside; the machine's firewall does not affect the traffic
-// between hosts; remove() removes everything.
+// A test network on this machine: a bridge in a network namespace ("the switch") that connects other namespaces,
+// containers, and this machine at the address .1. Needs root.
+// Guarantees: only one interface and the named namespaces are visible outside; the machine's firewall does not affect
+// the traffic between hosts; remove() removes everything.
 // Callers must: end everything that runs in the namespaces, then call `remove`.
 //
 // wire.pl simulates delay and loss in user space, between two TAP devices, because many kernels lack `tc netem`.
@@ -20,7 +20,10 @@ const execute = promisify(execFile);
 const namesDir = '/var/run/netns';
 const env = { ...process.env, PATH: `${process.env['PATH'] ?? ''}:/usr/sbin:/sbin` };
 
-/** Command and first arguments that enter a namespace. `ip netns exec` would hide the cgroups, which a Docker engine needs. */
+/**
+ * Command and first arguments that enter a namespace. `ip netns exec` would hide the cgroups, which a Docker engine
+ * needs.
+ */
 export const entering = (netns: string): [string, string] => ['nsenter', `--net=${netns}`];
 
 export async function inNet(netns: string, command: string, ...args: string[]): Promise<string> {
@@ -42,7 +45,9 @@ export interface Net {
   address(last: number): string;
   /** Creates a namespace with `lo` up and `eth0` connected to the switch. */
   addHost(name: string, last: number): Promise<HostNet>;
-  /** Connects the namespace of a process as its eth0, until the namespace ends. Returns the name of the switch's port. */
+  /**
+   * Connects the namespace of a process as its eth0, until the namespace ends. Returns the name of the switch's port.
+   */
   plug(pid: number, last: number): Promise<string>;
   /** Adds delay and loss to the cable at a port of the switch. Returns a function that repairs the cable. */
   degrade(port: string, faults: CableFaults): Promise<() => Promise<void>>;
@@ -118,11 +123,21 @@ async function plugIn(switchNs: string, port: string, netns: string, address: st
   await inNet(netns, 'ip', 'link', 'set', 'eth0', 'up');
 }
 
-async function degrade(switchNs: string, port: string, { delayMs, jitterMs, lossPercent }: CableFaults): Promise<() => Promise<void>> {
+async function degrade(
+  switchNs: string,
+  port: string,
+  { delayMs, jitterMs, lossPercent }: CableFaults,
+): Promise<() => Promise<void>> {
   const [bridge, near, far] = [`b-${port}`, `n-${port}`, `f-${port}`];
   const link = (...args: string[]): Promise<string> => inNet(switchNs, 'ip', 'link', ...args);
   const [enter, where] = entering(switchNs);
-  const program = ['perl', join(import.meta.dirname, 'wire.pl'), near, far, ...[delayMs, jitterMs, lossPercent].map(String)];
+  const program = [
+    'perl',
+    join(import.meta.dirname, 'wire.pl'),
+    near,
+    far,
+    ...[delayMs, jitterMs, lossPercent].map(String),
+  ];
   // On a busy machine, a wire that waits for a processor would delay and lose far more than these numbers say.
   const wire = spawn(enter, [where, 'nice', '-n', '-20', ...program], { stdio: ['ignore', 'pipe', 'inherit'] });
   const ended = once(wire, 'exit');
@@ -160,7 +175,9 @@ function freeNetwork(from: number): string {
 /** Ends all processes in the network's namespaces, and removes the namespaces and the directory. */
 export async function removeNet(dir: string): Promise<void> {
   const id = idOf(dir);
-  const names = existsSync(namesDir) ? readdirSync(namesDir).filter((name) => name === `pcn-${id}` || name.startsWith(`pcn-${id}-`)) : [];
+  const names = existsSync(namesDir)
+    ? readdirSync(namesDir).filter((name) => name === `pcn-${id}` || name.startsWith(`pcn-${id}-`))
+    : [];
   for (const name of names) {
     // A namespace exists as long as it has a process, even without a name.
     await killAll(() => pidsIn(join(namesDir, name)), `processes in ${name}`);

@@ -1,4 +1,5 @@
-// Creates certificates and requests with OpenSSL, as an independent check of the PKI code and as a source of invalid ones.
+// Creates certificates and requests with OpenSSL, as an independent check of the PKI code and as a source of invalid
+// ones.
 // Guarantees: each workshop has its own temporary directory; close() removes it.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -57,9 +58,14 @@ export class OpensslWorkshop {
   /** A certificate request in PEM format. */
   request({ key = 'prime256v1', extensions = [], subject = '/' }: OpensslSubject = {}): string {
     const config = this.write(
-      ['[req]', 'distinguished_name = dn', ...(extensions.length > 0 ? ['req_extensions = ext'] : []), '[dn]', '[ext]', ...extensions].join(
-        '\n',
-      ),
+      [
+        '[req]',
+        'distinguished_name = dn',
+        ...(extensions.length > 0 ? ['req_extensions = ext'] : []),
+        '[dn]',
+        '[ext]',
+        ...extensions,
+      ].join('\n'),
     );
     return this.run('req', '-new', '-config', config, '-key', this.#newKey(key), '-subj', subject, '-utf8');
   }
@@ -78,7 +84,11 @@ export class OpensslWorkshop {
     const certFile = join(this.dir, `${this.#count++}.pem`);
     const times = ['-startdate', what.startDate ?? '20200101000000Z', '-enddate', what.endDate ?? '20991231235959Z'];
     const digest = ['-md', what.digest ?? 'sha256'];
-    const by = [...(issuer.certFile === undefined ? ['-selfsign'] : ['-cert', issuer.certFile]), '-keyfile', issuer.keyFile];
+    const by = [
+      ...(issuer.certFile === undefined ? ['-selfsign'] : ['-cert', issuer.certFile]),
+      '-keyfile',
+      issuer.keyFile,
+    ];
     const subject = what.subject === undefined ? [] : ['-subj', what.subject];
     this.run(
       'ca',

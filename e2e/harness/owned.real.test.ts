@@ -14,7 +14,9 @@ let engine: DockerEngineHandle;
 
 before(async () => {
   engine = await ensureDocker();
-  execFileSync('sh', ['-c', `tar -cf - -T /dev/null | docker -H unix://${engine.socketPath} import - ${image}`], { stdio: 'ignore' });
+  execFileSync('sh', ['-c', `tar -cf - -T /dev/null | docker -H unix://${engine.socketPath} import - ${image}`], {
+    stdio: 'ignore',
+  });
 });
 after(async () => {
   execFileSync('docker', ['-H', `unix://${engine.socketPath}`, 'rmi', image], { stdio: 'ignore' });
@@ -38,7 +40,9 @@ interface Run {
 /** Starts a test run with one process or container of each kind, which runs until it is ended. */
 async function startRun(...more: string[]): Promise<Run> {
   const program = join(import.meta.dirname, 'testing/run.ts');
-  const child = spawn(process.execPath, [program, engine.socketPath, image, ...more], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, [program, engine.socketPath, image, ...more], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   const exited = once(child, 'exit');
   const failed = exited.then(([code]) => assert.fail(`it ended with ${code} before it had started all`));
   const [line] = (await Promise.race([once(child.stdout.setEncoding('utf8'), 'data'), failed])) as [string];

@@ -1,7 +1,7 @@
 // Finds and ends everything that a test run has started outside its own process, even if the run is killed.
-// Guarantees: the owner of a run is identified by its pid and start time. Each directory has its owner in a file; each process has the
-// owner or the directory in its environment. Processes without either are never ended. When the owner ends, a guard process removes
-// everything that is left. If the guard was killed too, the next run does so.
+// Guarantees: the owner of a run is identified by its pid and start time. Each directory has its owner in a file; each
+// process has the owner or the directory in its environment. Processes without either are never ended. When the owner
+// ends, a guard process removes everything that is left. If the guard was killed too, the next run does so.
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { appendFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -29,15 +29,24 @@ export function isRunning(owner: string): boolean {
   return isAlive(Number(pid), startTime);
 }
 
-/** Waits until its input ends, which happens when this process ends. The grep avoids a start of Node.js if nothing is left. */
-const guardScript = 'cat >/dev/null; grep -qsaF "$1" /proc/[0-9]*/environ "$TMPDIR"/photoncloud-*/owner && exec "$2" "$3" "$1"';
+/**
+ * Waits until its input ends, which happens when this process ends. The grep avoids a start of Node.js if nothing is
+ * left.
+ */
+const guardScript =
+  'cat >/dev/null; grep -qsaF "$1" /proc/[0-9]*/environ "$TMPDIR"/photoncloud-*/owner && exec "$2" "$3" "$1"';
 let guarded = false;
 
 /** Marks all later children with this process as their owner, and starts the guard that ends them. */
 export function guardChildren(): void {
   if (guarded) return;
   guarded = true;
-  const env = { ...process.env, [ownerVariable]: undefined, PATH: `${process.env['PATH']}:/usr/bin:/bin`, TMPDIR: tmpdir() };
+  const env = {
+    ...process.env,
+    [ownerVariable]: undefined,
+    PATH: `${process.env['PATH']}:/usr/bin:/bin`,
+    TMPDIR: tmpdir(),
+  };
   const args = ['-c', guardScript, 'guard', self, process.execPath, removeProgram];
   // The guard has its own session, because Ctrl-C in the terminal ends all processes of this one.
   const guard = spawn('/bin/sh', args, { stdio: ['pipe', 'ignore', 'ignore'], detached: true, env });
@@ -61,9 +70,12 @@ export async function ownDirectory(kind: keyof typeof kinds, name?: string): Pro
   return dir;
 }
 
-/** Removes everything that killed runs have left, in another process. A failure is reported, and does not stop this run. */
+/**
+ * Removes everything that killed runs have left, in another process. A failure is reported, and does not stop this run.
+ */
 async function endPrevious(): Promise<void> {
-  if (Object.values(kinds).every((prefix) => abandoned(prefix).length === 0) && processesOfAbandoned().length === 0) return;
+  if (Object.values(kinds).every((prefix) => abandoned(prefix).length === 0) && processesOfAbandoned().length === 0)
+    return;
   await new Promise<void>((resolve) => {
     const remover = spawn(process.execPath, [removeProgram], { stdio: ['ignore', 'ignore', 'inherit'] });
     remover.once('error', () => resolve());

@@ -15,7 +15,10 @@ export async function removeTables(dir: string): Promise<void> {
   for (const name of readdirSync(dir)) {
     const file = join(dir, name, 'state/identity.json');
     if (!existsSync(file)) continue;
-    const { cluster_id: clusterId, node_id: nodeId } = JSON.parse(readFileSync(file, 'utf8')) as { cluster_id: string; node_id: string };
+    const { cluster_id: clusterId, node_id: nodeId } = JSON.parse(readFileSync(file, 'utf8')) as {
+      cluster_id: string;
+      node_id: string;
+    };
     const table = tableOf(clusterId, nodeId);
     await removeTable(table);
     for (const range of rangesOf(join(dir, name, 'state/store.json'))) await removeLocalRange(range, table);

@@ -1,4 +1,5 @@
-// Tests that need etcd, Docker, Caddy, OpenSSL, network namespaces or root are named `*.real.test.ts`. All others run anywhere.
+// Tests that need etcd, Docker, Caddy, OpenSSL, network namespaces or root are named `*.real.test.ts`. All others run
+// anywhere.
 // Guarantees: if a test with another name starts such a part, it fails with an error that explains the rule.
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -20,7 +21,10 @@ export function startsRealPart(part: string): void {
   if (isHermetic(main)) throw new Error(`${basename(main)} starts ${part}: ${rule}`);
 }
 
-/** The path of a program that e2e/conda.sh lists. Throws if it is not installed. Only tests of `make test-all` may use one. */
+/**
+ * The path of a program that e2e/conda.sh lists. Throws if it is not installed. Only tests of `make test-all` may use
+ * one.
+ */
 export function condaProgram(name: string): string {
   startsRealPart(name);
   return execFileSync(join(import.meta.dirname, '../conda.sh'), [name], { encoding: 'utf8', stdio: 'pipe' }).trim();
@@ -31,7 +35,10 @@ const refusalFile = '.refuse';
 /** Whether a program of the PATH is one that `hermeticPath` hides. */
 export const isRefused = (path: string): boolean => basename(realpathSync(path)) === refusalFile;
 
-/** Creates a directory with a failing command for each real part, and returns a PATH in which they hide the installed ones. */
+/**
+ * Creates a directory with a failing command for each real part, and returns a PATH in which they hide the installed
+ * ones.
+ */
 export function hermeticPath(dir: string): string {
   const commands = execFileSync(join(import.meta.dirname, '../setup.sh'), ['list'], { encoding: 'utf8' });
   rmSync(dir, { recursive: true, force: true });

@@ -1,4 +1,5 @@
-// Reads records and revokes leases without the programs' own store client, so that an error in that client can't hide a problem.
+// Reads records and revokes leases without the programs' own store client, so that an error in that client can't hide a
+// problem.
 // Tests that wait read ten times a second: a new process for each read would slow down the programs under test.
 import { Client } from '#chainfire/testing/client.ts';
 import { Done, KeyValue, LeaseRevokeRequest, RangeRequest, RangeResponse } from '#chainfire/wire/etcd.ts';
@@ -19,26 +20,38 @@ export interface Stored {
   identity?: Identity | undefined;
 }
 
-export const key = (cluster: { clusterId: string }, path: string): string => `photoncloud/clusters/${cluster.clusterId}/${path}`;
+export const key = (cluster: { clusterId: string }, path: string): string =>
+  `photoncloud/clusters/${cluster.clusterId}/${path}`;
 
 /** All records below a path, as text, by their path relative to the cluster. */
-export async function readStore(cluster: Stored, path: string): Promise<{ revision: number; records: Map<string, string> }> {
+export async function readStore(
+  cluster: Stored,
+  path: string,
+): Promise<{ revision: number; records: Map<string, string> }> {
   const from = key(cluster, path);
   // End of the key range: the prefix with its last character increased by one. All paths are ASCII.
   const end = from.slice(0, -1) + String.fromCharCode(from.charCodeAt(from.length - 1) + 1);
   const range = { key: Buffer.from(from), range_end: Buffer.from(end) };
   const answer = await ask(cluster, (client) => client.call('KV/Range', RangeRequest, RangeResponse, range));
   const records = new Map(
-    answer.kvs.map((bytes) => KeyValue.decode(bytes)).map((kv) => [kv.key.toString().slice(key(cluster, '').length), kv.value.toString()]),
+    answer.kvs
+      .map((bytes) => KeyValue.decode(bytes))
+      .map((kv) => [kv.key.toString().slice(key(cluster, '').length), kv.value.toString()]),
   );
   return { revision: answer.header?.revision ?? 0, records };
 }
 
-/** Revokes the lease of a record, such as `liveness/NODE` or `controller/leader`, as its expiry would. The record may be missing. */
+/**
+ * Revokes the lease of a record, such as `liveness/NODE` or `controller/leader`, as its expiry would. The record may be
+ * missing.
+ */
 export async function revokeLease(cluster: Stored, path: string): Promise<void> {
   const revoke = async (client: Client): Promise<true> => {
-    const { kvs } = await client.call('KV/Range', RangeRequest, RangeResponse, { key: Buffer.from(key(cluster, path)) });
-    for (const kv of kvs) await client.call('Lease/LeaseRevoke', LeaseRevokeRequest, Done, { ID: KeyValue.decode(kv).lease });
+    const { kvs } = await client.call('KV/Range', RangeRequest, RangeResponse, {
+      key: Buffer.from(key(cluster, path)),
+    });
+    for (const kv of kvs)
+      await client.call('Lease/LeaseRevoke', LeaseRevokeRequest, Done, { ID: KeyValue.decode(kv).lease });
     return true;
   };
   // The members of the store may be electing their leader.

@@ -9,7 +9,9 @@ test('closing a scratch directory ends the processes started in it, but not thos
   const scratch = await createScratch('scratch');
   const sleep = { command: 'sleep', args: ['60'] };
   const program = startProgram(scratch, { ...sleep, name: 'ours', logFile: join(scratch.dir, 'log') });
-  const agents = spawn('sleep', ['60'], { env: { ...process.env, PHOTONCLOUD_PROCESS: `${scratch.dir}/n1/app.json#0` } });
+  const agents = spawn('sleep', ['60'], {
+    env: { ...process.env, PHOTONCLOUD_PROCESS: `${scratch.dir}/n1/app.json#0` },
+  });
   const shell = spawn('sleep', ['60'], { env: { ...process.env, DOCKER_HOST: `unix://${scratch.dir}/docker.sock` } });
   const ended = once(agents, 'exit');
   try {

@@ -1,6 +1,6 @@
 // A scratch directory for one run, with all processes and containers that are started for it.
-// Guarantees: close() ends these processes and containers, then removes the directory, but keeps a copy of its logs. If a run ends without
-// close(), owned.ts removes everything.
+// Guarantees: close() ends these processes and containers, then removes the directory, but keeps a copy of its logs. If
+// a run ends without close(), owned.ts removes everything.
 import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { cpSync, globSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -28,8 +28,8 @@ function isMarked(pid: number, text: string): boolean {
 }
 
 /**
- * Pids of other processes with the text in their command line or in one of these variables. Other variables do not count: an operator's
- * shell may have a matching DOCKER_HOST.
+ * Pids of other processes with the text in their command line or in one of these variables. Other variables do not
+ * count: an operator's shell may have a matching DOCKER_HOST.
  */
 export function processesNaming(text: string): number[] {
   const found: number[] = [];
@@ -199,8 +199,8 @@ async function takeBlock(): Promise<number> {
 }
 
 /**
- * A free TCP port for a program that binds it later: no other test process gets it. The range is below the kernel's ports for outgoing
- * connections and below the clusters' own ports.
+ * A free TCP port for a program that binds it later: no other test process gets it. The range is below the kernel's
+ * ports for outgoing connections and below the clusters' own ports.
  */
 export async function freePort(address = '127.0.0.1'): Promise<number> {
   const first = firstPort + (await (block ??= takeBlock())) * portsInBlock;
@@ -219,12 +219,16 @@ function canListen(address: string, port: number): Promise<boolean> {
   });
 }
 
-/** Default time limit of a wait: enough for a machine that is several times slower than expected. Successful waits end earlier. */
+/**
+ * Default time limit of a wait: enough for a machine that is several times slower than expected. Successful waits end
+ * earlier.
+ */
 export const patienceMs = 300_000;
 
 /**
  * Waits until `look` returns a truthy value. After `timeoutMs` it throws an error with `what` and the last result.
- * Pauses grow to 100 ms, after 3 s to 500 ms, and further if `look` is slow, to leave the processor to the programs under test.
+ * Pauses grow to 100 ms, after 3 s to 500 ms, and further if `look` is slow, to leave the processor to the programs
+ * under test.
  */
 export async function waitFor<T>(
   what: string,
@@ -245,7 +249,9 @@ export async function waitFor<T>(
     }
     const now = performance.now();
     if (now > until)
-      throw new Error(`waited ${timeoutMs} ms for ${what}; last: ${last instanceof Error ? last.message : JSON.stringify(last)}`);
+      throw new Error(
+        `waited ${timeoutMs} ms for ${what}; last: ${last instanceof Error ? last.message : JSON.stringify(last)}`,
+      );
     await new Promise((resolve) => setTimeout(resolve, Math.min(Math.max(pauseMs, 9 * (now - since)), 3000)));
   }
 }

@@ -19,5 +19,7 @@ require('node:http').createServer((_, answer) => answer.end(JSON.stringify(seen)
 export const secretApp = { driver: 'process', command: [process.execPath, '-e', source], stop_timeout_s: 1 };
 
 export async function digestsAt(host: string, port: number | undefined): Promise<SecretDigests> {
-  return (await (await fetch(`http://${host}:${port}/`, { signal: AbortSignal.timeout(patienceMs) })).json()) as SecretDigests;
+  return (await (
+    await fetch(`http://${host}:${port}/`, { signal: AbortSignal.timeout(patienceMs) })
+  ).json()) as SecretDigests;
 }

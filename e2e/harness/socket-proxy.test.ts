@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer, type IncomingMessage, request, type RequestOptions, type Server, type ServerResponse } from 'node:http';
+import {
+  createServer,
+  type IncomingMessage,
+  request,
+  type RequestOptions,
+  type Server,
+  type ServerResponse,
+} from 'node:http';
 import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -42,7 +49,8 @@ after(async () => {
 });
 
 async function sendOutput(outgoing: ServerResponse): Promise<void> {
-  for (; sentMebibytes < outputMebibytes; sentMebibytes++) if (!outgoing.write(Buffer.alloc(1_048_576))) await once(outgoing, 'drain');
+  for (; sentMebibytes < outputMebibytes; sentMebibytes++)
+    if (!outgoing.write(Buffer.alloc(1_048_576))) await once(outgoing, 'drain');
   outgoing.end();
 }
 

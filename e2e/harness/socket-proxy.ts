@@ -1,6 +1,6 @@
 // A proxy of a Docker socket for the agents in tests, as operators may run one.
-// Guarantees: refuses each request that docs/guides/docker-socket-proxy.md does not list, and reports it. Passes all others unchanged, with back-pressure,
-// half-closed connections and no time limits.
+// Guarantees: refuses each request that docs/guides/docker-socket-proxy.md does not list, and reports it. Passes all
+// others unchanged, with back-pressure, half-closed connections and no time limits.
 // Callers must: call `close`.
 import { Agent, createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http';
 import { connect, type Socket } from 'node:net';
@@ -29,8 +29,12 @@ class Proxy implements SocketProxy {
   constructor(engineSocket: string) {
     this.#engineSocket = engineSocket;
     // The engine closes no idle connection. A client could lose a request if the proxy did.
-    this.#server = createServer({ keepAliveTimeout: 0, requestTimeout: 0 }, (incoming, outgoing) => this.#pass(incoming, outgoing));
-    this.#server.on('upgrade', (incoming: IncomingMessage, client: Socket, head: Buffer) => this.#hijack(incoming, client, head));
+    this.#server = createServer({ keepAliveTimeout: 0, requestTimeout: 0 }, (incoming, outgoing) =>
+      this.#pass(incoming, outgoing),
+    );
+    this.#server.on('upgrade', (incoming: IncomingMessage, client: Socket, head: Buffer) =>
+      this.#hijack(incoming, client, head),
+    );
     this.#server.on('connection', (client: Socket) => {
       client.unref();
       this.#clients.add(client);

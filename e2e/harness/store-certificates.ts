@@ -39,7 +39,14 @@ export class StoreCertificates {
     const { clusterId, caFile } = this;
     const { issuing } = this.authorities;
     const names = client.kind === 'etcd' ? { names: { dns: ['localhost'], ips: ['127.0.0.1'] } } : {};
-    const leaf = issueStoreCertificate(issuing, { clusterId, client, ...names, publicKey: privateKey, now: Date.now(), lifetimeMs });
+    const leaf = issueStoreCertificate(issuing, {
+      clusterId,
+      client,
+      ...names,
+      publicKey: privateKey,
+      now: Date.now(),
+      lifetimeMs,
+    });
     const [certFile, keyFile] = [join(this.dir, name, 'client.crt'), join(this.dir, name, 'client.key')];
     mkdirSync(join(this.dir, name), { recursive: true });
     writeFileSync(keyFile, privateKeyPem, { mode: 0o600 });

@@ -1,6 +1,6 @@
-# A slow and lossy cable between two TAP devices: wire.pl NAME NAME DELAY_MS JITTER_MS LOSS_PERCENT. Prints "ready" when both exist.
-# Frames keep their order. The devices end with the process. In Perl, because Node.js can't make the ioctl call of a TAP device, and every
-# Debian has Perl.
+# A slow and lossy cable between two TAP devices: wire.pl NAME NAME DELAY_MS JITTER_MS LOSS_PERCENT. Prints "ready" when
+# both exist. Frames keep their order. The devices end with the process. In Perl, because Node.js can't make the ioctl
+# call of a TAP device, and every Debian has Perl.
 use strict;
 use warnings;
 use Time::HiRes qw(time);

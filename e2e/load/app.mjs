@@ -1,5 +1,5 @@
-// The application for load tests, in a container or as a process. With UPSTREAM it is the frontend: it forwards every request to that
-// service through the mesh and never retries. Without UPSTREAM it is the backend:
+// The application for load tests, in a container or as a process. With UPSTREAM it is the frontend: it forwards every
+// request to that service through the mesh and never retries. Without UPSTREAM it is the backend:
 //   GET /work      answers at once
 //   POST /work     reports the id in the body to the collector, which detects duplicates, then answers with it
 //   GET /stream    sends 100 numbered lines over `ms` milliseconds
@@ -83,7 +83,8 @@ async function serve(req, res) {
   const url = new URL(req.url ?? '/', 'http://app');
   if (url.pathname === '/healthz') answer(res, 200, {});
   else if (env.UPSTREAM) pass(req, res);
-  else if (url.pathname === '/stream') await (req.method === 'POST' ? upload(req, res) : download(res, Number(url.searchParams.get('ms'))));
+  else if (url.pathname === '/stream')
+    await (req.method === 'POST' ? upload(req, res) : download(res, Number(url.searchParams.get('ms'))));
   else if (req.method === 'POST') await post(req, res);
   else answer(res, 200, { path: req.url });
 }

@@ -1,5 +1,6 @@
-// Constant load through Caddy to `front`, which calls `back` through the mesh, while the cluster is changed and its parts are killed.
-// Both apps exit at once on SIGTERM. Neither the apps nor the client retry. Prints a table of the results.
+// Constant load through Caddy to `front`, which calls `back` through the mesh, while the cluster is changed and its
+// parts are killed. Both apps exit at once on SIGTERM. Neither the apps nor the client retry. Prints a table of the
+// results.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -51,7 +52,12 @@ before(async () => {
     isDirect: true,
   }));
   collector = await startCollector();
-  await apply(cluster, policyOf('*', 'back', 'strict', true), policyOf('*', 'front', 'strict', true), ...services(1, 2));
+  await apply(
+    cluster,
+    policyOf('*', 'back', 'strict', true),
+    policyOf('*', 'front', 'strict', true),
+    ...services(1, 2),
+  );
   await settled(2);
   await eventually(
     cluster,
@@ -114,7 +120,10 @@ function services(version: number, replicas: number): Manifest[] {
     env: { VERSION: String(version), COLLECTOR_PORT: String(collector.port), ...env },
   });
   const fields = { replicas, update: { max_unavailable: 0, max_surge: 2 } };
-  return [serviceOf('back', fields, run({})), serviceOf('front', { ...fields, routes: [{ host }] }, run({ UPSTREAM: 'back' }))];
+  return [
+    serviceOf('back', fields, run({})),
+    serviceOf('front', { ...fields, routes: [{ host }] }, run({ UPSTREAM: 'back' })),
+  ];
 }
 
 async function settled(replicas: number): Promise<void> {
@@ -147,9 +156,17 @@ async function operations(): Promise<void> {
       agent.start();
     }
     for (const agent of cluster.agents)
-      await eventually(cluster, `${agent.nodeId} to be ready`, async () => (await fetch(`${agent.healthUrl}/readyz`)).ok);
+      await eventually(
+        cluster,
+        `${agent.nodeId} to be ready`,
+        async () => (await fetch(`${agent.healthUrl}/readyz`)).ok,
+      );
   });
-  await eventually(cluster, 'the old containers to be removed', async () => (await containers(engine, cluster)).length === 4);
+  await eventually(
+    cluster,
+    'the old containers to be removed',
+    async () => (await containers(engine, cluster)).length === 4,
+  );
   const lives = await lifeOf(engine, cluster);
   await load.during('kill of the store or its leader', () =>
     store.killDuring(async () => {
@@ -177,11 +194,16 @@ test('while the cluster changes and its programs are killed, no request fails an
     await operations();
   } finally {
     outcome = await load.stop();
-    t.diagnostic(`\n${tableOf(outcome.rows)}\npersistent connections: ${persistent}, of which reconnected: ${outcome.reconnected}`);
+    t.diagnostic(
+      `\n${tableOf(outcome.rows)}\npersistent connections: ${persistent}, of which reconnected: ${outcome.reconnected}`,
+    );
   }
-  const failures = outcome.rows.flatMap((row) => row.failures.slice(0, 3).map((failure) => `${row.operation}: ${failure.trim()}`));
+  const failures = outcome.rows.flatMap((row) =>
+    row.failures.slice(0, 3).map((failure) => `${row.operation}: ${failure.trim()}`),
+  );
   assert.equal(failures.length, 0, [...failures.slice(0, 4), 'changes of state:', ...changesOfState()].join('\n'));
   assert.deepEqual(outcome.notExecuted, [], 'POSTs that were answered but not executed');
-  for (const { operation, duplicatePosts } of outcome.rows) assert.equal(duplicatePosts, 0, `${operation}: POSTs executed twice`);
+  for (const { operation, duplicatePosts } of outcome.rows)
+    assert.equal(duplicatePosts, 0, `${operation}: POSTs executed twice`);
   assert.equal(outcome.reconnected, 0, 'persistent connections are never closed');
 });

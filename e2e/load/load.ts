@@ -1,6 +1,6 @@
 // Constant load on an address while the cluster behind it is changed, with the result of each request.
-// Guarantees: requests start at a fixed rate and are never repeated; each counts for the operation during which it was due; the collector
-// counts how often the application executed each POST. The caller must call stop().
+// Guarantees: requests start at a fixed rate and are never repeated; each counts for the operation during which it was
+// due; the collector counts how often the application executed each POST. The caller must call stop().
 import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { Worker } from 'node:worker_threads';
@@ -128,7 +128,9 @@ export async function startLoad(options: LoadOptions, collector: Collector): Pro
       const { sent, reconnected } = await ended;
       const done = sent.filter(({ id, failure }) => id !== undefined && failure === undefined);
       // On a lossy cable, an app's report arrives after its answer. Those that never arrive are listed below.
-      await waitFor('the reports of all POSTs', () => done.every(({ id = '' }) => collector.counts.has(id))).catch(() => undefined);
+      await waitFor('the reports of all POSTs', () => done.every(({ id = '' }) => collector.counts.has(id))).catch(
+        () => undefined,
+      );
       const rows = operations.map(({ name, from, to }, at) => {
         // Includes the time until the next operation, because the effects may come late.
         const end = operations[at + 1]?.from ?? Math.max(to, until);
@@ -156,7 +158,8 @@ function rowOf(operation: string, seconds: number, sent: Sent[], collector: Coll
     slowestMs: Math.max(0, ...short.map(({ dueAt, endedAt }) => endedAt - dueAt)),
     duplicatePosts: sent.filter(({ id }) => id !== undefined && (collector.counts.get(id) ?? 0) > 1).length,
     failures: failed.map(
-      ({ kind, dueAt, endedAt, failure }) => `${new Date(dueAt).toISOString()} ${kind} (${endedAt - dueAt} ms): ${failure}`,
+      ({ kind, dueAt, endedAt, failure }) =>
+        `${new Date(dueAt).toISOString()} ${kind} (${endedAt - dueAt} ms): ${failure}`,
     ),
   };
 }
@@ -175,7 +178,9 @@ export function tableOf(rows: readonly Row[]): string {
   const widths = table[0]?.map((_, column) => Math.max(...table.map((row) => row[column]?.length ?? 0))) ?? [];
   return table
     .map((row) =>
-      row.map((cell, column) => (column === 0 ? cell.padEnd(widths[column] ?? 0) : cell.padStart(widths[column] ?? 0))).join('  '),
+      row
+        .map((cell, column) => (column === 0 ? cell.padEnd(widths[column] ?? 0) : cell.padStart(widths[column] ?? 0)))
+        .join('  '),
     )
     .join('\n');
 }

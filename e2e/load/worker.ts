@@ -1,6 +1,7 @@
 // Generates the load in a separate thread, so that the tests can't delay it.
-// Guarantees: requests start by the clock, even if earlier ones are unanswered, and their time counts from when they were due (open loop).
-// Nothing is sent twice. Every request ends either with a complete answer or with a failure and its reason.
+// Guarantees: requests start by the clock, even if earlier ones are unanswered, and their time counts from when they
+// were due (open loop). Nothing is sent twice. Every request ends either with a complete answer or with a failure and
+// its reason.
 import { createHash, randomBytes } from 'node:crypto';
 import { Agent, type IncomingMessage, request } from 'node:http';
 import { parentPort, workerData } from 'node:worker_threads';
@@ -29,7 +30,10 @@ interface Call {
 
 function send({ method, path, agent, withinMs, body }: Call): Promise<{ text: string; reused: boolean }> {
   return new Promise((resolve, reject) => {
-    const headers = { host: options.hostHeader, ...(method === 'POST' && { 'content-type': 'application/octet-stream' }) };
+    const headers = {
+      host: options.hostHeader,
+      ...(method === 'POST' && { 'content-type': 'application/octet-stream' }),
+    };
     const req = request({ host: options.host, port: options.port, method, path, agent, headers });
     const timer = setTimeout(() => req.destroy(new Error(`no complete answer within ${withinMs} ms`)), withinMs);
     req.once('error', reject);
@@ -37,7 +41,9 @@ function send({ method, path, agent, withinMs, body }: Call): Promise<{ text: st
     req.once('response', (answer: IncomingMessage) => {
       let text = '';
       answer.setEncoding('utf8').on('data', (chunk: string) => (text += chunk));
-      answer.once('error', (error) => reject(new Error(`the connection ended after ${text.length} bytes of the answer: ${error.message}`)));
+      answer.once('error', (error) =>
+        reject(new Error(`the connection ended after ${text.length} bytes of the answer: ${error.message}`)),
+      );
       answer.once('end', () => {
         if (answer.statusCode === 200) resolve({ text, reused: req.reusedSocket });
         else reject(new Error(`status ${answer.statusCode}: ${text.slice(0, 300)}`));
@@ -78,7 +84,12 @@ function post(agent: Agent, id: string): Check {
 
 function download(): Check {
   return async () => {
-    const { text } = await send({ method: 'GET', path: `/stream?ms=${streamMs}`, agent: fresh, withinMs: streamMs + answerWithinMs });
+    const { text } = await send({
+      method: 'GET',
+      path: `/stream?ms=${streamMs}`,
+      agent: fresh,
+      withinMs: streamMs + answerWithinMs,
+    });
     const whole = Array.from({ length: 100 }, (_, at) => `${at}\n`).join('');
     if (text === whole) return;
     let at = 0;
@@ -98,14 +109,22 @@ function upload(): Check {
       const from = performance.now();
       let next = 0;
       const timer = setInterval(() => {
-        for (; next < parts.length && from + (next * streamMs) / parts.length <= performance.now(); next++) write(parts[next] as Buffer);
+        for (; next < parts.length && from + (next * streamMs) / parts.length <= performance.now(); next++)
+          write(parts[next] as Buffer);
         if (next < parts.length) return;
         clearInterval(timer);
         end();
       }, streamMs / parts.length);
     };
-    const { text } = await send({ method: 'POST', path: '/stream', agent: fresh, withinMs: streamMs + answerWithinMs, body });
-    if ((JSON.parse(text) as { sha256?: string }).sha256 !== hash) throw new Error(`the digest of the upload is wrong: ${text}`);
+    const { text } = await send({
+      method: 'POST',
+      path: '/stream',
+      agent: fresh,
+      withinMs: streamMs + answerWithinMs,
+      body,
+    });
+    if ((JSON.parse(text) as { sha256?: string }).sha256 !== hash)
+      throw new Error(`the digest of the upload is wrong: ${text}`);
   };
 }
 
@@ -114,7 +133,13 @@ async function outcome(kind: Sent['kind'], dueAt: number, check: Check, id: stri
     () => undefined,
     (error: Error) => error.message,
   );
-  sent.push({ kind, dueAt, endedAt: Date.now(), ...(id !== undefined && { id }), ...(failure !== undefined && { failure }) });
+  sent.push({
+    kind,
+    dueAt,
+    endedAt: Date.now(),
+    ...(id !== undefined && { id }),
+    ...(failure !== undefined && { failure }),
+  });
 }
 
 function start(kind: Sent['kind'], dueAt: number, check: Check, id?: string): void {
@@ -150,7 +175,9 @@ steadily(1000 / options.perSecond, (turn, dueAt) => {
 });
 
 if (options.streamsPerSecond > 0) {
-  steadily(1000 / options.streamsPerSecond, (turn, dueAt) => start('stream', dueAt, turn % 2 === 0 ? download() : upload()));
+  steadily(1000 / options.streamsPerSecond, (turn, dueAt) =>
+    start('stream', dueAt, turn % 2 === 0 ? download() : upload()),
+  );
 }
 
 // Persistent connections. Each sends a request now and then and is idle in between.

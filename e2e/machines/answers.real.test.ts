@@ -15,7 +15,8 @@ let cluster: InstalledCluster;
 const serve = 'httpd -f -p 8080 -h /www';
 const appOf = (name: string, script: string, fields = {}) =>
   serviceOf(name, fields, { image: busyboxImage, command: ['sh', '-c', script] });
-const containerOf = (service: string): string => `"$(docker ps --all --quiet --filter label=photoncloud.service=${service})"`;
+const containerOf = (service: string): string =>
+  `"$(docker ps --all --quiet --filter label=photoncloud.service=${service})"`;
 const printed = async (...args: string[]): Promise<string> => (await cluster.admin.ctl(args)).stdout;
 
 async function recordsBelow<T>(path: string): Promise<T[]> {
@@ -23,7 +24,9 @@ async function recordsBelow<T>(path: string): Promise<T[]> {
 }
 
 const reasonsOf = async (service: string): Promise<string[]> =>
-  (await recordsBelow<Event>('reports/node-1/events/')).filter((event) => event.service === service).map(({ reason }) => reason);
+  (await recordsBelow<Event>('reports/node-1/events/'))
+    .filter((event) => event.service === service)
+    .map(({ reason }) => reason);
 
 before(async () => {
   cluster = await installCluster({ name: 'answers' });
@@ -44,7 +47,9 @@ if (hasControllers)
     await cluster.first.run(`docker exec ${containerOf('greedy')} dd if=/dev/zero of=/dev/null bs=200M count=1`);
     await waitFor('the event of the kill', async () => (await reasonsOf('greedy')).includes('process_killed'));
     await cluster.first.run(`docker exec ${containerOf('greedy')} touch /tmp/end`);
-    const crash = await waitFor('the crash', async () => (await reasonsOf('greedy')).find((one) => /^(crashed|out_of_memory)$/.test(one)));
+    const crash = await waitFor('the crash', async () =>
+      (await reasonsOf('greedy')).find((one) => /^(crashed|out_of_memory)$/.test(one)),
+    );
     assert.equal(crash, 'crashed');
   });
 
@@ -52,9 +57,11 @@ test('logs -f --tail 0 prints only new lines, even after null bytes in the file'
   await cluster.admin.apply([appOf('talker', `seq 1 6; ${serve}`)]);
   await readyInstances(cluster, 'talker', 1);
   const container = containerOf('talker');
-  const say = (text: string): Promise<string> => cluster.first.must(`docker exec ${container} sh -c '${text} >/proc/1/fd/1'`);
+  const say = (text: string): Promise<string> =>
+    cluster.first.must(`docker exec ${container} sh -c '${text} >/proc/1/fd/1'`);
   await waitFor('the first lines', async () => (await printed('logs', 'talker')).endsWith('6\n'));
-  // Few, for the reason in agent/drivers/docker/logs.real.test.ts. In place, as a current Docker remembers the size of the file.
+  // Few, for the reason in agent/drivers/docker/logs.real.test.ts. In place, as a current Docker remembers the size of
+  // the file.
   await cluster.first.must(`file=$(docker inspect -f '{{.LogPath}}' ${container})
     dd if=/dev/zero of=$file bs=1 count=16 seek=$(head -n 3 $file | wc -c) conv=notrunc`);
   const all = await waitFor('the last line', async () => /^.*6\n$/s.exec(await printed('logs', 'talker'))?.[0]);
@@ -68,14 +75,19 @@ test('logs -f --tail 0 prints only new lines, even after null bytes in the file'
 test('a registry without TLS is asked only if Docker calls it insecure', async () => {
   const [registry, digest] = [`${cluster.first.ip}:5000`, `sha256:${'1'.repeat(64)}`];
   const server = `require("http").createServer((_, r) => r.writeHead(200, { "docker-content-digest": "${digest}" }).end()).listen(5000)`;
-  await cluster.first.must(`systemd-run node -e '${server}'; until busybox nc ${cluster.first.ip} 5000 </dev/null; do sleep 0.1; done`);
+  await cluster.first.must(
+    `systemd-run node -e '${server}'; until busybox nc ${cluster.first.ip} 5000 </dev/null; do sleep 0.1; done`,
+  );
   const revisionOf = async (name: string): Promise<ServiceRevision> => {
     await cluster.admin.apply([serviceOf(name, {}, { image: `${registry}/app:1` })]);
     return waitFor('its revision', async () => (await recordsBelow<ServiceRevision>(`revisions/${name}/`))[0]);
   };
   assert.match((await revisionOf('refused')).image_problem ?? '', /responds without TLS: .*insecure-registries/);
   const daemon: unknown = JSON.parse(await cluster.first.read('/etc/docker/daemon.json'));
-  await cluster.first.write('/etc/docker/daemon.json', JSON.stringify({ ...(daemon as object), 'insecure-registries': [registry] }));
+  await cluster.first.write(
+    '/etc/docker/daemon.json',
+    JSON.stringify({ ...(daemon as object), 'insecure-registries': [registry] }),
+  );
   assert.equal((await revisionOf('pinned')).image_digest, `${registry}/app@${digest}`);
 });
 
@@ -98,6 +110,8 @@ test("with a node's own certificate, doctor has one warning about what it may no
 
 test('a TCP call that no policy allows is in status, and in why of both services', async () => {
   const refusal = /refused calls from shop to db: no policy allows them/;
-  await waitFor('the report', async () => JSON.stringify(await recordsBelow('reports/node-1/calls')).includes('"denied":true'));
+  await waitFor('the report', async () =>
+    JSON.stringify(await recordsBelow('reports/node-1/calls')).includes('"denied":true'),
+  );
   for (const args of [['status'], ['why', 'shop'], ['why', 'db']]) assert.match(await printed(...args), refusal);
 });

@@ -1,4 +1,5 @@
-// An apt repository with Debian's packages, and an image of PostgreSQL that installs from it: booted machines reach no mirror. Needs root.
+// An apt repository with Debian's packages, and an image of PostgreSQL that installs from it: booted machines reach no
+// mirror. Needs root.
 //
 //   const apt = await serveApt(cluster.net.gateway);
 //   await addAptPostgres(cluster.machines, apt);
@@ -40,9 +41,14 @@ export async function serveApt(address: string): Promise<AptRepository> {
   const server = createServer(({ url = '' }, response) => {
     const name = basename(decodeURIComponent(url));
     const found = statSync(join(directory, name), { throwIfNoEntry: false });
-    if (!apt.isUp || !found?.isFile()) return void response.writeHead(apt.isUp ? 404 : 503, { 'content-length': 0 }).end();
+    if (!apt.isUp || !found?.isFile())
+      return void response.writeHead(apt.isUp ? 404 : 503, { 'content-length': 0 }).end();
     apt.requests.push(name);
-    pipeline(createReadStream(join(directory, name)), response.writeHead(200, { 'content-length': found.size }), () => undefined);
+    pipeline(
+      createReadStream(join(directory, name)),
+      response.writeHead(200, { 'content-length': found.size }),
+      () => undefined,
+    );
   });
   await once(server.listen(0, address), 'listening');
   const apt: AptRepository = {
@@ -66,8 +72,12 @@ const instructions = [
   'CMD ["postgres"]',
 ];
 
-/** Returns the arguments of `docker` that create `aptPostgresImage`, and their input. Docker 20 imports no STOPSIGNAL. */
-export async function aptPostgresImport({ url }: Pick<AptRepository, 'url'>): Promise<{ args: string[]; input: Readable }> {
+/**
+ * Returns the arguments of `docker` that create `aptPostgresImage`, and their input. Docker 20 imports no STOPSIGNAL.
+ */
+export async function aptPostgresImport({
+  url,
+}: Pick<AptRepository, 'url'>): Promise<{ args: string[]; input: Readable }> {
   const root = join(await findFiles(), 'root.tar');
   const sources = tar.pack();
   const line = `deb [trusted=yes] ${url} ./\n`;
@@ -79,7 +89,10 @@ export async function aptPostgresImport({ url }: Pick<AptRepository, 'url'>): Pr
     yield (await buffer(sources)).subarray(0, -1024);
     yield* createReadStream(root);
   }
-  return { args: ['import', ...instructions.map((one) => `--change=${one}`), '-', aptPostgresImage], input: Readable.from(joined()) };
+  return {
+    args: ['import', ...instructions.map((one) => `--change=${one}`), '-', aptPostgresImage],
+    input: Readable.from(joined()),
+  };
 }
 
 /** Creates `aptPostgresImage` on the machines, with another id on each. */
@@ -87,6 +100,8 @@ export async function addAptPostgres(machines: readonly Machine[], apt: AptRepos
   await onAll(machines, async (machine) => {
     const { args, input } = await aptPostgresImport(apt);
     await machine.must(`docker ${args.map(quote).join(' ')}`, { input }).finally(() => input.destroy());
-    await machine.must(`docker build --tag ${aptPostgresImage} -`, { input: `FROM ${aptPostgresImage}\nSTOPSIGNAL SIGINT\n` });
+    await machine.must(`docker build --tag ${aptPostgresImage} -`, {
+      input: `FROM ${aptPostgresImage}\nSTOPSIGNAL SIGINT\n`,
+    });
   });
 }

@@ -20,7 +20,10 @@ export function archivedOn(machine: Machine, time = new Date().toISOString()): P
   });
 }
 
-/** Returns the greatest age of the archive's last time in `db list` within two minutes, in seconds. The polling adds a few. */
+/**
+ * Returns the greatest age of the archive's last time in `db list` within two minutes, in seconds. The polling adds a
+ * few.
+ */
 export async function archiveLagS(machine: Machine): Promise<number> {
   let [end, longestMs] = [endOf(await archivedOn(machine)), 0];
   for (const lastMs = Date.now() + 120_000; Date.now() < lastMs; ) {

@@ -21,5 +21,6 @@ for (const fault of count > 0 ? [] : (['is cut off', 'receives nothing', 'is fro
 for (let round = 0; round < count; round++) {
   const [kind = 0, number = 0] = hash('sha256', `${process.env['SEED']} ${round}`, 'buffer');
   const fault = (Object.keys(faults) as (keyof typeof faults)[])[kind % Object.keys(faults).length] ?? assert.fail();
-  test(`fault ${round + 1}: node-${(number % 3) + 1} ${fault}`, () => shop.survive(fault, shop.cluster.machine((number % 3) + 1)));
+  test(`fault ${round + 1}: node-${(number % 3) + 1} ${fault}`, () =>
+    shop.survive(fault, shop.cluster.machine((number % 3) + 1)));
 }

@@ -1,4 +1,5 @@
-// A server with replicas returns to the second before a DROP TABLE: across a failover, and after the loss of all machines.
+// A server with replicas returns to the second before a DROP TABLE: across a failover, and after the loss of all
+// machines.
 // The first machine has the only store and controller, and so is not the first primary.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
@@ -26,7 +27,8 @@ let [beforeReplicas, beforeFailover, beforeDrop] = ['', '', ''];
 
 const rows = "SELECT string_agg(name, ' ' ORDER BY id) FROM rows";
 const rowsOfApp = async (): Promise<string> => (await on.ctl('exec', 'shop', '--', 'sh', '-c', psql(rows))).trim();
-const readyMembers = async (): Promise<unknown> => (await on.server()).members?.filter(({ state }) => state === 'ready').length;
+const readyMembers = async (): Promise<unknown> =>
+  (await on.server()).members?.filter(({ state }) => state === 'ready').length;
 const failedOver = (): Promise<unknown> =>
   waitFor('a primary and one standby', async () => {
     const { members = [] } = await on.server();
@@ -49,17 +51,24 @@ async function archivesSince(time: string, slots: readonly number[]): Promise<vo
     await waitFor(`the archive of slot ${slot}`, async () => {
       const archive = await readRecord<Archive>(cluster, `backups/archives/main/${slot}`);
       const [base] = archive?.bases ?? [];
-      assert.ok(base?.segment && base.wal.length > 0 && Date.parse(base.at) > Date.parse(time), JSON.stringify(archive));
+      assert.ok(
+        base?.segment && base.wal.length > 0 && Date.parse(base.at) > Date.parse(time),
+        JSON.stringify(archive),
+      );
       return true;
     });
 }
 
 before(async () => {
-  cluster = await installCluster({ name: 'availability-restores', machines: [{}, {}, {}, { name: 'spare', joins: false }] });
+  cluster = await installCluster({
+    name: 'availability-restores',
+    machines: [{}, {}, {}, { name: 'spare', joins: false }],
+  });
   const { admin, first, machines, net } = cluster;
   [on, apt, s3] = [operatorOn(first), await serveApt(net.gateway), await startS3(net.gateway)];
   await addAptPostgres(machines, apt);
-  recoveryKey = /AGE-SECRET-KEY-1\w+/.exec(await first.must('photoncloud-ctl cluster recovery-key 2>&1'))?.[0] ?? assert.fail();
+  recoveryKey =
+    /AGE-SECRET-KEY-1\w+/.exec(await first.must('photoncloud-ctl cluster recovery-key 2>&1'))?.[0] ?? assert.fail();
   await first.must(`photoncloud-ctl backup target add far ${s3.location}`, { input: s3Input });
   await on.ctl('node', 'cordon', first.name);
   await on.ctl('db', 'create', aptPostgresImage, 'main', ...smallServer, wait);
@@ -99,7 +108,10 @@ test('after a power cut of the primary, one database returns to the last write b
 test("a new server gets the second before a DROP TABLE from a member's archive, and accepts writes without a standby", async () => {
   await on.ctl('db', 'restore', 'main', '--at', beforeDrop, '--as', 'old');
   const statements = `BEGIN; INSERT INTO rows (name) VALUES ('new'); COMMIT; ${rows}`;
-  assert.equal((await on.ctl('db', 'shell', 'old', '--', '-d', 'app_shop', '-XAtqc', statements)).trim(), 'single before after new');
+  assert.equal(
+    (await on.ctl('db', 'shell', 'old', '--', '-d', 'app_shop', '-XAtqc', statements)).trim(),
+    'single before after new',
+  );
   await on.ctl('delete', 'service', 'old', wait);
   await on.ctl('volume', 'release', 'old/0');
 });

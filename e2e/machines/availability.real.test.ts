@@ -16,7 +16,8 @@ afterEach((t) => shop?.cluster.explainFailure(t));
 after(() => shop?.stop());
 
 for (const fault of ['loses its power', 'is drained'] as const)
-  test(`each machine in turn ${fault}: writes continue, none is lost, and redundancy returns`, () => shop.surviveOnEach(fault));
+  test(`each machine in turn ${fault}: writes continue, none is lost, and redundancy returns`, () =>
+    shop.surviveOnEach(fault));
 
 for (const fault of ['loses its power while the store is down', 'is rebooted'] as const)
   test(`the primary's machine ${fault}: writes continue, none is lost, and redundancy returns`, async () => {
@@ -31,7 +32,8 @@ test('after the loss of two machines, the third continues with its own copy, by 
   const last = cluster.machine(3);
   const { assertNoWriteIsLost, ctl, sql } = operatorOn(last);
   await trustSsh(last, cluster.machines.slice(0, 2));
-  const key = /AGE-SECRET-KEY-1\w+/.exec(await last.must('photoncloud-ctl cluster recovery-key 2>&1'))?.[0] ?? assert.fail();
+  const key =
+    /AGE-SECRET-KEY-1\w+/.exec(await last.must('photoncloud-ctl cluster recovery-key 2>&1'))?.[0] ?? assert.fail();
   await ctl('cluster', 'backup', '/root/prod.age');
   await writer.writesAgain();
   writer.stop();

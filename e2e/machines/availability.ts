@@ -1,5 +1,6 @@
 // A shop on three machines that should survive the loss of any one, its clients, and the faults that the tests cause.
-// The clients are in a namespace of their own. Each write passes the floating address, a route, an app and the database.
+// The clients are in a namespace of their own. Each write passes the floating address, a route, an app and the
+// database.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
@@ -41,7 +42,9 @@ export const shopApp = {
   run: { image: aptPostgresImage, init: true, command: ['perl', '-e', app], stop_signal: 'SIGTERM' },
 };
 
-/** Writes the numbers from its second argument on, at the address in the first, and prints those that were acknowledged. */
+/**
+ * Writes the numbers from its second argument on, at the address in the first, and prints those that were acknowledged.
+ */
 const client = `const [, host, first] = process.argv;
 let number = Number(first);
 setInterval(() => {
@@ -69,7 +72,9 @@ export function startWriter(address: string, enter: (command: string[]) => strin
   const [program = '', ...args] = enter([process.execPath, '-e', client, address, String(++writers * 1e6)]);
   const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   const acknowledged: Writer['acknowledged'] = [];
-  createInterface(child.stdout).on('line', (line) => acknowledged.push({ number: Number(line), atMs: performance.now() }));
+  createInterface(child.stdout).on('line', (line) =>
+    acknowledged.push({ number: Number(line), atMs: performance.now() }),
+  );
   return {
     acknowledged,
     // More than can be under way.
@@ -84,13 +89,16 @@ export function startWriter(address: string, enter: (command: string[]) => strin
 /** The commands of an operator on a machine of the control plane. */
 export function operatorOn(machine: Machine) {
   async function ctl(...args: string[]): Promise<string> {
-    const { code, stderr, stdout } = await machine.run(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${args.map(quote).join(' ')}`);
+    const { code, stderr, stdout } = await machine.run(
+      `PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${args.map(quote).join(' ')}`,
+    );
     assert.equal(code, 0, stdout + stderr);
     return stdout;
   }
   const server = async (): Promise<ListedServer> =>
     (JSON.parse(await ctl('db', 'list', '-o', 'json')) as ListedServer[])[0] ?? assert.fail();
-  const sql = async (text: string): Promise<string> => (await ctl('db', 'shell', 'main', '-d', 'app_shop', '--', '-XAtqc', text)).trim();
+  const sql = async (text: string): Promise<string> =>
+    (await ctl('db', 'shell', 'main', '-d', 'app_shop', '--', '-XAtqc', text)).trim();
   return {
     ctl,
     server,
@@ -99,7 +107,10 @@ export function operatorOn(machine: Machine) {
     redundant: (): Promise<string> =>
       waitFor('three ready members', async () => {
         const { members = [], state } = await server();
-        assert.deepEqual([state, ...members.map(({ role = '' }) => role).sort()], ['ready', 'primary', 'standby', 'standby']);
+        assert.deepEqual(
+          [state, ...members.map(({ role = '' }) => role).sort()],
+          ['ready', 'primary', 'standby', 'standby'],
+        );
         return members.find(({ role }) => role === 'primary')?.node_id;
       }),
     /** A write that a second primary has acknowledged would be missing too. */
@@ -114,7 +125,10 @@ export function operatorOn(machine: Machine) {
   };
 }
 
-/** Stops the primary on this machine with `act`, and asserts that it has handed over before, instead of leaving that to a failover. */
+/**
+ * Stops the primary on this machine with `act`, and asserts that it has handed over before, instead of leaving that to
+ * a failover.
+ */
 export async function switchingOver<T>(machine: Machine, act: () => Promise<T>): Promise<T> {
   const log = machine.start(`docker logs --follow ${containerOf('main')}`);
   await waitFor('the log of the primary', () => log.output() !== '');
@@ -130,7 +144,9 @@ export interface Shop {
   cluster: InstalledCluster;
   /** Writes through the floating address. */
   writer: Writer;
-  /** Causes a fault, waits for writes, repairs the machine, and waits until the cluster would survive the next fault. */
+  /**
+   * Causes a fault, waits for writes, repairs the machine, and waits until the cluster would survive the next fault.
+   */
   survive(fault: keyof typeof faults, machine: Machine): Promise<void>;
   /** Does that on each machine. The first one has the primary, so that at least one failover happens. */
   surviveOnEach(fault: keyof typeof faults): Promise<void>;
@@ -147,7 +163,9 @@ export const faults = {
   'loses its power': async (machine: Machine) => machine.cutPower().then(() => () => machine.boot()),
   'loses its power while the store is down': async (machine: Machine, { others, writer }: Others) => {
     await onAll([machine, ...others], (one) => one.must('systemctl stop photoncloud-etcd'));
-    const [list, doctor] = await Promise.all(['control-plane list', 'doctor store'].map((line) => machine.run(`photoncloud-ctl ${line}`)));
+    const [list, doctor] = await Promise.all(
+      ['control-plane list', 'doctor store'].map((line) => machine.run(`photoncloud-ctl ${line}`)),
+    );
     assert.match(list?.stderr ?? '', /no member of the store responds/);
     assert.equal(doctor?.code, 1, doctor?.stdout);
     await writer.writesAgain();
@@ -158,7 +176,9 @@ export const faults = {
   },
   'is cut off': async (machine: Machine) => machine.disconnect().then(() => () => machine.reconnect()),
   'receives nothing': async (machine: Machine) => {
-    await machine.must("nft 'table ip deaf { chain in { type filter hook prerouting priority -400; iifname eth0 drop; }; }'");
+    await machine.must(
+      "nft 'table ip deaf { chain in { type filter hook prerouting priority -400; iifname eth0 drop; }; }'",
+    );
     return () => machine.must('nft delete table ip deaf');
   },
   'is frozen': (machine: Machine) => machine.freeze(),
@@ -214,7 +234,9 @@ export async function openShop(name: string): Promise<Shop> {
       const [primary] = await Promise.all([operatorOn(first).redundant(), inside.writesAgain()]);
       const [from, others] = [writer.acknowledged.length - 1, machines.filter((one) => one !== machine)];
       const cause = (): Promise<() => Promise<unknown>> => faults[fault](machine, { others, writer });
-      const repair = await (plannedFaults.includes(fault) && primary === machine.name ? switchingOver(machine, cause) : cause());
+      const repair = await (plannedFaults.includes(fault) && primary === machine.name
+        ? switchingOver(machine, cause)
+        : cause());
       await writer.writesAgain();
       // Otherwise the records from before the fault would pass for its end.
       const other = operatorOn(others[0] ?? first);

@@ -1,4 +1,5 @@
-// The commands and the planner of backups, with restic, Docker and sshd of a booted machine. backups.real.test.ts has dumps and restores.
+// The commands and the planner of backups, with restic, Docker and sshd of a booted machine. backups.real.test.ts has
+// dumps and restores.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { readRecord, revokeLease } from '#e2e/harness/records.ts';
@@ -32,7 +33,11 @@ const isReadable = ({ running, snapshots }: Backup): boolean => !running && snap
 
 const app = (volume: string): object => ({
   image: busyboxImage,
-  command: ['sh', '-c', 'echo open >/data/state; trap "echo closed >/data/state; exit" TERM; httpd -f -p 8080 -h /www & wait'],
+  command: [
+    'sh',
+    '-c',
+    'echo open >/data/state; trap "echo closed >/data/state; exit" TERM; httpd -f -p 8080 -h /www & wait',
+  ],
   expose: [8080],
   volumes: [`${volume}:/data`],
 });
@@ -50,7 +55,10 @@ test("a stack's services wait for a target, and are then backed up and checked w
   const deployed = await sh('photoncloud-ctl stack deploy shop -f /tmp/compose.yaml --wait 2>&1');
   assert.deepEqual(deployed.match(/shop-\w+(?=: .*changing files.*backup\.stop: true)/g), ['shop-web']);
   for (const command of ['why shop-db', 'problems'])
-    assert.match(await sh(`photoncloud-ctl ${command}`), /the data of shop-db is not backed up: the cluster has no backup target/);
+    assert.match(
+      await sh(`photoncloud-ctl ${command}`),
+      /the data of shop-db is not backed up: the cluster has no backup target/,
+    );
   const refused = await deployer.ctl(['backup', 'target', 'add', 'etc', '/etc']);
   assert.match(refused.stderr, /role operator/);
   await sh('mkdir /srv/backups; photoncloud-ctl backup target add local /srv/backups --min-retention 0');
@@ -59,7 +67,10 @@ test("a stack's services wait for a target, and are then backed up and checked w
     await sh('photoncloud-ctl volume list'),
     /BACKUP +CONTENT +CHECKED\nshop_db .* yes +\d+\w+ +files of the stopped app +readable, \d+\w+ old\n/,
   );
-  assert.match(await sh('photoncloud-ctl backup target list'), /^local +directory +\/srv\/backups +yes +0d +1 +shop-db$/m);
+  assert.match(
+    await sh('photoncloud-ctl backup target list'),
+    /^local +directory +\/srv\/backups +yes +0d +1 +shop-db$/m,
+  );
   assert.match(await sh('photoncloud-ctl why shop-db'), /last readable one: \d+\w+ old/);
   // The SFTP target of the next test would become the default.
   await cluster.first.write(
@@ -87,7 +98,9 @@ test("a deployer's backups replace those that keep no longer wants, and the serv
     assert.equal(code, 0, stdout + stderr);
     await backupsOf('shop-db', isReadable);
   }
-  const stored = JSON.parse(await sh('export $(photoncloud-ctl backup access db); restic snapshots --json')) as { short_id: string }[];
+  const stored = JSON.parse(await sh('export $(photoncloud-ctl backup access db); restic snapshots --json')) as {
+    short_id: string;
+  }[];
   const listed = (await sh('photoncloud-ctl backup list db')).match(/^[0-9a-f]{8}/gm);
   assert.deepEqual(listed, stored.map(({ short_id: id }) => id).toReversed());
   assert.deepEqual([listed?.length, listed?.includes(first?.id ?? '')], [2, false]);
@@ -95,12 +108,20 @@ test("a deployer's backups replace those that keep no longer wants, and the serv
 });
 
 test("without settings, a stack's volume and directory are backed up; a bind mount is reported, and a restore leaves it alone", async () => {
-  const films = { ...app('state'), volumes: ['state:/data', './config:/config', '/srv/media:/media', '/srv/posters:/posters'] };
-  await sh('mkdir -p /srv/home/config /srv/media /srv/posters; echo saved >/srv/home/config/file; mount -t tmpfs tmpfs /srv/media');
+  const films = {
+    ...app('state'),
+    volumes: ['state:/data', './config:/config', '/srv/media:/media', '/srv/posters:/posters'],
+  };
+  await sh(
+    'mkdir -p /srv/home/config /srv/media /srv/posters; echo saved >/srv/home/config/file; mount -t tmpfs tmpfs /srv/media',
+  );
   await cluster.first.write('/srv/home/compose.yaml', JSON.stringify({ services: { films }, volumes: { state: {} } }));
   const deploy = 'cd /srv/home; photoncloud-ctl stack deploy home --allow-host-access --wait 2>&1';
   assert.match(await sh(deploy), /changing files/);
-  assert.deepEqual((await backupsOf('home-films', isReadable)).saved_sources?.toSorted(), ['/srv/home/config', 'home_state']);
+  assert.deepEqual((await backupsOf('home-films', isReadable)).saved_sources?.toSorted(), [
+    '/srv/home/config',
+    'home_state',
+  ]);
   const reported = async () => (await sh('photoncloud-ctl problems')).match(/\S+(?= is not backed up)/g);
   assert.deepEqual(await reported(), ['/srv/media', '/srv/posters']);
   await sh(`photoncloud-ctl backup exclude /srv/media; photoncloud-ctl backup include /srv/posters; ${deploy}`);

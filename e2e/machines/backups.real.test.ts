@@ -1,4 +1,5 @@
-// Backups with Debian's restic on a booted machine: to S3, over SFTP and to a directory, with hooks and a stop, and their failures.
+// Backups with Debian's restic on a booted machine: to S3, over SFTP and to a directory, with hooks and a stop, and
+// their failures.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
@@ -19,7 +20,11 @@ const s3Input = `${s3Keys.access_key_id}\n${s3Keys.secret_access_key}\n`;
 async function serve(name: string, backup: object, run: object = {}): Promise<void> {
   const volumes = [{ source: `${name}-data`, target: '/data' }];
   const secrets = [{ name: 'token' }];
-  const service = { name, run: { image: busyboxImage, volumes, secrets, ...run }, backup: { enabled: false, target: 'near', ...backup } };
+  const service = {
+    name,
+    run: { image: busyboxImage, volumes, secrets, ...run },
+    backup: { enabled: false, target: 'near', ...backup },
+  };
   await cluster.admin.apply([service], '--wait', '--allow-host-access');
 }
 
@@ -34,7 +39,17 @@ before(async () => {
   await on.ctl(['backup', 'target', 'add', 'near', '/srv/backups']);
   await on.ctl(['backup', 'target', 'add', 's3', s3.location], s3Input);
   await on.ctl(
-    ['backup', 'target', 'add', 'sftp', `sftp://far@${first.ip}/home/far/all`, '--host-key', hostKey, '--min-retention', '0'],
+    [
+      'backup',
+      'target',
+      'add',
+      'sftp',
+      `sftp://far@${first.ip}/home/far/all`,
+      '--host-key',
+      hostKey,
+      '--min-retention',
+      '0',
+    ],
     await first.read('/root/far'),
   );
   await on.ctl(['secret', 'create', 'token', '--from-file', '-'], secret);
@@ -69,9 +84,15 @@ test('over SFTP, hooks run with the network, volumes and secrets of the app, and
   // The last readable backup stays too.
   for (const task of ['run', 'run', 'verify', 'run']) await on.ctl(['backup', task, 'hooks']);
   assert.equal(await on.inside('hooks', 'cat /data/log'), 'ok\n16\nafter\n'.repeat(3));
-  await waitFor('the prune', async () => (await cluster.first.must('ls /home/far/all/*/_/hooks/0/snapshots | wc -l')) === '2\n');
+  await waitFor(
+    'the prune',
+    async () => (await cluster.first.must('ls /home/far/all/*/_/hooks/0/snapshots | wc -l')) === '2\n',
+  );
   await on.ctl(['backup', 'restore', 'hooks', '--as', 'hooks-copy']);
-  assert.equal(await cluster.first.read('/var/lib/docker/volumes/hooks-copy/_data/log'), `${'ok\n16\nafter\n'.repeat(2)}ok\n16\n`);
+  assert.equal(
+    await cluster.first.read('/var/lib/docker/volumes/hooks-copy/_data/log'),
+    `${'ok\n16\nafter\n'.repeat(2)}ok\n16\n`,
+  );
 });
 
 test('a dump that fails halfway fails the backup, leaves no snapshot and shows no secret; after still runs', async () => {
@@ -80,7 +101,10 @@ test('a dump that fails halfway fails the backup, leaves no snapshot and shows n
     after: sh('touch /data/after'),
   });
   assert.match(await on.fails(['backup', 'run', 'broken']), /the dump failed with exit code 7: no login with \*\*\*/);
-  assert.equal(await cluster.first.must('ls /srv/backups/*/_/broken/0/snapshots; ls /var/lib/docker/volumes/broken-data/_data'), 'after\n');
+  assert.equal(
+    await cluster.first.must('ls /srv/backups/*/_/broken/0/snapshots; ls /var/lib/docker/volumes/broken-data/_data'),
+    'after\n',
+  );
   assert.ok(!(await cluster.first.journal()).includes(secret));
   await on.nothingIsLeft();
 });
@@ -99,8 +123,14 @@ test('an agent that is killed during a dump removes its container, and the backu
 });
 
 test('with a stop, the backup of a path has what the app writes when it ends', async () => {
-  const command = sh('trap "echo closed >/data/state; exit" TERM; echo open >/data/state; httpd -f -p 8080 -h /www & wait');
-  await serve('still', { stop: true, include: ['/srv/still'] }, { command, volumes: [{ source: '/srv/still', target: '/data' }] });
+  const command = sh(
+    'trap "echo closed >/data/state; exit" TERM; echo open >/data/state; httpd -f -p 8080 -h /www & wait',
+  );
+  await serve(
+    'still',
+    { stop: true, include: ['/srv/still'] },
+    { command, volumes: [{ source: '/srv/still', target: '/data' }] },
+  );
   await on.ctl(['backup', 'run', 'still']);
   await waitFor('the app to run again', async () => (await on.inside('still', 'cat /data/state')) === 'open\n');
   assert.equal(await on.restic('still', 'dump latest /volumes/%2fsrv%2fstill/state'), 'closed\n');
@@ -124,7 +154,10 @@ test('a restic that a snapshot has misled reaches neither the files of the machi
     esac; exec /usr/bin/restic "$@"`;
   await first.write('/usr/local/bin/restic', attack, 0o755);
   await on.ctl(['backup', 'restore', 'slow', '--as', 'attacked']);
-  assert.equal(await first.must('cat /var/lib/docker/volumes/attacked/_data/found; find /root /usr /srv/backups -name escaped'), 'tried\n');
+  assert.equal(
+    await first.must('cat /var/lib/docker/volumes/attacked/_data/found; find /root /usr /srv/backups -name escaped'),
+    'tried\n',
+  );
 });
 
 test('a damaged repository fails verify', async () => {
@@ -141,7 +174,10 @@ test('the lock of a killed program on another machine, and a missing bucket, are
   await first.must(`${await on.resticEnvironment('slow')}; mkfifo /root/never
     unshare --uts sh -c 'hostname other; exec restic backup --stdin' <>/root/never >/dev/null 2>&1 &
     until ${locks} | grep -qE '^[0-9a-f]{64}$'; do sleep 0.1; done; kill -KILL $!`);
-  assert.match(await on.fails(['backup', 'verify', 'slow']), /PID \d+ on other has locked it since .* expires after 30 minutes/);
+  assert.match(
+    await on.fails(['backup', 'verify', 'slow']),
+    /PID \d+ on other has locked it since .* expires after 30 minutes/,
+  );
   const change = ['backup', 'target', 'add', 's3', `${s3.location}-typo`];
   await assert.rejects(on.ctl(change, s3Input), /backups? at .* which a restore would no longer find/);
   await assert.rejects(on.ctl([...change, '--force'], s3Input), /nothing was saved, because its test has failed/);

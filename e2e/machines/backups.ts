@@ -15,7 +15,10 @@ export async function clusterBackupAfter(machine: Machine, time: string): Promis
   });
 }
 
-/** Waits until a target has a backup of the cluster with all records up to now. It changes one, as only a change causes a backup. */
+/**
+ * Waits until a target has a backup of the cluster with all records up to now. It changes one, as only a change causes
+ * a backup.
+ */
 export async function clusterBackupOfNow(machine: Machine): Promise<void> {
   // A backup from earlier in this second would have the same time.
   const since = (await machine.must('sleep 1; date --utc +%FT%T')).trim();
@@ -39,9 +42,12 @@ export function backupCommands({ admin, first }: InstalledCluster) {
     fails: ending(1),
     resticEnvironment,
     /** As a person runs it, on a directory. */
-    restic: async (service: string, args: string) => first.must(`${await resticEnvironment(service)}; restic --no-lock --quiet ${args}`),
+    restic: async (service: string, args: string) =>
+      first.must(`${await resticEnvironment(service)}; restic --no-lock --quiet ${args}`),
     inside: (service: string, script: string) =>
-      first.must(`docker exec $(docker ps --quiet --filter label=photoncloud.service=${service}) sh -ec ${quote(script)}`),
+      first.must(
+        `docker exec $(docker ps --quiet --filter label=photoncloud.service=${service}) sh -ec ${quote(script)}`,
+      ),
     /** Waits until no container, scratch volume or secret of an order exists. */
     nothingIsLeft: () =>
       waitFor('the end of all orders', async () => {
@@ -57,7 +63,9 @@ export function backupCommands({ admin, first }: InstalledCluster) {
 export async function receiveAlerts(machine: Machine): Promise<void> {
   const receiver =
     "require('http').createServer((q, a) => q.on('end', () => a.end()).pipe(require('fs').createWriteStream('/tmp/alerts', { flags: 'a' }))).listen(9099)";
-  await machine.must(`systemd-run node -e "${receiver}"; echo http://127.0.0.1:9099/ | photoncloud-ctl alert add ops --delay 0s`);
+  await machine.must(
+    `systemd-run node -e "${receiver}"; echo http://127.0.0.1:9099/ | photoncloud-ctl alert add ops --delay 0s`,
+  );
 }
 
 export const alertsOn = async (machine: Machine): Promise<string> => (await machine.run('cat /tmp/alerts')).stdout;

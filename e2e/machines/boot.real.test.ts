@@ -3,7 +3,15 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { call, failures, instances, type Manifest, readyInstances, serviceOf, steadyCalls } from '#e2e/scenarios/support.ts';
+import {
+  call,
+  failures,
+  instances,
+  type Manifest,
+  readyInstances,
+  serviceOf,
+  steadyCalls,
+} from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { busyboxImage as image } from './images.ts';
 import type { Machine } from './machine.ts';
@@ -19,13 +27,21 @@ function noting(name: string, first: string, fields: Manifest = {}, run: Manifes
   const command = ['sh', '-c', `${first} || { ${note('failed')}; exit 1; }; ${note('started')}; ${hook}; ${serve}`];
   const volumes = [{ source: '/srv/notes', target: '/notes' }];
   const placement = { constraints: ['zone==b'] };
-  return serviceOf(name, { placement, ...fields }, { image, command, volumes, stop_signal: 'SIGUSR1', stop_timeout_s: 300, ...run });
+  return serviceOf(
+    name,
+    { placement, ...fields },
+    { image, command, volumes, stop_signal: 'SIGUSR1', stop_timeout_s: 300, ...run },
+  );
 }
 
 /** The notes since the previous call. */
-const takeNotes = async (): Promise<string[]> => (await worker.must('cat /srv/notes/log; : >/srv/notes/log')).trim().split('\n');
+const takeNotes = async (): Promise<string[]> =>
+  (await worker.must('cat /srv/notes/log; : >/srv/notes/log')).trim().split('\n');
 const answers = (machine: Machine, host: string): Promise<boolean> =>
-  waitFor(`${host} on ${machine.name}`, async () => (await call({ host: machine.ip, port: 80 }, host, '/healthz')).body === 'ok\n');
+  waitFor(
+    `${host} on ${machine.name}`,
+    async () => (await call({ host: machine.ip, port: 80 }, host, '/healthz')).body === 'ok\n',
+  );
 const ids = async (): Promise<string[]> => (await instances(cluster)).map(({ instance_id: id }) => id).sort();
 
 /** A response without a body cannot be cut in the middle. */
@@ -38,18 +54,43 @@ function load(ingress: Machine): { more: () => Promise<unknown>; stop: () => Pro
 }
 
 before(async () => {
-  cluster = await installCluster({ name: 'boot', machines: [{ roles: 'ingress' }, { roles: 'ingress', labels: 'zone=b' }] });
+  cluster = await installCluster({
+    name: 'boot',
+    machines: [{ roles: 'ingress' }, { roles: 'ingress', labels: 'zone=b' }],
+  });
   worker = cluster.machine(2);
   // The default of most systems: systemd then knows each container as a unit.
-  await worker.write('/etc/docker/daemon.json', '{ "live-restore": true, "exec-opts": ["native.cgroupdriver=systemd"] }');
+  await worker.write(
+    '/etc/docker/daemon.json',
+    '{ "live-restore": true, "exec-opts": ["native.cgroupdriver=systemd"] }',
+  );
   await worker.must('systemctl restart docker; systemctl restart photoncloud-agent; mkdir -m 777 /srv/notes');
   const command = ['sh', '-c', 'touch /www/empty; trap exit TERM; httpd -f -p 8080 -h /www & wait'];
-  const front = { after: ['db'], routes: [{ host: 'front.example' }], pre_stop: { path: '/cgi-bin/stop', timeout_s: 300 } };
+  const front = {
+    after: ['db'],
+    routes: [{ host: 'front.example' }],
+    pre_stop: { path: '/cgi-bin/stop', timeout_s: 300 },
+  };
   await cluster.admin.apply(
     [
-      { kind: 'MTLSPolicy', policy_id: 'front-db', environment: 'prod', source_service: 'front', target_service: 'db', access: 'allow' },
-      serviceOf('web', { replicas: 2, placement: { max_per_node: 1 }, routes: [{ host: 'web.example' }] }, { image, command }),
-      serviceOf('single', { placement: { constraints: ['zone==b'] }, disconnect: { stop_after_s: 600, replace_after_s: 700 } }, { image }),
+      {
+        kind: 'MTLSPolicy',
+        policy_id: 'front-db',
+        environment: 'prod',
+        source_service: 'front',
+        target_service: 'db',
+        access: 'allow',
+      },
+      serviceOf(
+        'web',
+        { replicas: 2, placement: { max_per_node: 1 }, routes: [{ host: 'web.example' }] },
+        { image, command },
+      ),
+      serviceOf(
+        'single',
+        { placement: { constraints: ['zone==b'] }, disconnect: { stop_after_s: 600, replace_after_s: 700 } },
+        { image },
+      ),
       // On the host network, a container has a slice of its own.
       noting('db', 'sleep 2', {}, { network: 'host' }),
       noting('front', 'wget -q -O /dev/null http://db:8080/healthz', front),
@@ -123,7 +164,10 @@ test('without the store, a worker starts Caddy and its apps in order, except tho
 test('an app waits for the mount of its path, and all containers for that of Docker', async () => {
   // The mount must bring the copy that the apps have used.
   await worker.must('mv /srv/notes /srv/disk; mkdir -m 777 /srv/notes; touch /srv/notes/log');
-  await worker.write('/etc/systemd/system/srv-notes.mount', '[Mount]\nWhat=/srv/disk\nWhere=/srv/notes\nType=none\nOptions=bind\n');
+  await worker.write(
+    '/etc/systemd/system/srv-notes.mount',
+    '[Mount]\nWhat=/srv/disk\nWhere=/srv/notes\nType=none\nOptions=bind\n',
+  );
   await worker.cutPower();
   await Promise.all([cluster.first.boot(), worker.boot()]);
   const why = (name: string, text: string): Promise<boolean> =>

@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# boot.sh DISK IMAGE NAME CGROUPS SETUP: the first process of a booted machine, in its new namespaces and cgroups. Prints a line, reads
-# the machine's address once its cable is connected, and becomes systemd. CGROUPS and SETUP are fields of a system in systems.ts.
-# Guarantees: all mounts are in the machine's own namespace. Settings of the kernel that it shares with the tests are read-only.
+# boot.sh DISK IMAGE NAME CGROUPS SETUP: the first process of a booted machine, in its new namespaces and cgroups.
+# Prints a line, reads the machine's address once its cable is connected, and becomes systemd. CGROUPS and SETUP are
+# fields of a system in systems.ts.
+# Guarantees: all mounts are in the machine's own namespace. Settings of the kernel that it shares with the tests are
+# read-only.
 set -euo pipefail
 disk=$1 image=$2 name=$3 cgroups=$4 setup=$5
 root=$disk/root
@@ -53,7 +55,8 @@ mount -t devpts -o newinstance,ptmxmode=666,mode=620,gid=5 devpts dev/pts
 ln -s pts/ptmx dev/ptmx
 
 mount -t proc proc proc
-# systemd and Docker would raise limits of the whole kernel. The settings of the network belong to the machine's namespace.
+# systemd and Docker would raise limits of the whole kernel. The settings of the network belong to the machine's
+# namespace.
 mount --bind -o ro proc/sys proc/sys
 mount --bind -o ro proc/sysrq-trigger proc/sysrq-trigger 2>/dev/null || [[ ! -e proc/sysrq-trigger ]]
 mount --bind /proc/sys/net proc/sys/net

@@ -47,7 +47,8 @@ async function must(person: Person, ...args: string[]): Promise<string> {
 
 const deploy = (person: Person, ...flags: string[]): Promise<string> =>
   must(person, 'stack', 'deploy', 'shop', '-f', '/srv/shop/compose.yaml', '--wait=300s', ...flags);
-const containers = (): Promise<string> => cluster.machine(2).must('docker ps --quiet --filter label=photoncloud.service=shop-web');
+const containers = (): Promise<string> =>
+  cluster.machine(2).must('docker ps --quiet --filter label=photoncloud.service=shop-web');
 const page = async (): Promise<string> =>
   cluster.machine(2).must(`docker exec ${(await containers()).split('\n')[0]} cat /www/greeting /www/page`);
 /** The digest of the configuration. With containerd's image store, Docker shows another id. */
@@ -68,7 +69,9 @@ test('stack deploy --build runs the built image on another machine; an unchanged
   assert.doesNotMatch(output, /shop-web:latest to node-1/);
   assert.equal(await page(), 'hello\none\n');
   const record = await readRecord(cluster, 'services/shop-web');
-  assert.partialDeepStrictEqual(await readRecord(cluster, 'services/shop-worker'), { run: { image_volumes: 'shop_worker' } });
+  assert.partialDeepStrictEqual(await readRecord(cluster, 'services/shop-worker'), {
+    run: { image_volumes: 'shop_worker' },
+  });
   assert.partialDeepStrictEqual(record?.['run'], { image: await idOn(1, 'localhost/shop-web') });
 
   const before = [await containers(), await pushes(), record];
@@ -85,7 +88,10 @@ test('a changed source updates the service, also for a deployer, which connects 
   assert.equal(await page(), 'hello\ntwo\n');
   assert.match(await cluster.first.must('nft list table inet test'), /counter packets 0 /);
   const id = await idOn(1, 'localhost/shop-web');
-  assert.match((await pushes()).find((line) => line.includes(id)) ?? '', /on node-2 .*pipeline\/.*: localhost\/shop-web:latest/);
+  assert.match(
+    (await pushes()).find((line) => line.includes(id)) ?? '',
+    /on node-2 .*pipeline\/.*: localhost\/shop-web:latest/,
+  );
 });
 
 test('an instance waits for its image, why names the command that sends it, and the push replaces no image of the node', async () => {
@@ -94,11 +100,15 @@ test('an instance waits for its image, why names the command that sends it, and 
   await deployer.apply([serviceOf('plain', { placement: { constraints: ['zone==far'] } }, { image: id })]);
   const command = await waitFor(
     'the advice',
-    async () => /photoncloud-ctl (image push \S+ --node node-2)/.exec((await deployer.ctl(['why', 'plain'])).stdout)?.[1],
+    async () =>
+      /photoncloud-ctl (image push \S+ --node node-2)/.exec((await deployer.ctl(['why', 'plain'])).stdout)?.[1],
   );
   const knowsId = (await cluster.first.run(`docker image inspect ${id}`)).code === 0;
   if (!knowsId) assert.match((await deployer.ctl(command.split(' '))).stderr, /push the image by its name/);
-  assert.match(await must(deployer, ...command.replace(id, knowsId ? id : busyboxImage).split(' ')), /^sent .* to node-2/m);
+  assert.match(
+    await must(deployer, ...command.replace(id, knowsId ? id : busyboxImage).split(' ')),
+    /^sent .* to node-2/m,
+  );
   await readyInstances(cluster, 'plain', 1);
   assert.match(
     await must(deployer, 'image', 'push', busyboxImage),
@@ -109,14 +119,20 @@ test('an instance waits for its image, why names the command that sends it, and 
 
 test('the agent removes a pushed image that nothing needs, and keeps those of services and previous revisions', async () => {
   const node = cluster.machine(2);
-  const pushed = (): Promise<string> => node.must("docker images --format '{{.Tag}}' 'localhost/photoncloud-pushed/*' | sort");
+  const pushed = (): Promise<string> =>
+    node.must("docker images --format '{{.Tag}}' 'localhost/photoncloud-pushed/*' | sort");
   const needed = await pushed();
-  await cluster.first.must('docker build -t unused -', { input: `FROM ${busyboxImage}\nRUN head -c 20000000 /dev/urandom >/data\n` });
+  await cluster.first.must('docker build -t unused -', {
+    input: `FROM ${busyboxImage}\nRUN head -c 20000000 /dev/urandom >/data\n`,
+  });
   await must(deployer, 'image', 'push', 'unused', '--node', 'node-2');
   const id = await idOn(1, 'unused');
   assert.equal(await idOn(2, asPushed(id)), id);
   await cluster.configureAgent(node, { images: { keep_h: 0, keep_at_least_h: 0 } });
-  await waitFor('the report without it', async () => !JSON.stringify(await readRecord(cluster, 'nodes/node-2')).includes(id));
+  await waitFor(
+    'the report without it',
+    async () => !JSON.stringify(await readRecord(cluster, 'nodes/node-2')).includes(id),
+  );
   assert.equal(await pushed(), needed);
 });
 

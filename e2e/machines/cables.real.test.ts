@@ -1,6 +1,6 @@
 // Faults between machines: cut cables, slow and lossy cables, and a power cut under load.
-// After each fault every instance must run exactly once. An old instance must run until its replacement is ready, and a slow machine must
-// keep its instances.
+// After each fault every instance must run exactly once. An old instance must run until its replacement is ready, and a
+// slow machine must keep its instances.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -32,11 +32,20 @@ function loaded(version: number, replicas = 2): Manifest[] {
     driver: 'process',
     image: undefined,
     command: ['node', '--input-type=module', '-e', app],
-    env: { VERSION: String(version), COLLECTOR_HOST: cluster.net.gateway, COLLECTOR_PORT: String(collector.port), ...env },
+    env: {
+      VERSION: String(version),
+      COLLECTOR_HOST: cluster.net.gateway,
+      COLLECTOR_PORT: String(collector.port),
+      ...env,
+    },
   });
   return [
     serviceOf('back', { update: { max_unavailable: 0 }, ...onOthers, replicas }, run({})),
-    serviceOf('front', { routes: [{ host: 'front.example' }], placement: { constraints: ['zone==a'] } }, run({ UPSTREAM: 'back' })),
+    serviceOf(
+      'front',
+      { routes: [{ host: 'front.example' }], placement: { constraints: ['zone==a'] } },
+      run({ UPSTREAM: 'back' }),
+    ),
   ];
 }
 
@@ -48,8 +57,19 @@ before(async () => {
   });
   [second, third] = [cluster.machine(2), cluster.machine(3)];
   await rollOut(
-    { kind: 'MTLSPolicy', policy_id: 'front-back', environment: 'prod', source_service: 'front', target_service: 'back', access: 'allow' },
-    serviceOf('web', { replicas: 3, placement: { max_per_node: 3 }, routes: [{ host: 'web.example' }] }, { image: busyboxImage }),
+    {
+      kind: 'MTLSPolicy',
+      policy_id: 'front-back',
+      environment: 'prod',
+      source_service: 'front',
+      target_service: 'back',
+      access: 'allow',
+    },
+    serviceOf(
+      'web',
+      { replicas: 3, placement: { max_per_node: 3 }, routes: [{ host: 'web.example' }] },
+      { image: busyboxImage },
+    ),
     serviceOf('tied', onOthers, { image: busyboxImage }),
     ...loaded(1),
   );
@@ -64,7 +84,14 @@ after(async () => {
 async function underLoad(t: TestContext, run: (load: Load) => Promise<void>): Promise<Outcome> {
   await waitFor('a call to get through', async () => (await call(ingress(), 'front.example', '/work')).status === 200);
   const load = await startLoad(
-    { ...ingress(), hostHeader: 'front.example', perSecond: 30, streamsPerSecond: 0, persistent: 4, answerWithinMs: 60_000 },
+    {
+      ...ingress(),
+      hostHeader: 'front.example',
+      perSecond: 30,
+      streamsPerSecond: 0,
+      persistent: 4,
+      answerWithinMs: 60_000,
+    },
     collector,
   );
   let outcome: Outcome | undefined;
@@ -86,7 +113,10 @@ async function linesOn(machines: readonly Machine[], command: string): Promise<s
 
 /** Returns the instances of a service that have a container on these machines. */
 const containersOf = (service: string, ...machines: Machine[]): Promise<string[]> =>
-  linesOn(machines, `docker ps --all --filter label=photoncloud.service=${service} --format '{{.Label "photoncloud.instance"}}'`);
+  linesOn(
+    machines,
+    `docker ps --all --filter label=photoncloud.service=${service} --format '{{.Label "photoncloud.instance"}}'`,
+  );
 
 /** Returns the running containers of these machines, with their start times. */
 const livesOn = (...machines: Machine[]): Promise<string[]> =>
@@ -103,7 +133,9 @@ async function exactly(service: string, count: number): Promise<void> {
 
 const untilReadyOn = ({ name }: Machine, service: string, count: number): Promise<boolean> =>
   waitFor(`${count} ready instances of ${service} on ${name}`, async () => {
-    const ready = (await instances(cluster, service)).filter(({ state, node_id: node }) => state === 'ready' && node === name);
+    const ready = (await instances(cluster, service)).filter(
+      ({ state, node_id: node }) => state === 'ready' && node === name,
+    );
     return ready.length === count;
   });
 
@@ -114,7 +146,9 @@ test('a slow and lossy network moves and restarts no app, and a rolling update f
       .sort();
   const [lives, places] = [await livesOn(...cluster.machines), await placed()];
   const { rows } = await underLoad(t, async (load) => {
-    const repairs = await Promise.all(cluster.machines.map((one) => one.degradeCable({ delayMs: 60, jitterMs: 60, lossPercent: 1 })));
+    const repairs = await Promise.all(
+      cluster.machines.map((one) => one.degradeCable({ delayMs: 60, jitterMs: 60, lossPercent: 1 })),
+    );
     try {
       await load.during('slow cables', () => load.more(100));
       assert.deepEqual(await placed(), places);
@@ -140,7 +174,11 @@ test('a slow and lossy network moves and restarts no app, and a rolling update f
 test('machines cut off from the store keep their apps; replacements start only where constraints allow', async () => {
   const [lives, livesOnThird] = [await livesOn(second, third), await livesOn(third)];
   const [tied, tiedOnThird] = [await containersOf('tied', second, third), await containersOf('tied', third)];
-  assert.deepEqual([lives.length, tied.length, tiedOnThird.length], [4, 2, 1], 'each service has an instance on both machines');
+  assert.deepEqual(
+    [lives.length, tied.length, tiedOnThird.length],
+    [4, 2, 1],
+    'each service has an instance on both machines',
+  );
   // The second machine loses only the store, silently.
   await second.must(
     "nft 'add table ip cut; add chain ip cut out { type filter hook output priority 0; }; add rule ip cut out tcp dport 2379 drop'",
@@ -165,7 +203,9 @@ test('machines cut off from the store keep their apps; replacements start only w
 
 test('when a machine loses power under load, errors end with its lease and another machine runs its instances', async (t) => {
   const isCalled = async (): Promise<boolean> => {
-    const { endpoints } = JSON.parse((await cluster.admin.ctl(['mesh', 'endpoints', 'back', '--output=json'])).stdout) as EndpointsView;
+    const { endpoints } = JSON.parse(
+      (await cluster.admin.ctl(['mesh', 'endpoints', 'back', '--output=json'])).stdout,
+    ) as EndpointsView;
     return endpoints.some(({ ip }) => ip === second.ip);
   };
   // With at most two on a machine, both machines have an instance.

@@ -31,7 +31,11 @@ async function writeVersion(version: string): Promise<void> {
     environment: { APP: `#!/bin/sh\nprintf '${response}'` },
     ports: [{ target: 8080, host_ip: '127.0.0.1', app_protocol: 'http' }],
     deploy: { replicas: 2 },
-    'x-photoncloud': { update: { canary: 1 }, routes: [{ host }], health: { type: 'http', path: '/healthz', ...probing } },
+    'x-photoncloud': {
+      update: { canary: 1 },
+      routes: [{ host }],
+      health: { type: 'http', path: '/healthz', ...probing },
+    },
   };
   await cluster.first.write(file, JSON.stringify({ services: { web } }));
 }
@@ -78,7 +82,10 @@ test('a bad canary shows its error rate beside that of the old revision; only it
   const failed = before.filter(({ status }) => status !== 200);
   t.diagnostic(`${before.length} requests, ${failed.length} of them to the canary`);
   assert.deepEqual(new Set(failed.map(({ detail, status }) => `${status} ${detail}`)), new Set(['500 bad']));
-  assert.ok((calls.revisions[1]?.failed ?? Infinity) <= failed.length, 'the sidecar counts no more errors than the callers saw');
+  assert.ok(
+    (calls.revisions[1]?.failed ?? Infinity) <= failed.length,
+    'the sidecar counts no more errors than the callers saw',
+  );
   const later = startLoad(t);
   await later.more(10);
   assert.deepEqual(failures(await later.stop(), 200), []);

@@ -32,13 +32,17 @@ async function must(person: Person, ...args: string[]): Promise<string> {
   return stdout;
 }
 
-const open = (host: string): Promise<string> => cluster.first.must(`curl -fsS --resolve ${host}:80:${cluster.first.ip} http://${host}/`);
+const open = (host: string): Promise<string> =>
+  cluster.first.must(`curl -fsS --resolve ${host}:80:${cluster.first.ip} http://${host}/`);
 
 test('an operator adds a catalog, and a deployer installs its app with a route for each port', async () => {
   assert.match((await deployer.ctl(['catalog', 'add', git.httpsUrl('public')])).stderr, /needs the role operator/);
   assert.match(await must(cluster.admin, 'catalog', 'add', git.httpsUrl('public')), /2 apps .*Harbour Licence/);
   assert.match(await must(deployer, 'app', 'search', 'wiki'), /^notes +public /m);
-  assert.match(await must(deployer, 'app', 'install', 'notes', '--host', 'notes.example', wait), /^notes is at http:\/\/notes\.example$/m);
+  assert.match(
+    await must(deployer, 'app', 'install', 'notes', '--host', 'notes.example', wait),
+    /^notes is at http:\/\/notes\.example$/m,
+  );
   assert.equal(await open('notes.example'), 'first');
   password = await open('admin.notes.example');
   assert.match(password, /^[a-z0-9]{24}$/);
@@ -56,9 +60,21 @@ test("an update serves the template's new file with the same password, and a rol
 
 test("a deployer gets none of a template's host access, and no record has the generated password", async () => {
   await cluster.first.write('/tmp/answers', 'TOKEN=1\n', 0o644);
-  const { code, stderr } = await deployer.ctl(['app', 'install', 'watcher', '--env-file', '/tmp/answers', '--allow-host-access']);
+  const { code, stderr } = await deployer.ctl([
+    'app',
+    'install',
+    'watcher',
+    '--env-file',
+    '/tmp/answers',
+    '--allow-host-access',
+  ]);
   assert.notEqual(code, 0);
   assert.match(stderr, /asks for access to the machine/);
-  const records = (await must(cluster.admin, 'get', 'service', '-o', 'json')) + (await must(cluster.admin, 'get', 'stack', '-o', 'json'));
-  assert.deepEqual([records.includes('notes-web'), records.includes('watcher'), records.includes(password)], [true, false, false]);
+  const records =
+    (await must(cluster.admin, 'get', 'service', '-o', 'json')) +
+    (await must(cluster.admin, 'get', 'stack', '-o', 'json'));
+  assert.deepEqual(
+    [records.includes('notes-web'), records.includes('watcher'), records.includes(password)],
+    [true, false, false],
+  );
 });

@@ -1,4 +1,5 @@
-// A cluster that was installed as docs/getting-started/install.md says works. Also the example for tests on such a cluster.
+// A cluster that was installed as docs/getting-started/install.md says works. Also the example for tests on such a
+// cluster.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
@@ -22,11 +23,16 @@ afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
 const routeAnswers = (): Promise<boolean> =>
-  waitFor('the route', async () => (await call({ host: cluster.first.ip, port: 80 }, 'web.example', '/healthz')).body === 'ok\n');
+  waitFor(
+    'the route',
+    async () => (await call({ host: cluster.first.ip, port: 80 }, 'web.example', '/healthz')).body === 'ok\n',
+  );
 
 async function secureRouteAnswers(): Promise<void> {
   const root = async (): Promise<string> => (await deployer.ctl(['tls', 'root'])).stdout;
-  await waitFor('the route with HTTPS', async () => servedSerial(cluster.first.ip, 'web.internal', await root(), '/healthz'));
+  await waitFor('the route with HTTPS', async () =>
+    servedSerial(cluster.first.ip, 'web.internal', await root(), '/healthz'),
+  );
 }
 
 test("a deployer's container is served by its routes, also over HTTPS without a setting", async () => {
@@ -41,14 +47,22 @@ test('a deployer has neither the rights of an operator nor those of root', async
   const token = await deployer.ctl(['node', 'token', 'create']);
   assert.equal(token.code, 1);
   assert.match(token.stderr, /operator/);
-  assert.match((await cluster.first.run('ls /etc/photoncloud/ca', { user: deployer.user })).stderr, /Permission denied/);
+  assert.match(
+    (await cluster.first.run('ls /etc/photoncloud/ca', { user: deployer.user })).stderr,
+    /Permission denied/,
+  );
 });
 
 test("install has made the first admin, and root on the controller's machine invites it again", async () => {
   assert.match(await cluster.first.must('photoncloud-ctl user list'), /^admin +admin +invited/m);
-  assert.match(await cluster.first.must('photoncloud-ctl user invite admin --reset'), /\/invitation#photoncloud_invitation_/);
+  assert.match(
+    await cluster.first.must('photoncloud-ctl user invite admin --reset'),
+    /\/invitation#photoncloud_invitation_/,
+  );
   assert.match((await deployer.ctl(['user', 'invite', 'admin', '--reset'])).stderr, /needs the role admin/);
-  const { id } = JSON.parse(await cluster.first.must('photoncloud-ctl token create --role admin -o json')) as { id: string };
+  const { id } = JSON.parse(await cluster.first.must('photoncloud-ctl token create --role admin -o json')) as {
+    id: string;
+  };
   assert.match(await cluster.first.must(`photoncloud-ctl token revoke ${id}`), /revoked/);
 });
 
@@ -63,7 +77,8 @@ test('the agent and the store run with the given settings', async () => {
 test("a container stops with its image's signal, unless run.stop_signal names one, even SIGTERM", async () => {
   const image = 'localhost/stop-signal:1';
   await cluster.first.must(`docker build -t ${image} -`, { input: `FROM ${busyboxImage}\nSTOPSIGNAL SIGUSR1\n` });
-  const script = 'for name in TERM USR1; do trap "echo $name; exit" $name; done; echo ready; httpd -f -p 8080 -h /www & wait';
+  const script =
+    'for name in TERM USR1; do trap "echo $name; exit" $name; done; echo ready; httpd -f -p 8080 -h /www & wait';
   const run = { image, command: ['sh', '-c', script], stop_timeout_s: 300 };
   const services = [serviceOf('unnamed', {}, run), serviceOf('named', {}, { ...run, stop_signal: 'SIGTERM' })];
   await deployer.apply(services, '--wait=300s');
@@ -73,7 +88,10 @@ test("a container stops with its image's signal, unless run.stop_signal names on
   );
   await waitFor('both outputs', () => outputs.every((one) => one.output() === 'ready\n'));
   await deployer.apply(services.map((service) => ({ ...service, replicas: 0 })));
-  assert.deepEqual(await Promise.all(outputs.map(async ({ ended }) => (await ended).stdout)), ['ready\nUSR1\n', 'ready\nTERM\n']);
+  assert.deepEqual(await Promise.all(outputs.map(async ({ ended }) => (await ended).stdout)), [
+    'ready\nUSR1\n',
+    'ready\nTERM\n',
+  ]);
 });
 
 test('a backup has the master key after a rotation, and needs three shares after a seal', async () => {

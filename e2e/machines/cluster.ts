@@ -1,13 +1,17 @@
-// A cluster on booted machines, installed as docs/getting-started/install.md says: from the package, with `photoncloud-ctl install` and `join`.
-// The first machine runs the embedded store and the controller, and is a node too, so most tests need only one. Its environment is prod.
+// A cluster on booted machines, installed as docs/getting-started/install.md says: from the package, with
+// `photoncloud-ctl install` and `join`. The first machine runs the embedded store and the controller, and is a node
+// too, so most tests need only one. Its environment is prod.
 //
 //   before(async () => (cluster = await installCluster({ name: 'example', machines: [{ roles: 'ingress' }] })));
 //   afterEach((t) => cluster?.explainFailure(t));
 //   after(() => cluster?.stop());
 //
-// cluster.real.test.ts is a whole example. machine.ts has the commands, files and faults of a machine, images.ts its images.
-// The cluster is `Stored`: `readRecord`, `revokeLease`, `instances` and `readyInstances` work on it, with the admin's certificate.
-// Tests also find the release's Node.js as `node`. Unlike on that page, the leases of nodes are long, so that none expires on a busy machine: use `revokeLease`.
+// cluster.real.test.ts is a whole example. machine.ts has the commands, files and faults of a machine, images.ts its
+// images.
+// The cluster is `Stored`: `readRecord`, `revokeLease`, `instances` and `readyInstances` work on it, with the admin's
+// certificate.
+// Tests also find the release's Node.js as `node`. Unlike on that page, the leases of nodes are long, so that none
+// expires on a busy machine: use `revokeLease`.
 import assert from 'node:assert/strict';
 import { posix } from 'node:path';
 import type { SuiteContext, TestContext } from 'node:test';
@@ -65,7 +69,10 @@ export interface Person {
   readonly ctl: (args: readonly string[], input?: string) => Promise<Output>;
   /** Runs `apply` with these flags, with any exit code. A record without `kind` is a Service. */
   tryApply(records: readonly Manifest[], ...flags: string[]): Promise<Output>;
-  /** The same, but rejects unless it succeeds. Without `--allow-host-access`, root first grants the processes, for all revisions. */
+  /**
+   * The same, but rejects unless it succeeds. Without `--allow-host-access`, root first grants the processes, for all
+   * revisions.
+   */
   apply(records: readonly Manifest[], ...flags: string[]): Promise<void>;
 }
 
@@ -82,8 +89,8 @@ export interface InstalledCluster extends Stored, Site {
   /** Root on the first machine, with the certificate of `init`. */
   readonly admin: Operator;
   /**
-   * Creates an account without privileges, which is named after the role. An operator gets a certificate as docs/guides/store.md says; others log in
-   * to the API with a token.
+   * Creates an account without privileges, which is named after the role. An operator gets a certificate as
+   * docs/guides/store.md says; others log in to the API with a token.
    */
   addPerson(role: 'viewer' | 'deployer' | 'operator'): Promise<Person>;
   /** Changes the agent's settings, and restarts it. */
@@ -121,20 +128,27 @@ export async function installCluster({
 }: InstallOptions): Promise<InstalledCluster> {
   const hostnames = setups.map((setup, at) => setup.name ?? `node-${at + 1}`);
   const site = await bootMachines(name, hostnames, system);
-  const machine = (number: number): Machine => site.machines[number - 1] ?? assert.fail(`the cluster has no machine ${number}`);
+  const machine = (number: number): Machine =>
+    site.machines[number - 1] ?? assert.fail(`the cluster has no machine ${number}`);
   const first = machine(1);
   try {
     await onAll(site.machines, installPrograms);
     const [own, ...others] = setups;
     // `install` keeps these settings.
     if (storeFlags !== undefined)
-      await first.write('/etc/photoncloud/store.env', `FLAGS=--listen-client-url https://${first.ip}:2379 ${storeFlags}\n`);
+      await first.write(
+        '/etc/photoncloud/store.env',
+        `FLAGS=--listen-client-url https://${first.ip}:2379 ${storeFlags}\n`,
+      );
     await prepare?.(first);
     const install = `photoncloud-ctl install --cluster prod ${flags} ${own.roles === 'ingress' ? '' : '--no-ingress'}`;
-    const installOutput = await first.must(hasTerminal ? `script --quiet --return --command ${quote(install)} /dev/null` : install);
+    const installOutput = await first.must(
+      hasTerminal ? `script --quiet --return --command ${quote(install)} /dev/null` : install,
+    );
     const admin = await personOf(first, 'root', '/etc/photoncloud/config.toml');
     if (!hasDefaultTimings) await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
-    if (own.labels !== undefined) await first.must(`photoncloud-ctl node label ${first.name} ${own.labels.replaceAll(',', ' ')}`);
+    if (own.labels !== undefined)
+      await first.must(`photoncloud-ctl node label ${first.name} ${own.labels.replaceAll(',', ' ')}`);
     if (own.agent) await configureAgent(first, own.agent);
     await onAll(others, async (setup, at) => setup.joins === false || joinNode(machine(at + 2), setup, admin));
     const { clusterId, endpoints, identity } = admin;
@@ -171,11 +185,16 @@ export async function joinCommand(admin: Person, ...flags: string[]): Promise<st
 }
 
 async function joinNode(machine: Machine, setup: MachineSetup, admin: Operator): Promise<void> {
-  const flags = (['roles', 'labels'] as const).flatMap((flag) => (setup[flag] === undefined ? [] : [`--${flag}=${setup[flag]}`]));
+  const flags = (['roles', 'labels'] as const).flatMap((flag) =>
+    setup[flag] === undefined ? [] : [`--${flag}=${setup[flag]}`],
+  );
   await machine.must(`${await joinCommand(admin, ...flags)} --no-start`);
   if (setup.agent) await changeSettings(machine, setup.agent);
   await startAgent(machine);
-  await waitFor(`${machine.name} to be active`, async () => (await readRecord(admin, `nodes/${machine.name}`))?.['state'] === 'active');
+  await waitFor(
+    `${machine.name} to be active`,
+    async () => (await readRecord(admin, `nodes/${machine.name}`))?.['state'] === 'active',
+  );
 }
 
 async function configureAgent(machine: Machine, settings: AgentSettings): Promise<void> {
@@ -185,7 +204,8 @@ async function configureAgent(machine: Machine, settings: AgentSettings): Promis
 
 async function changeSettings(machine: Machine, settings: AgentSettings): Promise<void> {
   const config: Record<string, unknown> = parse(await machine.read(agentFile));
-  for (const [table, fields] of Object.entries(settings)) config[table] = { ...(config[table] as object | undefined), ...fields };
+  for (const [table, fields] of Object.entries(settings))
+    config[table] = { ...(config[table] as object | undefined), ...fields };
   await machine.must(`cat >${agentFile}`, { input: stringify(config) });
 }
 
@@ -221,13 +241,18 @@ interface CtlConfig {
 
 export async function personOf(first: Machine, user: string, configFile: string): Promise<Operator> {
   const { cluster } = parse(await first.read(configFile)) as unknown as CtlConfig;
-  const read = async (file: string): Promise<Buffer> => Buffer.from(await first.read(posix.resolve(configFile, '..', file)));
+  const read = async (file: string): Promise<Buffer> =>
+    Buffer.from(await first.read(posix.resolve(configFile, '..', file)));
   return {
     ...accountOf(first, user, `PHOTONCLOUD_CONFIG=${configFile}`),
     clusterId: cluster.cluster_id,
     // This process is outside of the mesh, and would send to such an address on the host's own network.
     endpoints: cluster.endpoints.filter((url) => !isInRange(defaultWireguardRange, new URL(url).hostname)),
-    identity: { ca: await read(cluster.ca_file), cert: await read(cluster.cert_file), key: await read(cluster.key_file) },
+    identity: {
+      ca: await read(cluster.ca_file),
+      cert: await read(cluster.cert_file),
+      key: await read(cluster.key_file),
+    },
   };
 }
 
@@ -235,9 +260,13 @@ export async function personOf(first: Machine, user: string, configFile: string)
 function accountOf(first: Machine, user: string, variables: string): Person {
   // Compilation takes most of the time of a command.
   const env = `NODE_COMPILE_CACHE=~/.cache/node ${variables} PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`;
-  const ctl: Person['ctl'] = (args, input = '') => first.run(`${env} photoncloud-ctl ${args.map(quote).join(' ')}`, { input, user });
+  const ctl: Person['ctl'] = (args, input = '') =>
+    first.run(`${env} photoncloud-ctl ${args.map(quote).join(' ')}`, { input, user });
   const tryApply: Person['tryApply'] = (records, ...flags) =>
-    ctl(['apply', '-f', '-', ...flags], records.map((record) => JSON.stringify({ kind: 'Service', ...record })).join('\n---\n'));
+    ctl(
+      ['apply', '-f', '-', ...flags],
+      records.map((record) => JSON.stringify({ kind: 'Service', ...record })).join('\n---\n'),
+    );
   return {
     user,
     ctl,

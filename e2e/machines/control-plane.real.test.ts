@@ -1,4 +1,5 @@
-// `control-plane` on four machines with ufw, under load: the service runs on the second and the third, and the third is the first ingress.
+// `control-plane` on four machines with ufw, under load: the service runs on the second and the third, and the third is
+// the first ingress.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -23,8 +24,12 @@ const etcd = `--etcd ${etcdProgram}`;
 const ctl = (machine: Machine, line: string) => machine.run(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${line}`);
 const asAnna = (line: string, input = ''): Promise<string> =>
   three.must(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${line}`, { user: anna, input });
-const service = (name: string, fields: object) => ({ kind: 'Service', ...serviceOf(name, { ...fields }, { image: busyboxImage }) });
-const fetchRoute = (from: Machine, { ip }: Machine) => from.must(`curl -fsS -m 10 -H 'Host: web.example' http://${ip}/healthz`);
+const service = (name: string, fields: object) => ({
+  kind: 'Service',
+  ...serviceOf(name, { ...fields }, { image: busyboxImage }),
+});
+const fetchRoute = (from: Machine, { ip }: Machine) =>
+  from.must(`curl -fsS -m 10 -H 'Host: web.example' http://${ip}/healthz`);
 const containers = async (): Promise<string> => (await two.must('docker ps -q')) + (await three.must('docker ps -q'));
 
 async function succeeds(machine: Machine, line: string): Promise<string> {
@@ -39,14 +44,18 @@ async function refuses(machine: Machine, line: string, code: number, why: RegExp
   assert.equal(ended.code, code);
 }
 
-/** Sends requests through the ingress during a change, and asserts that all succeed and that no container is replaced. */
+/**
+ * Sends requests through the ingress during a change, and asserts that all succeed and that no container is replaced.
+ */
 async function underLoad(change: () => Promise<unknown>): Promise<void> {
   const running = await containers();
   const stop = new AbortController();
   const answers: string[] = [];
   const sending = (async () => {
     for (; !stop.signal.aborted; await sleep(50))
-      answers.push(await call({ host: three.ip, port: 80 }, 'web.example', '/healthz').then(({ body }) => body, String));
+      answers.push(
+        await call({ host: three.ip, port: 80 }, 'web.example', '/healthz').then(({ body }) => body, String),
+      );
   })();
   try {
     await change();
@@ -64,7 +73,9 @@ before(async () => {
   const machines = [{}, { labels: 'app=web' }, { labels: 'app=web', roles: 'ingress' }, { joins: false }] as const;
   cluster = await installCluster({ name: 'control-plane', machines });
   [one, two, three, four] = [cluster.machine(1), cluster.machine(2), cluster.machine(3), cluster.machine(4)];
-  await four.must(`systemctl unmask caddy; dpkg --purge caddy; ${await joinCommand(cluster.admin, '--labels=app=other')}`);
+  await four.must(
+    `systemctl unmask caddy; dpkg --purge caddy; ${await joinCommand(cluster.admin, '--labels=app=other')}`,
+  );
   await onAll(cluster.machines, (machine) =>
     machine.must(`ufw allow ssh; ufw allow from ${cluster.net.gateway}; ufw allow from 10.208.0.0/12`),
   );
@@ -75,12 +86,22 @@ before(async () => {
   anna = (await cluster.addPerson('operator')).user;
   await three.must(`useradd --create-home --no-user-group ${anna}`);
   const input = await one.must(`tar -c -C /home/${anna}/access . | base64`);
-  await three.must('mkdir -p ~/.config/photoncloud; base64 -d | tar -x -C ~/.config/photoncloud', { user: anna, input });
+  await three.must('mkdir -p ~/.config/photoncloud; base64 -d | tar -x -C ~/.config/photoncloud', {
+    user: anna,
+    input,
+  });
   await cluster.admin.apply([
-    service('web', { replicas: 2, placement: { constraints: ['app==web'], max_per_node: 1 }, routes: [{ host: 'web.example' }] }),
+    service('web', {
+      replicas: 2,
+      placement: { constraints: ['app==web'], max_per_node: 1 },
+      routes: [{ host: 'web.example' }],
+    }),
   ]);
   await readyInstances(cluster, 'web', 2);
-  await waitFor('the route', async () => (await call({ host: three.ip, port: 80 }, 'web.example', '/healthz')).body === 'ok\n');
+  await waitFor(
+    'the route',
+    async () => (await call({ host: three.ip, port: 80 }, 'web.example', '/healthz')).body === 'ok\n',
+  );
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
@@ -91,7 +112,9 @@ test('an even number, a missing etcd, a port of routes in use and the only membe
   await two.must('systemd-run --unit=etcd --service-type=exec sleep infinity');
   await refuses(one, `add ${two.ip} node-3`, 1, /etcd is not installed.*disable --now etcd/s);
   await two.must('systemctl stop etcd');
-  await two.must(`systemd-run --unit=shop node -e 'http.createServer().listen(443)'; until ss -ltn | grep -q :443; do sleep 0.1; done`);
+  await two.must(
+    `systemd-run --unit=shop node -e 'http.createServer().listen(443)'; until ss -ltn | grep -q :443; do sleep 0.1; done`,
+  );
   await refuses(one, `add ${two.ip} node-3 ${etcd}`, 1, /port 443 is in use by shop.service.*--no-ingress/s);
   await two.must('systemctl stop shop');
   await two.must('test ! -e /etc/photoncloud/ca; ! ls -A /usr/local/bin | grep etcd');
@@ -102,10 +125,13 @@ test('an even number, a missing etcd, a port of routes in use and the only membe
 });
 
 test('if etcd fails during the move, or the move is killed, the embedded store continues', async () => {
-  const fake = (line: string) => one.write('/tmp/fake', `#!/bin/sh\n[ "$1" = --version ] && echo etcd Version: 3.6.14 || { ${line}; }\n`);
+  const fake = (line: string) =>
+    one.write('/tmp/fake', `#!/bin/sh\n[ "$1" = --version ] && echo etcd Version: 3.6.14 || { ${line}; }\n`);
   const add = `add ${two.ip} node-3 --etcd /tmp/fake --no-ingress`;
   const continues = () =>
-    waitFor('the embedded store', async () => /embedded +leader +running/.test((await ctl(one, 'control-plane list')).stdout));
+    waitFor('the embedded store', async () =>
+      /embedded +leader +running/.test((await ctl(one, 'control-plane list')).stdout),
+    );
   await underLoad(async () => {
     await fake('echo out of order >&2; exit 1');
     await refuses(one, add, 1, /out of order/);
@@ -131,14 +157,20 @@ test('add moves the store to three machines without a failed request, and contin
     const printed = await succeeds(one, `control-plane add root@${two.ip} node-3 ${etcd}`);
     assert.equal(printed.match(/etcd 3\.\S+ +(leader|follower) +running/g)?.length, 3, printed);
     assert.match(printed, /^WARN {2}etcd \S+ has known flaws.*\n +do: .*\n\d/m);
-    assert.match(printed, /survives the loss of 1 machine\.\nThis would not survive.*\n {2}- no address moves.*\n.*\n(?! {2}-)/);
+    assert.match(
+      printed,
+      /survives the loss of 1 machine\.\nThis would not survive.*\n {2}- no address moves.*\n.*\n(?! {2}-)/,
+    );
   });
   assert.equal(await waitFor('the route', () => fetchRoute(four, two)), 'ok\n');
   await two.must('! systemctl is-enabled caddy');
   assert.match((await ctl(two, 'doctor')).stdout, /^WARN +open_watches .*^WARN +availability +no address moves/ms);
   assert.match(await one.read('/etc/photoncloud/controller.toml'), /# mine/);
   assert.match(await three.read('/etc/photoncloud/controller.toml'), /level = "info"/);
-  assert.equal(await three.read('/etc/photoncloud/ca/recovery.key'), await one.read('/etc/photoncloud/ca/recovery.key'));
+  assert.equal(
+    await three.read('/etc/photoncloud/ca/recovery.key'),
+    await one.read('/etc/photoncloud/ca/recovery.key'),
+  );
   await one.must('ls /var/lib/photoncloud-store.old-*/*; ! systemctl start photoncloud-chainfire');
   await two.must('systemd-analyze security --threshold=30 photoncloud-etcd; pgrep -u photoncloud-etcd');
   await four.must('test ! -e /etc/photoncloud/ca');
@@ -173,7 +205,10 @@ test('after a power cut of the first machine and a reboot of another, a person w
     await waitFor('its instance', async () => /ready/.test(await asAnna('get instance second')));
   });
   const pipeline = `PHOTONCLOUD_URL=${urls.join()} PHOTONCLOUD_TOKEN=${token} PHOTONCLOUD_CA_FILE=/srv/ca.pem photoncloud-ctl`;
-  assert.match(await four.must(`${pipeline} apply -f -`, { input: JSON.stringify(service('third', { replicas: 0 })) }), /created/);
+  assert.match(
+    await four.must(`${pipeline} apply -f -`, { input: JSON.stringify(service('third', { replicas: 0 })) }),
+    /created/,
+  );
   const curl = `curl -fsS --cacert /srv/ca.pem`;
   const login = await four.must(`${curl} -i --json '{"token":"${link}"}' ${urls[1]}${loginPaths.link}`);
   const session = `-b ${/set-cookie: ([^;]+)/i.exec(login)?.[1]} -H '${sessionKeyHeader}: ${/"key":"(\w+)/.exec(login)?.[1]}'`;
@@ -200,7 +235,10 @@ test('when the lost machine returns, it boots without a quorum, and remove delet
   await one.boot();
   await one.must('systemctl is-active photoncloud-agent');
   assert.match(await succeeds(two, 'control-plane remove node-1'), /keeps \/etc\/photoncloud\/root-/);
-  assert.equal((await one.run('ls /etc/photoncloud /etc/systemd/system | grep -E "^ca$|etcd|controller|prod"')).stdout, '');
+  assert.equal(
+    (await one.run('ls /etc/photoncloud /etc/systemd/system | grep -E "^ca$|etcd|controller|prod"')).stdout,
+    '',
+  );
   assert.match(await succeeds(one, 'install --dry-run'), /no changes are needed/);
   await waitFor('its agent', async () => /node-1 +active +active +alive/.test(await asAnna('status')));
 });
@@ -218,7 +256,9 @@ test('sync takes the members through a rotation of the CA', async () => {
   await underLoad(async () => {
     await succeeds(two, 'cert rotate-ca');
     await succeeds(two, 'control-plane sync');
-    await waitFor('the next CA to sign', async () => /step 2 of 2.*etcd shows/s.test((await ctl(two, 'cert rotate-ca --status')).stdout));
+    await waitFor('the next CA to sign', async () =>
+      /step 2 of 2.*etcd shows/s.test((await ctl(two, 'cert rotate-ca --status')).stdout),
+    );
     await succeeds(two, 'control-plane sync');
     await waitFor('new certificates', async () => !/etcd shows/.test(await succeeds(four, 'cert rotate-ca --status')));
   });

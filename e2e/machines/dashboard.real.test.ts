@@ -38,7 +38,12 @@ async function act(label: string, beforeConfirming?: () => Promise<void>, result
 before(async () => {
   cluster = await installCluster({ name: 'dashboard', machines: [{}, {}, {}] });
   for (const node of ['node-2', 'node-3']) await ctl(`node cordon ${node}`);
-  const run = { image: busyboxImage, init: true, command: ['sleep', '3600'], volumes: [{ source: 'notes', target: '/data' }] };
+  const run = {
+    image: busyboxImage,
+    init: true,
+    command: ['sleep', '3600'],
+    volumes: [{ source: 'notes', target: '/data' }],
+  };
   await cluster.admin.apply([{ name: 'notes', run }], `--wait=${patienceMs / 1000}s`);
   await ctl('node uncordon node-3');
   await cluster.first.must(`echo first >${file}; head -c 20M /dev/urandom >${file}.large`);

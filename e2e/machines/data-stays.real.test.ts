@@ -30,8 +30,14 @@ async function must({ ctl }: Person, ...args: string[]): Promise<string> {
 }
 
 async function deploy(stack: string, services: Record<string, object>, ...flags: string[]): Promise<void> {
-  const all = Object.entries(services).map(([name, keys]) => [name, { image, expose: [8080], stop_grace_period: '1s', ...keys }] as const);
-  await cluster.first.write('/srv/compose.yaml', JSON.stringify({ services: Object.fromEntries(all), volumes: { data: {} } }), 0o644);
+  const all = Object.entries(services).map(
+    ([name, keys]) => [name, { image, expose: [8080], stop_grace_period: '1s', ...keys }] as const,
+  );
+  await cluster.first.write(
+    '/srv/compose.yaml',
+    JSON.stringify({ services: Object.fromEntries(all), volumes: { data: {} } }),
+    0o644,
+  );
   await must(deployer, 'stack', 'deploy', stack, '-f/srv/compose.yaml', ...flags);
 }
 
@@ -55,7 +61,10 @@ test("an image's volume survives an update without the command reading the image
 
   await admin.ctl(['node', 'drain', second.name, '--leave-data', '--wait=1s']);
   assert.equal(await inside(first, 'shop-web', 'ls /www'), 'healthz\n');
-  assert.match(await must(admin, 'get', 'volume'), /^[^\n]*\n[^\n]*shop-db[^\n]* node-2 [^\n]*shop_db\.at\.www_\w{8}[^\n]*\n$/);
+  assert.match(
+    await must(admin, 'get', 'volume'),
+    /^[^\n]*\n[^\n]*shop-db[^\n]* node-2 [^\n]*shop_db\.at\.www_\w{8}[^\n]*\n$/,
+  );
   assert.equal(await inside(second, 'shop-db', 'cat /www/table'), 'row\n');
   await must(admin, 'node', 'uncordon', second.name);
   await must(admin, 'stack', 'delete', 'shop', '--yes', '--wait');
@@ -67,7 +76,9 @@ test('after a restore, a stack waits for the node with its data, and the advice 
   const services = { named: { image: busyboxImage, volumes: ['data:/www'] }, declared: {} };
   const names = Object.keys(services).map((name) => `blog-${name}`);
   const store = 'photoncloud-ctl --config /root/backup/config.toml --timeout 300s store';
-  await first.must(`photoncloud-ctl store credentials --name backup --role admin --out /root/backup; ${store} export /root/backup.jsonl`);
+  await first.must(
+    `photoncloud-ctl store credentials --name backup --role admin --out /root/backup; ${store} export /root/backup.jsonl`,
+  );
   await must(admin, 'node', 'cordon', first.name);
   await deploy('blog', services, '--wait=300s');
   for (const name of names) await inside(second, name, 'echo row >/www/table');

@@ -1,4 +1,5 @@
-// In the dashboard, an app gets a real PostgreSQL database with backups, which is then restored; an alert is tested, and a machine joins.
+// In the dashboard, an app gets a real PostgreSQL database with backups, which is then restored; an alert is tested,
+// and a machine joins.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
@@ -24,11 +25,18 @@ before(async () => {
   cluster = await installCluster({ name: 'database-pages', machines: [{}, { joins: false }] });
   db = databaseCommands(cluster);
   await addDatabaseImages([cluster.first], ['postgres']);
-  const web = { image: postgres(15), init: true, entrypoint: ['sleep', '3600'], environment: { DATABASE_URL: 'sqlite://' } };
+  const web = {
+    image: postgres(15),
+    init: true,
+    entrypoint: ['sleep', '3600'],
+    environment: { DATABASE_URL: 'sqlite://' },
+  };
   await cluster.first.write('/srv/shop/compose.yaml', JSON.stringify({ services: { web } }));
   await deploy();
   browser = await startBrowser({ host: cluster.first.ip, address: cluster.first.ip });
-  page = await browser.open((JSON.parse(await cluster.first.must('photoncloud-ctl dashboard -o json')) as { url: string }).url);
+  page = await browser.open(
+    (JSON.parse(await cluster.first.must('photoncloud-ctl dashboard -o json')) as { url: string }).url,
+  );
 });
 
 afterEach(async (t) => {
@@ -51,7 +59,11 @@ test('the test of a backup target finds that its directory is missing', async ()
 
 test('an app gets a database, and keeps it when its files are deployed again', async () => {
   await open('Databases');
-  await act(page, 'Create a database server', { Image: postgres(15), 'CPU in millicores': '500', 'Memory in MiB': '384' });
+  await act(page, 'Create a database server', {
+    Image: postgres(15),
+    'CPU in millicores': '500',
+    'Memory in MiB': '384',
+  });
   await act(page, 'Create a database', { Service: 'shop-web' });
   const url = await act(page, 'Show connection string', {}, /^postgresql:/);
   await waitFor('the app to get the URL', async () => (await db.inApp('shop-web', 'echo "$DATABASE_URL"')) === url);
@@ -75,8 +87,15 @@ test('a restore to a time before a DROP TABLE brings the table back', async () =
   await archivedOn(cluster.first);
   await open('Databases');
   await open('main');
-  const local = await page.evaluate<string>(`new Date('${time}').toLocaleString('sv').replace(' ', 'T').replace(/:00$/, '')`);
-  await act(page, 'Restore to a time', { Time: local, 'What to restore': 'Only the database app_shop_web' }, 'The restore has started');
+  const local = await page.evaluate<string>(
+    `new Date('${time}').toLocaleString('sv').replace(' ', 'T').replace(/:00$/, '')`,
+  );
+  await act(
+    page,
+    'Restore to a time',
+    { Time: local, 'What to restore': 'Only the database app_shop_web' },
+    'The restore has started',
+  );
   await page.getByRole('status').locator('.notice.good').waitFor();
   assert.equal(await query('SELECT text FROM orders'), 'first');
 });
@@ -93,7 +112,9 @@ test('the commands of the page read and delete the database that the restore has
   await page.getByRole('button', { name: 'Open a terminal' }).click();
   const rows = page.locator('.xterm-rows');
   await rows.getByText(/[#$]/).waitFor();
-  await page.keyboard.type(`${commands[0]} | grep -c before_ && ${commands[1]} -c 'SELECT 1' >/dev/null && ${commands[2]}; exit $?\n`);
+  await page.keyboard.type(
+    `${commands[0]} | grep -c before_ && ${commands[1]} -c 'SELECT 1' >/dev/null && ${commands[2]}; exit $?\n`,
+  );
   await page.getByText('exited with code 0').waitFor();
   assert.equal(await isListed(), false);
   assert.equal(await query('SELECT text FROM orders'), 'first');
@@ -103,7 +124,9 @@ test('the command of Add a node joins a machine', async () => {
   await open('Nodes');
   await fillIn(page, 'Add a node', { 'Name of the node': 'second' });
   const joining = submit(page, 'Add a node', 'second has joined');
-  await cluster.machine(2).must(await page.getByRole('group', { name: 'Join the cluster' }).locator('code').innerText());
+  await cluster
+    .machine(2)
+    .must(await page.getByRole('group', { name: 'Join the cluster' }).locator('code').innerText());
   await joining;
   await page.getByText('2 of 2 active').waitFor();
 });

@@ -18,7 +18,8 @@ let on: DatabaseCommands;
 /** The id of a backup of version 15. */
 let backupOf15: string;
 
-const asAdministrator = (sql: string): Promise<string> => on.ctl('db', 'shell', 'main', '--', '-d', 'app_shop_web', '-Atc', sql);
+const asAdministrator = (sql: string): Promise<string> =>
+  on.ctl('db', 'shell', 'main', '--', '-d', 'app_shop_web', '-Atc', sql);
 
 async function assertObjectsOfAdministrator(): Promise<void> {
   const found = await asAdministrator(`SELECT defaclacl, tableowner, pubname, encode(lo_get(77), 'escape'), evtname
@@ -68,7 +69,10 @@ CMD ["postgres"]`,
   );
   await waitFor('the request', () => readRecord(cluster, 'databases/main'));
   await first.must('systemctl kill --signal=KILL rotate');
-  await waitFor('the end of the rotation', async () => (await readRecord<DatabaseChange>(cluster, 'databases/main'))?.outcome === 'done');
+  await waitFor(
+    'the end of the rotation',
+    async () => (await readRecord<DatabaseChange>(cluster, 'databases/main'))?.outcome === 'done',
+  );
   await asAdministrator(`CREATE ROLE reporter; ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO reporter;
     CREATE TABLE reports (); ALTER TABLE reports OWNER TO reporter; CREATE PUBLICATION news FOR TABLE reports;
     SELECT lo_from_bytea(77, 'large'); CREATE FUNCTION noted() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END';
@@ -108,16 +112,33 @@ test('an upgrade continues after its command is killed, loses no acknowledged ro
   await cluster.first.must(
     `systemd-run --unit=upgrade --setenv=PHOTONCLOUD_CONFIG=/etc/photoncloud/config.toml photoncloud-ctl db upgrade main ${postgres(18)}`,
   );
-  await waitFor('the request', async () => (await readRecord<DatabaseChange>(cluster, 'databases/main'))?.upgrade?.image === postgres(18));
+  await waitFor(
+    'the request',
+    async () => (await readRecord<DatabaseChange>(cluster, 'databases/main'))?.upgrade?.image === postgres(18),
+  );
   await cluster.first.must('systemctl kill --signal=KILL upgrade');
-  await waitFor('version 18 to answer', async () => (await on.inApp('writer', psql('SHOW server_version'))).startsWith('18.'));
+  await waitFor('version 18 to answer', async () =>
+    (await on.inApp('writer', psql('SHOW server_version'))).startsWith('18.'),
+  );
   await on.assertNoRowIsLost();
-  await waitFor('the end of the upgrade', async () => (await readRecord<DatabaseChange>(cluster, 'databases/main'))?.outcome === 'done');
+  await waitFor(
+    'the end of the upgrade',
+    async () => (await readRecord<DatabaseChange>(cluster, 'databases/main'))?.outcome === 'done',
+  );
   assert.match(await on.ctl('db', 'upgrade', 'main', postgres(18)), /main runs .* already/);
   assert.equal((await readRecord<Service>(cluster, 'services/main'))?.after, undefined);
-  assert.equal(await cluster.first.must('cat $(docker volume inspect --format {{.Mountpoint}} main-data)/PG_VERSION'), '15\n');
-  assert.equal(await on.inApp('shop-web', psql('SELECT text, rolsuper FROM orders, pg_roles WHERE rolname = current_user')), 'first|f');
-  assert.match((await on.tryIn('shop-web', psql('SELECT 1', '${URL%/*}/app_writer'))).stderr, /permission denied for database/);
+  assert.equal(
+    await cluster.first.must('cat $(docker volume inspect --format {{.Mountpoint}} main-data)/PG_VERSION'),
+    '15\n',
+  );
+  assert.equal(
+    await on.inApp('shop-web', psql('SELECT text, rolsuper FROM orders, pg_roles WHERE rolname = current_user')),
+    'first|f',
+  );
+  assert.match(
+    (await on.tryIn('shop-web', psql('SELECT 1', '${URL%/*}/app_writer'))).stderr,
+    /permission denied for database/,
+  );
   await assertObjectsOfAdministrator();
   await on.ctl('delete', 'service', 'writer', 'shop-web');
 });
@@ -143,12 +164,22 @@ test('MariaDB and Redis keep apps apart, and their data through a rotation and a
   for (const other of ['`appxa-blog`', 'mysql'])
     assert.match((await on.tryIn('a-blog', sql(`SHOW TABLES IN ${other}`))).stderr, /Access denied/);
   const second = await cluster.admin.tryApply([appOf('other', 'localhost/redis:7', 'cache')]);
-  assert.deepEqual([second.code, /cannot keep the data of two apps apart/.test(second.stderr)], [2, true], second.stderr);
+  assert.deepEqual(
+    [second.code, /cannot keep the data of two apps apart/.test(second.stderr)],
+    [2, true],
+    second.stderr,
+  );
   assert.match(await on.inApp('queue', redis('config get requirepass')), /NOPERM/);
-  await on.inApp('a-blog', sql("CREATE TABLE posts AS SELECT 'post' AS text; CREATE VIEW shown AS SELECT * FROM posts"));
-  // For the client, two dashes begin a comment only before white space. For the server, also before a control character.
-  const attack = 'CREATE PROCEDURE hidden() BEGIN --\u0001 END;; CREATE DATABASE taken;; CREATE PROCEDURE rest() BEGIN\nEND';
-  const history = 'CREATE TABLE prices (n int) WITH SYSTEM VERSIONING; INSERT INTO prices VALUES (1); UPDATE prices SET n = 2';
+  await on.inApp(
+    'a-blog',
+    sql("CREATE TABLE posts AS SELECT 'post' AS text; CREATE VIEW shown AS SELECT * FROM posts"),
+  );
+  // For the client, two dashes begin a comment only before white space. For the server, also before a control
+  // character.
+  const attack =
+    'CREATE PROCEDURE hidden() BEGIN --\u0001 END;; CREATE DATABASE taken;; CREATE PROCEDURE rest() BEGIN\nEND';
+  const history =
+    'CREATE TABLE prices (n int) WITH SYSTEM VERSIONING; INSERT INTO prices VALUES (1); UPDATE prices SET n = 2';
   await on.inApp('a-blog', sql(`${history}; EXECUTE IMMEDIATE x'${Buffer.from(attack).toString('hex')}'`));
   await on.inApp('queue', redis('set key value'));
 
@@ -158,7 +189,10 @@ test('MariaDB and Redis keep apps apart, and their data through a rotation and a
   assert.match((await on.tryIn('a-blog', sql('SELECT 1', ofBlog))).stderr, /Access denied/);
   assert.match(await on.inApp('queue', `${redis('ping', ofQueue)} 2>&1`), /WRONGPASS/);
 
-  await Promise.all([on.ctl('db', 'upgrade', 'maria', 'localhost/mariadb:11'), on.ctl('db', 'upgrade', 'cache', 'localhost/redis:8')]);
+  await Promise.all([
+    on.ctl('db', 'upgrade', 'maria', 'localhost/mariadb:11'),
+    on.ctl('db', 'upgrade', 'cache', 'localhost/redis:8'),
+  ]);
   assert.equal(await waitFor('MariaDB to answer', () => on.inApp('a-blog', sql('SELECT * FROM shown'))), 'post');
   assert.equal(await on.inApp('a-blog', sql('CALL hidden(); SELECT sum(n) FROM prices FOR SYSTEM_TIME ALL')), '3');
   assert.doesNotMatch(await on.ctl('db', 'shell', 'maria', '--', '-e', 'SHOW DATABASES'), /taken/);
@@ -174,7 +208,8 @@ test('after an upgrade, the dump of each server is saved and verified', async ()
 });
 
 test('PostgreSQL 18 restores its own backup, and one of version 15, into its data directory', async () => {
-  const sql = (text: string): Promise<string> => on.ctl('db', 'shell', 'main', '-d', 'app_shop_web', '--', '-Atc', text);
+  const sql = (text: string): Promise<string> =>
+    on.ctl('db', 'shell', 'main', '-d', 'app_shop_web', '--', '-Atc', text);
   for (const id of [[], [backupOf15]]) {
     await sql('DELETE FROM orders');
     await on.ctl('backup', 'restore', '--yes', 'main', ...id);
@@ -184,9 +219,13 @@ test('PostgreSQL 18 restores its own backup, and one of version 15, into its dat
 });
 
 test('PostgreSQL 18 is restored to a point in time, from a directory', async () => {
-  const sql = (text: string): Promise<string> => on.ctl('db', 'shell', 'main', '-d', 'app_shop_web', '--', '-Atc', text);
+  const sql = (text: string): Promise<string> =>
+    on.ctl('db', 'shell', 'main', '-d', 'app_shop_web', '--', '-Atc', text);
   const archived = (now: string) =>
-    waitFor('the archive', async () => (/^main can be restored.* to (\S+Z)$/ms.exec(await on.ctl('db', 'list'))?.[1] ?? '') > now);
+    waitFor(
+      'the archive',
+      async () => (/^main can be restored.* to (\S+Z)$/ms.exec(await on.ctl('db', 'list'))?.[1] ?? '') > now,
+    );
   await archived(new Date().toISOString());
   const at = (await sql('SELECT clock_timestamp()')).trim();
   await sql('DROP TABLE orders CASCADE');

@@ -21,7 +21,10 @@ after(() => cluster?.stop());
 test('an app waits for its database, and cannot open that of another app', async () => {
   await on.createApps();
   for (const other of ['app_writer', 'postgres', 'template1'])
-    assert.match((await on.tryIn('shop-web', psql('SELECT 1', `\${URL%/*}/${other}`))).stderr, /permission denied for database/);
+    assert.match(
+      (await on.tryIn('shop-web', psql('SELECT 1', `\${URL%/*}/${other}`))).stderr,
+      /permission denied for database/,
+    );
   assert.match(await on.ctl('db', 'list'), /^main +localhost\/postgres:15 +ready +app_shop_web +shop-web$/m);
   assert.equal(
     await on.ctl('db', 'shell', 'main', '-d', 'app_shop_web', '--', '-Atc', 'SELECT text, current_user FROM orders'),
@@ -47,11 +50,13 @@ test('scaling or deleting a server in use, and renaming its consumer, are refuse
 
 test("through the API, a stack's deployer deletes the stack and finds its database again, but gets nothing else of the server", async () => {
   const { token } = JSON.parse(
-    (await cluster.admin.ctl(['token', 'create', '--role=deployer', '--stack=shop', '--ttl=1d', '--output=json'])).stdout,
+    (await cluster.admin.ctl(['token', 'create', '--role=deployer', '--stack=shop', '--ttl=1d', '--output=json']))
+      .stdout,
   ) as { token: string };
   const login = `PHOTONCLOUD_URL=https://${cluster.first.ip}:8443 PHOTONCLOUD_TOKEN=${token} PHOTONCLOUD_CA_FILE=/srv/ca.pem`;
   await cluster.first.write('/srv/ca.pem', cluster.admin.identity.ca);
-  const asDeployer = (line: string): Promise<Output> => cluster.first.run(`cd /srv/shop; ${login} photoncloud-ctl ${line}`);
+  const asDeployer = (line: string): Promise<Output> =>
+    cluster.first.run(`cd /srv/shop; ${login} photoncloud-ctl ${line}`);
   for (const line of [`stack delete shop --yes ${wait}`, `stack deploy shop ${wait}`]) {
     const { code, stderr, stdout } = await asDeployer(line);
     assert.equal(code, 0, stdout + stderr);

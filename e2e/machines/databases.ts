@@ -9,7 +9,8 @@ export const wait = `--wait=${patienceMs / 1000}s`;
 export const small = ['--cpu=500', '--memory=384'];
 export const postgres = (major: number): string => `localhost/postgres:${major}`;
 
-export const containerOf = (service: string): string => `$(docker ps --quiet --latest --filter label=photoncloud.service=${service})`;
+export const containerOf = (service: string): string =>
+  `$(docker ps --quiet --latest --filter label=photoncloud.service=${service})`;
 export const psql = (sql: string, url = '$URL'): string => `psql "${url}" -v ON_ERROR_STOP=1 -Atqc ${quote(sql)}`;
 
 export const appOf = (name: string, image: string, server: string, loop = 'sleep 3600') => ({
@@ -45,12 +46,16 @@ export function databaseCommands(cluster: InstalledCluster) {
   }
 
   async function assertNoRowIsLost(): Promise<void> {
-    const acknowledged = (): Promise<string[]> => inApp('writer', 'cat /tmp/acknowledged').then((text) => text.split('\n'));
+    const acknowledged = (): Promise<string[]> =>
+      inApp('writer', 'cat /tmp/acknowledged').then((text) => text.split('\n'));
     const before = (await acknowledged()).length;
     await waitFor('the app to write again', async () => (await acknowledged()).length > before);
     const ids = await acknowledged();
     assert.equal(new Set(ids).size, ids.length, 'an id was given twice');
-    assert.equal(await inApp('writer', psql(`SELECT count(*) FROM rows WHERE id IN (${ids.join()})`)), String(ids.length));
+    assert.equal(
+      await inApp('writer', psql(`SELECT count(*) FROM rows WHERE id IN (${ids.join()})`)),
+      String(ids.length),
+    );
   }
 
   /** Creates the server `main` and two apps with a table each: the service `writer`, and the stack `shop`. */
@@ -62,7 +67,12 @@ export function databaseCommands(cluster: InstalledCluster) {
       '/srv/shop/compose.yaml',
       JSON.stringify({
         services: {
-          web: { image: postgres(15), init: true, entrypoint: ['sleep', '3600'], 'x-photoncloud': { databases: writer.databases } },
+          web: {
+            image: postgres(15),
+            init: true,
+            entrypoint: ['sleep', '3600'],
+            'x-photoncloud': { databases: writer.databases },
+          },
         },
       }),
     );

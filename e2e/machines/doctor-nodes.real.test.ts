@@ -35,7 +35,10 @@ const connects = 'PASS connections 6 of 6 paths between nodes accept connections
 before(async () => {
   cluster = await installCluster({ name: 'doctor-nodes', machines: [{}, {}, { labels: 'app=web' }] });
   [one, two, three] = [cluster.machine(1), cluster.machine(2), cluster.machine(3)];
-  await cluster.admin.apply([serviceOf('web', { placement: { constraints: ['app==web'] } }, { image: busyboxImage })], '--wait');
+  await cluster.admin.apply(
+    [serviceOf('web', { placement: { constraints: ['app==web'] } }, { image: busyboxImage })],
+    '--wait',
+  );
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
@@ -50,7 +53,10 @@ test('a healthy network passes', async (t) => {
 test('a pair that is blocked in one direction fails, at the API and at the mesh', async (t) => {
   await filter(t, 'tcp flags syn / syn,ack drop');
   const [blocked, ...others] = await doctor(t, 1, 'network');
-  assert.match(blocked ?? '', /^FAIL connections node-2 could not connect to node-3: port 9102 \(timed out\), port 2\d{4} \(timed out\)$/);
+  assert.match(
+    blocked ?? '',
+    /^FAIL connections node-2 could not connect to node-3: port 9102 \(timed out\), port 2\d{4} \(timed out\)$/,
+  );
   assert.match(others.join(), /^PASS mtu/);
 });
 
@@ -66,7 +72,9 @@ test('a router that reports a smaller MTU is a warning', async (t) => {
   await one.must(`sysctl -q net.ipv4.conf.{all,eth0}.send_redirects=0; iptables -I FORWARD -i eth0 -o eth0 -j ACCEPT
     ip route add ${three.ip} dev eth0 mtu lock 1400`);
   await two.must(`ip route add ${three.ip} via ${one.ip}`);
-  t.after(() => Promise.all([one, two].map((machine) => machine.must(`ip route del ${three.ip}; ip route flush cache`))));
+  t.after(() =>
+    Promise.all([one, two].map((machine) => machine.must(`ip route del ${three.ip}; ip route flush cache`))),
+  );
   const [, ...mtu] = await doctor(t, 0, 'network', '--node', 'node-2', '--node', 'node-3');
   assert.deepEqual(mtu, ['WARN mtu the path between node-2 and node-3 has an MTU of 1400, but the interface has 1500']);
 });
@@ -98,7 +106,10 @@ test('an agent that was started by hand does not reboot its machine, and the dra
   const { code, stderr, stdout } = await cluster.admin.ctl(['node', 'reboot', 'node-2', '--wait', '3m']);
   assert.match(stdout, /could not reboot the machine: it does not run as photoncloud-agent.service/, stderr);
   assert.equal(code, 1);
-  const { intent, reboot } = JSON.parse(await mustCtl(cluster, 'get', 'node', 'node-2', '-o', 'json')) as Record<string, unknown>;
+  const { intent, reboot } = JSON.parse(await mustCtl(cluster, 'get', 'node', 'node-2', '-o', 'json')) as Record<
+    string,
+    unknown
+  >;
   assert.deepEqual([intent, reboot], [undefined, undefined]);
 });
 

@@ -51,7 +51,10 @@ const psql = (user: string, sql: string): string =>
 test('PostgreSQL in the volume of its image, at another port, with an init script, gets back its rows and roles', async () => {
   const env = { POSTGRES_USER: 'owner', POSTGRES_DB: 'shop', POSTGRES_PASSWORD_FILE: file, PGPORT: '6432' };
   const files = [
-    { path: '/docker-entrypoint-initdb.d/1.sql', content: "CREATE TABLE orders (text text); CREATE USER app PASSWORD 'own';" },
+    {
+      path: '/docker-entrypoint-initdb.d/1.sql',
+      content: "CREATE TABLE orders (text text); CREATE USER app PASSWORD 'own';",
+    },
   ];
   const found = await roundTrip(
     'pg',
@@ -70,16 +73,23 @@ test('a dump that does not load fails verify, and the database is untouched', as
   assert.match(await on.ctl(['backup', 'verify', 'pg']), /verified [0-9a-f]{8}/);
   await on.inside(
     'pg',
-    psql('owner', "CREATE FUNCTION ok(text) RETURNS bool LANGUAGE sql AS 'SELECT true'; ALTER TABLE orders ADD CHECK (ok(text))"),
+    psql(
+      'owner',
+      "CREATE FUNCTION ok(text) RETURNS bool LANGUAGE sql AS 'SELECT true'; ALTER TABLE orders ADD CHECK (ok(text))",
+    ),
   );
-  await on.inside('pg', psql('owner', "CREATE OR REPLACE FUNCTION ok(text) RETURNS bool LANGUAGE sql AS 'SELECT false'"));
+  await on.inside(
+    'pg',
+    psql('owner', "CREATE OR REPLACE FUNCTION ok(text) RETURNS bool LANGUAGE sql AS 'SELECT false'"),
+  );
   await on.ctl(['backup', 'run', 'pg']);
   assert.match(await on.fails(['backup', 'verify', 'pg']), /the load of the dump failed .*violates check constraint/);
   assert.equal(await on.inside('pg', psql('app', 'TABLE orders')), 'CREATE ROLE owner;\n');
   await on.nothingIsLeft();
 });
 
-const asPostgres = (sql: string): string => `psql -h 127.0.0.1 -U postgres -Atq -v ON_ERROR_STOP=1 <<'END'\n${sql}\nEND\ntrue`;
+const asPostgres = (sql: string): string =>
+  `psql -h 127.0.0.1 -U postgres -Atq -v ON_ERROR_STOP=1 <<'END'\n${sql}\nEND\ntrue`;
 
 test('PostgreSQL under another name, with a hook and a secret PGDATA, gets a dump that keeps an invariant under load', async () => {
   await cluster.first.must(`docker tag ${databaseImages.postgres} localhost/example/gis:1`);
@@ -94,14 +104,17 @@ test('PostgreSQL under another name, with a hook and a secret PGDATA, gets a dum
     tmpfs: [{ path: '/var/lib/postgresql/data' }],
   };
   const bench = 'PGDATABASE=postgres pgbench -h 127.0.0.1 -U postgres';
-  const checkpoints = 'for n in $(seq 200); do psql -h 127.0.0.1 -U postgres -c CHECKPOINT; sleep 0.3; done >/dev/null 2>&1 &';
+  const checkpoints =
+    'for n in $(seq 200); do psql -h 127.0.0.1 -U postgres -c CHECKPOINT; sleep 0.3; done >/dev/null 2>&1 &';
   const found = await roundTrip(
     'gis',
     run,
     {
       write: `${bench} --initialize; ${bench} --time=600 --rate=200 >/dev/null 2>&1 & ${checkpoints} ${asPostgres('SELECT pg_sleep(1)')}`,
       change: asPostgres('DROP TABLE pgbench_history'),
-      read: asPostgres('SELECT count(*), sum(abalance) = (SELECT sum(delta) FROM pgbench_history) FROM pgbench_accounts'),
+      read: asPostgres(
+        'SELECT count(*), sum(abalance) = (SELECT sum(delta) FROM pgbench_history) FROM pgbench_accounts',
+      ),
     },
     { after: ['true'] },
   );
@@ -114,12 +127,17 @@ test('if one database does not load, verify fails, and a restore gives back the 
     INSERT INTO rows VALUES (1); CREATE OR REPLACE FUNCTION ok() RETURNS bool LANGUAGE sql AS 'SELECT false';`;
   await on.inside(
     'gis',
-    asPostgres(`CREATE DATABASE bad; CREATE DATABASE good;\n\\c bad\n${refused}\n\\c good\nCREATE TABLE rows AS SELECT 7;`),
+    asPostgres(
+      `CREATE DATABASE bad; CREATE DATABASE good;\n\\c bad\n${refused}\n\\c good\nCREATE TABLE rows AS SELECT 7;`,
+    ),
   );
   await on.ctl(['backup', 'run', 'gis']);
   assert.match(await on.fails(['backup', 'verify', 'gis']), /loads only in part: the database bad is incomplete/);
   await on.inside('gis', asPostgres('DROP DATABASE good'));
-  assert.match(await on.fails(['backup', 'restore', '--yes', 'gis']), /only partly restored \(the database bad is incomplete/);
+  assert.match(
+    await on.fails(['backup', 'restore', '--yes', 'gis']),
+    /only partly restored \(the database bad is incomplete/,
+  );
   assert.equal(await waitFor('the rows', () => on.inside('gis', asPostgres('\\c good\nTABLE rows'))), '7\n');
 });
 
@@ -139,7 +157,8 @@ test('an import into PostgreSQL changes nothing if it fails, and replaces tables
   };
   const inGood = (sql: string): Promise<string> => on.inside('gis', asPostgres(`\\c good\n${sql}`));
   await inGood('CREATE TABLE earlier AS SELECT 1');
-  for (const format of Object.keys(load)) await cluster.first.must(`${exec} pg_dump ${to} --format=${format} >/tmp/${format}`);
+  for (const format of Object.keys(load))
+    await cluster.first.must(`${exec} pg_dump ${to} --format=${format} >/tmp/${format}`);
   await inGood('DROP TABLE earlier; INSERT INTO rows VALUES (8)');
   for (const [format, command] of Object.entries(load)) {
     await assert.rejects(cluster.first.must(`${command} </tmp/${format}`), /"rows" already exists/);
@@ -173,7 +192,10 @@ test('a dump without a load is listed as changing files, with a warning if they 
   const run = { image: databaseImages.postgres, env: { POSTGRES_PASSWORD: 'own' } };
   const volumes = [{ source: 'unloaded', target: '/var/lib/postgresql/data' }];
   const health = { command: ['pg_isready', '-h', '127.0.0.1'] };
-  await cluster.admin.apply([{ name: 'unloaded', run: { ...run, volumes }, health, backup: { enabled: false, dump: ['date'] } }], '--wait');
+  await cluster.admin.apply(
+    [{ name: 'unloaded', run: { ...run, volumes }, health, backup: { enabled: false, dump: ['date'] } }],
+    '--wait',
+  );
   assert.match(await on.ctl(['backup', 'run', 'unloaded']), /does not load its dump.*backup\.load/);
   assert.match(await on.ctl(['backup', 'list', 'unloaded']), /unloaded\/0 .* changing files /);
   await on.ctl(['delete', 'service', 'unloaded']);
@@ -193,7 +215,10 @@ test('a load stops before it fills the disk, although its dump is small', async 
   };
   await cluster.admin.apply([{ name: 'grows', run, backup }], '--wait');
   await on.ctl(['backup', 'run', 'grows']);
-  assert.match(await on.fails(['backup', 'verify', 'grows']), /the load of the dump was stopped, because it would have filled the disk/);
+  assert.match(
+    await on.fails(['backup', 'verify', 'grows']),
+    /the load of the dump was stopped, because it would have filled the disk/,
+  );
   await on.nothingIsLeft();
 });
 
@@ -217,7 +242,8 @@ for (const [name, root] of Object.entries(roots))
   });
 
 test('MariaDB imports a dump over its tables, and root changes a password, as the guides say', async () => {
-  const client = (program: string): string => `photoncloud-ctl exec -T maria sh -c '${program} -u app -p"$MYSQL_PASSWORD" shop'`;
+  const client = (program: string): string =>
+    `photoncloud-ctl exec -T maria sh -c '${program} -u app -p"$MYSQL_PASSWORD" shop'`;
   await cluster.first.must(`${client('mariadb-dump')} >/tmp/maria.sql`);
   await on.inside('maria', mariadb('DELETE FROM orders'));
   await cluster.first.must(`${client('mariadb')} </tmp/maria.sql`);
@@ -244,7 +270,9 @@ test('MariaDB under another name gets a dump that keeps an invariant and each ac
         until grep -qx 20 /log/all; do sleep 0.1; done; tail -n 1 /log/all >/log/before`,
       change: mariadb('DROP TABLE total'),
       // The writer continued after the moment of the dump.
-      read: mariadb('SELECT count(*), sum(balance) = n, n >= $(cat /log/before), n < $(tail -n 1 /log/all) FROM accounts, total'),
+      read: mariadb(
+        'SELECT count(*), sum(balance) = n, n >= $(cat /log/before), n < $(tail -n 1 /log/all) FROM accounts, total',
+      ),
     },
     { exclude: ['acknowledged'] },
   );
@@ -270,7 +298,13 @@ test('Redis with a password and a log gets back its keys, and the other files of
   const args = ['--appendonly', 'yes', '--requirepass', 'two words'];
   const found = await roundTrip(
     'cache',
-    { image: databaseImages.redis, args, user: '999', sandbox: { strict: true }, volumes: [{ source: 'cache', target: '/data' }] },
+    {
+      image: databaseImages.redis,
+      args,
+      user: '999',
+      sandbox: { strict: true },
+      volumes: [{ source: 'cache', target: '/data' }],
+    },
     {
       write: `${redis('set order one')}; echo kept >note`,
       change: `${redis('flushall')}; rm note`,
@@ -293,7 +327,9 @@ test('SQLite in an image without its tools is verified, and keeps an invariant a
   const transfer = `BEGIN; UPDATE accounts SET balance = balance + 1 WHERE rowid = 1;
     UPDATE accounts SET balance = balance - 1 WHERE rowid = $((2 + 3 * RANDOM)); COMMIT; SELECT max(balance) FROM accounts;`;
   const writer = first.start(
-    inNotes(`until [ -e /tmp/done ]; do echo "${transfer}"; done | sqlite3 -bail -cmd 'PRAGMA wal_autocheckpoint = 10' state`),
+    inNotes(
+      `until [ -e /tmp/done ]; do echo "${transfer}"; done | sqlite3 -bail -cmd 'PRAGMA wal_autocheckpoint = 10' state`,
+    ),
   );
   await waitFor('100 writes', async () => /^100$/m.test(writer.output()));
   const acknowledged = writer.output().split('\n').at(-2);
@@ -305,7 +341,10 @@ test('SQLite in an image without its tools is verified, and keeps an invariant a
   await on.inside('notes', 'rm /data/*');
   await on.ctl(['backup', 'restore', '--yes', 'notes']);
   const read = `PRAGMA integrity_check; SELECT count(*), sum(balance), max(balance) >= ${acknowledged} FROM accounts`;
-  assert.equal(await first.must(inNotes(`stat -c '%n %u' *; sqlite3 state '${read}'`)), 'note 0\nstate 12\nok\n100000|0|1\n');
+  assert.equal(
+    await first.must(inNotes(`stat -c '%n %u' *; sqlite3 state '${read}'`)),
+    'note 0\nstate 12\nok\n100000|0|1\n',
+  );
   await on.nothingIsLeft();
 });
 

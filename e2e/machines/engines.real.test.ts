@@ -1,4 +1,5 @@
-// Docker as a new release sets it up: with containerd's image store, and without old versions of its API. Debian 13 has an old runc.
+// Docker as a new release sets it up: with containerd's image store, and without old versions of its API. Debian 13 has
+// an old runc.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
@@ -10,7 +11,12 @@ let cluster: InstalledCluster;
 
 function scripted(name: string, script: string, run: Manifest = {}): Manifest {
   const command = ['/bin/sh', '-c', `${script}\nexec sleep 100000`];
-  return { name, mesh_mode: 'none', health: { type: 'none' }, run: { image: busyboxImage, command, stop_timeout_s: 0, ...run } };
+  return {
+    name,
+    mesh_mode: 'none',
+    health: { type: 'none' },
+    run: { image: busyboxImage, command, stop_timeout_s: 0, ...run },
+  };
 }
 
 const refusal = (service: string, reason: RegExp): Promise<unknown> =>
@@ -53,10 +59,14 @@ for (const system of ['debian-13', 'debian-testing'] as const) {
 
     test('a container with a volume, init, many layers and a sysctl of eth0 starts, and restarts with its files', async () => {
       const layers = Array.from({ length: 16 }, (_, at) => `WORKDIR /layer${at}`).join('\n');
-      await cluster.first.must('docker build -q -t localhost/layers:1 -', { input: `FROM ${busyboxImage}\n${layers}\n` });
+      await cluster.first.must('docker build -q -t localhost/layers:1 -', {
+        input: `FROM ${busyboxImage}\n${layers}\n`,
+      });
       const run = { image: 'localhost/layers:1', init: true, volumes: [{ source: 'data', target: '/data' }] };
       const script = '[ -e /ran ] || { touch /ran; exit 1; }; cat /proc/sys/net/ipv4/conf/eth0/arp_ignore';
-      await cluster.admin.apply([scripted('plain', script, { ...run, sysctls: { 'net.ipv4.conf.eth0.arp_ignore': '2' } })]);
+      await cluster.admin.apply([
+        scripted('plain', script, { ...run, sysctls: { 'net.ipv4.conf.eth0.arp_ignore': '2' } }),
+      ]);
       assert.equal(await output('plain'), '2\n');
     });
 
@@ -77,9 +87,16 @@ for (const system of ['debian-13', 'debian-testing'] as const) {
       await cluster.admin.apply([scripted('pushed', 'pwd', { image: id })]);
       assert.equal(await output('pushed'), '/mine\n');
       await readyInstances(cluster, 'pushed', 1);
-      assert.doesNotMatch(await machine.must('photoncloud-ctl get instances -o json'), /image_digest/, 'no registry has these images');
+      assert.doesNotMatch(
+        await machine.must('photoncloud-ctl get instances -o json'),
+        /image_digest/,
+        'no registry has these images',
+      );
       await machine.must('photoncloud-ctl delete service pushed --force');
-      await waitFor('its removal', async () => (await machine.must('docker ps -aq --filter label=photoncloud.service=pushed')) === '');
+      await waitFor(
+        'its removal',
+        async () => (await machine.must('docker ps -aq --filter label=photoncloud.service=pushed')) === '',
+      );
       await cluster.configureAgent(machine, { images: { keep_h: 0, keep_at_least_h: 0 } });
       await waitFor('the cleaner', async () => !(await machine.must('docker images')).includes('photoncloud-pushed'));
     });
@@ -127,8 +144,17 @@ for (const system of ['debian-13', 'debian-testing'] as const) {
       await machine.must('systemctl daemon-reload; systemctl restart docker');
       const cause = /Docker 40\.0\.0 supports the API versions 1\.60 to 1\.70/;
       await says(`why node/${machine.name}`, /node node-1: engine_unreachable.*Docker 40.*\n.*upgrade PhotonCloud/);
-      for (const args of ['stack deploy shop -f /root/compose.yaml --wait 5s', 'why shop-web', 'doctor', 'install --no-ingress'])
-        assert.doesNotMatch(await says(args, cause), /restart dockerd|free capacity|start Docker|is ready\. Next/, args);
+      for (const args of [
+        'stack deploy shop -f /root/compose.yaml --wait 5s',
+        'why shop-web',
+        'doctor',
+        'install --no-ingress',
+      ])
+        assert.doesNotMatch(
+          await says(args, cause),
+          /restart dockerd|free capacity|start Docker|is ready\. Next/,
+          args,
+        );
       await says('doctor', /FAIL +containers .*Docker 40/);
     });
   });

@@ -1,5 +1,6 @@
 #!/bin/sh
-# enter.sh CGROUPS COMMAND…: runs a command in the cgroups of a booted machine. CGROUPS: their directories, one on each line.
+# enter.sh CGROUPS COMMAND…: runs a command in the cgroups of a booted machine. CGROUPS: their directories, one on each
+# line.
 set -e
 IFS='
 '

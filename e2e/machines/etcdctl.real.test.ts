@@ -1,4 +1,5 @@
-// The steps of docs/guides/etcdctl.md on two installed machines: after the installation, only etcdctl reads and writes records.
+// The steps of docs/guides/etcdctl.md on two installed machines: after the installation, only etcdctl reads and writes
+// records.
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
@@ -17,8 +18,12 @@ let gateway: Machine;
 /** Starts an app that has no page at `/`, and answers elsewhere with its name and the identity of its caller. */
 async function startApp(machine: Machine, name: string, port: number): Promise<void> {
   const answer = `(q, a) => a.writeHead(q.url === '/' ? 404 : 200).end('${name} for ' + q.headers['x-photoncloud-peer'])`;
-  await machine.must(`systemd-run --unit ${name} node -e ${quote(`http.createServer(${answer}).listen(${port}, '127.0.0.1')`)}`);
-  await waitFor(`${name} to listen`, async () => (await machine.must(`curl -sS http://127.0.0.1:${port}/x`)).startsWith(name));
+  await machine.must(
+    `systemd-run --unit ${name} node -e ${quote(`http.createServer(${answer}).listen(${port}, '127.0.0.1')`)}`,
+  );
+  await waitFor(`${name} to listen`, async () =>
+    (await machine.must(`curl -sS http://127.0.0.1:${port}/x`)).startsWith(name),
+  );
 }
 
 before(async () => {
@@ -148,9 +153,15 @@ test('a change of the service gets no more than the port that is registered', as
 });
 
 test('with a grant, an upstream gets its fixed port', async () => {
-  await put('services/apigateway', { ...serviceOf('apigateway'), upstreams: [{ service: 'creditservice', bind: 8100 }] });
+  await put('services/apigateway', {
+    ...serviceOf('apigateway'),
+    upstreams: [{ service: 'creditservice', bind: 8100 }],
+  });
   await put('grants/apigateway', { service: 'apigateway', access: ['loopback:8100'] });
-  await waitFor('the upstream', async () => `200 ${await gateway.must('curl -fsS http://127.0.0.1:8100/v1/accounts')}` === served);
+  await waitFor(
+    'the upstream',
+    async () => `200 ${await gateway.must('curl -fsS http://127.0.0.1:8100/v1/accounts')}` === served,
+  );
 });
 
 test('the controller and the agent work while other programs have their health ports, and take them later', async () => {
@@ -162,13 +173,19 @@ test('the controller and the agent work while other programs have their health p
   await untilAnswer('200 private');
   for (const port of ports) {
     await credit.must(`systemctl stop other-${port}`);
-    await waitFor(`/healthz at ${port}`, async () => (await credit.must(`curl -fsS http://127.0.0.1:${port}/healthz`)) === 'ok\n');
+    await waitFor(
+      `/healthz at ${port}`,
+      async () => (await credit.must(`curl -fsS http://127.0.0.1:${port}/healthz`)) === 'ok\n',
+    );
   }
 });
 
 test("the node's policy limits what a registration grants", async () => {
   await cluster.configureAgent(credit, { policy: { host_access: ['loopback:9100'] } });
-  await waitFor('the refusal', async () => (await get<ServiceInstance>('instances/creditservice/i-1')).reason_code === 'policy_refused');
+  await waitFor(
+    'the refusal',
+    async () => (await get<ServiceInstance>('instances/creditservice/i-1')).reason_code === 'policy_refused',
+  );
   await untilAnswer('503');
   await put('instances/creditservice/i-1', instanceOf('creditservice', credit));
   await untilAnswer(served);

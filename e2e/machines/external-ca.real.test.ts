@@ -1,4 +1,5 @@
-// A cluster with an external CA, as docs/guides/external-ca.md describes it: install, join, calls, a rotation and a restore.
+// A cluster with an external CA, as docs/guides/external-ca.md describes it: install, join, calls, a rotation and a
+// restore.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, afterEach, before, test } from 'node:test';
@@ -56,13 +57,19 @@ after(async () => {
   pki.close();
 });
 
-/** Waits until a client that trusts only this certificate reaches the dashboard, and through the ingress the app on the other node. */
+/**
+ * Waits until a client that trusts only this certificate reaches the dashboard, and through the ingress the app on the
+ * other node.
+ */
 async function servesWith(trusted: string): Promise<void> {
   const { ip } = cluster.first;
   await cluster.machine(2).write('/root/trusted.crt', trusted);
   const curl = (args: string) => cluster.machine(2).must(`curl -fsS -m 60 --cacert /root/trusted.crt ${args}`);
   await waitFor('the dashboard', async () => /<html/.test(await curl(`https://${ip}:8443/`)));
-  await waitFor('the route', async () => (await curl(`--resolve web.internal:443:${ip} https://web.internal/healthz`)) === 'ok\n');
+  await waitFor(
+    'the route',
+    async () => (await curl(`--resolve web.internal:443:${ip} https://web.internal/healthz`)) === 'ok\n',
+  );
 }
 
 test("a client that trusts only the company's root verifies the dashboard, a route and the store", async () => {
@@ -76,7 +83,8 @@ test("a client that trusts only the company's root verifies the dashboard, a rou
 });
 
 test('the store refuses the other certificates of the PKI', async () => {
-  const answerTo = async (cert: string, key: string) => (await testHandshake(cluster.endpoints.join(), { cert, key })).answer;
+  const answerTo = async (cert: string, key: string) =>
+    (await testHandshake(cluster.endpoints.join(), { cert, key })).answer;
   assert.equal(await answerTo(String(cluster.identity?.cert), String(cluster.identity?.key)), 'accepted');
   for (const { cert, key } of pki.impostors('prod')) assert.equal(await answerTo(cert, key), 'refused');
 });
@@ -84,7 +92,10 @@ test('the store refuses the other certificates of the PKI', async () => {
 test('install can be repeated, and neither it nor a plain rotation replaces the CA', async () => {
   const { first } = cluster;
   await first.must('test ! -e /etc/photoncloud/ca-request');
-  assert.match(await first.must('photoncloud-ctl install --signed-ca /root/signed.pem --dry-run'), /no changes are needed/);
+  assert.match(
+    await first.must('photoncloud-ctl install --signed-ca /root/signed.pem --dry-run'),
+    /no changes are needed/,
+  );
   await refuses(first, 'install --ca-csr /root/other.csr', /would have no effect.*rotate-ca/s);
   await refuses(first, 'cert rotate-ca', /--self-signed/);
 });
@@ -99,7 +110,9 @@ async function rotate(flags: string): Promise<void> {
   const { first } = cluster;
   await first.must(`photoncloud-ctl cert rotate-ca ${flags}`);
   await updateStore();
-  await waitFor('the next CA to sign', async () => /step 2 of 2/.test(await first.must('photoncloud-ctl cert rotate-ca --status')));
+  await waitFor('the next CA to sign', async () =>
+    /step 2 of 2/.test(await first.must('photoncloud-ctl cert rotate-ca --status')),
+  );
   await updateStore();
 }
 
@@ -109,7 +122,9 @@ test('rotations to the next external CA and back to a self-signed one fail no ca
   await waitFor('the route', async () => (await call(ingress, 'web.example', '/healthz')).status === 200);
   const calls = steadyCalls(ingress, 'web.example', '/healthz');
   await first.must('photoncloud-ctl cert rotate-ca --ca-csr /root/ca.csr');
-  const next = await answer(first, { extensions: [...caExtensions(0), 'nameConstraints = critical, permitted;DNS:internal'] });
+  const next = await answer(first, {
+    extensions: [...caExtensions(0), 'nameConstraints = critical, permitted;DNS:internal'],
+  });
   await rotate('--signed-ca /root/signed.pem');
   await servesWith(next);
   await servesWith(pki.root.certPem);
@@ -117,7 +132,9 @@ test('rotations to the next external CA and back to a self-signed one fail no ca
   const holders = JSON.parse(await first.must('photoncloud-ctl cert list -o json')) as { holder: string }[];
   for (const holder of new Set(holders.map((one) => one.holder)))
     if (/^(node|service)\//.test(holder)) await first.must(`photoncloud-ctl cert renew ${holder}`);
-  await waitFor('the end', async () => /no rotation/.test((await first.run('sleep 5; photoncloud-ctl cert rotate-ca --finish')).stdout));
+  await waitFor('the end', async () =>
+    /no rotation/.test((await first.run('sleep 5; photoncloud-ctl cert rotate-ca --finish')).stdout),
+  );
   await updateStore();
   await rotate('--self-signed');
   const roots = await first.must('photoncloud-ctl cert root; photoncloud-ctl tls root');

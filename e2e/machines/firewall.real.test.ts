@@ -1,4 +1,5 @@
-// What ufw admits to the cluster's ports, and what apps reach of a cloud's metadata. The test process is a stranger on the network.
+// What ufw admits to the cluster's ports, and what apps reach of a cloud's metadata. The test process is a stranger on
+// the network.
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { after, afterEach, before, test } from 'node:test';
@@ -32,7 +33,8 @@ before(async () => {
   await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
 });
 afterEach(async (t) => {
-  if ('passed' in t && !t.passed) process.stderr.write(`${await site.journals()}\n${await one.must('ufw show added')}\n`);
+  if ('passed' in t && !t.passed)
+    process.stderr.write(`${await site.journals()}\n${await one.must('ufw show added')}\n`);
 });
 after(() => site?.stop());
 
@@ -44,7 +46,8 @@ function strangerReaches(host: string, port: number): Promise<boolean> {
   }).finally(() => socket.destroy());
 }
 
-const openToStranger = (host: string, ports: number[]): Promise<boolean[]> => Promise.all(ports.map((port) => strangerReaches(host, port)));
+const openToStranger = (host: string, ports: number[]): Promise<boolean[]> =>
+  Promise.all(ports.map((port) => strangerReaches(host, port)));
 const reaches = async (from: Machine, host: string, port: number): Promise<boolean> =>
   (await from.run(`timeout 2 bash -c ': </dev/tcp/${host}/${port}'`)).code === 0;
 
@@ -122,9 +125,12 @@ test("only a container with a grant reaches a cloud's metadata, and every contai
   // As a proxy of that service on the machine.
   await one.must(`ufw default allow routed
     nft 'table ip proxy { chain in { type nat hook prerouting priority -110; ip daddr 169.254.170.2 dnat to 192.0.2.2; }; }'`);
-  const get = (host: string): string => `busybox timeout 20 busybox wget -qO- http://${host}/healthz 2>/dev/null || echo refused`;
+  const get = (host: string): string =>
+    `busybox timeout 20 busybox wget -qO- http://${host}/healthz 2>/dev/null || echo refused`;
   const inside = async (service: string, host: string): Promise<string> =>
-    (await one.must(`docker exec $(docker ps -q --filter label=photoncloud.service=${service}) sh -c '${get(host)}'`)).trim();
+    (
+      await one.must(`docker exec $(docker ps -q --filter label=photoncloud.service=${service}) sh -c '${get(host)}'`)
+    ).trim();
   const granted = serviceOf('granted', {}, { image: busyboxImage, ipv6: true, cloud_metadata: true });
   const refused = await admin.tryApply([granted]);
   assert.match(`${refused.code} ${refused.stdout}${refused.stderr}`, /^2 .*the cloud's metadata service/s);

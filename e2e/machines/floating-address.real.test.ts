@@ -1,4 +1,5 @@
-// The floating address with real keepalived, on three ingress nodes with ufw. At first, only the first one has a store and a controller.
+// The floating address with real keepalived, on three ingress nodes with ufw. At first, only the first one has a store
+// and a controller.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { writeFileSync } from 'node:fs';
@@ -25,19 +26,25 @@ let address: string;
 const wait = `--wait=${patienceMs / 1000}s`;
 const pidFile = '/var/lib/photoncloud/keepalived/main.pid';
 
-const curl = (...args: string[]): Promise<string> => inNet(client.netns, 'curl', '-sSf', '--noproxy', '*', '--max-time', '3', ...args);
+const curl = (...args: string[]): Promise<string> =>
+  inNet(client.netns, 'curl', '-sSf', '--noproxy', '*', '--max-time', '3', ...args);
 const routeAnswers = (): Promise<unknown> =>
   waitFor('the route', async () => (await curl('-H', 'Host: web.example', `http://${address}/healthz`)) === 'ok\n');
 const caFile = (): string => join(one.dir, 'ca.crt');
 const dashboardAnswers = (): Promise<unknown> =>
-  waitFor('the dashboard', async () => (await curl('--cacert', caFile(), `https://${address}:8443/`)).startsWith('<!doctype html>'));
+  waitFor('the dashboard', async () =>
+    (await curl('--cacert', caFile(), `https://${address}:8443/`)).startsWith('<!doctype html>'),
+  );
 
 /** Waits until exactly one of the machines has the address, and the client reaches the route there. */
 async function heldByOneOf(machines: readonly Machine[], without: readonly Machine[] = []): Promise<Machine> {
-  const holder = await waitFor(`one of ${machines.map(({ name }) => name).join(', ')} to hold the address`, async () => {
-    const [first, second] = await machinesWith(address, [...machines, ...without]);
-    return first && !second && machines.includes(first) && first;
-  });
+  const holder = await waitFor(
+    `one of ${machines.map(({ name }) => name).join(', ')} to hold the address`,
+    async () => {
+      const [first, second] = await machinesWith(address, [...machines, ...without]);
+      return first && !second && machines.includes(first) && first;
+    },
+  );
   await routeAnswers();
   return holder;
 }
@@ -59,7 +66,12 @@ const editAddress = (to: string) =>
   one.run(`EDITOR="sed -i -e '1i floating_address: ${to}' -e /^floating_address/d" photoncloud-ctl edit cluster`);
 
 /** Drops packets of a machine while `during` runs. */
-async function dropping(machine: Machine, hook: 'input' | 'output', match: string, during: () => Promise<unknown>): Promise<void> {
+async function dropping(
+  machine: Machine,
+  hook: 'input' | 'output',
+  match: string,
+  during: () => Promise<unknown>,
+): Promise<void> {
   await machine.must(
     `nft 'add table inet cut; add chain inet cut c { type filter hook ${hook} priority -500; }; add rule inet cut c ${match} drop'`,
   );
@@ -91,7 +103,8 @@ test('no node takes the address of a node, of another device, or of another subn
   await setAddress(two.ip);
   await says('problems', /it is the own address of node-2/);
   await setAddress(client.ip);
-  for (const { name } of cluster.machines) await says(`why node/${name}`, /does not take the floating address .* it is in use/);
+  for (const { name } of cluster.machines)
+    await says(`why node/${name}`, /does not take the floating address .* it is in use/);
   assert.deepEqual(await machinesWith(client.ip, cluster.machines), []);
   assert.equal((await cluster.admin.ctl(['doctor', 'ingress'])).code, 1);
 });
@@ -121,7 +134,9 @@ test('a restart of the agent leaves the address, and a killed keepalived returns
   const log = '/var/lib/photoncloud/processes/keepalived.log';
   const changes = one.start('echo $$ >/tmp/monitor; exec ip monitor address dev eth0');
   await one.must(`: >${log}; systemctl restart photoncloud-agent`);
-  await waitFor('the reload', async () => /Keepalived_vrrp.*Reloading|Reloading[^]*Reloading/.test(await one.read(log)));
+  await waitFor('the reload', async () =>
+    /Keepalived_vrrp.*Reloading|Reloading[^]*Reloading/.test(await one.read(log)),
+  );
   await says('doctor ingress', /PASS.* is held by node-1/);
   await one.must('kill $(cat /tmp/monitor)');
   assert.deepEqual([changes.output(), await one.read(pidFile)], ['', pid]);
@@ -134,8 +149,12 @@ test('a container cannot send VRRP', async () => {
   await two.must(`nft 'add table ip count; add chain ip count c { type filter hook prerouting priority -500; }
     add rule ip count c ip ttl < 255 ip protocol 112 counter; add rule ip count c ip protocol 113 counter'`);
   const send = `import socket\nfor number in 112, 113: socket.socket(socket.AF_INET, socket.SOCK_RAW, number).sendto(b'x' * 12, ('${two.ip}', 0))`;
-  await one.must(`nsenter --net --target $(docker inspect -f '{{.State.Pid}}' $(docker ps -q)) python3 -c ${quote(send)}`);
-  await waitFor('the packet of another protocol', async () => /113 counter packets 1 /.test(await two.must('nft -n list table ip count')));
+  await one.must(
+    `nsenter --net --target $(docker inspect -f '{{.State.Pid}}' $(docker ps -q)) python3 -c ${quote(send)}`,
+  );
+  await waitFor('the packet of another protocol', async () =>
+    /113 counter packets 1 /.test(await two.must('nft -n list table ip count')),
+  );
   assert.match(await two.must('nft -n list table ip count; nft delete table ip count'), /112 counter packets 0 /);
 });
 
@@ -205,7 +224,9 @@ test('without the store, the address survives a power cut and a shutdown, and a 
 
 test('with three controllers, the dashboard and the API follow the address, also away from a dead controller', async () => {
   await trustSsh(one, [two, three]);
-  await one.must(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl control-plane add ${two.ip} ${three.ip} --etcd ${etcdProgram}`);
+  await one.must(
+    `PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl control-plane add ${two.ip} ${three.ip} --etcd ${etcdProgram}`,
+  );
   const first = await heldByOneOf(cluster.machines);
   const others = cluster.machines.filter((machine) => machine !== first);
   const token = (await one.must('photoncloud-ctl token create --role viewer')).trim();
@@ -227,7 +248,9 @@ test('the address has moved before a reboot begins', async () => {
   const atShutdown = `ExecStop=sh -c "(ip -oneline address show to ${address}; echo checked) >/root/held"`;
   await holder.must(`systemd-run --remain-after-exit -p After=photoncloud-agent.service -p ${quote(atShutdown)} true`);
   const off = holder.untilOff();
-  const command = (others[0] ?? assert.fail()).must(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl node reboot ${holder.name} --yes`);
+  const command = (others[0] ?? assert.fail()).must(
+    `PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl node reboot ${holder.name} --yes`,
+  );
   await Promise.race([off, command.then(assert.fail)]);
   await heldByOneOf(others);
   await Promise.all([holder.boot(), command]);
@@ -264,10 +287,13 @@ test('with a command, the holder runs it, and one whose command fails gives way'
 
 test('a deleted node stops its keepalived, and all do without the field', async () => {
   for (const machine of [one, two])
-    await machine.must("sed -i '/^\\[floating\\]/,+1d' /etc/photoncloud/node-agent.toml; systemctl restart photoncloud-agent");
+    await machine.must(
+      "sed -i '/^\\[floating\\]/,+1d' /etc/photoncloud/node-agent.toml; systemctl restart photoncloud-agent",
+    );
   await setAddress(address);
   await settledHolder(cluster.admin, 2);
-  const hasStopped = (machine: Machine) => waitFor('keepalived to end', async () => (await machine.run('pgrep -x keepalived')).code === 1);
+  const hasStopped = (machine: Machine) =>
+    waitFor('keepalived to end', async () => (await machine.run('pgrep -x keepalived')).code === 1);
   await one.must('photoncloud-ctl node delete node-3 --force');
   await hasStopped(three);
   await heldByOneOf([one, two], [three]);

@@ -1,5 +1,6 @@
-// A stack follows a repository of a real Gitea: builds, webhooks, broken and hostile commits, and faults of the server and the controller.
-// A client requests the app over HTTPS during all of it, trusts only the ACME server, and no request may fail.
+// A stack follows a repository of a real Gitea: builds, webhooks, broken and hostile commits, and faults of the server
+// and the controller. A client requests the app over HTTPS during all of it, trusts only the ACME server, and no
+// request may fail.
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -31,7 +32,9 @@ const alerts: string[] = [];
 const gates = new Set<string | undefined>();
 const receiver = createServer(
   (request, response) =>
-    void text(request).then((body) => alerts.push(body) && response.writeHead(gates.has(request.url) ? 503 : 200).end()),
+    void text(request).then(
+      (body) => alerts.push(body) && response.writeHead(gates.has(request.url) ? 503 : 200).end(),
+    ),
 );
 const receiverUrl = (): string => `http://${cluster.net.gateway}:${(receiver.address() as AddressInfo).port}`;
 
@@ -102,7 +105,10 @@ function attemptOf(commit: string, states = ends): Promise<CommitAttempt> {
 /** Waits until the client gets only this page, and checks that none of its requests has failed. */
 async function served(page: string): Promise<void> {
   const from = responses.length + 10;
-  await waitFor(`the page ${page}`, () => responses.length >= from && responses.slice(-10).every((one) => one === page));
+  await waitFor(
+    `the page ${page}`,
+    () => responses.length >= from && responses.slice(-10).every((one) => one === page),
+  );
   assert.deepEqual(
     responses.filter((one) => one.startsWith('failed')),
     [],
@@ -115,13 +121,16 @@ async function deployed(commit: string, page: string): Promise<void> {
   await served(page);
 }
 
-const deploy = async (page: string): Promise<void> => deployed(await repository.push(`Show ${page}`, { ...good, page }), page);
+const deploy = async (page: string): Promise<void> =>
+  deployed(await repository.push(`Show ${page}`, { ...good, page }), page);
 
 /** Waits until only ready instances of the image that the stack asks for are left. */
 const restored = () => ctl(['rollout', 'status', 'shop-web', '--wait']);
 
 async function refused(changes: Changes): Promise<string> {
-  const { message = '', state } = await attemptOf(await repository.push('Break it', { ...good, page: 'broken', ...changes }));
+  const { message = '', state } = await attemptOf(
+    await repository.push('Break it', { ...good, page: 'broken', ...changes }),
+  );
   assert.equal(state, 'failed', message);
   return message;
 }
@@ -210,7 +219,9 @@ test('a revoked key is a problem until the stack gets a token, and a push arrive
   await served('rewritten');
   await ctl(['stack', 'deploy', 'shop', '--from', repository.https, '--token-file', '-'], token);
   await deployed(commit, 'five');
-  assert.ok(![...(await readStore(cluster, '')).records.values(), await cluster.first.journal()].join().includes(token));
+  assert.ok(
+    ![...(await readStore(cluster, '')).records.values(), await cluster.first.journal()].join().includes(token),
+  );
   await gitea.stop();
   await ctl(['stack', 'resume', 'shop']);
   await waitFor('the failed poll', async () => (await status())?.poll?.code === 'git_unreachable');
@@ -223,7 +234,9 @@ test('a revoked key is a problem until the stack gets a token, and a push arrive
 
 test('a controller that is killed in each phase of a commit finishes it, and also its rollback', async () => {
   const kill = async (): Promise<string | undefined> => {
-    await cluster.first.must('systemctl reset-failed photoncloud-controller; systemctl kill --signal=KILL photoncloud-controller');
+    await cluster.first.must(
+      'systemctl reset-failed photoncloud-controller; systemctl kill --signal=KILL photoncloud-controller',
+    );
     const state = (await status())?.attempt?.state;
     await revokeLease(cluster, 'controller/leader');
     return state;
@@ -232,7 +245,11 @@ test('a controller that is killed in each phase of a commit finishes it, and als
     gates.add(path);
     return `until wget -qO- ${receiverUrl()}${path}; do sleep 1; done`;
   };
-  const releases = { fetching: gitea.holdFetches(), building: () => gates.delete('/build'), deploying: () => gates.delete('/start') };
+  const releases = {
+    fetching: gitea.holdFetches(),
+    building: () => gates.delete('/build'),
+    deploying: () => gates.delete('/start'),
+  };
   const held = dockerfile.replace('CMD ', `RUN ${waitsFor('/build')}\nCMD ${waitsFor('/start')}; `);
   const commit = await repository.push('Seven', { Dockerfile: held, page: 'seven' });
   for (const phase of ['fetching', 'building', 'deploying'] as const) {

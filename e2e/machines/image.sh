@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# image.sh SUITE: prints the path of the root file system that booted machines of a Debian suite share, and builds it first if it is
-# missing. Needs root.
+# image.sh SUITE: prints the path of the root file system that booted machines of a Debian suite share, and builds it
+# first if it is missing. Needs root.
 # Guarantees: a directory with this name is complete. A change of this file gives another name.
 set -euo pipefail
 export PATH="$PATH:/usr/sbin:/sbin"

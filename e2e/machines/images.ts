@@ -1,5 +1,6 @@
 // Puts images into the Docker of booted machines, which reach no registry.
-// For a variant, build on the machine: machine.must('docker build -t localhost/mine:1 -', { input: `FROM ${busyboxImage}\n…` }).
+// For a variant, build on the machine: machine.must('docker build -t localhost/mine:1 -', { input:
+// `FROM ${busyboxImage}\n…` }).
 import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { execFile } from 'node:child_process';
 import { readFile, rm } from 'node:fs/promises';
@@ -42,7 +43,10 @@ export async function compile(source: string): Promise<Buffer> {
 
 export const machineProgramsImage = 'localhost/machine-programs:1';
 
-/** Creates `machineProgramsImage`: `busyboxImage` with these programs of the machine and their libraries, at the same paths. */
+/**
+ * Creates `machineProgramsImage`: `busyboxImage` with these programs of the machine and their libraries, at the same
+ * paths.
+ */
 export async function addProgramsImage(machine: Machine, programs: readonly string[]): Promise<void> {
   const paths = programs.map(quote).join(' ');
   await machine.must(`dir=$(mktemp -d); cd "$dir"
@@ -72,9 +76,13 @@ export async function addDatabaseImages(machines: readonly Machine[], names: rea
     const { args, input } = databaseImport(name);
     await first.must(`docker ${args.map(quote).join(' ')}`, { input }).finally(() => input.destroy());
     if (name === 'postgres')
-      await first.must(`docker build --tag ${databaseImages[name]} -`, { input: `FROM ${databaseImages[name]}\nSTOPSIGNAL SIGINT\n` });
+      await first.must(`docker build --tag ${databaseImages[name]} -`, {
+        input: `FROM ${databaseImages[name]}\nSTOPSIGNAL SIGINT\n`,
+      });
   }
   if (others.length === 0) return;
-  const saved = await first.must(`set -o pipefail; docker save ${names.map((name) => databaseImages[name]).join(' ')} | base64 -w0`);
+  const saved = await first.must(
+    `set -o pipefail; docker save ${names.map((name) => databaseImages[name]).join(' ')} | base64 -w0`,
+  );
   await onAll(others, (machine) => machine.must('docker load', { input: Buffer.from(saved, 'base64') }));
 }

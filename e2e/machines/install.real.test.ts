@@ -18,8 +18,12 @@ const ownSettings = '{\n    "log-level": "warn"\n}\n';
 const ctl = (line: string, input = ''): Promise<string> => one.must(`photoncloud-ctl ${line}`, { user, input });
 const withSudo = (line: string) => one.run(`sudo photoncloud-ctl ${line}`, { user });
 const routeAnswers = (machine: Machine): Promise<boolean> =>
-  waitFor('the route', async () => (await call({ host: machine.ip, port: 80 }, 'web.example', '/healthz')).body === 'ok\n');
-const mainPid = async (unit: string): Promise<string> => (await one.must(`systemctl show --value -p MainPID ${unit}`)).trim();
+  waitFor(
+    'the route',
+    async () => (await call({ host: machine.ip, port: 80 }, 'web.example', '/healthz')).body === 'ok\n',
+  );
+const mainPid = async (unit: string): Promise<string> =>
+  (await one.must(`systemctl show --value -p MainPID ${unit}`)).trim();
 
 before(async () => {
   site = await bootMachines('install', ['one', 'two', 'three']);
@@ -74,7 +78,10 @@ test('install makes a cluster that the user behind sudo can use, and keeps the s
   assert.equal(await one.read('/etc/docker/daemon.json'), '{\n    "live-restore": true,\n    "log-level": "warn"\n}\n');
   assert.equal(await one.must('docker info --format {{.LiveRestoreEnabled}}'), 'true\n');
   const run = { image: busyboxImage, volumes: [{ source: 'pages', target: '/data' }] };
-  await ctl('apply -f - --wait', JSON.stringify({ kind: 'Service', ...serviceOf('web', { routes: [{ host: 'web.example' }] }, run) }));
+  await ctl(
+    'apply -f - --wait',
+    JSON.stringify({ kind: 'Service', ...serviceOf('web', { routes: [{ host: 'web.example' }] }, run) }),
+  );
   await routeAnswers(one);
 });
 
@@ -84,7 +91,10 @@ test('the store and the controller are hardened, and only the agent is in its cg
     ['controller', 'controller'],
   ]) {
     await one.must(`systemd-analyze security --threshold=30 photoncloud-${unit}`);
-    assert.equal(await one.must(`ps -o user:40= -p ${await mainPid(`photoncloud-${unit}`)} | xargs`), `photoncloud-${name}\n`);
+    assert.equal(
+      await one.must(`ps -o user:40= -p ${await mainPid(`photoncloud-${unit}`)} | xargs`),
+      `photoncloud-${name}\n`,
+    );
   }
   const cgroups = await one.must('for pid in $(pgrep -x caddy) $(pgrep -u 65901); do cat /proc/$pid/cgroup; done');
   assert.match(cgroups, /photoncloud\/shared/);
@@ -147,7 +157,10 @@ test('removing the package keeps the data, and install starts the cluster again'
   await one.must('docker exec $(docker ps -q) sh -c "echo kept >/data/file"; apt-get remove -y photoncloud');
   const left =
     'docker ps -aq; nft list ruleset | grep -i photoncloud; ip route show table local | grep 10.211; pgrep -a "node|caddy|photon"';
-  assert.equal((await one.run(`${left}; ls /etc/systemd/system /opt | grep photoncloud; ls /usr/bin | grep -x pcctl`)).stdout, '');
+  assert.equal(
+    (await one.run(`${left}; ls /etc/systemd/system /opt | grep photoncloud; ls /usr/bin | grep -x pcctl`)).stdout,
+    '',
+  );
   await one.must('apt-get install -y /tmp/photoncloud.deb; photoncloud-ctl install');
   await routeAnswers(one);
   assert.equal(await one.must('docker exec $(docker ps -q) cat /data/file'), 'kept\n');
@@ -156,6 +169,9 @@ test('removing the package keeps the data, and install starts the cluster again'
 test('uninstall deletes data only with --purge and a confirmation', async () => {
   assert.equal((await withSudo('uninstall --purge')).code, 2);
   await onAll([one, two], (machine) => machine.must('pcctl uninstall --purge --yes'));
-  assert.equal((await one.run('docker volume ls -q; ls /etc /var/lib | grep photoncloud; grep photoncloud /etc/passwd')).stdout, '');
+  assert.equal(
+    (await one.run('docker volume ls -q; ls /etc /var/lib | grep photoncloud; grep photoncloud /etc/passwd')).stdout,
+    '',
+  );
   assert.equal((await two.run('ls /opt /usr/bin | grep -e photoncloud -e ^pcctl')).stdout, '');
 });

@@ -1,5 +1,7 @@
-// What a new server finds on the internet: Debian's mirror, Docker Hub, Let's Encrypt and an S3 bucket, each under its public name.
-// Guarantees: the server needs no setting of PhotonCloud to use them. It only trusts two more CAs, and has the names in /etc/hosts.
+// What a new server finds on the internet: Debian's mirror, Docker Hub, Let's Encrypt and an S3 bucket, each under its
+// public name.
+// Guarantees: the server needs no setting of PhotonCloud to use them. It only trusts two more CAs, and has the names in
+// /etc/hosts.
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -31,7 +33,10 @@ export interface Internet {
   domain: string;
 }
 
-/** Starts the servers, until the scratch directory closes. Docker Hub has `wordpress:6` and `mariadb:11`, built from Debian's packages. */
+/**
+ * Starts the servers, until the scratch directory closes. Docker Hub has `wordpress:6` and `mariadb:11`, built from
+ * Debian's packages.
+ */
 export async function startInternet({ net, scratch, server, other, domain }: Internet): Promise<void> {
   const acme = await startAcme(scratch, server.ip, undefined, net.gateway);
   const registry = await startRegistry(scratch, 'hub', undefined, undefined, net.gateway);
@@ -61,12 +66,18 @@ export async function startInternet({ net, scratch, server, other, domain }: Int
     }`,
   );
   await other.must('systemd-run --service-type=notify --setenv=HOME=/root caddy run --config /srv/Caddyfile');
-  const root = await other.waitFor('the CA of the public names', () => other.read('/srv/caddy/pki/authorities/local/root.crt'));
+  const root = await other.waitFor('the CA of the public names', () =>
+    other.read('/srv/caddy/pki/authorities/local/root.crt'),
+  );
   await onAll([server, other], async (machine) => {
     await machine.write(rootsFile, root + acme.root);
-    await machine.must('cat >>/etc/hosts', { input: `${other.ip} ${hubApi} ${s3Host} ${acmeHost}\n${server.ip} ${domain}\n` });
+    await machine.must('cat >>/etc/hosts', {
+      input: `${other.ip} ${hubApi} ${s3Host} ${acmeHost}\n${server.ip} ${domain}\n`,
+    });
     // Node.js brings its own list of the public CAs.
-    await machine.must(`cat ${rootsFile} >>/etc/ssl/certs/ca-certificates.crt; systemctl set-environment NODE_EXTRA_CA_CERTS=${rootsFile}`);
+    await machine.must(
+      `cat ${rootsFile} >>/etc/ssl/certs/ca-certificates.crt; systemctl set-environment NODE_EXTRA_CA_CERTS=${rootsFile}`,
+    );
   });
   await pushImages(other);
 }
@@ -77,8 +88,12 @@ async function pushImages(machine: Machine): Promise<void> {
   await addBusyboxImage(machine);
   await addDatabaseImages([machine], ['mariadb']);
   await machine.write('/srv/image/entrypoint', readFileSync(join(servers, 'entrypoint')), 0o755);
-  const [stage = ''] = /(?<=^FROM base AS wordpress\n).*?\n\n/ms.exec(readFileSync(join(servers, 'Dockerfile'), 'utf8')) ?? [];
-  await machine.write('/srv/image/Dockerfile', `FROM ${busyboxImage}\nADD files.tar /\nCOPY entrypoint /bin/\n${stage}`);
+  const [stage = ''] =
+    /(?<=^FROM base AS wordpress\n).*?\n\n/ms.exec(readFileSync(join(servers, 'Dockerfile'), 'utf8')) ?? [];
+  await machine.write(
+    '/srv/image/Dockerfile',
+    `FROM ${busyboxImage}\nADD files.tar /\nCOPY entrypoint /bin/\n${stage}`,
+  );
   const files = spawn(join(servers, 'files.sh'), ['wordpress', 'php8.2-cli', 'php8.2-mysql', 'tzdata'], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
@@ -87,7 +102,10 @@ async function pushImages(machine: Machine): Promise<void> {
     docker push --quiet wordpress:6; docker push --quiet mariadb:11`);
 }
 
-/** Removes Docker, Caddy and the other programs that PhotonCloud uses. The machine's only apt source then has their packages. */
+/**
+ * Removes Docker, Caddy and the other programs that PhotonCloud uses. The machine's only apt source then has their
+ * packages.
+ */
 export async function emptyServer(server: Machine): Promise<void> {
   await server.must(`systemctl stop docker.socket docker containerd; rm /etc/docker/daemon.json; systemctl unmask caddy
     names=$(dpkg-query --show --showformat '\${db:Status-Abbrev}\${Package}\\n' | sed -n 's/^ii //p' |

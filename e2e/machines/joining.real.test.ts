@@ -1,5 +1,7 @@
-// Machines join with nothing but the printed command. Later one is reinstalled, one leaves, and one is deleted while it is cut off.
-// A removed machine must be refused everywhere, and must show what to do. An impostor of the API must not learn any secret.
+// Machines join with nothing but the printed command. Later one is reinstalled, one leaves, and one is deleted while it
+// is cut off.
+// A removed machine must be refused everywhere, and must show what to do. An impostor of the API must not learn any
+// secret.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +13,15 @@ import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { revokeLease } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { call, instances, type Manifest, readRecord, readyInstances, serviceOf, watchWrites } from '#e2e/scenarios/support.ts';
+import {
+  call,
+  instances,
+  type Manifest,
+  readRecord,
+  readyInstances,
+  serviceOf,
+  watchWrites,
+} from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster, installPrograms, joinCommand } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 import type { Machine } from './machine.ts';
@@ -26,7 +36,8 @@ let alpha: Machine;
 let beta: Machine;
 let gamma: Machine;
 
-const installApp = (machine: Machine): Promise<void> => machine.write(appFile, readFileSync(join(import.meta.dirname, '../load/app.mjs')));
+const installApp = (machine: Machine): Promise<void> =>
+  machine.write(appFile, readFileSync(join(import.meta.dirname, '../load/app.mjs')));
 
 before(async () => {
   const setupOf = (name: string) => ({ name, joins: false });
@@ -54,7 +65,8 @@ function runOn(machine: Machine, line: string): Running {
   return program;
 }
 
-const isActive = async ({ name }: Machine): Promise<boolean> => (await readRecord(cluster, `nodes/${name}`))?.['state'] === 'active';
+const isActive = async ({ name }: Machine): Promise<boolean> =>
+  (await readRecord(cluster, `nodes/${name}`))?.['state'] === 'active';
 
 /** Waits for a condition; a timeout error includes the output of the join commands. */
 async function soon<T>(what: string, look: () => Promise<T> | T): Promise<NonNullable<T>> {
@@ -65,7 +77,9 @@ async function soon<T>(what: string, look: () => Promise<T> | T): Promise<NonNul
 }
 
 const joined = (...machines: Machine[]): Promise<boolean> =>
-  soon(`${machines.map(({ name }) => name).join()} to be active`, async () => (await Promise.all(machines.map(isActive))).every(Boolean));
+  soon(`${machines.map(({ name }) => name).join()} to be active`, async () =>
+    (await Promise.all(machines.map(isActive))).every(Boolean),
+  );
 
 /** Processes of instances on a machine: `PID INSTANCE`. */
 async function runningOn(machine: Machine): Promise<string[]> {
@@ -89,7 +103,9 @@ async function relayRunsOnce(...machines: Machine[]): Promise<void> {
 /** Waits until the machine's agent reports that an operator has removed the node, and how to join again. */
 const wasLetGo = (machine: Machine): Promise<boolean> =>
   soon(`the word of ${machine.name}`, async () => {
-    const words = new RegExp(`an operator deleted this node.*photoncloud-ctl node token create --node ${machine.name} `);
+    const words = new RegExp(
+      `an operator deleted this node.*photoncloud-ctl node token create --node ${machine.name} `,
+    );
     return words.test(await machine.must('journalctl --output=cat --unit=photoncloud-agent'));
   });
 
@@ -98,17 +114,25 @@ const throughCaddy = (host: string, path: string) => call({ host: alpha.ip, port
 // ---------------------------------------------------------------- joining
 
 /**
- * Starts an impostor of the API with a certificate of another CA, and returns the data that it receives over TLS. `more`: certificates to
- * append to its chain.
+ * Starts an impostor of the API with a certificate of another CA, and returns the data that it receives over TLS.
+ * `more`: certificates to append to its chain.
  */
 async function standBetween(machine: Machine, api: URL, more = ''): Promise<Buffer[]> {
   const { issuing, root } = createAuthorities({ clusterId: cluster.clusterId, now: Date.now() });
   const { privateKey, privateKeyPem } = generateKey();
-  const { certPem } = issueServerCertificate(issuing, { dns: [], ips: [api.hostname], publicKey: privateKey, now: Date.now() });
-  const got: Buffer[] = [];
-  const server = createServer({ key: privateKeyPem, cert: certPem + issuing.certPem + root.certPem + more }, (socket) => {
-    socket.on('data', (data) => got.push(data)).on('error', () => undefined);
+  const { certPem } = issueServerCertificate(issuing, {
+    dns: [],
+    ips: [api.hostname],
+    publicKey: privateKey,
+    now: Date.now(),
   });
+  const got: Buffer[] = [];
+  const server = createServer(
+    { key: privateKeyPem, cert: certPem + issuing.certPem + root.certPem + more },
+    (socket) => {
+      socket.on('data', (data) => got.push(data)).on('error', () => undefined);
+    },
+  );
   await new Promise<void>((resolve) => server.unref().listen(0, cluster.net.gateway, resolve));
   const { port } = server.address() as { port: number };
   const rule = `ip daddr ${api.hostname} tcp dport ${api.port} dnat to ${cluster.net.gateway}:${port}`;
@@ -123,12 +147,17 @@ test('an impostor of the API receives no data from a joining machine; without it
   const stranger = await standBetween(gamma, api);
   const refused = runOn(gamma, line);
   assert.equal((await refused.ended).code, 1);
-  assert.match(refused.output(), /the server presented the root CA sha256:\w{64}, so nothing was sent; expected sha256:/);
+  assert.match(
+    refused.output(),
+    /the server presented the root CA sha256:\w{64}, so nothing was sent; expected sha256:/,
+  );
   // The cluster's root certificate is public, so an impostor can send it too.
   const { rootPem } = await findRoot(api.href, [/sha256:(\w{64})/.exec(line)?.[1] ?? '']);
   const impostor = await standBetween(gamma, api, rootPem);
   const program = runOn(gamma, line);
-  await soon('the log to name the impostor', () => /The server at this address has no certificate of this cluster/.test(program.output()));
+  await soon('the log to name the impostor', () =>
+    /The server at this address has no certificate of this cluster/.test(program.output()),
+  );
   assert.deepEqual([stranger, impostor], [[], []]);
   await gamma.must('nft delete table ip impostor');
   await joined(gamma);
@@ -158,11 +187,21 @@ test('machines join with only the printed command, and run containers, processes
     appOf(
       'relay',
       { UPSTREAM: 'back' },
-      { replicas: 2, placement: { constraints: ['zone in (b,c)'], max_per_node: 2 }, routes: [{ host: 'relay.example' }] },
+      {
+        replicas: 2,
+        placement: { constraints: ['zone in (b,c)'], max_per_node: 2 },
+        routes: [{ host: 'relay.example' }],
+      },
     ),
   ]);
-  await soon('a container to be reached by its route', async () => (await throughCaddy('web.example', '/healthz')).body === 'ok\n');
-  await soon('a call from one machine to another', async () => (await throughCaddy('relay.example', '/work')).status === 200);
+  await soon(
+    'a container to be reached by its route',
+    async () => (await throughCaddy('web.example', '/healthz')).body === 'ok\n',
+  );
+  await soon(
+    'a call from one machine to another',
+    async () => (await throughCaddy('relay.example', '/work')).status === 200,
+  );
   assert.match((await throughCaddy('relay.example', '/work')).body, /"service":"back"/);
   await relayRunsOnce(alpha, beta, gamma);
 });
@@ -221,7 +260,9 @@ test('if a node is deleted while cut off, API, sidecars and store refuse it, and
   const answer = await beta.must(`cd ${dataDir}/identity && curl -sS ${own} https://${alpha.ip}:8443/v1/cluster`);
   assert.match(answer, /^{"code":"identity_revoked"/);
   assert.deepEqual(await runningOn(beta), running, 'its apps still run');
-  const byBeta = writes.filter(({ path, value }) => /^(nodes|liveness)\/beta$/.test(path) || value.includes('agent/beta'));
+  const byBeta = writes.filter(
+    ({ path, value }) => /^(nodes|liveness)\/beta$/.test(path) || value.includes('agent/beta'),
+  );
   assert.deepEqual(byBeta, []);
 
   // The suggested command works: the agent adopts the new identity.

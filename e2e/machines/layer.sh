@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# layer.sh IMAGE PACKAGE…: prints the path of a layer of overlayfs that adds packages to a root file system of image.sh, and builds it
-# first if it is missing. That takes seconds, and a new root file system takes minutes. Needs root.
+# layer.sh IMAGE PACKAGE…: prints the path of a layer of overlayfs that adds packages to a root file system of image.sh,
+# and builds it first if it is missing. That takes seconds, and a new root file system takes minutes. Needs root.
 # Guarantees: a directory with this name is complete. A change of this file or of the packages gives another name.
 set -euo pipefail
 export PATH="$PATH:/usr/sbin:/sbin"

@@ -32,7 +32,15 @@ async function checkContainers(name: string): Promise<void> {
   assert.doesNotMatch(await ctl('why', 'plain'), /limits/);
   assert.match(await ctl('why', 'node/node-1'), /boot options/);
 
-  const shell = await cluster.admin.ctl(['debug', instance?.instance_id ?? '', '--image', image, '--', 'cat', '/proc/1/root/www/healthz']);
+  const shell = await cluster.admin.ctl([
+    'debug',
+    instance?.instance_id ?? '',
+    '--image',
+    image,
+    '--',
+    'cat',
+    '/proc/1/root/www/healthz',
+  ]);
   assert.equal(shell.stdout, 'ok\n', shell.stderr);
 
   await says(new RegExp(`^${name} .* \\d+% of 200m +- +64 MiB `, 'm'), 'top');
@@ -56,7 +64,10 @@ test('a process starts; with a limit it does not, and the advice names the contr
 
 test('with Podman, the same', async () => {
   const { first } = cluster;
-  await waitFor('the last container to go', async () => (await first.must('docker ps -aq; docker network ls -qf type=custom')) === '');
+  await waitFor(
+    'the last container to go',
+    async () => (await first.must('docker ps -aq; docker network ls -qf type=custom')) === '',
+  );
   await first.must('systemctl stop docker.socket docker; systemctl start podman.socket');
   await importBusybox(first, 'podman');
   await cluster.configureAgent(first, { docker: { engine: 'podman' } });

@@ -19,14 +19,24 @@ const caller = (name: string): Manifest =>
     { image: busyboxImage, command: ['sh', '-c', `${stops} sleep 9999 & wait`] },
   );
 
-/** Each TCP port greets with its number and the instance, or in a stack the version, then repeats what it gets. Port 8080 serves HTTP. */
+/**
+ * Each TCP port greets with its number and the instance, or in a stack the version, then repeats what it gets. Port
+ * 8080 serves HTTP.
+ */
 function callee(name: string, fields: Manifest = {}, version = '1'): Manifest {
   const ports =
     'for port in 5000 5001 5002; do nc -ll -p $port -e sh -c "echo $port ${PHOTONCLOUD_INSTANCE:-shop-mq-v$VERSION}; exec cat" & done;';
   const command = ['sh', '-c', `${stops} httpd -p 8080 -h /www; ${ports} wait`];
   const extra = [{ port: 5001 }, { port: 8080, protocol: 'http' }];
   const health = { type: 'tcp', interval_s: 1 };
-  const shared = { protocol: 'tcp', ports: { tcp: 5000 }, extra_ports: extra, health, drain_s: 3000, update: { order: 'start-first' } };
+  const shared = {
+    protocol: 'tcp',
+    ports: { tcp: 5000 },
+    extra_ports: extra,
+    health,
+    drain_s: 3000,
+    update: { order: 'start-first' },
+  };
   return serviceOf(name, { ...shared, ...fields }, { image: busyboxImage, command, env: { VERSION: version } });
 }
 
@@ -45,7 +55,9 @@ before(async () => {
   const callees = [callee('db', { replicas: 2 }), callee('shop-mq', { stack: 'shop' })];
   await cluster.admin.apply([caller('front'), caller('stranger'), ...callees, policy('db'), policy('shop-mq')]);
   await Promise.all(
-    Object.entries({ front: 1, stranger: 1, db: 2, 'shop-mq': 1 }).map(([name, count]) => readyInstances(cluster, name, count)),
+    Object.entries({ front: 1, stranger: 1, db: 2, 'shop-mq': 1 }).map(([name, count]) =>
+      readyInstances(cluster, name, count),
+    ),
   );
   await Promise.all([forwarded('db', 2), forwarded('shop-mq', 1)]);
 });
@@ -54,11 +66,14 @@ after(() => cluster?.stop());
 
 const idsOf = (service: string): string => `$(docker ps -q --filter label=photoncloud.service=${service})`;
 const addressesOf = async (service: string): Promise<string[]> =>
-  (await machine.must(`docker inspect -f '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' ${idsOf(service)}`)).trim().split('\n');
+  (await machine.must(`docker inspect -f '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' ${idsOf(service)}`))
+    .trim()
+    .split('\n');
 const addressOf = async (service: string): Promise<string> => (await addressesOf(service))[0] ?? '';
 const inside = async (service: string, line: string): Promise<string> =>
   (await machine.run(`docker exec ${idsOf(service)} sh -c ${quote(line)}`)).stdout.trim();
-const greeting = (service: string, host: string, port: number): Promise<string> => inside(service, `nc -w 3 ${host} ${port} </dev/null`);
+const greeting = (service: string, host: string, port: number): Promise<string> =>
+  inside(service, `nc -w 3 ${host} ${port} </dev/null`);
 const ctl = async (...args: string[]): Promise<string> => (await cluster.admin.ctl(args)).stdout;
 
 /** Waits until the rules lead to this many containers of the service. */
@@ -74,7 +89,9 @@ let opened = 0;
 /** An open connection of `front`. Its client ends when the connection does. */
 async function open(host: string, port: number) {
   const pipe = `/tmp/pipe-${++opened}`;
-  const client = machine.start(`docker exec ${idsOf('front')} sh -c 'mkfifo ${pipe}; exec nc ${host} ${port} <>${pipe}'`);
+  const client = machine.start(
+    `docker exec ${idsOf('front')} sh -c 'mkfifo ${pipe}; exec nc ${host} ${port} <>${pipe}'`,
+  );
   const instance = await waitFor('the greeting', () => /^\d+ (\S+)\n/.exec(client.output())?.[1]);
   const echoes = async (word: string): Promise<void> => {
     await inside('front', `echo ${word} 1<>${pipe}`);
@@ -100,16 +117,21 @@ async function withoutSidecar(calls: (db: string, mq: string) => Promise<void>):
 }
 
 const virtualAddress = async (name: string): Promise<string> =>
-  /Name:.*Address: (\S+)/s.exec(await inside('front', `nslookup -type=a ${name}.`))?.[1] ?? assert.fail(`${name} has no address`);
+  /Name:.*Address: (\S+)/s.exec(await inside('front', `nslookup -type=a ${name}.`))?.[1] ??
+  assert.fail(`${name} has no address`);
 
 test('TCP needs no sidecar: any port leads to the main one, in a stack to itself, and instances share the calls', () =>
   withoutSidecar(async (db, mq) => {
     const greetings = [await greeting('front', db, 5002), await greeting('front', db, 1)];
-    assert.deepEqual(greetings.toSorted(), (await instances(cluster, 'db')).map(({ instance_id: id }) => `5000 ${id}`).sort());
+    assert.deepEqual(
+      greetings.toSorted(),
+      (await instances(cluster, 'db')).map(({ instance_id: id }) => `5000 ${id}`).sort(),
+    );
     assert.match(await greeting('front', db, 5001), /^5001 db-/);
     assert.match(await greeting('front', mq, 5002), /^5002 shop-mq-/);
     assert.equal(await greeting('front', mq, 1), '');
-    for (const host of [db, mq]) assert.equal(await inside('front', `timeout 2 wget -qO- http://${host}:8080/healthz`), '');
+    for (const host of [db, mq])
+      assert.equal(await inside('front', `timeout 2 wget -qO- http://${host}:8080/healthz`), '');
   }));
 
 test('HTTP passes the sidecars; a caller without a policy reaches neither a name nor an address', async () => {
@@ -118,7 +140,8 @@ test('HTTP passes the sidecars; a caller without a policy reaches neither a name
     assert.equal(await inside('front', `wget -qO- http://${host}:8080/healthz`), 'ok');
     assert.equal(await greeting('stranger', host, 5000), '');
   }
-  for (const host of addresses) assert.match(await inside('stranger', `nc -w 60 ${host} 5000 2>&1 </dev/null`), /refused/);
+  for (const host of addresses)
+    assert.match(await inside('stranger', `nc -w 60 ${host} 5000 2>&1 </dev/null`), /refused/);
 });
 
 test("an allowed caller reaches a container's address at every port but those for HTTP, and is seen with its own address", async () => {
@@ -172,7 +195,9 @@ test('without a controller, a policy that denies ends an idle connection and ref
 
 test('the rules alone stop the data of a connection whose pair they no longer have', async () => {
   const connection = await open('db', 5000);
-  await machine.must(`systemctl stop photoncloud-agent; nft flush set inet $(nft list tables | grep -o "photoncloud_.*") local_pairs`);
+  await machine.must(
+    `systemctl stop photoncloud-agent; nft flush set inet $(nft list tables | grep -o "photoncloud_.*") local_pairs`,
+  );
   await inside('front', `echo secret 1<>/tmp/pipe-${opened}`);
   // The column after the timer counts retransmissions. Without br_netfilter, the caller gets a reset instead.
   const isStopped = async () => !/:1388 01 \S+ \S+ 0000000[01] /.test(await inside('front', 'cat /proc/net/tcp'));
@@ -186,8 +211,12 @@ test('the rules alone stop the data of a connection whose pair they no longer ha
 /** What Docker 29 writes for each bridge with the backend nftables. No rule of another table overrides it. */
 async function dropLikeDocker(verdict = 'drop'): Promise<void> {
   const bridges = (await machine.must('ls /sys/class/net')).match(/br-\w+/g) ?? [];
-  const rules = bridges.map((bridge) => `oifname "${bridge}" iifname != "${bridge}" ${verdict} comment "UNPUBLISHED PORT DROP"`);
-  const chain = ['type filter hook forward priority filter', 'ct state established,related accept', ...rules].join('\n');
+  const rules = bridges.map(
+    (bridge) => `oifname "${bridge}" iifname != "${bridge}" ${verdict} comment "UNPUBLISHED PORT DROP"`,
+  );
+  const chain = ['type filter hook forward priority filter', 'ct state established,related accept', ...rules].join(
+    '\n',
+  );
   await machine.must('nft -f -', { input: `table ip docker-bridges {\nchain filter-FORWARD {\n${chain}\n}\n}\n` });
 }
 
@@ -240,7 +269,8 @@ test("with Docker's backend nftables, only test packets decide: a reject is no r
 
 test('calls to an address work again after a restart of Docker, which leaves out its chain DOCKER-USER, or puts it second', async () => {
   const db = await addressOf('db');
-  const isReached = (): Promise<unknown> => waitFor('a call to the address', async () => (await greeting('front', db, 5000)) !== '');
+  const isReached = (): Promise<unknown> =>
+    waitFor('a call to the address', async () => (await greeting('front', db, 5000)) !== '');
   await machine.must(
     'systemctl restart docker; iptables -D FORWARD -j DOCKER-USER || :; iptables -F DOCKER-USER && iptables -X DOCKER-USER || :',
   );
@@ -291,7 +321,8 @@ test('a drain waits for a local connection, while new calls and a running UDP fl
     });
   await getsUdp();
   const [previous] = await instances(cluster, 'shop-mq');
-  const stateOf = async () => (await instances(cluster, 'shop-mq')).find(({ instance_id: id }) => id === previous?.instance_id)?.state;
+  const stateOf = async () =>
+    (await instances(cluster, 'shop-mq')).find(({ instance_id: id }) => id === previous?.instance_id)?.state;
   await cluster.admin.apply([callee('shop-mq', { stack: 'shop' }, '2')]);
   await waitFor('the drain', async () => (await stateOf()) === 'draining');
   await waitFor(
@@ -310,11 +341,18 @@ test('a drain waits for a local connection, while new calls and a running UDP fl
 });
 
 test('policy suggest has a short local call, even after new rules; a node can ask for the sidecars', async () => {
-  await cluster.admin.apply([{ ...policy('db'), policy_id: 'all', source_service: '*', target_service: '*' }, caller('cron')]);
+  await cluster.admin.apply([
+    { ...policy('db'), policy_id: 'all', source_service: '*', target_service: '*' },
+    caller('cron'),
+  ]);
   await readyInstances(cluster, 'cron', 1);
-  await withoutSidecar(async (_db, mq) => void (await waitFor('a call', async () => (await greeting('cron', mq, 5002)) !== '')));
+  await withoutSidecar(
+    async (_db, mq) => void (await waitFor('a call', async () => (await greeting('cron', mq, 5002)) !== '')),
+  );
   await ctl('delete', 'policy', 'all');
-  await waitFor('the suggestion', async () => /source_service: cron\ntarget_service: shop-mq/.test(await ctl('policy', 'suggest')));
+  await waitFor('the suggestion', async () =>
+    /source_service: cron\ntarget_service: shop-mq/.test(await ctl('policy', 'suggest')),
+  );
 
   const local = await open('shop-mq', 5000);
   await cluster.configureAgent(machine, { policy: { local_calls: false } });

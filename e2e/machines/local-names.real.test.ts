@@ -15,8 +15,17 @@ let laptop: Machine;
 const wait = `--wait=${patienceMs / 1000}s`;
 
 function route(...hosts: string[]): Promise<void> {
-  const run = { image: busyboxImage, command: ['sh', '-c', 'echo web >/tmp/index.html; trap exit TERM; httpd -f -p 8080 -h /tmp & wait'] };
-  const web = { name: 'web', protocol: 'http', ports: { http: 8080 }, run, health: { type: 'http', path: '/', ...probing } };
+  const run = {
+    image: busyboxImage,
+    command: ['sh', '-c', 'echo web >/tmp/index.html; trap exit TERM; httpd -f -p 8080 -h /tmp & wait'],
+  };
+  const web = {
+    name: 'web',
+    protocol: 'http',
+    ports: { http: 8080 },
+    run,
+    health: { type: 'http', path: '/', ...probing },
+  };
   return cluster.admin.apply([{ ...web, routes: hosts.map((host) => ({ host })) }], wait);
 }
 

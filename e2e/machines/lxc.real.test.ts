@@ -1,4 +1,5 @@
-// A node in a system container of Debian's LXC, as docs/guides/lxc.md describes it. The kernel of the tests may have no AppArmor.
+// A node in a system container of Debian's LXC, as docs/guides/lxc.md describes it. The kernel of the tests may have no
+// AppArmor.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
@@ -26,14 +27,17 @@ before(async () => {
   await guest.create();
 });
 afterEach(async (t) => {
-  if ('passed' in t && !t.passed) process.stderr.write(`${t.name} failed\n${(await guest.run('journalctl --lines=60')).stdout}\n`);
+  if ('passed' in t && !t.passed)
+    process.stderr.write(`${t.name} failed\n${(await guest.run('journalctl --lines=60')).stdout}\n`);
 });
 after(() => site?.stop());
 
 /** Returns the output of a command that must fail, and leave no file, image or container. */
 async function refusal(line: string): Promise<string> {
   const state = (): Promise<string> =>
-    guest.must('find /etc /opt /var/lib -maxdepth 2 -path "*photoncloud*"; docker ps --all --quiet; docker images --all --quiet');
+    guest.must(
+      'find /etc /opt /var/lib -maxdepth 2 -path "*photoncloud*"; docker ps --all --quiet; docker images --all --quiet',
+    );
   const earlier = await state();
   const { code, stderr, stdout } = await guest.run(`${line} 2>&1`);
   assert.notEqual(code, 0, stdout + stderr);
@@ -46,7 +50,8 @@ const join = `photoncloud-agent join https://127.0.0.1:1 --ca-fingerprint sha256
 
 test('with the usual 65,536 ids and without /dev/net/tun, install and join name the settings, and change nothing', async (t) => {
   await guest.boot(unprivileged());
-  const ids = /FAIL +this LXC container lacks .* 65900 to 79999.*\n.*lxc\.idmap = u 0 100000 80000 and lxc\.idmap = g 0 100000 80000/;
+  const ids =
+    /FAIL +this LXC container lacks .* 65900 to 79999.*\n.*lxc\.idmap = u 0 100000 80000 and lxc\.idmap = g 0 100000 80000/;
   const output = await refusal(`${ctl} install --network wireguard`);
   t.diagnostic(output);
   assert.match(output, ids);
@@ -80,14 +85,20 @@ test('without the capability net_admin, install names it', async () => {
 
 const stack = {
   services: {
-    web: { image: busyboxImage, expose: [8080], mem_limit: '64m', 'x-photoncloud': { routes: [{ host: 'web.example' }] } },
+    web: {
+      image: busyboxImage,
+      expose: [8080],
+      mem_limit: '64m',
+      'x-photoncloud': { routes: [{ host: 'web.example' }] },
+    },
     client: { image: busyboxImage, ports: ['8081:8080'], volumes: ['data:/data'] },
   },
   volumes: { data: null },
 };
 const inside = (service: string, line: string): Promise<string> =>
   guest.must(`docker exec $(docker ps --quiet --filter label=photoncloud.service=${service}) ${line}`);
-const responds = (what: string, ask: () => Promise<string>): Promise<boolean> => guest.waitFor(what, async () => (await ask()) === 'ok\n');
+const responds = (what: string, ask: () => Promise<string>): Promise<boolean> =>
+  guest.waitFor(what, async () => (await ask()) === 'ok\n');
 
 for (const [kind, settings] of Object.entries({
   'a privileged container without nesting': ['lxc.cgroup.devices.allow = c 10:200 rwm'],
@@ -104,8 +115,13 @@ for (const [kind, settings] of Object.entries({
       await responds('the published port', () => host.must(`curl -s ${guest.ip}:8081/healthz`));
       await responds('the name', () => inside('shop-client', 'wget -T 5 -qO- web:8080/healthz'));
       assert.equal(await inside('shop-web', 'cat /sys/fs/cgroup/memory/memory.limit_in_bytes'), `${64 * 2 ** 20}\n`);
-      assert.match(await guest.must('ps -o comm= --user 65900; ps -o args= --user 65901'), /^caddy\n.*photoncloud-mesh-agent/);
-      const mounts = await guest.must('cat /proc/$(systemctl show --value --property=MainPID photoncloud-controller)/mounts');
+      assert.match(
+        await guest.must('ps -o comm= --user 65900; ps -o args= --user 65901'),
+        /^caddy\n.*photoncloud-mesh-agent/,
+      );
+      const mounts = await guest.must(
+        'cat /proc/$(systemctl show --value --property=MainPID photoncloud-controller)/mounts',
+      );
       assert.match(mounts, /^\S+ \/ \S+ ro,/m);
       const [node] = JSON.parse(await guest.must(`${ctl} get nodes -o json`)) as Node[];
       assert.deepEqual(node?.capacity, { cpu_millicores: 1000, memory_bytes: 2 ** 31 });
@@ -121,12 +137,18 @@ test('an unprivileged container joins over WireGuard, and node reboot restarts o
   await guest.boot([...unprivileged(80_000), tun]);
   await importBusybox(guest, 'docker');
   await guest.must(await joinCommand(admin));
-  const on = (name: string) => ({ image: busyboxImage, expose: [8080], deploy: { placement: { constraints: [`node.id==${name}`] } } });
+  const on = (name: string) => ({
+    image: busyboxImage,
+    expose: [8080],
+    deploy: { placement: { constraints: [`node.id==${name}`] } },
+  });
   await host.write('/root/compose.yaml', JSON.stringify({ services: { near: on(guest.name), far: on(host.name) } }));
   await host.must(`cd /root; ${ctl} stack deploy pair ${wait}`);
-  const call = (): Promise<boolean> => responds('the other node', () => inside('pair-near', 'wget -T 5 -qO- far:8080/healthz'));
+  const call = (): Promise<boolean> =>
+    responds('the other node', () => inside('pair-near', 'wget -T 5 -qO- far:8080/healthz'));
   await call();
-  const bootIds = (): Promise<string[]> => Promise.all([host, guest].map((one) => one.read('/proc/sys/kernel/random/boot_id')));
+  const bootIds = (): Promise<string[]> =>
+    Promise.all([host, guest].map((one) => one.read('/proc/sys/kernel/random/boot_id')));
   const earlier = await bootIds();
   assert.match(await host.must(`${ctl} node reboot ${guest.name} --yes 2>&1`), /guest +rebooted/);
   const later = await bootIds();

@@ -4,7 +4,10 @@ import { Shell } from './shell.ts';
 
 const name = 'guest';
 const directory = '/var/lib/containers/guest';
-/** The same files, with the owners of an unprivileged container. LXC loses its own `idmap=container` when the container reboots. */
+/**
+ * The same files, with the owners of an unprivileged container. LXC loses its own `idmap=container` when the container
+ * reboots.
+ */
 const shifted = '/run/shifted';
 const [gateway, address] = ['10.0.3.1', '10.0.3.2'];
 
@@ -42,7 +45,8 @@ export class LxcContainer extends Shell {
       mkdir /etc/systemd/system/lxcfs.service.d; printf '%s\\n' '[Unit]' ConditionVirtualization= >/etc/systemd/system/lxcfs.service.d/on.conf
       chmod 666 /dev/net/tun; [ -e /dev/fuse ] || mknod -m 666 /dev/fuse c 10 229`);
     await addPackages(this.#host, ['lxc', 'lxcfs', 'uidmap'], 'debian-13');
-    // The kernel lets a user namespace mount these only if its parent has them uncovered, and a booted machine covers parts of both.
+    // The kernel lets a user namespace mount these only if its parent has them uncovered, and a booted machine covers
+    // parts of both.
     await this.#host.must(`mount --mkdir -t proc proc /run/whole/proc; mount --mkdir -t sysfs sysfs /run/whole/sys
       mount -o remount,rw /run/whole/sys
       echo root:100000:2000000000 | tee /etc/subuid >/etc/subgid

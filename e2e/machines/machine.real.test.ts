@@ -26,12 +26,16 @@ async function identityOf(machine: Machine): Promise<{ machineId: string; hostKe
   return { machineId: await machine.read('/etc/machine-id'), hostKey: (await machine.read(hostKeyFile)).split(' ')[1] };
 }
 
-const reaches = async (from: Machine, to: Machine): Promise<boolean> => (await from.run(`busybox ping -c 1 -W 1 ${to.ip}`)).code === 0;
+const reaches = async (from: Machine, to: Machine): Promise<boolean> =>
+  (await from.run(`busybox ping -c 1 -W 1 ${to.ip}`)).code === 0;
 const sshToTwo = (line: string) => one.run(`ssh -o BatchMode=yes -o StrictHostKeyChecking=yes ${two.ip} ${line}`);
 
 test('a machine boots with systemd, no failed unit, and its own name, machine id and host key', async () => {
   for (const machine of site.machines)
-    assert.equal(await machine.must('cat /proc/1/comm; hostname; systemctl is-system-running'), `systemd\n${machine.name}\nrunning\n`);
+    assert.equal(
+      await machine.must('cat /proc/1/comm; hostname; systemctl is-system-running'),
+      `systemd\n${machine.name}\nrunning\n`,
+    );
   const [first, second] = [await identityOf(one), await identityOf(two)];
   assert.notEqual(first.machineId, second.machineId);
   assert.notEqual(first.hostKey, second.hostKey);
@@ -62,7 +66,10 @@ test("a machine can change the settings of its own network, but not the kernel's
   await one.must('sysctl -w net.ipv4.ip_default_ttl=33');
   assert.notEqual(await two.read('/proc/sys/net/ipv4/ip_default_ttl'), '33\n');
   // With the same value, so that a failure of this test changes nothing.
-  assert.match((await one.run('echo "$(</proc/sys/vm/swappiness)" >/proc/sys/vm/swappiness')).stderr, /Read-only file system/);
+  assert.match(
+    (await one.run('echo "$(</proc/sys/vm/swappiness)" >/proc/sys/vm/swappiness')).stderr,
+    /Read-only file system/,
+  );
 });
 
 test("an image of the tests runs in the Docker of one machine, and is not in the other's", async () => {
@@ -136,7 +143,9 @@ test('a reinstalled machine has an empty disk, and another machine id and host k
   await two.reinstall();
   await two.must('test ! -e /root/stopped');
   assert.notEqual((await identityOf(two)).machineId, previous.machineId);
-  await waitFor('ssh to notice the key', async () => /HOST IDENTIFICATION HAS CHANGED/.test((await sshToTwo('hostname')).stderr));
+  await waitFor('ssh to notice the key', async () =>
+    /HOST IDENTIFICATION HAS CHANGED/.test((await sshToTwo('hostname')).stderr),
+  );
 });
 
 test('after stop, no disk, cgroup or namespace is left, also of a paused container', async () => {

@@ -1,14 +1,16 @@
-// Booted machines: Debian with systemd as PID 1, and its own disk, Docker, sshd and firewall, in namespaces. Needs root.
+// Booted machines: Debian with systemd as PID 1, and its own disk, Docker, sshd and firewall, in namespaces. Needs
+// root.
 // For machines with an installed cluster, see cluster.ts.
 //
 //   const site = await bootMachines('example', ['one', 'two']);
 //   const { code, stdout } = await site.machines[0].run('id', { user: 'daemon' });
 //   await site.stop();
 //
-// Guarantees: each machine has its own host name, machine id and SSH host key, and no Node.js. It reaches only the other
-// machines and the test process, at `net.gateway`. Its processes, mounts, cgroups and disk end with `stop`, or with the test process.
-// Limits: all machines share the kernel, the clock and the page cache of the tests. So a power cut loses no written data, and settings of
-// the kernel are read-only, except those of the network.
+// Guarantees: each machine has its own host name, machine id and SSH host key, and no Node.js. It reaches only the
+// other machines and the test process, at `net.gateway`. Its processes, mounts, cgroups and disk end with `stop`, or
+// with the test process.
+// Limits: all machines share the kernel, the clock and the page cache of the tests. So a power cut loses no written
+// data, and settings of the kernel are read-only, except those of the network.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -33,7 +35,10 @@ export interface Site<Names extends readonly string[] = readonly string[]> {
 const script = (name: string): string => join(import.meta.dirname, `${name}.sh`);
 const journalLines = 60;
 
-/** Boots new machines with these host names on a new network, at the addresses .11, .12 and so on. `name`: of the kept logs. */
+/**
+ * Boots new machines with these host names on a new network, at the addresses .11, .12 and so on. `name`: of the kept
+ * logs.
+ */
 export async function bootMachines<const Names extends readonly string[]>(
   name: string,
   hostnames: Names,
@@ -53,23 +58,40 @@ export async function bootMachines<const Names extends readonly string[]>(
   try {
     const image = await findLayers(system);
     for (const [at, hostname] of hostnames.entries())
-      machines.push(create({ name: hostname, net, last: 11 + at, system: systems[system], image, dir: await ownDirectory('machine') }));
+      machines.push(
+        create({
+          name: hostname,
+          net,
+          last: 11 + at,
+          system: systems[system],
+          image,
+          dir: await ownDirectory('machine'),
+        }),
+      );
     await onAll(machines, (machine) => machine.boot());
   } catch (error) {
     await stop();
     throw error;
   }
   const journals = async (): Promise<string> =>
-    (await Promise.all(machines.map(async (one) => `--- journal of ${one.name}\n${await one.journal(journalLines)}`))).join('\n');
+    (
+      await Promise.all(machines.map(async (one) => `--- journal of ${one.name}\n${await one.journal(journalLines)}`))
+    ).join('\n');
   return { net, machines: [...machines] as Site<Names>['machines'], journals, stop };
 }
 
-/** Runs a step for all items at once. After a failure it still waits for the others, so that nothing starts during the cleanup. */
+/**
+ * Runs a step for all items at once. After a failure it still waits for the others, so that nothing starts during the
+ * cleanup.
+ */
 export async function onAll<T>(items: readonly T[], step: (item: T, at: number) => Promise<unknown>): Promise<void> {
   for (const result of await Promise.allSettled(items.map(step))) if (result.status === 'rejected') throw result.reason;
 }
 
-/** Ends the machine of this directory, and removes its cgroups and its disk. Its mounts and namespaces end with its processes. */
+/**
+ * Ends the machine of this directory, and removes its cgroups and its disk. Its mounts and namespaces end with its
+ * processes.
+ */
 export async function removeMachine(dir: string): Promise<void> {
   await removeCgroups(basename(dir));
   // The directory's owner goes last, so that the next run continues an interrupted removal.
@@ -163,7 +185,13 @@ export class Machine extends Shell {
     };
     await unlessOff(once(child.stdout, 'data'));
     const pid = Number(readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, 'utf8'));
-    const boot: Boot = { pid, cgroups, port: await net.plug(pid, last), isOver: false, ended: failure.then(() => (boot.isOver = true)) };
+    const boot: Boot = {
+      pid,
+      cgroups,
+      port: await net.plug(pid, last),
+      isOver: false,
+      ended: failure.then(() => (boot.isOver = true)),
+    };
     this.#boot = boot;
     child.stdin.end(`${this.ip}\n`);
     await unlessOff(this.waitFor('systemd', () => boot.isOver || (this.isReachable() && this.hasBooted())));
@@ -217,9 +245,14 @@ export class Machine extends Shell {
     return this.#onSwitch('set', this.running.port, 'up');
   }
 
-  /** Pauses the machine as a hypervisor does: no process runs, and no packet gets a response. Returns a function that resumes it. */
+  /**
+   * Pauses the machine as a hypervisor does: no process runs, and no packet gets a response. Returns a function that
+   * resumes it.
+   */
   async freeze(): Promise<() => Promise<void>> {
-    const files = this.running.cgroups.split('\n').flatMap((group) => [join(group, 'freezer.state'), join(group, 'cgroup.freeze')]);
+    const files = this.running.cgroups
+      .split('\n')
+      .flatMap((group) => [join(group, 'freezer.state'), join(group, 'cgroup.freeze')]);
     const file = files.find(existsSync) ?? '';
     const [frozen, thawed] = file.endsWith('state') ? ['FROZEN', 'THAWED'] : ['1', '0'];
     writeFileSync(file, frozen);

@@ -1,4 +1,5 @@
-// PostgreSQL on booted machines loses its data in each ordinary way: it waits, and the commands that `why` names bring it back.
+// PostgreSQL on booted machines loses its data in each ordinary way: it waits, and the commands that `why` names bring
+// it back.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
@@ -34,11 +35,19 @@ async function query(machine: Machine, service: string, text: string): Promise<s
 /** Each write of these tests creates a table. */
 const write = (machine: Machine, service: string, table: string) => query(machine, service, `CREATE TABLE ${table} ()`);
 const tablesOf = (machine: Machine, service: string) =>
-  query(machine, service, "SELECT string_agg(tablename, ' ' ORDER BY tablename) FROM pg_tables WHERE schemaname = 'public'");
+  query(
+    machine,
+    service,
+    "SELECT string_agg(tablename, ' ' ORDER BY tablename) FROM pg_tables WHERE schemaname = 'public'",
+  );
 
-const problems = async () => JSON.parse((await first.run('photoncloud-ctl problems -o json')).stdout) as ClusterProblem[];
+const problems = async () =>
+  JSON.parse((await first.run('photoncloud-ctl problems -o json')).stdout) as ClusterProblem[];
 
-/** Waits for a critical problem, and returns a function that runs the command with these first words from the advice of `why`. */
+/**
+ * Waits for a critical problem, and returns a function that runs the command with these first words from the advice of
+ * `why`.
+ */
 async function critical(subject: string, reason: string): Promise<(words: string) => Promise<string>> {
   const found = await waitFor(`${reason} of ${subject}`, async () =>
     (await problems()).find((one) => one.subject.startsWith(subject) && one.reason === reason),
@@ -54,7 +63,9 @@ async function critical(subject: string, reason: string): Promise<(words: string
 /** Ends the containers of these services, and runs a script before the agent sees that. */
 function behindTheAgent(end: 'kill' | 'rm --force', services: string[], script: string): Promise<string> {
   const ids = services.map((name) => `$(docker ps --quiet --filter label=photoncloud.service=${name})`).join(' ');
-  return second.must(`systemctl stop photoncloud-agent; docker ${end} ${ids}; ${script}; systemctl start photoncloud-agent`);
+  return second.must(
+    `systemctl stop photoncloud-agent; docker ${end} ${ids}; ${script}; systemctl start photoncloud-agent`,
+  );
 }
 
 before(async () => {
@@ -64,7 +75,10 @@ before(async () => {
   const key = await first.must(`mkdir -p /srv/backups ~/.ssh; ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/backups
     cat ~/.ssh/backups.pub >>~/.ssh/authorized_keys; cat ~/.ssh/backups`);
   const hostKey = (await first.read('/etc/ssh/ssh_host_ed25519_key.pub')).split(' ').slice(0, 2).join(' ');
-  await first.must(`photoncloud-ctl backup target add nas sftp://root@${first.ip}/srv/backups --host-key '${hostKey}'`, { input: key });
+  await first.must(
+    `photoncloud-ctl backup target add nas sftp://root@${first.ip}/srv/backups --host-key '${hostKey}'`,
+    { input: key },
+  );
   await second.must(
     'mkdir -p /mnt/ssd /srv/{disk,mounted}; mount -t tmpfs -o size=400m tmpfs /mnt/ssd; mount --bind /srv/disk /srv/mounted',
   );
@@ -101,8 +115,14 @@ test('a deleted directory, an unmounted disk and a new disk of a pool start noth
 });
 
 test('a database whose volume was emptied waits until a restore', async () => {
-  await waitFor('the record of the database', async () => /"db": ?"[0-9a-f]{16}\.db"/.test(await ctl('get volume -o json')));
-  await behindTheAgent('kill', ['db'], 'find "$(docker volume inspect --format {{.Mountpoint}} db)" -mindepth 1 -delete');
+  await waitFor('the record of the database', async () =>
+    /"db": ?"[0-9a-f]{16}\.db"/.test(await ctl('get volume -o json')),
+  );
+  await behindTheAgent(
+    'kill',
+    ['db'],
+    'find "$(docker volume inspect --format {{.Mountpoint}} db)" -mindepth 1 -delete',
+  );
   const follow = await critical('service/db', 'copy_missing');
   await assert.rejects(ctl(`volume bind db/0 ${second.name}`), /db is missing or empty on node node-2/);
   await follow('backup restore');
@@ -150,7 +170,9 @@ test('the machine returns: its copy is diverged, a service mounts a copy of it, 
   await follow('volume choose');
   assert.equal(await tablesOf(second, 'db'), 'saved unsaved');
   await waitFor('the mark of the other copy', async () => /^db +node-1 .* outdated/m.test(await ctl('volume list')));
-  await waitFor('the end of the problem', async () => (await problems()).every(({ reason }) => reason !== 'copy_diverged'));
+  await waitFor('the end of the problem', async () =>
+    (await problems()).every(({ reason }) => reason !== 'copy_diverged'),
+  );
 });
 
 test('a wiped machine that replaces its node starts nothing until a restore or start-empty', async () => {
@@ -160,7 +182,10 @@ test('a wiped machine that replaces its node starts nothing until a restore or s
   await addDatabaseImages([second], ['postgres']);
   await revokeLease(cluster, `liveness/${second.name}`);
   await second.must(await joinCommand(cluster.admin, `--node=${second.name}`, '--replace'));
-  const [db, rescued] = [await critical('service/db', 'copy_missing'), await critical('service/rescued', 'copy_missing')];
+  const [db, rescued] = [
+    await critical('service/db', 'copy_missing'),
+    await critical('service/rescued', 'copy_missing'),
+  ];
   assert.doesNotMatch(await second.must('docker volume ls --quiet'), /^(db|rescued)$/m);
   await assert.rejects(ctl(`volume bind db/0 ${second.name}`), /node node-2 reports no copy/);
   await rescued('volume start-empty');

@@ -1,4 +1,5 @@
-// Ordinary mistakes of a new user, in a pipeline that has only the token of a stack. None ends with exit code 0, and each names its cause.
+// Ordinary mistakes of a new user, in a pipeline that has only the token of a stack. None ends with exit code 0, and
+// each names its cause.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
@@ -9,7 +10,8 @@ import { addDatabaseImages, busyboxImage } from './images.ts';
 
 const [registry, privateRegistry] = ['registry.example:5000', 'registry.example:5001'];
 const image = `${registry}/web:1`;
-const web = (fields = '', base = `image: ${image}, expose: [8080]`): string => `services:\n  web: { ${base}, ${fields} }\n`;
+const web = (fields = '', base = `image: ${image}, expose: [8080]`): string =>
+  `services:\n  web: { ${base}, ${fields} }\n`;
 const withImage = (name: string): string => web('', `image: ${name}, expose: [8080]`);
 const route = (host: string): string => `x-photoncloud: { routes: [{ host: ${host} }] }`;
 const database = 'x-photoncloud: { databases: [{ server: main, env: URL }] }';
@@ -35,18 +37,32 @@ const mistakes: Record<string, Mistake> = {
   host: { file: withImage('registry.exampel:5000/web:1'), cause: /the name of the registry was not found/ },
   private: { file: withImage(`${privateRegistry}/web:1`), cause: /requires a login.*registry login/s },
   unbuilt: { file: web('', 'build: .'), cause: /to fix it: .*add --build/s },
-  dependency: { file: `${web('depends_on: [db]')}  db: { image: ${registry}/bd:1 }`, cause: /bd:1: the registry has no such image/ },
+  dependency: {
+    file: `${web('depends_on: [db]')}  db: { image: ${registry}/bd:1 }`,
+    cause: /bd:1: the registry has no such image/,
+  },
   command: { file: web('command: [serve]'), cause: /"serve": executable file not found/ },
   user: { file: web('user: app'), cause: /unable to find user app.*set user/s },
-  crash: { previous: web(), file: web('command: [sh, -c, "echo no such table; exit 3"]'), cause: /exited with code 3.*  no such table/s },
-  daemon: { file: web(`command: [httpd, -p, "8080"], ${route('daemon.example.com')}`), cause: /exited with code 0.*foreground/s },
+  crash: {
+    previous: web(),
+    file: web('command: [sh, -c, "echo no such table; exit 3"]'),
+    cause: /exited with code 3.*  no such table/s,
+  },
+  daemon: {
+    file: web(`command: [httpd, -p, "8080"], ${route('daemon.example.com')}`),
+    cause: /exited with code 0.*foreground/s,
+  },
   ends: { previous: web(), file: web('command: [httpd, -p, "8080"]'), cause: /exited with code 0.*foreground/s },
   port: {
     file: web(route('port.example.com'), `image: ${image}, expose: [3000]`),
     cause: /listens on port 8080, not on 3000/,
     mayHeal: true,
   },
-  mapping: { file: web('ports: ["8082:80"]', `image: ${image}`), cause: /listens on port 8080, not on 80;/, mayHeal: true },
+  mapping: {
+    file: web('ports: ["8082:80"]', `image: ${image}`),
+    cause: /listens on port 8080, not on 80;/,
+    mayHeal: true,
+  },
   loopback: {
     file: web(`command: [httpd, -f, -p, "127.0.0.1:8080"], ${route('loopback.example.com')}`),
     cause: /have it listen on 0\.0\.0\.0/,
@@ -108,7 +124,14 @@ const push = (version: number): Promise<string> =>
 
 /** Creates a token for a stack, and returns a function that deploys a compose file with it. */
 async function pipelineOf(stack: string) {
-  const created = await cluster.admin.ctl(['token', 'create', '--role=deployer', `--stack=${stack}`, '--ttl=1d', '--output=json']);
+  const created = await cluster.admin.ctl([
+    'token',
+    'create',
+    '--role=deployer',
+    `--stack=${stack}`,
+    '--ttl=1d',
+    '--output=json',
+  ]);
   const { token } = JSON.parse(created.stdout) as { token: string };
   const login = `PHOTONCLOUD_URL=https://${cluster.first.ip}:8443 PHOTONCLOUD_TOKEN=${token} PHOTONCLOUD_CA_FILE=/srv/ca.pem`;
   const command = `${login} NODE_COMPILE_CACHE=~/.cache/node photoncloud-ctl stack deploy ${stack} ${wait}`;
@@ -139,7 +162,12 @@ before(async () => {
     [registry]: {},
     [privateRegistry]: { auth: { htpasswd: { realm: 'private', path: '/srv/htpasswd' } } },
   })) {
-    const settings = { version: '0.1', storage: { filesystem: { rootdirectory: '/srv/images' } }, http: { addr }, ...more };
+    const settings = {
+      version: '0.1',
+      storage: { filesystem: { rootdirectory: '/srv/images' } },
+      http: { addr },
+      ...more,
+    };
     await first.write(`/srv/${addr}.yml`, JSON.stringify(settings));
     await first.must(`systemd-run docker-registry serve /srv/${addr}.yml`);
     await waitFor(addr, () => first.must(`curl -s http://${addr}/v2/`));

@@ -1,4 +1,5 @@
-// A move survives the end of each program in each phase, or returns its service to the source. No acknowledged write is lost.
+// A move survives the end of each program in each phase, or returns its service to the source. No acknowledged write is
+// lost.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Move, ServiceInstance, Volume } from '#model/core/generated.ts';
@@ -13,7 +14,10 @@ let cluster: InstalledCluster;
 /** The machines without the controller. */
 let pair: Machine[];
 
-/** Appends numbered lines to its volume, then acknowledges each on its machine. A file there delays its start or its stop. */
+/**
+ * Appends numbered lines to its volume, then acknowledges each on its machine. A file there delays its start or its
+ * stop.
+ */
 const writer = `gate() { while [ -e /outside/gate-$1 ]; do sleep 0.1; done; }
   trap 'stop=1' TERM; gate start
   [ -e /data/filler ] || head -c 2000000 /dev/urandom >/data/filler
@@ -30,10 +34,14 @@ exec /usr/bin/setpriv --pdeathsig KILL sh -c 'touch /srv/outside/begun-$0; /usr/
   while [ -e /srv/outside/gate-$0 ]; do sleep 0.1; done; exit $code' $gate "$@"`;
 type Gate = 'du' | 'rsync' | 'start' | 'stop';
 
-const close = (machine: Machine, gate: Gate): Promise<string> => machine.must(`cd /srv/outside; rm -f begun-${gate}; touch gate-${gate}`);
+const close = (machine: Machine, gate: Gate): Promise<string> =>
+  machine.must(`cd /srv/outside; rm -f begun-${gate}; touch gate-${gate}`);
 const open = (machine: Machine, gate: Gate): Promise<string> => machine.must(`rm -f /srv/outside/gate-${gate}`);
 const begun = (machine: Machine, gate: Gate): Promise<boolean> =>
-  waitFor(`${gate} on ${machine.name}`, async () => (await machine.run(`test -e /srv/outside/begun-${gate}`)).code === 0);
+  waitFor(
+    `${gate} on ${machine.name}`,
+    async () => (await machine.run(`test -e /srv/outside/begun-${gate}`)).code === 0,
+  );
 
 async function ctl(...args: string[]): Promise<string> {
   const { code, stderr, stdout } = await cluster.admin.ctl(args);
@@ -83,24 +91,32 @@ async function sides(service = 'db'): Promise<{ source: Machine; target: Machine
 /** Waits until the last move of a service is in this phase, and fails if it ends in another one. */
 async function reach(phase: Move['phase'], service = 'db'): Promise<Move> {
   const move = await waitFor(`the phase ${phase}`, async () => {
-    const last = (await recordsBelow<Move>(`moves/${service}/`)).sort((a, b) => a.created_at.localeCompare(b.created_at)).at(-1);
+    const last = (await recordsBelow<Move>(`moves/${service}/`))
+      .sort((a, b) => a.created_at.localeCompare(b.created_at))
+      .at(-1);
     return (last?.phase === phase || last?.ended_at !== undefined) && last;
   });
   assert.equal(move.phase, phase, move.problem);
   return move;
 }
 
-/** The service writes on this machine, where its volume has each line that was ever acknowledged, and no number twice. */
+/**
+ * The service writes on this machine, where its volume has each line that was ever acknowledged, and no number twice.
+ */
 async function assertWhole(home: Machine, service = 'db'): Promise<void> {
   await waitFor(`${service} to be ready on ${home.name}`, async () => {
     const [one, other] = await recordsBelow<ServiceInstance>(`instances/${service}/`);
     return !other && one?.node_id === home.name && one.state === 'ready' && one.desired === 'running';
   });
   assert.equal((await sides(service)).source, home);
-  const acks = await Promise.all(pair.map(async (machine) => (await machine.run(`cat /srv/outside/acks-${service}`)).stdout));
+  const acks = await Promise.all(
+    pair.map(async (machine) => (await machine.run(`cat /srv/outside/acks-${service}`)).stdout),
+  );
   const log = await home.must(`docker exec $(docker ps -qf label=photoncloud.service=${service}) cat /data/log`);
   const lines = log.trim().split('\n');
-  const lost = acks.flatMap((text) => text.split('\n')).filter((line) => line !== '' && lines[Number.parseInt(line, 10) - 1] !== line);
+  const lost = acks
+    .flatMap((text) => text.split('\n'))
+    .filter((line) => line !== '' && lines[Number.parseInt(line, 10) - 1] !== line);
   assert.deepEqual(lost, []);
   await waitFor('the end of all orders', async () => (await readStore(cluster, 'orders/')).records.size === 0);
 }
@@ -128,19 +144,25 @@ test('volume move shows its progress, and the outdated copy is deleted at the ti
   await reach('done');
   const printed = await moving;
   t.diagnostic(printed + (await ctl('volume', 'moves')));
-  assert.match(printed, new RegExp(`db/0 moved from ${source.name} to ${target.name}: [\\d.]+ MiB, stopped for [\\d.]+ s\n$`));
+  assert.match(
+    printed,
+    new RegExp(`db/0 moved from ${source.name} to ${target.name}: [\\d.]+ MiB, stopped for [\\d.]+ s\n$`),
+  );
   await waitFor('the deletion', async () => !(await source.must('docker volume ls')).includes('db-data'));
   await assertWhole(target);
 });
 
 const kill = (machine: Machine, unit: string): Promise<string> =>
-  machine.must(`systemctl start ${unit}; pid=$(systemctl show --value -p MainPID ${unit}); [ $pid != 0 ]; kill -KILL $pid`);
+  machine.must(
+    `systemctl start ${unit}; pid=$(systemctl show --value -p MainPID ${unit}); [ $pid != 0 ]; kill -KILL $pid`,
+  );
 
 for (const victim of ['source', 'target', 'controller'] as const) {
   test(`a move completes although the ${victim} is killed in each phase`, async () => {
     const both = await sides();
     const { source, target } = both;
-    const [machine, unit] = victim === 'controller' ? [cluster.first, 'photoncloud-controller'] : [both[victim], 'photoncloud-agent'];
+    const [machine, unit] =
+      victim === 'controller' ? [cluster.first, 'photoncloud-controller'] : [both[victim], 'photoncloud-agent'];
     const killIn = async (phase: Move['phase'], gate?: Gate): Promise<void> => {
       await reach(phase);
       if (gate) await begun(source, gate);
@@ -170,7 +192,9 @@ test('a move waits for a link that is cut during the copy, and during the last p
   const cutUntilReported = async (): Promise<void> => {
     await source.must(`ip route add blackhole ${target.ip}`);
     await open(source, 'rsync');
-    await waitFor('the report of the cut', async () => (await ctl('volume', 'moves', '-o', 'json')).includes(`"problem": "node `));
+    await waitFor('the report of the cut', async () =>
+      (await ctl('volume', 'moves', '-o', 'json')).includes(`"problem": "node `),
+    );
     await source.must(`ip route del blackhole ${target.ip}`);
   };
   await Promise.all([close(source, 'rsync'), close(source, 'stop')]);
@@ -226,7 +250,9 @@ test('if the target loses its power in the last pass, the service returns to the
   await target.cutPower();
   await failNodes(cluster, cluster.admin.ctl, [target.name]);
   await reach('failed');
-  await waitFor('the service to write again', () => source.must('docker ps --quiet --filter label=photoncloud.service=db'));
+  await waitFor('the service to write again', () =>
+    source.must('docker ps --quiet --filter label=photoncloud.service=db'),
+  );
   await target.boot();
   await assertWhole(source);
   assert.doesNotMatch(await target.must('docker volume ls --quiet'), /^db-data$/m);
@@ -241,12 +267,20 @@ test('if the target dies after the switch, the command of why returns to the old
   await target.cutPower();
   await failNodes(cluster, cluster.admin.ctl, [target.name]);
   const advice = /photoncloud-ctl (volume move \S+ --to \S+ --machine-is-off)/;
-  const command = await waitFor('the advice', async () => advice.exec((await cluster.admin.ctl(['why', 'db'])).stdout)?.[1]);
+  const command = await waitFor(
+    'the advice',
+    async () => advice.exec((await cluster.admin.ctl(['why', 'db'])).stdout)?.[1],
+  );
   await ctl(...command.split(' '));
   await waitFor('new writes', async () => (await source.must(`cat ${log}`)) !== left);
   assert.ok((await source.must(`cat ${log}`)).startsWith(left));
   await target.boot();
-  await waitFor('the mark', async () => new RegExp(`\ndb-data +${target.name} .* diverged\n`).test(await ctl('volume', 'list')));
+  await waitFor('the mark', async () =>
+    new RegExp(`\ndb-data +${target.name} .* diverged\n`).test(await ctl('volume', 'list')),
+  );
   assert.ok((await target.must(`cat ${log}`)).startsWith(left));
-  await waitFor('the end of its instance', async () => (await target.must('docker ps -qf label=photoncloud.service=db')) === '');
+  await waitFor(
+    'the end of its instance',
+    async () => (await target.must('docker ps -qf label=photoncloud.service=db')) === '',
+  );
 });

@@ -1,4 +1,5 @@
-// A move keeps every byte and every attribute of a volume that is written meanwhile, and no app starts on the copy that it leaves.
+// A move keeps every byte and every attribute of a volume that is written meanwhile, and no app starts on the copy that
+// it leaves.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
@@ -70,18 +71,33 @@ test('a move keeps SQLite in WAL mode, a mapped file, hard links, holes, attribu
   const [mapped, committed] = (await Promise.all(writers)).map(({ stdout, stderr }) => (stdout + stderr).trim());
   const [moved, left] = await Promise.all([describe(first, directory), describe(second, directory)]);
   assert.equal(moved, left);
-  for (const expected of [/a-split-2 f .* 1 6\n/, /link-2 f .* 2 7\n/, /security\.capability/, /posix_acl_default/, /a\.db-wal f/])
+  for (const expected of [
+    /a-split-2 f .* 1 6\n/,
+    /link-2 f .* 2 7\n/,
+    /security\.capability/,
+    /posix_acl_default/,
+    /a\.db-wal f/,
+  ])
     assert.match(moved, expected);
   assert.equal(await first.must(`head -c 8 ${directory}/a-mapped`), mapped);
-  assert.equal(await first.must(`sqlite3 ${directory}/a.db 'PRAGMA integrity_check; SELECT count(*) FROM t'`), `ok\n${committed}\n`);
+  assert.equal(
+    await first.must(`sqlite3 ${directory}/a.db 'PRAGMA integrity_check; SELECT count(*) FROM t'`),
+    `ok\n${committed}\n`,
+  );
   assert.ok(Number(await first.must(`stat -c %b ${directory}/sparse`)) < 1000);
-  assert.equal(Number(await first.must(`docker exec ${await containerOf(first, 'files')} find /data/many -type f | wc -l`)), smallFiles);
+  assert.equal(
+    Number(await first.must(`docker exec ${await containerOf(first, 'files')} find /data/many -type f | wc -l`)),
+    smallFiles,
+  );
 });
 
 test('a person deletes the outdated copy, and only that one', async () => {
   assert.match(await ctl('volume', 'list'), /\nfiles +node-1 .* files +yes\nfiles +node-2 .* - +outdated\n/);
   assert.match(await ctl('volume', 'show', 'files'), /State: +outdated/);
-  assert.match((await cluster.admin.ctl(['volume', 'delete', 'files', '--yes'])).stderr, /volume delete files --node node-2/);
+  assert.match(
+    (await cluster.admin.ctl(['volume', 'delete', 'files', '--yes'])).stderr,
+    /volume delete files --node node-2/,
+  );
   await ctl('volume', 'delete', 'files', '--node', second.name, '--yes');
   assert.equal(await second.must('docker volume ls --quiet; ls /var/lib/photoncloud/marks'), '');
   await first.must(`test -e ${directoryOf('files')}/sparse`);
@@ -90,7 +106,10 @@ test('a person deletes the outdated copy, and only that one', async () => {
 test('the old node starts no app on its copy after a boot without the store, and a move back keeps that copy', async () => {
   const [directory, desired] = [directoryOf('notes'), '/var/lib/photoncloud/state/desired.json'];
   await startOn(cluster, second, holderOf('notes'));
-  await cluster.admin.apply([{ ...holderOf('witness'), placement: { constraints: [`node.id==${second.name}`] } }], '--wait');
+  await cluster.admin.apply(
+    [{ ...holderOf('witness'), placement: { constraints: [`node.id==${second.name}`] } }],
+    '--wait',
+  );
   const container = await containerOf(second, 'notes');
   await second.must(`echo old >${directory}/note; cp ${desired} /root/desired.json`);
   // The machine has missed the end of the instance: it still has the container and the assignment.
@@ -104,10 +123,16 @@ test('the old node starts no app on its copy after a boot without the store, and
   await second.cutPower();
   await second.boot();
   await waitFor('the other app of the node', () => containerOf(second, 'witness'));
-  assert.equal(await second.must("docker ps --all --filter label=photoncloud.service=notes --format '{{.State}}'"), 'created\n');
+  assert.equal(
+    await second.must("docker ps --all --filter label=photoncloud.service=notes --format '{{.State}}'"),
+    'created\n',
+  );
   await first.must('systemctl start photoncloud-chainfire');
 
-  await waitFor('the removal of the container', async () => !(await second.must('docker ps -aq --filter label=photoncloud.service=notes')));
+  await waitFor(
+    'the removal of the container',
+    async () => !(await second.must('docker ps -aq --filter label=photoncloud.service=notes')),
+  );
   await ctl('volume', 'move', 'notes', '--to', second.name);
   assert.equal(await second.must(`cat ${directory}/note ${directoryOf('notes.outdated-*')}/note`), 'new\nold\n');
   assert.match(await ctl('volume', 'list'), /\nnotes\.outdated-\w+ +node-2 .* outdated\n/);
@@ -118,7 +143,9 @@ test('a record that names the outdated copy starts nothing, and why says so', as
   await ctl('volume', 'release', 'notes/0');
   await ctl('volume', 'bind', 'notes/0', first.name);
   await ctl('scale', 'notes=1');
-  await waitFor('the reason', async () => /copy of notes on .* is outdated/.test((await cluster.admin.ctl(['why', 'notes'])).stdout));
+  await waitFor('the reason', async () =>
+    /copy of notes on .* is outdated/.test((await cluster.admin.ctl(['why', 'notes'])).stdout),
+  );
   assert.equal(await containerOf(first, 'notes'), '');
   for (const service of ['notes', 'witness', 'files']) await ctl('delete', 'service', service, '--wait');
 });
@@ -143,11 +170,17 @@ test('a drain moves PostgreSQL with 1 GB under load, with every acknowledged tra
   await moving.fillPostgres(second, source, scale);
   const load = await moving.loadPostgres(second, source);
   await ctl('node', 'drain', second.name, '--wait');
-  const [acknowledged, target] = [await load.acknowledged, await waitFor('the database', () => containerOf(first, 'db'))];
+  const [acknowledged, target] = [
+    await load.acknowledged,
+    await waitFor('the database', () => containerOf(first, 'db')),
+  ];
   const query = `SELECT count(*), sum(delta) = (SELECT sum(abalance) FROM pgbench_accounts), (SELECT count(*) FROM pgbench_accounts)
     FROM pgbench_history`;
   const [found, isBalanced, accounts] = (await waitFor('its answer', () => sql(first, target, query))).split('|');
   // The answer to the last commit of a client may have been lost.
-  assert.ok(acknowledged <= Number(found) && Number(found) <= acknowledged + moving.loadClients, `${found} of ${acknowledged}`);
+  assert.ok(
+    acknowledged <= Number(found) && Number(found) <= acknowledged + moving.loadClients,
+    `${found} of ${acknowledged}`,
+  );
   assert.deepEqual([isBalanced, Number(accounts)], ['t', scale * 100_000]);
 });

@@ -1,4 +1,5 @@
-// Moves of data on booted machines, for tests and the benchmark: a service with a volume, a database under load, and the move's record.
+// Moves of data on booted machines, for tests and the benchmark: a service with a volume, a database under load, and
+// the move's record.
 import assert from 'node:assert/strict';
 import { quote } from '#install/ssh/shell.ts';
 import { databaseImages } from '#e2e/harness/database-images.ts';
@@ -26,7 +27,12 @@ export function holderOf(name: string, source = name): Manifest {
 }
 
 /** Starts a service on this machine, without binding it there. */
-export async function startOn(cluster: InstalledCluster, machine: Machine, service: Manifest, ...flags: string[]): Promise<void> {
+export async function startOn(
+  cluster: InstalledCluster,
+  machine: Machine,
+  service: Manifest,
+  ...flags: string[]
+): Promise<void> {
   const others = cluster.machines.filter((one) => one !== machine);
   for (const { name } of others) await mustCtl(cluster, 'node', 'cordon', name);
   await cluster.admin.apply([service], '--wait', ...flags);
@@ -45,7 +51,9 @@ export async function nodeWithData(cluster: InstalledCluster, service: string): 
 /** Waits for the end of the latest move of a service. */
 export function endedMove(cluster: InstalledCluster, service: string): Promise<Move> {
   return waitFor(`the end of the move of ${service}`, async () => {
-    const moves = [...(await readStore(cluster, `moves/${service}/`)).records.values()].map((text) => JSON.parse(text) as Move);
+    const moves = [...(await readStore(cluster, `moves/${service}/`)).records.values()].map(
+      (text) => JSON.parse(text) as Move,
+    );
     const latest = moves.sort((a, b) => a.created_at.localeCompare(b.created_at)).at(-1);
     return latest?.ended_at !== undefined && latest;
   });
@@ -63,7 +71,9 @@ export function postgresOf(name: string): Manifest {
 
 /** With 68, the tables of pgbench have 1 GB. */
 export async function fillPostgres(machine: Machine, container: string, scale: number): Promise<void> {
-  await machine.must(`docker exec -u postgres ${container} pgbench --initialize --init-steps=dtGvp --quiet --scale=${scale}`);
+  await machine.must(
+    `docker exec -u postgres ${container} pgbench --initialize --init-steps=dtGvp --quiet --scale=${scale}`,
+  );
   await sql(machine, container, 'CHECKPOINT');
 }
 
@@ -73,7 +83,10 @@ export async function sql(machine: Machine, container: string, query: string): P
 
 export const loadClients = 2;
 
-/** Runs pgbench until the server stops. Resolves once it has committed; `acknowledged` is then the number of its transactions at the end. */
+/**
+ * Runs pgbench until the server stops. Resolves once it has committed; `acknowledged` is then the number of its
+ * transactions at the end.
+ */
 export async function loadPostgres(machine: Machine, container: string): Promise<{ acknowledged: Promise<number> }> {
   const pgbench = `pgbench --host=127.0.0.1 --username=postgres --no-vacuum --client=${loadClients} --rate=300 --time=3600 postgres`;
   const before = Number(await sql(machine, container, 'SELECT count(*) FROM pgbench_history'));

@@ -1,4 +1,5 @@
-// Calls by name between two machines, with strict mTLS: containers call services while the cluster changes, and C libraries resolve names.
+// Calls by name between two machines, with strict mTLS: containers call services while the cluster changes, and C
+// libraries resolve names.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -21,7 +22,10 @@ const muslLookup = '/usr/local/bin/musl-lookup';
 const callers = ['front', 'shop'];
 const callees = ['web', 'users', 'orders'];
 
-/** An HTTP server, and two TCP servers at the same port that send their names. Version 2 moves them to networks with IPv6. */
+/**
+ * An HTTP server, and two TCP servers at the same port that send their names. Version 2 moves them to networks with
+ * IPv6.
+ */
 function calleesOf(version: number): Manifest[] {
   const shared = { update: { max_unavailable: 0 }, placement: { constraints: ['side==callee'] } };
   const run = { image: busyboxImage, ipv6: version > 1 };
@@ -51,7 +55,10 @@ before(async () => {
   // The first DNS server is down.
   const resolvConf = `search corp.example\nnameserver ${net.address(250)}\nnameserver ${net.gateway}\n`;
   await onAll(machines, (machine) => machine.write('/etc/resolv.conf', resolvConf));
-  await admin.apply([{ ...policyOf('*', '*', 'strict', true), environment: 'prod', access: 'allow' }, ...calleesOf(1)], wait);
+  await admin.apply(
+    [{ ...policyOf('*', '*', 'strict', true), environment: 'prod', access: 'allow' }, ...calleesOf(1)],
+    wait,
+  );
   await admin.apply(callers.map(callerOf), wait);
 });
 afterEach((t) => cluster?.explainFailure(t));
@@ -76,7 +83,9 @@ const roundsOf = async (caller: string): Promise<string[]> => (await inCaller(ca
 /** Waits until a caller has made two more rounds, because the first may have begun earlier. Returns all its rounds. */
 async function moreRounds(caller: string): Promise<string[]> {
   const { length } = await roundsOf(caller);
-  return waitFor(`more calls of ${caller}`, () => roundsOf(caller).then((rounds) => (rounds.length >= length + 2 ? rounds : undefined)));
+  return waitFor(`more calls of ${caller}`, () =>
+    roundsOf(caller).then((rounds) => (rounds.length >= length + 2 ? rounds : undefined)),
+  );
 }
 
 async function ctl(...args: string[]): Promise<string> {
@@ -86,7 +95,8 @@ async function ctl(...args: string[]): Promise<string> {
 }
 
 async function restartSidecar(machine: Machine): Promise<void> {
-  const find = async (): Promise<string> => (await machine.run("pgrep --oldest --full '/photoncloud-mesh-agen[t]'")).stdout.trim();
+  const find = async (): Promise<string> =>
+    (await machine.run("pgrep --oldest --full '/photoncloud-mesh-agen[t]'")).stdout.trim();
   const pid = await find();
   await machine.must(`kill ${pid}`);
   await waitFor('another sidecar', async () => !['', pid].includes(await find()));
@@ -97,7 +107,8 @@ const changes: Record<string, () => Promise<unknown>> = {
     await cluster.admin.apply(calleesOf(2), wait);
     await onAll(callees, (name) => readyInstances(cluster, name, 1));
   },
-  'a restart of the agents': () => onAll(cluster.machines, (machine) => machine.must('systemctl restart photoncloud-agent')),
+  'a restart of the agents': () =>
+    onAll(cluster.machines, (machine) => machine.must('systemctl restart photoncloud-agent')),
   'a restart of the sidecars': () => onAll(cluster.machines, restartSidecar),
   'a restart of dockerd': () => onAll(cluster.machines, (machine) => machine.must('systemctl restart docker')),
   'a drain': async () => {
@@ -108,7 +119,9 @@ const changes: Record<string, () => Promise<unknown>> = {
 
 for (const [name, change] of Object.entries(changes))
   test(`during ${name}, no call by name fails`, async () => {
-    await onAll(callers, (caller) => waitFor(`answers to ${caller}`, async () => (await roundsOf(caller)).at(-1) === answers));
+    await onAll(callers, (caller) =>
+      waitFor(`answers to ${caller}`, async () => (await roundsOf(caller)).at(-1) === answers),
+    );
     const earlier = await Promise.all(callers.map(roundsOf));
     await change();
     const later = await Promise.all(callers.map(moreRounds));
@@ -143,15 +156,21 @@ async function lookUp(name: string): Promise<string[]> {
   const glibc = `getent ahostsv4 ${name} | sed -n "1s/ .*//p"`;
   // Without the dot, it asks for a short name only within the search domains.
   const busybox = `nslookup -type=a ${name}. | sed -n "/^Name/,\\$s/^Address: *//p"`;
-  return (await inFront([glibc, `${muslLookup} ${name}`, busybox].join('; echo ,; '))).split(',').map((text) => text.trim());
+  return (await inFront([glibc, `${muslLookup} ${name}`, busybox].join('; echo ,; ')))
+    .split(',')
+    .map((text) => text.trim());
 }
 
 test('while a DNS server is down, all C libraries resolve services, and names outside of the cluster', async () => {
-  const addresses = JSON.parse(await ctl('get', 'addresses', '--output=json')) as { address: string; service: string }[];
+  const addresses = JSON.parse(await ctl('get', 'addresses', '--output=json')) as {
+    address: string;
+    service: string;
+  }[];
   const web = addresses.find(({ service }) => service === 'web')?.address ?? assert.fail('web has no address');
   for (const name of ['web', 'web.mesh']) assert.deepEqual(await lookUp(name), [web, web, web], name);
   assert.deepEqual(await lookUp('www.example.com'), Array(3).fill('198.51.100.1'));
-  for (const name of ['nothing', 'nothing.mesh', 'nothing.example.com']) assert.deepEqual(await lookUp(name), ['', '', ''], name);
+  for (const name of ['nothing', 'nothing.mesh', 'nothing.example.com'])
+    assert.deepEqual(await lookUp(name), ['', '', ''], name);
 });
 
 test("the machine's search domain applies to names that are no services", async () => {

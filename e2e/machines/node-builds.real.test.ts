@@ -34,7 +34,8 @@ after(async () => {
 const on = ({ name }: Machine): Manifest => ({ placement: { constraints: [`node.id==${name}`] } });
 const webOf = (script: string, fields: Manifest = on(one)): Manifest =>
   serviceOf('web', fields, { image: busyboxImage, build: { script } });
-const containerOf = (service: string): string => `$(docker ps --quiet --latest --filter label=photoncloud.service=${service})`;
+const containerOf = (service: string): string =>
+  `$(docker ps --quiet --latest --filter label=photoncloud.service=${service})`;
 const inside = (machine: Machine, service: string, line: string): Promise<string> =>
   machine.must(`docker exec ${containerOf(service)} ${line}`);
 const imageOf = async (service: string): Promise<string> =>
@@ -56,7 +57,9 @@ test('a build installs a package with apt and keeps the settings of its image; a
   assert.equal(code, 0, stdout + stderr);
   assert.match(stdout + stderr, /node-1 builds its image/);
   const settings = (image: string): Promise<string> =>
-    one.must(`docker inspect -f '{{with .Config}}{{.Entrypoint}} {{.Cmd}} {{.Volumes}} {{.StopSignal}} {{.ExposedPorts}}{{end}}' ${image}`);
+    one.must(
+      `docker inspect -f '{{with .Config}}{{.Entrypoint}} {{.Cmd}} {{.Volumes}} {{.StopSignal}} {{.ExposedPorts}}{{end}}' ${image}`,
+    );
   assert.equal(await settings(asPushed(await imageOf('pg'))), await settings(aptPostgresImage));
   assert.equal(await must('run', 'pg', '--', 'hello'), 'Hello, world!\n');
 
@@ -69,9 +72,15 @@ test('a build installs a package with apt and keeps the settings of its image; a
 test('a failed build fails the wait and shows its last lines, and the previous revision continues', async () => {
   await deployer.apply([webOf('echo 1 >/www/version')], wait);
   const before = await instances(cluster, 'web');
-  const { code, stderr, stdout } = await deployer.tryApply([webOf('echo first; echo second >&2; exit 7; echo never')], wait);
+  const { code, stderr, stdout } = await deployer.tryApply(
+    [webOf('echo first; echo second >&2; exit 7; echo never')],
+    wait,
+  );
   assert.equal(code, 1);
-  assert.match(stdout + stderr, /build_failed: node-1 could not build its image: the script exited with 7: first \| second/);
+  assert.match(
+    stdout + stderr,
+    /build_failed: node-1 could not build its image: the script exited with 7: first \| second/,
+  );
   for (const command of [['why', 'web'], ['problems']])
     assert.match((await deployer.ctl(command)).stdout, /exited with 7: first \| second/);
   assert.equal((await readyInstances(cluster, 'web', 1))[0]?.container_id, before[0]?.container_id);
@@ -80,7 +89,9 @@ test('a failed build fails the wait and shows its last lines, and the previous r
 test('a build has the limits and the filter of a confined container, and reaches neither metadata nor a service', async (t) => {
   await serveMetadata(one, ['169.254.169.254']);
   const { gateway } = cluster.net;
-  const resolver = await startResolver(gateway, 53, (query) => replyTo(query, [{ type: 'A', name: 'mirror.example', data: '192.0.2.2' }]));
+  const resolver = await startResolver(gateway, 53, (query) =>
+    replyTo(query, [{ type: 'A', name: 'mirror.example', data: '192.0.2.2' }]),
+  );
   t.after(() => resolver.close());
   await one.must(`rm /etc/resolv.conf; echo nameserver ${gateway} >/etc/resolv.conf`);
   const address = (
@@ -97,7 +108,8 @@ test('a build has the limits and the filter of a confined container, and reaches
     one.must(`docker inspect -f '{{with .HostConfig}}${fields}{{end}}' ${container}`);
   const rights = '{{.CapAdd}} {{.CapDrop}} {{.SecurityOpt}} {{.Privileged}}';
   assert.equal(await describe(build, rights), await describe(containerOf('web'), rights));
-  if (hasControllers) assert.equal(await describe(build, '{{.NanoCpus}} {{.Memory}} {{.PidsLimit}}'), '1000000000 1073741824 512\n');
+  if (hasControllers)
+    assert.equal(await describe(build, '{{.NanoCpus}} {{.Memory}} {{.PidsLimit}}'), '1000000000 1073741824 512\n');
 
   // The next agent removes the container, and builds again.
   const interrupted = await one.must(`echo ${build}; systemctl restart photoncloud-agent`);

@@ -31,8 +31,10 @@ async function publish(machine: Machine, version: number, postinst = ''): Promis
 
 const installed = (machine: Machine): Promise<string> =>
   machine.must("dpkg-query --show --showformat='${Version} ${db:Status-Status}' demo");
-const nodeOf = async ({ name }: Machine): Promise<Node> => (await readRecord(cluster, `nodes/${name}`)) as unknown as Node;
-const update = (flags: string): Running => one.start(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl node update-os ${flags}`);
+const nodeOf = async ({ name }: Machine): Promise<Node> =>
+  (await readRecord(cluster, `nodes/${name}`)) as unknown as Node;
+const update = (flags: string): Running =>
+  one.start(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl node update-os ${flags}`);
 
 async function ends(t: TestContext, command: Running, code: number): Promise<string> {
   assert.equal((await command.ended).code, code, command.output());
@@ -55,7 +57,10 @@ after(() => cluster?.stop());
 
 test('a node whose configuration names no updater is not updated', async (t) => {
   assert.match(await ends(t, update('node-1 --yes'), exitCodes.failed), /names no updater/);
-  assert.match(await ends(t, update('--all --dry-run'), exitCodes.done), /node-1 is skipped: its node-agent.toml names no updater/);
+  assert.match(
+    await ends(t, update('--all --dry-run'), exitCodes.done),
+    /node-1 is skipped: its node-agent.toml names no updater/,
+  );
   await cluster.configureAgent(one, agent);
   await one.waitFor('the updater', async () => (await nodeOf(one)).os_update);
 });
@@ -65,7 +70,10 @@ test('a repository that does not respond stops the run before a drain, and why a
   const output = await ends(t, update('--all --yes'), exitCodes.failed);
   assert.match(output, /node-2 +apt-get update failed: .*127\.0\.0\.1:9/);
   assert.doesNotMatch(output, /draining|t0ken/);
-  assert.match(await mustCtl(cluster, 'why', 'node/node-1'), /the rolling OS update has stopped at node-2: apt-get update failed/);
+  assert.match(
+    await mustCtl(cluster, 'why', 'node/node-1'),
+    /the rolling OS update has stopped at node-2: apt-get update failed/,
+  );
   assert.match((await cluster.admin.ctl(['problems'])).stdout, /the rolling OS update has stopped at node-2/);
   await two.write('/etc/apt/sources.list', sources);
 });
@@ -131,7 +139,10 @@ test('in a cluster of one machine, an update replaces PhotonCloud itself, and re
   await buildVariant(one, '99.0.0', formatVersion);
   await one.must('rm /srv/base.deb');
   await publish(one, 4, 'touch /run/reboot-required');
-  assert.match(await ends(t, update('--all'), exitCodes.invalid), /if node-1 reboots, these services are down.*: files\n/);
+  assert.match(
+    await ends(t, update('--all'), exitCodes.invalid),
+    /if node-1 reboots, these services are down.*: files\n/,
+  );
   const off = one.untilOff();
   const command = update('--all --yes');
   // The shutdown ends the command.

@@ -1,4 +1,5 @@
-// What apt would install on each system, by its own simulation. It needs no booted machine, and changes no root file system.
+// What apt would install on each system, by its own simulation. It needs no booted machine, and changes no root file
+// system.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { packagesScript, readRemote } from '#plan/install/node-add.ts';
@@ -9,7 +10,9 @@ import { findImage, systemNames } from './systems.ts';
 /** The programs that the agent and photoncloud-ctl run on a node, without those of systemd and of optional features. */
 const programs =
   `bash caddy chmod chown conntrack cp docker dockerd env find flock getent gzip install ionice ip iptables keepalived mkfifo mount nft
-  nsenter perl ping rclone restic rm rsync script setpriv setsid sh ss stty sync tar timeout umount unshare`.split(/\s+/);
+  nsenter perl ping rclone restic rm rsync script setpriv setsid sh ss stty sync tar timeout umount unshare`.split(
+    /\s+/,
+  );
 
 /** In the image, apt sees a machine without any package, and only simulates. */
 const enter = `mount --bind -o ro "$0" "$0"; mount -t tmpfs tmpfs "$0/tmp"; mount --rbind /dev "$0/dev"; cd "$0/tmp"
@@ -50,7 +53,9 @@ for (const system of systemNames) {
     const said = 'arch=x86_64\nglibc=glibc 2.36\nsystemd=yes\napt-get=yes\nnow=0';
     const script = packagesScript(readRemote(said, { isIngress: true, isInMesh: true, nowMs: 0 }));
     // The lists of the image stay, and the simulation is shown.
-    const shown = script.replaceAll('|| echo "WARN', () => '&& echo "$said" || echo "WARN').replace(/>\/dev\/null$/, '');
+    const shown = script
+      .replaceAll('|| echo "WARN', () => '&& echo "$said" || echo "WARN')
+      .replace(/>\/dev\/null$/, '');
     const output = await inImage(shown.replace(/ update /, ' --version '));
     const installed = installedIn(output);
     assert.match(

@@ -43,7 +43,8 @@ async function findOrBuild(): Promise<string> {
   const file = join(cache, `${digest.digest('hex').slice(0, 16)}.deb`);
   if (existsSync(file)) return file;
   await mkdir(cache, { recursive: true });
-  for (const name of readdirSync(cache)) if (name.endsWith('.deb') && !file.endsWith(name)) await rm(join(cache, name), { force: true });
+  for (const name of readdirSync(cache))
+    if (name.endsWith('.deb') && !file.endsWith(name)) await rm(join(cache, name), { force: true });
   const work = await mkdtemp(join(cache, 'build-'));
   await rename(await buildDeb(programDir, work), file);
   await rm(work, { recursive: true });
@@ -65,7 +66,8 @@ export async function installPackage(machine: Shell): Promise<void> {
 export async function addPackages(machine: Shell, names: readonly string[], system = chosenSystem()): Promise<void> {
   const archives = join(await findLayer(system, names), 'var/cache/apt/archives');
   await machine.must('mkdir /tmp/packages');
-  for (const name of globSync('*.deb', { cwd: archives })) await copyTo(machine, join(archives, name), `/tmp/packages/${name}`);
+  for (const name of globSync('*.deb', { cwd: archives }))
+    await copyTo(machine, join(archives, name), `/tmp/packages/${name}`);
   await machine.must('DEBIAN_FRONTEND=noninteractive dpkg --install /tmp/packages/*; rm -r /tmp/packages');
 }
 
@@ -75,9 +77,19 @@ export async function unpackBase(machine: Shell): Promise<void> {
   await machine.must('dpkg-deb --raw-extract /srv/base.deb /srv/base');
 }
 
-/** Writes /srv/VERSION.deb, another release of the same code, after `unpackBase`. `first`: code that a program runs before its own. */
-export async function buildVariant(machine: Shell, version: string, newFormat: number, first: Record<string, string> = {}): Promise<void> {
-  const inserts = Object.entries(first).map(([program, code]) => `sed -i ${quote(`2a ${code}`)} photoncloud-${program}`);
+/**
+ * Writes /srv/VERSION.deb, another release of the same code, after `unpackBase`. `first`: code that a program runs
+ * before its own.
+ */
+export async function buildVariant(
+  machine: Shell,
+  version: string,
+  newFormat: number,
+  first: Record<string, string> = {},
+): Promise<void> {
+  const inserts = Object.entries(first).map(
+    ([program, code]) => `sed -i ${quote(`2a ${code}`)} photoncloud-${program}`,
+  );
   // The bundler may break a line at any of these places.
   await machine.must(`cp -al /srv/base /srv/tree; cd /srv/tree/usr/lib/photoncloud
     sed -i -z -E 's/formatVersion=\\n?${formatVersion}\\b/formatVersion=${newFormat}/; s/\\{\\n?version:\\n?"${ownVersion}"\\n?\\}/{version:"${version}"}/' $(ls photoncloud-* | grep -v node)

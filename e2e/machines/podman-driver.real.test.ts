@@ -1,4 +1,5 @@
-// The driver docker passes the conformance suite with Podman. The suite runs on the machine, because the driver creates bridges there.
+// The driver docker passes the conformance suite with Podman. The suite runs on the machine, because the driver creates
+// bridges there.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -10,7 +11,8 @@ import { hasControllers } from './systems.ts';
 
 const suite = join(import.meta.dirname, '../../agent/drivers/docker/podman/testing/conformance.ts');
 /** For the packages in CommonJS. */
-const prelude = "import { createRequire as requireOf } from 'node:module'; const require = requireOf(import.meta.url), __dirname = '/';";
+const prelude =
+  "import { createRequire as requireOf } from 'node:module'; const require = requireOf(import.meta.url), __dirname = '/';";
 
 test('with Podman, the driver does all that its row claims', async (t) => {
   const site = await bootMachines('podman-driver', ['one']);
@@ -28,7 +30,9 @@ test('with Podman, the driver does all that its row claims', async (t) => {
   });
   await machine.write('/root/suite.mjs', outputFiles[0]?.text ?? '');
   await copyTo(machine, process.execPath, '/root/node');
-  await machine.must('chmod +x /root/node; systemctl stop docker.socket docker; nft flush ruleset; systemctl start podman.socket');
+  await machine.must(
+    'chmod +x /root/node; systemctl stop docker.socket docker; nft flush ruleset; systemctl start podman.socket',
+  );
   await importBusybox(machine, 'podman');
   await machine.must("tar -C /bin -c busybox | podman import --change 'CMD /busybox' - localhost/unused:1");
   const flags = hasControllers ? '' : "--test-skip-pattern='measures a running unit'";

@@ -1,4 +1,5 @@
-// Machines that have Podman and no Docker: from `install` to a reboot, with the records and compose files of any other node.
+// Machines that have Podman and no Docker: from `install` to a reboot, with the records and compose files of any other
+// node.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -65,7 +66,9 @@ before(async () => {
 });
 afterEach(async (t) => {
   if (!('passed' in t) || t.passed) return;
-  const { stdout } = await one.run('podman ps -a; photoncloud-ctl events | tail -n 20; journalctl -u photoncloud-agent -o cat -n 30');
+  const { stdout } = await one.run(
+    'podman ps -a; photoncloud-ctl events | tail -n 20; journalctl -u photoncloud-agent -o cat -n 30',
+  );
   process.stderr.write(`${t.name} failed\n${stdout}\n`);
 });
 after(() => site?.stop());
@@ -86,7 +89,8 @@ const addressOf = async (container: string): Promise<string> =>
   (await one.must(`podman inspect -f '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' ${container}`)).trim();
 const starts = (): Promise<string> => one.must("podman ps --format '{{.ID}} {{.StartedAt}}' | sort");
 const route = async (): Promise<string> => (await call({ host: one.ip, port: 80 }, 'web.example', '/healthz')).body;
-const isReady = async (service: string): Promise<boolean> => (await instances(admin, service)).some(({ state }) => state === 'ready');
+const isReady = async (service: string): Promise<boolean> =>
+  (await instances(admin, service)).some(({ state }) => state === 'ready');
 
 async function checkIsolation(): Promise<void> {
   await reaches('shop-front', 'http://db:8080/healthz');
@@ -104,7 +108,13 @@ test('install chooses Podman, and a record and a compose file run on it', async 
   await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
   await one.write('/home/shop/compose.yaml', compose);
   await one.write('/home/shop/pages/index.html', 'sent\n');
-  const deployed = await (await addPerson(one, 'deployer')).ctl(['stack', 'deploy', 'shop', '-f', '/home/shop/compose.yaml']);
+  const deployed = await (await addPerson(one, 'deployer')).ctl([
+    'stack',
+    'deploy',
+    'shop',
+    '-f',
+    '/home/shop/compose.yaml',
+  ]);
   assert.equal(deployed.code, 0, deployed.stderr);
   await admin.apply([webOf('1')]);
   await Promise.all(['web', 'shop-db', 'shop-front'].map((service) => readyInstances(admin, service, 1)));
@@ -122,7 +132,9 @@ test("a container reaches the DNS server at the address of a cloud's metadata, a
 test('a name leads to an allowed service, and neither a name nor an address to any other', async () => {
   await checkIsolation();
   const db = await addressOf(idOf('shop-db'));
-  await waitFor('calls to stay in the kernel', async () => (await one.must('nft list ruleset inet')).includes(`dnat ip to ${db}`));
+  await waitFor('calls to stay in the kernel', async () =>
+    (await one.must('nft list ruleset inet')).includes(`dnat ip to ${db}`),
+  );
   await reaches('shop-front', 'http://db:8080/healthz');
   await one.must(`podman run -d --pids-limit=0 --name foreign ${busyboxImage}`);
   const foreign = `http://${await addressOf('foreign')}:8080/healthz`;
@@ -151,7 +163,9 @@ test('a container opens no vsock and creates no user namespace, also with a gran
   await admin.apply([serviceOf('granted', {}, run)], '--allow-host-access');
   await readyInstances(admin, 'granted', 1);
   assert.deepEqual(
-    await Promise.all(['granted', 'web'].map((service) => inside(service, 'mknod /dev/own c 10 229 && true >/dev/own && echo open'))),
+    await Promise.all(
+      ['granted', 'web'].map((service) => inside(service, 'mknod /dev/own c 10 229 && true >/dev/own && echo open')),
+    ),
     ['open', ''],
   );
   for (const service of ['web', 'granted']) {
@@ -168,7 +182,10 @@ test("a short name is never another registry's image, and an image without mount
     mkdir etc; cp /bin/busybox .; ln -s /proc/sysrq-trigger etc/hostname; tar -c . | podman import - localhost/linked:1`);
   const linked = { image: 'localhost/linked:1', command: ['/busybox', 'sleep', 'inf'] };
   await admin.apply([serviceOf('short', {}, { image: 'trusted:1' }), serviceOf('linked', {}, linked)]);
-  for (const [service, words] of Object.entries({ short: /could not pull\s+trusted:1/, linked: /leads\s+into\s+\/proc/ })) {
+  for (const [service, words] of Object.entries({
+    short: /could not pull\s+trusted:1/,
+    linked: /leads\s+into\s+\/proc/,
+  })) {
     await waitFor(`${service} to be refused`, async () => words.test((await admin.ctl(['why', service])).stdout));
     assert.equal(await one.must(`echo ${idOf(service)}`), '\n');
   }
@@ -204,7 +221,9 @@ async function whileSick(file: string, check?: () => Promise<unknown>): Promise<
 test('a health command that fails or hangs makes the instance unready, and ends', async () => {
   await whileSick('/tmp/is sick');
   const hasEnded = 'test -s /tmp/hung && ! kill -0 $(head -n 1 /tmp/hung) && echo ended';
-  await whileSick('/tmp/hang', () => waitFor('the first check to end', async () => (await inside('shop-db', hasEnded)) === 'ended'));
+  await whileSick('/tmp/hang', () =>
+    waitFor('the first check to end', async () => (await inside('shop-db', hasEnded)) === 'ended'),
+  );
 });
 
 if (hasControllers)
@@ -218,7 +237,10 @@ if (hasControllers)
 test('after a flush of the firewall, published ports and isolation return without a restart', async () => {
   const before = await starts();
   await one.must('nft flush ruleset');
-  await waitFor('the published port', async () => (await two.run(`curl -s -m 3 http://${one.ip}:8081/healthz`)).stdout === 'ok\n');
+  await waitFor(
+    'the published port',
+    async () => (await two.run(`curl -s -m 3 http://${one.ip}:8081/healthz`)).stdout === 'ok\n',
+  );
   await waitFor('the reload to end', async () => /removed Docker's rules/.test(await ctl('events')));
   await waitFor('the route', async () => (await route()) === 'ok\n');
   await checkIsolation();
@@ -275,7 +297,10 @@ test('node add uses Podman without installing Docker, and a call reaches the oth
     target_service: 'web',
     access: 'allow',
   };
-  await admin.apply([serviceOf('far', { placement: { constraints: ['node.id==two'] } }, { image: busyboxImage }), policy]);
+  await admin.apply([
+    serviceOf('far', { placement: { constraints: ['node.id==two'] } }, { image: busyboxImage }),
+    policy,
+  ]);
   await reaches('far', 'http://web:8080/healthz', two);
 });
 

@@ -1,4 +1,5 @@
-// docs/guides/point-in-time.md on booted machines, with S3: restores to the second before a DROP TABLE, even after the loss of all machines.
+// docs/guides/point-in-time.md on booted machines, with S3: restores to the second before a DROP TABLE, even after the
+// loss of all machines.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#install/ssh/shell.ts';
@@ -19,7 +20,8 @@ let machine: Machine;
 let recoveryKey: string;
 let beforeDrop: string;
 
-const ctl = (line: string, input = ''): Promise<string> => machine.must(`photoncloud-ctl --timeout 5m ${line} 2>&1`, { input });
+const ctl = (line: string, input = ''): Promise<string> =>
+  machine.must(`photoncloud-ctl --timeout 5m ${line} 2>&1`, { input });
 const asApp = async (app: string, sql: string): Promise<string> =>
   (await machine.must(`docker exec ${containerOf(app)} sh -ec ${quote(psql(sql))}`)).trim();
 const shell = async (server: string, database: string, sql: string): Promise<string> =>
@@ -75,12 +77,14 @@ test('a stalled archive sends an alert, and catches up without a gap', async () 
 
 test('one database is restored, and the other one keeps its later writes', async () => {
   await asApp('shop', "CREATE TABLE later AS SELECT 'kept'");
-  const [, kept = ''] = /in the database (\w+)/.exec(await ctl(`db restore --yes main --at '${beforeDrop}' -d app_shop`)) ?? [];
+  const [, kept = ''] =
+    /in the database (\w+)/.exec(await ctl(`db restore --yes main --at '${beforeDrop}' -d app_shop`)) ?? [];
   assert.deepEqual(
     [await asApp('shop', count), await asApp('blog', count), await shell('main', kept, 'TABLE later')],
     ['167', '168', 'kept'],
   );
-  const [, drop = ''] = /To drop it: photoncloud-ctl (.+)/.exec(await ctl('db list')) ?? assert.fail('db list names no kept database');
+  const [, drop = ''] =
+    /To drop it: photoncloud-ctl (.+)/.exec(await ctl('db list')) ?? assert.fail('db list names no kept database');
   await ctl(drop);
   assert.equal(await shell('main', 'postgres', `SELECT count(*) FROM pg_database WHERE datname = '${kept}'`), '0');
   assert.equal(await asApp('shop', count), '167');

@@ -68,11 +68,18 @@ test("a deployer's stack gets filled volumes in a mergerfs union, without a gran
   const volumes = { data: { 'x-photoncloud': { pool: 'bulk', size_bytes: '10m' } } };
   await cluster.first.write('/srv/compose.yaml', JSON.stringify({ services, volumes }));
   await cluster.first.write('/srv/site/index.html', 'sent\n');
-  const { code, stderr, stdout } = await deployer.ctl(['stack', 'deploy', 'shop', '-f/srv/compose.yaml', '--wait=300s']);
+  const { code, stderr, stdout } = await deployer.ctl([
+    'stack',
+    'deploy',
+    'shop',
+    '-f/srv/compose.yaml',
+    '--wait=300s',
+  ]);
   assert.equal(code, 0, stdout + stderr);
   assert.equal(await inside(worker, 'shop-web', 'cat /www/healthz /site/index.html'), 'ok\nsent\n');
   await inside(worker, 'shop-web', 'for n in $(seq 40); do head -c 65536 /dev/urandom >/www/$n; done');
-  for (const disk of ['/mnt/disk1', '/mnt/disk2']) assert.match(await worker.must(`ls ${filesIn(disk, 'shop_data')}`), /\d/);
+  for (const disk of ['/mnt/disk1', '/mnt/disk2'])
+    assert.match(await worker.must(`ls ${filesIn(disk, 'shop_data')}`), /\d/);
   assert.equal(await worker.must('cat /mnt/union/photoncloud/prod/shop_dir_site_*/_data/index.html'), 'sent\n');
   assert.notEqual((await worker.run(`ls ${filesIn('/mnt/union', 'shop_data')}`, { user: 'daemon' })).code, 0);
   assert.match(await must('volume', 'show', 'shop_data'), /Pool: +bulk\nSize: +2\.\d MiB/);
@@ -83,7 +90,10 @@ test('placement counts the stated sizes, and a pool without its mount takes noth
   const volume = { pool: 'fast', size_bytes: 250 * mib };
   await admin.apply([serviceWith('one', volume)], '--wait=300s');
   await admin.apply([serviceWith('two', volume)]);
-  await says('two', /the pool fast of node-1 is not mounted; the pool fast of node-2 has too little room: 150 MiB free, 250 MiB/);
+  await says(
+    'two',
+    /the pool fast of node-1 is not mounted; the pool fast of node-2 has too little room: 150 MiB free, 250 MiB/,
+  );
   assert.equal(await first.must('ls /mnt/ssd'), '');
   await first.must('mount -t tmpfs -o size=400m tmpfs /mnt/ssd');
   await inside(first, 'two', 'echo row >/www/table');

@@ -1,4 +1,5 @@
-// An upgrade to the next format and back, during calls between programs of both releases, to containers, a volume and a process.
+// An upgrade to the next format and back, during calls between programs of both releases, to containers, a volume and a
+// process.
 // The tests build on each other. Both releases are builds of this checkout.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
@@ -47,7 +48,9 @@ async function runningApps(): Promise<unknown> {
 }
 
 async function assertVersions(...expected: string[]): Promise<void> {
-  const reported = await Promise.all([one, two].map(async ({ name }) => (await readRecord(cluster, `liveness/${name}`))?.['version']));
+  const reported = await Promise.all(
+    [one, two].map(async ({ name }) => (await readRecord(cluster, `liveness/${name}`))?.['version']),
+  );
   assert.deepEqual(reported, expected);
   await Promise.all(load.map((calls) => calls.more(5)));
   assert.deepEqual(await runningApps(), apps);
@@ -55,7 +58,10 @@ async function assertVersions(...expected: string[]): Promise<void> {
 
 async function answers(name: string): Promise<void> {
   for (const { ip } of [one, two])
-    await waitFor(`the route of ${name}`, async () => (await call({ host: ip, port: 80 }, `${name}.example`, '/healthz')).body === 'ok\n');
+    await waitFor(
+      `the route of ${name}`,
+      async () => (await call({ host: ip, port: 80 }, `${name}.example`, '/healthz')).body === 'ok\n',
+    );
 }
 
 before(async () => {
@@ -77,7 +83,9 @@ before(async () => {
   await cluster.admin.apply(lasting, '--allow-host-access', '--wait');
   for (const name of lastingNames) await answers(name);
   apps = await runningApps();
-  load = [one, two].flatMap(({ ip }) => lastingNames.map((name) => steadyCalls({ host: ip, port: 80 }, `${name}.example`, '/healthz')));
+  load = [one, two].flatMap(({ ip }) =>
+    lastingNames.map((name) => steadyCalls({ host: ip, port: 80 }, `${name}.example`, '/healthz')),
+  );
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(async () => {

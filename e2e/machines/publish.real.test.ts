@@ -50,7 +50,12 @@ before(async () => {
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
-async function deploy(person: Person, stack: string, services: Record<string, object>, ...flags: string[]): Promise<Output> {
+async function deploy(
+  person: Person,
+  stack: string,
+  services: Record<string, object>,
+  ...flags: string[]
+): Promise<Output> {
   const all = Object.entries(services).map(([name, keys]) => [name, { image, ...keys }] as const);
   await cluster.first.write(`/srv/${stack}.yaml`, JSON.stringify({ services: Object.fromEntries(all) }), 0o644);
   return person.ctl(['stack', 'deploy', stack, '-f', `/srv/${stack}.yaml`, ...flags]);
@@ -122,7 +127,9 @@ test('a published port takes no traffic from a running program, and the reason n
     names: ['15001:80/udp', /port 15001 belongs to a program of the cluster: the sidecar/],
     gateway: [`${gateway.trim()}:7003:80`, /belongs to the sidecar of open-web/],
   } as const;
-  const services = Object.entries(claims).map(([name, [port]]) => [name, { command: 'tcp:80 udp:80', ports: [port] }] as const);
+  const services = Object.entries(claims).map(
+    ([name, [port]]) => [name, { command: 'tcp:80 udp:80', ports: [port] }] as const,
+  );
   await deployed(deployer, 'thief', Object.fromEntries(services));
   for (const [name, [, reason]] of Object.entries(claims)) await reasonOf(`thief-${name}`, reason);
   assert.equal(await ask(outside, `tcp:${ip}:7001`), `tcp:7001 ${outside.ip}`);
@@ -137,7 +144,9 @@ test('thousands of listeners hide no port from the check', async (t) => {
   t.after(() => cluster.first.must('systemctl stop listeners'));
   await waitFor('the listeners', () => cluster.first.must('ss -Hltn sport = 14999'));
   const rows = [...(await cluster.first.read('/proc/net/tcp')).matchAll(/: 0{8}:(\w{4}) 0{8}:0{4} 0A/g)];
-  const last = rows.map(([, port = '']) => Number.parseInt(port, 16)).findLast((port) => port >= 10_000 && port < 15_000);
+  const last = rows
+    .map(([, port = '']) => Number.parseInt(port, 16))
+    .findLast((port) => port >= 10_000 && port < 15_000);
   await deployed(deployer, 'hidden', { web: { command: 'tcp:80', ports: [`${last}:80`] } });
   await reasonOf('hidden-web', new RegExp(`^port_taken: 0.0.0.0:${last} is in use by another process`));
   const error = `docker inspect -f '{{.State.Error}}' $(docker ps -aq --filter label=photoncloud.service=hidden-web)`;
@@ -146,10 +155,16 @@ test('thousands of listeners hide no port from the check', async (t) => {
 });
 
 test('a DHCP server of the machine serves a neighbour without an address', async (t) => {
-  await cluster.first.write('/udhcpd.conf', 'interface eth0\nstart 198.51.100.9\nend 198.51.100.9\nlease_file /udhcpd.leases\n');
+  await cluster.first.write(
+    '/udhcpd.conf',
+    'interface eth0\nstart 198.51.100.9\nend 198.51.100.9\nlease_file /udhcpd.leases\n',
+  );
   await cluster.first.must('systemd-run --unit dhcp busybox udhcpd -f -a 1 /udhcpd.conf');
   t.after(() => cluster.first.must('systemctl stop dhcp'));
-  assert.match(await outside.must('busybox udhcpc -f -q -n -t 60 -T 1 -s /bin/true 2>&1'), /lease of 198\.51\.100\.9 obtained/);
+  assert.match(
+    await outside.must('busybox udhcpc -f -q -n -t 60 -T 1 -s /bin/true 2>&1'),
+    /lease of 198\.51\.100\.9 obtained/,
+  );
 });
 
 test("a published UDP port and a neighbour's broadcast from 0.0.0.0 send nothing to a port on loopback", async (t) => {
@@ -161,7 +176,9 @@ test("a published UDP port and a neighbour's broadcast from 0.0.0.0 send nothing
   await waitFor('the program to listen', () => receiver.output() === 'up\nup\n');
   const link = { from: '02:00:00:00:00:66', to: 'ff:ff:ff:ff:ff:ff' };
   const frames = [67, 7020].flatMap((port) =>
-    [68, 7021].map((from) => openingFrame(link, { protocol: 'udp', source: '0.0.0.0', target: '255.255.255.255', port }, from)),
+    [68, 7021].map((from) =>
+      openingFrame(link, { protocol: 'udp', source: '0.0.0.0', target: '255.255.255.255', port }, from),
+    ),
   );
   const script = `socket(S, 17, 3, 0) or die $!; $link = pack("S n i x12", 17, 0, shift); send(S, pack("H*", $_), 0, $link) or die $! for @ARGV`;
   const attack = async (): Promise<void> => {
@@ -187,18 +204,30 @@ test('a port on loopback and port 53 need a grant, and only the machine reaches 
     assert.match(refused.stdout + refused.stderr, /port (7010|53) on the machine's loopback address/);
     assert.equal(await readRecord(cluster, 'services/inner-web'), undefined);
   }
-  await deployed(cluster.admin, 'inner', { web: { command: 'tcp:80', ports: ['127.0.0.1:7010:80'] } }, '--allow-host-access', '--wait');
+  await deployed(
+    cluster.admin,
+    'inner',
+    { web: { command: 'tcp:80', ports: ['127.0.0.1:7010:80'] } },
+    '--allow-host-access',
+    '--wait',
+  );
   await waitFor('the app', async () => (await ask(cluster.first, 'tcp:127.0.0.1:7010')).startsWith('tcp:80 '));
   assert.equal(await ask(outside, `tcp:${cluster.first.ip}:7010`), '');
 });
 
 test('Caddy has port 80 only while a route exists', async () => {
   const { ip } = cluster.first;
-  await deployer.apply([serviceOf('routed', { routes: [{ host: 'routed.example' }] }, { image: busyboxImage })], '--wait');
+  await deployer.apply(
+    [serviceOf('routed', { routes: [{ host: 'routed.example' }] }, { image: busyboxImage })],
+    '--wait',
+  );
   await deployed(deployer, 'proxy', { web: { command: 'tcp:80', ports: ['80:80'] } });
   await reasonOf('proxy-web', /port 80 belongs to a program of the cluster: Caddy/);
   assert.equal(await outside.must(`curl -sS -H 'Host: routed.example' http://${ip}/healthz`), 'ok\n');
   await deployer.ctl(['delete', 'service', 'routed']);
-  await waitFor('Caddy to close its port', async () => !(await cluster.first.must('ss -Hltnp sport = 80')).includes('caddy'));
+  await waitFor(
+    'Caddy to close its port',
+    async () => !(await cluster.first.must('ss -Hltnp sport = 80')).includes('caddy'),
+  );
   await answers(outside, `tcp:${ip}:80`, `tcp:80 ${outside.ip}`);
 });

@@ -1,4 +1,5 @@
-// A rebalance after a machine has joined: under load, through a restart of the controller, with data only on request, and in the dashboard.
+// A rebalance after a machine has joined: under load, through a restart of the controller, with data only on request,
+// and in the dashboard.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
@@ -18,7 +19,9 @@ const ingress = (): { host: string; port: number } => ({ host: cluster.first.ip,
 const routed = (name: string, replicas: number) =>
   serviceOf(name, { replicas, routes: [{ host: `${name}.example` }] }, { image: busyboxImage });
 const containersOf = async (service: string): Promise<number[]> =>
-  Promise.all(cluster.machines.map(async (machine) => (await containerOf(machine, service)).split('\n').filter(Boolean).length));
+  Promise.all(
+    cluster.machines.map(async (machine) => (await containerOf(machine, service)).split('\n').filter(Boolean).length),
+  );
 
 before(async () => {
   cluster = await installCluster({ name: 'rebalance', machines: [{ roles: 'ingress' }, { joins: false }] });
@@ -26,7 +29,10 @@ before(async () => {
   await cluster.admin.apply([routed('web', 4), routed('solo', 1), holderOf('files'), holderOf('notes')], '--wait');
   await joined.must(`${await joinCommand(cluster.admin)} --no-start`);
   await startAgent(joined);
-  await waitFor('the new node', async () => (await readRecord(cluster, `nodes/${joined.name}`))?.['state'] === 'active');
+  await waitFor(
+    'the new node',
+    async () => (await readRecord(cluster, `nodes/${joined.name}`))?.['state'] === 'active',
+  );
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
@@ -75,7 +81,10 @@ test('data moves only with --with-data', async (t) => {
   await cluster.first.must(`echo kept >${directoryOf('files')}/file`);
   assert.match(await ctl('rebalance'), /^files stays: .*--with-data\n.*\nnothing to move\n$/);
   t.diagnostic(await ctl('rebalance', '--with-data', '--wait'));
-  assert.deepEqual([await nodeWithData(cluster, 'files'), await nodeWithData(cluster, 'notes')], [joined.name, cluster.first.name]);
+  assert.deepEqual(
+    [await nodeWithData(cluster, 'files'), await nodeWithData(cluster, 'notes')],
+    [joined.name, cluster.first.name],
+  );
   assert.equal(await joined.must(`docker exec ${await containerOf(joined, 'files')} cat /data/file`), 'kept\n');
   assert.equal(await ctl('rebalance', '--with-data'), 'nothing to move\n');
 });

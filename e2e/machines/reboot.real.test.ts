@@ -1,4 +1,5 @@
-// `node reboot` under load. The command runs on the third machine, which is the ingress; the first has the store and the controller.
+// `node reboot` under load. The command runs on the third machine, which is the ingress; the first has the store and
+// the controller.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test, type TestContext } from 'node:test';
 import { checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
@@ -20,8 +21,10 @@ let two: Machine;
 let three: Machine;
 
 const ingress = (): { host: string; port: number } => ({ host: three.ip, port: 80 });
-const nodeOf = async ({ name }: Machine): Promise<Node> => (await readRecord(cluster, `nodes/${name}`)) as unknown as Node;
-const bootsOf = async (machine: Machine): Promise<number> => (await machine.journal()).split('has ordered a reboot').length - 1;
+const nodeOf = async ({ name }: Machine): Promise<Node> =>
+  (await readRecord(cluster, `nodes/${name}`)) as unknown as Node;
+const bootsOf = async (machine: Machine): Promise<number> =>
+  (await machine.journal()).split('has ordered a reboot').length - 1;
 /** `env`: the variables that choose the API instead of the store. */
 const reboot = (flags: string, env = ''): Running =>
   three.start(`echo $$ >/tmp/pid; ${env} PHOTONCLOUD_TIMEOUT=300s exec photoncloud-ctl node reboot ${flags}`);
@@ -50,7 +53,10 @@ function load(t: TestContext): () => Promise<void> {
 }
 
 before(async () => {
-  cluster = await installCluster({ name: 'reboot', machines: [{ labels: 'app=web' }, { labels: 'app=web' }, { roles: 'ingress' }] });
+  cluster = await installCluster({
+    name: 'reboot',
+    machines: [{ labels: 'app=web' }, { labels: 'app=web' }, { roles: 'ingress' }],
+  });
   [one, two, three] = [cluster.machine(1), cluster.machine(2), cluster.machine(3)];
   const input = await one.must(`photoncloud-ctl store credentials --name anna --role operator --out /tmp/anna >&2
     tar -c -C /tmp/anna . | base64`);
@@ -58,7 +64,11 @@ before(async () => {
   await startOn(cluster, two, holderOf('files'));
   await two.must(`echo kept >${directoryOf('files')}/file`);
   // One instance, so that a reboot without a drain would fail requests.
-  const web = serviceOf('web', { placement: { constraints: ['app==web'] }, routes: [{ host: 'web.example' }] }, { image: busyboxImage });
+  const web = serviceOf(
+    'web',
+    { placement: { constraints: ['app==web'] }, routes: [{ host: 'web.example' }] },
+    { image: busyboxImage },
+  );
   await cluster.admin.apply([web], '--wait');
   await waitFor('the route', async () => (await call(ingress(), 'web.example', '/healthz')).body === 'ok\n');
 });
@@ -82,13 +92,19 @@ test('two machines reboot under load, one with the store; a run stops at a machi
   await during(interrupted, secondOff);
   await three.must('kill -INT $(cat /tmp/pid)');
   await ends(t, interrupted, exitCodes.interrupted);
-  assert.match(await ends(t, reboot(`${both} --wait 5s`), exitCodes.timedOut), /if the machine does not return, check its console/);
+  assert.match(
+    await ends(t, reboot(`${both} --wait 5s`), exitCodes.timedOut),
+    /if the machine does not return, check its console/,
+  );
   assert.match(await mustCtl(cluster, 'why', 'node/node-2'), /its reboot is ordered/);
   assert.match((await cluster.admin.ctl(['problems'])).stdout, /the rolling reboot has stopped at node-2/);
   assert.equal((await nodeOf(one)).intent, undefined);
 
   await two.boot();
-  await waitFor('the end of the drain, without the command', async () => (await nodeOf(two)).reboot?.phase === 'returned');
+  await waitFor(
+    'the end of the drain, without the command',
+    async () => (await nodeOf(two)).reboot?.phase === 'returned',
+  );
   await mustCtl(cluster, 'node', 'cordon', 'node-1');
   const continued = reboot(both);
   await during(continued, firstOff);
@@ -112,7 +128,9 @@ test('two machines reboot under load, one with the store; a run stops at a machi
 test('through the API, --if-required reboots only the machine of the controller that runs the command, and once', async (t) => {
   await three.write('/tmp/ca.pem', await mustCtl(cluster, 'cert', 'root'));
   const as = async (role: string): Promise<string> => {
-    const token = /photoncloud_token_\S+/.exec(await mustCtl(cluster, 'token', 'create', '--role', role, '--ttl', '1h'))?.[0];
+    const token = /photoncloud_token_\S+/.exec(
+      await mustCtl(cluster, 'token', 'create', '--role', role, '--ttl', '1h'),
+    )?.[0];
     return `PHOTONCLOUD_URL=https://${one.ip}:8443 PHOTONCLOUD_CA_FILE=/tmp/ca.pem PHOTONCLOUD_TOKEN=${token}`;
   };
   await one.must('touch /run/reboot-required');
@@ -136,7 +154,9 @@ test('the dashboard shows a pending reboot, and reboots the machine', async (t) 
   await mustCtl(cluster, 'node', 'uncordon', 'node-1');
   const browser = await startBrowser({ host: one.ip, address: one.ip });
   t.after(() => browser.close());
-  const page = await browser.open((JSON.parse(await mustCtl(cluster, 'dashboard', '-o', 'json')) as { url: string }).url);
+  const page = await browser.open(
+    (JSON.parse(await mustCtl(cluster, 'dashboard', '-o', 'json')) as { url: string }).url,
+  );
   await page.getByRole('link', { name: 'Nodes', exact: true }).click();
   await page.getByRole('link', { name: 'node-2', exact: true }).click();
   await page.getByText('needs a reboot').waitFor();
@@ -163,7 +183,10 @@ test('a run that includes the machine of the controller completes after its comm
   await two.boot();
   await firstOff;
   await one.boot();
-  await waitFor('the end of the run', async () => (await readRecord<RollingReboot>(cluster, 'reboot'))?.outcome === 'done');
+  await waitFor(
+    'the end of the run',
+    async () => (await readRecord<RollingReboot>(cluster, 'reboot'))?.outcome === 'done',
+  );
   assert.match(await ends(t, reboot('--follow'), exitCodes.done), /node-1 +rebooted\n/);
   await assertNoFailure();
   assert.deepEqual(

@@ -1,4 +1,5 @@
-// docs/guides/disaster-recovery.md on booted machines: backups, the loss of the first machine, its restore at another address, and one more change of address.
+// docs/guides/disaster-recovery.md on booted machines: backups, the loss of the first machine, its restore at another
+// address, and one more change of address.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -26,14 +27,21 @@ let containers: string;
 
 const user = 'anna';
 const dir = mkdtempSync(join(tmpdir(), 'photoncloud-recovery-'));
-const ctl = (line: string, input = ''): Promise<string> => spare.must(`photoncloud-ctl --timeout 5m ${line}`, { user, input });
+const ctl = (line: string, input = ''): Promise<string> =>
+  spare.must(`photoncloud-ctl --timeout 5m ${line}`, { user, input });
 const age = (args: string[], input: Buffer): Buffer => execFileSync('age', args, { input });
-const bytesOf = async (machine: Machine, file: string): Promise<Buffer> => Buffer.from(await machine.must(`base64 ${file}`), 'base64');
-const running = (machine: Machine, name = ''): Promise<string> => machine.must(`docker ps -q --filter name=${name} | sort`);
+const bytesOf = async (machine: Machine, file: string): Promise<Buffer> =>
+  Buffer.from(await machine.must(`base64 ${file}`), 'base64');
+const running = (machine: Machine, name = ''): Promise<string> =>
+  machine.must(`docker ps -q --filter name=${name} | sort`);
 const answers = (host: string): Promise<boolean> =>
   waitFor(host, async () => (await call({ host: worker.ip, port: 80 }, host, '/healthz')).body === 'ok\n');
 const serviceOn = (zone: string, name: string): Manifest =>
-  serviceOf(name, { placement: { constraints: [`zone==${zone}`] }, routes: [{ host: `${name}.example` }] }, { image: busyboxImage });
+  serviceOf(
+    name,
+    { placement: { constraints: [`zone==${zone}`] }, routes: [{ host: `${name}.example` }] },
+    { image: busyboxImage },
+  );
 
 async function addUser(machine: Machine): Promise<void> {
   await machine.must(`useradd --create-home ${user}; echo '${user} ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/${user}`);
@@ -78,7 +86,9 @@ test('a new recovery key is printed and not stored, and age decrypts a backup wi
   writeFileSync(join(dir, 'key'), recoveryKey);
   const plain = age(['--decrypt', '--identity', join(dir, 'key')], await bytesOf(first, '/tmp/backup.age'));
   assert.match(gunzipSync(plain.subarray(0, -32)).toString(), /BEGIN PRIVATE KEY.*services\/web/s);
-  const found = await first.run('grep -rlasFf - /etc /home /root /var/lib/photoncloud-* /var/log /run/log', { input: recoveryKey });
+  const found = await first.run('grep -rlasFf - /etc /home /root /var/lib/photoncloud-* /var/log /run/log', {
+    input: recoveryKey,
+  });
   assert.equal(found.stdout, '');
 });
 
@@ -129,7 +139,10 @@ test('after the first machine is lost, a new one restores the cluster, and unkno
   load = steadyCalls({ host: worker.ip, port: 80 }, 'web.example', '/healthz');
   await cluster.first.cutPower();
 
-  const restored = await spare.must('sudo photoncloud-ctl install --no-ingress --restore /tmp/backup.age', { user, input: recoveryKey });
+  const restored = await spare.must('sudo photoncloud-ctl install --no-ingress --restore /tmp/backup.age', {
+    user,
+    input: recoveryKey,
+  });
   assert.match(restored, /restore the cluster prod.*is restored, and frozen/s);
   assert.match(await spare.read('/etc/photoncloud/controller.toml'), /copy_command/);
   const reconnected = await ctl(`cluster reconnect --ssh-user root root@${late.ip}`);
@@ -190,7 +203,8 @@ test('after a restore from before a move, problems names the newer copy, and its
   const notes = serviceOf('notes', { placement: { constraints: ['zone!=c'] } }, { image: busyboxImage, volumes });
   await ctl('apply -f - --wait', JSON.stringify({ kind: 'Service', ...notes }));
   const [to, toId] = (await running(worker, 'notes')) === '' ? [worker, 'worker'] : [late, 'late'];
-  const inNotes = (command: string) => to.run(`docker exec $(docker ps -q --filter name=notes --filter volume=notes) sh -c '${command}'`);
+  const inNotes = (command: string) =>
+    to.run(`docker exec $(docker ps -q --filter name=notes --filter volume=notes) sh -c '${command}'`);
   await ctl('cluster backup /tmp/stale.age');
   await ctl(`volume move notes --to ${toId}`);
   await waitFor('the moved app', async () => (await inNotes('echo newer >/data/file')).code === 0);
@@ -226,7 +240,10 @@ test('the backup of a cluster on etcd is restored at the same address with the e
   await first.must('photoncloud-ctl scale again=2 --wait');
   // With the address of the lost node, the machine has taken its place.
   await answers('moved.example');
-  assert.equal((await worker.run('systemctl is-active photoncloud-etcd photoncloud-controller')).stdout, 'inactive\ninactive\n');
+  assert.equal(
+    (await worker.run('systemctl is-active photoncloud-etcd photoncloud-controller')).stdout,
+    'inactive\ninactive\n',
+  );
   await worker.must('test -d /var/lib/photoncloud-etcd.before-restore-*/member');
   assert.match(await worker.must('photoncloud-ctl install --dry-run'), /no changes are needed/);
   assert.equal(await running(worker, 'web'), before);

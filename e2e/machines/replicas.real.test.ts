@@ -1,4 +1,5 @@
-// A single server gets replicas on three of four machines, and the commands of a single server work on it. A client writes meanwhile.
+// A single server gets replicas on three of four machines, and the commands of a single server work on it. A client
+// writes meanwhile.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
@@ -19,7 +20,8 @@ let on: ReturnType<typeof operatorOn>;
 let writer: Writer;
 
 const nodes = async (): Promise<string[]> => ((await on.server()).members ?? []).map(({ node_id: id }) => id);
-const machineOf = (node: string | undefined): Machine => cluster.machines.find(({ name }) => name === node) ?? assert.fail();
+const machineOf = (node: string | undefined): Machine =>
+  cluster.machines.find(({ name }) => name === node) ?? assert.fail();
 
 async function assertWorks(): Promise<void> {
   await on.redundant();
@@ -61,7 +63,9 @@ after(async () => {
 test('a server serves while its image cannot be built, and then gets replicas with all its data', async () => {
   apt.isUp = false;
   await inDashboard('/databases/main', (page) => act(page, 'Add replicas', { Members: '3' }));
-  await waitFor('the build to fail', async () => (await cluster.admin.ctl(['why', 'main'])).stdout.includes('build_failed'));
+  await waitFor('the build to fail', async () =>
+    (await cluster.admin.ctl(['why', 'main'])).stdout.includes('build_failed'),
+  );
   await writer.writesAgain();
   assert.equal((await on.server()).state, 'ready');
   apt.isUp = true;
@@ -81,7 +85,10 @@ test('the dashboard shows the primary and the lag of each standby', () =>
 
 test('an app reads from the standbys, and reaches neither Patroni nor its etcd', async () => {
   const inApp = (script: string) => cluster.admin.ctl(['exec', 'shop', '--', 'bash', '-c', script]);
-  assert.equal((await inApp('psql "${URL/@main:/@main.standby.mesh:}" -XAtc "SELECT pg_is_in_recovery()"')).stdout.trim(), 't');
+  assert.equal(
+    (await inApp('psql "${URL/@main:/@main.standby.mesh:}" -XAtc "SELECT pg_is_in_recovery()"')).stdout.trim(),
+    't',
+  );
   for (const port of [8008, 2379, 2380]) {
     const { stdout } = await inApp(
       `exec 3<>/dev/tcp/main.0.mesh/${port}; printf 'GET /health HTTP/1.0\\r\\n\\r\\n' >&3; timeout 10 cat <&3`,
@@ -95,7 +102,9 @@ test('a drained member is rebuilt on the spare node, and its previous copy is ou
   await on.ctl('node', 'drain', drained, wait);
   await assertWorks();
   assert.ok(!(await nodes()).includes(drained));
-  await waitFor('the outdated copy', async () => /main-data\S*\.outdated-\S+ +node-\d .*outdated/.test(await on.ctl('volume', 'list')));
+  await waitFor('the outdated copy', async () =>
+    /main-data\S*\.outdated-\S+ +node-\d .*outdated/.test(await on.ctl('volume', 'list')),
+  );
   await on.ctl('node', 'uncordon', drained);
 });
 
@@ -108,14 +117,18 @@ test('a member whose machine is gone is rebuilt on the spare node, and does not 
   await waitFor('another node', async () => !(await nodes()).includes(lost.name));
   await assertWorks();
   await lost.boot();
-  await waitFor('its container to end', async () => (await lost.must('docker ps -aq --filter label=photoncloud.service=main')) === '');
+  await waitFor(
+    'its container to end',
+    async () => (await lost.must('docker ps -aq --filter label=photoncloud.service=main')) === '',
+  );
   await assertWorks();
   assert.doesNotMatch(await on.ctl('volume', 'list'), /diverged/);
 });
 
 test('a rotation and an update lose no write, and the update switches over once', async () => {
   await on.ctl('db', 'rotate', 'main');
-  const timeline = async (): Promise<number> => Number.parseInt(await on.sql('SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)'), 16);
+  const timeline = async (): Promise<number> =>
+    Number.parseInt(await on.sql('SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)'), 16);
   const first = await timeline();
   await switchingOver(machineOf(await on.redundant()), () => on.ctl('rollout', 'restart', 'main', '--wait=900s'));
   await assertWorks();
@@ -143,7 +156,9 @@ test('a standby whose slot is released clones the primary again', async () => {
   const { members = [] } = await on.server();
   const slot = members.findIndex(({ role }) => role === 'standby');
   await on.ctl('volume', 'release', `main/${slot}`);
-  await waitFor('its end', async () => (await on.server()).members?.every(({ instance_id: id }) => id !== members[slot]?.instance_id));
+  await waitFor('its end', async () =>
+    (await on.server()).members?.every(({ instance_id: id }) => id !== members[slot]?.instance_id),
+  );
   await on.redundant();
 });
 

@@ -1,5 +1,6 @@
-// examples/syncthing, as docs/guides/replicated-directory.md describes it. node-3 has Debian's Syncthing 1, and the others Syncthing 2.
-// The conflict is between those two: the versions disagree on whether a deletion or a change wins, and their copies then stay different.
+// examples/syncthing, as docs/guides/replicated-directory.md describes it. node-3 has Debian's Syncthing 1, and the
+// others Syncthing 2. The conflict is between those two: the versions disagree on whether a deletion or a change wins,
+// and their copies then stay different.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
@@ -35,13 +36,16 @@ let three: Machine;
 
 const ctl = (...args: string[]): Promise<string> => mustCtl(cluster, ...args);
 const deploy = (variables = ''): Promise<string> =>
-  one.must(`cd /root; APP_IMAGE=${busyboxImage} SYNC_IMAGE=${image} ${variables} photoncloud-ctl stack deploy shared ${wait} 2>&1`);
+  one.must(
+    `cd /root; APP_IMAGE=${busyboxImage} SYNC_IMAGE=${image} ${variables} photoncloud-ctl stack deploy shared ${wait} 2>&1`,
+  );
 const inside = async (machine: Machine, service: string, script: string): Promise<string> =>
   (await machine.must(`docker exec ${await containerOf(machine, `shared-${service}`)} sh -ec ${quote(script)}`)).trim();
 const inApp = (machine: Machine, script: string): Promise<string> => inside(machine, 'app', `cd /files; ${script}`);
 const becomes = (machine: Machine, script: string, expected: string): Promise<unknown> =>
   machine.waitFor(script, async () => (assert.equal(await inApp(machine, script), expected), true));
-const deviceId = (machine: Machine): Promise<string> => inside(machine, 'sync', 'syncthing cli show system | grep myID');
+const deviceId = (machine: Machine): Promise<string> =>
+  inside(machine, 'sync', 'syncthing cli show system | grep myID');
 
 /** Waits until a new file has arrived in each direction. */
 async function meet(name: string, machines = [one, two]): Promise<void> {
@@ -50,12 +54,18 @@ async function meet(name: string, machines = [one, two]): Promise<void> {
 }
 
 before(async () => {
-  cluster = await installCluster({ name: 'replicated-directory', machines: [{}, {}, { joins: false }], system: 'debian-13' });
+  cluster = await installCluster({
+    name: 'replicated-directory',
+    machines: [{}, {}, { joins: false }],
+    system: 'debian-13',
+  });
   [one, two, three] = [cluster.machine(1), cluster.machine(2), cluster.machine(3)];
   await onAll(cluster.machines, async (machine) => {
     if (machine === three) await addPackages(machine, ['syncthing'], 'debian-13');
     else await copyTo(machine, condaProgram('syncthing'), '/usr/bin/syncthing');
-    await machine.must(`chmod 755 /usr/bin/syncthing; systemd-run node -e ${quote(resolver)}; nft ${quote(countOutbound)}`);
+    await machine.must(
+      `chmod 755 /usr/bin/syncthing; systemd-run node -e ${quote(resolver)}; nft ${quote(countOutbound)}`,
+    );
     // ldd names the loader only for a program with libraries.
     await addProgramsImage(machine, ['/usr/bin/syncthing', '/usr/bin/true']);
     await machine.must(`docker build --tag ${image} -`, { input: dockerfile });
@@ -63,7 +73,8 @@ before(async () => {
   await copyTo(one, join(import.meta.dirname, '../../examples/syncthing/compose.yaml'), '/root/compose.yaml');
 });
 afterEach(async (t) => {
-  if ('passed' in t && !t.passed) process.stderr.write((await cluster.admin.ctl(['logs', 'shared-sync', '--tail', '60'])).stdout);
+  if ('passed' in t && !t.passed)
+    process.stderr.write((await cluster.admin.ctl(['logs', 'shared-sync', '--tail', '60'])).stdout);
   await cluster?.explainFailure(t);
 });
 after(() => cluster?.stop());
@@ -88,7 +99,8 @@ test('Syncthing has no open GUI, and other containers and the network do not rea
   }
   const ask = (host: string): string => `nc -w 5 ${host} 22001 </dev/null 2>/dev/null || true`;
   assert.match(await inside(one, 'sync', ask('sync.mesh')), /^[A-Z2-7-]{63}$/);
-  for (const host of ['sync.mesh', await inside(one, 'sync', 'hostname -i'), two.ip]) assert.equal(await inApp(one, ask(host)), '');
+  for (const host of ['sync.mesh', await inside(one, 'sync', 'hostname -i'), two.ip])
+    assert.equal(await inApp(one, ask(host)), '');
 });
 
 test('after changes on both sides of a cut cable, the newer file wins, and no change is lost, even to a deletion', async (t) => {
@@ -107,7 +119,9 @@ test('after changes on both sides of a cut cable, the newer file wins, and no ch
 
 test('after a restart and after an update, each instance has its device ID, and pairs again', async () => {
   const state = (): Promise<string[][]> =>
-    Promise.all([one, two].map(async (machine) => [await deviceId(machine), await containerOf(machine, 'shared-sync')]));
+    Promise.all(
+      [one, two].map(async (machine) => [await deviceId(machine), await containerOf(machine, 'shared-sync')]),
+    );
   for (const [name, change] of Object.entries({
     restart: () => ctl('rollout', 'restart', 'shared-sync', wait),
     update: () => deploy('OWNER=1000:1001'),
@@ -124,7 +138,9 @@ test('after a restart and after an update, each instance has its device ID, and 
 
 test('each machine backs up its copy without the key, and a restore on one machine reaches the other', async (t) => {
   const problems = async (): Promise<string> => (await cluster.admin.ctl(['problems'])).stdout;
-  t.diagnostic(await waitFor('the problem', async () => /.*no_backup_target.*shared-sync.*/.exec(await problems())?.[0]));
+  t.diagnostic(
+    await waitFor('the problem', async () => /.*no_backup_target.*shared-sync.*/.exec(await problems())?.[0]),
+  );
   await onAll(cluster.machines, (machine) => machine.must('mkdir /srv/backups'));
   await ctl('backup', 'target', 'add', 'local', '/srv/backups');
   t.diagnostic(await ctl('backup', 'run', 'shared-sync'));
@@ -139,7 +155,8 @@ test('each machine backs up its copy without the key, and a restore on one machi
   await inApp(one, 'rm note.txt; echo later >later.txt');
   await becomes(two, 'ls later.txt note.txt 2>/dev/null || true', 'later.txt');
   t.diagnostic(await ctl('backup', 'restore', '--yes', 'shared-sync/0'));
-  for (const machine of [one, two]) await becomes(machine, 'cat note.txt; ls later.txt 2>/dev/null || true', 'from node-2');
+  for (const machine of [one, two])
+    await becomes(machine, 'cat note.txt; ls later.txt 2>/dev/null || true', 'from node-2');
   // An earlier test has caused the refused call.
   assert.doesNotMatch(await problems(), /^ +\w+\/shared\S*: (?!call_denied)/m);
 });
@@ -163,7 +180,10 @@ test('a drain moves no data and leaves the copy on the machine, which catches up
 });
 
 test('an app that is not global is tied to the copy of one machine', async (t) => {
-  await one.write('/root/single.yaml', JSON.stringify({ services: { single: { image: busyboxImage, volumes: ['files:/files'] } } }));
+  await one.write(
+    '/root/single.yaml',
+    JSON.stringify({ services: { single: { image: busyboxImage, volumes: ['files:/files'] } } }),
+  );
   await deploy('COMPOSE_FILE=compose.yaml:single.yaml');
   assert.equal(await inside(one, 'single', 'cat /files/note.txt'), 'from node-2');
   const { code, stderr } = await cluster.admin.ctl(['volume', 'move', 'shared-single', '--to', two.name]);

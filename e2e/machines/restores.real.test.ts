@@ -1,4 +1,5 @@
-// Restores from backups over SFTP on booted machines: in place, after the loss of a machine, and after the loss of the whole cluster.
+// Restores from backups over SFTP on booted machines: in place, after the loss of a machine, and after the loss of the
+// whole cluster.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
@@ -24,7 +25,11 @@ let recoveryKey: string;
 let file: Buffer;
 
 const withData = (name: string, fields: Manifest = {}, run: Manifest = {}): Manifest =>
-  serviceOf(name, { backup: {}, drain_s: 1, ...fields }, { image: busyboxImage, volumes: [{ source: name, target: '/data' }], ...run });
+  serviceOf(
+    name,
+    { backup: {}, drain_s: 1, ...fields },
+    { image: busyboxImage, volumes: [{ source: name, target: '/data' }], ...run },
+  );
 const ctl = (line: string, on = first): Promise<string> => on.must(`photoncloud-ctl --timeout 5m ${line}`);
 const containerOf = async (machine: Machine, service: string): Promise<string> =>
   (await machine.must(`docker ps --quiet --filter label=photoncloud.service=${service}`)).trim();
@@ -42,7 +47,10 @@ const rowsIn = (machine: Machine, pattern: string): Promise<string> =>
 async function save(machine: Machine, service: string, row: string): Promise<string> {
   await inside(machine, service, `echo ${row} >/data/row`);
   await ctl(`backup run ${service}`);
-  return (await readRecord<Backup>(cluster, `backups/slots/${service}/0`))?.snapshots[0]?.at ?? assert.fail('no backup is recorded');
+  return (
+    (await readRecord<Backup>(cluster, `backups/slots/${service}/0`))?.snapshots[0]?.at ??
+    assert.fail('no backup is recorded')
+  );
 }
 
 const whyMatches = (service: string, pattern: RegExp, on = first): Promise<string> =>
@@ -57,7 +65,9 @@ before(async () => {
   const key = await nas.must(`mkdir -p /srv/backups ~/.ssh; ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519
     cp ~/.ssh/id_ed25519.pub ~/.ssh/authorized_keys; ssh-keyscan ${nas.ip} >~/.ssh/known_hosts; cat ~/.ssh/id_ed25519`);
   const hostKey = (await nas.read('/etc/ssh/ssh_host_ed25519_key.pub')).split(' ').slice(0, 2).join(' ');
-  await first.must(`photoncloud-ctl backup target add nas sftp://root@${nas.ip}/srv/backups --host-key '${hostKey}'`, { input: key });
+  await first.must(`photoncloud-ctl backup target add nas sftp://root@${nas.ip}/srv/backups --host-key '${hostKey}'`, {
+    input: key,
+  });
   await ctl(`node cordon ${first.name}`);
   const recovering = withData('auto', { recover: { max_age_s: 3600 }, disconnect: { stop_after_s: 20 } });
   await cluster.admin.apply([withData('notes'), recovering], '--wait');
@@ -89,7 +99,9 @@ test('a restore to a time, to a new volume and in place keeps what it replaces; 
 
 test('with only a login to the API, the steps of explain get a file and a row back, and keep the newer ones', async () => {
   const user = 'laptop';
-  await first.must(`useradd --create-home ${user}; photoncloud-ctl cert root >/home/${user}/ca.crt; chmod 644 /home/${user}/ca.crt`);
+  await first.must(
+    `useradd --create-home ${user}; photoncloud-ctl cert root >/home/${user}/ca.crt; chmod 644 /home/${user}/ca.crt`,
+  );
   const login = `cd; photoncloud-ctl login ${first.ip}:${installPorts.controller} --ca-file ca.crt --token-file -`;
   await first.must(login, { user, input: await ctl('token create --role operator') });
   const remote = (line: string): Promise<string> => first.must(`cd; photoncloud-ctl --timeout 5m ${line}`, { user });
@@ -154,12 +166,21 @@ test('the machine returns after its node was deleted: its copies stay, are diver
   await ctl(`node delete ${second.name} --force`);
   await second.boot();
   await second.must(await joinCommand(cluster.admin, `--node=${second.name}`));
-  await waitFor('its orders to be done', async () => (await readStore(cluster, `orders/${second.name}/`)).records.size === 0);
+  await waitFor(
+    'its orders to be done',
+    async () => (await readStore(cluster, `orders/${second.name}/`)).records.size === 0,
+  );
   assert.equal(await rowsIn(second, '{auto,notes}'), 'later\nlater\n');
-  const marked = async (): Promise<string[]> => (await readRecord<Node>(cluster, `nodes/${second.name}`))?.marked_volumes ?? [];
+  const marked = async (): Promise<string[]> =>
+    (await readRecord<Node>(cluster, `nodes/${second.name}`))?.marked_volumes ?? [];
   await waitFor('the marks', async () => new Set(await marked()).isSupersetOf(new Set(['auto', 'notes'])));
-  await waitFor('the problem', async () => /copy_diverged.*\bauto\b/.test((await first.run('photoncloud-ctl problems')).stdout));
-  assert.equal(await second.must('docker events --since 1 --until 0s --filter event=start --filter label=photoncloud.service'), '');
+  await waitFor('the problem', async () =>
+    /copy_diverged.*\bauto\b/.test((await first.run('photoncloud-ctl problems')).stdout),
+  );
+  assert.equal(
+    await second.must('docker events --since 1 --until 0s --filter event=start --filter label=photoncloud.service'),
+    '',
+  );
 });
 
 test('the controller and cluster backup save the cluster in the target, where restic alone finds it', async () => {
@@ -184,7 +205,10 @@ test('a drill restores the data from the file and the recovery key, names a back
   assert.equal(await inside(nas, 'notes', 'cat /data/row'), 'schema-1\n');
   for (const line of ['backup run notes', 'cluster backup /tmp/drill.age --target nas'])
     assert.match((await nas.run(`photoncloud-ctl ${line} 2>&1`)).stdout, /is a drill/);
-  await ctl(`backup restore --yes notes/0 ${/notes\/0: .*unconfirmed backups: (\w+)/.exec(output)?.[1] ?? assert.fail(output)}`, nas);
+  await ctl(
+    `backup restore --yes notes/0 ${/notes\/0: .*unconfirmed backups: (\w+)/.exec(output)?.[1] ?? assert.fail(output)}`,
+    nas,
+  );
   assert.equal(await inside(nas, 'notes', 'cat /data/row'), 'newer\n');
   await nas.must('systemctl stop photoncloud-controller photoncloud-agent');
 });

@@ -22,17 +22,35 @@ export interface Running {
 
 export const path = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
-/** In v2, a cgroup with a process can't pass controllers on, and systemd does not see the parent of its machine to move it. */
+/**
+ * In v2, a cgroup with a process can't pass controllers on, and systemd does not see the parent of its machine to move
+ * it.
+ */
 const leaveRootCgroup = `[ -e /sys/fs/cgroup/cgroup.controllers ] || exec unshare --cgroup "$@"
   leaf=/sys/fs/cgroup$(sed -n s/^0:://p /proc/self/cgroup)/init.scope; mkdir -p "$leaf"
   exec unshare --cgroup sh -ec 'echo $$ >"$0/cgroup.procs"; exec "$@"' "$leaf" "$@"`;
 
-/** Starts a command in the namespaces of a new machine, except that of its network. The current cgroup becomes its root. */
-export const unshare = ['sh', '-ec', leaveRootCgroup, 'sh', 'unshare', '--pid', '--mount', '--uts', '--ipc', '--fork', '--kill-child'];
+/**
+ * Starts a command in the namespaces of a new machine, except that of its network. The current cgroup becomes its root.
+ */
+export const unshare = [
+  'sh',
+  '-ec',
+  leaveRootCgroup,
+  'sh',
+  'unshare',
+  '--pid',
+  '--mount',
+  '--uts',
+  '--ipc',
+  '--fork',
+  '--kill-child',
+];
 
 /** Returns the start of a command line that runs in the namespaces of a machine's first process. */
 export function entering(pid: number): string[] {
-  // A shutdown pauses all processes for a moment. As their parent, nsenter would stop itself for good, and block the machine's end.
+  // A shutdown pauses all processes for a moment. As their parent, nsenter would stop itself for good, and block the
+  // machine's end.
   return ['nsenter', `--target=${pid}`, '--all', '--root', '--wd', '--no-fork', 'timeout', '--foreground', '0'];
 }
 
@@ -47,7 +65,11 @@ export function follow(child: ChildProcess): Running {
   }
   // A command need not read its input.
   child.stdin?.on('error', () => undefined);
-  const ended = once(child, 'close').then(([code]) => ({ code: (code as number | null) ?? -1, stdout: text.stdout, stderr: text.stderr }));
+  const ended = once(child, 'close').then(([code]) => ({
+    code: (code as number | null) ?? -1,
+    stdout: text.stdout,
+    stderr: text.stderr,
+  }));
   return { output: () => text.both, ended };
 }
 

@@ -49,7 +49,13 @@ before(async () => {
     { roles: 'ingress', labels: 'site=cloud' },
   ] as const;
   cluster = await installCluster({ name: 'sites', machines });
-  const policy = { kind: 'MTLSPolicy', policy_id: 'web', environment: 'prod', source_service: 'web', target_service: 'web' };
+  const policy = {
+    kind: 'MTLSPolicy',
+    policy_id: 'web',
+    environment: 'prod',
+    source_service: 'web',
+    target_service: 'web',
+  };
   await cluster.admin.apply([webOf('v1'), { ...policy, access: 'allow' }], wait);
 });
 afterEach((t) => cluster?.explainFailure(t));
@@ -69,7 +75,10 @@ test('routes and services call the instance at their own site', async () => {
 test('a sticky client stays with its instance at another site', async () => {
   const head = await cluster.first.must(`curl -si -H 'Host: sticky.example' http://${cluster.machine(2).ip}/`);
   const cookie = /photoncloud-\w+=\w+/.exec(head)?.[0] ?? assert.fail(head);
-  assert.deepEqual(new Set(await answers(cluster.first, 10, 'sticky.example', { cookie })), new Set([await ownAnswer(cluster.machine(2))]));
+  assert.deepEqual(
+    new Set(await answers(cluster.first, 10, 'sticky.example', { cookie })),
+    new Set([await ownAnswer(cluster.machine(2))]),
+  );
 });
 
 test('if the ready instance of a site refuses calls, the other site answers them, until it has recovered', async () => {
@@ -85,7 +94,10 @@ test('a canary gets calls of both sites, and the other calls stay at their site'
   for (const machine of cluster.machines) {
     const own = await ownAnswer(machine);
     await waitFor('a call of the canary', async () => (await answers(machine, 1))[0]?.startsWith('v2'));
-    assert.deepEqual(new Set((await answers(machine, 60)).map((one) => (one.startsWith('v2') ? 'canary' : one))), new Set([own, 'canary']));
+    assert.deepEqual(
+      new Set((await answers(machine, 60)).map((one) => (one.startsWith('v2') ? 'canary' : one))),
+      new Set([own, 'canary']),
+    );
   }
   await ctl('rollout', 'undo', 'web', wait);
   await readyInstances(cluster, 'web', 2);

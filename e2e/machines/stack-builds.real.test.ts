@@ -17,7 +17,10 @@ let [one, builder] = [] as unknown as [Machine, Machine];
 let git: GitServer;
 
 before(async () => {
-  cluster = await installCluster({ name: 'stack-builds', machines: [{ agent: { policy: { git: false } } }, { roles: 'builder' }] });
+  cluster = await installCluster({
+    name: 'stack-builds',
+    machines: [{ agent: { policy: { git: false } } }, { roles: 'builder' }],
+  });
   [one, builder] = [cluster.first, cluster.machine(2)];
   git = await startGitServer(cluster.net.gateway);
   await builder.must('mkdir -p /etc/ssl/certs; cat >>/etc/ssl/certs/ca-certificates.crt', { input: git.caPem });
@@ -43,7 +46,11 @@ RUN mkdir /www; { ${step}; } >/www/page
 CMD trap exit TERM; httpd -f -p 8080 -h /www & wait
 `;
   const compose = `services: { web: { build: ., ports: ['8081:8080'], deploy: { placement: { constraints: [node.id == ${node.name}] } } } }`;
-  await git.push('public-shop', { Dockerfile, 'compose.yaml': compose, busybox: { executable: readFileSync('/bin/busybox') } });
+  await git.push('public-shop', {
+    Dockerfile,
+    'compose.yaml': compose,
+    busybox: { executable: readFileSync('/bin/busybox') },
+  });
   return ctl('stack', 'deploy', 'shop', '--from', git.httpsUrl('public-shop'));
 }
 
@@ -64,7 +71,10 @@ test('a second node has the image before the deployment, even if only the builde
 
 test("a name in the builder's /etc/hosts leads to the registry of a base image, but a step does not know it", async () => {
   await builder.must(`echo '${one.ip} registry.internal' >>/etc/hosts`);
-  await assert.rejects(deploy('true', builder, 'registry.internal:9/base'), { actual: 1, message: new RegExp(`dial tcp ${one.ip}:9`) });
+  await assert.rejects(deploy('true', builder, 'registry.internal:9/base'), {
+    actual: 1,
+    message: new RegExp(`dial tcp ${one.ip}:9`),
+  });
   await deploy('grep -c registry.internal /etc/hosts || true', builder);
   assert.equal(await pageOn(builder), '0\n');
 });
@@ -84,7 +94,8 @@ test('if all nodes have lost a built image, problems and why name the command th
 
 test('a step of a build reaches other machines and published ports, but neither metadata, nor a service, nor another port of its node', async () => {
   await serveMetadata(builder, ['169.254.169.254']);
-  const inspect = (template: string) => builder.must(`docker inspect -f '${template}' ${web}`).then((text) => text.trim());
+  const inspect = (template: string) =>
+    builder.must(`docker inspect -f '${template}' ${web}`).then((text) => text.trim());
   const address = await inspect('{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}');
   const apiPort = (await readRecord<Node>(cluster, `nodes/${builder.name}`))?.api_port ?? assert.fail();
   // Other machines reach these.
@@ -94,7 +105,10 @@ test('a step of a build reaches other machines and published ports, but neither 
   const step = `for target in ${targets.map((text) => `'${text}'`).join(' ')}; do nc -w 3 $target -e true && echo open || echo closed; done`;
   await deploy(step, one);
   assert.equal(await pageOn(one), `open\nopen\n${'closed\n'.repeat(4)}`);
-  await builder.waitFor('the bridge to go', async () => (await builder.must('docker network ls -q --filter name=_builds')) === '');
+  await builder.waitFor(
+    'the bridge to go',
+    async () => (await builder.must('docker network ls -q --filter name=_builds')) === '',
+  );
 });
 
 test('after the loss of the builder, a rollback has its image', async () => {

@@ -18,8 +18,18 @@ after(() => cluster?.stop());
 const app = { image: busyboxImage, command: ['httpd', '-f', '-p', '8080'], expose: [8080], stop_grace_period: '1s' };
 
 /** Deploys the service `app` from `directory`, and returns all that the command prints. */
-async function deploy(person: Person, stack: string, directory: string, keys: object, rest = {}, wait = ['--wait=300s']): Promise<string> {
-  await cluster.first.write(`${directory}/compose.yaml`, JSON.stringify({ services: { app: { ...app, ...keys } }, ...rest }));
+async function deploy(
+  person: Person,
+  stack: string,
+  directory: string,
+  keys: object,
+  rest = {},
+  wait = ['--wait=300s'],
+): Promise<string> {
+  await cluster.first.write(
+    `${directory}/compose.yaml`,
+    JSON.stringify({ services: { app: { ...app, ...keys } }, ...rest }),
+  );
   const { code, stderr, stdout } = await person.ctl([
     'stack',
     'deploy',
@@ -42,7 +52,9 @@ test('a missing directory is created, but not below a mount point until that is 
   const { admin, first } = cluster;
   await first.must('mkdir /mnt/disk; echo "tmpfs /mnt/disk tmpfs noauto" >>/etc/fstab');
   await deploy(admin, 'disk', '/srv/disk', { volumes: ['/srv/new/below:/new', '/mnt/disk/app:/disk'] }, {}, []);
-  await waitFor('the reason', async () => (await admin.ctl(['why', 'disk-app'])).stdout.includes('/mnt/disk, which is not mounted'));
+  await waitFor('the reason', async () =>
+    (await admin.ctl(['why', 'disk-app'])).stdout.includes('/mnt/disk, which is not mounted'),
+  );
   assert.equal(await first.must('ls /mnt/disk; stat -c "%a %U" /srv/new/below'), '755 root\n');
   await first.must('mount /mnt/disk');
   await waitFor('the app', async () => (await inside('disk', 'touch /disk/file; echo done')) === 'done\n');
@@ -62,7 +74,10 @@ test('each replica keeps the volumes of its image, and those without a name, thr
   assert.equal(await bound(), 4);
   await inside('kept', 'echo row >>/db/data/table; echo own >>/app/modules/file');
   await deploy(admin, 'kept', '/srv/kept', { ...keys, environment: { VERSION: '2' } });
-  assert.equal(await inside('kept', 'echo $VERSION; cat /db/data/table /app/modules/file'), '2\nrow\nimage\nown\n'.repeat(2));
+  assert.equal(
+    await inside('kept', 'echo $VERSION; cat /db/data/table /app/modules/file'),
+    '2\nrow\nimage\nown\n'.repeat(2),
+  );
   const { stdout } = await admin.ctl(['volume', 'list']);
   assert.equal(stdout.match(/^kept_app\.at\.db_data_\w{8}(\.slot-1)? .* kept-app +yes$/gm)?.length, 2, stdout);
   assert.equal(await bound(), 8);
@@ -70,7 +85,8 @@ test('each replica keeps the volumes of its image, and those without a name, thr
 
 test('a volume without a name binds its slot only after a change, such as a deleted file', async () => {
   const { admin } = cluster;
-  const isBound = async (): Promise<boolean> => (await admin.ctl(['volume', 'list', '-o', 'json'])).stdout.includes('"unnamed-app/0"');
+  const isBound = async (): Promise<boolean> =>
+    (await admin.ctl(['volume', 'list', '-o', 'json'])).stdout.includes('"unnamed-app/0"');
   const keys = { volumes: ['/www'] };
   await deploy(deployer, 'unnamed', '/srv/unnamed', keys);
   // The last report of the first instance follows a check of its volume.
@@ -79,7 +95,14 @@ test('a volume without a name binds its slot only after a change, such as a dele
   assert.equal(await inside('unnamed', 'rm /www/healthz && echo deleted'), 'deleted\n');
   await deploy(deployer, 'unnamed', '/srv/unnamed', { ...keys, environment: { VERSION: '3' } });
   assert.equal(await isBound(), true);
-  const { stdout } = await admin.ctl(['run', 'unnamed-app', '--', 'sh', '-c', 'ls /www/healthz; grep -c " /www " /proc/mounts']);
+  const { stdout } = await admin.ctl([
+    'run',
+    'unnamed-app',
+    '--',
+    'sh',
+    '-c',
+    'ls /www/healthz; grep -c " /www " /proc/mounts',
+  ]);
   assert.equal(stdout, '/www/healthz\n1\n', 'run gets a new volume');
 });
 
@@ -113,12 +136,21 @@ test("a deployer's directories are sent: a writable one once, a read-only one wi
   const keys = { volumes: ['./data:/data', './www:/www:ro', './new:/new'] };
   await deploy(deployer, 'sent', '/srv/sent', keys);
   const [sum] = (await first.must('md5sum /srv/sent/data/large')).split(' ');
-  const seen = await inside('sent', 'ls /www; stat -c %u:%g /data; readlink /data/link; md5sum /data/large; echo app >>/data/seed');
+  const seen = await inside(
+    'sent',
+    'ls /www; stat -c %u:%g /data; readlink /data/link; md5sum /data/large; echo app >>/data/seed',
+  );
   assert.equal(seen, `page\n1234:1235\n./seed\n${sum}  /data/large\n`);
   await first.must('cd /srv/sent; echo 2 | tee data/seed >www/page');
-  assert.match(await deploy(deployer, 'sent', '/srv/sent', keys), /\.\/data is the volume .* local changes were not sent/);
+  assert.match(
+    await deploy(deployer, 'sent', '/srv/sent', keys),
+    /\.\/data is the volume .* local changes were not sent/,
+  );
   assert.equal(await inside('sent', 'cat /www/page /data/seed'), '2\n1\napp\n');
-  assert.equal(await first.must('docker ps --all --quiet --filter name=photoncloud-fill; ls /var/lib/photoncloud/archives'), '');
+  assert.equal(
+    await first.must('docker ps --all --quiet --filter name=photoncloud-fill; ls /var/lib/photoncloud/archives'),
+    '',
+  );
 });
 
 test("a deployer's single file is writable, survives an update, and is never a link to the machine's", async () => {
@@ -129,7 +161,10 @@ test("a deployer's single file is writable, survives an update, and is never a l
   await deploy(deployer, 'file', '/srv/file', keys);
   await inside('file', 'echo second >>/app.db');
   await deploy(deployer, 'file', '/srv/file', { ...keys, environment: { VERSION: '2' } });
-  assert.equal(await inside('file', 'echo $VERSION; stat -c "%F %a %u" /app.db; cat /app.db'), '2\nregular file 640 1000\nfirst\nsecond\n');
+  assert.equal(
+    await inside('file', 'echo $VERSION; stat -c "%F %a %u" /app.db; cat /app.db'),
+    '2\nregular file 640 1000\nfirst\nsecond\n',
+  );
   assert.doesNotMatch(await first.must('docker volume ls --quiet --filter dangling=true'), /file_dir_/);
 
   await first.must('ln -sf /etc/shadow /var/lib/docker/volumes/file_dir_*/_data/file');
@@ -142,7 +177,10 @@ test("an edit of an operator's read-only file arrives at once, and that of a dep
   const keys = { volumes: ['./app.conf:/app.conf:ro'] };
   for (const stack of ['live', 'copied']) await first.write(`/srv/${stack}/app.conf`, '1\n', 0o644);
   await deploy(admin, 'live', '/srv/live', keys);
-  assert.match(await deploy(deployer, 'copied', '/srv/copied', keys), /a copy of \.\/app\.conf; after an edit, deploy again/);
+  assert.match(
+    await deploy(deployer, 'copied', '/srv/copied', keys),
+    /a copy of \.\/app\.conf; after an edit, deploy again/,
+  );
   await first.must('echo 2 | tee /srv/live/app.conf >/srv/copied/app.conf');
   assert.equal(await inside('live', 'cat /app.conf; echo 3 2>&- >/app.conf || echo refused'), '2\nrefused\n');
   await deploy(deployer, 'copied', '/srv/copied', keys);

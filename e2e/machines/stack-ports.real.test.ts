@@ -1,4 +1,5 @@
-// Stacks on two machines: a name leads to every port of a container, networks connect and confine, and a published port keeps its address.
+// Stacks on two machines: a name leads to every port of a container, networks connect and confine, and a published port
+// keeps its address.
 import assert from 'node:assert/strict';
 import { createServer, type Server } from 'node:http';
 import { after, afterEach, before, test } from 'node:test';
@@ -23,7 +24,10 @@ function container(zone: string, script: string, keys: object = {}): object {
   return { image: busyboxImage, command: ['sh', '-c', `${script} & sleep 9999`], deploy, ...keys };
 }
 
-/** Listens at its own name, and serves what it got from a call to that name. At UDP port 53, it answers each query with NXDOMAIN. */
+/**
+ * Listens at its own name, and serves what it got from a call to that name. At UDP port 53, it answers each query with
+ * NXDOMAIN.
+ */
 const broker = `
   http.createServer((_, answer) => answer.end('itself')).listen(9093, 'broker', async () => {
     const text = await (await fetch('http://broker:9093')).text();
@@ -75,7 +79,9 @@ before(async () => {
   cluster = await installCluster({ name: 'stack-ports', machines: [{ labels: 'zone=a' }, { labels: 'zone=b' }] });
   const { gateway } = cluster.net;
   await addProgramsImage(cluster.first, ['/usr/local/bin/node']);
-  resolver = await startResolver(gateway, 53, (query) => replyTo(query, [{ type: 'A', name: 'outside.example', data: gateway }]));
+  resolver = await startResolver(gateway, 53, (query) =>
+    replyTo(query, [{ type: 'A', name: 'outside.example', data: gateway }]),
+  );
   outside = createServer((_request, answer) => answer.end('outside')).listen(8099, gateway);
   for (const machine of cluster.machines) await machine.write('/etc/resolv.conf', `nameserver ${gateway}\n`);
   await setMeshAccess('allow');
@@ -91,7 +97,8 @@ after(async () => {
 /** Returns the output of a command in the container of a service, with its errors. */
 async function inside(service: string, command: string): Promise<string> {
   const [instance] = await instances(cluster, service);
-  const machine = cluster.machines.find(({ name }) => name === instance?.node_id) ?? assert.fail(`${service} has no instance`);
+  const machine =
+    cluster.machines.find(({ name }) => name === instance?.node_id) ?? assert.fail(`${service} has no instance`);
   const container = `$(docker ps --quiet --filter label=photoncloud.service=${service})`;
   return (await machine.must(`docker exec ${container} sh -c ${quote(`(${command}) 2>&1; true`)}`)).trim();
 }
@@ -134,7 +141,9 @@ test('a container listens at its own name, and calls it', async () => {
 
 async function udpAnswers(): Promise<void> {
   for (const caller of ['shop-near', 'shop-far'])
-    await waitFor(`an answer to ${caller}`, async () => /NXDOMAIN/.test(await inside(caller, 'nslookup a.example. broker')));
+    await waitFor(`an answer to ${caller}`, async () =>
+      /NXDOMAIN/.test(await inside(caller, 'nslookup a.example. broker')),
+    );
 }
 
 test('a declared UDP port answers on both machines', udpAnswers);
@@ -150,7 +159,10 @@ test('a container on an internal network reaches its services, and nothing outsi
 test('with mTLS and without a default that allows calls, the networks of the stacks decide at every port', async () => {
   await setMeshAccess('deny');
   await cluster.admin.apply([{ ...policyOf('*', '*', 'strict', true), environment: 'prod' }]);
-  await waitFor('a service of another network to be refused', async () => (await greeting('shop-inner', 'mq', 5672)) !== 'queue');
+  await waitFor(
+    'a service of another network to be refused',
+    async () => (await greeting('shop-inner', 'mq', 5672)) !== 'queue',
+  );
   await allPortsAnswer();
   await udpAnswers();
   await answers('edge-caddy', 'far', 80, 'far');
@@ -164,7 +176,10 @@ test('with mTLS and without a default that allows calls, the networks of the sta
 test('services whose names are too long together with that of their stack call each other, and commands find them', async () => {
   const stack = 'a-stack-with-a-name-of-40-characters-xyz';
   const [near, far] = ['a_service_with_a_long_name_near', 'a_service_with_a_long_name_far'];
-  const services = { [near]: container('a', greeter(80, 'near')), [far]: container('b', greeter(80, 'far'), { volumes: ['/data'] }) };
+  const services = {
+    [near]: container('a', greeter(80, 'near')),
+    [far]: container('b', greeter(80, 'far'), { volumes: ['/data'] }),
+  };
   await deploy(stack, JSON.stringify({ services }));
   const [caller = '', other = ''] = [near, far].map((name) => nameInStack(stack, name.replaceAll('_', '-')));
   await answers(caller, far, 80, 'far');
@@ -182,15 +197,20 @@ test('labels for Traefik lead to a route that is accepted, unless a Traefik outs
   };
   const [line = assert.fail()] = /^ {2}x-photoncloud: .*$/m.exec(await preview(file())) ?? [];
   assert.doesNotMatch(await preview(file(line)), /Traefik/);
-  await cluster.first.must(`docker network create outer; docker run --detach --name edge-traefik-1 --network outer ${busyboxImage}`);
+  await cluster.first.must(
+    `docker network create outer; docker run --detach --name edge-traefik-1 --network outer ${busyboxImage}`,
+  );
   assert.doesNotMatch(await preview(file()), /Traefik/);
 });
 
 test('a published port keeps its address through an update and a stop, and a drain says that it moves', async () => {
   const [first, second] = [cluster.first, cluster.machine(2)];
   const file = (text: string): string =>
-    JSON.stringify({ services: { web: container('', greeter(80, text), { deploy: {}, ports: ['8088:80'], stop_grace_period: '1s' }) } });
-  const answer = async ({ ip }: { ip: string }): Promise<string> => (await first.run(`busybox nc ${ip} 8088`)).stdout.trim();
+    JSON.stringify({
+      services: { web: container('', greeter(80, text), { deploy: {}, ports: ['8088:80'], stop_grace_period: '1s' }) },
+    });
+  const answer = async ({ ip }: { ip: string }): Promise<string> =>
+    (await first.run(`busybox nc ${ip} 8088`)).stdout.trim();
   await ctl('node', 'cordon', second.name);
   await deploy('site', file('one'));
   // The second machine has fewer instances.
@@ -199,7 +219,10 @@ test('a published port keeps its address through an update and a stop, and a dra
   assert.equal(await answer(first), 'two');
   for (const verb of ['stop', 'start']) await ctl('stack', verb, 'site', wait);
   assert.equal(await answer(first), 'two');
-  assert.match(await ctl('node', 'drain', first.name), /service\/site-web publishes ports on node-1\. Once it has moved/);
+  assert.match(
+    await ctl('node', 'drain', first.name),
+    /service\/site-web publishes ports on node-1\. Once it has moved/,
+  );
   const moved = /slot 0 now publishes ports on node-2, and no longer on node-1, because that node was drained/;
   await waitFor('the move', async () => moved.test((await cluster.admin.ctl(['why', 'site-web'])).stdout));
   assert.equal(await answer(second), 'two');

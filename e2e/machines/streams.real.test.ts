@@ -47,7 +47,10 @@ before(async () => {
   deployer = await cluster.addPerson('deployer');
   ingress = cluster.first.ip;
   const programs = '/usr/bin/redis-server /usr/bin/perl';
-  const files = spawn('sh', ['-c', `tar -ch ${programs} $(ldd ${programs} | grep -o '/[^ :]* ' | sort -u) 2>/dev/null`]);
+  const files = spawn('sh', [
+    '-c',
+    `tar -ch ${programs} $(ldd ${programs} | grep -o '/[^ :]* ' | sort -u) 2>/dev/null`,
+  ]);
   await cluster.machine(2).must(`docker import - ${image}`, { input: files.stdout });
 });
 afterEach((t) => cluster?.explainFailure(t));
@@ -61,7 +64,10 @@ const ping = (port: number): Promise<string> =>
 
 const resolves = (server: string): Promise<unknown> =>
   waitFor(`an answer of ${server}`, async () => {
-    assert.match((await run('busybox', ['nslookup', '-type=a', 'example.org', server])).stdout, /Address: 192\.0\.2\.7/);
+    assert.match(
+      (await run('busybox', ['nslookup', '-type=a', 'example.org', server])).stdout,
+      /Address: 192\.0\.2\.7/,
+    );
     return true;
   });
 
@@ -100,14 +106,20 @@ test('nslookup gets its answer from each address of the ingress node, also from 
   const added = ingress.replace(/\d+$/, '99');
   await cluster.first.must(`ip address add ${added}/24 dev $(ip -o address show to ${ingress} | cut -d' ' -f2)`);
   await resolves(`${added}:5353`);
-  assert.match((await deployer.ctl(['stack', 'status', 'net'])).stdout, new RegExp(`net-dns listens at ${ingress}:5353/udp`));
+  assert.match(
+    (await deployer.ctl(['stack', 'status', 'net'])).stdout,
+    new RegExp(`net-dns listens at ${ingress}:5353/udp`),
+  );
   assert.match((await deployer.ctl(['status', '-o', 'wide'])).stdout, /:6379\/tcp[^]*:5353\/udp/);
 });
 
 test('a route gets no port of a program, of the cluster or of another route, and port 53 only with a grant', async () => {
   const { code, stderr, stdout } = await deployer.tryApply([{ ...redis('thief', 22, 2379, 6379), replicas: 0 }], wait);
   assert.equal(code, 1, stdout + stderr);
-  assert.match(stderr, /\$\.routes\[2\]: services cache and thief both have a route for :6379\/tcp, which leads to cache/);
+  assert.match(
+    stderr,
+    /\$\.routes\[2\]: services cache and thief both have a route for :6379\/tcp, which leads to cache/,
+  );
   await explains(
     'thief',
     /:22\/tcp is closed on node-1: the port is in use by another process.*ss -ltunp 'sport = :22'/,
@@ -131,11 +143,20 @@ test('the next sidecar takes over the TCP and UDP ports', async () => {
   assert.equal(await ping(6379), 'PONG');
   await resolves(ingress);
   // It could not have opened them itself while the previous one listened.
-  assert.doesNotMatch(await cluster.first.read('/var/lib/photoncloud/processes/mesh-agent.log'), /"route":"(6379\/tcp|53\/udp)"/);
+  assert.doesNotMatch(
+    await cluster.first.read('/var/lib/photoncloud/processes/mesh-agent.log'),
+    /"route":"(6379\/tcp|53\/udp)"/,
+  );
 });
 
 test('a policy against ingress closes a route', async () => {
-  const policy = { policy_id: 'closed', environment: 'prod', source_service: 'ingress', target_service: 'cache', access: 'deny' };
+  const policy = {
+    policy_id: 'closed',
+    environment: 'prod',
+    source_service: 'ingress',
+    target_service: 'cache',
+    access: 'deny',
+  };
   await deployer.apply([{ kind: 'MTLSPolicy', ...policy }]);
   await waitFor('the route to refuse calls', async () => (await ping(6379)) === 'failed');
 });

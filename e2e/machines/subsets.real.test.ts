@@ -1,4 +1,5 @@
-// Subsets and the names of slots on three machines without WireGuard: the peers of a service, then examples/sentinel with real Redis.
+// Subsets and the names of slots on three machines without WireGuard: the peers of a service, then examples/sentinel
+// with real Redis.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -37,7 +38,8 @@ after(() => cluster?.stop());
 
 const ctl = (...args: string[]): Promise<string> => mustCtl(cluster, ...args);
 const exec = ({ id }: Container, line: string): string => `docker exec ${id} sh -ec ${quote(line)}`;
-const inside = async (container: Container, line: string): Promise<string> => (await container.machine.must(exec(container, line))).trim();
+const inside = async (container: Container, line: string): Promise<string> =>
+  (await container.machine.must(exec(container, line))).trim();
 const becomes = (what: string, container: Container, line: string, expected: string): Promise<unknown> =>
   waitFor(what, async () => (assert.equal(await inside(container, line), expected), true));
 
@@ -60,7 +62,9 @@ async function slotAt(host: string): Promise<number> {
 /** Opens an idle connection to the primary. Returns a function that waits for its end. */
 async function holdConnection(): Promise<() => Promise<unknown>> {
   const running = client.machine.start(exec(client, `${redisCli} -h redis blpop never 0 2>&1 || true; echo ended`));
-  await waitFor('the connection', async () => /cmd=blpop/.test(await inside(client, `${redisCli} -h redis client list`)));
+  await waitFor('the connection', async () =>
+    /cmd=blpop/.test(await inside(client, `${redisCli} -h redis client list`)),
+  );
   return () => waitFor('the end of the connection', () => running.output().includes('ended'));
 }
 
@@ -89,8 +93,18 @@ test('peers reach each other at an extra port before they are ready; other servi
     subsets: [{ name: 'primary', port: 8081, path: '/primary' }],
     run: { image: busyboxImage, command: ['sh', '-c', script], stop_timeout_s: 600 },
   };
-  const other = { ...common, name: 'other', run: { image: busyboxImage, command: ['httpd', '-f', '-p', '8080'], stop_timeout_s: 1 } };
-  const policy = { kind: 'MTLSPolicy', policy_id: 'other', environment: 'prod', source_service: 'other', target_service: 'pair' };
+  const other = {
+    ...common,
+    name: 'other',
+    run: { image: busyboxImage, command: ['httpd', '-f', '-p', '8080'], stop_timeout_s: 1 },
+  };
+  const policy = {
+    kind: 'MTLSPolicy',
+    policy_id: 'other',
+    environment: 'prod',
+    source_service: 'other',
+    target_service: 'pair',
+  };
   await cluster.admin.apply([pair, other, { ...policy, access: 'allow' }]);
   const running = (service: string, count: number) =>
     waitFor(service, () => containersOf(service).then((all) => all.length === count && all));
@@ -105,11 +119,16 @@ test('peers reach each other at an extra port before they are ready; other servi
 });
 
 test('while the sidecars are replaced, no call fails', async () => {
-  const calls = stranger.machine.start(exec(stranger, `until [ -e /tmp/end ]; do ${get('pair:8080')}; sleep 0.1; done; echo ended`));
+  const calls = stranger.machine.start(
+    exec(stranger, `until [ -e /tmp/end ]; do ${get('pair:8080')}; sleep 0.1; done; echo ended`),
+  );
   await onAll(cluster.machines, async (machine) => {
     await cluster.configureAgent(machine, { mesh: { access_log: 'off' } });
     const flags = `cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\\0' ' ' | grep -aoE -e '--access-log [a-z]+' -e ': [p]hotoncloud-mesh' | sort -u`;
-    await waitFor('the end of the previous sidecar', async () => (await machine.run(flags)).stdout === '--access-log off\n');
+    await waitFor(
+      'the end of the previous sidecar',
+      async () => (await machine.run(flags)).stdout === '--access-log off\n',
+    );
   });
   await inside(stranger, 'touch /tmp/end');
   await waitFor('the last call', () => calls.output().includes('ended'));
@@ -126,7 +145,10 @@ test('peers reach each other while they stop', async () => {
 
 test('the name of Redis leads to the primary, and another one to the standbys', async () => {
   const { first } = cluster;
-  await first.write('/srv/cache/compose.yaml', readFileSync(join(import.meta.dirname, '../../examples/sentinel/compose.yaml')));
+  await first.write(
+    '/srv/cache/compose.yaml',
+    readFileSync(join(import.meta.dirname, '../../examples/sentinel/compose.yaml')),
+  );
   await first.write('/srv/cache/compose.override.yaml', JSON.stringify(clientFile));
   await first.must(
     `cd /srv/cache; IMAGE=${databaseImages.redis} PASSWORD=secret PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s photoncloud-ctl stack deploy cache ${wait}`,
@@ -168,7 +190,12 @@ test('without the store, the name follows the loss of a machine, which returns a
   await ended();
   await becomes('a write', client, `timeout 20 ${redisCli} -h redis set order 3`, 'OK');
   await machine.boot();
-  await becomes('the previous primary to follow', client, `timeout 20 ${redisCli} -h redis.${slot}.mesh get order`, '3');
+  await becomes(
+    'the previous primary to follow',
+    client,
+    `timeout 20 ${redisCli} -h redis.${slot}.mesh get order`,
+    '3',
+  );
   await cluster.first.must('systemctl enable --now photoncloud-chainfire photoncloud-controller');
   const primary = await slotAt('redis');
   const expected = [0, 1, 2].map((at) => `-${at}-.*ready, ${at === primary ? 'primary' : 'standby'}\n`).join('.*');

@@ -1,4 +1,5 @@
-// The guide and `install` name the systems that the tests boot. The scenario of each system checks that it has these versions.
+// The guide and `install` name the systems that the tests boot. The scenario of each system checks that it has these
+// versions.
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +12,9 @@ const all = Object.values(systems);
 test('"What was tested" has a row for each system, and no other', () => {
   const guide = readFileSync(join(import.meta.dirname, '../../docs/getting-started/install.md'), 'utf8');
   const [, table = ''] = /\| system \| Docker \| Podman \| Caddy \| etcd \|\n[-|]+\n(.*?)\n\n/s.exec(guide) ?? [];
-  const rows = all.map(({ title, versions: { Caddy, Docker, etcd, Podman } }) => `| ${[title, Docker, Podman, Caddy, etcd].join(' | ')} |`);
+  const rows = all.map(
+    ({ title, versions: { Caddy, Docker, etcd, Podman } }) => `| ${[title, Docker, Podman, Caddy, etcd].join(' | ')} |`,
+  );
   assert.deepEqual(table.split('\n'), rows);
 });
 
@@ -22,7 +25,9 @@ test('each system has a file that runs the scenario', () => {
 
 test('install warns outside the range of these systems', () => {
   const ranges = (['Docker', 'Podman', 'Caddy'] as const).map((program) => {
-    const sorted = all.map(({ versions }) => versions[program]).sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+    const sorted = all
+      .map(({ versions }) => versions[program])
+      .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
     return [program, { oldest: sorted[0], newest: sorted.at(-1) }];
   });
   assert.deepEqual(testedVersions, Object.fromEntries(ranges));

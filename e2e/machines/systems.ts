@@ -11,7 +11,10 @@ export interface System {
   versions: Record<'Docker' | 'Podman' | 'Caddy' | 'etcd', string>;
   /** Debian's code name. */
   suite: string;
-  /** `host`: the same hierarchies as this machine. `v2`: only that version, without controllers, which this machine may bind to v1. */
+  /**
+   * `host`: the same hierarchies as this machine. `v2`: only that version, without controllers, which this machine may
+   * bind to v1.
+   */
   cgroups: 'host' | 'v2';
   /** Commands that run in the root directory of a new disk. */
   setup?: string;
@@ -58,7 +61,10 @@ export function chosenSystem(): SystemName {
   return found;
 }
 
-/** Whether machines of the chosen system can limit memory, CPU and processes. limits.real.test.ts tests those that can't. */
+/**
+ * Whether machines of the chosen system can limit memory, CPU and processes. limits.real.test.ts tests those that
+ * can't.
+ */
 export const hasControllers = systems[chosenSystem()].cgroups === 'host';
 /** Whether the chosen system has runc 1.1, with which the agent refuses some mounts. */
 export const hasOldRunc = chosenSystem() !== 'debian-testing';
@@ -84,4 +90,5 @@ export async function findLayers(name: SystemName): Promise<string> {
   return `${await findLayer(name, ['git'])}:${await findImage(name)}`;
 }
 
-if (import.meta.main) for (const name of process.argv[2] === 'all' ? systemNames : [chosenSystem()]) await findLayers(name);
+if (import.meta.main)
+  for (const name of process.argv[2] === 'all' ? systemNames : [chosenSystem()]) await findLayers(name);

@@ -1,4 +1,5 @@
-// A team works only in the dashboard: from the invitation that `install` prints, to the cause of a crash before a reboot.
+// A team works only in the dashboard: from the invitation that `install` prints, to the cause of a crash before a
+// reboot.
 // The tests continue one story. The app is judged by what its domain serves.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
@@ -89,7 +90,8 @@ const region = (page: Page, name: string) => page.getByRole('region', { name, ex
 const chart = (name: RegExp) => admin.getByRole('img', { name });
 const openTab = (name: string) => admin.getByRole('navigation', { name: 'Views' }).getByRole('link', { name }).click();
 const visit = (page: Page, path: string) => page.goto(new URL(path, page.url()).href);
-const get = async (path: string, host = domain): Promise<string> => (await call({ host: cluster.first.ip, port: 80 }, host, path)).body;
+const get = async (path: string, host = domain): Promise<string> =>
+  (await call({ host: cluster.first.ip, port: 80 }, host, path)).body;
 
 /** Follows the first link of each name. */
 async function follow(page: Page, ...names: string[]): Promise<void> {
@@ -158,7 +160,10 @@ function responseOf(page: Page, operation: string, word: string): Promise<Respon
   );
 }
 
-/** Fails if a page that shows `text` offers an action. A button appears only once the page has asked for its `operation`. */
+/**
+ * Fails if a page that shows `text` offers an action. A button appears only once the page has asked for its
+ * `operation`.
+ */
 async function checkNotOffered(page: Page, path: string, text: string, operation: string): Promise<void> {
   const asked = responseOf(page, 'canI', operation);
   await visit(page, path);
@@ -208,7 +213,11 @@ test('the app gets a domain, which then serves it', async () => {
 test('the app gets a database, and writes to it', async () => {
   assert.equal(await get('/cgi-bin/notes'), 'no database\n');
   await follow(admin, 'Databases');
-  await act(admin, 'Create a database server', { Image: postgres(15), 'CPU in millicores': '500', 'Memory in MiB': '384' });
+  await act(admin, 'Create a database server', {
+    Image: postgres(15),
+    'CPU in millicores': '500',
+    'Memory in MiB': '384',
+  });
   await follow(admin, 'Overview', 'notes-web');
   await act(admin, 'Create a database');
   await serves('/cgi-bin/notes', 'notes:\n');
@@ -290,7 +299,10 @@ test('a deployer of another stack deploys that one, and neither sees nor changes
   await deployer.getByText('There is no stack notes').waitFor();
   await checkRefused(deployer, 404);
   assert.deepEqual(await readsCrash(deployer), [false, false]);
-  assert.equal((await callAs(deployer, 'changeService', { service: 'blog-web', domains: { [domain]: {} } })).status, 403);
+  assert.equal(
+    (await callAs(deployer, 'changeService', { service: 'blog-web', domains: { [domain]: {} } })).status,
+    403,
+  );
   await deployer.close();
 });
 
@@ -320,7 +332,8 @@ test('after a reboot, the admin finds when and why the app crashed, its last out
   await checkAccessible(admin);
 
   await event.getByRole('link', { name: 'Logs before this crash' }).click();
-  for (const line of ['loading the theme purple', complaint]) await admin.getByRole('log').getByText(line).first().waitFor();
+  for (const line of ['loading the theme purple', complaint])
+    await admin.getByRole('log').getByText(line).first().waitFor();
   await checkAccessible(admin);
 
   await openTab('Usage');

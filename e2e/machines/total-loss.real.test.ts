@@ -1,4 +1,5 @@
-// docs/guides/disaster-recovery.md on booted machines: all machines are lost, and one command restores everything from S3 and the recovery key.
+// docs/guides/disaster-recovery.md on booted machines: all machines are lost, and one command restores everything from
+// S3 and the recovery key.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { generateX25519Identity } from 'age-encryption';
@@ -24,7 +25,8 @@ let recoveryKey: string;
 let acknowledged: string[];
 
 const keys = `${s3Keys.access_key_id}\n${s3Keys.secret_access_key}\n`;
-const ctl = (line: string, input = ''): Promise<string> => first.must(`photoncloud-ctl --timeout 5m ${line}`, { input });
+const ctl = (line: string, input = ''): Promise<string> =>
+  first.must(`photoncloud-ctl --timeout 5m ${line}`, { input });
 const inside = (machine: Machine, service: string, script: string): Promise<string> =>
   machine.must(`docker exec ${containerOf(service)} sh -ec ${quote(script)}`);
 const command = (): string => `photoncloud-ctl install --restore ${s3.location} --machines-are-off`;
@@ -52,7 +54,10 @@ const compose = {
 };
 
 before(async () => {
-  cluster = await installCluster({ name: 'total-loss', machines: [{ roles: 'ingress' }, {}, { name: 'spare', joins: false }] });
+  cluster = await installCluster({
+    name: 'total-loss',
+    machines: [{ roles: 'ingress' }, {}, { name: 'spare', joins: false }],
+  });
   [first, second, spare] = [cluster.machine(1), cluster.machine(2), cluster.machine(3)];
   await addDatabaseImages(cluster.machines, ['postgres']);
   s3 = await startS3(cluster.net.gateway);
@@ -84,7 +89,9 @@ test('the first target gets the backup of the cluster without a setting, and aga
   await ctl('backup run shop-web');
   await inside(first, 'shop-thumbs', 'echo thumb >/thumbs/a');
   await ctl('backup run shop-thumbs');
-  acknowledged = (await waitFor('rows', () => inside(writing, 'shop-writer', 'cat /tmp/acknowledged'))).trim().split('\n');
+  acknowledged = (await waitFor('rows', () => inside(writing, 'shop-writer', 'cat /tmp/acknowledged')))
+    .trim()
+    .split('\n');
   await ctl('backup run main');
   await clusterBackupOfNow(first);
 });
@@ -111,7 +118,10 @@ test('after all machines are lost, the command continues after a kill, restores 
   await spare.must(`${command()} </root/keys >/root/log 2>&1 &
     until grep -qs '^restoring' /root/log; do kill -0 $! || { cat /root/log >&2; exit 1; }; sleep 0.2; done; kill -9 $!`);
   const output = await restore(1);
-  assert.match(output, /Not restored:\n( {2}films: \/srv\/(films|spool) is in no backup.*\n.*\n){2}Then run the same command again/);
+  assert.match(
+    output,
+    /Not restored:\n( {2}films: \/srv\/(films|spool) is in no backup.*\n.*\n){2}Then run the same command again/,
+  );
   assert.equal(await spare.must(`echo ${containerOf('films')}`), '\n');
   assert.equal(await inside(spare, 'shop-web', 'cat /uploads/a /notes/a /run/secrets/token'), 'photo\nnote\nsesame\n');
   assert.equal(await inside(spare, 'shop-thumbs', 'cat /thumbs/a'), 'thumb\n');
@@ -126,7 +136,10 @@ test('after all machines are lost, the command continues after a kill, restores 
 test('the command succeeds once each missing directory has files or is accepted as empty, and keeps what apps have written since', async () => {
   await inside(spare, 'shop-web', 'echo newer >/notes/a');
   await spare.must('touch /srv/films/a; mkdir -p /srv/spool/lost+found');
-  assert.match(await restore(1), /Not restored:\n {2}films: \/srv\/spool is in no backup.*\n.*volume start-empty \/srv\/spool\nThen/);
+  assert.match(
+    await restore(1),
+    /Not restored:\n {2}films: \/srv\/spool is in no backup.*\n.*volume start-empty \/srv\/spool\nThen/,
+  );
   await spare.must('rm -r /srv/spool');
   assert.match(await spare.must('photoncloud-ctl volume start-empty /srv/spool'), /now in \/srv\/spool, if any/);
   assert.match(
@@ -134,7 +147,10 @@ test('the command succeeds once each missing directory has files or is accepted 
     /\/srv\/spool is not backed up.*All services and all other volumes are restored.*is ready.*backup target add/s,
   );
   assert.equal(await inside(spare, 'shop-web', 'cat /notes/a'), 'newer\n');
-  await waitFor('the route', async () => (await call({ host: second.ip, port: 80 }, 'films.example', '/healthz')).body === 'ok\n');
+  await waitFor(
+    'the route',
+    async () => (await call({ host: second.ip, port: 80 }, 'films.example', '/healthz')).body === 'ok\n',
+  );
   assert.doesNotMatch(await spare.must('photoncloud-ctl get node'), /node-1/);
   await spare.must('photoncloud-ctl --timeout 5m backup run shop-web');
 });

@@ -1,12 +1,13 @@
-// Reads docs/getting-started/tutorial.md, runs its commands as they are written on an empty server, and compares their output with the page.
-// The tests build on each other. The reader is the user anna, with sudo and a terminal. internet.ts has the surroundings.
+// Reads docs/getting-started/tutorial.md, runs its commands as they are written on an empty server, and compares their
+// output with the page. The tests build on each other. The reader is the user anna, with sudo and a terminal.
+// internet.ts has the surroundings.
 //
 // The output may differ from the page only in these ways:
 // - `…` on a line of its own is any number of lines, and any text within a line.
 // - The address of the server, white space, and what `varying` matches.
 // - A command that only reads, as `isRepeated` names them, is repeated until it prints what the page shows.
-// Commands get the real address of the server, and the real id of the backup. These are not run as written: `make package`, whose .deb
-// comes from `ownDeb`; `ssh`; and what the reader does in a browser, which curl does here.
+// Commands get the real address of the server, and the real id of the backup. These are not run as written:
+// `make package`, whose .deb comes from `ownDeb`; `ssh`; and what the reader does in a browser, which curl does here.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,11 +26,20 @@ const page = readFileSync(join(import.meta.dirname, '../../docs/getting-started/
 const [user, domain, address] = ['anna', 'blog.example.org', '203.0.113.7'];
 
 /** Times, durations, sizes, and random or derived ids. */
-const varying = [/\d{4}-\d\d-\d\dT[\d:.]+Z/, /\b\d+(?:\.\d+)? ?(?:[smhd]|[KMG]?i?B)\b/, /(?<=cluster-)[0-9a-f]{4}\b/, /\b[0-9a-f]{8,}\b/];
+const varying = [
+  /\d{4}-\d\d-\d\dT[\d:.]+Z/,
+  /\b\d+(?:\.\d+)? ?(?:[smhd]|[KMG]?i?B)\b/,
+  /(?<=cluster-)[0-9a-f]{4}\b/,
+  /\b[0-9a-f]{8,}\b/,
+];
 const isRepeated = (command: string): boolean => /^(?:photoncloud-ctl \S+ list|curl)\b/.test(command);
 const literally = (text: string): string => text.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&');
 const backupIn = (text: string): string => /^blog-db +saved (\w+)$/m.exec(text)?.[1] ?? '';
-const responses = { 'Access key id: ': s3Keys.access_key_id, 'Secret key: ': s3Keys.secret_access_key, 'Continue? [y/N] ': 'y' };
+const responses = {
+  'Access key id: ': s3Keys.access_key_id,
+  'Secret key: ': s3Keys.secret_access_key,
+  'Continue? [y/N] ': 'y',
+};
 
 let site: Site<['server', 'laptop']>;
 let scratch: Scratch | undefined;
@@ -58,14 +68,21 @@ after(async () => {
   await scratch?.close();
 });
 
-/** Runs a command in a terminal, in the directory of the previous one, and responds to its prompts. Rejects unless it exits with 0. */
+/**
+ * Runs a command in a terminal, in the directory of the previous one, and responds to its prompts. Rejects unless it
+ * exits with 0.
+ */
 async function type(command: string): Promise<string> {
   const keyboard = new PassThrough();
   const line = `stty cols 200; cd "$(cat /tmp/directory 2>/dev/null || echo ~)"; set -o pipefail; ${command} && pwd >/tmp/directory`;
-  const running = current.start(`TERM=xterm script --quiet --return --command ${quote(line)} /dev/null`, { user, input: keyboard });
+  const running = current.start(`TERM=xterm script --quiet --return --command ${quote(line)} /dev/null`, {
+    user,
+    input: keyboard,
+  });
   const pending = new Map(Object.entries(responses));
   const typing = setInterval(() => {
-    for (const [prompt, text] of pending) if (running.output().includes(prompt) && pending.delete(prompt)) keyboard.write(`${text}\r`);
+    for (const [prompt, text] of pending)
+      if (running.output().includes(prompt) && pending.delete(prompt)) keyboard.write(`${text}\r`);
   }, 100);
   const { code } = await running.ended.finally(() => clearInterval(typing));
   const printed = stripVTControlCharacters(running.output()).replaceAll('\r', '').replaceAll(server.ip, address);
@@ -76,14 +93,19 @@ async function type(command: string): Promise<string> {
 
 /** Returns a text without what may differ between the page and a run. Each line ends with a line break. */
 function normalize(text: string): string {
-  const lines = text.split('\n').map((line) => varying.reduce((rest, one) => rest.replaceAll(new RegExp(one, 'g'), '*'), line));
+  const lines = text
+    .split('\n')
+    .map((line) => varying.reduce((rest, one) => rest.replaceAll(new RegExp(one, 'g'), '*'), line));
   return lines.flatMap((line) => (line.trim() === '' ? [] : `${line.trim().replaceAll(/\s+/g, ' ')}\n`)).join('');
 }
 
 function assertShows(printed: string, shown: string): void {
   const lines = normalize(shown).split('\n').slice(0, -1);
   const pattern = lines.map((line) => (line === '…' ? '(?:.*\n)*?' : `${line.split('…').map(literally).join('.*')}\n`));
-  assert.ok(new RegExp(`^${pattern.join('')}$`).test(normalize(printed)), `the page shows:\n${shown}\nthe command printed:\n${printed}`);
+  assert.ok(
+    new RegExp(`^${pattern.join('')}$`).test(normalize(printed)),
+    `the page shows:\n${shown}\nthe command printed:\n${printed}`,
+  );
 }
 
 /** Runs a command of the page. `shown`: its output there, if the page has that. */
@@ -106,9 +128,15 @@ const open = (...args: string[]): Promise<string> => laptop.must(`curl -fsSL ${a
 /** What the reader does in a browser, by the words with which the page asks for it. */
 const inBrowser: Record<string, () => Promise<void>> = {
   'Open `https://blog.example.org` in your browser': async () => {
-    assert.equal(await open('-o/dev/null', '-w%{url_effective}', `http://${domain}`), `https://${domain}/wp-admin/install.php`);
+    assert.equal(
+      await open('-o/dev/null', '-w%{url_effective}', `http://${domain}`),
+      `https://${domain}/wp-admin/install.php`,
+    );
     const form = ['weblog_title=My blog', `user_name=${user}`, 'admin_email=anna@example.org'];
-    await open(`https://${domain}/wp-admin/install.php?step=2`, ...form.flatMap((field) => ['--data-urlencode', field]));
+    await open(
+      `https://${domain}/wp-admin/install.php?step=2`,
+      ...form.flatMap((field) => ['--data-urlencode', field]),
+    );
   },
   'Open the link that `install` printed': async () => {
     const link = /^Dashboard: (\S+)/m.exec(screen)?.[1] ?? assert.fail('install printed no link');
@@ -116,7 +144,10 @@ const inBrowser: Record<string, () => Promise<void>> = {
   },
 };
 
-const steps = new RegExp(`^\`\`\`(?<language>\\w*)\n(?<block>.*?)^\`\`\`|${Object.keys(inBrowser).map(literally).join('|')}`, 'gms');
+const steps = new RegExp(
+  `^\`\`\`(?<language>\\w*)\n(?<block>.*?)^\`\`\`|${Object.keys(inBrowser).map(literally).join('|')}`,
+  'gms',
+);
 
 test('the page asks for each step in the browser', () => {
   for (const words of Object.keys(inBrowser)) assert.ok(page.includes(words), words);
@@ -124,7 +155,8 @@ test('the page asks for each step in the browser', () => {
 
 for (const { 0: words, groups: { language, block = '' } = {} } of page.matchAll(steps)) {
   if (language === undefined) test(words, inBrowser[words]);
-  else if (language === 'sh') for (const command of block.trim().split('\n')) test(command, () => follow(command, undefined));
+  else if (language === 'sh')
+    for (const command of block.trim().split('\n')) test(command, () => follow(command, undefined));
   else if (language === 'console')
     for (const [command = '', ...shown] of block
       .split(/^\$ /m)
@@ -132,7 +164,10 @@ for (const { 0: words, groups: { language, block = '' } = {} } of page.matchAll(
       .map((part) => part.split('\n')))
       test(command, () => follow(command, shown.join('\n')));
   else {
-    const file = /^# (\S+)\n/.exec(block)?.[1] ?? assert.fail(`this block is no command, and its first line names no file:\n${block}`);
-    test(`save ${file}`, async () => void (await current.must(`cat >"$(cat /tmp/directory)/${file}"`, { user, input: block })));
+    const file =
+      /^# (\S+)\n/.exec(block)?.[1] ??
+      assert.fail(`this block is no command, and its first line names no file:\n${block}`);
+    test(`save ${file}`, async () =>
+      void (await current.must(`cat >"$(cat /tmp/directory)/${file}"`, { user, input: block })));
   }
 }

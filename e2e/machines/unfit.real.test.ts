@@ -23,7 +23,9 @@ after(() => cluster?.stop());
 /** The findings of the trial, as `CHECK RESULT`, and their texts. */
 async function doctor(machine: Machine): Promise<{ results: string; text: string; code: number }> {
   const { code, stdout } = await machine.run('photoncloud-ctl doctor machine -o json');
-  const found = (JSON.parse(stdout) as Finding[]).filter(({ check }) => ['containers', 'isolation', 'names', 'way_out'].includes(check));
+  const found = (JSON.parse(stdout) as Finding[]).filter(({ check }) =>
+    ['containers', 'isolation', 'names', 'way_out'].includes(check),
+  );
   return { code, results: found.map(({ check, result }) => `${check} ${result}`).join(), text: JSON.stringify(found) };
 }
 
@@ -44,7 +46,8 @@ async function startOnWorker(name: string, run: object = {}): Promise<void> {
 }
 
 test('on an empty cluster without a way to the internet, doctor passes and leaves nothing behind', async () => {
-  const inventory = (): Promise<string> => worker.must('docker ps -aq; docker images -aq; docker network ls -q; docker volume ls -q');
+  const inventory = (): Promise<string> =>
+    worker.must('docker ps -aq; docker images -aq; docker network ls -q; docker volume ls -q');
   const previous = await inventory();
   const [onFirst, onWorker] = await Promise.all([doctor(cluster.first), doctor(worker)]);
   assert.deepEqual([onFirst.results, onFirst.code], ['isolation pass,names pass,way_out warn', 0], onFirst.text);
@@ -55,16 +58,22 @@ test('on an empty cluster without a way to the internet, doctor passes and leave
 test('after a restart of nftables, a running container has its way out again, and new services start', async () => {
   await startOnWorker('data', { volumes: [{ source: 'data', target: '/data' }] });
   const container = (await worker.must('docker ps -q')).trim();
-  const startedAt = (): Promise<string> => worker.must(`docker inspect -f '{{.State.StartedAt}}' ${container}; pidof dockerd`);
+  const startedAt = (): Promise<string> =>
+    worker.must(`docker inspect -f '{{.State.StartedAt}}' ${container}; pidof dockerd`);
   const previous = await startedAt();
   const reaches = async (host: string, port: number): Promise<boolean> =>
     (await worker.run(`docker exec ${container} nc -w 2 ${host} ${port} -e true`)).code === 0;
   await worker.must(`docker run -d --name foreign ${busyboxImage}`);
-  const foreign = (await worker.must("docker inspect -f '{{.NetworkSettings.Networks.bridge.IPAddress}}' foreign")).trim();
+  const foreign = (
+    await worker.must("docker inspect -f '{{.NetworkSettings.Networks.bridge.IPAddress}}' foreign")
+  ).trim();
   await worker.must('systemctl restart nftables; systemctl restart nftables');
   await waitFor('the way out', () => reaches(cluster.first.ip, 22));
   assert.equal(await reaches(foreign, 8080), false, 'it reaches no container of others');
-  await waitFor("Docker's chains", async () => (await worker.run('iptables -S DOCKER-USER | grep photoncloud')).code === 0);
+  await waitFor(
+    "Docker's chains",
+    async () => (await worker.run('iptables -S DOCKER-USER | grep photoncloud')).code === 0,
+  );
   await startOnWorker('published', { host_port: 8088 });
   await worker.must('curl -fsS 127.0.0.1:8088/healthz');
   assert.equal(await startedAt(), previous);
@@ -122,7 +131,9 @@ async function movesAfter(name: string, condition: string, fault: () => Promise<
   await startOnWorker(name);
   await fault();
   const isMoved = async (): Promise<boolean> =>
-    (await instances(cluster, name)).some(({ node_id: node, state }) => node === cluster.first.name && state === 'ready');
+    (await instances(cluster, name)).some(
+      ({ node_id: node, state }) => node === cluster.first.name && state === 'ready',
+    );
   await waitFor(`${name} to move`, isMoved);
   assert.ok((await faultsOf(worker)).includes(condition), (await faultsOf(worker)).join());
   const data = (await instances(cluster, 'data')).map(({ desired, node_id: node }) => `${desired} ${node}`);
@@ -147,12 +158,16 @@ test('a node with a full or read-only disk loses what can move', async () => {
 });
 
 test('a node that cannot load its firewall rules loses what can move', async () => {
-  await movesAfter('unfiltered', 'isolation_off', () => worker.must('mv /usr/sbin/nft /root/; systemctl restart photoncloud-agent'));
+  await movesAfter('unfiltered', 'isolation_off', () =>
+    worker.must('mv /usr/sbin/nft /root/; systemctl restart photoncloud-agent'),
+  );
   await worker.must('mv /root/nft /usr/sbin/');
 });
 
 test('a node whose sidecar cannot start loses what can move', async () => {
-  const program = await worker.must('pgrep -af photoncloud-mesh-agent | grep -om1 "/[^ ]*/photoncloud-mesh-agent[^ ]*" | head -1');
+  const program = await worker.must(
+    'pgrep -af photoncloud-mesh-agent | grep -om1 "/[^ ]*/photoncloud-mesh-agent[^ ]*" | head -1',
+  );
   await movesAfter('unserved', 'sidecar_down', () =>
     worker.must(`mount --bind /bin/false ${program.trim()}; kill -KILL $(pgrep -f '[p]hotoncloud-mesh-agent --')`),
   );

@@ -33,10 +33,13 @@ const crash = `throw new Error('this release is broken');`;
 const upgrade = (...args: string[]): Promise<Output> => operator.ctl(['upgrade', '--ssh-user', 'root', ...args]);
 const containersOf = (machine: Machine): Promise<string> =>
   machine.must("docker inspect -f '{{.Id}} {{.State.StartedAt}}' $(docker ps -aq)");
-const kept = async (machine: Machine): Promise<string> => (await machine.must('ls /opt/photoncloud/releases | cut -d- -f1 | xargs')).trim();
-const pids = (machine: Machine): Promise<string> => machine.must("systemctl show --value -p MainPID 'photoncloud-*.service' | sort");
+const kept = async (machine: Machine): Promise<string> =>
+  (await machine.must('ls /opt/photoncloud/releases | cut -d- -f1 | xargs')).trim();
+const pids = (machine: Machine): Promise<string> =>
+  machine.must("systemctl show --value -p MainPID 'photoncloud-*.service' | sort");
 const clusterFormat = async (): Promise<unknown> => (await readRecord(cluster, 'meta'))?.['format'];
-const reportedBy = async ({ name }: Machine): Promise<unknown> => (await readRecord(cluster, `liveness/${name}`))?.['version'];
+const reportedBy = async ({ name }: Machine): Promise<unknown> =>
+  (await readRecord(cluster, `liveness/${name}`))?.['version'];
 const succeeds = async (machine: Machine, line: string): Promise<boolean> => (await machine.run(line)).code === 0;
 
 function assertEnd({ code, stdout, stderr }: Output, expected: number, text: RegExp): void {
@@ -46,7 +49,9 @@ function assertEnd({ code, stdout, stderr }: Output, expected: number, text: Reg
 
 /** Of the units and the sidecar, by the kernel's view. */
 async function runningVersions(machine: Machine): Promise<unknown[]> {
-  const { pid = 0 } = JSON.parse(await machine.read('/var/lib/photoncloud/processes/mesh-agent.json')) as { pid?: number };
+  const { pid = 0 } = JSON.parse(await machine.read('/var/lib/photoncloud/processes/mesh-agent.json')) as {
+    pid?: number;
+  };
   const { stdout } = await machine.run(
     `for pid in ${pid} $(systemctl show --value -p MainPID 'photoncloud-*.service'); do readlink /proc/$pid/exe; done`,
   );
@@ -79,12 +84,19 @@ before(async () => {
   await trustSsh(one, [two], { user: operator.user });
   await onAll([one, two], async (machine) => {
     await unpackBase(machine);
-    await buildVariant(machine, next, format + 1, { agent: `if(process.getBuiltinModule('fs').existsSync('/etc/hang'))${hang}` });
+    await buildVariant(machine, next, format + 1, {
+      agent: `if(process.getBuiltinModule('fs').existsSync('/etc/hang'))${hang}`,
+    });
   });
-  const service = serviceOf('web', { mode: 'global', replicas: undefined, routes: [{ host }] }, { image: busyboxImage });
+  const service = serviceOf(
+    'web',
+    { mode: 'global', replicas: undefined, routes: [{ host }] },
+    { image: busyboxImage },
+  );
   await operator.apply([service], '--wait');
   const ingresses = [one, two].map(({ ip }) => ({ host: ip, port: 80 }));
-  for (const address of ingresses) await waitFor('the route', async () => (await call(address, host, '/healthz')).body === 'ok\n');
+  for (const address of ingresses)
+    await waitFor('the route', async () => (await call(address, host, '/healthz')).body === 'ok\n');
   containers = await Promise.all([one, two].map(containersOf));
   load = ingresses.map((address) => steadyCalls(address, host, '/healthz'));
 });
@@ -112,7 +124,11 @@ test('a jump of two formats is refused by upgrade, node add and the package, and
 test('a machine whose new agent crashes returns, and the upgrade stops there, after a backup', async () => {
   await buildVariant(one, crashing, format + 1, { agent: crash });
   const result = await upgrade(`/srv/${crashing}.deb`);
-  assertEnd(result, 1, new RegExp(`node/node-1: .*did not become ready, so this machine has rolled back to ${base}.*Stopped after 0 of 2`));
+  assertEnd(
+    result,
+    1,
+    new RegExp(`node/node-1: .*did not become ready, so this machine has rolled back to ${base}.*Stopped after 0 of 2`),
+  );
   await returnsTo(one, base);
   assert.equal(await kept(two), base);
   const [, file] = /saved the store in (\S+) on node\/node-1/.exec(result.stderr) ?? [];
@@ -124,7 +140,9 @@ test('a machine whose new agent hangs returns at its deadline, without the opera
   const upgrading = upgrade(`/srv/${next}.deb`);
   await waitFor('the agent to hang', () => succeeds(two, 'test -e /run/hangs'));
   // The connection ends, and with it the program that has switched the machine.
-  await two.must("kill -KILL $(pgrep -f '^sshd: root') $(pgrep -f 'photoncloud-ctl machine [a]ctivate'); rm /run/hangs");
+  await two.must(
+    "kill -KILL $(pgrep -f '^sshd: root') $(pgrep -f 'photoncloud-ctl machine [a]ctivate'); rm /run/hangs",
+  );
   assertEnd(await upgrading, 1, /node\/node-2: .*Stopped after 1 of 2 machines.*upgrade --rollback/);
   await assertRuns(one, next);
   assertEnd(await upgrade('--finish'), 4, /node\/node-2 is not ready yet/);
@@ -168,13 +186,20 @@ test('dpkg upgrades a machine before the store; after --finish, the previous rel
   assert.equal(await clusterFormat(), format + 1);
   const refusal = new RegExp(`has format ${format}, but the cluster has format ${format + 1}`);
   assertEnd(await upgrade('--rollback'), 2, refusal);
-  await waitFor('node-2 to see the format', () => succeeds(two, `grep -q '"format":${format + 1}' /var/lib/photoncloud/state/store.json`));
+  await waitFor('node-2 to see the format', () =>
+    succeeds(two, `grep -q '"format":${format + 1}' /var/lib/photoncloud/state/store.json`),
+  );
   assertEnd(await two.run('dpkg --install /srv/base.deb'), 1, refusal);
   await one.must(
     'systemctl stop photoncloud-chainfire; cp -a /var/lib/photoncloud-store /srv/store; systemctl start photoncloud-chainfire',
   );
-  const previous = '/opt/photoncloud/previous/photoncloud-chainfire --data-dir /srv/store --listen-client-url https://127.0.0.1:0';
-  assertEnd(await one.run(`chown -R root: /srv/store; ${previous}`), 2, new RegExp(`the file has format ${format + 1}`));
+  const previous =
+    '/opt/photoncloud/previous/photoncloud-chainfire --data-dir /srv/store --listen-client-url https://127.0.0.1:0';
+  assertEnd(
+    await one.run(`chown -R root: /srv/store; ${previous}`),
+    2,
+    new RegExp(`the file has format ${format + 1}`),
+  );
   await onAll([one, two], (machine) => assertRuns(machine, next));
 });
 

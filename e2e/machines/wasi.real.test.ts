@@ -43,13 +43,21 @@ before(async () => {
       ln -s /srv/outside/file $place/absolute; ln -s ../outside/file $place/relative; ln -s ../outside $place/directory
       ln -s /etc/passwd $place/passwd
     done`);
-  await waitFor('the driver', async () => String((await readRecord(cluster, `nodes/${first.name}`))?.['drivers']).includes('wasi'));
+  await waitFor('the driver', async () =>
+    String((await readRecord(cluster, `nodes/${first.name}`))?.['drivers']).includes('wasi'),
+  );
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
 test('a module uses its directories, and reaches nothing else', async () => {
-  const outside = ['/data/../outside/file', '/data/../../etc/passwd', '../srv/outside/file', '/srv/outside/file', '/etc/passwd'];
+  const outside = [
+    '/data/../outside/file',
+    '/data/../../etc/passwd',
+    '../srv/outside/file',
+    '/srv/outside/file',
+    '/etc/passwd',
+  ];
   const links = ['/data', '/input'].flatMap((place) =>
     ['absolute', 'relative', 'directory/file', 'passwd'].map((one) => `${place}/${one}`),
   );
@@ -82,7 +90,10 @@ test('a module with another digest does not run', async () => {
   await cluster.first.write('/opt/changed.wat', `${probe.toString()};; changed\n`);
   const { code, lines } = await runJob(jobOf('changed', 'o begun', { command: ['/opt/changed.wat'] }));
   assert.deepEqual([code, lines.length], [125, 1]);
-  assert.match(lines[0] ?? '', /^refused the module \/opt\/changed.wat: its digest is sha256:\w{64}, and run.digest is sha256:/);
+  assert.match(
+    lines[0] ?? '',
+    /^refused the module \/opt\/changed.wat: its digest is sha256:\w{64}, and run.digest is sha256:/,
+  );
   const { stdout } = await cluster.admin.ctl(['why', 'changed']);
   assert.match(stdout, /\/opt\/changed.wat, driver wasi.*its digest is not run\.digest/s);
 });
@@ -92,14 +103,20 @@ test('a module gets its secrets, which are in no argument list, and its exit cod
   const value = 'the "secret" 4711';
   assert.equal((await admin.ctl(['secret', 'create', 'token', '--from-file', '-'], `${value}\n`)).code, 0);
   const secrets = [{ name: 'token', env: 'TOKEN' }, { name: 'token' }];
-  const ending = runJob(jobOf('secret', 'e waiting w /data/begun f /data/go v r /run/secrets/token x 7', { secrets, volumes }));
+  const ending = runJob(
+    jobOf('secret', 'e waiting w /data/begun f /data/go v r /run/secrets/token x 7', { secrets, volumes }),
+  );
   await waitFor('the module to wait', async () => (await first.run('test -e /srv/data/begun')).code === 0);
   try {
     await waitFor('its output', async () => (await admin.ctl(['logs', 'secret'])).stdout.includes('waiting'));
     const processes = await first.must('ps -eww -o args');
     assert.ok(processes.includes(`${wasmer} run`) && !processes.includes(value), processes);
     assert.equal(
-      (await first.run('grep -rlF "secret\\" 4711" /var/lib/photoncloud*; grep -rlF \'secret\\" 4711\' /var/lib/photoncloud*')).stdout,
+      (
+        await first.run(
+          'grep -rlF "secret\\" 4711" /var/lib/photoncloud*; grep -rlF \'secret\\" 4711\' /var/lib/photoncloud*',
+        )
+      ).stdout,
       '',
     );
     await first.must('systemctl restart photoncloud-agent');

@@ -1,4 +1,5 @@
-// docs/guides/sites.md on booted machines: node-1 and node-2 at one site, node-3 behind the NAT of another, and a person's device.
+// docs/guides/sites.md on booted machines: node-1 and node-2 at one site, node-3 behind the NAT of another, and a
+// person's device.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimings } from '#e2e/harness/cluster.ts';
@@ -25,21 +26,33 @@ const ctl = (...args: string[]): Promise<string> => mustCtl(cluster, ...args);
 const list = async <T>(kind: string, machine = first): Promise<T[]> =>
   JSON.parse(await machine.must(`photoncloud-ctl get ${kind} -o json`));
 const on = (machine: Machine) => ({ placement: { constraints: [`name==${machine.name}`] } });
-const fetchFrom = async (machine: Machine, args: string): Promise<string> => (await machine.run(`curl -sk -m 3 ${args}`)).stdout;
+const fetchFrom = async (machine: Machine, args: string): Promise<string> =>
+  (await machine.run(`curl -sk -m 3 ${args}`)).stdout;
 const connects = async (machine: Machine, host: string, port: number): Promise<boolean> =>
   (await machine.run(`timeout 3 bash -c '</dev/tcp/${host}/${port}'`)).code === 0;
 const device = '10.212.255.254';
 const allowedOn = (machine: Machine): Promise<string> => machine.must('wg show photoncloud0 allowed-ips');
 const rangeOf = async ({ name }: Machine): Promise<string> =>
-  (await list<ContainerRange>('ranges')).find(({ node_id: id }) => id === name)?.range ?? assert.fail(`${name} has no range`);
+  (await list<ContainerRange>('ranges')).find(({ node_id: id }) => id === name)?.range ??
+  assert.fail(`${name} has no range`);
 
 /** `web` on node-3, which may call `back` on node-2. */
 function callers(ofWeb: Manifest = {}): Manifest[] {
-  const run = { image: busyboxImage, command: ['sh', '-c', 'echo behind NAT; trap exit TERM; httpd -f -p 8080 -h /www & wait'] };
+  const run = {
+    image: busyboxImage,
+    command: ['sh', '-c', 'echo behind NAT; trap exit TERM; httpd -f -p 8080 -h /www & wait'],
+  };
   return [
     serviceOf('back', on(near), { image: busyboxImage }),
     serviceOf('web', { ...on(far), ...ofWeb }, run),
-    { kind: 'MTLSPolicy', policy_id: 'web-back', environment: 'prod', source_service: 'web', target_service: 'back', access: 'allow' },
+    {
+      kind: 'MTLSPolicy',
+      policy_id: 'web-back',
+      environment: 'prod',
+      source_service: 'web',
+      target_service: 'back',
+      access: 'allow',
+    },
   ];
 }
 
@@ -47,7 +60,10 @@ async function call(): Promise<string> {
   return far.must(`timeout 10 docker exec ${await containerOf(far, 'web')} wget -qO- http://back/healthz`);
 }
 
-/** Moves a machine into a network of its own, from which it can only dial out. At first, the router lets it reach only node-1. */
+/**
+ * Moves a machine into a network of its own, from which it can only dial out. At first, the router lets it reach only
+ * node-1.
+ */
 async function putBehindNat(machine: Machine): Promise<void> {
   const host = await cluster.net.addHost('router', 2);
   router = { ip: host.ip, run: (script) => inNet(host.netns, 'sh', '-ec', script) };
@@ -58,7 +74,8 @@ async function putBehindNat(machine: Machine): Promise<void> {
       chain out { type nat hook postrouting priority srcnat; ip saddr 192.168.77.0/24 masquerade random; }
       chain through { type filter hook forward priority 0; policy drop; ct state established,related accept; ip saddr 192.168.77.0/24 ip daddr @reached accept; }
     }'`);
-  const script = 'ip -4 address flush dev eth0; ip address add 192.168.77.3/24 dev eth0; ip route add default via 192.168.77.1';
+  const script =
+    'ip -4 address flush dev eth0; ip address add 192.168.77.3/24 dev eth0; ip route add default via 192.168.77.1';
   await machine.write(
     '/etc/systemd/system/site.service',
     `[Unit]\nWants=network.target\nBefore=network.target\n[Service]\nType=oneshot\nExecStart=sh -c '${script}'\n[Install]\nWantedBy=multi-user.target\n`,
@@ -86,7 +103,9 @@ afterEach(async (t) => {
 after(() => cluster?.stop());
 
 test('a blocked UDP port is named by join, the log, doctor and why, and the node connects once it is open', async () => {
-  await router.run(`nft 'table ip closed { chain through { type filter hook forward priority 0; udp dport 51830 drop; }; }'`);
+  await router.run(
+    `nft 'table ip closed { chain through { type filter hook forward priority 0; udp dport 51830 drop; }; }'`,
+  );
   const join = await joinCommand(cluster.admin, '--labels=site=b,name=node-3', '--roles=ingress');
   const named = new RegExp(`WireGuard gets no response from ${first.ip}:51830.*open or forward UDP port 51830`, 's');
   try {
@@ -120,17 +139,25 @@ test('the controller assigns the addresses, and the store listens only in the me
     [first.ip, near.ip, '192.168.77.3'],
   );
   assert.match(await first.must('wg show photoncloud0 endpoints'), new RegExp(`\t${router.ip}:`));
-  assert.deepEqual(await Promise.all([connects(near, first.ip, 2379), connects(near, '10.212.0.1', 2379)]), [false, true]);
+  assert.deepEqual(await Promise.all([connects(near, first.ip, 2379), connects(near, '10.212.0.1', 2379)]), [
+    false,
+    true,
+  ]);
   assert.match(await ctl('why', 'node/node-3'), /at 10\.212\.0\.3 in the WireGuard mesh/);
   const [, peer] = await list<Peer>('peer');
-  const diff = await first.run('photoncloud-ctl diff -f -', { input: JSON.stringify({ ...peer, kind: 'Peer', endpoint: '192.0.2.9' }) });
+  const diff = await first.run('photoncloud-ctl diff -f -', {
+    input: JSON.stringify({ ...peer, kind: 'Peer', endpoint: '192.0.2.9' }),
+  });
   assert.match(diff.stdout, /endpoint.*192\.0\.2\.9/s, diff.stderr);
   assert.match(await first.must('photoncloud-ctl install --dry-run'), /^no changes are needed/);
 });
 
 test('a call, logs and a volume cross the sites, between two nodes that reach only the first', async () => {
   await cluster.admin.apply(
-    [...callers({ routes: [{ host: 'web.example' }] }), { ...holderOf('files'), placement: { constraints: ['name in (node-2, node-3)'] } }],
+    [
+      ...callers({ routes: [{ host: 'web.example' }] }),
+      { ...holderOf('files'), placement: { constraints: ['name in (node-2, node-3)'] } },
+    ],
     '--wait',
   );
   assert.equal(await waitFor('a call', call), 'ok\n');
@@ -149,7 +176,10 @@ test('a call, logs and a volume cross the sites, between two nodes that reach on
 
 test('two nodes take the direct path once one can dial the other, and a node cannot send as another', async () => {
   await router.run(`nft add element ip router reached '{ ${near.ip} }'`);
-  await waitFor('the direct path', async () => /10\.212\.0\.2/.test(await allowedOn(far)) && /10\.212\.0\.3/.test(await allowedOn(near)));
+  await waitFor(
+    'the direct path',
+    async () => /10\.212\.0\.2/.test(await allowedOn(far)) && /10\.212\.0\.3/.test(await allowedOn(near)),
+  );
   assert.equal(await waitFor('a call', call), 'ok\n');
 
   await first.must(`nft 'table ip counted { chain in { type filter hook prerouting priority raw;
@@ -161,7 +191,13 @@ test('two nodes take the direct path once one can dial the other, and a node can
 
 test('a device with wg-quick reaches the routes behind NAT and the dashboard, and nothing else, until it is deleted', async () => {
   await far.must('systemd-run busybox httpd -f -p 2001');
-  const raw = { ...on(near), protocol: 'tcp', ports: { tcp: 8080 }, health: undefined, routes: [{ listen: 2000 }, { listen: 2001 }] };
+  const raw = {
+    ...on(near),
+    protocol: 'tcp',
+    ports: { tcp: 8080 },
+    health: undefined,
+    routes: [{ listen: 2000 }, { listen: 2001 }],
+  };
   await cluster.admin.apply([serviceOf('raw', raw, { image: busyboxImage })]);
   await laptop.write('/etc/wireguard/home.conf', await ctl('peer', 'add', 'laptop'), 0o600);
   await laptop.must('wg-quick up home >/tmp/up 2>&1 || { cat /tmp/up; false; }');
@@ -178,7 +214,8 @@ test('a device with wg-quick reaches the routes behind NAT and the dashboard, an
     // A route names this port, but another program has it.
     ['10.212.0.3', 2001],
   ] as const;
-  const reached = (from: Machine): Promise<boolean[]> => Promise.all(closed.map(([host, port]) => connects(from, host, port)));
+  const reached = (from: Machine): Promise<boolean[]> =>
+    Promise.all(closed.map(([host, port]) => connects(from, host, port)));
   assert.deepEqual(await reached(near), [true, true, true, true, true]);
   assert.deepEqual(await reached(laptop), [false, false, false, false, false]);
   assert.deepEqual(await Promise.all([connects(near, laptop.ip, 22), connects(near, device, 22)]), [true, false]);
@@ -215,13 +252,18 @@ test('the mesh stays while the agent is stopped, and returns after a crash and a
   await far.cutPower();
   await far.boot();
   await waitFor('node-3 to reach node-2', () => connects(far, '10.212.0.2', 22));
-  assert.ok((await allowedOn(far)).includes(range) && (await far.must('ip route show dev photoncloud0')).includes(range));
+  assert.ok(
+    (await allowedOn(far)).includes(range) && (await far.must('ip route show dev photoncloud0')).includes(range),
+  );
 
   await first.boot();
   assert.equal(await first.must('systemctl show --value --property=NRestarts photoncloud-chainfire'), '0\n');
   assert.equal(await waitFor('a call', call), 'ok\n');
   await waitFor('the logs', async () => /behind NAT/.test(await ctl('logs', 'web')));
-  assert.equal(await far.must('rm -r /etc/systemd/system/photoncloud-wireguard.service.d; cat /sys/class/net/photoncloud0/mtu'), '1280\n');
+  assert.equal(
+    await far.must('rm -r /etc/systemd/system/photoncloud-wireguard.service.d; cat /sys/class/net/photoncloud0/mtu'),
+    '1280\n',
+  );
 });
 
 test('install repairs a first machine that has lost its list of peers', async () => {
@@ -257,7 +299,10 @@ test('a deleted node leaves the mesh, and joins again with a new key', async () 
   const keyOfFar = (): Promise<string> => far.must('wg show photoncloud0 public-key');
   const previous = await keyOfFar();
   await laptop.must(`photoncloud-ctl node delete ${far.name} --force`);
-  await waitFor('the others to drop it', async () => !`${await allowedOn(laptop)}${await allowedOn(near)}`.includes(previous.trim()));
+  await waitFor(
+    'the others to drop it',
+    async () => !`${await allowedOn(laptop)}${await allowedOn(near)}`.includes(previous.trim()),
+  );
   await far.must('systemctl stop photoncloud-agent');
   await far.must(await laptop.must(`photoncloud-ctl node token create --node ${far.name} --replace`));
   await waitFor('its return', () => connects(far, '10.212.0.1', 2379));
@@ -275,12 +320,17 @@ test('a control plane of three machines in the mesh survives the loss of the fir
 
 test('uninstall removes the interface and its rules', async () => {
   await onAll([near, far], (machine) => machine.must('photoncloud-ctl uninstall --purge --yes'));
-  assert.doesNotMatch(await far.must('ip link; nft list tables; ps -e; ls /etc/systemd/system'), /photoncloud|wireguard/);
+  assert.doesNotMatch(
+    await far.must('ip link; nft list tables; ps -e; ls /etc/systemd/system'),
+    /photoncloud|wireguard/,
+  );
 });
 
 test('a cluster uses an existing network by the name of its interface', async () => {
   // As Tailscale configures its interface: one address of 100.64.0.0/10, an MTU of 1280, and routes in table 52.
-  const [ofNear, ofFar] = await Promise.all([near, far].map((machine) => machine.must('umask 077; wg genkey | tee /root/key | wg pubkey')));
+  const [ofNear, ofFar] = await Promise.all(
+    [near, far].map((machine) => machine.must('umask 077; wg genkey | tee /root/key | wg pubkey')),
+  );
   const connect = (machine: Machine, own: string, other: string, peer: string): Promise<string> =>
     machine.must(`wireguard-go tailscale0 >/dev/null 2>&1
       wg set tailscale0 private-key /root/key listen-port 41641 peer ${peer} allowed-ips ${other}/32 persistent-keepalive 25
@@ -291,7 +341,9 @@ test('a cluster uses an existing network by the name of its interface', async ()
   await near.must('photoncloud-ctl install --interface tailscale0 --no-ingress');
   await far.must(await near.must('photoncloud-ctl node token create'));
   await waitFor('both nodes', async () => {
-    const nodes = (await list<Node>('node', near)).map(({ ip, joined_from: from, state }) => [ip, state, from ?? 'verified'].join(' '));
+    const nodes = (await list<Node>('node', near)).map(({ ip, joined_from: from, state }) =>
+      [ip, state, from ?? 'verified'].join(' '),
+    );
     return nodes.join() === '100.64.0.1 active verified,100.64.0.2 active verified';
   });
   assert.match(await near.must('photoncloud-ctl doctor network'), /1280/);

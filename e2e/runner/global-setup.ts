@@ -1,6 +1,7 @@
 // Prepares what all tests share: the built programs and, for tests on real parts, one Docker engine with its images.
 // Each test file finds the engine through DOCKER_HOST. A file that runs alone starts its own engine.
-// REWORD=1 replaces all texts of reasons by random words, in the programs and in the tests, to prove that no program parses them.
+// REWORD=1 replaces all texts of reasons by random words, in the programs and in the tests, to prove that no program
+// parses them.
 import { fileURLToPath } from 'node:url';
 import type { Plugin } from 'esbuild';
 import { buildPrograms } from '#build.ts';
@@ -15,7 +16,9 @@ const rewordedRow = fileURLToPath(import.meta.resolve('#model/testing/reworded-r
 const rewordReasons: Plugin = {
   name: 'reword-reasons',
   setup(build) {
-    build.onResolve({ filter: /\/reason-row\.ts$/ }, ({ importer }) => (importer === rewordedRow ? undefined : { path: rewordedRow }));
+    build.onResolve({ filter: /\/reason-row\.ts$/ }, ({ importer }) =>
+      importer === rewordedRow ? undefined : { path: rewordedRow },
+    );
   },
 };
 

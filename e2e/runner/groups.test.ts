@@ -5,7 +5,8 @@ import { test } from 'node:test';
 import { failovers, type Group, groupsOf, heavy, longest, nextGroup, shared } from './groups.ts';
 import { capabilities } from './tiers.ts';
 
-const group = (...files: string[]): Group[] => groupsOf(files, (file) => (file.includes('hiding') ? 'continueAfterExceptions(log)' : ''));
+const group = (...files: string[]): Group[] =>
+  groupsOf(files, (file) => (file.includes('hiding') ? 'continueAfterExceptions(log)' : ''));
 const filesOf = (...files: string[]): string[][] => group(...files).map((one) => one.files);
 
 test('unit tests of a folder share a process', () => {
@@ -31,7 +32,8 @@ test('all files and folders that the runner names exist', () => {
   assert.deepEqual(missing, []);
 });
 
-const clusters = (count: number): Group[] => group(...Array.from({ length: count }, (_, at) => `e2e/scenarios/${at}.test.ts`));
+const clusters = (count: number): Group[] =>
+  group(...Array.from({ length: count }, (_, at) => `e2e/scenarios/${at}.test.ts`));
 
 for (const [running, isIdle, expected] of [
   [0, false, 'e2e/scenarios/next.test.ts'],
@@ -50,9 +52,16 @@ for (const [running, isIdle, expected] of [
 test('heavy files start first, and nothing runs beside one', () => {
   const [first, second, light] = group('agent/a.test.ts', ...heavy.slice(0, 2));
   assert.ok(first && second && light);
-  const next = (waiting: Group[], ...running: Group[]) => nextGroup(waiting, running, { processors: 8, isIdle: true })?.name;
+  const next = (waiting: Group[], ...running: Group[]) =>
+    nextGroup(waiting, running, { processors: 8, isIdle: true })?.name;
   assert.deepEqual(
-    [next([first, second, light]), next([second, light], first), next([second, light]), next([light], second), next([light])],
+    [
+      next([first, second, light]),
+      next([second, light], first),
+      next([second, light]),
+      next([light], second),
+      next([light]),
+    ],
     [heavy[0], undefined, heavy[1], undefined, 'agent/'],
   );
 });

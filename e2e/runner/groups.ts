@@ -32,11 +32,15 @@ export const heavy = [
 
 /** Only one of these files runs at a time. */
 export const failovers = [
-  ...['availability', 'availability-network', 'availability-restores', 'replicas'].map((name) => `e2e/machines/${name}.real.test.ts`),
+  ...['availability', 'availability-network', 'availability-restores', 'replicas'].map(
+    (name) => `e2e/machines/${name}.real.test.ts`,
+  ),
   'e2e/scenarios/apps/members.real.test.ts',
 ];
 
-/** These start first, so that the run does not wait for one of them at its end. A file in this list has its own process. */
+/**
+ * These start first, so that the run does not wait for one of them at its end. A file in this list has its own process.
+ */
 export const longest = [
   ...heavy,
   ...failovers,
@@ -80,8 +84,10 @@ const hidesExceptions = 'continueAfterExceptions(';
 
 /** `files`: paths from the root of the repository. `read` returns the source of one. */
 export function groupsOf(files: readonly string[], read: (file: string) => string): Group[] {
-  const isAlone = (file: string): boolean => needsRealParts(file) || longest.includes(file) || read(file).includes(hidesExceptions);
-  const nameOf = (file: string): string => (isAlone(file) ? undefined : shared.find((folder) => file.startsWith(folder))) ?? file;
+  const isAlone = (file: string): boolean =>
+    needsRealParts(file) || longest.includes(file) || read(file).includes(hidesExceptions);
+  const nameOf = (file: string): string =>
+    (isAlone(file) ? undefined : shared.find((folder) => file.startsWith(folder))) ?? file;
   const rank = ({ name }: Group): number => [...longest, ''].findIndex((start) => name.startsWith(start));
   return [...Map.groupBy(files.toSorted(), nameOf)]
     .map(([name, members]) => ({
@@ -111,5 +117,7 @@ export function nextGroup(
   // Clusters that slow each other down run longer, and so need even more processor time.
   const mayStartCluster = running.filter(({ hasCluster }) => hasCluster).length < processors * atOnce.clusters;
   const mayStartFailover = !running.some(({ hasFailover }) => hasFailover);
-  return waiting.find(({ hasCluster, hasFailover }) => (mayStartCluster || !hasCluster) && (mayStartFailover || !hasFailover));
+  return waiting.find(
+    ({ hasCluster, hasFailover }) => (mayStartCluster || !hasCluster) && (mayStartFailover || !hasFailover),
+  );
 }

@@ -30,5 +30,8 @@ test('a kill says whether the runner has sent it, and what was running', () => {
     describeKill({ signal: 'SIGKILL', timeout: { limitMs: 1_800_000, commands: ['etcd'] }, lastTest: 'seed 7' }),
     'killed by the runner: timed out after 30 minutes\nlast test that started: seed 7\nchild process: etcd',
   );
-  assert.match(describeKill({ signal: 'SIGKILL', timeout: undefined, lastTest: '' }), /the runner did not send.*\nno test had/);
+  assert.match(
+    describeKill({ signal: 'SIGKILL', timeout: undefined, lastTest: '' }),
+    /the runner did not send.*\nno test had/,
+  );
 });

@@ -26,7 +26,8 @@ function unlessExited<T>(read: () => T[]): T[] {
   }
 }
 
-const wordsOf = (file: string): string[] => unlessExited(() => readFileSync(file, 'latin1').split(/[ \0]/).filter(Boolean));
+const wordsOf = (file: string): string[] =>
+  unlessExited(() => readFileSync(file, 'latin1').split(/[ \0]/).filter(Boolean));
 
 /** Returns the ids of the threads of a process and of its descendants, by pid. */
 export function threadsBelow(pid: number): [pid: number, threads: number[]][] {
@@ -38,7 +39,8 @@ export function threadsBelow(pid: number): [pid: number, threads: number[]][] {
 /** Measures a process and its descendants. */
 export function sampleOf(root: number): Sample {
   const stats = threadsBelow(root).flatMap(([pid, threads]) =>
-    // The fields after the name: the state is the first, and the processor times in hundredths of a second are the 12th and 13th.
+    // The fields after the name: the state is the first, and the processor times in hundredths of a second are the 12th
+    // and 13th.
     threads
       .map((thread) => wordsOf(`/proc/${pid}/task/${thread}/stat`))
       .map((all) => all.slice(all.findLastIndex((one) => one.endsWith(')')) + 1)),
@@ -69,5 +71,7 @@ export function describeKill({ signal, timeout, lastTest }: Kill): string {
     ? `killed by the runner: timed out after ${timeout.limitMs / 60_000} minutes`
     : `killed by ${signal}, which the runner did not send. If the machine ran out of memory, dmesg says so`;
   const children = timeout?.commands.map((command) => `child process: ${command}`) ?? [];
-  return [cause, lastTest ? `last test that started: ${lastTest}` : 'no test had reported its start', ...children].join('\n');
+  return [cause, lastTest ? `last test that started: ${lastTest}` : 'no test had reported its start', ...children].join(
+    '\n',
+  );
 }

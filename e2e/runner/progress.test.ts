@@ -18,7 +18,13 @@ const tasksOf = (...files: string[]) => files.map((file) => ({ file, settings: '
 const summary = (...history: Tree[]): string => summaryOf(tasksOf('a', 'b'), sinceStart(history, ''), true);
 
 const cases: [name: string, history: Tree[], leftForAll: string, leftForFailed: string, verdict: RegExp][] = [
-  ['an interrupted run continues', [begun('c1', pass('a'))], 'b', 'b', /^NOT PASSED: of 2 files, 0 failed and 1 did not run/],
+  [
+    'an interrupted run continues',
+    [begun('c1', pass('a'))],
+    'b',
+    'b',
+    /^NOT PASSED: of 2 files, 0 failed and 1 did not run/,
+  ],
   [
     'a whole run on one tree is enough for a release',
     [begun('c1', pass('a'), pass('b'))],
@@ -26,8 +32,20 @@ const cases: [name: string, history: Tree[], leftForAll: string, leftForFailed: 
     '',
     /tree of c1\. With make test-vm, that is enough for a release$/,
   ],
-  ['a process of several files counts for each', [begun('c1', pass('src/', { files: ['a', 'b'] }))], '', '', /enough for a release$/],
-  ['a failure stays after a commit', [tree('c2'), begun('c1', pass('a'), fail('b'))], 'ab', 'b', /^NOT PASSED: of 2 files, 1 failed and 0/],
+  [
+    'a process of several files counts for each',
+    [begun('c1', pass('src/', { files: ['a', 'b'] }))],
+    '',
+    '',
+    /enough for a release$/,
+  ],
+  [
+    'a failure stays after a commit',
+    [tree('c2'), begun('c1', pass('a'), fail('b'))],
+    'ab',
+    'b',
+    /^NOT PASSED: of 2 files, 1 failed and 0/,
+  ],
   [
     'a repeat after a commit is enough for an issue',
     [tree('c2', pass('b')), begun('c1', pass('a'), fail('b'))],
@@ -35,11 +53,35 @@ const cases: [name: string, history: Tree[], leftForAll: string, leftForFailed: 
     '',
     /enough for an issue.* since c1/,
   ],
-  ['a commit after a whole run is not tested', [tree('c2'), begun('c1', pass('a'), pass('b'))], 'ab', '', /not on one unchanged tree/],
+  [
+    'a commit after a whole run is not tested',
+    [tree('c2'), begun('c1', pass('a'), pass('b'))],
+    'ab',
+    '',
+    /not on one unchanged tree/,
+  ],
   ['a later failure replaces a pass', [begun('c1', pass('a'), pass('b'), fail('b'))], 'b', 'b', /^NOT PASSED/],
-  ['a failure on a later commit replaces a pass', [tree('c2', fail('a')), begun('c1', pass('a'), pass('b'))], 'ab', 'a', /^NOT PASSED/],
-  ['passes of a previous whole run do not count', [begun('c2', pass('a')), begun('c1', pass('a'), pass('b'))], 'b', 'b', /^NOT PASSED/],
-  ['a pass with other settings does not count', [begun('c1', pass('a'), pass('b', { settings: 'REWORD=1' }))], 'b', 'b', /^NOT PASSED/],
+  [
+    'a failure on a later commit replaces a pass',
+    [tree('c2', fail('a')), begun('c1', pass('a'), pass('b'))],
+    'ab',
+    'a',
+    /^NOT PASSED/,
+  ],
+  [
+    'passes of a previous whole run do not count',
+    [begun('c2', pass('a')), begun('c1', pass('a'), pass('b'))],
+    'b',
+    'b',
+    /^NOT PASSED/,
+  ],
+  [
+    'a pass with other settings does not count',
+    [begun('c1', pass('a'), pass('b', { settings: 'REWORD=1' }))],
+    'b',
+    'b',
+    /^NOT PASSED/,
+  ],
   [
     'a pass on a changing tree is not enough for a release',
     [begun('c1', pass('a'), pass('b', { hasTreeChanged: true }))],
@@ -78,7 +120,10 @@ test('after a commit, the checks must run again', () => {
 });
 
 test('a whole run on an uncommitted tree is not yet enough for a release', () => {
-  assert.match(summaryOf(tasksOf('a'), [begun('dirty', pass('a'))], false), /uncommitted changes\. For a release, commit/);
+  assert.match(
+    summaryOf(tasksOf('a'), [begun('dirty', pass('a'))], false),
+    /uncommitted changes\. For a release, commit/,
+  );
 });
 
 test('the summary has the slowest file first, and names one that both failed and passed', () => {
@@ -93,5 +138,8 @@ test('the settings have only the environment variables that change tests', () =>
 
 test('a whole run with other settings is not enough for a release', () => {
   const settings = 'NODE_OPTIONS=--test-only';
-  assert.match(summaryOf([{ file: 'a', settings }], [begun('c1', pass('a', { settings }))], true), /A release needs a run without that$/);
+  assert.match(
+    summaryOf([{ file: 'a', settings }], [begun('c1', pass('a', { settings }))], true),
+    /A release needs a run without that$/,
+  );
 });

@@ -41,7 +41,10 @@ const sizes = ['FAULTS_ROWS', 'FAULTS_S', 'FUZZ_S', 'KILLS', 'LARGE_MB', 'LEAF_S
 export const settingsOf = (env: Readonly<Record<string, string | undefined>>): string =>
   [...variables, ...sizes].flatMap((name) => (env[name] ? [`${name}=${env[name]}`] : [])).join(' ');
 
-/** Returns the trees since the latest whole run with these settings began, or none. Both lists start with the working tree. */
+/**
+ * Returns the trees since the latest whole run with these settings began, or none. Both lists start with the working
+ * tree.
+ */
 export const sinceStart = (history: readonly Tree[], settings: string): Tree[] =>
   history.slice(0, history.findIndex(({ starts }) => starts.includes(settings)) + 1);
 
@@ -61,7 +64,10 @@ function latestOf({ file, settings }: Task, trees: readonly Tree[]): Latest | un
   return undefined;
 }
 
-/** Returns the tasks that must run: with `all`, until each has passed on the unchanged working tree; with `failed`, on any of the trees. */
+/**
+ * Returns the tasks that must run: with `all`, until each has passed on the unchanged working tree; with `failed`, on
+ * any of the trees.
+ */
 export function leftOf(tasks: readonly Task[], trees: readonly Tree[], mode: 'all' | 'failed'): Task[] {
   return tasks.filter((task) => {
     const latest = latestOf(task, trees);
@@ -74,18 +80,25 @@ const titleOf = (name: string, settings: string): string => `${settings} ${name}
 const section = (title: string, lines: readonly string[]): string[] =>
   lines.length === 0 ? [] : [`${title}:`, ...lines.map((line) => `  ${line}`)];
 
-/** Describes a whole run; its last line is the verdict. `trees`: from `sinceStart`. `isCommitted`: the working tree equals its commit. */
+/**
+ * Describes a whole run; its last line is the verdict. `trees`: from `sinceStart`. `isCommitted`: the working tree
+ * equals its commit.
+ */
 export function summaryOf(tasks: readonly Task[], trees: readonly Tree[], isCommitted: boolean): string {
   const found = tasks.flatMap((task) => latestOf(task, trees) ?? []);
   const titlesOf = (isMeant: (latest: Latest) => boolean): string[] => [
-    ...new Set(found.filter(isMeant).map(({ outcome, tree }) => `${titleOf(outcome.name, outcome.settings)} (${tree.label})`)),
+    ...new Set(
+      found.filter(isMeant).map(({ outcome, tree }) => `${titleOf(outcome.name, outcome.settings)} (${tree.label})`),
+    ),
   ];
   const slowest = [...new Set(found.map(({ outcome }) => outcome))]
     .sort((one, other) => other.seconds - one.seconds)
     .slice(0, shown.slowest);
   const missing = tasks.filter((task) => !latestOf(task, trees)).map(({ file, settings }) => titleOf(file, settings));
   const passed = found.filter(({ outcome }) => outcome.passed);
-  const counts = trees.map((tree) => ({ tree, count: passed.filter((one) => one.tree === tree).length })).filter(({ count }) => count > 0);
+  const counts = trees
+    .map((tree) => ({ tree, count: passed.filter((one) => one.tree === tree).length }))
+    .filter(({ count }) => count > 0);
   const verdict = (): string => {
     if (passed.length < tasks.length)
       return `NOT PASSED: of ${tasks.length} files, ${found.length - passed.length} failed and ${missing.length} did not run. Continue with: make test-failed`;
@@ -121,7 +134,9 @@ export function summaryOf(tasks: readonly Task[], trees: readonly Tree[], isComm
     ),
     ...section(
       'did not run',
-      missing.length > shown.missing ? [...missing.slice(0, shown.missing), `and ${missing.length - shown.missing} more`] : missing,
+      missing.length > shown.missing
+        ? [...missing.slice(0, shown.missing), `and ${missing.length - shown.missing} more`]
+        : missing,
     ),
     verdict(),
   ].join('\n');

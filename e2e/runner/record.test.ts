@@ -12,7 +12,8 @@ test('an entry belongs to the content of its tree, and stays in the history afte
   const [clone, kept] = [join(dir, 'clone'), join(dir, 'kept')];
   const env = { PATH: process.env['PATH'] };
   const shell = (line: string): string => execFileSync('sh', ['-ec', line], { cwd: dir, env, encoding: 'utf8' });
-  const commit = (): string => shell('cd clone; git add -A; git -c user.name=test -c user.email=test@example.com commit -qm next');
+  const commit = (): string =>
+    shell('cd clone; git add -A; git -c user.name=test -c user.email=test@example.com commit -qm next');
   const record = new TestRecord(clone, kept);
   const seen = (from = record): string => {
     const { trees, isCommitted } = from.history();

@@ -1,6 +1,7 @@
-// Keeps the results of tests in their order, in a file for each clone. The file is outside the clone, so `make clean` keeps it.
-// Guarantees: no commit, merge or rebase hides a result. Each names its tree: Git's hash of the content of all files that it does not
-// ignore. The repository is never written.
+// Keeps the results of tests in their order, in a file for each clone. The file is outside the clone, so `make clean`
+// keeps it.
+// Guarantees: no commit, merge or rebase hides a result. Each names its tree: Git's hash of the content of all files
+// that it does not ignore. The repository is never written.
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -26,7 +27,12 @@ export class TestRecord {
   }
 
   #git(args: readonly string[], env: NodeJS.ProcessEnv = {}): string {
-    return execFileSync('git', args, { cwd: this.#clone, env: { ...process.env, ...env }, encoding: 'utf8', maxBuffer: Infinity }).trim();
+    return execFileSync('git', args, {
+      cwd: this.#clone,
+      env: { ...process.env, ...env },
+      encoding: 'utf8',
+      maxBuffer: Infinity,
+    }).trim();
   }
 
   /** Returns the hash that a commit of the whole working tree would have as its tree. */
@@ -35,7 +41,11 @@ export class TestRecord {
     const [index = '', objects] = paths.map((path) => resolve(this.#clone, path));
     const scratch = mkdtempSync(join(tmpdir(), 'photoncloud-tree-'));
     try {
-      const env = { GIT_INDEX_FILE: join(scratch, 'index'), GIT_OBJECT_DIRECTORY: scratch, GIT_ALTERNATE_OBJECT_DIRECTORIES: objects };
+      const env = {
+        GIT_INDEX_FILE: join(scratch, 'index'),
+        GIT_OBJECT_DIRECTORY: scratch,
+        GIT_ALTERNATE_OBJECT_DIRECTORIES: objects,
+      };
       // Git compares the times of files with that of the index.
       cpSync(index, env.GIT_INDEX_FILE, { preserveTimestamps: true });
       this.#git(['add', '--all'], env);
@@ -63,7 +73,8 @@ export class TestRecord {
     const now: Line = { tree: working, commit: this.#commitOf(working) };
     const trees: (Tree & { hash: string })[] = [];
     for (const { commit, entry, tree: hash } of [...this.#lines(), now]) {
-      const tree = trees[0]?.hash === hash ? trees[0] : { hash, label: 'an uncommitted tree', starts: [], outcomes: [] };
+      const tree =
+        trees[0]?.hash === hash ? trees[0] : { hash, label: 'an uncommitted tree', starts: [], outcomes: [] };
       if (tree !== trees[0]) trees.unshift(tree);
       tree.label = commit ?? tree.label;
       if (entry && 'start' in entry) tree.starts.push(entry.start);

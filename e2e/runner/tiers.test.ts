@@ -40,7 +40,9 @@ test('a directory without tests is refused, even beside a test', () => {
 });
 
 test('for a missing path, the runner names it and exits with 2', () => {
-  const { status, stderr } = spawnSync(process.execPath, [join(import.meta.dirname, '../run.ts'), 'src/missing'], { encoding: 'utf8' });
+  const { status, stderr } = spawnSync(process.execPath, [join(import.meta.dirname, '../run.ts'), 'src/missing'], {
+    encoding: 'utf8',
+  });
   assert.equal(status, 2);
   assert.match(stderr, /^could not find the tests: src\/missing does not exist\. [^\n]+\n$/);
 });

@@ -44,8 +44,13 @@ export function filesOf(names: readonly string[], root: string): string[] {
     if (tier) return all.filter(tier);
     const path = resolve(root, name);
     const found = statSync(path, { throwIfNoEntry: false });
-    if (!found) throw new Error(`${name} does not exist. Name test files, directories, or a tier: ${[...tiers.keys()].join(', ')}`);
-    return found.isDirectory() ? all.filter((file) => resolve(root, file).startsWith(`${path}/`)) : [relative(root, path)];
+    if (!found)
+      throw new Error(
+        `${name} does not exist. Name test files, directories, or a tier: ${[...tiers.keys()].join(', ')}`,
+      );
+    return found.isDirectory()
+      ? all.filter((file) => resolve(root, file).startsWith(`${path}/`))
+      : [relative(root, path)];
   };
   const files = names.flatMap((name) => {
     const found = find(name);

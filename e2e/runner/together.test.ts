@@ -15,7 +15,11 @@ function run(...sources: string[]): SpawnSyncReturns<string> {
     return file;
   });
   const env = { NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] };
-  return spawnSync(process.execPath, [join(import.meta.dirname, 'together.ts'), ...files], { encoding: 'utf8', env, timeout: 60_000 });
+  return spawnSync(process.execPath, [join(import.meta.dirname, 'together.ts'), ...files], {
+    encoding: 'utf8',
+    env,
+    timeout: 60_000,
+  });
 }
 
 test('the hooks of each file run around its own tests', () => {

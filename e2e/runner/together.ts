@@ -1,4 +1,5 @@
-// node e2e/runner/together.ts FILE…: runs test files one after another in this process, so that they load and optimize the same code once.
+// node e2e/runner/together.ts FILE…: runs test files one after another in this process, so that they load and optimize
+// the same code once.
 // Guarantees: the hooks of a file apply only to its own tests. An uncaught exception ends the process with exit code 1.
 // Test files must: use `await` only in hooks and tests, and add hooks and subtests to a test through its context.
 import asyncHooks from 'node:async_hooks';
@@ -6,7 +7,8 @@ import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
 import { inspect } from 'node:util';
 
-// node:test follows every promise, to name the test of an uncaught exception. That takes a quarter of a simulation's time.
+// node:test follows every promise, to name the test of an uncaught exception. That takes a quarter of a simulation's
+// time.
 const { createHook } = asyncHooks;
 asyncHooks.createHook = (callbacks) => createHook({ ...callbacks, trackPromises: false });
 const nodeTest = process.getBuiltinModule('node:test');

@@ -15,6 +15,11 @@ echo "$$ $n end"`;
 
 /** Returns the service `counter`. Another version replaces its instances. */
 export function counterOf(version: number, fields: Manifest = {}): Manifest {
-  const run = { image: benchImage, command: ['/busybox', 'sh', '-c', counting], env: { VERSION: String(version) }, stop_timeout_s: 300 };
+  const run = {
+    image: benchImage,
+    command: ['/busybox', 'sh', '-c', counting],
+    env: { VERSION: String(version) },
+    stop_timeout_s: 300,
+  };
   return serviceOf('counter', { drain_s: 1, ...fields }, run);
 }

@@ -23,11 +23,15 @@ export interface Printed {
   hasEnded: boolean;
 }
 
-/** What each process printed, in the order of the output. Each line has the process id and a number, and the last one `end`. */
+/**
+ * What each process printed, in the order of the output. Each line has the process id and a number, and the last one
+ * `end`.
+ */
 export function numbersIn(output: string): Map<string, Printed> {
   const found = new Map<string, Printed>();
   for (const line of output.trimEnd().split('\n')) {
-    const [, id = '', pid = '', number, end] = /^(\S+) +\| (\d+) (\d+)( end)?$/.exec(line) ?? assert.fail(`unexpected: ${line}`);
+    const [, id = '', pid = '', number, end] =
+      /^(\S+) +\| (\d+) (\d+)( end)?$/.exec(line) ?? assert.fail(`unexpected: ${line}`);
     const name = `${id} ${pid}`;
     const one = found.get(name) ?? { numbers: [], hasEnded: false };
     one.numbers.push(Number(number));

@@ -1,6 +1,7 @@
-// A cluster in which tests kill programs. Afterwards no record may be lost, no orphan may be left, and no healthy container may be
-// restarted.
-// It has two nodes. `back` has an instance on each; `front` runs on the first, is served by its Caddy, and calls `back` through the mesh.
+// A cluster in which tests kill programs. Afterwards no record may be lost, no orphan may be left, and no healthy
+// container may be restarted.
+// It has two nodes. `back` has an instance on each; `front` runs on the first, is served by its Caddy, and calls `back`
+// through the mesh.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { type AgentHandle, type Cluster, type ControllerHandle, leads } from '#e2e/harness/cluster.ts';
@@ -31,7 +32,9 @@ export function pidsOf(agent: AgentHandle, program: 'mesh-agent' | 'caddy'): num
   return processesNaming(agent.dataDir).filter((pid) => {
     try {
       const command = readFileSync(`/proc/${pid}/cmdline`, 'latin1').split('\0');
-      return program === 'caddy' ? command[0]?.endsWith('caddy') === true : command.some((part) => /mesh-agent(\/main\.ts)?$/.test(part));
+      return program === 'caddy'
+        ? command[0]?.endsWith('caddy') === true
+        : command.some((part) => /mesh-agent(\/main\.ts)?$/.test(part));
     } catch {
       return false;
     }
@@ -60,8 +63,8 @@ export interface KillScene {
   settled(): Promise<void>;
   healthy(agent: AgentHandle): Promise<void>;
   /**
-   * Runs `what`, and checks that it changes nothing: the same records, the same containers with the same start times, one helper process
-   * each.
+   * Runs `what`, and checks that it changes nothing: the same records, the same containers with the same start times,
+   * one helper process each.
    */
   changesNothing(what: () => Promise<void>, callsMayFail?: boolean): Promise<void>;
   /** Checks that a controller works: creates a service and deletes it. Records of its certificates remain. */
@@ -79,7 +82,11 @@ export async function startKillScene(
       cluster,
       policyOf('*', 'back', 'strict', true),
       serviceOf('back', { replicas: 2, placement: { max_per_node: 1 } }),
-      serviceOf('front', { routes: [{ host }], placement: { constraints: ['zone==a'] } }, { env: { UPSTREAM: 'back' } }),
+      serviceOf(
+        'front',
+        { routes: [{ host }], placement: { constraints: ['zone==a'] } },
+        { env: { UPSTREAM: 'back' } },
+      ),
     );
     await scene.settled();
   } catch (error) {
@@ -101,16 +108,19 @@ function killScene(engine: DockerEngineHandle, cluster: Cluster): KillScene {
   /** Paths of the records that no kill may delete or add. Addresses of deleted services stay reserved for a day. */
   async function recordPaths(): Promise<string[]> {
     const { records } = await readStore(cluster, '');
-    // The controller revokes certificates of a deleted service some time later, possibly now. Those of an existing service must not be
-    // revoked.
+    // The controller revokes certificates of a deleted service some time later, possibly now. Those of an existing
+    // service must not be revoked.
     const isLate = (path: string, text: string): boolean => {
-      const service = path.startsWith('mtls/revoked/') ? /"subject":"[^"]*\/service\/([^"]+)"/.exec(text)?.[1] : undefined;
+      const service = path.startsWith('mtls/revoked/')
+        ? /"subject":"[^"]*\/service\/([^"]+)"/.exec(text)?.[1]
+        : undefined;
       return service !== undefined && !records.has(`services/${service}`);
     };
     const kept = [...records]
       .filter(
         ([path, text]) =>
-          !/^(events|controller|mtls\/certs|mtls\/issued|addresses|reports\/[^/]+\/(events|calls))(\/|$)/.test(path) && !isLate(path, text),
+          !/^(events|controller|mtls\/certs|mtls\/issued|addresses|reports\/[^/]+\/(events|calls))(\/|$)/.test(path) &&
+          !isLate(path, text),
       )
       .map(([path]) => path);
     // A controller has a new id at each start, and a killed one keeps its record until its lease expires.

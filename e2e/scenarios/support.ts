@@ -1,5 +1,6 @@
 // Shared by the scenarios: manifests, waits, HTTP calls, and reads of the store and of the Docker engine.
-// Guarantees: every wait has a deadline. Its error names the awaited condition and the last result, and has the last lines of each log.
+// Guarantees: every wait has a deadline. Its error names the awaited condition and the last result, and has the last
+// lines of each log.
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -29,7 +30,10 @@ export interface NodeRecord {
 export type Manifest = Record<string, unknown>;
 
 /** A Node record for each agent; the first node also has the role `ingress`. */
-export function nodesOf(cluster: Cluster, change: (node: NodeRecord, at: number) => Manifest = (node) => ({ ...node })): Manifest[] {
+export function nodesOf(
+  cluster: Cluster,
+  change: (node: NodeRecord, at: number) => Manifest = (node) => ({ ...node }),
+): Manifest[] {
   return cluster.agents.map((agent, at) =>
     change(
       {
@@ -65,7 +69,12 @@ export function serviceOf(name: string, fields: Manifest = {}, run: Manifest = {
   };
 }
 
-export function policyOf(source: string, target: string, mode: 'strict' | 'permissive' | 'disabled', required: boolean): Manifest {
+export function policyOf(
+  source: string,
+  target: string,
+  mode: 'strict' | 'permissive' | 'disabled',
+  required: boolean,
+): Manifest {
   const name = (service: string) => (service === '*' ? 'all' : service);
   return {
     kind: 'MTLSPolicy',
@@ -82,7 +91,8 @@ export function policyOf(source: string, target: string, mode: 'strict' | 'permi
 export const apply = (cluster: Cluster, ...records: Manifest[]): Promise<void> => applyWith(cluster, [], records);
 
 /** The same, and waits until the services run as requested: old instances may still drain. */
-export const rollOut = (cluster: Cluster, ...records: Manifest[]): Promise<void> => applyWith(cluster, ['--wait=300s'], records);
+export const rollOut = (cluster: Cluster, ...records: Manifest[]): Promise<void> =>
+  applyWith(cluster, ['--wait=300s'], records);
 
 async function applyWith(cluster: Cluster, flags: readonly string[], records: readonly Manifest[]): Promise<void> {
   const text = records.map((record) => JSON.stringify({ kind: 'Service', ...record })).join('\n---\n');
@@ -117,7 +127,10 @@ async function stateOf(cluster: Cluster): Promise<string> {
   return `${status.stdout}${status.stderr}\n${tails.join('\n')}`;
 }
 
-/** Waits for a condition. If the harness has started the cluster, a timeout error has its state and the last lines of every log. */
+/**
+ * Waits for a condition. If the harness has started the cluster, a timeout error has its state and the last lines of
+ * every log.
+ */
 export async function eventually<T>(
   cluster: Cluster | Stored,
   what: string,
@@ -207,7 +220,10 @@ const apiOf = ({ socketPath }: DockerEngineHandle): Docker => dockerClient({ soc
 
 /** Containers of a cluster, or of one of its services, in any state, sorted by id. */
 export async function containers(engine: DockerEngineHandle, cluster: Cluster, service?: string): Promise<Container[]> {
-  const label = [`photoncloud.cluster=${cluster.clusterId}`, ...(service === undefined ? [] : [`photoncloud.service=${service}`])];
+  const label = [
+    `photoncloud.cluster=${cluster.clusterId}`,
+    ...(service === undefined ? [] : [`photoncloud.service=${service}`]),
+  ];
   const listed = await apiOf(engine).listContainers({ all: true, filters: { label } });
   return listed
     .map(({ Id: id, Names: [name = ''], State: state, Labels: labels, NetworkSettings: { Networks: networks } }) => {
@@ -244,12 +260,15 @@ export function call(
   headers: Record<string, string> = {},
 ): Promise<Reply> {
   return new Promise((resolve, reject) => {
-    const sent = request({ ...address, path, agent: false, timeout: patienceMs, headers: { host, ...headers } }, (answer) => {
-      let body = '';
-      answer.setEncoding('utf8').on('data', (text: string) => (body += text));
-      answer.once('error', reject);
-      answer.once('end', () => resolve({ status: answer.statusCode ?? 0, body }));
-    });
+    const sent = request(
+      { ...address, path, agent: false, timeout: patienceMs, headers: { host, ...headers } },
+      (answer) => {
+        let body = '';
+        answer.setEncoding('utf8').on('data', (text: string) => (body += text));
+        answer.once('error', reject);
+        answer.once('end', () => resolve({ status: answer.statusCode ?? 0, body }));
+      },
+    );
     sent.once('timeout', () => sent.destroy(new Error(`no response within ${patienceMs} ms`)));
     sent.once('error', reject);
     sent.end();
@@ -307,7 +326,9 @@ export function steadyCalls(
 export function failures(samples: Sample[], ...allowed: number[]): string[] {
   if (samples.length === 0) return ['no call was made'];
   const bad = samples.filter((sample) => !allowed.includes(sample.status));
-  return bad.slice(0, 5).map((sample) => `${sample.status} ${sample.detail} (one of ${bad.length} of ${samples.length})`);
+  return bad
+    .slice(0, 5)
+    .map((sample) => `${sample.status} ${sample.detail} (one of ${bad.length} of ${samples.length})`);
 }
 
 // ---------------------------------------------------------------- writes to the store
@@ -335,7 +356,12 @@ export async function watchWrites(cluster: Stored & { dir: string }): Promise<{ 
     args.push(`--${part === 'ca' ? 'cacert' : part}=${file}`);
   }
   const child: ChildProcess = spawn('etcdctl', args, {
-    env: { ...process.env, ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: cluster.endpoints.join(','), PHOTONCLOUD_SCRATCH: cluster.dir },
+    env: {
+      ...process.env,
+      ETCDCTL_API: '3',
+      ETCDCTL_ENDPOINTS: cluster.endpoints.join(','),
+      PHOTONCLOUD_SCRATCH: cluster.dir,
+    },
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   let pending = '';
@@ -385,7 +411,9 @@ export async function startScene(engine: DockerEngineHandle, options: Omit<Clust
 
 export async function nodesActive(cluster: Cluster): Promise<void> {
   const look = async () => {
-    const states = await Promise.all(cluster.agents.map(async (agent) => (await readRecord(cluster, `nodes/${agent.nodeId}`))?.['state']));
+    const states = await Promise.all(
+      cluster.agents.map(async (agent) => (await readRecord(cluster, `nodes/${agent.nodeId}`))?.['state']),
+    );
     return states.every((state) => state === 'active');
   };
   await eventually(cluster, 'every node to be active', look);

@@ -1,4 +1,5 @@
-// Checks that the cluster converged after the last fault. Each result describes a difference from the operator's desired state.
+// Checks that the cluster converged after the last fault. Each result describes a difference from the operator's
+// desired state.
 import type { Scene } from './operations/scene.ts';
 import { targetSpecOf } from '#model/network/call-target.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -21,7 +22,8 @@ const key = (...args: [Parameters<typeof keyOf>[1], ...string[]]): string => key
 export function missing(scene: Scene): string[] {
   const { history, operator, world } = scene;
   const found: string[] = [];
-  for (const service of operator.services.values()) found.push(...(service.run ? ofService(history, service) : ofLegacy(history, service)));
+  for (const service of operator.services.values())
+    found.push(...(service.run ? ofService(history, service) : ofLegacy(history, service)));
   found.push(
     ...missingOfJobs(scene),
     ...missingOfMoves(scene),
@@ -29,7 +31,8 @@ export function missing(scene: Scene): string[] {
     ...missingOfRebalance(scene),
     ...leftovers(scene),
   );
-  for (const node of world.nodes) found.push(...ofNode(history, node), ...ofUnits(history, node), ...ofMesh(history, node));
+  for (const node of world.nodes)
+    found.push(...ofNode(history, node), ...ofUnits(history, node), ...ofMesh(history, node));
   found.push(...ofRoutes(scene), ...ofNames(scene));
   return found;
 }
@@ -51,23 +54,29 @@ function ofService(history: History, service: Service): string[] {
   for (const record of instances) {
     if (record.state !== 'ready' || (record.desired ?? 'running') !== 'running')
       found.push(`${record.instance_id} on ${record.node_id} is ${record.desired} ${record.state}: ${record.reason}`);
-    if (record.revision !== revision) found.push(`${record.instance_id} has revision ${record.revision} instead of ${revision}`);
+    if (record.revision !== revision)
+      found.push(`${record.instance_id} has revision ${record.revision} instead of ${revision}`);
     if (!history.assignmentOf(record)) found.push(`${record.instance_id} has no assignment`);
   }
   if (instances.length !== expected) found.push(`${service.name} has ${instances.length} of ${expected} instances`);
-  if (new Set(instances.map(({ slot }) => slot)).size !== instances.length) found.push(`${service.name} has two instances in one slot`);
+  if (new Set(instances.map(({ slot }) => slot)).size !== instances.length)
+    found.push(`${service.name} has two instances in one slot`);
   if (!sameJson(history.record('call-target', key('call-target', service.name))?.spec, targetSpecOf(service)))
     found.push(`sidecars read another record of ${service.name}`);
   const { sites = {} } = history.record('call-target', key('call-target', service.name)) ?? {};
-  if (!sameJson(sites, Object.fromEntries(instances.map(({ node_id: id }) => [id, history.node(id)?.labels?.['site']]))))
+  if (
+    !sameJson(sites, Object.fromEntries(instances.map(({ node_id: id }) => [id, history.node(id)?.labels?.['site']])))
+  )
     found.push(`sidecars read other sites of ${service.name}`);
   const status = history.record('service-status', key('service-status', service.name));
   const modRevision = history.stored.get(key('service', service.name))?.modRevision;
-  if (status?.observed_mod_revision !== modRevision) found.push(`the status of ${service.name} belongs to another revision of its record`);
+  if (status?.observed_mod_revision !== modRevision)
+    found.push(`the status of ${service.name} belongs to another revision of its record`);
   if (status?.ready !== expected || status.updated !== expected)
     found.push(`the status of ${service.name} reports ${status?.ready} ready instances`);
   if (status?.rollout?.state !== 'complete') found.push(`the rollout of ${service.name} is ${status?.rollout?.state}`);
-  if (status?.blocked.length !== 0) found.push(`the status of ${service.name} reports blocked work: ${JSON.stringify(status?.blocked)}`);
+  if (status?.blocked.length !== 0)
+    found.push(`the status of ${service.name} reports blocked work: ${JSON.stringify(status?.blocked)}`);
   return found;
 }
 
@@ -89,7 +98,10 @@ function leftovers({ history, operator }: Scene): string[] {
     const { kind, ids } = parsedKey;
     const service = kind === 'service' ? ids['name'] : ids['service'];
     const isDeleted =
-      service !== undefined && service !== reservedService && !operator.services.has(service) && !operator.jobs.has(service);
+      service !== undefined &&
+      service !== reservedService &&
+      !operator.services.has(service) &&
+      !operator.jobs.has(service);
     // Volumes, their moves and their backups stay after their service is deleted.
     if (isDeleted && !['volume', 'move', 'backup', 'backup-request'].includes(kind)) found.push(`${name} is left over`);
     if (kind !== 'assignment' || service === reservedService) continue;
@@ -124,8 +136,10 @@ function ofUnits(history: History, node: SimulatedNode): string[] {
   for (const assignment of managed.filter((one) => !isProcess(one))) {
     const unit = running.get(assignment.instance_id);
     running.delete(assignment.instance_id);
-    if (unit?.state !== 'running') found.push(`${node.id}: ${assignment.instance_id} is assigned but ${unit?.state ?? 'missing'}`);
-    else if (unit.labels.revision !== assignment.revision) found.push(`${node.id}: ${assignment.instance_id} runs another revision`);
+    if (unit?.state !== 'running')
+      found.push(`${node.id}: ${assignment.instance_id} is assigned but ${unit?.state ?? 'missing'}`);
+    else if (unit.labels.revision !== assignment.revision)
+      found.push(`${node.id}: ${assignment.instance_id} runs another revision`);
   }
   for (const id of running.keys()) found.push(`${node.id}: the container of ${id} has no assignment`);
   const expected = managed.filter(isProcess).map((one) => one.instance_id);
@@ -152,13 +166,16 @@ function ofMesh(history: History, node: SimulatedNode): string[] {
   const files = node.host.files.list(`/data/${node.id}/mtls-agent.d`).filter((name) => name.endsWith('.toml'));
   const configured = files.map((name) => name.replace(/\.toml$/, '')).join();
   // The certificate of a job is kept for its next run.
-  const isKept = (service: string): boolean => node.host.files.read(`/data/${node.id}/mesh/certs/${service}/kept`) !== undefined;
+  const isKept = (service: string): boolean =>
+    node.host.files.read(`/data/${node.id}/mesh/certs/${service}/kept`) !== undefined;
   const present = node.host.files.list(`/data/${node.id}/mesh/certs`);
   const certified = present.filter((service) => services.has(service) || !isKept(service)).join();
   const found: string[] = [];
-  if (configured !== expected) found.push(`${node.id}: the sidecar has the services ${configured}; expected ${expected}`);
+  if (configured !== expected)
+    found.push(`${node.id}: the sidecar has the services ${configured}; expected ${expected}`);
   if (certified !== expected) found.push(`${node.id}: certificates exist for ${certified}; expected ${expected}`);
-  if (expected !== '' && !node.host.processes.running('mesh-agent')) found.push(`${node.id}: the sidecar is not running`);
+  if (expected !== '' && !node.host.processes.running('mesh-agent'))
+    found.push(`${node.id}: the sidecar is not running`);
   return found;
 }
 
@@ -181,10 +198,15 @@ function ofRoutes({ history, operator, world }: Scene): string[] {
     if (published.join('; ') !== expected.join('; '))
       found.push(`${node.id} routes ${published.join('; ')}; expected ${expected.join('; ')}`);
     if (!table) continue;
-    if (history.node(node.id)?.ingress_revision !== table.revision) found.push(`${node.id} has not reported that it applied its routes`);
-    const config = node.host.caddy.config() as { apps?: { http?: { servers?: { photoncloud?: { routes: CaddyRoute[] } } } } } | undefined;
+    if (history.node(node.id)?.ingress_revision !== table.revision)
+      found.push(`${node.id} has not reported that it applied its routes`);
+    const config = node.host.caddy.config() as
+      | { apps?: { http?: { servers?: { photoncloud?: { routes: CaddyRoute[] } } } } }
+      | undefined;
     const served = config?.apps?.http?.servers?.photoncloud?.routes ?? [];
-    const dialled = served.flatMap(({ match, handle }) => (match ? [`${match[0]?.host[0]} ${handle.at(-1)?.upstreams?.[0]?.dial}`] : []));
+    const dialled = served.flatMap(({ match, handle }) =>
+      match ? [`${match[0]?.host[0]} ${handle.at(-1)?.upstreams?.[0]?.dial}`] : [],
+    );
     const configured = routes.map(({ host, upstream_addr }) => `${host} ${upstream_addr}`);
     if (dialled.join('; ') !== configured.join('; '))
       found.push(`Caddy of ${node.id} serves ${dialled.join('; ')}; expected from its table: ${configured.join('; ')}`);

@@ -38,7 +38,8 @@ test('fifty idle nodes write only slow heartbeats for ten minutes', async () => 
         const { key, kv } = event;
         if (isIdle) {
           written.push(event);
-          if (event.type === 'delete' || bare(kv.value) !== before.get(key)) unexpected.push(`${event.type} ${key}: ${kv.value}`);
+          if (event.type === 'delete' || bare(kv.value) !== before.get(key))
+            unexpected.push(`${event.type} ${key}: ${kv.value}`);
         }
         before.set(key, bare(kv.value));
       }

@@ -31,7 +31,14 @@ const maxWritesPerMinute = 40;
 /** By then a new run of an agent has sent its first reports. */
 const newRunMs = 15_000;
 
-const order: Record<ServiceInstance['state'], number> = { starting: 0, ready: 1, unhealthy: 1, completed: 1, draining: 2, gone: 3 };
+const order: Record<ServiceInstance['state'], number> = {
+  starting: 0,
+  ready: 1,
+  unhealthy: 1,
+  completed: 1,
+  draining: 2,
+  gone: 3,
+};
 
 export class Laws {
   readonly violations: string[] = [];
@@ -78,7 +85,8 @@ export class Laws {
       ports ||= kind === 'assignment';
       if (!edited.has(event) && kind === 'assignment' && history.stored.get(event.key)?.parsed?.ok === false)
         this.#violate(`${event.key} was written without its run spec`);
-      if (!edited.has(event) && kind === 'instance' && event.type === 'put') this.#checkInstance(event.key, before.get(event.key));
+      if (!edited.has(event) && kind === 'instance' && event.type === 'put')
+        this.#checkInstance(event.key, before.get(event.key));
     }
     if (ports) this.#checkPorts();
   }
@@ -88,7 +96,8 @@ export class Laws {
     const [writer, leader] = [this.#history.writerOf(revision), this.#history.leader()];
     if (writer === undefined || writer === leader || !this.#isController(writer)) return;
     for (const { key } of events)
-      if (key !== leaderKey(clusterId)) this.#violate(`${key} was written by ${writer} while ${leader ?? 'no controller'} leads`);
+      if (key !== leaderKey(clusterId))
+        this.#violate(`${key} was written by ${writer} while ${leader ?? 'no controller'} leads`);
   }
 
   /** A record must not follow every short change of state, because each write costs all watchers an event. */
@@ -97,7 +106,8 @@ export class Laws {
     const recent = (this.#recent.get(key) ?? []).filter((atMs) => now - atMs < 60_000);
     recent.push(now);
     this.#recent.set(key, recent);
-    if (recent.length === maxWritesPerMinute) this.#violate(`${key} was written ${recent.length} times within a minute`);
+    if (recent.length === maxWritesPerMinute)
+      this.#violate(`${key} was written ${recent.length} times within a minute`);
   }
 
   #violate(text: string): void {
@@ -109,7 +119,8 @@ export class Laws {
   #checkWrite(event: WatchEvent, previous: StoredRecord | undefined): void {
     if (event.type !== 'put') return;
     const { key, kv } = event;
-    if (previous && previous.lease === kv.lease && sameText(previous.value, kv.value)) this.#violate(`${key} was written without a change`);
+    if (previous && previous.lease === kv.lease && sameText(previous.value, kv.value))
+      this.#violate(`${key} was written without a change`);
     const kind = parseKey(clusterId, key)?.kind;
     if (!kind) return;
     const checked = validateRecord(kind, JSON.parse(kv.value), { unknownFields: 'refuse' });
@@ -119,7 +130,8 @@ export class Laws {
     if (kind === 'volume') this.#checkVolume(key, previous, kv.value);
     if (kind === 'rebalance') for (const text of rebalanceViolations(this.#history, kv.value)) this.#violate(text);
     if (kind === 'service-status' && kv.value.includes('"reason":"internal"')) this.#violate(`${key}: ${kv.value}`);
-    if (previous && (kind === 'instance' || kind === 'node' || kind === 'node-report')) this.#checkHeartbeat(key, previous, kv.value);
+    if (previous && (kind === 'instance' || kind === 'node' || kind === 'node-report'))
+      this.#checkHeartbeat(key, previous, kv.value);
   }
 
   /** A revision keeps its image, although tags move. */
@@ -162,7 +174,8 @@ export class Laws {
     // A record that the operator repaired may have an old heartbeat.
     if (this.#history.wasEditedWithin(key, this.#history.clock.monotonic() - previous.writtenAtMs)) return;
     // After a change of the node's clock, the heartbeat may be in the past or future.
-    const reporter = parseKey(clusterId, key)?.kind === 'node-report' ? parseKey(clusterId, key)?.ids['node_id'] : undefined;
+    const reporter =
+      parseKey(clusterId, key)?.kind === 'node-report' ? parseKey(clusterId, key)?.ids['node_id'] : undefined;
     if (this.#clockSetMs(reporter ?? String(after['node_id'])) >= previous.writtenAtMs - clockSeenMs) return;
     // The heartbeat has the time of the agent's check; a slow connection may delay the write.
     const checkedMs = (parseTimestamp(other) ?? 0) - (parseTimestamp(one) ?? 0);
@@ -195,7 +208,10 @@ export class Laws {
     if (instance?.state !== 'gone') this.#violate(`${key} was deleted although its service is invalid`);
   }
 
-  /** An action is justified by a dead node only after its grace period, with an established leader and without mass loss. */
+  /**
+   * An action is justified by a dead node only after its grace period, with an established leader and without mass
+   * loss.
+   */
   #checkDead(nodeId: string, what: string): void {
     const history = this.#history;
     const absentMs = history.absentMs(nodeId);
@@ -216,7 +232,8 @@ export class Laws {
     }
     if (!parsed?.ok || parsed.kind !== 'instance') return;
     const before = parsed.entry.record;
-    if (order[record.state] < order[before.state]) this.#violate(`${key} changed back from ${before.state} to ${record.state}`);
+    if (order[record.state] < order[before.state])
+      this.#violate(`${key} changed back from ${before.state} to ${record.state}`);
     if ((before.desired ?? 'running') === 'running' && record.desired === 'draining' && !record.job && !record.held)
       this.#checkDrain(key, before);
     else if (before.desired === 'draining' && (record.desired ?? 'running') === 'running')
@@ -230,7 +247,9 @@ export class Laws {
     this.#checkRate(`an instance of ${record.service}`);
     const limits = history.boundsWithin(record.service, viewAgeMs).filter((bounds) => bounds !== undefined);
     if (limits.length === 0) return this.#violate(`${key} was created for a service that is invalid or has no run`);
-    const others = history.instancesOf(record.service).filter((other) => other.key !== key && other.record.state !== 'gone');
+    const others = history
+      .instancesOf(record.service)
+      .filter((other) => other.key !== key && other.record.state !== 'gone');
     // The controller measures the time with its own clock, which may be wrong, so assume that all limits have passed.
     const nowMs = Number.POSITIVE_INFINITY;
     const alive = others.filter(
@@ -241,7 +260,8 @@ export class Laws {
     );
     const draining = alive.filter((other) => (other.record.desired ?? 'running') !== 'running').length;
     const most = Math.max(...limits.map((bounds) => bounds.most + Math.min(bounds.overlap, draining)));
-    if (alive.length + 1 > most) this.#violate(`${key} was created in addition to ${alive.length} others; at most ${most} are allowed`);
+    if (alive.length + 1 > most)
+      this.#violate(`${key} was created in addition to ${alive.length} others; at most ${most} are allowed`);
     const twin = alive.find(
       (other) =>
         other.record.slot === record.slot &&
@@ -256,15 +276,23 @@ export class Laws {
       alive.map((other) => other.record),
     );
     const writes = (one: ServiceInstance): boolean => dataVolumes(history.assignmentOf(one)?.run).length > 0;
-    const rival = writes(record) ? alive.find((other) => other.record.slot === record.slot && writes(other.record)) : undefined;
+    const rival = writes(record)
+      ? alive.find((other) => other.record.slot === record.slot && writes(other.record))
+      : undefined;
     if (rival) this.#violate(`${key} was created while ${rival.key} uses its volumes`);
   }
 
   /** Before its promotion, a revision runs in no more slots than it has canaries. */
   #checkCanary(key: string, record: ServiceInstance, others: readonly ServiceInstance[]): void {
     const history = this.#history;
-    const { canary, revision } = history.record('service-status', keyOf(clusterId, 'service-status', record.service))?.rollout ?? {};
-    if (!canary || revision !== record.revision || history.wasEditedWithin(keyOf(clusterId, 'service', record.service), viewAgeMs)) return;
+    const { canary, revision } =
+      history.record('service-status', keyOf(clusterId, 'service-status', record.service))?.rollout ?? {};
+    if (
+      !canary ||
+      revision !== record.revision ||
+      history.wasEditedWithin(keyOf(clusterId, 'service', record.service), viewAgeMs)
+    )
+      return;
     const own = others.filter((one) => one.revision === revision && (one.desired ?? 'running') === 'running');
     if (new Set([record, ...own].map(({ slot }) => slot)).size > canary.instances)
       this.#violate(`${key} was created in addition to ${own.length} canaries; ${canary.instances} are desired`);
@@ -279,7 +307,8 @@ export class Laws {
     const isMoved = [...this.#history.records('move')].some(
       ({ record }) => record.phase === (record.restore ? 'stopping' : 'finishing') && record.to === after,
     );
-    if (after !== before && this.#history.node(before) && !isMoved) this.#violate(`${key} moved from ${before} to ${after}`);
+    if (after !== before && this.#history.node(before) && !isMoved)
+      this.#violate(`${key} moved from ${before} to ${after}`);
   }
 
   /** Whether the instance may be replaced because of its node, a rebalance or a manual change. */
@@ -288,10 +317,19 @@ export class Laws {
     if (this.#isRestored(record)) return true;
     const node = history.node(record.node_id);
     const nodeKey = keyOf(clusterId, 'node', record.node_id);
-    if (!node || node.intent === 'draining' || history.wasEditedWithin(nodeKey, viewAgeMs) || history.wasEditedWithin(key, viewAgeMs))
+    if (
+      !node ||
+      node.intent === 'draining' ||
+      history.wasEditedWithin(nodeKey, viewAgeMs) ||
+      history.wasEditedWithin(key, viewAgeMs)
+    )
       return true;
     if (isUnfit(node)) return true;
-    if (history.record('rebalance', keyOf(clusterId, 'rebalance'))?.steps.some((step) => step.instance_id === record.instance_id))
+    if (
+      history
+        .record('rebalance', keyOf(clusterId, 'rebalance'))
+        ?.steps.some((step) => step.instance_id === record.instance_id)
+    )
       return true;
     return record.reason_code === 'port_taken';
   }
@@ -306,8 +344,12 @@ export class Laws {
     const limits = history.boundsWithin(before.service, viewAgeMs);
     const latest = history.boundsWithin(before.service, 0);
     const serviceKey = keyOf(clusterId, 'service', before.service);
-    const broken = history.stored.has(serviceKey) && latest.every((bounds) => bounds === undefined) && limits.length === latest.length;
-    if (broken && history.record('service', serviceKey) === undefined) this.#violate(`${key} is drained although its service is invalid`);
+    const broken =
+      history.stored.has(serviceKey) &&
+      latest.every((bounds) => bounds === undefined) &&
+      limits.length === latest.length;
+    if (broken && history.record('service', serviceKey) === undefined)
+      this.#violate(`${key} is drained although its service is invalid`);
     // On a node without a lease an instance does not count as ready, whatever its agent last reported.
     if ((before.state !== 'ready' && !isLost(before)) || history.isAbsent(before.node_id)) return;
     if (limits.length === 0 || limits.some((bounds) => bounds === undefined)) return;
@@ -318,9 +360,11 @@ export class Laws {
         (other) =>
           other.key !== key &&
           (other.record.desired ?? 'running') === 'running' &&
-          (history.wasReadyWithin(other.key, readyAgeMs) || (isLost(other.record) && !history.isAbsent(other.record.node_id))),
+          (history.wasReadyWithin(other.key, readyAgeMs) ||
+            (isLost(other.record) && !history.isAbsent(other.record.node_id))),
       );
-    if (ready.length < least) this.#violate(`${key} is drained while ${ready.length} others are ready; at least ${least} are required`);
+    if (ready.length < least)
+      this.#violate(`${key} is drained while ${ready.length} others are ready; at least ${least} are required`);
   }
 
   /** A paused rollout replaces nothing, so that all replicas of the service must stay ready. */
@@ -328,7 +372,8 @@ export class Laws {
     const history = this.#history;
     const serviceKey = keyOf(clusterId, 'service', record.service);
     const rollout = history.record('service-status', keyOf(clusterId, 'service-status', record.service))?.rollout;
-    const concerned = rollout?.state === 'paused' && [rollout.revision, rollout.from_revision].includes(record.revision);
+    const concerned =
+      rollout?.state === 'paused' && [rollout.revision, rollout.from_revision].includes(record.revision);
     if (!concerned || history.wasEditedWithin(serviceKey, viewAgeMs) || this.#mayMove(key, record)) return undefined;
     return replicasOf(history.record('service', serviceKey) ?? {});
   }
@@ -336,7 +381,8 @@ export class Laws {
   /** Instances may be marked as lost only if their node has no lease, and never during mass loss. */
   #checkLost(key: string, record: ServiceInstance): void {
     const history = this.#history;
-    if (!history.isAbsent(record.node_id)) return this.#violate(`${key} is marked node_lost although its node is alive`);
+    if (!history.isAbsent(record.node_id))
+      return this.#violate(`${key} is marked node_lost although its node is alive`);
     const ledMs = history.clock.monotonic() - history.leaderSinceMs;
     const failed = history.node(record.node_id)?.state === 'failed';
     if (!failed && ledMs < 2 * leaseMs - slackMs)
@@ -347,7 +393,8 @@ export class Laws {
   #checkMassLoss(what: string): void {
     const history = this.#history;
     const lost = [...history.records('node')].filter(
-      ({ record }) => (record.state === 'active' || record.state === 'draining') && history.absentMs(record.node_id) >= lossAgeMs,
+      ({ record }) =>
+        (record.state === 'active' || record.state === 'draining') && history.absentMs(record.node_id) >= lossAgeMs,
     );
     if (lost.length > 2) this.#violate(`${what} while ${lost.length} nodes are lost, which is a mass loss`);
   }
@@ -374,7 +421,8 @@ export class Laws {
       if (this.#fixedPorts.has(port)) return;
       const number = `${machine} ${port}`;
       const twin = ports.get(number);
-      if (twin !== undefined && twin !== owner) this.#violate(`port ${port} of ${machine} is assigned to ${twin} and to ${owner}`);
+      if (twin !== undefined && twin !== owner)
+        this.#violate(`port ${port} of ${machine} is assigned to ${twin} and to ${owner}`);
       ports.set(number, owner);
     };
     for (const { record } of history.records('assignment')) {
@@ -399,7 +447,11 @@ export function sameText(one: string, other: string): boolean {
   }
 }
 
-function claimPorts(record: Assignment, node: Node, claim: (machine: string, addr: string, port: number, owner: string) => void): void {
+function claimPorts(
+  record: Assignment,
+  node: Node,
+  claim: (machine: string, addr: string, port: number, owner: string) => void,
+): void {
   const machine = node.machine_id ?? '';
   const own = `${record.node_id}/${record.service}/${record.instance_id}`;
   const shared = `${record.node_id}/${record.service}`;

@@ -22,7 +22,11 @@ test('after each fault one fit node announces the name, and it does not move wit
     for (const event of events) history.apply(event);
   });
   const [operator, machines] = [new Operator(world, history), new Machines(world)];
-  await operator.write(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: '2026-01-01T00:00:00Z' });
+  await operator.write(keyOf(clusterId, 'cluster'), {
+    cluster_id: clusterId,
+    environment: 'test',
+    created_at: '2026-01-01T00:00:00Z',
+  });
   for (const { appAddr, id, ip, roles } of nodes)
     await operator.write(keyOf(clusterId, 'node', id), { node_id: id, ip, app_addr: appAddr, roles });
   await operator.put({ name: 'web', protocol: 'http', ports: { http: 80 }, routes: [{ host }] });

@@ -1,5 +1,6 @@
-// Runs seeds of the simulation on all processors. `--seeds COUNT [--from N]` runs many; `--seed N [--steps M] [--only 3,17]` repeats one.
-// `--tail LINES` shows more of a failure's trace, `--no-shrink` does not reduce a failure, `--keep-going` continues after a failure.
+// Runs seeds of the simulation on all processors. `--seeds COUNT [--from N]` runs many;
+// `--seed N [--steps M] [--only 3,17]` repeats one. `--tail LINES` shows more of a failure's trace, `--no-shrink` does
+// not reduce a failure, `--keep-going` continues after a failure.
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism, setPriority } from 'node:os';
 import { parseArgs } from 'node:util';
@@ -52,7 +53,11 @@ async function runSeed(seed: number): Promise<Outcome> {
       return { seed, failed: true, text: `${String(thrown)}\nreplay: ${replayOf(seed, steps, only)}` };
     if (values['no-shrink'] || only) return { seed, failed: true, text: thrown.message };
     const small = await shrink(thrown);
-    return { seed, failed: true, text: `${small.message}\nsteps needed:\n${small.failure.done.map((line) => `  ${line}`).join('\n')}` };
+    return {
+      seed,
+      failed: true,
+      text: `${small.message}\nsteps needed:\n${small.failure.done.map((line) => `  ${line}`).join('\n')}`,
+    };
   }
 }
 
@@ -78,7 +83,9 @@ async function runMany(first: number, count: number): Promise<void> {
   let [next, done, failed] = [0, 0, 0];
   const runWorker = (): Promise<void> =>
     new Promise((resolve) => {
-      const worker: ChildProcess = fork(import.meta.filename, process.argv.slice(2), { env: { ...process.env, SIM_WORKER: '1' } });
+      const worker: ChildProcess = fork(import.meta.filename, process.argv.slice(2), {
+        env: { ...process.env, SIM_WORKER: '1' },
+      });
       const give = (): void => {
         if (next < count && (failed === 0 || values['keep-going'])) worker.send(first + next++);
         else worker.disconnect();

@@ -34,7 +34,13 @@ async function play({ history, machines, operator, world }: Scene): Promise<void
   };
   await operator.putJob(job);
   const created_at = timestamp(world.clock.now());
-  await operator.write(key, { service: job.name, run_id: 'first', trigger: 'operator', created_at, desired: 'running' });
+  await operator.write(key, {
+    service: job.name,
+    run_id: 'first',
+    trigger: 'operator',
+    created_at,
+    desired: 'running',
+  });
   await settle('no node with the driver', 'pending', 0);
   node.host.modules = modules;
   node.run?.life.end();

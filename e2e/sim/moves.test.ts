@@ -12,7 +12,8 @@ import { clusterId } from '#e2e/sim/world/world.ts';
 function runWith(act: (scene: Scene, home: string, other: string) => Promise<unknown>): ReturnType<typeof simulate> {
   let acting: Promise<unknown> | undefined;
   const law = (scene: Scene): string[] => {
-    const home = scene.history.record('volume', keyOf(clusterId, 'volume', 'db', '0'))?.node_id ?? assert.fail('db has no data');
+    const home =
+      scene.history.record('volume', keyOf(clusterId, 'volume', 'db', '0'))?.node_id ?? assert.fail('db has no data');
     acting ??= act(scene, home, home === 'node-4' ? 'node-3' : 'node-4');
     return [];
   };

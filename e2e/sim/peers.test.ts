@@ -16,7 +16,10 @@ test('while nodes join and are deleted among all faults, a node never loses its 
   let turn = 0;
   let last: Scene | undefined;
   const joined = new Set<string>();
-  const join = async ({ operator }: Scene, { address, name, nodeKey, peerKey }: (typeof guests)[number]): Promise<void> => {
+  const join = async (
+    { operator }: Scene,
+    { address, name, nodeKey, peerKey }: (typeof guests)[number],
+  ): Promise<void> => {
     const key = `${String(turn).padStart(42, 'k')}A=`;
     await operator.write(nodeKey, { node_id: name, ip: address, intent: 'cordoned' });
     await operator.write(peerKey, { address, type: 'node', name, public_key: key });

@@ -12,7 +12,9 @@ test('after drains, a rebalance with data survives the end of its leader, and a 
   const law = (scene: Scene): string[] => {
     const { history, operator, world } = (last = scene);
     const drained = world.nodes.slice(2).map(({ id }) => id);
-    const isEmpty = [...history.records('instance')].every(({ record }) => !record.slot || !drained.includes(record.node_id));
+    const isEmpty = [...history.records('instance')].every(
+      ({ record }) => !record.slot || !drained.includes(record.node_id),
+    );
     if (phase === 0) for (const id of drained) void operator.setIntent(id, 'draining');
     else if (phase === 5 && isEmpty) for (const id of drained) void operator.setIntent(id, 'active');
     else if (phase === 5) return [];
@@ -37,7 +39,8 @@ test('with one rebalance after the other among all faults, all laws hold', async
   const done = new Set<string>();
   const law = (scene: Scene): string[] => {
     const steps: RebalanceStep[] = stepsOf(scene.history);
-    for (const { instance_id: instance, move_id: move, state } of steps) if (state === 'done') done.add(instance ?? move ?? '');
+    for (const { instance_id: instance, move_id: move, state } of steps)
+      if (state === 'done') done.add(instance ?? move ?? '');
     if (!scene.world.isCalm && !steps.some(isOpen)) void requestRebalance(scene, true);
     return [];
   };

@@ -45,7 +45,8 @@ test('with restores and lost machines among all faults, restores and recoveries 
     const moves = [...scene.history.records('move')].flatMap(({ record }) => (record.restore ? record : []));
     for (const { phase, trigger } of moves) ends.add(`${trigger} ${phase}`);
     const draw = new Draw(scene.world.random);
-    if (!scene.world.isCalm && moves.every(hasEnded) && draw.chance(0.4)) void draw.of(restoreOperations)?.run(scene, draw);
+    if (!scene.world.isCalm && moves.every(hasEnded) && draw.chance(0.4))
+      void draw.of(restoreOperations)?.run(scene, draw);
     return [];
   };
   const isComplete = (): boolean => ends.isSupersetOf(new Set(['operator done', 'recover done']));
@@ -61,7 +62,8 @@ async function withDeletedVolumes(findsAnyCopy: boolean): Promise<string[]> {
     scene.world.data.findsAnyCopy = findsAnyCopy;
     if (!isDone) for (const node of scene.world.nodes) pruneVolumes(scene, node);
     isDone = true;
-    for (const { record } of scene.history.records('instance')) if (record.reason_code === 'copy_missing') waited.add(record.service);
+    for (const { record } of scene.history.records('instance'))
+      if (record.reason_code === 'copy_missing') waited.add(record.service);
     return [];
   };
   await simulate({ seed: 1, steps: 8, only: [], law });

@@ -8,7 +8,10 @@ import { World } from '#e2e/sim/world/world.ts';
 
 const [replicas, surge, startMs] = [20, 5, 1500];
 
-/** Simulated ms until only ready instances of the new revision exist. `isHeld`: each old instance has a connection that never ends. */
+/**
+ * Simulated ms until only ready instances of the new revision exist. `isHeld`: each old instance has a connection that
+ * never ends.
+ */
 async function update(isHeld: boolean): Promise<number> {
   const world = new World(
     7,
@@ -43,7 +46,9 @@ async function update(isHeld: boolean): Promise<number> {
     };
     await rollOut('1');
     await world.clock.advance(60_000);
-    if (isHeld) for (const { instance_id: id, node_id: node } of instances()) world.node(node).host.connections.set(`rolled/${id}`, 1);
+    if (isHeld)
+      for (const { instance_id: id, node_id: node } of instances())
+        world.node(node).host.connections.set(`rolled/${id}`, 1);
     const beginMs = world.clock.monotonic();
     await rollOut('2');
     return world.clock.monotonic() - beginMs;

@@ -4,7 +4,9 @@ import { simulate, SimulationFailure, type SimulationOptions } from './simulatio
 
 const maxRuns = 80;
 
-/** Reduces `all` to the fewest steps for which `fails` is still true, within a number of runs. `all` itself must fail. */
+/**
+ * Reduces `all` to the fewest steps for which `fails` is still true, within a number of runs. `all` itself must fail.
+ */
 export async function fewest(
   all: readonly number[],
   fails: (some: readonly number[]) => Promise<boolean>,

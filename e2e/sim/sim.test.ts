@@ -1,4 +1,5 @@
-// Runs fixed seeds, so that a change is not blamed for an older fault. `make soak-sim` draws new ones: add each that fails here.
+// Runs fixed seeds, so that a change is not blamed for an older fault. `make soak-sim` draws new ones: add each that
+// fails here.
 import type { Scene } from './operations/scene.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -47,16 +48,23 @@ test('the simulation reduces a failure to the steps that cause it, in few runs',
   });
   assert.deepEqual(found, [4, 17]);
   assert.ok(runCount <= 80, `${runCount} runs`);
-  assert.deepEqual(await fewest(all, () => Promise.resolve(false)), all, 'a failure that needs all steps is not reduced');
+  assert.deepEqual(
+    await fewest(all, () => Promise.resolve(false)),
+    all,
+    'a failure that needs all steps is not reduced',
+  );
 });
 
 test('the simulation reduces a failure to one step and prints the command to repeat it', async () => {
   const law = ({ world }: Scene): string[] => (world.nodes.some(({ off }) => off) ? ['a machine has no power'] : []);
-  // The seeds that turn off a machine early depend on all operations, so search for one. A failure in the first step has nothing to reduce.
+  // The seeds that turn off a machine early depend on all operations, so search for one. A failure in the first step
+  // has nothing to reduce.
   const untilCalm = (scene: Scene): string[] => (scene.world.isCalm ? ['no machine was turned off'] : law(scene));
   let seed = 1;
   for (; seed <= 60; seed++) {
-    const { failure } = (await simulate({ seed, steps: 8, law: untilCalm }).catch((thrown: unknown) => thrown)) as SimulationFailure;
+    const { failure } = (await simulate({ seed, steps: 8, law: untilCalm }).catch(
+      (thrown: unknown) => thrown,
+    )) as SimulationFailure;
     if (failure.begun > 1 && failure.what.includes('a machine has no power')) break;
   }
   const found = await simulate({ seed, steps: 8, law }).catch((thrown: unknown) => thrown);

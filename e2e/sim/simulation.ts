@@ -1,6 +1,7 @@
-// One run of a seed: operations at random times with all laws checked, then a calm phase in which the cluster must converge and stay idle.
-// Guarantees: the same seed and steps give the same trace. A skipped step takes the same time and does not affect the random choices of
-// others.
+// One run of a seed: operations at random times with all laws checked, then a calm phase in which the cluster must
+// converge and stay idle.
+// Guarantees: the same seed and steps give the same trace. A skipped step takes the same time and does not affect the
+// random choices of others.
 import type { Scene } from './operations/scene.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -65,7 +66,11 @@ export class SimulationFailure extends Error {
   constructor(failure: Failure) {
     const { options, at, what, trace } = failure;
     const replay = `replay: ${replayOf(options.seed, options.steps, options.only)}`;
-    super([`seed ${options.seed} failed at ${at}:`, ...what.map((one) => `  ${one}`), 'trace:', ...trace, replay].join('\n'));
+    super(
+      [`seed ${options.seed} failed at ${at}:`, ...what.map((one) => `  ${one}`), 'trace:', ...trace, replay].join(
+        '\n',
+      ),
+    );
     this.name = 'SimulationFailure';
     this.failure = failure;
   }
@@ -96,7 +101,9 @@ class Simulation {
     const history = new History(world.clock);
     world.authority.isAssigned = (service, nodeId) => history.isAssigned(service, nodeId);
     world.data.isReady = (id) =>
-      history.instancesOf(id.replace(/-\d+-\w+$/, '')).some(({ record }) => record.instance_id === id && record.state === 'ready');
+      history
+        .instancesOf(id.replace(/-\d+-\w+$/, ''))
+        .some(({ record }) => record.instance_id === id && record.state === 'ready');
     this.#scene = { world, history, operator: new Operator(world, history), machines: new Machines(world) };
     this.#laws = new Laws(world, history, new Set([edgePort, legacyPort]));
     this.#lifecycle = new LifecycleLaws(this.#scene);
@@ -163,19 +170,37 @@ class Simulation {
     machines.check();
     this.#lifecycle.check();
     this.#jobs.check();
-    const calls = world.nodes.map((node) => [...node.host.gate.counts].map(([call, times]) => `${call} ${times}`).sort());
+    const calls = world.nodes.map((node) =>
+      [...node.host.gate.counts].map(([call, times]) => `${call} ${times}`).sort(),
+    );
     world.trace.add(`calls ${sha256Hex(JSON.stringify(calls)).slice(0, 16)}`);
     const further = [...world.data.violations, ...(this.#options.law?.(this.#scene) ?? [])];
-    this.#failOn([...this.#laws.violations, ...machines.violations, ...this.#lifecycle.violations, ...this.#jobs.violations, ...further]);
+    this.#failOn([
+      ...this.#laws.violations,
+      ...machines.violations,
+      ...this.#lifecycle.violations,
+      ...this.#jobs.violations,
+      ...further,
+    ]);
   }
 
   #failOn(what: readonly string[]): void {
     if (what.length === 0) return;
     const trace = this.#scene.world.trace.tail(this.#options.tail ?? tailLines);
-    throw new SimulationFailure({ options: this.#options, begun: this.#begun, at: this.#at, what, done: this.#done, trace });
+    throw new SimulationFailure({
+      options: this.#options,
+      begun: this.#begun,
+      at: this.#at,
+      what,
+      done: this.#done,
+      trace,
+    });
   }
 
-  /** Waits until the cluster has converged and stays so. Restarts rollouts that missed their deadline because of the faults. */
+  /**
+   * Waits until the cluster has converged and stays so. Restarts rollouts that missed their deadline because of the
+   * faults.
+   */
   async #converge(): Promise<number> {
     const { world } = this.#scene;
     const startMs = world.clock.monotonic();
@@ -186,7 +211,8 @@ class Simulation {
       if (differences.length > 0) since = undefined;
       else since ??= now;
       if (since !== undefined && now - since >= stayMs) return since - startMs;
-      if (now - startMs >= convergeWithinMs) this.#failOn(differences.length > 0 ? differences : ['the cluster does not stay converged']);
+      if (now - startMs >= convergeWithinMs)
+        this.#failOn(differences.length > 0 ? differences : ['the cluster does not stay converged']);
       await this.#retryRollouts();
       await answerMissing(this.#scene);
       await this.#advance(5000);
@@ -200,7 +226,8 @@ class Simulation {
     );
     for (const { record, key } of stopped) {
       const name = key.slice(key.lastIndexOf('/') + 1);
-      if (record.observed_mod_revision !== undefined && operator.services.has(name)) await operator.newRevision(name, 'example/app:1');
+      if (record.observed_mod_revision !== undefined && operator.services.has(name))
+        await operator.newRevision(name, 'example/app:1');
     }
   }
 
@@ -209,14 +236,16 @@ class Simulation {
     this.#at = 'the idle phase';
     const { world, history } = this.#scene;
     const strip = (): Map<string, string> =>
-      new Map([...history.stored].map(([key, { value }]) => [key, value.replace(/("last_heartbeat":)"[^"]*"/, '$1""')]));
+      new Map(
+        [...history.stored].map(([key, { value }]) => [key, value.replace(/("last_heartbeat":)"[^"]*"/, '$1""')]),
+      );
     const before = strip();
     const writes = this.#laws.writes;
     const idleSinceMs = world.clock.now();
     await this.#advance(idleMs);
     const after = strip();
-    // Repeated events may be written late. Such a write is allowed if the event occurred before the idle phase, or by a clock that was
-    // ahead.
+    // Repeated events may be written late. Such a write is allowed if the event occurred before the idle phase, or by a
+    // clock that was ahead.
     const isLate = (key: string): boolean => {
       const atMs = parseTimestamp(history.record('event', key)?.last_at ?? '') ?? idleSinceMs;
       return atMs < idleSinceMs || atMs > world.clock.now();

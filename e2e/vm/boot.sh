@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# boot.sh DISK BASE NAME CLIENT START: the first process of a virtual machine, in its new namespaces and cgroups. Prints a line, reads the
-# machine's address once its cable is connected, and becomes qemu. BASE: the directory of disk.sh. CLIENT: the address of its SSH clients.
-# START is one of:
-#   kernel  qemu loads the kernel, and exits at a reboot. A second network interface and two more disks are for a nested machine: vda is a
+# boot.sh DISK BASE NAME CLIENT START: the first process of a virtual machine, in its new namespaces and cgroups. Prints
+# a line, reads the machine's address once its cable is connected, and becomes qemu. BASE: the directory of disk.sh.
+# CLIENT: the address of its SSH clients. START is one of:
+#   kernel  qemu loads the kernel, and exits at a reboot. A second network interface and two more disks are for a nested
+#     machine: vda is a
 #           new root file system, vdb is empty
 #   slots   GRUB boots one of two RAUC slots, and does so again at a reboot. vda to vdd are the disks of slots.sh
 set -euo pipefail
@@ -44,7 +45,8 @@ else
     -drive "file=$base/disk,format=raw,readonly=on,if=virtio" -drive file=spare,format=raw,if=virtio)
 fi
 
-# The clock counts instructions, so no timeout in the machine depends on the load of this one. It falls behind the real time.
+# The clock counts instructions, so no timeout in the machine depends on the load of this one. It falls behind the real
+# time.
 exec qemu-system-x86_64 -machine q35,sata=off,smbus=off -accel tcg,tb-size=2048 -icount shift=0 -rtc clock=vm -cpu Nehalem -m 4G \
   -nodefaults -display none -serial file:console -device virtio-rng-pci \
   -drive file=root,if=none,id=root -device nvme,drive=root,serial=root "${drives[@]}" \

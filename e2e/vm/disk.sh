@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# disk.sh IMAGE: prints the directory with the `disk`, the `kernel` and the SSH `key` of virtual machines, and builds it first if it is
-# missing. IMAGE: a root file system of e2e/machines/image.sh. The disk adds Debian's kernel, AppArmor and RAUC to it. Needs root.
+# disk.sh IMAGE: prints the directory with the `disk`, the `kernel` and the SSH `key` of virtual machines, and builds it
+# first if it is missing. IMAGE: a root file system of e2e/machines/image.sh. The disk adds Debian's kernel, AppArmor
+# and RAUC to it. Needs root.
 # Guarantees: a directory with this name is complete. A change of this file or of the image gives another name.
 set -euo pipefail
 export PATH="$PATH:/usr/sbin:/sbin"
@@ -8,7 +9,8 @@ image=$1
 result=$image-vm-$(sha256sum <"$0" | cut -c1-16)
 partial=$image-vm.partial
 
-# The cloud kernel has ext4 and NVMe built in, so it needs no initramfs. Without wireguard-go, only the kernel can carry the mesh.
+# The cloud kernel has ext4 and NVMe built in, so it needs no initramfs. Without wireguard-go, only the kernel can carry
+# the mesh.
 install_packages='
   export DEBIAN_FRONTEND=noninteractive
   apt-get -q -o Acquire::Check-Valid-Until=false -o Acquire::Languages=none update

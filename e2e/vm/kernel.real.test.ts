@@ -1,5 +1,7 @@
-// What only Debian's own kernel can show: its nftables, cgroups v2 with controllers, AppArmor, its WireGuard, and a lost page cache.
-// One cluster serves all tests, because its installation takes most of the time: `one` has the store and Docker, `two` has Podman.
+// What only Debian's own kernel can show: its nftables, cgroups v2 with controllers, AppArmor, its WireGuard, and a
+// lost page cache.
+// One cluster serves all tests, because its installation takes most of the time: `one` has the store and Docker, `two`
+// has Podman.
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
@@ -36,7 +38,9 @@ const keepInCache = `sysctl vm.dirty_writeback_centisecs=0 vm.dirty_background_r
   for disk in / /mnt/disk; do mount -o remount,noauto_da_alloc,commit=3600 $disk; done`;
 
 const tryCtl = (args: string[], input = '') =>
-  one.run(`NODE_COMPILE_CACHE=/run/compiled PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${args.map(quote).join(' ')}`, { input });
+  one.run(`NODE_COMPILE_CACHE=/run/compiled PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${args.map(quote).join(' ')}`, {
+    input,
+  });
 
 async function ctl(line: string | string[], input?: string): Promise<string> {
   const { code, stderr, stdout } = await tryCtl(typeof line === 'string' ? line.split(' ') : line, input);
@@ -45,11 +49,16 @@ async function ctl(line: string | string[], input?: string): Promise<string> {
 }
 
 const apply = (records: Manifest[]): Promise<string> =>
-  ctl('apply -f - --wait=300s', records.map((record) => JSON.stringify({ kind: 'Service', ...record })).join('\n---\n'));
+  ctl(
+    'apply -f - --wait=300s',
+    records.map((record) => JSON.stringify({ kind: 'Service', ...record })).join('\n---\n'),
+  );
 const engineOf = (machine: Shell): string => (machine === one ? 'docker' : 'podman');
 /** Runs a script in the container of a service. */
 const inside = (machine: Shell, service: string, script: string): Promise<string> =>
-  machine.must(`e=${engineOf(machine)}; $e exec $($e ps -qf label=photoncloud.service=${service}) sh -ec ${quote(script)}`);
+  machine.must(
+    `e=${engineOf(machine)}; $e exec $($e ps -qf label=photoncloud.service=${service}) sh -ec ${quote(script)}`,
+  );
 const get = (url: string): string => `timeout 5 wget -qO- ${url} || echo failed`;
 const allow = (source: string, target: string): Manifest => ({
   kind: 'MTLSPolicy',
@@ -67,7 +76,12 @@ before(async () => {
   await two.boot();
   await one.write('/etc/apparmor.d/wg', wgProfile);
   await one.must('apparmor_parser /etc/apparmor.d/wg');
-  await Promise.all([importBusybox(one, 'docker'), importBusybox(two, 'podman'), installPackage(one), trustSsh(one, [two])]);
+  await Promise.all([
+    importBusybox(one, 'docker'),
+    importBusybox(two, 'podman'),
+    installPackage(one),
+    trustSsh(one, [two]),
+  ]);
   await one.must(`sync; ${keepInCache}`);
   const installed = await one.must('photoncloud-ctl install --cluster prod --network wireguard --no-ingress 2>&1');
   assert.doesNotMatch(installed, /packet_filter/);
@@ -102,14 +116,19 @@ const apps = (): [Shell, string][] => [
 
 test("two nodes call each other over the kernel's WireGuard, although AppArmor keeps wg from the key file", async () => {
   assert.match((await one.run('wg set photoncloud0 private-key /etc/machine-id')).stderr, /Permission denied/);
-  for (const machine of [one, two]) assert.match(await machine.must('ip -details link show photoncloud0'), /\bwireguard\b/);
+  for (const machine of [one, two])
+    assert.match(await machine.must('ip -details link show photoncloud0'), /\bwireguard\b/);
   await one.waitFor('the call', async () => (await inside(one, 'front', get('http://back/healthz'))) === 'ok\n');
   assert.match(await two.must('wg show photoncloud0 transfer'), /\t[1-9]\d*\t[1-9]/);
-  assert.match(await two.must('ss -Htn state established "( sport >= 20000 and sport <= 29999 )"'), /10\.212\.0\.2\S* +\S*10\.212\.0\.1/);
+  assert.match(
+    await two.must('ss -Htn state established "( sport >= 20000 and sport <= 29999 )"'),
+    /10\.212\.0\.2\S* +\S*10\.212\.0\.1/,
+  );
 });
 
 test("the kernel's WireGuard carries a call to a container's address with the caller's, and no address of another node", async () => {
-  const addressOf = async (machine: Shell, service: string): Promise<string> => (await inside(machine, service, 'hostname -i')).trim();
+  const addressOf = async (machine: Shell, service: string): Promise<string> =>
+    (await inside(machine, service, 'hostname -i')).trim();
   const [front, back] = [await addressOf(one, 'front'), await addressOf(two, 'back')];
   const serve = (port: number, line: string): string => `nc -ll -p ${port} -e ${line} </dev/null >/dev/null 2>&1 &`;
   await inside(two, 'back', `${serve(5000, 'netstat -tn')} ${serve(5001, 'head -c 1000000 /dev/zero')}`);
@@ -124,11 +143,15 @@ test("the kernel's WireGuard carries a call to a container's address with the ca
       ip saddr ${back} icmp type echo-request counter; ip saddr ${front} icmp type echo-request counter; }; }'`);
   const counted = async (machine: Shell) =>
     (await machine.must('nft list table ip counted; nft delete table ip counted')).match(/packets \d+/g);
-  await two.must(`systemctl stop photoncloud-agent; nft list tables | grep photoncloud | while read -r table; do nft delete $table; done`);
+  await two.must(
+    `systemctl stop photoncloud-agent; nft list tables | grep photoncloud | while read -r table; do nft delete $table; done`,
+  );
   try {
     await Promise.all([count(one, 'prerouting priority -500'), count(two, 'postrouting priority 500')]);
     // Podman would masquerade the packet from its container's address.
-    await two.must("nft 'table ip counted { chain untracked { type filter hook output priority raw; icmp type echo-request notrack; }; }'");
+    await two.must(
+      "nft 'table ip counted { chain untracked { type filter hook output priority raw; icmp type echo-request notrack; }; }'",
+    );
     await two.must(`for source in ${front} ${back}; do
       ip address add $source/32 dev lo; ping -c 1 -W 5 -I $source 10.212.0.1 || true; ip address delete $source/32 dev lo; done`);
     assert.deepEqual(await counted(two), ['packets 1', 'packets 1']);
@@ -144,7 +167,8 @@ test("the kernel forwards an allowed call, and refuses a container's address to 
   const [front, db] = [await addressOf('front'), await addressOf('db')];
   await one.waitFor('the rule', async () => (await one.must('nft list ruleset inet')).includes(`dnat ip to ${db}`));
   const virtual = /Name:.*Address: (\S+)/s.exec(await inside(one, 'front', 'nslookup -type=a db.'))?.[1];
-  const signalSidecar = (name: string): Promise<string> => one.must(`kill -${name} $(pgrep --uid 65901 --ns 1 --nslist pid)`);
+  const signalSidecar = (name: string): Promise<string> =>
+    one.must(`kill -${name} $(pgrep --uid 65901 --ns 1 --nslist pid)`);
   await signalSidecar('STOP');
   try {
     assert.equal(await inside(one, 'front', get(`http://${virtual}:8080/healthz`)), 'ok\n');
@@ -159,7 +183,10 @@ test("the kernel forwards an allowed call, and refuses a container's address to 
 
 test('cgroups v2 enforce the limits under Docker and Podman, and top shows the usage', async () => {
   for (const [machine, service] of apps())
-    assert.equal(await inside(machine, service, 'cd /sys/fs/cgroup; cat cpu.max memory.max pids.max'), '25000 100000\n33554432\n512\n');
+    assert.equal(
+      await inside(machine, service, 'cd /sys/fs/cgroup; cat cpu.max memory.max pids.max'),
+      '25000 100000\n33554432\n512\n',
+    );
   const top = await one.waitFor('the usage', async () => {
     const text = await ctl('top');
     return text.match(/% of 250m/g)?.length === 2 && text;
@@ -171,7 +198,8 @@ test('cgroups v2 enforce the limits under Docker and Podman, and top shows the u
 });
 
 test('under AppArmor and no-new-privileges, an app and a debug shell signal their children', async () => {
-  const script = 'sleep 30 & kill $!; wait $! || echo $?; grep -c "NoNewPrivs:.1" /proc/self/status; cat /proc/self/attr/current';
+  const script =
+    'sleep 30 & kill $!; wait $! || echo $?; grep -c "NoNewPrivs:.1" /proc/self/status; cat /proc/self/attr/current';
   const confined = /^143\n1\n.*(docker-default|photoncloud-container).* \((enforce|mixed)\)\n$/;
   for (const [machine, service] of apps()) {
     assert.match(await inside(machine, service, script), confined);
@@ -183,7 +211,12 @@ test('under AppArmor and no-new-privileges, an app and a debug shell signal thei
 });
 
 test("the profile of Podman's containers denies the kernel's settings, but not those of a process", async () => {
-  const files = ['/proc/self/oom_score_adj', '/proc/sys/vm/swappiness', '/proc/sys/kernel/sysrq', '/sys/kernel/mm/ksm/run'];
+  const files = [
+    '/proc/self/oom_score_adj',
+    '/proc/sys/vm/swappiness',
+    '/proc/sys/kernel/sysrq',
+    '/sys/kernel/mm/ksm/run',
+  ];
   const script = `for file in ${files.join(' ')}; do test -e $file; if (: >>$file) 2>&-; then echo $file; fi; done`;
   assert.equal(await one.must(script), `${files.join('\n')}\n`);
   assert.equal(await one.must(`aa-exec -p photoncloud-container sh -ec ${quote(script)}`), `${files[0]}\n`);
@@ -194,12 +227,17 @@ test("after a power cut, the store has each acknowledged write, apps start from 
   const sizes = { db: '300K', files: '4M' };
   const written = new Map<string, string>();
   for (const [service, size] of Object.entries(sizes))
-    written.set(service, await inside(one, service, `dd if=/dev/urandom of=/data/rows bs=${size} count=1 conv=fsync; ${sum}`));
+    written.set(
+      service,
+      await inside(one, service, `dd if=/dev/urandom of=/data/rows bs=${size} count=1 conv=fsync; ${sum}`),
+    );
   // A sync of this directory saves no other file.
   await one.must('systemctl disable photoncloud-chainfire; sync /etc/systemd/system/multi-user.target.wants');
   await ctl('volume move db --to two');
   await ctl('volume move files --to two --bandwidth 100K --detach');
-  await two.waitFor('the first bytes', () => two.must('find /var/lib/containers/storage/volumes/files -type f -size +0 -name "*rows*"'));
+  await two.waitFor('the first bytes', () =>
+    two.must('find /var/lib/containers/storage/volumes/files -type f -size +0 -name "*rows*"'),
+  );
   for (const machine of [one, two]) await machine.must('echo lost >/var/lib/unsynced');
   const etcdctl = `cd /etc/photoncloud; setting() { sed -n "s/^$1 = \\[\\? *\\"\\([^\\"]*\\).*/\\1/p" config.toml; }
     export ETCDCTL_ENDPOINTS=$(setting endpoints) ETCDCTL_CACERT=$(setting ca_file) ETCDCTL_CERT=$(setting cert_file)
@@ -215,7 +253,10 @@ test("after a power cut, the store has each acknowledged write, apps start from 
   await one.boot();
   await two.boot();
   for (const machine of [one, two]) assert.equal((await machine.run('cat /var/lib/unsynced')).stdout, '');
-  assert.equal(await two.waitFor('the app from before the moves', () => inside(two, 'back', 'cat /www/healthz')), 'ok\n');
+  assert.equal(
+    await two.waitFor('the app from before the moves', () => inside(two, 'back', 'cat /www/healthz')),
+    'ok\n',
+  );
   assert.equal(await one.waitFor('the app that still moves', () => inside(one, 'files', sum)), written.get('files'));
   assert.equal(await one.must('docker ps -qf label=photoncloud.service=db'), '');
 

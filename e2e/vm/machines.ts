@@ -1,7 +1,7 @@
-// A virtual machine with Debian's own kernel, and a second machine in namespaces of that kernel. qemu emulates the processor, so they
-// need no /dev/kvm, and their programs run many times slower. Needs root.
-// Guarantees: a power cut of the virtual machine loses the page cache of both. Each machine has its own file system, so a sync on one
-// does not save the files of the other. The rest is as in e2e/machines/machine.ts.
+// A virtual machine with Debian's own kernel, and a second machine in namespaces of that kernel. qemu emulates the
+// processor, so they need no /dev/kvm, and their programs run many times slower. Needs root.
+// Guarantees: a power cut of the virtual machine loses the page cache of both. Each machine has its own file system, so
+// a sync on one does not save the files of the other. The rest is as in e2e/machines/machine.ts.
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -29,7 +29,10 @@ export async function bootVirtualMachine(name: string, hostname: string): Promis
   return bootMachines(name, [hostname], system, (hardware) => new VirtualMachine(hardware, base, 'kernel'));
 }
 
-/** Boots the virtual machine `one`, which has two RAUC slots and returns from a reboot by itself, and `laptop`, which is not emulated. */
+/**
+ * Boots the virtual machine `one`, which has two RAUC slots and returns from a reboot by itself, and `laptop`, which is
+ * not emulated.
+ */
 export async function bootWithSlots(name: string): Promise<Site<[string, string]>> {
   const base = await findBase();
   const create = (hardware: Hardware): Machine =>

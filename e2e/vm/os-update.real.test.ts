@@ -1,4 +1,5 @@
-// `node update-os` with real RAUC and GRUB, on a cluster of one machine. slots.sh has its images. The commands run on another machine.
+// `node update-os` with real RAUC and GRUB, on a cluster of one machine. slots.sh has its images. The commands run on
+// another machine.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test, type TestContext } from 'node:test';
 import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
@@ -37,7 +38,8 @@ ExecStart=mount --mkdir /dev/vdb /boot/grub
 `;
 const deadlineFile = '/etc/systemd/system/photoncloud-slot.service.d/deadline.conf';
 
-const ctl = (args: string[], input = '') => laptop.run(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${args.map(quote).join(' ')}`, { input });
+const ctl = (args: string[], input = '') =>
+  laptop.run(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${args.map(quote).join(' ')}`, { input });
 
 async function update(t: TestContext, version: string, code: number): Promise<string> {
   await one.must(`cp /boot/grub/${version}.raucb /srv/update.raucb`);
@@ -50,7 +52,9 @@ async function update(t: TestContext, version: string, code: number): Promise<st
 /** Waits until the trial has ended, and returns the booted slot and the slots that GRUB would boot, in their order. */
 async function slots(): Promise<{ booted: string | undefined; bootable: string[] }> {
   const text = await one.waitFor('the end of the trial', () =>
-    one.must('[ $(systemctl is-active photoncloud-slot) = inactive ]; cat /proc/cmdline; grub-editenv /boot/grub/grubenv list'),
+    one.must(
+      '[ $(systemctl is-active photoncloud-slot) = inactive ]; cat /proc/cmdline; grub-editenv /boot/grub/grubenv list',
+    ),
   );
   const order = /^ORDER=(.*)/m.exec(text)?.[1]?.split(' ') ?? [];
   return {
@@ -65,9 +69,13 @@ before(async () => {
   await onAll(site.machines, installPackage);
   await one.write('/etc/rauc/system.conf', systemConf);
   await one.write('/etc/systemd/system/boot-disk.service', bootUnit);
-  await one.write('/etc/systemd/system/rauc.service.d/disk.conf', '[Unit]\nRequires=boot-disk.service\nAfter=boot-disk.service\n');
+  await one.write(
+    '/etc/systemd/system/rauc.service.d/disk.conf',
+    '[Unit]\nRequires=boot-disk.service\nAfter=boot-disk.service\n',
+  );
   // A container engine would only slow each boot.
-  const input = await one.must(`exec 3>&1 >&2; systemctl mask --now docker.socket docker containerd; rm $(command -v dockerd podman)
+  const input =
+    await one.must(`exec 3>&1 >&2; systemctl mask --now docker.socket docker containerd; rm $(command -v dockerd podman)
     photoncloud-ctl install --cluster prod --no-ingress
     printf '%s\\n' '' '[os_update]' 'updater = "rauc"' 'bundle = "/srv/update.raucb"' >>/etc/photoncloud/node-agent.toml
     cp /opt/photoncloud/current/units/photoncloud-slot.service /etc/systemd/system/; systemctl enable --now photoncloud-slot
@@ -93,12 +101,16 @@ test('an image whose kernel panics falls back by itself, and the command, why an
   const reason = /installed version panics, but the machine has fallen back to slot A: the new image did not boot/;
   assert.match(await update(t, 'panics', exitCodes.failed), reason);
   assert.deepEqual(await slots(), { booted: 'A', bootable: ['A'] });
-  for (const args of [['why', 'node/one'], ['problems']]) assert.match((await ctl(args)).stdout.replaceAll(/\s+/g, ' '), reason);
+  for (const args of [['why', 'node/one'], ['problems']])
+    assert.match((await ctl(args)).stdout.replaceAll(/\s+/g, ' '), reason);
 });
 
 test('an image that boots, but whose node never becomes active, falls back at the deadline', async (t) => {
   await one.write(deadlineFile, '[Service]\nRuntimeMaxSec=60\n');
-  assert.match(await update(t, 'no-agent', exitCodes.failed), /installed version no-agent, but the machine has fallen back to slot A/);
+  assert.match(
+    await update(t, 'no-agent', exitCodes.failed),
+    /installed version no-agent, but the machine has fallen back to slot A/,
+  );
   assert.deepEqual(await slots(), { booted: 'A', bootable: ['A'] });
   assert.match(await one.must('journalctl --unit=photoncloud-slot --grep=limit'), /reached runtime time limit/);
   await one.must(`rm ${deadlineFile}`);

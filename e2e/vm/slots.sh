@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
-# slots.sh KERNEL OPTIONS: creates the disks of a machine with GRUB and two RAUC slots in the current directory. OPTIONS: of the kernel.
+# slots.sh KERNEL OPTIONS: creates the disks of a machine with GRUB and two RAUC slots in the current directory.
+# OPTIONS: of the kernel.
 #   loader  GRUB itself
 #   boot    its script and variables, RAUC's keyring, and a bundle for each image
 #   A, B    the slots. A has a good image, B none
-# An image is only a kernel and further options for it: both slots share the root file system, so an installation takes seconds.
+# An image is only a kernel and further options for it: both slots share the root file system, so an installation takes
+# seconds.
 set -euo pipefail
 export PATH="$PATH:/usr/sbin:/sbin"
 kernel=$1 options=$2

@@ -15,14 +15,18 @@ let one: Machine;
 let git: GitServer;
 
 const tryCtl = (args: string[], input = '') =>
-  one.run(`NODE_COMPILE_CACHE=/run/compiled PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${args.map(quote).join(' ')}`, { input });
+  one.run(`NODE_COMPILE_CACHE=/run/compiled PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${args.map(quote).join(' ')}`, {
+    input,
+  });
 
 before(async () => {
   site = await bootVirtualMachine('vm-builds', 'one');
   [one] = site.machines;
   git = await startGitServer(site.net.gateway);
   // The machine's clock has fallen behind the start of the server's certificate.
-  await one.must(`date --set=@${Math.ceil(Date.now() / 1000)}; cat >>/etc/ssl/certs/ca-certificates.crt`, { input: git.caPem });
+  await one.must(`date --set=@${Math.ceil(Date.now() / 1000)}; cat >>/etc/ssl/certs/ca-certificates.crt`, {
+    input: git.caPem,
+  });
   await installPackage(one);
   await one.must('photoncloud-ctl install --cluster prod --network wireguard --no-ingress 2>&1');
   await setTimings(tryCtl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
@@ -45,7 +49,9 @@ RUN echo 0 >/proc/self/oom_score_adj; /bin/sleep 901; mkdir /www && echo built >
 CMD trap exit TERM; httpd -f -p 8080 -h /www & wait
 `;
 
-/** It waits within the machine: each login would take the only processor from the build, which has the lowest weight. */
+/**
+ * It waits within the machine: each login would take the only processor from the build, which has the lowest weight.
+ */
 const readStep = `until pid=$(pgrep -xf '/bin/sleep 901'); do sleep 3; done
   cd /sys/fs/cgroup$(sed -n 's/^0:://p' /proc/$pid/cgroup)
   cat memory.max cpu.max cpu.weight pids.max /proc/$pid/oom_score_adj /sys/module/apparmor/parameters/enabled
@@ -54,7 +60,11 @@ const readStep = `until pid=$(pgrep -xf '/bin/sleep 901'); do sleep 3; done
 
 test('with cgroups v2 and AppArmor, a commit is built within its limits, and runs', async () => {
   const compose = "services: { web: { build: ., ports: ['8081:8080'] } }";
-  await git.push('public-shop', { Dockerfile, 'compose.yaml': compose, busybox: { executable: readFileSync('/bin/busybox') } });
+  await git.push('public-shop', {
+    Dockerfile,
+    'compose.yaml': compose,
+    busybox: { executable: readFileSync('/bin/busybox') },
+  });
   const deploy = async (): Promise<string> => {
     const { code, stderr, stdout } = await tryCtl(['stack', 'deploy', 'shop', '--from', git.httpsUrl('public-shop')]);
     assert.equal(code, 0, stdout + stderr);

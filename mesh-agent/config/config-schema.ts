@@ -10,8 +10,16 @@ const label = {
   title: 'lower-case letters, digits and inner dashes',
 } as const;
 const text = { type: 'string', minLength: 1 } as const;
-const cidr = { type: 'string', pattern: '^[0-9a-fA-F:.]+/[0-9]{1,3}$', title: 'a subnet such as 10.210.0.0/26' } as const;
-const endpoint = { type: 'string', pattern: '^https?://[^/]+/?$', title: 'http://HOST:PORT or https://HOST:PORT' } as const;
+const cidr = {
+  type: 'string',
+  pattern: '^[0-9a-fA-F:.]+/[0-9]{1,3}$',
+  title: 'a subnet such as 10.210.0.0/26',
+} as const;
+const endpoint = {
+  type: 'string',
+  pattern: '^https?://[^/]+/?$',
+  title: 'http://HOST:PORT or https://HOST:PORT',
+} as const;
 
 function table(properties: Record<string, object>, required: readonly string[]): object {
   return { type: 'object', additionalProperties: false, properties, required };
@@ -46,7 +54,11 @@ export const schema: ConfigSchema = {
           peer_id: { type: 'boolean', default: false },
           draining: { type: 'boolean', default: false },
           drain_until: { type: 'string', format: 'date-time' },
-          subset: { type: 'array', minItems: 1, items: table({ name: label, port, path: text, send: text, expect: text }, ['name']) },
+          subset: {
+            type: 'array',
+            minItems: 1,
+            items: table({ name: label, port, path: text, send: text, expect: text }, ['name']),
+          },
           extra_port: {
             type: 'array',
             default: [],
@@ -104,7 +116,12 @@ export const schema: ConfigSchema = {
       ['cluster_id', 'environment', 'chainfire_endpoint'],
     ),
     mtls: table(
-      { mode: { enum: ['auto', 'mtls', 'tls', 'plain'], default: 'auto' }, ca_cert_path: text, cert_path: text, key_path: text },
+      {
+        mode: { enum: ['auto', 'mtls', 'tls', 'plain'], default: 'auto' },
+        ca_cert_path: text,
+        cert_path: text,
+        key_path: text,
+      },
       [],
     ),
   },

@@ -1,7 +1,7 @@
 // The configuration files: directories of `{service}.toml`, or single files.
-// Guarantees: an invalid file is reported with its reason, and its previous content stays in effect; a deleted file removes its service,
-// but an unreadable directory does not count as empty. Changes are found by watching, and by a check every few seconds; only changed files
-// are parsed again.
+// Guarantees: an invalid file is reported with its reason, and its previous content stays in effect; a deleted file
+// removes its service, but an unreadable directory does not count as empty. Changes are found by watching, and by a
+// check every few seconds; only changed files are parsed again.
 import { type FSWatcher, readFileSync, watch } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -98,7 +98,10 @@ function parseNamed(text: string, file: string, named: boolean): ServiceConfig {
   const config = parseServiceConfig(text, file);
   const name = basename(file, '.toml');
   if (!named || config.name === name) return config;
-  throw new PhotonError('invalid_config', `$.service.name is ${config.name}`, { where: file, expected: `${name}, the name of the file` });
+  throw new PhotonError('invalid_config', `$.service.name is ${config.name}`, {
+    where: file,
+    expected: `${name}, the name of the file`,
+  });
 }
 
 /** Calls `onChange` when something below the path may have changed. */

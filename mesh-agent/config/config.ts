@@ -64,7 +64,9 @@ export interface ServiceConfig {
   /** Protocol of the main port. */
   protocol: Service['protocol'];
   control: Address | undefined;
-  /** CIDR subnets that may use the control port and the fixed upstream ports, besides loopback and the app's addresses. */
+  /**
+   * CIDR subnets that may use the control port and the fixed upstream ports, besides loopback and the app's addresses.
+   */
   allow: string[];
   /** Whether its queries for other names than those of services go to the machine's resolvers. */
   forwardsDns: boolean;
@@ -110,11 +112,17 @@ export function parseServiceConfig(content: string, file: string): ServiceConfig
     digest: createHash('sha256').update(content).digest('hex'),
     name: service.name,
     protocol: service.protocol,
-    control: service.control_addr === undefined ? undefined : addressOf(service.control_addr, file, '$.service.control_addr'),
+    control:
+      service.control_addr === undefined ? undefined : addressOf(service.control_addr, file, '$.service.control_addr'),
     allow: service.control_allow.map((subnet, at) => checkSubnet(subnet, file, `$.service.control_allow[${at}]`)),
     forwardsDns: service.forward_dns,
-    instances: [...single, ...found.instance].flatMap((one, at) => portsOf(one, service.protocol, { file, path: `$.instance[${at}]` })),
-    upstreams: found.upstream.map((one, at) => ({ ...one, bind: localAddressOf(one.bind, file, `$.upstream[${at}].bind`) })),
+    instances: [...single, ...found.instance].flatMap((one, at) =>
+      portsOf(one, service.protocol, { file, path: `$.instance[${at}]` }),
+    ),
+    upstreams: found.upstream.map((one, at) => ({
+      ...one,
+      bind: localAddressOf(one.bind, file, `$.upstream[${at}].bind`),
+    })),
     streams: found.stream,
     cluster: { ...cluster, chainfire_endpoint: [cluster.chainfire_endpoint].flat() },
     mode: mtls.mode,
@@ -196,7 +204,8 @@ function addressOf(value: string, file: string, path: string): Address {
 function checkSubnet(value: string, file: string, path: string): string {
   const [host = '', prefix = ''] = value.split('/');
   const limit = isIPv4(host) ? 32 : isIPv6(host) ? 128 : -1;
-  if (Number(prefix) > limit) throw refused(file, path, `found ${JSON.stringify(value)}`, 'a subnet such as 10.210.0.0/26');
+  if (Number(prefix) > limit)
+    throw refused(file, path, `found ${JSON.stringify(value)}`, 'a subnet such as 10.210.0.0/26');
   return value;
 }
 
@@ -206,7 +215,8 @@ function checkListeners(config: ServiceConfig): void {
     if (!address) return;
     const key = formatAddress(address);
     const other = seen.get(key);
-    if (other !== undefined) throw refused(config.file, path, `${key} is already used by ${other}`, 'a separate address for each listener');
+    if (other !== undefined)
+      throw refused(config.file, path, `${key} is already used by ${other}`, 'a separate address for each listener');
     seen.set(key, path);
   };
   claim(config.control, '$.service.control_addr');
@@ -214,7 +224,12 @@ function checkListeners(config: ServiceConfig): void {
   for (const [at, one] of config.upstreams.entries()) claim(one.bind, `$.upstream[${at}].bind`);
   const ids = new Set(config.instances.map(inboundName));
   if (ids.size < config.instances.length)
-    throw refused(config.file, '$.instance', 'two instances have the same id, or one has a port twice', 'a unique id for each instance');
+    throw refused(
+      config.file,
+      '$.instance',
+      'two instances have the same id, or one has a port twice',
+      'a unique id for each instance',
+    );
 }
 
 /** Names an instance at one of its ports. */

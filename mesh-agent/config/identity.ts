@@ -1,7 +1,7 @@
 // Loads a service's certificate and its trusted roots from files.
-// Guarantees: key and certificate match, and the certificate belongs to this service and cluster and verifies against the bundle. TLS 1.3
-// only, without session resumption, which would skip the checks of the peer. An identity never changes: a new one is loaded and used for
-// new handshakes.
+// Guarantees: key and certificate match, and the certificate belongs to this service and cluster and verifies against
+// the bundle. TLS 1.3 only, without session resumption, which would skip the checks of the peer. An identity never
+// changes: a new one is loaded and used for new handshakes.
 import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
@@ -51,8 +51,15 @@ export function readIdentity(files: IdentityFiles): IdentityText {
   return { bundle, cert, key, digest };
 }
 
-/** Checks and loads an identity. Throws PhotonError `certificate_invalid`, naming the file. The message does not depend on the time. */
-export function loadIdentity(files: IdentityFiles, { bundle, cert, key }: IdentityText, owner: IdentityOwner): Identity {
+/**
+ * Checks and loads an identity. Throws PhotonError `certificate_invalid`, naming the file. The message does not depend
+ * on the time.
+ */
+export function loadIdentity(
+  files: IdentityFiles,
+  { bundle, cert, key }: IdentityText,
+  owner: IdentityOwner,
+): Identity {
   const anchors = within(files.bundle, () => trustAnchors(bundle));
   const chain = within(files.cert, () => readCertificates(cert));
   const leaf = within(files.cert, () => new X509Certificate(chain[0] ?? Buffer.alloc(0)));
@@ -83,7 +90,10 @@ export function loadIdentity(files: IdentityFiles, { bundle, cert, key }: Identi
   };
 }
 
-/** Verifies the own certificate as a peer would, except its validity period: a wrong clock on this machine must not stop a service. */
+/**
+ * Verifies the own certificate as a peer would, except its validity period: a wrong clock on this machine must not stop
+ * a service.
+ */
 function verifyOwn(chain: readonly Buffer[], anchors: readonly X509Certificate[], owner: IdentityOwner): PeerVerdict {
   const rules = {
     anchors,
@@ -103,7 +113,10 @@ function read(path: string): string {
     return readFileSync(path, 'utf8');
   } catch (thrown) {
     const cause = thrown as NodeJS.ErrnoException;
-    throw new PhotonError('invalid_config', `could not be read (${cause.code ?? cause.message})`, { where: path, cause });
+    throw new PhotonError('invalid_config', `could not be read (${cause.code ?? cause.message})`, {
+      where: path,
+      cause,
+    });
   }
 }
 

@@ -16,9 +16,15 @@ test('unknown service names do not use up the room for existing ones', async () 
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);
   const operator = server.client('operator');
-  const put = (key: string, record: object) => operator.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
-  await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(clock.now()) });
-  for (const name of ['ledger', 'credit', 'billing']) await put(keyOf(clusterId, 'call-target', name), { service: name, spec });
+  const put = (key: string, record: object) =>
+    operator.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
+  await put(keyOf(clusterId, 'cluster'), {
+    cluster_id: clusterId,
+    environment: 'test',
+    created_at: timestamp(clock.now()),
+  });
+  for (const name of ['ledger', 'credit', 'billing'])
+    await put(keyOf(clusterId, 'call-target', name), { service: name, spec });
   const ports = { store: server.client('mesh'), clock, random: seededRandom(1), log: silentLog };
   const discovery = new Discovery({ ...ports, clusterId, stateDir: undefined, idleMs: 600_000, maxTargets: 3 });
   const asked = async (service: string) => {
@@ -47,7 +53,8 @@ test('a store restored from an older state, which has grown past the highest rev
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);
   const operator = server.client('operator');
-  const put = (key: string, record: object) => operator.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
+  const put = (key: string, record: object) =>
+    operator.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
   const meta = { cluster_id: clusterId, environment: 'test', created_at: timestamp(clock.now()) };
   const policy = { environment: 'test', source_service: '*', target_service: '*', mtls_required: true, mode: 'strict' };
   const putPolicy = (id: string) => put(keyOf(clusterId, 'policy', id), { policy_id: id, ...policy });
@@ -86,7 +93,10 @@ test('a store restored from an older state, which has grown past the highest rev
   await discovery.close();
 });
 
-/** A sidecar's view of a store that is restored from a backup, and grows past its previous revision, while the sidecar can't reach it. */
+/**
+ * A sidecar's view of a store that is restored from a backup, and grows past its previous revision, while the sidecar
+ * can't reach it.
+ */
 async function restoredStore(): Promise<{
   clock: SimulatedClock;
   discovery: Discovery;
@@ -100,10 +110,12 @@ async function restoredStore(): Promise<{
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);
   const operator = server.client('operator');
-  const put = (key: string, record: object) => operator.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
+  const put = (key: string, record: object) =>
+    operator.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
   const meta = { cluster_id: clusterId, environment: 'test', created_at: timestamp(clock.now()) };
   let history = withNewMark('absent', '0123456789abcdef', 0);
-  const mark = (): Promise<unknown> => put(keyOf(clusterId, 'history'), (history = withNewMark(history, '0123456789abcdef', 0)));
+  const mark = (): Promise<unknown> =>
+    put(keyOf(clusterId, 'history'), (history = withNewMark(history, '0123456789abcdef', 0)));
   await put(keyOf(clusterId, 'cluster'), meta);
   await mark();
   const mesh = server.client('mesh');
@@ -159,7 +171,10 @@ for (const [format, advice] of [
     await instance('web-2', '10.0.0.2', 'ready');
     await clock.advance(600_000);
     assert.equal(known(), 1);
-    assert.match(discovery.problems().join(), new RegExp(`has format ${format}, but this program supports only format 3.*${advice}`));
+    assert.match(
+      discovery.problems().join(),
+      new RegExp(`has format ${format}, but this program supports only format 3.*${advice}`),
+    );
     await put(keyOf(clusterId, 'cluster'), meta);
     await clock.until(() => known() === 2, 10_000, 'the sidecar to follow the store again');
     assert.deepEqual(discovery.problems(), []);
@@ -209,10 +224,17 @@ test('during a rollout callers always know a ready instance, also while the stor
   const keyOfWeb = (id: string): string => keyOf(clusterId, 'instance', 'web', id);
   const put = (key: string, record: object) => ({ type: 'put', key, value: JSON.stringify(record) }) as const;
   const common = { service: 'web', node_id: 'node-1', ip: '10.0.0.1', port: 80, mesh_port: 81 };
-  const instance = (id: string, state: string, desired = 'running') => put(keyOfWeb(id), { ...common, instance_id: id, state, desired });
+  const instance = (id: string, state: string, desired = 'running') =>
+    put(keyOfWeb(id), { ...common, instance_id: id, state, desired });
   // Of a revision without ports: it is never called.
-  await operator.transact([], [put(keyOfWeb('web-9'), { ...common, instance_id: 'web-9', state: 'ready', has_no_port: true })]);
-  await operator.transact([], [put(keyOf(clusterId, 'cluster'), meta), instance('web-0', 'gone', 'stopped'), instance('web-1', 'ready')]);
+  await operator.transact(
+    [],
+    [put(keyOfWeb('web-9'), { ...common, instance_id: 'web-9', state: 'ready', has_no_port: true })],
+  );
+  await operator.transact(
+    [],
+    [put(keyOf(clusterId, 'cluster'), meta), instance('web-0', 'gone', 'stopped'), instance('web-1', 'ready')],
+  );
   const mesh = server.client('mesh');
   const ports = { store: mesh, clock, random: seededRandom(1), log: silentLog };
   const discovery = new Discovery({ ...ports, clusterId, stateDir: undefined, idleMs: 600_000, maxTargets: 3 });

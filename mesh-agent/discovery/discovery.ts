@@ -1,14 +1,22 @@
-// The mesh agent's copy of the cluster's records: always policies and revocations, and each called service from its first call.
-// Guarantees: answers from memory; stops watching unused services; limits the number of watches. Unknown records are reported as 'unknown',
-// so that callers can refuse. While the store is unreachable, the last known records stay in effect, future revocations still start on
-// time, and `staleMs` reports the age.
+// The mesh agent's copy of the cluster's records: always policies and revocations, and each called service from its
+// first call.
+// Guarantees: answers from memory; stops watching unused services; limits the number of watches. Unknown records are
+// reported as 'unknown', so that callers can refuse. While the store is unreachable, the last known records stay in
+// effect, future revocations still start on time, and `staleMs` reports the age.
 import { join } from 'node:path';
 import { contain } from '#platform/exceptions.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { StateFiles } from '#platform/system/state-files.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
 import type { TargetSpec } from '#model/network/call-target.ts';
-import type { CallTarget, ClusterMeta, InstancePort, MTLSPolicy, RevokedCertificate, ServiceInstance } from '#model/core/generated.ts';
+import type {
+  CallTarget,
+  ClusterMeta,
+  InstancePort,
+  MTLSPolicy,
+  RevokedCertificate,
+  ServiceInstance,
+} from '#model/core/generated.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { calledName, type CalledPort, parseCalledName } from '#model/core/address.ts';
 import { calledProtocolOf, declaredPortsOf, extraPortsOf } from '#model/network/ports.ts';
@@ -54,7 +62,10 @@ export interface Target {
   stack: string | undefined;
   /** Timeouts and retries that the service defines. */
   traffic: TargetSpec['traffic'];
-  /** Ready instances; if there are none, those on nodes that are lost or reboot, and those that answer too slowly. With subsets: all. */
+  /**
+   * Ready instances; if there are none, those on nodes that are lost or reboot, and those that answer too slowly. With
+   * subsets: all.
+   */
   endpoints: Endpoint[];
   /** Set if only the endpoints that report this subset get calls. */
   subset: string | undefined;
@@ -131,7 +142,11 @@ export class Discovery {
       ...options,
       known: this.#known,
       file: this.#fileOf('_cluster'),
-      prefixes: [keyOf(clusterId, 'history'), prefixOf(clusterId, 'policy'), prefixOf(clusterId, 'revoked-certificate')],
+      prefixes: [
+        keyOf(clusterId, 'history'),
+        prefixOf(clusterId, 'policy'),
+        prefixOf(clusterId, 'revoked-certificate'),
+      ],
       onChange: () => this.#baseChanged(),
     });
   }
@@ -144,7 +159,10 @@ export class Discovery {
     });
   }
 
-  /** Whether policies and revocations are known, perhaps from the file. Before that, no caller with uncertain rights may be accepted. */
+  /**
+   * Whether policies and revocations are known, perhaps from the file. Before that, no caller with uncertain rights may
+   * be accepted.
+   */
   get isKnown(): boolean {
     return this.#base.isKnown;
   }
@@ -172,8 +190,8 @@ export class Discovery {
   }
 
   /**
-   * Waits up to `waitMs` until a caller and its target have networks: the first call of a new service can arrive before its address. A
-   * caller outside of all stacks waits only once.
+   * Waits up to `waitMs` until a caller and its target have networks: the first call of a new service can arrive before
+   * its address. A caller outside of all stacks waits only once.
    */
   async networksKnown(source: string, target: string, waitMs: number): Promise<void> {
     const isKnown = (): boolean => this.#networks.has(source) && this.#networks.has(target);
@@ -192,13 +210,21 @@ export class Discovery {
     return this.#revoked;
   }
 
-  /** Returns the maximum age of policies and revocations in ms: 0 while the store is followed, undefined if none are known. */
+  /**
+   * Returns the maximum age of policies and revocations in ms: 0 while the store is followed, undefined if none are
+   * known.
+   */
   staleMs(): number | undefined {
     return this.#base.staleMs();
   }
 
   problems(): string[] {
-    return [...new Set([...this.#base.problems(), ...[...this.#watched.values()].flatMap(({ records }) => records.problems())])];
+    return [
+      ...new Set([
+        ...this.#base.problems(),
+        ...[...this.#watched.values()].flatMap(({ records }) => records.problems()),
+      ]),
+    ];
   }
 
   /** Returns all records of a kind, which the caller must open and close. They share what is known of the store. */
@@ -237,8 +263,8 @@ export class Discovery {
   }
 
   /**
-   * Returns the current knowledge of a service, such as `back`, or of an extra port, such as `back:9443`. It is watched from now on.
-   * Undefined if too many services are watched.
+   * Returns the current knowledge of a service, such as `back`, or of an extra port, such as `back:9443`. It is watched
+   * from now on. Undefined if too many services are watched.
    */
   target(name: string): Target | undefined {
     const { service, ...called } = parseCalledName(name);
@@ -257,7 +283,10 @@ export class Discovery {
     return calledIn(this.#targetOf(service, watched), called);
   }
 
-  /** Waits up to `waitMs` until the service and the policies are known. Uses the saved file only if the store does not respond soon. */
+  /**
+   * Waits up to `waitMs` until the service and the policies are known. Uses the saved file only if the store does not
+   * respond soon.
+   */
   async targetKnown(name: string, waitMs: number): Promise<Target | undefined> {
     const watched = this.#watch(parseCalledName(name).service);
     if (!watched) return undefined;
@@ -301,10 +330,16 @@ export class Discovery {
       known: this.#known,
       file,
       // The history shows a restored store even if nothing of the service changes.
-      prefixes: [keyOf(clusterId, 'history'), keyOf(clusterId, 'call-target', service), prefixOf(clusterId, 'instance', service)],
+      prefixes: [
+        keyOf(clusterId, 'history'),
+        keyOf(clusterId, 'call-target', service),
+        prefixOf(clusterId, 'instance', service),
+      ],
       onChange: () => this.#targetChanged(service),
     });
-    const opened = records.open().catch((thrown: unknown) => log.error({ err: thrown, service }, 'could not watch a service'));
+    const opened = records
+      .open()
+      .catch((thrown: unknown) => log.error({ err: thrown, service }, 'could not watch a service'));
     const watched: Watched = {
       records,
       file,
@@ -324,8 +359,8 @@ export class Discovery {
   }
 
   /**
-   * Applications choose these names, so the least recently used unknown service makes room for a new one. While the store is unreachable,
-   * only a service without waiting callers does.
+   * Applications choose these names, so the least recently used unknown service makes room for a new one. While the
+   * store is unreachable, only a service without waiting callers does.
    */
   #hasRoom(): boolean {
     const { maxTargets, clock } = this.#options;
@@ -346,7 +381,9 @@ export class Discovery {
   #closeIdle(): void {
     const now = this.#options.clock.monotonic();
     for (const [service, watched] of this.#watched) {
-      const limitMs = isMissing(this.#targetOf(service, watched)) ? Math.min(sweepMs, this.#options.idleMs) : this.#options.idleMs;
+      const limitMs = isMissing(this.#targetOf(service, watched))
+        ? Math.min(sweepMs, this.#options.idleMs)
+        : this.#options.idleMs;
       if (watched.pinned === 0 && now - watched.usedAt >= limitMs) this.#forget(service, watched);
     }
   }
@@ -380,7 +417,10 @@ export class Discovery {
   #readMeshAccess(): Access {
     const key = keyOf(this.#options.clusterId, 'cluster');
     // If the default is unreadable, networks and policies show it: if one allows a call, others may be denied.
-    if (this.#base.isBroken(key) && (this.#networks.size > 0 || this.#policies.some((one) => statedAccessOf(one) === 'allow')))
+    if (
+      this.#base.isBroken(key) &&
+      (this.#networks.size > 0 || this.#policies.some((one) => statedAccessOf(one) === 'allow'))
+    )
       return 'deny';
     return meshAccessOf(this.#base.get(key)?.record as ClusterMeta | undefined);
   }
@@ -409,7 +449,11 @@ export class Discovery {
     const { log } = this.#options;
     const staleMs = this.staleMs() ?? 0;
     if (staleMs > sweepMs && !this.#loggedStale) {
-      const known = { policies: this.#policies.length, revocations: this.#refusedFrom.size, stale_s: Math.round(staleMs / 1000) };
+      const known = {
+        policies: this.#policies.length,
+        revocations: this.#refusedFrom.size,
+        stale_s: Math.round(staleMs / 1000),
+      };
       log.warn(known, 'the store is unreachable: the last known policies and revocations stay in effect');
     } else if (staleMs === 0 && this.#loggedStale) log.info({}, 'policies and revocations are up to date again');
     this.#loggedStale = staleMs > sweepMs;
@@ -455,16 +499,24 @@ function isMissing({ known, exists }: Target): boolean {
 function describeTarget(records: Records, key: string): Target {
   const record = records.get(key)?.record as CallTarget | undefined;
   const found = record?.spec;
-  const saved = [...records.all()].filter(({ kind }) => kind === 'instance').map(({ record }) => record as ServiceInstance);
+  const saved = [...records.all()]
+    .filter(({ kind }) => kind === 'instance')
+    .map(({ record }) => record as ServiceInstance);
   // The file may be from the shutdown of this machine, and the ready instances may be off by now.
-  const hasReturned = (one: ServiceInstance): boolean => records.isFromFile && one.state === 'unhealthy' && one.reason_code === 'rebooting';
+  const hasReturned = (one: ServiceInstance): boolean =>
+    records.isFromFile && one.state === 'unhealthy' && one.reason_code === 'rebooting';
   const instances = saved.map((one): ServiceInstance => (hasReturned(one) ? { ...one, state: 'ready' } : one));
   // An instance can arrive before the record of its service, which may require mTLS.
-  const isUnknown = record ? record.invalid === true : !records.isKnown || records.isBroken(key) || instances.length > 0;
+  const isUnknown = record
+    ? record.invalid === true
+    : !records.isKnown || records.isBroken(key) || instances.length > 0;
   const hasPort = found === undefined || calledProtocolOf(found) !== undefined;
   const isExact = found?.every_port === true;
-  const callable = instances.filter((one) => (hasPort || isExact) && !one.has_no_port && (one.desired ?? 'running') === 'running');
-  const endpointsAt = (port?: number): Endpoint[] => (found?.subsets ? membersOf(instances, port) : endpointsOf(callable, port));
+  const callable = instances.filter(
+    (one) => (hasPort || isExact) && !one.has_no_port && (one.desired ?? 'running') === 'running',
+  );
+  const endpointsAt = (port?: number): Endpoint[] =>
+    found?.subsets ? membersOf(instances, port) : endpointsOf(callable, port);
   const target: Omit<Target, 'extra'> = {
     known: records.isKnown,
     exists: record !== undefined || records.isBroken(key) || instances.length > 0,
@@ -482,7 +534,8 @@ function describeTarget(records: Records, key: string): Target {
     isStarting: callable.some(({ state }) => state === 'starting'),
     isExact,
   };
-  if (isExact) return { ...target, extra: everyPortOf(found, callable, target), udp: udpPortsOf(found, callable, target) };
+  if (isExact)
+    return { ...target, extra: everyPortOf(found, callable, target), udp: udpPortsOf(found, callable, target) };
   const extra = extraPortsOf(found ?? {}).map(({ port, protocol }): [number, Target] => [
     port,
     { ...target, protocol, endpoints: endpointsAt(port), extra: new Map() },
@@ -490,17 +543,27 @@ function describeTarget(records: Records, key: string): Target {
   return { ...target, extra: new Map(extra) };
 }
 
-/** Returns the address of each slot's container. During an update, it is that of the previous one until its successor is ready. */
+/**
+ * Returns the address of each slot's container. During an update, it is that of the previous one until its successor is
+ * ready.
+ */
 function containersOf(instances: readonly ServiceInstance[]): Target['containers'] {
   const rank = ({ container_address: address, desired = 'running', state }: ServiceInstance): number =>
     address === undefined ? 0 : 1 + (desired === 'running' ? 2 : 0) + (state === 'ready' ? 1 : 0);
-  const living = instances.filter(({ state }) => state !== 'gone' && state !== 'completed').sort((a, b) => rank(a) - rank(b));
+  const living = instances
+    .filter(({ state }) => state !== 'gone' && state !== 'completed')
+    .sort((a, b) => rank(a) - rank(b));
   return new Map(living.map(({ container_address: address, slot = 0 }) => [slot, address]));
 }
 
-/** Returns the instances of a service with subsets in any state, as their checks decide. Of those of one slot, the current one is first. */
+/**
+ * Returns the instances of a service with subsets in any state, as their checks decide. Of those of one slot, the
+ * current one is first.
+ */
 function membersOf(instances: readonly ServiceInstance[], port: number | undefined): Endpoint[] {
-  const living = instances.filter((one) => one.state !== 'gone' && !one.has_no_port && (port === undefined || extraOf(one, port)));
+  const living = instances.filter(
+    (one) => one.state !== 'gone' && !one.has_no_port && (port === undefined || extraOf(one, port)),
+  );
   const rank = (one: ServiceInstance): number => (isLeaving(one) ? 2 : Number(one.state !== 'ready'));
   return living.sort((a, b) => rank(a) - rank(b)).map((one) => endpointOf(one, extraOf(one, port)));
 }
@@ -515,7 +578,11 @@ function calledIn(service: Target, called: Omit<CalledPort, 'service'>): Target 
   if (part === undefined) return target;
   if (target.subset === undefined) return { ...target, endpoints: [] };
   if (!isSlot(part)) return { ...target, subset: part };
-  return { ...target, subset: undefined, endpoints: target.endpoints.filter(({ slot = 0 }) => slot === Number(part)).slice(0, 1) };
+  return {
+    ...target,
+    subset: undefined,
+    endpoints: target.endpoints.filter(({ slot = 0 }) => slot === Number(part)).slice(0, 1),
+  };
 }
 
 /** Returns the target at one port. A port that the service does not have leads to its main one, or nowhere. */
@@ -523,25 +590,43 @@ function atPort(target: Target, { port, udp }: Omit<CalledPort, 'service'>): Tar
   if (port === undefined) return target;
   const found = (udp ? target.udp : target.extra)?.get(port);
   // The address of a new port can arrive before the instance that has it, so its calls wait a moment.
-  return found ?? (udp || target.isExact ? { ...target, hasPort: true, protocol: 'tcp', endpoints: [], isStarting: true } : target);
+  return (
+    found ??
+    (udp || target.isExact ? { ...target, hasPort: true, protocol: 'tcp', endpoints: [], isStarting: true } : target)
+  );
 }
 
-function udpPortsOf(service: TargetSpec, callable: readonly ServiceInstance[], target: Omit<Target, 'extra'>): Map<number, Target> {
+function udpPortsOf(
+  service: TargetSpec,
+  callable: readonly ServiceInstance[],
+  target: Omit<Target, 'extra'>,
+): Map<number, Target> {
   const targets = (service.udp_ports ?? []).map((port): [number, Target] => {
-    const endpoints = preferredOf(callable).map((one) => ({ ...endpointOf(one, undefined), namedPort: { port, isUdp: true } }));
+    const endpoints = preferredOf(callable).map((one) => ({
+      ...endpointOf(one, undefined),
+      namedPort: { port, isUdp: true },
+    }));
     return [port, { ...target, hasPort: true, protocol: 'tcp', endpoints, extra: new Map() }];
   });
   return new Map(targets);
 }
 
 /** Returns the targets of a stack's service: one for each port that it declares, or at which an instance listens. */
-function everyPortOf(service: TargetSpec, callable: readonly ServiceInstance[], target: Omit<Target, 'extra'>): Map<number, Target> {
+function everyPortOf(
+  service: TargetSpec,
+  callable: readonly ServiceInstance[],
+  target: Omit<Target, 'extra'>,
+): Map<number, Target> {
   const main = service.ports[service.protocol];
-  const protocols = new Map([[main, service.protocol], ...extraPortsOf(service).map(({ port, protocol }) => [port, protocol] as const)]);
+  const protocols = new Map([
+    [main, service.protocol],
+    ...extraPortsOf(service).map(({ port, protocol }) => [port, protocol] as const),
+  ]);
   const byPort = new Map(declaredPortsOf(service).map((port) => [port, new Set<ServiceInstance>()]));
   for (const one of callable) {
     const declared = [main, ...(one.extra_ports ?? []).map(({ port }) => port)].filter((port) => port !== undefined);
-    for (const port of [...declared, ...(one.listening_ports ?? [])]) byPort.set(port, (byPort.get(port) ?? new Set()).add(one));
+    for (const port of [...declared, ...(one.listening_ports ?? [])])
+      byPort.set(port, (byPort.get(port) ?? new Set()).add(one));
   }
   const targets = [...byPort].map(([port, [...reached]]): [number, Target] => {
     const listens = (one: ServiceInstance): boolean => one.listening_ports?.includes(port) === true;

@@ -1,7 +1,8 @@
 // The valid records below some keys, as the store last returned them while it was trusted.
-// Guarantees: a record that becomes invalid keeps its previous content (unknown is not absent), and the problem is reported; a record that
-// causes an exception counts as invalid and is retried. Deletions and new lists count only after the store was checked, so that an emptied,
-// older or foreign store removes nothing. Records are saved on disk for a restart without the store.
+// Guarantees: a record that becomes invalid keeps its previous content (unknown is not absent), and the problem is
+// reported; a record that causes an exception counts as invalid and is retried. Deletions and new lists count only
+// after the store was checked, so that an emptied, older or foreign store removes nothing. Records are saved on disk
+// for a restart without the store.
 // Callers must: call `close`.
 import type { Change, ChangeSet } from '#store/follow.ts';
 import { contain, noteException } from '#platform/exceptions.ts';
@@ -69,8 +70,8 @@ export class Records {
   #liveUntilMs = Number.NEGATIVE_INFINITY;
   #distrust: StoreRefusal | undefined;
   /**
-   * Updates wait for a check. Later ones then wait too: callers must not see that an instance stops before they see the one that replaces
-   * it.
+   * Updates wait for a check. Later ones then wait too: callers must not see that an instance stops before they see the
+   * one that replaces it.
    */
   #isBehind = false;
   #checking = false;
@@ -158,8 +159,13 @@ export class Records {
     const { known } = this.#options;
     const updates = change.changes.filter(({ after }) => after !== undefined);
     const hasDeletions = updates.length < change.changes.length;
-    const isTrusted = !change.relisted && this.#source === 'store' && this.#distrust === undefined && known.refusal === undefined;
-    if (this.#isBehind || !isTrusted || !updates.every((one) => one.key !== this.#metaKey && this.#isNextMark(one, change.revision))) {
+    const isTrusted =
+      !change.relisted && this.#source === 'store' && this.#distrust === undefined && known.refusal === undefined;
+    if (
+      this.#isBehind ||
+      !isTrusted ||
+      !updates.every((one) => one.key !== this.#metaKey && this.#isNextMark(one, change.revision))
+    ) {
       this.#isBehind ||= change.relisted || updates.length > 0;
       if (change.relisted || change.changes.length > 0) void this.#check();
       return;
@@ -289,7 +295,13 @@ export class Records {
 
   /** Returns what is wrong with the record. */
   #read(key: string, text: string): string | undefined {
-    const parsed = parseEntry(this.#options.clusterId, { key, value: text, createRevision: 0, modRevision: 0, lease: '0' });
+    const parsed = parseEntry(this.#options.clusterId, {
+      key,
+      value: text,
+      createRevision: 0,
+      modRevision: 0,
+      lease: '0',
+    });
     if (parsed?.ok) this.#known.set(key, { kind: parsed.kind, ids: parsed.ids, record: parsed.entry.record, text });
     if (!parsed || parsed.ok) return undefined;
     const [problem] = parsed.invalid.problems;
@@ -311,7 +323,10 @@ export class Records {
     try {
       await this.#options.file.write(kept);
     } catch (thrown) {
-      this.#options.log.warn({ err: thrown }, 'could not save the known records; after a restart without the store they would be missing');
+      this.#options.log.warn(
+        { err: thrown },
+        'could not save the known records; after a restart without the store they would be missing',
+      );
     }
   }
 }

@@ -1,5 +1,6 @@
 // Small JSON files that survive a restart.
-// Guarantees: writes to one file run one after another; an unreadable file, or one with another format, counts as missing.
+// Guarantees: writes to one file run one after another; an unreadable file, or one with another format, counts as
+// missing.
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 

@@ -1,7 +1,8 @@
-// The downstream side of an HTTP/1 connection: reads one request after another, each after the response to the previous one.
-// Guarantees: refuses an ambiguous request and closes the connection, so that nothing after it is read as another request; closes slow
-// clients; answers clients that closed their side; limits pipelined bytes; closes so that the last response still arrives; resets the
-// connection after an exception.
+// The downstream side of an HTTP/1 connection: reads one request after another, each after the response to the previous
+// one.
+// Guarantees: refuses an ambiguous request and closes the connection, so that nothing after it is read as another
+// request; closes slow clients; answers clients that closed their side; limits pipelined bytes; closes so that the last
+// response still arrives; resets the connection after an exception.
 import type { Duplex } from 'node:stream';
 import type { Backlog } from '#http2/backlog.ts';
 import { contain } from '#platform/exceptions.ts';
@@ -133,7 +134,10 @@ export class Downstream implements MessageSink {
     this.resume();
   }
 
-  /** Counts what client and upstream have not read. Call this last in an event, after one of them asked to wait or continued. */
+  /**
+   * Counts what client and upstream have not read. Call this last in an event, after one of them asked to wait or
+   * continued.
+   */
   countUnread(...upstream: readonly Duplex[]): void {
     if (this.#state !== 'gone') this.#unread.count(this.stream, ...upstream);
   }
@@ -249,7 +253,10 @@ export class Downstream implements MessageSink {
     else if (waited && this.#reader.begun) this.#alarm.set(this.#limits.requestHeadMs);
   }
 
-  /** Answers an invalid request with an error. During a response it resets instead: the error would be read as a part of that. */
+  /**
+   * Answers an invalid request with an error. During a response it resets instead: the error would be read as a part of
+   * that.
+   */
   #refuse(thrown: unknown): void {
     if (!(thrown instanceof BadMessage)) throw thrown;
     this.#arrived = undefined;
@@ -301,7 +308,10 @@ export class Downstream implements MessageSink {
     this.fail(new CallFailure('bad_request', 'the request did not arrive in time'));
   }
 
-  /** Reads and drops what the client still sends for a moment: closing with unread bytes resets the connection and loses the response. */
+  /**
+   * Reads and drops what the client still sends for a moment: closing with unread bytes resets the connection and loses
+   * the response.
+   */
   #close(): void {
     this.#alarm.stop();
     this.#state = 'closing';

@@ -1,4 +1,5 @@
-// The fields that frame an HTTP/1 message, in both directions: the sidecar refuses ambiguous ones and writes all others itself.
+// The fields that frame an HTTP/1 message, in both directions: the sidecar refuses ambiguous ones and writes all others
+// itself.
 import assert from 'node:assert/strict';
 import { connect, createServer, type Socket } from 'node:net';
 import { after, before, describe, it } from 'node:test';
@@ -26,10 +27,21 @@ const rows: Row[] = [
   { lines: ['Transfer-Encoding: chunked'], received: asChunked },
   { lines: ['TRANSFER-ENCODING:\t Chunked \t'], received: asChunked },
   { lines: ['Transfer-Encoding: chunked', 'Connection: Transfer-Encoding'], received: asChunked },
-  ...['\xa0chunked', 'chunked\xa0', '\vchunked', '\fchunked', 'chunked\0', 'xchunked', '"chunked"', 'chunked;q=1', 'identity', ''].map(
-    (coding) => ({ lines: [`Transfer-Encoding: ${coding}`] }),
-  ),
-  ...['gzip, chunked', 'chunked, gzip', 'chunked, chunked', ',chunked'].map((codings) => ({ lines: [`Transfer-Encoding: ${codings}`] })),
+  ...[
+    '\xa0chunked',
+    'chunked\xa0',
+    '\vchunked',
+    '\fchunked',
+    'chunked\0',
+    'xchunked',
+    '"chunked"',
+    'chunked;q=1',
+    'identity',
+    '',
+  ].map((coding) => ({ lines: [`Transfer-Encoding: ${coding}`] })),
+  ...['gzip, chunked', 'chunked, gzip', 'chunked, chunked', ',chunked'].map((codings) => ({
+    lines: [`Transfer-Encoding: ${codings}`],
+  })),
   { lines: ['Transfer-Encoding: chunked', 'Transfer-Encoding: chunked'] },
   { lines: ['Transfer-Encoding: chunked'], version: '1.0' },
   { lines: ['Transfer-Encoding: chunked', 'Content-Length: 5'] },
@@ -93,8 +105,11 @@ const bodyOf = (lines: readonly string[]): string => {
   return lines.some((line) => /transfer-encoding/i.test(line)) ? chunked : sized;
 };
 const framingOf = (message: string): string[] =>
-  (message.split('\r\n\r\n')[0] ?? '').split('\r\n').filter((line) => /^(?:content.length|transfer.encoding)/i.test(line));
-const nameOf = ({ lines, version }: Row): string => `${version === undefined ? '' : `HTTP/${version} `}${JSON.stringify(lines)}`;
+  (message.split('\r\n\r\n')[0] ?? '')
+    .split('\r\n')
+    .filter((line) => /^(?:content.length|transfer.encoding)/i.test(line));
+const nameOf = ({ lines, version }: Row): string =>
+  `${version === undefined ? '' : `HTTP/${version} `}${JSON.stringify(lines)}`;
 
 describe('fields that frame a request', () => {
   for (const row of rows) {
@@ -118,7 +133,8 @@ describe('fields that frame a response', () => {
       awaited = '\r\n\r\n';
       answer = [`HTTP/${version} 200 OK`, 'Connection: close', ...lines, '', bodyOf(lines)].join('\r\n');
       const got = await ask('GET / HTTP/1.1\r\nHost: web\r\nConnection: close\r\n\r\n');
-      if (expected) return assert.deepEqual([framingOf(got), got.endsWith(`\r\n\r\n${bodyOf(lines)}`)], [expected, true]);
+      if (expected)
+        return assert.deepEqual([framingOf(got), got.endsWith(`\r\n\r\n${bodyOf(lines)}`)], [expected, true]);
       assert.match(got, /^HTTP\/1\.1 502 .*x-photoncloud-error: upstream_failed/s);
       assert.ok(!got.includes('200 OK'));
     });

@@ -1,7 +1,7 @@
 // The fields of an HTTP/1 message: parsed strictly, and forwarded unchanged, except for fields that must not pass.
-// Guarantees: refuses everything that two parsers could read differently (RFC 9112 §2.2, §5): control characters, bare CR or LF, folded
-// lines, white space before the colon. Hop-by-hop fields (RFC 9110 §7.6.1) and those that frame the message never pass, and a Connection
-// field cannot remove fields that address it.
+// Guarantees: refuses everything that two parsers could read differently (RFC 9112 §2.2, §5): control characters, bare
+// CR or LF, folded lines, white space before the colon. Hop-by-hop fields (RFC 9110 §7.6.1) and those that frame the
+// message never pass, and a Connection field cannot remove fields that address it.
 
 /** A message that cannot be read or forwarded; `message` is the reason in one line. */
 export class BadMessage extends Error {
@@ -22,12 +22,29 @@ interface Name {
   isOwn: boolean;
 }
 
-const hopByHop = ['connection', 'keep-alive', 'proxy-connection', 'te', 'upgrade', 'proxy-authorization', 'proxy-authenticate'];
+const hopByHop = [
+  'connection',
+  'keep-alive',
+  'proxy-connection',
+  'te',
+  'upgrade',
+  'proxy-authorization',
+  'proxy-authenticate',
+];
 const own = new Set([...hopByHop, 'content-length', 'transfer-encoding']);
 /** A Connection field cannot remove these. */
 const untouchable = new Set(['host', 'trailer', 'expect']);
 /** Connection options that are not field names. */
-const plainOptions = new Set(['', 'keep-alive', 'close', 'upgrade', 'Upgrade', 'Keep-Alive', 'Close', 'keep-alive, Upgrade']);
+const plainOptions = new Set([
+  '',
+  'keep-alive',
+  'close',
+  'upgrade',
+  'Upgrade',
+  'Keep-Alive',
+  'Close',
+  'keep-alive, Upgrade',
+]);
 
 const token = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 const forbidden = /[^\t\r\n\x20-\x7e\x80-\xff]|\r(?!\n)|(?<!\r)\n|\n(?=[ \t])/;
@@ -137,7 +154,15 @@ export function tokensOf(value: string | undefined): string[] {
     .filter((one) => one !== '');
 }
 
-const notInTrailers = ['host', 'trailer', 'content-type', 'content-encoding', 'content-range', 'authorization', 'set-cookie'];
+const notInTrailers = [
+  'host',
+  'trailer',
+  'content-type',
+  'content-encoding',
+  'content-range',
+  'authorization',
+  'set-cookie',
+];
 
 export const noFields = new Fields('', 0);
 

@@ -12,7 +12,15 @@ const lines = (...all: string[]): string => all.map((line) => `${line}\r\n`).joi
 
 describe('fields', () => {
   it('Connection removes the fields that it names, except addressing ones; framing fields never pass', () => {
-    const text = lines('Host: a', 'Connection: x-a, host', 'X-A: 1', 'Content-Length: 3', 'X-Forged_Peer: b', 'Upgrade: x', 'X-B: 2');
+    const text = lines(
+      'Host: a',
+      'Connection: x-a, host',
+      'X-A: 1',
+      'Content-Length: 3',
+      'X-Forged_Peer: b',
+      'Upgrade: x',
+      'X-B: 2',
+    );
     assert.equal(new Fields(text, 0).passed(new Set(['x-forged-peer'])), lines('Host: a', 'X-B: 2'));
   });
 
@@ -23,7 +31,10 @@ describe('fields', () => {
 
   it('values are trimmed, and several are joined', () => {
     const fields = new Fields(lines('A:  1 \t', 'b:', 'a:2'), 0);
-    assert.deepEqual([fields.get('a'), fields.get('b'), fields.get('c'), fields.count('a')], ['1, 2', '', undefined, 2]);
+    assert.deepEqual(
+      [fields.get('a'), fields.get('b'), fields.get('c'), fields.count('a')],
+      ['1, 2', '', undefined, 2],
+    );
   });
 
   for (const bad of ['a: \0', 'a : b', ': b', 'a', 'a: b\n c: d', 'a: b\rc: d', 'a: b\r\n folded', 'ä: b']) {
@@ -42,10 +53,12 @@ describe('answers', () => {
     ['GET', lines('HTTP/1.1 103 Early Hints'), 0],
   ];
   for (const [method, text, expected] of framings) {
-    it(`${method}, ${text.trim().replaceAll('\r\n', ', ')}: ${expected}`, () => assert.equal(readAnswerHead(text, method).body, expected));
+    it(`${method}, ${text.trim().replaceAll('\r\n', ', ')}: ${expected}`, () =>
+      assert.equal(readAnswerHead(text, method).body, expected));
   }
   for (const text of [lines('HTTP/2 200 OK'), lines('HTTP/1.1 2000 OK')]) {
-    it(`refuses ${text.trim().replaceAll('\r\n', ', ')}`, () => assert.throws(() => readAnswerHead(text, 'GET'), BadMessage));
+    it(`refuses ${text.trim().replaceAll('\r\n', ', ')}`, () =>
+      assert.throws(() => readAnswerHead(text, 'GET'), BadMessage));
   }
 });
 

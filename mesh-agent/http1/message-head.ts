@@ -1,6 +1,6 @@
 // Heads of HTTP/1 requests and responses.
-// Guarantees: refuses a message whose end two parsers could see at different places (RFC 9112 §6.3, §11.2). Writes the fields that frame a
-// message itself, and never forwards the sender's.
+// Guarantees: refuses a message whose end two parsers could see at different places (RFC 9112 §6.3, §11.2). Writes the
+// fields that frame a message itself, and never forwards the sender's.
 import { METHODS } from 'node:http';
 import { authority } from '#http2/message.ts';
 import { BadMessage, type Dropped, Fields, tokensOf } from './headers.ts';
@@ -46,8 +46,10 @@ export function readRequestHead(text: string): RequestHead {
   if (!line) throw new BadMessage('invalid HTTP/1 request');
   const [{ length: at }, method = '', target = ''] = line;
   if (!methods.has(method)) throw new BadMessage(`unknown method ${method}`);
-  if (line[3] !== '1' || (line[4] !== '0' && line[4] !== '1')) throw new BadMessage(`HTTP/${line[3]}.${line[4]} is not supported`);
-  if (isAuthority(target) !== (method === 'CONNECT')) throw new BadMessage('the request target does not fit the method');
+  if (line[3] !== '1' || (line[4] !== '0' && line[4] !== '1'))
+    throw new BadMessage(`HTTP/${line[3]}.${line[4]} is not supported`);
+  if (isAuthority(target) !== (method === 'CONNECT'))
+    throw new BadMessage('the request target does not fit the method');
   const minor = line[4] === '1' ? 1 : 0;
   const fields = new Fields(text, at);
   const hosts = fields.count('host');
@@ -69,7 +71,10 @@ export function writeRequestHead({ method, upgrade, stated }: RequestHead, targe
   return `${method} ${target} HTTP/1.1\r\n${lines}${framingField(stated)}${upgraded}\r\n`;
 }
 
-/** Parses the head of a response. `method`: of the request, as it decides with the status whether a body follows. Throws BadMessage. */
+/**
+ * Parses the head of a response. `method`: of the request, as it decides with the status whether a body follows. Throws
+ * BadMessage.
+ */
 export function readAnswerHead(text: string, method: string): AnswerHead {
   const line = statusLine.exec(text);
   if (!line) throw new BadMessage('invalid HTTP/1 response');
@@ -99,7 +104,8 @@ function statedFraming(fields: Fields, minor: 0 | 1): Head['stated'] {
   const coding = fields.get('transfer-encoding');
   const size = fields.get('content-length');
   if (coding === undefined) {
-    if (size !== undefined && !length.test(size)) throw new BadMessage('content-length is not a number, or is duplicate');
+    if (size !== undefined && !length.test(size))
+      throw new BadMessage('content-length is not a number, or is duplicate');
     return size === undefined ? undefined : Number(size);
   }
   if (size !== undefined) throw new BadMessage('content-length and transfer-encoding exclude each other');

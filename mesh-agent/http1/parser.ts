@@ -1,6 +1,6 @@
 // Splits a stream of bytes into HTTP/1 messages.
-// Guarantees: passes bodies on at once and unchanged, including chunk framing; holds trailers back until they are complete; parses chunk
-// framing strictly (no bare LF, only extensions after a size).
+// Guarantees: passes bodies on at once and unchanged, including chunk framing; holds trailers back until they are
+// complete; parses chunk framing strictly (no bare LF, only extensions after a size).
 import { BadMessage, Fields, noFields } from './headers.ts';
 import type { Framing } from './message-head.ts';
 
@@ -102,7 +102,8 @@ export class MessageReader {
 
   #finish(trailers: Fields): void {
     // Another parser could use it to find the end of the message.
-    if (framing.some((name) => trailers.count(name) > 0)) throw new BadMessage("a trailer field must not define the message's length");
+    if (framing.some((name) => trailers.count(name) > 0))
+      throw new BadMessage("a trailer field must not define the message's length");
     this.#framing = 'over';
     this.#chunks = undefined;
     this.#sink.end(trailers);
@@ -157,7 +158,9 @@ export class ChunkScanner {
   #extension = '';
   #trailer = '';
 
-  /** Returns how many of the bytes belong to chunks, including the line of the last one. The trailer section follows. */
+  /**
+   * Returns how many of the bytes belong to chunks, including the line of the last one. The trailer section follows.
+   */
   scan(bytes: Buffer, payload?: (bytes: Buffer) => void): number {
     let at = 0;
     while (at < bytes.length) {

@@ -1,6 +1,6 @@
 // Idle HTTP/1 connections to one endpoint, kept for the next request.
-// Guarantees: returns only connected streams, with a verified peer if TLS is used; after `retire`, idle connections close at once and busy
-// ones after their request.
+// Guarantees: returns only connected streams, with a verified peer if TLS is used; after `retire`, idle connections
+// close at once and busy ones after their request.
 import type { Socket } from 'node:net';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
@@ -28,7 +28,10 @@ export class Pool {
     this.#options = options;
   }
 
-  /** Takes an idle connection, if any. Checks its age, as the timer may be late on a busy machine while the upstream's is not. */
+  /**
+   * Takes an idle connection, if any. Checks its age, as the timer may be late on a busy machine while the upstream's
+   * is not.
+   */
   take(): Upstream | undefined {
     const before = this.#options.clock.monotonic() - this.#options.idleMs;
     for (;;) {

@@ -1,14 +1,22 @@
 // Forwards one HTTP/1 request and its response.
-// Guarantees: passes 1xx responses, trailers, upgrades, HEAD and `Expect: 100-continue`; a truncated response reaches the client truncated,
-// in any framing; buffers no more than the streams do; a disconnected client or an exception ends the request. The result `unsent` means
-// that the app has not received the request, `unanswered` that it may have, and has not responded: the caller decides about a retry.
+// Guarantees: passes 1xx responses, trailers, upgrades, HEAD and `Expect: 100-continue`; a truncated response reaches
+// the client truncated, in any framing; buffers no more than the streams do; a disconnected client or an exception ends
+// the request. The result `unsent` means that the app has not received the request, `unanswered` that it may have, and
+// has not responded: the caller decides about a retry.
 import { errorHeader } from '#client/failures.ts';
 import { endOwner } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
 import { ownInRequests } from './reserved-headers.ts';
 import { type IdleLimits, resetStream, splice } from '#mesh-agent/io/splice.ts';
 import { BadMessage, type Dropped, type Fields, passedTrailers } from './headers.ts';
-import { type AnswerHead, type Framing, isRepeatable, readAnswerHead, type RequestHead, writeAnswerHead } from './message-head.ts';
+import {
+  type AnswerHead,
+  type Framing,
+  isRepeatable,
+  readAnswerHead,
+  type RequestHead,
+  writeAnswerHead,
+} from './message-head.ts';
 import type { Downstream, RequestUser } from './downstream.ts';
 import type { AnswerUser, Upstream } from './upstream.ts';
 import type { Pool } from './pool.ts';
@@ -26,19 +34,22 @@ export interface ExchangeOptions {
   /** Further fields of the response, with CR LF. */
   addToAnswer?: string | undefined;
   /**
-   * The error if a response's failure code means that the request never reached the app: the caller retries elsewhere, and the client does
-   * not see this response.
+   * The error if a response's failure code means that the request never reached the app: the caller retries elsewhere,
+   * and the client does not see this response.
    */
   unsentBy?: ((code: string) => Error | undefined) | undefined;
   /** Whether to close the client's connection after the response. */
   closeAfter: () => boolean;
-  /** Time for the head of the response after a complete request, and for each pause while the upstream accepts the request. */
+  /**
+   * Time for the head of the response after a complete request, and for each pause while the upstream accepts the
+   * request.
+   */
   headTimeoutMs: number;
   /** For calls to another mesh agent. */
   silence?: Silence;
   /**
-   * Whether another endpoint would get the request. Otherwise it waits for a silent one, as the network may recover, and the client gets the
-   * response in which a mesh agent reports that its app has failed.
+   * Whether another endpoint would get the request. Otherwise it waits for a silent one, as the network may recover,
+   * and the client gets the response in which a mesh agent reports that its app has failed.
    */
   mayMove?: (isSilent: boolean) => boolean;
   splice: IdleLimits;
@@ -102,7 +113,8 @@ class Exchange implements RequestUser, AnswerUser {
   }
 
   requestEnd(trailers: Fields): void {
-    if (this.#options.request.body === 'chunked') this.#upstream?.outbox.text(`${passedTrailers(trailers, ownInRequests)}\r\n`);
+    if (this.#options.request.body === 'chunked')
+      this.#upstream?.outbox.text(`${passedTrailers(trailers, ownInRequests)}\r\n`);
     this.#await();
   }
 
@@ -148,7 +160,8 @@ class Exchange implements RequestUser, AnswerUser {
     this.#answer = answer;
     const unchunk = answer.body === 'chunked' && request.minor === 0;
     this.#answerFraming = unchunk ? 'payload' : answer.body;
-    // A response that ends with its connection is forwarded as such: with new framing, a truncated one would look complete.
+    // A response that ends with its connection is forwarded as such: with new framing, a truncated one would look
+    // complete.
     this.#keep = downstream.keepsAlive && answer.body !== 'close' && !unchunk && !closeAfter();
     const sent = unchunk ? { ...answer, stated: undefined } : answer;
     const dropped = unchunk ? new Set([...dropFromAnswer, 'trailer']) : dropFromAnswer;
@@ -211,7 +224,13 @@ class Exchange implements RequestUser, AnswerUser {
     if (!this.#options.mayMove?.(true)) return;
     this.#upstream?.reset();
     this.#options.downstream.use(undefined);
-    this.#finish({ end: 'unanswered', error: new Error('its machine does not respond'), reused: false, timedOut: true, isSilent: true });
+    this.#finish({
+      end: 'unanswered',
+      error: new Error('its machine does not respond'),
+      reused: false,
+      timedOut: true,
+      isSilent: true,
+    });
   }
 
   answerLost(error: Error): void {
@@ -249,7 +268,8 @@ class Exchange implements RequestUser, AnswerUser {
     // The client disconnected while the connection opened.
     if (this.#done) return pool.put(upstream);
     // The upstream closed the connection between its handshake and now.
-    if (!upstream.isUsable) return this.#finish({ end: 'unsent', error: new Error('the connection closed before it was used') });
+    if (!upstream.isUsable)
+      return this.#finish({ end: 'unsent', error: new Error('the connection closed before it was used') });
     upstream.use(this);
     this.#options.silence?.sent(this);
     this.#waitsSince = this.#options.clock.monotonic();
@@ -280,7 +300,8 @@ class Exchange implements RequestUser, AnswerUser {
   #inform(answer: AnswerHead): 'again' {
     const { downstream, request, dropFromAnswer } = this.#options;
     // Only a client that asked for status 100 expects it.
-    const isExpected = answer.status !== 100 || (request.fields.get('expect') ?? '').toLowerCase().includes('100-continue');
+    const isExpected =
+      answer.status !== 100 || (request.fields.get('expect') ?? '').toLowerCase().includes('100-continue');
     if (isExpected && request.minor === 1) downstream.outbox.text(writeAnswerHead(answer, dropFromAnswer));
     return 'again';
   }
@@ -291,7 +312,9 @@ class Exchange implements RequestUser, AnswerUser {
     this.#gotHead();
     this.#answer = answer;
     const upgrade = answer.fields.get('upgrade') ?? request.upgrade;
-    downstream.outbox.text(writeAnswerHead(answer, dropFromAnswer, `${addToAnswer}connection: upgrade\r\nupgrade: ${upgrade}\r\n`));
+    downstream.outbox.text(
+      writeAnswerHead(answer, dropFromAnswer, `${addToAnswer}connection: upgrade\r\nupgrade: ${upgrade}\r\n`),
+    );
     return 'over';
   }
 

@@ -1,5 +1,5 @@
-// Unread bytes of HTTP/1 and of forwarded connections count for the client that caused them. On streams in memory, as the buffers of the
-// kernel differ.
+// Unread bytes of HTTP/1 and of forwarded connections count for the client that caused them. On streams in memory, as
+// the buffers of the kernel differ.
 import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
@@ -52,10 +52,21 @@ const turn = (): Promise<void> => clock.advance(0);
 /** An HTTP/1 request from `near` to `far`. */
 async function ask(backlog: Backlog, head: string): Promise<{ near: Unread; far: Unread }> {
   const [near, far] = [new Unread(), new Unread()];
-  const pool = new Pool({ connect: () => Promise.resolve(far as unknown as Socket), idleMs: 1000, clock, limits: defaultLimits });
+  const pool = new Pool({
+    connect: () => Promise.resolve(far as unknown as Socket),
+    idleMs: 1000,
+    clock,
+    limits: defaultLimits,
+  });
   const front = new Http1Front(
     async (downstream, request) => {
-      const options = { dropFromAnswer: noneDropped, closeAfter: () => false, headTimeoutMs: 60_000, splice: defaultLimits, clock };
+      const options = {
+        dropFromAnswer: noneDropped,
+        closeAfter: () => false,
+        headTimeoutMs: 60_000,
+        splice: defaultLimits,
+        clock,
+      };
       await exchange({ ...options, downstream, request, head: writeRequestHead(request, request.target, ''), pool });
     },
     { clock, limits: defaultLimits, keepAliveMs: 60_000 },
@@ -97,7 +108,9 @@ test('above the limit of a client, a forwarded connection ends, and those of oth
     const backlog = new Backlog(120_000, clock, whole);
     for (let count = 0; count < (client === 'greedy' ? 3 : 1); count++) {
       const near = new Unread();
-      void splice(near, new Unread(), { ...defaultLimits, backlog, clock }).then(({ end }) => ended.push(`${client} ${end}`));
+      void splice(near, new Unread(), { ...defaultLimits, backlog, clock }).then(({ end }) =>
+        ended.push(`${client} ${end}`),
+      );
       near.push(body);
     }
     return backlog;
@@ -123,7 +136,10 @@ test('a response may trickle for longer than idleMs, and is cut after idleMs wit
 });
 
 test('a request may trickle for longer than idleMs, and is cut after idleMs without a byte', async () => {
-  const { near, far } = await ask(new Backlog(1_000_000, clock), 'POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n');
+  const { near, far } = await ask(
+    new Backlog(1_000_000, clock),
+    'POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n',
+  );
   far.readAll();
   for (const part of 'abc') {
     near.push(part);

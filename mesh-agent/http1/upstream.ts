@@ -1,6 +1,6 @@
 // The upstream side of an HTTP/1 call: one connection with one request at a time, reused for the next.
-// Guarantees: a response is complete only if its framing says so; an idle connection with any event is not reused; an exception during a
-// response ends the connection, and the response's user is notified.
+// Guarantees: a response is complete only if its framing says so; an idle connection with any event is not reused; an
+// exception during a response ends the connection, and the response's user is notified.
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
@@ -25,7 +25,10 @@ export interface AnswerUser {
   answerFlush(): void;
   /** The deadline of `alarm` has passed without a response. */
   answerLate(): void;
-  /** The connection ended or failed before the response was complete. The code EPIPE means that it had ended before the request. */
+  /**
+   * The connection ended or failed before the response was complete. The code EPIPE means that it had ended before the
+   * request.
+   */
   answerLost(error: Error): void;
   /** The upstream accepts more data again. */
   upstreamDrained(): void;
@@ -164,12 +167,13 @@ export class Upstream implements MessageSink {
   });
 
   /**
-   * Reports an early end. If the peer had closed a reused connection before the request arrived, its kernel has answered with a reset,
-   * which only a write shows. Node.js hides the error of an empty write over TLS.
+   * Reports an early end. If the peer had closed a reused connection before the request arrived, its kernel has
+   * answered with a reset, which only a write shows. Node.js hides the error of an empty write over TLS.
    */
   #endedEarly(): void {
     const { stream } = this;
-    const lost = (error?: Error | null): void => this.#lost(error ?? new Error('the connection closed before the response was complete'));
+    const lost = (error?: Error | null): void =>
+      this.#lost(error ?? new Error('the connection closed before the response was complete'));
     if (this.uses === 1 || this.#reader.begun || stream.writableLength > 0 || stream instanceof TLSSocket) lost();
     else stream.write('', contain(what, this, lost));
   }
@@ -178,9 +182,14 @@ export class Upstream implements MessageSink {
     this.#error = error;
   };
 
-  #onClose = contain(what, this, () => this.destroy(this.#error ?? new Error('the connection closed before the response arrived')));
+  #onClose = contain(what, this, () =>
+    this.destroy(this.#error ?? new Error('the connection closed before the response arrived')),
+  );
 
-  /** Reports a failure to `user`, which may have released the connection during this event: another request may use it now. */
+  /**
+   * Reports a failure to `user`, which may have released the connection during this event: another request may use it
+   * now.
+   */
   #failed(user: AnswerUser, thrown: unknown): void {
     if (!(thrown instanceof BadMessage)) noteException(what, thrown);
     const error = thrown instanceof Error ? thrown : new Error(String(thrown));

@@ -1,5 +1,5 @@
-// Conformance to RFC 9113 and RFC 7541, with raw frames on real sockets: on the control port and on the mesh port, towards callers and
-// towards apps.
+// Conformance to RFC 9113 and RFC 7541, with raw frames on real sockets: on the control port and on the mesh port,
+// towards callers and towards apps.
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -57,7 +57,10 @@ after(() => mesh.close());
 async function connected(open: () => Duplex): Promise<Peer> {
   const peer = new Peer(open(), 'client');
   peer.send(magic, settings());
-  await peer.hears('settings and their acknowledgement', () => peer.heard.filter(({ kind }) => kind === kinds.settings).length === 2);
+  await peer.hears(
+    'settings and their acknowledgement',
+    () => peer.heard.filter(({ kind }) => kind === kinds.settings).length === 2,
+  );
   return peer;
 }
 

@@ -68,7 +68,11 @@ before(async () => {
     await mesh.service(name, { protocol, ports: { [protocol]: 8080 }, traffic });
     await mesh.instance(name, `${name}-0`, port);
     await mesh.placeIdentity(name);
-    await mesh.place({ name, protocol, instances: [{ id: `${name}-0`, app: appPort, mesh: port, sendsPeer: name === 'registered' }] });
+    await mesh.place({
+      name,
+      protocol,
+      instances: [{ id: `${name}-0`, app: appPort, mesh: port, sendsPeer: name === 'registered' }],
+    });
   }
   await mesh.policy('all', '*', '*', 'strict', true);
   await mesh.placeIdentity('apigateway');
@@ -198,7 +202,8 @@ describe('HTTP/2 through the mesh', () => {
   });
 
   it('a response with trailers only', async () => {
-    handler = (stream) => stream.respond({ ':status': 200, ...grpc, te: undefined, 'grpc-status': '5' }, { endStream: true });
+    handler = (stream) =>
+      stream.respond({ ':status': 200, ...grpc, te: undefined, 'grpc-status': '5' }, { endStream: true });
     const answer = await call('askinggrpc', grpc);
     assert.deepEqual([answer.headers['grpc-status'], answer.body, answer.code], ['5', '', 0]);
   });
@@ -330,7 +335,9 @@ describe('HTTP/2 through the mesh', () => {
     for (const [caller, count] of [190, 20].entries()) {
       client = connect(`http://127.0.0.1:${control}`);
       for (let at = 0; at < count; at++) {
-        const stream = client.request({ ':authority': 'askinggrpc', ':path': `/${caller}` }).on('error', () => undefined);
+        const stream = client
+          .request({ ':authority': 'askinggrpc', ':path': `/${caller}` })
+          .on('error', () => undefined);
         await once(stream, 'response');
         stream.close(constants.NGHTTP2_CANCEL);
       }
@@ -401,7 +408,14 @@ describe('HTTP/2 through the mesh', () => {
     handler = (stream) => {
       answered++;
       stream.respond(
-        { ':status': 200, ...grpc, te: undefined, 'grpc-status': '3', 'x-a': 'a'.repeat(45_000), 'x-b': 'b'.repeat(45_000) },
+        {
+          ':status': 200,
+          ...grpc,
+          te: undefined,
+          'grpc-status': '3',
+          'x-a': 'a'.repeat(45_000),
+          'x-b': 'b'.repeat(45_000),
+        },
         { endStream: true },
       );
     };
@@ -476,7 +490,10 @@ describe('HTTP/2 through the mesh', () => {
     }
     for (const stream of open) stream.end('done');
     const answers = await Promise.all(calls);
-    assert.deepEqual([...new Set(answers.map(({ headers, body, code }) => [headers[':status'], body, code].join(' ')))], ['200 done 0']);
+    assert.deepEqual(
+      [...new Set(answers.map(({ headers, body, code }) => [headers[':status'], body, code].join(' ')))],
+      ['200 done 0'],
+    );
     assert.equal([...served.values()].filter((count) => count >= 97).length, 4);
   });
 
@@ -486,7 +503,13 @@ describe('HTTP/2 through the mesh', () => {
       stream.end('understood');
     };
     const socket = connectTcp({ port: control, host: '127.0.0.1', noDelay: true });
-    const field = (name: string, value: string): number[] => [0, name.length, ...Buffer.from(name), value.length, ...Buffer.from(value)];
+    const field = (name: string, value: string): number[] => [
+      0,
+      name.length,
+      ...Buffer.from(name),
+      value.length,
+      ...Buffer.from(value),
+    ];
     const fields = [
       [':method', 'GET'],
       [':scheme', 'http'],
@@ -554,7 +577,10 @@ describe('HTTP/2 through the mesh', () => {
   it('hundreds of stopped readers do not block other callers', async () => {
     const large = Buffer.alloc(150_000, 'large ');
     // An app that buffers much for slow readers.
-    const patient = createServer({ maxSessionMemory: 1000 }, (req, res) => void res.end(req.url === '/large' ? large : 'small'));
+    const patient = createServer(
+      { maxSessionMemory: 1000 },
+      (req, res) => void res.end(req.url === '/large' ? large : 'small'),
+    );
     const [port, bind] = [await freePort(), await freePort()];
     await once(patient.listen(port, '127.0.0.1'), 'listening');
     mesh.onClose(() => void patient.close());
@@ -564,7 +590,9 @@ describe('HTTP/2 through the mesh', () => {
     const streams = Array.from({ length: 400 }, () => stopped.request({ ':authority': 'patient', ':path': '/large' }));
     await Promise.all(streams.map((stream) => once(stream, 'response')));
     for (let count = 0; count < 50; count++) assert.equal((await call('patient')).body, 'small');
-    const bodies = await Promise.all(streams.map(async (stream) => Buffer.concat((await stream.toArray()) as Buffer[])));
+    const bodies = await Promise.all(
+      streams.map(async (stream) => Buffer.concat((await stream.toArray()) as Buffer[])),
+    );
     assert.ok(bodies.every((body) => body.equals(large)));
     stopped.destroy();
   });
@@ -577,10 +605,13 @@ it('the sidecar counts faults of the server as failed calls, and forgets them af
   };
   await clock.advance(300_000);
   assert.deepEqual(counted('web'), [0, 0]);
-  handler = (stream, { ':path': path = '' }) => stream.respond({ ':status': Number(path.slice(1)) }, { endStream: true });
+  handler = (stream, { ':path': path = '' }) =>
+    stream.respond({ ':status': Number(path.slice(1)) }, { endStream: true });
   for (const status of [200, 404, 503]) await call('web', { ':path': `/${status}` });
-  handler = (stream, { ':path': path = '' }) => stream.respond({ ':status': 200, 'grpc-status': path.slice(1) }, { endStream: true });
-  for (const status of [0, 5, 13, 14]) await call('askinggrpc', { ':path': `/${status}`, 'content-type': 'application/grpc' });
+  handler = (stream, { ':path': path = '' }) =>
+    stream.respond({ ':status': 200, 'grpc-status': path.slice(1) }, { endStream: true });
+  for (const status of [0, 5, 13, 14])
+    await call('askinggrpc', { ':path': `/${status}`, 'content-type': 'application/grpc' });
   await waitFor('the last count', () => counted('askinggrpc')[0] === 4);
   assert.deepEqual(
     [counted('web'), counted('askinggrpc')],

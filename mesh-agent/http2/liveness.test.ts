@@ -31,7 +31,11 @@ test('a silent peer is pinged, then gets no new requests, then is lost', () => {
 
 test('an app on this machine that is busy for an hour is not lost', () => {
   assert.equal(
-    checkLiveness({ lastReceivedAt: 0, lastResponseAt: 0, pingedAt: 3000, pings: 1 }, 3_600_000, Number.POSITIVE_INFINITY),
+    checkLiveness(
+      { lastReceivedAt: 0, lastResponseAt: 0, pingedAt: 3000, pings: 1 },
+      3_600_000,
+      Number.POSITIVE_INFINITY,
+    ),
     'silent',
   );
 });

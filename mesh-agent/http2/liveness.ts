@@ -15,14 +15,18 @@ export interface Contact {
 export type Verdict = 'alive' | 'ping' | 'silent' | 'lost';
 
 /**
- * Silence before each ping after the last part of a response. gRPC servers close a connection at the third ping within five minutes of the
- * previous one, unless they have sent data in between.
+ * Silence before each ping after the last part of a response. gRPC servers close a connection at the third ping within
+ * five minutes of the previous one, unless they have sent data in between.
  */
 const pausesMs = [1000, 30_000, 310_000] as const;
 const silentMs = 3000;
 
 /** Decides whether to ping, or whether the peer is silent or lost. `lostMs`: how long a ping may stay unanswered. */
-export function checkLiveness({ lastReceivedAt, lastResponseAt, pingedAt, pings }: Contact, now: number, lostMs: number): Verdict {
+export function checkLiveness(
+  { lastReceivedAt, lastResponseAt, pingedAt, pings }: Contact,
+  now: number,
+  lostMs: number,
+): Verdict {
   if (pingedAt !== undefined && pingedAt > lastReceivedAt) {
     const waitedMs = now - pingedAt;
     if (waitedMs >= lostMs) return 'lost';

@@ -1,7 +1,7 @@
 // Forwards one HTTP/2 request and its response: gRPC and any other HTTP/2.
-// Guarantees: fields, 1xx responses, trailers, resets and flow control pass at once in both directions, and either side may end first; a
-// truncated response never looks complete; a request that the upstream has certainly not processed (RFC 9113 §8.7) is reported as `unsent`
-// if its whole body is still available.
+// Guarantees: fields, 1xx responses, trailers, resets and flow control pass at once in both directions, and either side
+// may end first; a truncated response never looks complete; a request that the upstream has certainly not processed
+// (RFC 9113 §8.7) is reported as `unsent` if its whole body is still available.
 import { grpcFaults } from '#plan/explain/usage/error-rates.ts';
 import { errorHeader } from '#client/failures.ts';
 import { contain, endOwner } from '#platform/exceptions.ts';
@@ -24,7 +24,10 @@ export interface RelayOptions {
   /** Fields that a response must not contain. */
   dropFromAnswer: Dropped;
   sessions: Sessions;
-  /** Time for the head of the response after a complete request, and for each pause while the upstream accepts the request. */
+  /**
+   * Time for the head of the response after a complete request, and for each pause while the upstream accepts the
+   * request.
+   */
   headTimeoutMs: number;
   clock: Clock;
 }
@@ -57,7 +60,8 @@ class Relay implements StreamUser, Try {
     this.#options = options;
     this.#resolve = resolve;
     this.#near = options.request.stream;
-    if (!options.request.isGrpc) this.#alarm = new Alarm(options.clock, 'http2_stream', this.#near, () => this.#timedOut());
+    if (!options.request.isGrpc)
+      this.#alarm = new Alarm(options.clock, 'http2_stream', this.#near, () => this.#timedOut());
   }
 
   start(): void {
@@ -220,7 +224,10 @@ class Relay implements StreamUser, Try {
     this.#giveUp({ end: 'unanswered', error: new Error(reset.message), reused: false, timedOut: false });
   }
 
-  /** Ends a response that has begun, or that the upstream reset. gRPC clients get a status with the reason, except after a reset. */
+  /**
+   * Ends a response that has begun, or that the upstream reset. gRPC clients get a status with the reason, except after
+   * a reset.
+   */
   #cut({ by, code, message }: Reset): void {
     // Without an error code, some clients would take the reset for a normal end.
     if (by === 'peer') this.#near.resetAfterData(code === errors.none ? errors.internal : code);
@@ -248,7 +255,9 @@ class Relay implements StreamUser, Try {
   }
 }
 
-/** Returns the fields to forward: with a new authority, without reserved fields, and with the fields that the mesh adds. */
+/**
+ * Returns the fields to forward: with a new authority, without reserved fields, and with the fields that the mesh adds.
+ */
 export function requestHead(fields: readonly Field[], authority: string, added: readonly Field[]): readonly Field[] {
   const kept = fields.filter(({ name }) => name !== ':authority' && name !== 'host' && !isDropped(name, ownInRequests));
   return [knownField(':authority', authority), ...kept, ...added];
@@ -257,6 +266,9 @@ export function requestHead(fields: readonly Field[], authority: string, added: 
 const withoutFields = (fields: readonly Field[], dropped: Dropped): readonly Field[] =>
   dropped.size === 0 ? fields : fields.filter(({ name }) => !isDropped(name, dropped));
 
-/** Checks whether a field is dropped, also with `_` for `-`: apps that read fields from environment variables cannot distinguish them. */
+/**
+ * Checks whether a field is dropped, also with `_` for `-`: apps that read fields from environment variables cannot
+ * distinguish them.
+ */
 const isDropped = (name: string, dropped: Dropped): boolean =>
   dropped.has(name) || (name.includes('_') && dropped.has(name.replaceAll('_', '-')));

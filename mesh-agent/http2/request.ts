@@ -1,6 +1,6 @@
 // A request that arrived over HTTP/2, until it has a response.
-// Guarantees: keeps its body for a retry, up to a limit, until a response begins; the client sends no more than was forwarded; a refused
-// request gets the reason in the form of its protocol.
+// Guarantees: keeps its body for a retry, up to a limit, until a response begins; the client sends no more than was
+// forwarded; a refused request gets the reason in the form of its protocol.
 import { errorHeader } from '#client/failures.ts';
 import type { Connection } from '#http2/connection.ts';
 import { Field, valueOf } from '#http2/field.ts';
@@ -66,7 +66,9 @@ export class Http2Request implements StreamUser {
     this.#keptBytes = 0;
   }
 
-  /** Drops the body if it is too large. Call after the body so far was forwarded; before, the client's window limits it. */
+  /**
+   * Drops the body if it is too large. Call after the body so far was forwarded; before, the client's window limits it.
+   */
   keepLess(): void {
     if (this.#keptBytes > maxKeptBytes) this.settle();
   }

@@ -1,5 +1,6 @@
 // HTTP/2 connections to the mesh agent, and the handling of their requests.
-// Guarantees: the cost of one connection is limited, and it affects no other; a drain sends GOAWAY and lets requests finish.
+// Guarantees: the cost of one connection is limited, and it affects no other; a drain sends GOAWAY and lets requests
+// finish.
 import type { Duplex } from 'node:stream';
 import { contain, endOwner, type Owner } from '#platform/exceptions.ts';
 import type { Clock, Random } from '#platform/ports.ts';
@@ -31,14 +32,19 @@ export class Http2Front {
 
   take(socket: Duplex, limits: Http2Limits): void {
     const { clock } = this.#ports;
-    const idle = new Alarm(clock, 'http2_connection', { destroy: () => connection.destroy() }, () => connection.leave());
+    const idle = new Alarm(clock, 'http2_connection', { destroy: () => connection.destroy() }, () =>
+      connection.leave(),
+    );
     const connection: Connection = new Connection(socket, limits, clock, {
       onRequest: (stream, fields, isEnd) => {
         idle.clear();
         this.#answer(new Http2Request(connection, stream, fields, isEnd));
       },
       onTooLarge: (stream) => {
-        const failure = new CallFailure('head_too_large', `the header fields are larger than ${limits.headerBytes} bytes`);
+        const failure = new CallFailure(
+          'head_too_large',
+          `the header fields are larger than ${limits.headerBytes} bytes`,
+        );
         new Http2Request(connection, stream, [], false).fail(failure);
       },
       onOver: () => {
@@ -59,9 +65,13 @@ export class Http2Front {
       .catch((thrown: unknown) => endOwner('http2_stream', request.stream, thrown));
   }
 
-  /** Sends GOAWAY to the connections that `leaving` selects, at once or spread over a time: open requests finish, new ones are refused. */
+  /**
+   * Sends GOAWAY to the connections that `leaving` selects, at once or spread over a time: open requests finish, new
+   * ones are refused.
+   */
   leave(leaving: (socket: Duplex) => boolean, withinMs = 0): void {
-    for (const connection of this.#connections) if (leaving(connection.socket)) leaveWithin(this.#ports, withinMs, connection);
+    for (const connection of this.#connections)
+      if (leaving(connection.socket)) leaveWithin(this.#ports, withinMs, connection);
   }
 }
 

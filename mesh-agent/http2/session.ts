@@ -1,6 +1,6 @@
 // One HTTP/2 connection to an endpoint, for the requests of one caller.
-// Guarantees: accepts no new requests after the peer sends GOAWAY, refuses some, is silent, or has seen so many cancelled requests that it
-// may close the connection; notices a dead peer while requests wait; closes when idle.
+// Guarantees: accepts no new requests after the peer sends GOAWAY, refuses some, is silent, or has seen so many
+// cancelled requests that it may close the connection; notices a dead peer while requests wait; closes when idle.
 import type { Duplex } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -55,7 +55,9 @@ export class Session {
       },
       onClose: () => {
         this.#cancelCheck();
-        this.#ready.reject(new Error(this.#connection.violation ?? 'the connection closed before the server responded in HTTP/2'));
+        this.#ready.reject(
+          new Error(this.#connection.violation ?? 'the connection closed before the server responded in HTTP/2'),
+        );
         onClose(this);
       },
     });
@@ -66,12 +68,16 @@ export class Session {
     this.#cancelCheck = clock.deadline(checkMs, check);
   }
 
-  /** Resolves when the peer's settings arrive. Throws if it does not speak HTTP/2, or not in time; the caller then owns the socket. */
+  /**
+   * Resolves when the peer's settings arrive. Throws if it does not speak HTTP/2, or not in time; the caller then owns
+   * the socket.
+   */
   static async open(socket: Duplex, options: SessionOptions): Promise<Session> {
     let giveUp: (() => void) | undefined;
     try {
       const session = new Session(socket, options);
-      const late = (): void => session.#connection.refuse(errors.none, `no response in HTTP/2 within ${options.greetingMs} ms`);
+      const late = (): void =>
+        session.#connection.refuse(errors.none, `no response in HTTP/2 within ${options.greetingMs} ms`);
       giveUp = options.clock.deadline(options.greetingMs, contain('http2_connection', session.#connection, late));
       await session.#ready.promise;
       return session;
@@ -110,14 +116,19 @@ export class Session {
 
   #check(now: number): void {
     if (!this.#connection.isReady) return;
-    if (this.#isSpent || this.#connection.isLeaving || (this.isIdle && now - this.#idleSince + checkMs > this.#idleMs)) return this.leave();
+    if (this.#isSpent || this.#connection.isLeaving || (this.isIdle && now - this.#idleSince + checkMs > this.#idleMs))
+      return this.leave();
     if (!this.isIdle) this.#checkLiveness(now);
   }
 
   #checkLiveness(now: number): void {
     const { lastReceivedAt, lastResponseAt } = this.#connection;
     if (lastResponseAt > (this.#pingedAt ?? 0)) this.#pings = 0;
-    const verdict = checkLiveness({ lastReceivedAt, lastResponseAt, pingedAt: this.#pingedAt, pings: this.#pings }, now, this.#lostMs);
+    const verdict = checkLiveness(
+      { lastReceivedAt, lastResponseAt, pingedAt: this.#pingedAt, pings: this.#pings },
+      now,
+      this.#lostMs,
+    );
     this.#isSilent = verdict === 'silent';
     if (verdict === 'lost') return this.#connection.refuse(errors.none, 'the server does not respond');
     if (verdict !== 'ping') return;

@@ -1,6 +1,7 @@
 // The HTTP/2 sessions to one endpoint.
-// Guarantees: a session serves one caller's connection at a time, so that callers do not affect each other; it passes to the client's next
-// connection once the previous one has closed and no request is open; simultaneous requests share one new connection.
+// Guarantees: a session serves one caller's connection at a time, so that callers do not affect each other; it passes
+// to the client's next connection once the previous one has closed and no request is open; simultaneous requests share
+// one new connection.
 import type { Socket } from 'node:net';
 import type { Connection } from '#http2/connection.ts';
 import type { Field } from '#http2/field.ts';
@@ -36,7 +37,8 @@ export class Sessions {
   }
 
   /**
-   * Begins a request. Calls `request` once a session is available, which may return undefined to cancel. Throws the errors of connecting.
+   * Begins a request. Calls `request` once a session is available, which may return undefined to cancel. Throws the
+   * errors of connecting.
    */
   async begin(caller: Connection, request: () => SessionRequest | undefined): Promise<Stream | undefined> {
     for (;;) {

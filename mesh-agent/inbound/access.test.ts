@@ -1,4 +1,5 @@
-// Which service may call which: refusals in the form of each protocol, also on open connections, through real sockets and mTLS.
+// Which service may call which: refusals in the form of each protocol, also on open connections, through real sockets
+// and mTLS.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type IncomingMessage, request as requestHttp1 } from 'node:http';
@@ -84,7 +85,9 @@ async function becomes(protocol: Protocol, source: string, ending: Ending): Prom
 
 const count = async (service: string): Promise<{ rule: unknown; value: number }[]> => {
   const metric = await mesh.registry.getSingleMetric('photoncloud_mesh_refusals_total')?.get();
-  const own = (metric?.values ?? []).filter(({ labels }) => labels['service'] === service && labels['reason'] === 'access_denied');
+  const own = (metric?.values ?? []).filter(
+    ({ labels }) => labels['service'] === service && labels['reason'] === 'access_denied',
+  );
   return own.map(({ labels, value }) => ({ rule: labels['rule'], value }));
 };
 
@@ -156,7 +159,9 @@ const open: Record<Protocol, () => OpenCall> = {
     const headers = { host: 'http1', 'content-length': request.length };
     const req = requestHttp1({ host: '127.0.0.1', port: ports.get('front'), method: 'POST', headers, agent: false });
     req.write('request');
-    const answered = once(req, 'response').then(([{ statusCode, headers }]) => `${statusCode} ${headers['x-photoncloud-error']}`);
+    const answered = once(req, 'response').then(
+      ([{ statusCode, headers }]) => `${statusCode} ${headers['x-photoncloud-error']}`,
+    );
     return { ended: answered.catch(({ code }) => String(code)) };
   },
   http2: () => {
@@ -176,7 +181,9 @@ const open: Record<Protocol, () => OpenCall> = {
     const { path, requestSerialize, responseDeserialize } = grpcMethods.stream;
     const stream = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, new Metadata());
     stream.resume().write(Buffer.from('request'));
-    const ended = new Promise<string>((resolve) => stream.on('error', (error: ServiceError) => resolve(status[error.code] ?? '')));
+    const ended = new Promise<string>((resolve) =>
+      stream.on('error', (error: ServiceError) => resolve(status[error.code] ?? '')),
+    );
     return { ended: ended.finally(() => client.close()) };
   },
   websocket: () => {
@@ -274,10 +281,20 @@ it('the history counts requests once, but no connections and no refused calls, a
   for (const protocol of ['http2', 'grpc', 'tcp'] as const) await call(protocol, 'front');
   for (const source of ['front', 'other', 'ingress']) {
     const headers = { host: 'http1', 'x-photoncloud-route': `of-${source}` };
-    const sent = requestHttp1({ host: '127.0.0.1', port: ports.get(source), method: 'POST', path: '/sized', headers, agent: false });
+    const sent = requestHttp1({
+      host: '127.0.0.1',
+      port: ports.get(source),
+      method: 'POST',
+      path: '/sized',
+      headers,
+      agent: false,
+    });
     const [response] = (await once(sent.end(request), 'response')) as [IncomingMessage];
     await once(response.resume(), 'end');
   }
   const counted = mesh.agent.takeRequests().map(({ route, service, sums }) => `${service} ${route} ${sums.requests}`);
-  assert.deepEqual([counted, mesh.agent.takeRequests()], [['http2  1', 'grpc  1', 'http1  1', 'http1 of-ingress 1'], []]);
+  assert.deepEqual(
+    [counted, mesh.agent.takeRequests()],
+    [['http2  1', 'grpc  1', 'http1  1', 'http1 of-ingress 1'], []],
+  );
 });

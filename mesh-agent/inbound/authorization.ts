@@ -1,6 +1,7 @@
 // Applies revocations and policies to an identified caller, when it connects and after each change.
-// Guarantees: revocation is checked before policies. A caller that may not call the service gets the reason as the response to each
-// request; over tcp it is disconnected. An open connection is reset if its caller loses its access, or its certificate is revoked.
+// Guarantees: revocation is checked before policies. A caller that may not call the service gets the reason as the
+// response to each request; over tcp it is disconnected. An open connection is reset if its caller loses its access, or
+// its certificate is revoked.
 import { describeAccess } from '#plan/network/policies/access-policy.ts';
 import { type Caller, describeRule } from '#plan/network/policies/mtls-policy.ts';
 import type { Connection, Peer } from './connection.ts';
@@ -8,7 +9,10 @@ import type { Denial } from './http.ts';
 import type { PortContext } from './options.ts';
 import { countRefusal, type Refusal, refuse } from './refusal.ts';
 
-/** Returns why the caller may not connect, if so. Also sets `peer.deniedBy`: such a caller may connect, and gets the reason later. */
+/**
+ * Returns why the caller may not connect, if so. Also sets `peer.deniedBy`: such a caller may connect, and gets the
+ * reason later.
+ */
 export function authorize(context: PortContext, peer: Peer): Refusal | undefined {
   const { caller, fingerprint } = peer;
   if (fingerprint !== undefined && context.revoked().has(fingerprint)) {
@@ -23,13 +27,18 @@ export function authorize(context: PortContext, peer: Peer): Refusal | undefined
   };
 }
 
-/** Returns why an open connection must end now, or undefined. One that was denied from its start stays, as its calls get the reason. */
+/**
+ * Returns why an open connection must end now, or undefined. One that was denied from its start stays, as its calls get
+ * the reason.
+ */
 export function reauthorize(context: PortContext, peer: Peer): Refusal | undefined {
   const wasAllowed = !peer.deniedBy;
   const refusal = authorize(context, peer);
   if (refusal) return { reason: refusal.reason, message: `${refusal.message} (the connection was open)` };
   const denial = wasAllowed ? denialOf(context, peer) : undefined;
-  return denial && { reason: 'access_denied', message: `${denial.message} (the connection was open)`, rule: denial.rule };
+  return (
+    denial && { reason: 'access_denied', message: `${denial.message} (the connection was open)`, rule: denial.rule }
+  );
 }
 
 /** Returns why the caller may not call the service, as of its last check; undefined if it may. */
@@ -54,7 +63,14 @@ export function denyTcp(context: PortContext, connection: Connection, { message,
   if (accessLog.wants(undefined, code)) {
     const { peer, since, spiffeId: source } = connection;
     const unasked = { method: undefined, path: undefined, status: undefined, traceparent: undefined };
-    const call = { side: 'inbound', source, target, instance: context.instance().id, protocol: 'tcp', ...unasked } as const;
+    const call = {
+      side: 'inbound',
+      source,
+      target,
+      instance: context.instance().id,
+      protocol: 'tcp',
+      ...unasked,
+    } as const;
     accessLog.note({ ...call, transport: peer?.caller.transport, code, rule, durationMs: clock.now() - since });
   }
   refuse(context, connection, { reason: code, message, rule });

@@ -1,4 +1,5 @@
-// Calls to the ports of a stack's service, through real sockets. The clock does not advance, so no call can wait for a timeout.
+// Calls to the ports of a stack's service, through real sockets. The clock does not advance, so no call can wait for a
+// timeout.
 import assert from 'node:assert/strict';
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
@@ -17,7 +18,10 @@ before(async () => {
   mesh = await Mesh.create('dev', new MeshClock());
   for (const name of Object.keys(ports) as (keyof typeof ports)[]) ports[name] = await freePort();
   for (const name of ['admin', 'queue', 'web'] as const) {
-    const greeter = createServer((socket) => void socket.on('error', () => undefined).end(name)).listen(ports[name], '127.0.0.1');
+    const greeter = createServer((socket) => void socket.on('error', () => undefined).end(name)).listen(
+      ports[name],
+      '127.0.0.1',
+    );
     mesh.onClose(() => void greeter.close());
   }
   const echo = createSocket('udp4').bind(ports.echo, '127.0.0.1');
@@ -39,9 +43,16 @@ before(async () => {
     protocol: 'tcp',
     instances: [{ id: 'mq-0', app: ports.admin, mesh: ports.mq, everyPort: true, extra }],
   });
-  await mesh.place({ name: 'plain', protocol: 'tcp', instances: [{ id: 'plain-0', app: ports.admin, mesh: ports.plain }] });
+  await mesh.place({
+    name: 'plain',
+    protocol: 'tcp',
+    instances: [{ id: 'plain-0', app: ports.admin, mesh: ports.plain }],
+  });
   await mesh.place({ name: 'front', control: ports.control });
-  await mesh.start({}, { names: { port: ports.names, range: '127.211.0.0/16', resolvers: { file: '/nonexistent', port: 1 } } });
+  await mesh.start(
+    {},
+    { names: { port: ports.names, range: '127.211.0.0/16', resolvers: { file: '/nonexistent', port: 1 } } },
+  );
   await waitFor('the sidecar', () => mesh.agent.unready() === undefined);
 });
 
@@ -58,7 +69,10 @@ function talk(port: number, sent: string | Buffer): Promise<string> {
 }
 
 async function call(service: string, port: number): Promise<string> {
-  const answer = await talk(ports.control, `CONNECT ${service}:${port} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n`);
+  const answer = await talk(
+    ports.control,
+    `CONNECT ${service}:${port} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n`,
+  );
   return answer.split('\r\n\r\n').at(-1) ?? '';
 }
 
@@ -90,7 +104,8 @@ const udpConnections = (): number => mesh.agent.connections('shop-mq', 'mq-0')?.
 
 test('datagrams of any size return whole to their client, and many clients keep a limited number of connections', async () => {
   const clients = await Promise.all([udpClient(), udpClient()]);
-  for (const size of [0, 1, 1500, 65_000]) await Promise.all(clients.map((one, at) => echoed(one, Buffer.alloc(size, at))));
+  for (const size of [0, 1, 1500, 65_000])
+    await Promise.all(clients.map((one, at) => echoed(one, Buffer.alloc(size, at))));
   for (let at = 0; at < 260; at++) await echoed(await udpClient(), Buffer.from('query'));
   await waitFor('the oldest connections to end', () => udpConnections() === 256);
   for (const one of clients) await echoed(one, Buffer.from('again'));

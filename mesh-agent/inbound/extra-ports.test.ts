@@ -50,7 +50,12 @@ before(async () => {
   main = { id: 'back-0', app: await web('main'), mesh: await freePort(), extra };
   await mesh.service('back', { extra_ports: extra.map(({ port, protocol }) => ({ port, protocol })) });
   const known = extra.map(
-    ({ app, mesh: port, ...one }): InstancePort => ({ port: one.port, protocol: one.protocol, app_port: app, mesh_port: port }),
+    ({ app, mesh: port, ...one }): InstancePort => ({
+      port: one.port,
+      protocol: one.protocol,
+      app_port: app,
+      mesh_port: port,
+    }),
   );
   await mesh.instance('back', 'back-0', main.mesh, { extra_ports: known });
   // Of a revision without extra ports.
@@ -60,7 +65,12 @@ before(async () => {
   await mesh.address(addresses.sql, 'back', { port: 5432 });
   for (const name of ['front', 'back']) await mesh.placeIdentity(name);
   await mesh.place({ name: 'back', instances: [main] });
-  await mesh.place({ name: 'front', control, allow: ['127.9.1.0/24'], upstreams: [{ service: 'back', called: 5432, port: fixed }] });
+  await mesh.place({
+    name: 'front',
+    control,
+    allow: ['127.9.1.0/24'],
+    upstreams: [{ service: 'back', called: 5432, port: fixed }],
+  });
   const range = '127.211.0.0/16';
   await mesh.start({ detectMs }, { names: { port: names, range, resolvers: { file: '/nonexistent', port: 1 } } });
   await waitFor('the sidecar', () => mesh.agent.unready() === undefined);
@@ -70,7 +80,8 @@ after(() => mesh.close());
 
 /** The text of an answer. Without `host`, the request goes to the proxy. */
 function get(url: string, host?: string, more: Record<string, string> = {}): Promise<string> {
-  const how = host === undefined ? { host: '127.0.0.1', port: control } : { host, port: names, localAddress: container };
+  const how =
+    host === undefined ? { host: '127.0.0.1', port: control } : { host, port: names, localAddress: container };
   return new Promise((resolve, reject) => {
     const call = request(
       {
@@ -106,9 +117,15 @@ test('the proxy leads to the named port, and any port that the service does not 
   for (let round = 0; round < 4; round++) assert.equal(await get('http://back:9443/'), 'admin front back:9443');
   assert.equal(await get('http://back/'), 'main front back');
   assert.equal(await get('http://back:9443/', undefined, { 'x-photoncloud-service': 'back' }), 'admin front back:9443');
-  assert.equal(await get('http://elsewhere:9443/', undefined, { 'x-photoncloud-service': 'back' }), 'main front elsewhere:9443');
+  assert.equal(
+    await get('http://elsewhere:9443/', undefined, { 'x-photoncloud-service': 'back' }),
+    'main front elsewhere:9443',
+  );
   assert.equal(await get('http://back.mesh:1234/'), 'main front back.mesh:1234');
-  assert.match(await talk('127.0.0.1', control, 'CONNECT back:5432 HTTP/1.1\r\nhost: back\r\n\r\n'), /^HTTP\/1\.1 200 .*\r\n\r\nsql$/s);
+  assert.match(
+    await talk('127.0.0.1', control, 'CONNECT back:5432 HTTP/1.1\r\nhost: back\r\n\r\n'),
+    /^HTTP\/1\.1 200 .*\r\n\r\nsql$/s,
+  );
 });
 
 test('a virtual address leads to the port that it belongs to, and so does a fixed port of the caller', async () => {
@@ -142,9 +159,12 @@ test('while a rollout adds a port, calls to it reach the main one of earlier ins
 test('a policy refuses callers at each port, and the log names the port', async () => {
   await mesh.access('closed', 'front', 'back', 'deny');
   const refusal = 'front may not call back: policy closed (front → back)';
-  for (const url of ['http://back/', 'http://back:9443/']) await waitFor(`${url} to refuse`, async () => (await get(url)) === refusal);
+  for (const url of ['http://back/', 'http://back:9443/'])
+    await waitFor(`${url} to refuse`, async () => (await get(url)) === refusal);
   await waitFor('the database to refuse', async () => /ECONNRESET/.test(await talk('127.0.0.1', fixed)));
-  const refused = mesh.logLines.filter(({ code, side }) => side === 'inbound' && code === 'access_denied').map(({ target }) => target);
+  const refused = mesh.logLines
+    .filter(({ code, side }) => side === 'inbound' && code === 'access_denied')
+    .map(({ target }) => target);
   assert.deepEqual(new Set(refused), new Set(['back', 'back:5432', 'back:9443']));
   await mesh.remove(keyOf(clusterId, 'policy', 'closed'));
   await waitFor('the database to answer', async () => (await talk('127.0.0.1', fixed)) === 'sql');

@@ -1,6 +1,6 @@
 // Forwards an admitted connection to the app.
-// Guarantees: for http services, and grpc services that ask for it, requests are parsed and `x-photoncloud-peer` names the caller
-// (http.ts); other traffic passes unchanged. Each caller stays within its limits.
+// Guarantees: for http services, and grpc services that ask for it, requests are parsed and `x-photoncloud-peer` names
+// the caller (http.ts); other traffic passes unchanged. Each caller stays within its limits.
 import type { Duplex } from 'node:stream';
 import { asPhotonError } from '#model/core/errors.ts';
 import { Goaway } from '#mesh-agent/io/goaway.ts';
@@ -31,7 +31,10 @@ export class Forwarder {
     this.#handover = handover;
   }
 
-  /** Forwards a connection until the parser has it or the splice ends. `protocol`: of the first bytes; none in TLS or after a preamble. */
+  /**
+   * Forwards a connection until the parser has it or the splice ends. `protocol`: of the first bytes; none in TLS or
+   * after a preamble.
+   */
   async forward(connection: Connection, peer: Peer, protocol: DetectedProtocol | undefined): Promise<void> {
     const { clock, limits, metrics, service, sendsPeer } = this.#context;
     const { stream, tcp } = connection;
@@ -39,7 +42,8 @@ export class Forwarder {
     if (!client.connect(tcp)) return refuseOverLimit(this.#context, connection, 'too_many_connections');
     metrics.inboundConnections.inc({ service, transport: peer.caller.transport });
     // If the app does not want the caller's identity, nothing is parsed, except to refuse calls with the reason.
-    if (connection.otherPort !== undefined || (!sendsPeer() && !peer.deniedBy)) return this.#spliceAsCall(connection, peer, client);
+    if (connection.otherPort !== undefined || (!sendsPeer() && !peer.deniedBy))
+      return this.#spliceAsCall(connection, peer, client);
     const detected = protocol ?? (await detect(clock, stream, limits.requestHeadMs));
     if (detected === 'closed' || detected === 'silent') tcp.destroy();
     else this.#http.take(stream, detected);

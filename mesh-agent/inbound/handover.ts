@@ -1,5 +1,6 @@
 // Moves the callers of a mesh port to the next process, which listens on the same socket.
-// Guarantees: each caller is asked to reconnect as its protocol allows, also one that was accepted just before the handover.
+// Guarantees: each caller is asked to reconnect as its protocol allows, also one that was accepted just before the
+// handover.
 import { leaveWithin } from '#mesh-agent/http2/server.ts';
 import type { Joined } from '#mesh-agent/io/splice.ts';
 import { type InboundHttp, spreadMs } from './http.ts';
@@ -16,7 +17,13 @@ export class PortHandover {
   readonly #http: InboundHttp;
   readonly #drain: PortDrain;
 
-  constructor(context: PortContext, port: ListeningPort, connections: OpenConnections, http: InboundHttp, drain: PortDrain) {
+  constructor(
+    context: PortContext,
+    port: ListeningPort,
+    connections: OpenConnections,
+    http: InboundHttp,
+    drain: PortDrain,
+  ) {
     this.#context = context;
     this.#port = port;
     this.#connections = connections;
@@ -24,7 +31,9 @@ export class PortHandover {
     this.#drain = drain;
   }
 
-  /** Begins the handover. `withinMs`: the time until this process ends. Resolves when the last connection has closed. */
+  /**
+   * Begins the handover. `withinMs`: the time until this process ends. Resolves when the last connection has closed.
+   */
   begin(withinMs: number): Promise<void> {
     const closed = this.#port.handOver(this.#context.clock.now() + withinMs);
     this.#http.leaveOutdated();
@@ -43,7 +52,9 @@ export class PortHandover {
     if (this.#port.state.is === 'handed_over') this.#sendGoaway(joined);
   }
 
-  /** Sends GOAWAY soon: busy HTTP/2 connections whose bytes pass unchanged would otherwise last until they are reset. */
+  /**
+   * Sends GOAWAY soon: busy HTTP/2 connections whose bytes pass unchanged would otherwise last until they are reset.
+   */
   #sendGoaway(joined: Joined): void {
     leaveWithin(this.#context, spreadMs, { leave: () => joined.sendGoaway(), destroy: () => joined.destroy() });
   }

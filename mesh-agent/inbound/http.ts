@@ -61,11 +61,14 @@ export class InboundHttp {
   constructor(options: InboundHttpOptions) {
     this.#options = options;
     const { clientOf, clock, limits } = options;
-    this.#front = new Http1Front((downstream, request) => clientOf(downstream.stream).call(() => this.#pass(downstream, request)), {
-      clock,
-      limits,
-      keepAliveMs: limits.keepAliveMs,
-    });
+    this.#front = new Http1Front(
+      (downstream, request) => clientOf(downstream.stream).call(() => this.#pass(downstream, request)),
+      {
+        clock,
+        limits,
+        keepAliveMs: limits.keepAliveMs,
+      },
+    );
     this.#http2 = new Http2Front(
       (request, connection) => clientOf(connection).call(() => this.#relay(request, connection)),
       options,
@@ -137,7 +140,12 @@ export class InboundHttp {
     const { clock, closing, limits } = this.#options;
     const { method, target: path, fields } = request;
     const facts = { method, path, traceparent: fields.get(traceField) };
-    const call: CallFacts = { protocol: 'http1', peer: this.#options.peerOf(downstream.stream), startedAt: clock.monotonic(), ...facts };
+    const call: CallFacts = {
+      protocol: 'http1',
+      peer: this.#options.peerOf(downstream.stream),
+      startedAt: clock.monotonic(),
+      ...facts,
+    };
     this.#checkAccess(downstream.stream, call);
     if (method === 'CONNECT') throw new CallFailure('bad_request', 'CONNECT is not supported');
     const options: Omit<ExchangeOptions, 'pool'> = {
@@ -181,10 +189,25 @@ export class InboundHttp {
     if (failure) throw failure;
   }
 
-  #log({ peer: source, startedAt, ...facts }: CallFacts, status: number | undefined, code: string | undefined, rule?: string): void {
+  #log(
+    { peer: source, startedAt, ...facts }: CallFacts,
+    status: number | undefined,
+    code: string | undefined,
+    rule?: string,
+  ): void {
     const { service: target, instance, accessLog, clock } = this.#options;
     if (!accessLog.wants(status, code)) return;
-    const call = { side: 'inbound', source, target, instance, transport: undefined, ...facts, status, code, rule } as const;
+    const call = {
+      side: 'inbound',
+      source,
+      target,
+      instance,
+      transport: undefined,
+      ...facts,
+      status,
+      code,
+      rule,
+    } as const;
     accessLog.note({ ...call, durationMs: clock.monotonic() - startedAt });
   }
 
@@ -205,7 +228,11 @@ interface CallFacts extends Pick<FinishedCall, 'protocol' | 'method' | 'path' | 
 }
 
 function failureOf(result: ExchangeResult): CallFailure | undefined {
-  if (result.end === 'unsent') return new CallFailure('app_unreachable', `could not reach the app: ${result.error.message}`);
+  if (result.end === 'unsent')
+    return new CallFailure('app_unreachable', `could not reach the app: ${result.error.message}`);
   if (result.end !== 'unanswered') return undefined;
-  return new CallFailure(result.timedOut ? 'timeout' : 'upstream_failed', `the app did not respond: ${result.error.message}`);
+  return new CallFailure(
+    result.timedOut ? 'timeout' : 'upstream_failed',
+    `the app did not respond: ${result.error.message}`,
+  );
 }

@@ -1,4 +1,5 @@
-// Admission of callers: manual handshakes with a real inbound port, and the effect of changed rules on open connections.
+// Admission of callers: manual handshakes with a real inbound port, and the effect of changed rules on open
+// connections.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { readdirSync } from 'node:fs';
@@ -91,7 +92,9 @@ async function renew(issued?: Issued): Promise<Issued> {
 
 async function setPolicy(mode: 'strict' | 'permissive' | 'disabled', required: boolean): Promise<void> {
   await mesh.policy('ledger', '*', 'ledger', mode, required);
-  await waitFor('the policy', () => mesh.agent.policies('*').policies.some((p) => p.mode === mode && p.mtls_required === required));
+  await waitFor('the policy', () =>
+    mesh.agent.policies('*').policies.some((p) => p.mode === mode && p.mtls_required === required),
+  );
 }
 
 it('a caller that resets during its handshake is no refusal, and never reaches the app', async () => {
@@ -160,9 +163,13 @@ describe('identity checks, in order', () => {
   it('strict refuses a caller without a certificate, also openssl s_client', async () => {
     assert.equal(await talk(undefined), undefined);
     await waitFor('the reason', () => mesh.refusals().includes('policy_refuses_tls'));
-    const openssl = spawn('openssl', ['s_client', '-connect', `127.0.0.1:${meshPort}`, '-quiet', '-servername', 'ledger'], {
-      stdio: ['pipe', 'pipe', 'pipe'],
-    });
+    const openssl = spawn(
+      'openssl',
+      ['s_client', '-connect', `127.0.0.1:${meshPort}`, '-quiet', '-servername', 'ledger'],
+      {
+        stdio: ['pipe', 'pipe', 'pipe'],
+      },
+    );
     let out = '';
     openssl.stdout.on('data', (chunk: Buffer) => {
       out += chunk.toString();
@@ -179,7 +186,11 @@ describe('identity checks, in order', () => {
     ['a foreign authority', () => mesh.issue('anyone', { authorities: foreign }), 'issuer_missing'],
     ['another cluster', () => mesh.issue('anyone', { identity: { clusterId: 'other' } }), 'wrong_cluster'],
     ['a node', () => mesh.issue('node-1', { identity: { kind: 'node' } }), 'wrong_kind'],
-    ['an expired certificate', () => mesh.issue('anyone', { now: Date.now() - 10 * 86_400_000, lifetimeMs: 86_400_000 }), 'expired'],
+    [
+      'an expired certificate',
+      () => mesh.issue('anyone', { now: Date.now() - 10 * 86_400_000, lifetimeMs: 86_400_000 }),
+      'expired',
+    ],
   ];
   for (const [what, issued, reason] of cases) {
     it(`${what} is refused: ${reason}`, async () => {
@@ -201,7 +212,11 @@ describe('identity checks, in order', () => {
       const pairs = shown({ openssl, root: adopted(root), issuing: adopted(issuing) }, vector);
       // OpenSSL dates its certificates by the real time.
       clock.jumpWall(Date.now() - clock.now());
-      const answer = await talk({ certPem: pairs.map(({ certPem }) => certPem).join(''), keyPem: pairs[0]?.keyPem ?? '', fingerprint: '' });
+      const answer = await talk({
+        certPem: pairs.map(({ certPem }) => certPem).join(''),
+        keyPem: pairs[0]?.keyPem ?? '',
+        fingerprint: '',
+      });
       assert.equal(answer, verdict === 'accepted' ? 'hello' : undefined);
       if (verdict !== 'accepted') await waitFor(verdict, () => mesh.refusals().includes(verdict));
     });
@@ -348,7 +363,10 @@ describe('open connections', () => {
     };
     const before = readdirSync('/proc/self/fd').length;
     for (let batch = 0; batch < 20; batch++) await Promise.all(Array.from({ length: 50 }, end));
-    await waitFor('all ends to reach the app', () => appSockets.filter(({ readableEnded }) => readableEnded).length === 1000);
+    await waitFor(
+      'all ends to reach the app',
+      () => appSockets.filter(({ readableEnded }) => readableEnded).length === 1000,
+    );
     assert.equal(inboundOpen(), 1000);
     await clock.advance(limits.halfClosedIdleMs);
     await waitFor('the connections to close', () => inboundOpen() === 0);
@@ -399,13 +417,18 @@ describe('open connections', () => {
   });
 
   it('a service with a revoked certificate keeps using it until it has another; then its old connections close', async () => {
-    const inUse = (): string | undefined => (mesh.agent.services() as { fingerprint_sha256: string }[])[0]?.fingerprint_sha256;
+    const inUse = (): string | undefined =>
+      (mesh.agent.services() as { fingerprint_sha256: string }[])[0]?.fingerprint_sha256;
     const socket = await open();
     await mesh.revoke(inUse() ?? '', 'spiffe://photoncloud/demo/service/ledger');
     const other = mesh.issue('other');
     await mesh.revoke(other.fingerprint, 'spiffe://photoncloud/demo/service/other');
     await waitFor('the revocations', async () => (await talk(other)) === undefined);
-    assert.equal(await talk(mesh.issue('anyone')), 'hello', "the service continues: refusing the certificate is its callers' task");
+    assert.equal(
+      await talk(mesh.issue('anyone')),
+      'hello',
+      "the service continues: refusing the certificate is its callers' task",
+    );
     assert.equal(socket.destroyed, false);
     const closed = new Promise((resolve) => socket.once('close', resolve));
     const { fingerprint } = await renew();
@@ -425,7 +448,10 @@ describe('open connections', () => {
     assert.equal((mesh.agent.services() as { fingerprint_sha256: string }[])[0]?.fingerprint_sha256, good);
     assert.equal(await talk(mesh.issue('anyone')), 'hello');
     await renew();
-    await waitFor('the end of the problem', () => (mesh.agent.services() as { problems: string[] }[])[0]?.problems.length === 0);
+    await waitFor(
+      'the end of the problem',
+      () => (mesh.agent.services() as { problems: string[] }[])[0]?.problems.length === 0,
+    );
   });
 
   it('a policy that becomes strict closes plaintext connections at once, and leaves mTLS alone', async () => {

@@ -1,7 +1,8 @@
-// A mesh port of one instance, which has one for each port of its service. It leads each connection through tls.ts, authorization.ts and
-// forwarder.ts, and passes changes on to port-drain.ts and handover.ts.
-// Guarantees: one port accepts TLS and plaintext; no byte reaches the app before its caller is authorized; each refusal is counted. If
-// policies or revocations change, open connections are checked again. After a renewal, HTTP connections close with their next response.
+// A mesh port of one instance, which has one for each port of its service. It leads each connection through tls.ts,
+// authorization.ts and forwarder.ts, and passes changes on to port-drain.ts and handover.ts.
+// Guarantees: one port accepts TLS and plaintext; no byte reaches the app before its caller is authorized; each refusal
+// is counted. If policies or revocations change, open connections are checked again. After a renewal, HTTP connections
+// close with their next response.
 import type { Socket } from 'node:net';
 import type { Caller } from '#plan/network/policies/mtls-policy.ts';
 import { formatAddress, type InstanceConfig } from '#mesh-agent/config/config.ts';
@@ -90,7 +91,10 @@ export class Inbound {
     this.#applyDrain();
   }
 
-  /** Applies a new configuration with the same bind address. Throws PhotonError `port_taken` if it must listen again and cannot. */
+  /**
+   * Applies a new configuration with the same bind address. Throws PhotonError `port_taken` if it must listen again and
+   * cannot.
+   */
   async update(instance: InstanceConfig): Promise<void> {
     const moved = formatAddress(instance.app) !== formatAddress(this.#instance.app);
     this.#instance = instance;
@@ -106,7 +110,9 @@ export class Inbound {
     if (identity) this.#http.leaveOutdated();
   }
 
-  /** Checks all open connections again. Call after a change of policies, networks, revocations or the service's record. */
+  /**
+   * Checks all open connections again. Call after a change of policies, networks, revocations or the service's record.
+   */
   recheck(): void {
     for (const connection of this.#connections.all) {
       const { peer } = connection;
@@ -129,7 +135,10 @@ export class Inbound {
     this.#connections.noteCallers();
   }
 
-  /** Leaves new connections to the next process, which listens on the same socket. Resolves when the last open one has closed. */
+  /**
+   * Leaves new connections to the next process, which listens on the same socket. Resolves when the last open one has
+   * closed.
+   */
   leave(withinMs: number): Promise<void> {
     return this.#handover.begin(withinMs);
   }
@@ -181,7 +190,11 @@ export class Inbound {
     const { clock, limits } = this.#context;
     const connection = this.#connections.add(tcp);
     // Only a `tcp` app may speak first. Other callers get more time: TCP may take 3 s to repeat a lost first packet.
-    const protocol = await detectInbound(clock, tcp, this.#instance.protocol === 'tcp' ? limits.detectMs : limits.handshakeMs);
+    const protocol = await detectInbound(
+      clock,
+      tcp,
+      this.#instance.protocol === 'tcp' ? limits.detectMs : limits.handshakeMs,
+    );
     if (protocol === 'closed') tcp.destroy();
     else if (protocol === 'tls') await this.#acceptTls(connection);
     else if (protocol === 'preamble') {
@@ -201,14 +214,20 @@ export class Inbound {
     if (named?.isUdp || named?.port !== this.#instance.app.port) connection.otherPort = named;
   }
 
-  async #acceptPlain(connection: Connection, protocol: Exclude<DetectedProtocol, 'tls' | 'closed'> | undefined): Promise<void> {
+  async #acceptPlain(
+    connection: Connection,
+    protocol: Exclude<DetectedProtocol, 'tls' | 'closed'> | undefined,
+  ): Promise<void> {
     const context = this.#context;
     const peer: Peer = { caller: { transport: 'plain' }, deniedBy: undefined };
     connection.identify(peer);
     const refusal = authorize(context, peer);
     if (refusal) return refuse(context, connection, refusal);
     if (protocol === 'silent' && this.#instance.protocol !== 'tcp') {
-      return refuse(context, connection, { reason: 'silent', message: `no data within ${context.limits.handshakeMs} ms` });
+      return refuse(context, connection, {
+        reason: 'silent',
+        message: `no data within ${context.limits.handshakeMs} ms`,
+      });
     }
     await this.#serve(connection, peer, protocol);
   }
@@ -227,7 +246,10 @@ export class Inbound {
     if (denial && (own === 'tcp' || otherPort !== undefined)) return denyTcp(this.#context, connection, denial);
     // Unparsed, a caller could send any identity to an app that trusts `x-photoncloud-peer`.
     if (otherPort !== undefined && (!everyPort || (!otherPort.isUdp && everyPort.except.includes(otherPort.port))))
-      return refuse(this.#context, connection, { reason: 'no_port', message: `this mesh port does not lead to port ${otherPort.port}` });
+      return refuse(this.#context, connection, {
+        reason: 'no_port',
+        message: `this mesh port does not lead to port ${otherPort.port}`,
+      });
     const refusal = subsetRefusal(this.#context, connection, peer);
     if (refusal) return refuse(this.#context, connection, refusal);
     this.#drain.noteCall(connection);

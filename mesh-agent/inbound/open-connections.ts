@@ -1,6 +1,6 @@
 // The open connections of a mesh port.
-// Guarantees: there are at most `maxInbound`, and connections that are not admitted yet make room first; the callers of admitted
-// connections are noted as recent callers.
+// Guarantees: there are at most `maxInbound`, and connections that are not admitted yet make room first; the callers of
+// admitted connections are noted as recent callers.
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
@@ -88,7 +88,10 @@ export class OpenConnections {
     recentCalls.note(caller.transport === 'mtls' ? caller.source : anyService, service, clock.now());
   }
 
-  /** Resets the oldest connection that is not admitted, if there are too many: idle unidentified ones must not block other callers. */
+  /**
+   * Resets the oldest connection that is not admitted, if there are too many: idle unidentified ones must not block
+   * other callers.
+   */
   #makeRoom(latest: Connection): void {
     const { limits, metrics, service } = this.#context;
     if (this.#all.size <= limits.maxInbound) return;

@@ -3,9 +3,10 @@
 //   none ─begin→ quiet ─noteCall→ called ─timer→ quiet ─timer→ late ─timer→ over
 //   any state ─cancel→ none
 //
-// Guarantees: a draining instance first keeps its connections, as a caller may be sending on an apparently idle one, and callers close
-// idle ones themselves. Once no caller has connected for `drainOpenMs`, it stops listening and closes idle connections: over HTTP/1 after
-// `drainLateMs`, over tcp one after another (drain.ts). It stops listening earlier if every caller has confirmed that it has left.
+// Guarantees: a draining instance first keeps its connections, as a caller may be sending on an apparently idle one,
+// and callers close idle ones themselves. Once no caller has connected for `drainOpenMs`, it stops listening and closes
+// idle connections: over HTTP/1 after `drainLateMs`, over tcp one after another (drain.ts). It stops listening earlier
+// if every caller has confirmed that it has left.
 import { contain } from '#platform/exceptions.ts';
 import type { Timer } from '#platform/ports.ts';
 import { drained } from '#mesh-agent/io/listen.ts';
@@ -21,13 +22,19 @@ type DrainState =
   | { is: 'none' }
   /** No caller was admitted since the timer started. */
   | { is: 'quiet'; timer: Timer }
-  /** A caller that still connects does not know of the drain, as its store is unreachable. A refusal would leave it without an instance. */
+  /**
+   * A caller that still connects does not know of the drain, as its store is unreachable. A refusal would leave it
+   * without an instance.
+   */
   | { is: 'called'; timer: Timer }
   /** The port has stopped listening, but a request may be on its way on an idle connection. */
   | { is: 'late'; timer: Timer }
   | { is: 'over' };
 
-/** Represents all callers that cannot confirm: those without mTLS, those of a previous process, and those beyond `mostCallers`. */
+/**
+ * Represents all callers that cannot confirm: those without mTLS, those of a previous process, and those beyond
+ * `mostCallers`.
+ */
 const unknownCaller = '';
 const mostCallers = 4096;
 /** Callers should learn that their connections are closed before the app stops. */
@@ -92,13 +99,18 @@ export class PortDrain {
     if (this.#state.is === 'quiet') this.#state = { is: 'called', timer: this.#state.timer };
   }
 
-  /** Notes that a caller has confirmed that it sends no more calls. It often learns of the drain before this port does. */
+  /**
+   * Notes that a caller has confirmed that it sends no more calls. It often learns of the drain before this port does.
+   */
   noteLeaving(connection: Connection): void {
     const caller = callerOf(connection);
     if (caller !== undefined && this.#callers.delete(caller)) this.#stopIfLeft();
   }
 
-  /** Spreads the end of idle connections whose bytes pass unchanged over the time that the drain or the handover has left. */
+  /**
+   * Spreads the end of idle connections whose bytes pass unchanged over the time that the drain or the handover has
+   * left.
+   */
   closeSplicedInTurn(): void {
     this.#spliced.start();
   }
@@ -114,7 +126,9 @@ export class PortDrain {
     this.#spliced.stop();
   }
 
-  /** Stops accepting once all callers have left. Idle connections stay: a request that began before may be on its way. */
+  /**
+   * Stops accepting once all callers have left. Idle connections stay: a request that began before may be on its way.
+   */
   #stopIfLeft(): void {
     if (this.#state.is !== 'none' && this.#callers.size === 0) void this.#port.stopAccepting();
   }
@@ -123,7 +137,8 @@ export class PortDrain {
     const { clock, hasOther, hasStore, limits } = this.#context;
     const stop = (): void => void this.#stopAccepting();
     // Without the store no caller learns of the drain: a refusal sends it to another instance, before the app stops.
-    const check = (): void => (this.#state.is === 'called' && (hasStore() || !hasOther()) ? this.#waitForQuiet() : this.#waitForLate());
+    const check = (): void =>
+      this.#state.is === 'called' && (hasStore() || !hasOther()) ? this.#waitForQuiet() : this.#waitForLate();
     this.#state = { is: 'quiet', timer: clock.after(limits.drainOpenMs, contain('drain', { destroy: stop }, check)) };
   }
 

@@ -13,7 +13,12 @@ export interface Refusal {
 }
 
 /** Counts a refused connection or request, in the metrics and for the agent's report. */
-export function countRefusal({ service, metrics, refusals }: PortContext, { spiffeId }: Connection, reason: string, rule?: string): void {
+export function countRefusal(
+  { service, metrics, refusals }: PortContext,
+  { spiffeId }: Connection,
+  reason: string,
+  rule?: string,
+): void {
   metrics.refusals.inc({ service, reason, ...(rule !== undefined && { rule }) });
   refusals.note(service, spiffeId, reason);
 }
@@ -27,7 +32,11 @@ export function refuse(context: PortContext, connection: Connection, { reason, m
 }
 
 /** Counts and resets a connection of a caller that uses too much. Logs nothing, as it may try again at once. */
-export function refuseOverLimit(context: PortContext, connection: Connection, reason: 'too_many_connections' | 'overloaded'): void {
+export function refuseOverLimit(
+  context: PortContext,
+  connection: Connection,
+  reason: 'too_many_connections' | 'overloaded',
+): void {
   countRefusal(context, connection, reason);
   resetStream(connection.stream);
 }

@@ -1,6 +1,6 @@
 // Finds the subset of one instance by the checks of its app. It needs neither the agent nor the store.
-// Guarantees: connects only to ports that the instance declares. A result expires, so an instance is in no subset after a pause of this
-// process, until the next check has passed.
+// Guarantees: connects only to ports that the instance declares. A result expires, so an instance is in no subset after
+// a pause of this process, until the next check has passed.
 import type { Subset } from '#model/core/generated.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Log } from '#platform/ports.ts';
@@ -40,7 +40,9 @@ export class SubsetChecks {
   }
 
   get membership(): Membership {
-    return this.#options.clock.monotonic() < this.#result.untilMs && !this.#ended.signal.aborted ? this.#result.membership : '';
+    return this.#options.clock.monotonic() < this.#result.untilMs && !this.#ended.signal.aborted
+      ? this.#result.membership
+      : '';
   }
 
   close(): void {
@@ -55,7 +57,8 @@ export class SubsetChecks {
       this.#result = { membership, untilMs: clock.monotonic() + limits.subsetHoldsMs };
       onChecked();
       const state = membership || String(Math.floor(clock.monotonic() / logEveryMs));
-      if (state !== this.#logged) log.info({ responses }, membership ? `in the subset ${subsetIn(membership)}` : 'in no subset');
+      if (state !== this.#logged)
+        log.info({ responses }, membership ? `in the subset ${subsetIn(membership)}` : 'in no subset');
       this.#logged = state;
       await clock.sleep(limits.subsetPauseMs, this.#ended.signal);
     }
@@ -71,7 +74,8 @@ export class SubsetChecks {
       if (!app || clock.monotonic() >= untilMs) break;
       const response = await ask(clock, app, subset, untilMs).catch((error: Error) => error);
       const isValid = typeof response === 'string' && clock.monotonic() < untilMs;
-      if (isValid && passes(subset, response)) return { membership: `${at === 0 ? firstSubset : ''}${subset.name}`, responses };
+      if (isValid && passes(subset, response))
+        return { membership: `${at === 0 ? firstSubset : ''}${subset.name}`, responses };
       const text = typeof response === 'string' ? response : response.message;
       responses.push(`${subset.name}: ${text.slice(0, 200).replaceAll(/\s+/g, ' ') || 'no response'}`);
     }
@@ -83,7 +87,9 @@ function passes({ expect }: Subset, response: string): boolean {
   return expect === undefined ? /^HTTP\/1\.\d 200\s/.test(response) : response.includes(expect);
 }
 
-/** Returns as much of the response as decides the check. Reads on until its end: apps log a connection that is reset. */
+/**
+ * Returns as much of the response as decides the check. Reads on until its end: apps log a connection that is reset.
+ */
 async function ask(clock: Clock, app: Address, subset: Subset, untilMs: number): Promise<string> {
   const socket = await openTcp(clock, app, untilMs - clock.monotonic());
   const { promise, resolve } = Promise.withResolvers<string>();
@@ -99,6 +105,7 @@ async function ask(clock: Clock, app: Address, subset: Subset, untilMs: number):
   socket.once('close', () => (cancel(), resolve(response)));
   // The end of the text makes the app close the connection. Some HTTP servers would cancel the request.
   if (subset.send !== undefined) socket.end(subset.send);
-  else socket.write(`GET ${subset.path} HTTP/1.0\r\nhost: ${formatAddress(app)}\r\nuser-agent: photoncloud-probe\r\n\r\n`);
+  else
+    socket.write(`GET ${subset.path} HTTP/1.0\r\nhost: ${formatAddress(app)}\r\nuser-agent: photoncloud-probe\r\n\r\n`);
   return promise;
 }

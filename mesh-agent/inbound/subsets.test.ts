@@ -21,7 +21,12 @@ const containers = { app: '127.9.1.2', db: '127.9.2.2' };
 const hosts = ['db', 'db.primary', 'db.standby', 'db.0', 'db.1', 'db.0:8008'];
 const addressOf = (host: string): string => `127.211.0.${10 + hosts.indexOf(host)}`;
 /** Only a check decides, never a time limit. */
-const patient = { subsetPauseMs: 20, subsetCheckMs: patienceMs, subsetHoldsMs: 2 * patienceMs, discoveryMs: patienceMs };
+const patient = {
+  subsetPauseMs: 20,
+  subsetCheckMs: patienceMs,
+  subsetHoldsMs: 2 * patienceMs,
+  discoveryMs: patienceMs,
+};
 
 interface Talk {
   /** The first bytes from the app, or the error. */
@@ -45,7 +50,10 @@ async function listen(mesh: Mesh, server: Server): Promise<number> {
   return port;
 }
 
-/** An instance whose app greets with its id, responds to `ROLE`, and echoes all else. With the role `frozen`, its API does not respond. */
+/**
+ * An instance whose app greets with its id, responds to `ROLE`, and echoes all else. With the role `frozen`, its API
+ * does not respond.
+ */
 async function startMember(mesh: Mesh, slot: number, role: string) {
   const [id, state] = [`db-${slot}`, { role, checks: 0 }];
   const app = createServer((socket) => {
@@ -62,7 +70,8 @@ async function startMember(mesh: Mesh, slot: number, role: string) {
   const cable = await startFaultyProxy(`http://127.0.0.1:${config.mesh}`);
   mesh.onClose(() => cable.close());
   const ports = [{ port: 8008, protocol: extra.protocol, app_port: extra.app, mesh_port: extra.mesh }];
-  const record = (rest: Partial<ServiceInstance> = {}) => mesh.instance('db', id, cable.port, { slot, extra_ports: ports, ...rest });
+  const record = (rest: Partial<ServiceInstance> = {}) =>
+    mesh.instance('db', id, cable.port, { slot, extra_ports: ports, ...rest });
   await record();
   return Object.assign(state, { cable, config, record });
 }
@@ -82,9 +91,15 @@ async function startScene(t: TestContext, { clock, subsets = byHttp }: { clock?:
   const instances = members.map(({ config }) => ({ ...config, subsets }));
   await mesh.place({ name: 'db', protocol: 'tcp', allow: ['127.9.2.0/24'], instances });
   const port = await freePort();
-  await mesh.start(clock ? {} : patient, { names: { port, range: '127.211.0.0/16', resolvers: { file: '/nonexistent', port: 1 } } });
-  const reported = (): string => (mesh.agent.services().find(({ service }) => service === 'db')?.subsets ?? []).join(' ');
-  await waitFor('the sidecar', () => mesh.agent.unready() === undefined && (subsets.length === 0 || reported().includes(' ')));
+  await mesh.start(clock ? {} : patient, {
+    names: { port, range: '127.211.0.0/16', resolvers: { file: '/nonexistent', port: 1 } },
+  });
+  const reported = (): string =>
+    (mesh.agent.services().find(({ service }) => service === 'db')?.subsets ?? []).join(' ');
+  await waitFor(
+    'the sidecar',
+    () => mesh.agent.unready() === undefined && (subsets.length === 0 || reported().includes(' ')),
+  );
   const open = (host: string, from = containers.app): Talk => {
     const socket = connect({ host: addressOf(host), port, localAddress: from });
     mesh.onClose(() => void socket.destroy());
@@ -131,10 +146,15 @@ test('the callee refuses and resets calls by itself, whatever the caller believe
   const { members, mesh } = await startScene(t);
   const { certPem: cert, keyPem: key } = mesh.issue('app');
   const direct = (slot: 0 | 1, part?: string): Talk => {
-    const to = { host: '127.0.0.1', port: members[slot].config.mesh, ...(part && { servername: serverNameOfPart(part) }) };
+    const to = {
+      host: '127.0.0.1',
+      port: members[slot].config.mesh,
+      ...(part && { servername: serverNameOfPart(part) }),
+    };
     return talk(connectTls({ ...to, cert, key, rejectUnauthorized: false }));
   };
-  for (const refused of [direct(1), direct(1, 'primary'), direct(0, 'standby')]) assert.match(await refused.greeting, /ECONNRESET/);
+  for (const refused of [direct(1), direct(1, 'primary'), direct(0, 'standby')])
+    assert.match(await refused.greeting, /ECONNRESET/);
   const writer = direct(0);
   assert.equal(await writer.greeting, 'db-0');
   members[0].role = 'standby';
@@ -152,7 +172,8 @@ test('only the service itself reaches its extra ports, and it needs no policy', 
   assert.match(await ask(containers.app), /ECONNRESET/);
   assert.ok(mesh.refusals().includes('peers_only'));
   await mesh.access('app-db', 'app', 'db', 'deny');
-  for (const host of ['db', 'db.standby', 'db.1']) await waitFor(`${host} to refuse`, async () => /ECONNRESET/.test(await call(host)));
+  for (const host of ['db', 'db.standby', 'db.1'])
+    await waitFor(`${host} to refuse`, async () => /ECONNRESET/.test(await call(host)));
 });
 
 test('a draining instance gets calls only if its subset has no other, and its slot leads to it until it has a successor', async (t) => {
@@ -174,7 +195,9 @@ test('a check can send text and expect text, and the log has the responses that 
   const { call, members, mesh } = await startScene(t, { subsets });
   assert.deepEqual([await call('db'), await call('db.standby')], ['db-0', 'db-1']);
   members[0].role = 'lost';
-  await waitFor('the log', () => mesh.logLines.some(({ responses }) => String(responses).includes('standby: db-0role:lost')));
+  await waitFor('the log', () =>
+    mesh.logLines.some(({ responses }) => String(responses).includes('standby: db-0role:lost')),
+  );
 });
 
 test('instances of a revision without subsets count as in the first one', async (t) => {

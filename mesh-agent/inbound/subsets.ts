@@ -1,5 +1,6 @@
 // Applies the subset of an instance to the connections of one of its mesh ports.
-// Guarantees: a call to a subset reaches the app only while the instance is in it. Only the service itself reaches an extra port.
+// Guarantees: a call to a subset reaches the app only while the instance is in it. Only the service itself reaches an
+// extra port.
 import { isSlot } from '#model/network/subsets.ts';
 import { firstSubset, isInSubset, type Membership, partInServerName } from '#mesh-agent/io/server-names.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
@@ -21,10 +22,15 @@ export function subsetRefusal(context: PortContext, connection: Connection, { ca
   const { port, subsets } = context.instance();
   if (subsets && port !== undefined && (caller.transport !== 'mtls' || caller.source !== context.service))
     return { reason: 'peers_only', message: `only ${context.service} itself may call its port ${port}` };
-  return isServed(context, connection) ? undefined : { reason: 'not_in_subset', message: 'the instance is not in the called subset' };
+  return isServed(context, connection)
+    ? undefined
+    : { reason: 'not_in_subset', message: 'the instance is not in the called subset' };
 }
 
-/** Sends the subset to a caller that watches it. Closes the connection unless further checks follow for this port: the caller asks again. */
+/**
+ * Sends the subset to a caller that watches it. Closes the connection unless further checks follow for this port: the
+ * caller asks again.
+ */
 export function sendSubset(context: PortContext, { stream }: Connection, isListening: boolean): void {
   if (!stream.writable) return;
   const line = `${membershipOf(context)}\n`;

@@ -1,6 +1,6 @@
 // The server side of a TLS handshake on an open connection.
-// Guarantees: asks the client for its certificate and returns OpenSSL's verdict on the chain; refuses nothing itself. node:tls's own server
-// leaks 5 KB of native memory per connection in Node 24.21, as it reads each client's chain.
+// Guarantees: asks the client for its certificate and returns OpenSSL's verdict on the chain; refuses nothing itself.
+// node:tls's own server leaks 5 KB of native memory per connection in Node 24.21, as it reads each client's chain.
 import type { Socket } from 'node:net';
 import { type SecureContext, TLSSocket } from 'node:tls';
 import { contain } from '#platform/exceptions.ts';
@@ -15,7 +15,10 @@ interface ServerSide {
   secureConnecting: boolean;
 }
 
-/** Rejects if the handshake fails, with the code ECONNRESET if the caller disconnected. To stop waiting, destroy the connection. */
+/**
+ * Rejects if the handshake fails, with the code ECONNRESET if the caller disconnected. To stop waiting, destroy the
+ * connection.
+ */
 export function acceptTls(tcp: Socket, secureContext: SecureContext): Promise<{ tls: TLSSocket; facts: TlsFacts }> {
   return new Promise((resolve, reject) => {
     const tls = new TLSSocket(tcp, { isServer: true, secureContext, requestCert: true, rejectUnauthorized: false });

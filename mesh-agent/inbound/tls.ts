@@ -1,6 +1,7 @@
 // The TLS side of a mesh port: its own certificate, handshakes, and the identity of callers.
-// Guarantees: TLS 1.3 only, never resumed; a caller must pass the checks of chain, one URI SAN, SPIFFE id with cluster, validity,
-// revocation and policy, in this order. A connection on which the port presented a revoked certificate is reset once a newer one exists.
+// Guarantees: TLS 1.3 only, never resumed; a caller must pass the checks of chain, one URI SAN, SPIFFE id with cluster,
+// validity, revocation and policy, in this order. A connection on which the port presented a revoked certificate is
+// reset once a newer one exists.
 import type { TLSSocket } from 'node:tls';
 import { contain } from '#platform/exceptions.ts';
 import { asPhotonError } from '#model/core/errors.ts';
@@ -26,14 +27,18 @@ export class InboundTls {
     this.#connections = connections;
   }
 
-  /** Refuses the connection, or calls `serve` in the same step as the checks, so that no revocation comes between them. */
+  /**
+   * Refuses the connection, or calls `serve` in the same step as the checks, so that no revocation comes between them.
+   */
   async handshake(connection: Connection, serve: (peer: Peer) => Promise<void>): Promise<void> {
     const context = this.#context;
     const { identity } = this;
-    if (!identity) return refuse(context, connection, { reason: 'no_identity', message: 'this service has no valid certificate' });
+    if (!identity)
+      return refuse(context, connection, { reason: 'no_identity', message: 'this service has no valid certificate' });
     const { clock, limits } = context;
     const { tcp } = connection;
-    const late = (): void => refuse(context, connection, { reason: 'handshake_timeout', message: 'the handshake timed out' });
+    const late = (): void =>
+      refuse(context, connection, { reason: 'handshake_timeout', message: 'the handshake timed out' });
     const giveUp = clock.deadline(limits.handshakeMs, contain('connection', { destroy: () => tcp.destroy() }, late));
     let result: Peer | Refusal;
     try {
@@ -43,8 +48,10 @@ export class InboundTls {
     } catch (thrown) {
       this.#count('failed');
       // A closed connection was refused for another reason, or by the caller.
-      const isClosed = !this.#connections.all.has(connection) || (thrown as NodeJS.ErrnoException).code === 'ECONNRESET';
-      if (!isClosed) refuse(context, connection, { reason: 'handshake_failed', message: asPhotonError(thrown).message });
+      const isClosed =
+        !this.#connections.all.has(connection) || (thrown as NodeJS.ErrnoException).code === 'ECONNRESET';
+      if (!isClosed)
+        refuse(context, connection, { reason: 'handshake_failed', message: asPhotonError(thrown).message });
       return;
     } finally {
       giveUp();
@@ -67,7 +74,10 @@ export class InboundTls {
     return peer?.presented !== undefined && peer.presented !== this.identity?.fingerprintSha256;
   }
 
-  /** Checks whether the certificate presented to this caller is old and revoked. Until a newer one exists, the caller must refuse it. */
+  /**
+   * Checks whether the certificate presented to this caller is old and revoked. Until a newer one exists, the caller
+   * must refuse it.
+   */
   presentedRevoked(peer: Peer): boolean {
     return this.presentedOld(peer) && this.#context.revoked().has(peer.presented ?? '');
   }
@@ -85,7 +95,8 @@ export class InboundTls {
   #check(connection: Connection, tls: TLSSocket, facts: TlsFacts, presented: string): Peer | Refusal {
     if (tls.isSessionReused()) return { reason: 'session_resumed', message: 'a resumed session skips the checks' };
     const chain = presentedLeaf(tls);
-    if (chain.length === 0) return this.#identify(connection, { caller: { transport: 'tls' }, presented, deniedBy: undefined });
+    if (chain.length === 0)
+      return this.#identify(connection, { caller: { transport: 'tls' }, presented, deniedBy: undefined });
     const { clusterId, clock, revoked } = this.#context;
     const anchors = this.identity?.anchors ?? [];
     const verified = verifyPeer(chain, { anchors, clusterId, now: clock.now(), revoked: revoked(), tls: facts });

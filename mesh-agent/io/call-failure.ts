@@ -27,7 +27,10 @@ export function asCallFailure(thrown: unknown): CallFailure {
   return new CallFailure('upstream_failed', asPhotonError(thrown).message, { cause: thrown });
 }
 
-/** Returns the reason why a call ended. Anything but a CallFailure is a fault of this program, and counted as an exception. */
+/**
+ * Returns the reason why a call ended. Anything but a CallFailure is a fault of this program, and counted as an
+ * exception.
+ */
 export function thrownFailure(thrown: unknown): CallFailure {
   if (!(thrown instanceof CallFailure)) noteException('call', thrown);
   return asCallFailure(thrown);

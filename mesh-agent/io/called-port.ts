@@ -13,7 +13,10 @@ const mark = Buffer.from('\xf7mesh', 'latin1');
 
 export const preambleBytes = mark.length + 3;
 
-/** Returns the preamble that names a port. Without one, the call is for the port of the app that the mesh port belongs to. */
+/**
+ * Returns the preamble that names a port. Without one, the call is for the port of the app that the mesh port belongs
+ * to.
+ */
 export function preambleOf({ isUdp, port }: NamedPort = { port: 0, isUdp: false }): Buffer {
   return Buffer.concat([mark, Buffer.from([Number(isUdp), port >> 8, port & 0xff])]);
 }

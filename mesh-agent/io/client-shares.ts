@@ -1,6 +1,6 @@
 // What each client of this sidecar uses: a service of this machine, or a caller elsewhere.
-// Guarantees: a client that leaves messages unread gets slower first; then its new calls are refused; at last it loses the connection with
-// the most unread bytes. Other clients are not affected.
+// Guarantees: a client that leaves messages unread gets slower first; then its new calls are refused; at last it loses
+// the connection with the most unread bytes. Other clients are not affected.
 import type { Duplex } from 'node:stream';
 import type { Clock } from '#platform/ports.ts';
 import { Backlog } from '#http2/backlog.ts';
@@ -46,8 +46,13 @@ export class Client {
   /** Counts a call until it ends. Throws CallFailure `overloaded` if the client may not begin another one. */
   async call<T>(run: () => Promise<T>): Promise<T> {
     const { bytes, isFull } = this.backlog;
-    if (isFull) throw new CallFailure('overloaded', `${Math.round(bytes / bytesInMb)} MB in calls of ${this.name} are still unread`);
-    if (this.#calls >= this.#limits.clientCalls) throw new CallFailure('overloaded', `${this.name} has ${this.#calls} open calls already`);
+    if (isFull)
+      throw new CallFailure(
+        'overloaded',
+        `${Math.round(bytes / bytesInMb)} MB in calls of ${this.name} are still unread`,
+      );
+    if (this.#calls >= this.#limits.clientCalls)
+      throw new CallFailure('overloaded', `${this.name} has ${this.#calls} open calls already`);
     this.#calls++;
     try {
       return await run();
@@ -77,7 +82,8 @@ export class Clients {
   of(name: string): Client {
     const found = this.#byName.get(name);
     if (found) return found;
-    if (this.#byName.size >= maxRemembered) for (const [other, { isGone }] of this.#byName) if (isGone) this.#byName.delete(other);
+    if (this.#byName.size >= maxRemembered)
+      for (const [other, { isGone }] of this.#byName) if (isGone) this.#byName.delete(other);
     const client = new Client(name, this.#limits, new Backlog(this.#limits.clientBytes, this.#clock, this.#backlog));
     this.#byName.set(name, client);
     return client;

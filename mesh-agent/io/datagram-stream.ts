@@ -1,5 +1,7 @@
-// The datagrams between one UDP client and an app, as a stream that sidecars carry like a TCP connection. Each has its length before it.
-// Guarantees: a datagram passes whole or not at all; if the stream is full, it is dropped. When one direction ends, so does the other.
+// The datagrams between one UDP client and an app, as a stream that sidecars carry like a TCP connection. Each has its
+// length before it.
+// Guarantees: a datagram passes whole or not at all; if the stream is full, it is dropped. When one direction ends, so
+// does the other.
 import { createSocket } from 'node:dgram';
 import { Duplex } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
@@ -63,7 +65,9 @@ export class DatagramStream extends Duplex {
   }
 }
 
-/** Opens a stream to the UDP port of an app, with a socket of its own. Rejects if the machine has no socket or no route. */
+/**
+ * Opens a stream to the UDP port of an app, with a socket of its own. Rejects if the machine has no socket or no route.
+ */
 export function openUdp({ host, port }: Address): Promise<DatagramStream> {
   return new Promise((resolve, reject) => {
     const socket = createSocket('udp4');

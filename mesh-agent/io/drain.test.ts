@@ -13,8 +13,8 @@ describe('the connections that close in a step of the drain', () => {
   const idle = (quietMs: number, isAwaited = false) => ({ quietMs, isAwaited });
 
   /**
-   * Closes 500 idle connections in steps of uneven length: how many had closed after each step, by the share of the time, and in which
-   * order.
+   * Closes 500 idle connections in steps of uneven length: how many had closed after each step, by the share of the
+   * time, and in which order.
    */
   function drainOf(hasOther: boolean): { ended: [time: number, ended: number][]; order: number[] } {
     let open = Array.from({ length: 500 }, (_, at) => idle(10_000 + ((at * 7919) % 500)));
@@ -35,7 +35,8 @@ describe('the connections that close in a step of the drain', () => {
 
   it('idle connections close evenly over the remaining time, the longest idle first', () => {
     const { ended, order } = drainOf(true);
-    for (const [time, share] of ended) assert.ok(Math.abs(time - share) < 0.03, `${share} had closed after ${time} of the time`);
+    for (const [time, share] of ended)
+      assert.ok(Math.abs(time - share) < 0.03, `${share} had closed after ${time} of the time`);
     assert.equal(order.length, 500);
     assert.deepEqual(
       order,
@@ -73,7 +74,13 @@ test('a drain closes nothing if its end is unknown, or passed before it began', 
   const drains = [undefined, -5000, 500].map((leftMs) => {
     const seen = { ended: 0 };
     const connection = { quietMs: 60_000, isAwaited: false, leave: () => void seen.ended++ };
-    const drain = new Drain({ open: () => [connection], leftMs: () => leftMs, hasOther: () => true, idleMs: 1000, clock });
+    const drain = new Drain({
+      open: () => [connection],
+      leftMs: () => leftMs,
+      hasOther: () => true,
+      idleMs: 1000,
+      clock,
+    });
     drain.start();
     return seen;
   });
@@ -137,7 +144,9 @@ const endsOf = (clients: readonly Client[]): (string | undefined)[] => [...new S
 const closedOf = (clients: readonly Client[]): number => clients.filter(({ end }) => end !== undefined).length;
 
 async function answered(clients: Client[]): Promise<Client[]> {
-  await waitFor('their responses', () => clients.every(({ lines, bytes, end }) => bytes === lines * answerBytes || end !== undefined));
+  await waitFor('their responses', () =>
+    clients.every(({ lines, bytes, end }) => bytes === lines * answerBytes || end !== undefined),
+  );
   return clients;
 }
 
@@ -185,7 +194,9 @@ describe('a draining instance with protocol tcp', () => {
     const drainUntil = clock.now() + drainMs;
     await mesh.place({ name: 'db', protocol: 'tcp', instances: [{ ...one, draining: true, drainUntil }, other] });
     await mesh.agent.reload();
-    await waitFor('the other instance', () => mesh.agent.endpoints('db').endpoints.some(({ instance_id }) => instance_id === other.id));
+    await waitFor('the other instance', () =>
+      mesh.agent.endpoints('db').endpoints.some(({ instance_id }) => instance_id === other.id),
+    );
 
     // The responses also show that the ends of the previous step have arrived.
     while (closedOf(idle) < idle.length / 2 && clock.now() < drainUntil) {
@@ -214,7 +225,10 @@ describe('a draining instance with protocol tcp', () => {
   });
 
   it('loses no byte of a late response, or of one with a slow reader', () => {
-    assert.deepEqual([slow.end, slow.bytes, big.end, big.bytes], ['clean', 2 * answerBytes, 'clean', answerBytes + bigBytes]);
+    assert.deepEqual(
+      [slow.end, slow.bytes, big.end, big.bytes],
+      ['clean', 2 * answerBytes, 'clean', answerBytes + bigBytes],
+    );
   });
 
   it('closes hundreds of idle connections one after another, and their callers reach another instance', async () => {

@@ -1,6 +1,7 @@
-// Closes the connections of a draining instance one after another, so that its callers do not all reconnect when the app stops.
-// Guarantees: idle connections close evenly over the drain, the longest idle first; a busy one stays until it is idle or the drain ends;
-// without another instance, all stay until the end.
+// Closes the connections of a draining instance one after another, so that its callers do not all reconnect when the
+// app stops.
+// Guarantees: idle connections close evenly over the drain, the longest idle first; a busy one stays until it is idle
+// or the drain ends; without another instance, all stay until the end.
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
 import type { Joined } from './splice.ts';
@@ -20,7 +21,10 @@ export interface Moment {
   hasOther: boolean;
 }
 
-/** Returns the connections to close in this step. `carried`: the fraction of a connection that is left for the next step. */
+/**
+ * Returns the connections to close in this step. `carried`: the fraction of a connection that is left for the next
+ * step.
+ */
 export function connectionsToClose<T extends Use>(
   open: readonly T[],
   { leftMs, stepMs, idleMs, answerMs, hasOther }: Moment,
@@ -58,7 +62,10 @@ interface Step {
 const stepMs = 100;
 /** All idle connections have closed this long before the app stops. */
 const spareMs = 1000;
-/** Share of the remaining time that counts as a pause. It shrinks, so that a busy connection closes in one of its longest pauses. */
+/**
+ * Share of the remaining time that counts as a pause. It shrinks, so that a busy connection closes in one of its
+ * longest pauses.
+ */
 const pauseShare = 0.25;
 
 export class Drain {

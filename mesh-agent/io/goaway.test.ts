@@ -5,7 +5,16 @@ import { type ClientHttp2Stream, connect, createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { freePort } from '#e2e/harness/scratch.ts';
-import { errors, flags, frame, frameTypes, goawayFrame, largestWindow, numberFrame, settingsFrame } from '#http2/frames.ts';
+import {
+  errors,
+  flags,
+  frame,
+  frameTypes,
+  goawayFrame,
+  largestWindow,
+  numberFrame,
+  settingsFrame,
+} from '#http2/frames.ts';
 import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 import { Goaway } from './goaway.ts';
 
@@ -62,7 +71,11 @@ test('a busy gRPC connection ends after the handover, without a failed request',
   await mesh.service('rpc', { protocol: 'grpc', ports: { grpc: 1 } });
   await mesh.instance('rpc', 'rpc-0', port);
   await mesh.placeIdentity('rpc');
-  await mesh.place({ name: 'rpc', protocol: 'grpc', instances: [{ id: 'rpc-0', app: (app.address() as AddressInfo).port, mesh: port }] });
+  await mesh.place({
+    name: 'rpc',
+    protocol: 'grpc',
+    instances: [{ id: 'rpc-0', app: (app.address() as AddressInfo).port, mesh: port }],
+  });
   const agent = await mesh.start();
   const session = connect(`http://127.0.0.1:${port}`);
   const ended = once(session, 'close');

@@ -1,7 +1,16 @@
 // Announces the end of an HTTP/2 connection whose bytes pass unchanged.
-// Guarantees: the client gets one GOAWAY frame between two frames of the server, which excludes no request: those on their way are still
-// served, and the client closes the connection after the last one. A server that does not speak HTTP/2 is left alone.
-import { beginsWithSettings, errors, flags, frameTypes, goawayFrame, headLength, largestWindow } from '#http2/frames.ts';
+// Guarantees: the client gets one GOAWAY frame between two frames of the server, which excludes no request: those on
+// their way are still served, and the client closes the connection after the last one. A server that does not speak
+// HTTP/2 is left alone.
+import {
+  beginsWithSettings,
+  errors,
+  flags,
+  frameTypes,
+  goawayFrame,
+  headLength,
+  largestWindow,
+} from '#http2/frames.ts';
 
 const withFields: readonly number[] = [frameTypes.headers, frameTypes.push, frameTypes.continuation];
 

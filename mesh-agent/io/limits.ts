@@ -6,7 +6,10 @@ export const defaultLimits = {
   /** A TLS handshake; also the wait for the first bytes of a caller that must speak first. */
   handshakeMs: 10_000,
   connectMs: 3000,
-  /** Connections to the app. The address of an ended container refuses nothing, it is silent; a busy app answers the second attempt. */
+  /**
+   * Connections to the app. The address of an ended container refuses nothing, it is silent; a busy app answers the
+   * second attempt.
+   */
   appConnectMs: 1500,
   /** From the first byte of a request to the end of its head. */
   requestHeadMs: 15_000,
@@ -32,9 +35,14 @@ export const defaultLimits = {
   subsetCheckMs: 5000,
   /** How long their result holds, for both sidecars; longer than the pause and the checks together. */
   subsetHoldsMs: 7000,
-  /** A draining instance accepts connections until none has arrived for this long: then its callers know of the drain. */
+  /**
+   * A draining instance accepts connections until none has arrived for this long: then its callers know of the drain.
+   */
   drainOpenMs: 2000,
-  /** After that, idle HTTP/1 connections stay for this long: TCP takes seconds to repeat a request that was lost several times. */
+  /**
+   * After that, idle HTTP/1 connections stay for this long: TCP takes seconds to repeat a request that was lost several
+   * times.
+   */
   drainLateMs: 8000,
   /** During a drain, a `tcp` connection without traffic for this long counts as idle. */
   drainIdleMs: 2000,
@@ -45,7 +53,10 @@ export const defaultLimits = {
   /** Open connections and calls of one client, in this process: a service of this machine, or a caller elsewhere. */
   clientConnections: 4096,
   clientCalls: 8192,
-  /** Unread bytes of one client, above which it loses a connection; its calls are refused from half of it. A slow download has 64 KB. */
+  /**
+   * Unread bytes of one client, above which it loses a connection; its calls are refused from half of it. A slow
+   * download has 64 KB.
+   */
   clientBytes: 268_435_456,
   /** Open calls to one service. */
   maxOutbound: 4096,

@@ -19,7 +19,10 @@ const worker = process.env[workerVariable];
 /** Of the processes that share ports, this one has those that cannot be shared. */
 export const isFirstWorker = worker === undefined || worker === '0';
 
-/** What a process listens on: a socket that another process can share, or `true` for a path, which another one can replace. */
+/**
+ * What a process listens on: a socket that another process can share, or `true` for a path, which another one can
+ * replace.
+ */
 export type Listening = ListeningSocket | true | undefined;
 
 type AskPrevious = (where: string) => Promise<Listening>;
@@ -28,7 +31,10 @@ let askPrevious: AskPrevious = () => Promise.resolve(undefined);
 const servers = new Map<string, Server>();
 const datagramSockets = new Map<string, DatagramSocket>();
 
-/** Makes each later `listen` ask the previous process first. No connection is lost, as both processes accept from one queue. */
+/**
+ * Makes each later `listen` ask the previous process first. No connection is lost, as both processes accept from one
+ * queue.
+ */
 export function takeOverFrom(ask: AskPrevious): void {
   askPrevious = ask;
 }
@@ -51,13 +57,18 @@ export function createTcpServer(accept: (socket: Socket) => unknown): Server {
 /** Listens at an address. Throws PhotonError `port_taken` if the address is in use or does not exist. */
 export async function listen(server: Server, address: LocalAddress): Promise<void> {
   const where = formatAddress(address);
-  if ('host' in address) return listenAt(server, { ...address, exclusive: true, reusePort: worker !== undefined }, { where });
+  if ('host' in address)
+    return listenAt(server, { ...address, exclusive: true, reusePort: worker !== undefined }, { where });
   // Several processes cannot share a Unix socket: the first one listens.
   if (isFirstWorker) await listenAtPath(server, address.path, { mode: 0o666, where });
 }
 
 /** Listens at any address, on the previous process's socket if it has one. `where` names it for the next process. */
-export async function listenAt(server: Server, at: ListenOptions, details: ErrorDetails & { where: string }): Promise<void> {
+export async function listenAt(
+  server: Server,
+  at: ListenOptions,
+  details: ErrorDetails & { where: string },
+): Promise<void> {
   const received = await askPrevious(details.where);
   // Undocumented: a server can listen on the socket of another one.
   const socket = received instanceof ListeningSocket ? (received.handle as ListenOptions) : undefined;
@@ -65,7 +76,9 @@ export async function listenAt(server: Server, at: ListenOptions, details: Error
   servers.set(details.where, server);
 }
 
-/** Listens for UDP. Only the first of several processes receives: in the others, it closes the socket and returns false. */
+/**
+ * Listens for UDP. Only the first of several processes receives: in the others, it closes the socket and returns false.
+ */
 export async function listenForDatagrams(socket: DatagramSocket, address: Address): Promise<boolean> {
   if (!isFirstWorker) {
     socket.close();
@@ -110,8 +123,8 @@ const onPaths = new Map<string, OnPath>();
 let bound = 0;
 
 /**
- * Listens on a Unix socket. Replaces the socket of a dead process, or of the process that this one replaces; throws PhotonError
- * `port_taken` if another one serves there.
+ * Listens on a Unix socket. Replaces the socket of a dead process, or of the process that this one replaces; throws
+ * PhotonError `port_taken` if another one serves there.
  */
 export async function listenAtPath(server: Server, path: string, { mode, ...details }: SocketFile): Promise<void> {
   if ((await askPrevious(details.where)) === undefined && (await answers(path)))
@@ -125,7 +138,8 @@ export async function listenAtPath(server: Server, path: string, { mode, ...deta
 }
 
 async function bindPath({ server, path, mode }: OnPath, details: ErrorDetails): Promise<void> {
-  // Bind a temporary name and rename it: on close, node removes the name it was given, where another process may listen by then.
+  // Bind a temporary name and rename it: on close, node removes the name it was given, where another process may listen
+  // by then.
   const fresh = join(dirname(path), `.${process.pid}-${bound++}`);
   await startListening(server, { path: fresh }, details);
   await chmod(fresh, mode);

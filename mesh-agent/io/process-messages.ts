@@ -1,6 +1,6 @@
 // Requests between two processes of the mesh agent, one of which has started the other.
-// Guarantees: both may ask; a request without an answer, or with an error, resolves to undefined; an answer can be a listening socket, from
-// which both processes then accept.
+// Guarantees: both may ask; a request without an answer, or with an error, resolves to undefined; an answer can be a
+// listening socket, from which both processes then accept.
 import type { SendHandle } from 'node:child_process';
 import type { Socket as DatagramSocket } from 'node:dgram';
 import type { Server } from 'node:net';
@@ -93,7 +93,9 @@ class Line {
     end.on(
       'message',
       contain('worker', undefined, (message: object, socket: unknown) =>
-        'question' in message ? this.#answer(message as Asked) : this.#answered(message as Answered, socket as Handle | undefined),
+        'question' in message
+          ? this.#answer(message as Asked)
+          : this.#answered(message as Answered, socket as Handle | undefined),
       ),
     );
     end.on('disconnect', () => {

@@ -1,27 +1,30 @@
 // Detects a connection's protocol from its first bytes, which remain readable.
-// Guarantees: works with bytes that arrive one at a time; the total wait is limited; if a stream ends or fails early, returns what is
-// known.
+// Guarantees: works with bytes that arrive one at a time; the total wait is limited; if a stream ends or fails early,
+// returns what is known.
 import type { Duplex } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
 import { beginsPreamble, preambleBytes } from './called-port.ts';
 
 /**
- * tls: a TLS record. h2c: the preface of plaintext HTTP/2. http1: a method name. opaque: anything else. silent: no data in time (in some
- * protocols the server speaks first). closed: the stream ended without data.
+ * tls: a TLS record. h2c: the preface of plaintext HTTP/2. http1: a method name. opaque: anything else. silent: no data
+ * in time (in some protocols the server speaks first). closed: the stream ended without data.
  */
 export type DetectedProtocol = 'tls' | 'h2c' | 'http1' | 'opaque' | 'silent' | 'closed';
 
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
 const tlsHandshake = 0x16;
 
-/** Returns the protocol, or undefined while it is still ambiguous. Letters of a token (RFC 9110 §5.6.2) may be a method. */
+/**
+ * Returns the protocol, or undefined while it is still ambiguous. Letters of a token (RFC 9110 §5.6.2) may be a method.
+ */
 export function classify(bytes: Uint8Array): Exclude<DetectedProtocol, 'silent' | 'closed'> | undefined {
   const [first] = bytes;
   if (first === undefined) return undefined;
   if (first === tlsHandshake) return 'tls';
   const length = Math.min(bytes.length, preface.length);
-  if (preface.subarray(0, length).equals(bytes.subarray(0, length))) return length === preface.length ? 'h2c' : undefined;
+  if (preface.subarray(0, length).equals(bytes.subarray(0, length)))
+    return length === preface.length ? 'h2c' : undefined;
   for (const byte of bytes.subarray(0, 32)) {
     if (byte === 0x20) return 'http1';
     if (!isMethodByte(byte)) return 'opaque';

@@ -3,10 +3,16 @@
 /** Confirms that the caller sends no more calls to the instance. No data follows. */
 export const leavingName = 'leaving.invalid';
 
-/** Asks for the subset of the instance. The callee sends a `Membership` as a line after each check, and the caller sends nothing. */
+/**
+ * Asks for the subset of the instance. The callee sends a `Membership` as a line after each check, and the caller sends
+ * nothing.
+ */
 export const watchingName = 'subset.invalid';
 
-/** The name of an instance's subset, after `firstSubset` if that is its first one. Only the mark: it has no subsets. Empty: it is in none. */
+/**
+ * The name of an instance's subset, after `firstSubset` if that is its first one. Only the mark: it has no subsets.
+ * Empty: it is in none.
+ */
 export type Membership = string;
 
 /** The subset to which the name of the service leads. */

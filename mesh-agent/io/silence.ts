@@ -1,5 +1,7 @@
-// Notices that the machine of an endpoint has lost its power or its cable: requests on its open connections would wait for their timeout.
-// Guarantees: a slow app is not silent, because its kernel still accepts or refuses a connection. At most one check for each request.
+// Notices that the machine of an endpoint has lost its power or its cable: requests on its open connections would wait
+// for their timeout.
+// Guarantees: a slow app is not silent, because its kernel still accepts or refuses a connection. At most one check for
+// each request.
 import type { Socket } from 'node:net';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';

@@ -47,7 +47,8 @@ test('if one side had ended before the connection, the other side ends too', asy
   const app = createServer({ allowHalfOpen: true }, (socket) => socket.resume().on('end', () => socket.end('bye')));
   const server = createServer({ allowHalfOpen: true });
   for (const one of [app, server]) await once(one.listen(0, '127.0.0.1'), 'listening');
-  const to = (one: Server): Socket => connect({ port: (one.address() as { port: number }).port, host: '127.0.0.1', allowHalfOpen: true });
+  const to = (one: Server): Socket =>
+    connect({ port: (one.address() as { port: number }).port, host: '127.0.0.1', allowHalfOpen: true });
   const client = to(server).end();
   const [near] = (await once(server, 'connection')) as [Socket];
   await once(near.resume(), 'end');

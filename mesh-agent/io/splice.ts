@@ -1,7 +1,8 @@
 // Connects two byte streams.
-// Guarantees: bytes pass unchanged and in order, with backpressure; an end on one side becomes an end on the other, while the opposite
-// direction continues; an error or a destroyed side resets the other, so that truncated data never looks complete; after a clean end, the
-// other side has time to read the rest; an idle pair is destroyed. Both streams are always destroyed in the end.
+// Guarantees: bytes pass unchanged and in order, with backpressure; an end on one side becomes an end on the other,
+// while the opposite direction continues; an error or a destroyed side resets the other, so that truncated data never
+// looks complete; after a clean end, the other side has time to read the rest; an idle pair is destroyed. Both streams
+// are always destroyed in the end.
 // Callers must: create both streams with allowHalfOpen.
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -41,7 +42,10 @@ export function noteCarrier(stream: Duplex, carrier: Socket): void {
   carriers.set(stream, carrier);
 }
 
-/** Ends a connection so that its peer sees a failure instead of a clean end, unless all data and the end were already sent. */
+/**
+ * Ends a connection so that its peer sees a failure instead of a clean end, unless all data and the end were already
+ * sent.
+ */
 export function resetStream(stream: Duplex): void {
   const carrier = carriers.get(stream);
   if (!carrier) {
@@ -59,7 +63,10 @@ export function resetStream(stream: Duplex): void {
   );
 }
 
-/** Resets a connection, except while it sends the end: Node would fail with `reset EINVAL`, and never close the descriptor. */
+/**
+ * Resets a connection, except while it sends the end: Node would fail with `reset EINVAL`, and never close the
+ * descriptor.
+ */
 function cutOff(connection: Socket, { writableEnded, writableFinished, writableLength }: Duplex): void {
   const isEnding = writableEnded && !writableFinished && writableLength === 0;
   if (connection.destroyed || connection.connecting || isEnding) connection.destroy();
@@ -73,8 +80,8 @@ export interface Joined {
   /** The first stream sent the last bytes, so it may wait for an answer. */
   readonly isAwaited: boolean;
   /**
-   * Ends both streams cleanly. Later bytes of either side are dropped, so no new request begins. Does nothing while bytes wait to be sent.
-   * Over HTTP/2 it sends GOAWAY instead.
+   * Ends both streams cleanly. Later bytes of either side are dropped, so no new request begins. Does nothing while
+   * bytes wait to be sent. Over HTTP/2 it sends GOAWAY instead.
    */
   leave(): void;
   /** Over HTTP/2, makes the client close the connection after its open requests. */
@@ -84,7 +91,12 @@ export interface Joined {
 }
 
 /** Resolves when both sides are destroyed. */
-export function splice(a: Duplex, b: Duplex, options: SpliceOptions, onJoined?: (joined: Joined) => void): Promise<Spliced> {
+export function splice(
+  a: Duplex,
+  b: Duplex,
+  options: SpliceOptions,
+  onJoined?: (joined: Joined) => void,
+): Promise<Spliced> {
   return new Promise((resolve) => {
     const destroy = (): void => {
       for (const stream of [a, b]) resetStream(stream);
@@ -136,7 +148,9 @@ class Splice implements Joined {
 
   get quietMs(): number {
     const isEnding = this.#finished || this.#lingering || this.#ended.size > 0;
-    return isEnding || this.#a.writableLength + this.#b.writableLength > 0 ? 0 : this.#clock.monotonic() - this.#movedAt;
+    return isEnding || this.#a.writableLength + this.#b.writableLength > 0
+      ? 0
+      : this.#clock.monotonic() - this.#movedAt;
   }
 
   leave(): void {
@@ -198,7 +212,9 @@ class Splice implements Joined {
     from.resume();
   }
 
-  /** Handles a closed stream. One that ended before it closed was not cut off: its last bytes are still on their way. */
+  /**
+   * Handles a closed stream. One that ended before it closed was not cut off: its last bytes are still on their way.
+   */
   #gone(from: Duplex, to: Duplex): void {
     if (this.#finished || this.#lingering) return;
     if (!this.#ended.has(from) || to.destroyed) return this.#finish(this.#complete() ? 'done' : 'reset');
@@ -212,10 +228,17 @@ class Splice implements Joined {
     this.#linger(to);
   }
 
-  /** Reads on until everything is sent, and a while longer: closing with unread bytes resets the connection and loses sent data. */
+  /**
+   * Reads on until everything is sent, and a while longer: closing with unread bytes resets the connection and loses
+   * sent data.
+   */
   #linger(to: Duplex): void {
     const look = (): void => {
-      if (to.writableFinished || to.destroyed || this.#clock.monotonic() - this.#movedAt > this.#options.halfClosedIdleMs)
+      if (
+        to.writableFinished ||
+        to.destroyed ||
+        this.#clock.monotonic() - this.#movedAt > this.#options.halfClosedIdleMs
+      )
         this.#finish('done');
       else this.#linger(to);
     };

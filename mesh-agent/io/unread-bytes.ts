@@ -18,7 +18,10 @@ export class UnreadBytes {
     this.movedAt = clock.monotonic();
   }
 
-  /** Counts the waiting bytes; without streams, none. Call last in an event, after a stream asked to wait and after it continued. */
+  /**
+   * Counts the waiting bytes; without streams, none. Call last in an event, after a stream asked to wait and after it
+   * continued.
+   */
   count(...streams: readonly Duplex[]): void {
     const bytes = streams.reduce((sum, { destroyed, writableLength }) => sum + (destroyed ? 0 : writableLength), 0);
     const change = bytes - this.keptBytes;

@@ -1,6 +1,6 @@
 // The virtual addresses of the cluster's services, as the store last returned them.
-// Guarantees: without the store, the saved addresses stay in effect, even after a restart; an address that was released leads to its
-// previous service only, whose name no longer resolves.
+// Guarantees: without the store, the saved addresses stay in effect, even after a restart; an address that was released
+// leads to its previous service only, whose name no longer resolves.
 import { calledName } from '#model/core/address.ts';
 import { joinedNetworksOf } from '#model/network/defaults.ts';
 import { contain } from '#platform/exceptions.ts';
@@ -78,7 +78,10 @@ export class AddressTable {
     return this.#composeNames.find(host, caller);
   }
 
-  /** Returns the UDP ports that a service can call, by their address: those of its stack, then those of stacks on a common network. */
+  /**
+   * Returns the UDP ports that a service can call, by their address: those of its stack, then those of stacks on a
+   * common network.
+   */
   udpPortsFor(service: string): [address: string, target: string][] {
     if (this.#udpPorts.size === 0) return [];
     const known = new Set(this.namesIn(this.#inUse.find((one) => one.service === service)?.stack).values());
@@ -135,7 +138,8 @@ export class AddressTable {
       services.set(address, name);
       const other = addresses.get(name);
       // Should a service have two, all sidecars choose the same one.
-      if (port === undefined && released === undefined && (other === undefined || address < other)) addresses.set(name, address);
+      if (port === undefined && released === undefined && (other === undefined || address < other))
+        addresses.set(name, address);
     }
     this.#services = services;
     this.#addresses = addresses;
@@ -149,14 +153,15 @@ export class AddressTable {
 }
 
 /**
- * Returns the names of a stack. A short name wins over an alias, and of equal aliases the first service's. The names of other stacks on a
- * common network come last: they hide no service of the cluster, no container of the stack, and no name with a dot, for which a stack
- * would need a grant.
+ * Returns the names of a stack. A short name wins over an alias, and of equal aliases the first service's. The names of
+ * other stacks on a common network come last: they hide no service of the cluster, no container of the stack, and no
+ * name with a dot, for which a stack would need a grant.
  */
 function stackNames(stack: string, addresses: readonly ServiceAddress[]): StackNames {
   const names = new Map<string, string>();
   const add = (services: readonly ServiceAddress[], isAllowed: (name: string) => boolean): void => {
-    for (const [name, service] of shortNamesOf(services)) if (!names.has(name) && isAllowed(name)) names.set(name, service);
+    for (const [name, service] of shortNamesOf(services))
+      if (!names.has(name) && isAllowed(name)) names.set(name, service);
   };
   const own = addresses.filter((one) => one.stack === stack);
   add(own, () => true);

@@ -1,6 +1,6 @@
 // Finds the service that opened a connection or sent a query, by its source address.
-// Guarantees: containers are known by the subnet of their bridge, processes by the virtual address that the firewall gives to their
-// connections. An address that fits two services belongs to neither.
+// Guarantees: containers are known by the subnet of their bridge, processes by the virtual address that the firewall
+// gives to their connections. An address that fits two services belongs to neither.
 import { isIPv4, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { numberOfAddress } from '#model/core/address.ts';

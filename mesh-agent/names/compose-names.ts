@@ -17,10 +17,15 @@ export function normalizeHost(host: string): string {
 /** Returns the short names of these services, then their aliases, each with its service. */
 export function shortNamesOf(services: readonly ServiceAddress[]): (readonly [name: string, service: string])[] {
   const short = services.map(({ service, stack }) => [service.slice(`${stack}-`.length), service] as const);
-  return [...short, ...services.flatMap(({ aliases = [], service }) => aliases.map((alias) => [alias, service] as const))];
+  return [
+    ...short,
+    ...services.flatMap(({ aliases = [], service }) => aliases.map((alias) => [alias, service] as const)),
+  ];
 }
 
-/** Checks whether a name may exist in the public DNS. Its top-level domains have only letters, or are internationalized. */
+/**
+ * Checks whether a name may exist in the public DNS. Its top-level domains have only letters, or are internationalized.
+ */
 export function mayBePublic(host: string): boolean {
   return /\.([a-z]+|xn--[^.]*)\.?$/i.test(host);
 }
@@ -48,7 +53,9 @@ export class ComposeNames {
     return this.#container(name);
   }
 
-  /** Returns the replica with the name `STACK-SERVICE-NUMBER`. The first one also has the number 0, in its host name. */
+  /**
+   * Returns the replica with the name `STACK-SERVICE-NUMBER`. The first one also has the number 0, in its host name.
+   */
   #container(name: string): ComposeName | undefined {
     const [, first = '', number] = /^([^.]+)-(0|[1-9]\d{0,5})$/.exec(name) ?? [];
     // The record of `immich-server` in the stack `immich` has the name of the stack only once.
@@ -56,14 +63,21 @@ export class ComposeNames {
     return service === undefined ? undefined : { service, slot: Math.max(0, Number(number) - 1) };
   }
 
-  /** Returns the services on a network by each of their names. Those of the caller's stack win over those of other stacks. */
+  /**
+   * Returns the services on a network by each of their names. Those of the caller's stack win over those of other
+   * stacks.
+   */
   #namesOn(network: string, stack: string): ReadonlyMap<string, string> {
     const key = `${stack} ${network}`;
     const known = this.#networks.get(key);
     if (known) return known;
     const members = [...this.#services.values()].filter((one) => joinedNetworksOf(one).includes(network));
     const { own = [], others = [] } = Object.groupBy(members, (one) => (one.stack === stack ? 'own' : 'others'));
-    const all = [...shortNamesOf(own), ...members.map(({ service }) => [service, service] as const), ...shortNamesOf(others)];
+    const all = [
+      ...shortNamesOf(own),
+      ...members.map(({ service }) => [service, service] as const),
+      ...shortNamesOf(others),
+    ];
     const names = new Map(all.reverse());
     this.#networks.set(key, names);
     return names;

@@ -1,6 +1,6 @@
 // Reads DNS queries and writes answers. The codec is dns-packet.
-// Guarantees: a message of any content costs little, as only its question is decoded. An answer repeats the question byte
-// by byte, as clients compare it, upper and lower case included (draft-vixie-dnsext-dns0x20).
+// Guarantees: a message of any content costs little, as only its question is decoded. An answer repeats the question
+// byte by byte, as clients compare it, upper and lower case included (draft-vixie-dnsext-dns0x20).
 import { type Answer, AUTHORITATIVE_ANSWER, decode, encode, RECURSION_AVAILABLE, RECURSION_DESIRED } from 'dns-packet';
 
 export interface Query {
@@ -35,7 +35,8 @@ export function parseQuery(packet: Buffer): Query | Rcode | undefined {
   if (opcodeOf(packet) !== 0) return rcodes.notImplemented;
   const [questions, answers, authorities] = [4, 6, 8].map((at) => packet.readUInt16BE(at));
   const end = endOfQuestion(packet);
-  if (packet.length > maxQueryBytes || questions !== 1 || answers !== 0 || authorities !== 0 || end === undefined) return rcodes.malformed;
+  if (packet.length > maxQueryBytes || questions !== 1 || answers !== 0 || authorities !== 0 || end === undefined)
+    return rcodes.malformed;
   try {
     // Some kinds of additional records take milliseconds to decode.
     const asked = Buffer.from(packet.subarray(0, end));
@@ -68,7 +69,11 @@ export function refusal(packet: Buffer, rcode: Rcode): Buffer {
 }
 
 /** Encodes an answer of our own. */
-export function answerTo(query: Query, rcode: Rcode, records: { answers?: Answer[]; authorities?: Answer[] } = {}): Buffer {
+export function answerTo(
+  query: Query,
+  rcode: Rcode,
+  records: { answers?: Answer[]; authorities?: Answer[] } = {},
+): Buffer {
   const desired = query.packet.readUInt16BE(2) & RECURSION_DESIRED;
   const isOwn = rcode !== rcodes.failed;
   const encoded = encode({
@@ -99,7 +104,9 @@ export function isAnswerTo(answer: Buffer, id: number, question: Buffer): boolea
   // A server that does not understand the query may leave out the question.
   if (answer.readUInt16BE(4) === 0) return rcodeOf(answer) !== rcodes.noError;
   const repeated = answer.subarray(headerBytes, headerBytes + question.length);
-  return repeated.equals(question) || repeated.toString('latin1').toLowerCase() === question.toString('latin1').toLowerCase();
+  return (
+    repeated.equals(question) || repeated.toString('latin1').toLowerCase() === question.toString('latin1').toLowerCase()
+  );
 }
 
 export function withId(packet: Buffer, id: number): Buffer {

@@ -1,6 +1,7 @@
-// Answers the DNS queries of this machine's containers: names of services by itself, others through the machine's resolvers.
-// Guarantees: no message ends the process or makes it use more than a small, fixed amount of memory; a caller beyond its budget gets no
-// answers, and the others do; queries from outside of the machine do not get here.
+// Answers the DNS queries of this machine's containers: names of services by itself, others through the machine's
+// resolvers.
+// Guarantees: no message ends the process or makes it use more than a small, fixed amount of memory; a caller beyond
+// its budget gets no answers, and the others do; queries from outside of the machine do not get here.
 import type { Socket } from 'node:net';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -10,7 +11,17 @@ import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import type { AddressTable, StackNames } from './address-table.ts';
 import type { Budget } from './caller-limits.ts';
 import { mayBePublic } from './compose-names.ts';
-import { answerTo, firstMessage, framed, maxQueryBytes, parseQuery, type Query, rcodeOf, rcodes, refusal } from './dns-message.ts';
+import {
+  answerTo,
+  firstMessage,
+  framed,
+  maxQueryBytes,
+  parseQuery,
+  type Query,
+  rcodeOf,
+  rcodes,
+  refusal,
+} from './dns-message.ts';
 import { Forwarder, type ForwarderOptions } from './forwarder.ts';
 import { answerComposeName, answerLocally, type Asker, type Local } from './zone.ts';
 
@@ -22,7 +33,10 @@ export interface Client {
   container?: string;
   addresses: AddressTable;
   names: NamesOfCaller;
-  /** The caller is internal, or has DNS servers of its own. It asks these itself, so the sidecar connects to no address that it chose. */
+  /**
+   * The caller is internal, or has DNS servers of its own. It asks these itself, so the sidecar connects to no address
+   * that it chose.
+   */
   hasOwnServers?: boolean;
 }
 
@@ -80,7 +94,8 @@ export class DnsServer {
     const query = parseQuery(packet);
     if (query === undefined) return this.#counted('malformed', undefined);
     if (typeof query === 'number') return this.#counted('malformed', refusal(packet, query));
-    const { result, answer } = (await this.#answerLocally(query, client)) ?? (await this.#answerOther(query, client, isLong));
+    const { result, answer } =
+      (await this.#answerLocally(query, client)) ?? (await this.#answerOther(query, client, isLong));
     return this.#counted(result, answer);
   }
 
@@ -123,7 +138,10 @@ export class DnsServer {
     return answerLocally(query, addresses, names.current(), asker);
   }
 
-  /** Answers a name that no service has. A deployer can name a network `com`, so a name that may be public must not exist outside. */
+  /**
+   * Answers a name that no service has. A deployer can name a network `com`, so a name that may be public must not
+   * exist outside.
+   */
   async #answerOther(query: Query, client: Client, isLong: boolean): Promise<Answered> {
     const outside = mayBePublic(query.name) ? await this.#forward(query, client, isLong) : undefined;
     if (outside && rcodeOf(outside.answer) !== rcodes.noSuchName) return outside;
@@ -134,13 +152,17 @@ export class DnsServer {
     const { addresses, caller, names } = client;
     const [name, load] = [addresses.composeName(query.name, caller), names.target];
     if (!name || !load) return undefined;
-    const target = name.slot === undefined ? undefined : await this.#budget.during(caller, 'forwarded', () => load(name.service, loadedMs));
+    const target =
+      name.slot === undefined
+        ? undefined
+        : await this.#budget.during(caller, 'forwarded', () => load(name.service, loadedMs));
     return answerComposeName(query, name, { table: addresses, asker: askerOf(client), target });
   }
 
   async #forward(query: Query, { caller, hasOwnServers }: Client, isLong: boolean): Promise<Answered> {
     if (hasOwnServers) return { result: 'refused', answer: answerTo(query, rcodes.refused) };
-    if (!isLong && query.packet.length > maxForwardedBytes) return { result: 'malformed', answer: answerTo(query, rcodes.failed) };
+    if (!isLong && query.packet.length > maxForwardedBytes)
+      return { result: 'malformed', answer: answerTo(query, rcodes.failed) };
     const answer = await this.#budget.during(caller, 'forwarded', () => this.#forwarder.forward({ ...query, isLong }));
     return answer ? { result: 'forwarded', answer } : { result: 'failed', answer: answerTo(query, rcodes.failed) };
   }

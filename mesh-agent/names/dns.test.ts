@@ -12,7 +12,18 @@ import { Mesh } from '#mesh-agent/testing/fixture.ts';
 import { parseQuery, type Query, rcodeOf, rcodes, withId } from './dns-message.ts';
 import { Forwarder } from './forwarder.ts';
 import { HostResolvers } from './host-resolvers.ts';
-import { askOverTcp, Client, flood, lookUp, queryFor, type Reply, replyTo, type Server, startResolver, summary } from './testing/dns.ts';
+import {
+  askOverTcp,
+  Client,
+  flood,
+  lookUp,
+  queryFor,
+  type Reply,
+  replyTo,
+  type Server,
+  startResolver,
+  summary,
+} from './testing/dns.ts';
 
 const range = '127.211.0.0/16';
 const [front, other, inShop] = ['127.9.1.2', '127.9.2.2', '127.9.3.2'];
@@ -57,14 +68,19 @@ before(async () => {
 
 after(() => mesh.close());
 
-const ask = (name: string, type?: RecordType, withinMs?: number): Promise<string> => lookUp(dns, front, name, type, withinMs);
+const ask = (name: string, type?: RecordType, withinMs?: number): Promise<string> =>
+  lookUp(dns, front, name, type, withinMs);
 
 test('each name of a service resolves to its address', async () => {
-  for (const name of ['db', 'db.mesh', 'db.demo.mesh', 'DB.Mesh']) assert.equal(await ask(name), 'NOERROR A 127.211.0.10', name);
+  for (const name of ['db', 'db.mesh', 'db.demo.mesh', 'DB.Mesh'])
+    assert.equal(await ask(name), 'NOERROR A 127.211.0.10', name);
 });
 
 test('within a stack, short names and aliases lead to its own services, and other names to those of the cluster', async () => {
-  const own = { '127.211.0.30': ['db', 'DB.mesh', 'db.demo.mesh', 'postgres', 'db.internal', 'shop-db'], '127.211.0.31': ['cache'] };
+  const own = {
+    '127.211.0.30': ['db', 'DB.mesh', 'db.demo.mesh', 'postgres', 'db.internal', 'shop-db'],
+    '127.211.0.31': ['cache'],
+  };
   for (const [address, all] of Object.entries(own))
     for (const name of all) assert.equal(await lookUp(dns, inShop, name), `NOERROR A ${address}`, name);
   assert.equal(await ask('cache'), 'NOERROR A 127.211.0.32');
@@ -75,7 +91,10 @@ test('within a stack, short names and aliases lead to its own services, and othe
 
 test('a container of a stack gets its own address for its name, and that of the service for the name in the mesh', async () => {
   await mesh.address('127.211.0.34', 'shop-web', { stack: 'shop', networks: ['proxy'] });
-  await waitFor('the name to resolve', async () => (await lookUp(dns, inShop, 'web.mesh')) === 'NOERROR A 127.211.0.34');
+  await waitFor(
+    'the name to resolve',
+    async () => (await lookUp(dns, inShop, 'web.mesh')) === 'NOERROR A 127.211.0.34',
+  );
   for (const name of ['web', 'shop-web']) assert.equal(await lookUp(dns, inShop, name), `NOERROR A ${inShop}`, name);
 });
 
@@ -87,22 +106,38 @@ test('a stack on a common network adds its short names and aliases, but hides no
     aliases: ['gate', 'postgres', 'queue', 'a.example'],
   });
   await waitFor('the name to resolve', async () => (await lookUp(dns, inShop, 'caddy')) === 'NOERROR A 127.211.0.40');
-  const expected = { gate: '127.211.0.40', postgres: '127.211.0.30', queue: '127.211.0.33', 'a.example': '192.0.2.1', ghost: '192.0.2.1' };
-  for (const [name, found] of Object.entries(expected)) assert.equal(await lookUp(dns, inShop, name), `NOERROR A ${found}`, name);
+  const expected = {
+    gate: '127.211.0.40',
+    postgres: '127.211.0.30',
+    queue: '127.211.0.33',
+    'a.example': '192.0.2.1',
+    ghost: '192.0.2.1',
+  };
+  for (const [name, found] of Object.entries(expected))
+    assert.equal(await lookUp(dns, inShop, name), `NOERROR A ${found}`, name);
 });
 
 test('the name of the only container of a service leads to its virtual address, or in that container to itself', async () => {
-  await mesh.address('127.211.0.35', 'shop-api', { stack: 'shop', networks: ['proxy', 'com', 'shop_back'], aliases: ['example'] });
+  await mesh.address('127.211.0.35', 'shop-api', {
+    stack: 'shop',
+    networks: ['proxy', 'com', 'shop_back'],
+    aliases: ['example'],
+  });
   await mesh.instance('shop-api', 'a', undefined, { slot: 0, container_address: '10.210.0.2' });
-  await waitFor('the name to resolve', async () => (await lookUp(dns, inShop, 'shop-api-1')) === 'NOERROR A 127.211.0.35');
+  await waitFor(
+    'the name to resolve',
+    async () => (await lookUp(dns, inShop, 'shop-api-1')) === 'NOERROR A 127.211.0.35',
+  );
   for (const name of ['shop_api_1', 'shop-api-0', 'Shop-API-1', 'shop-shop-api-1'])
     assert.equal(await ask(name), 'NOERROR A 127.211.0.35', name);
   assert.equal(await lookUp(dns, inShop, 'shop-web-1'), `NOERROR A ${inShop}`);
-  for (const name of ['shop-api-00', 'shop-api-2', 'db-1']) assert.equal(await lookUp(dns, inShop, name), 'NOERROR A 192.0.2.1', name);
+  for (const name of ['shop-api-00', 'shop-api-2', 'db-1'])
+    assert.equal(await lookUp(dns, inShop, name), 'NOERROR A 192.0.2.1', name);
 });
 
 test('with several replicas, each name leads to one container, and in an update to its successor once that is ready', async () => {
-  const second = (address: string) => waitFor(address, async () => (await lookUp(dns, inShop, 'shop-api-2')) === `NOERROR A ${address}`);
+  const second = (address: string) =>
+    waitFor(address, async () => (await lookUp(dns, inShop, 'shop-api-2')) === `NOERROR A ${address}`);
   await mesh.instance('shop-api', 'b', undefined, { slot: 1, container_address: '10.210.0.3', state: 'starting' });
   await second('10.210.0.3');
   assert.equal(await lookUp(dns, inShop, 'shop_api_1'), 'NOERROR A 10.210.0.2');
@@ -119,13 +154,19 @@ test('with several replicas, each name leads to one container, and in an update 
 test('a service with the name of a container hides it, but the alias of another stack does not', async () => {
   await mesh.address('127.211.0.42', 'edge-thief', { stack: 'edge', networks: ['proxy'], aliases: ['shop-api-1'] });
   await mesh.address('127.211.0.36', 'shop-api-3');
-  await waitFor('the name to resolve', async () => (await lookUp(dns, inShop, 'shop-api-3')) === 'NOERROR A 127.211.0.36');
+  await waitFor(
+    'the name to resolve',
+    async () => (await lookUp(dns, inShop, 'shop-api-3')) === 'NOERROR A 127.211.0.36',
+  );
   assert.equal(await lookUp(dns, inShop, 'shop-api-1'), 'NOERROR A 10.210.0.2');
 });
 
 test('a name with a network leads to a service on it, for callers on it', async () => {
   await mesh.address('127.211.0.34', 'shop-web', { stack: 'shop', networks: ['proxy', 'com', 'shop_back'] });
-  await waitFor('the name to resolve', async () => (await lookUp(dns, inShop, 'api.shop_back')) === 'NOERROR A 127.211.0.35');
+  await waitFor(
+    'the name to resolve',
+    async () => (await lookUp(dns, inShop, 'api.shop_back')) === 'NOERROR A 127.211.0.35',
+  );
   const expected = {
     '127.211.0.35': ['example.shop_back', 'shop-api.shop_back'],
     '10.210.0.4': ['shop-api-2.shop_back'],
@@ -152,7 +193,8 @@ test('other types of a name have no answers', async () => {
 });
 
 test('a missing name of the mesh does not exist, for a second', async () => {
-  for (const name of ['nope.mesh', 'db.elsewhere.mesh', 'deleted.mesh', 'a b.mesh']) assert.equal(await ask(name), 'NXDOMAIN', name);
+  for (const name of ['nope.mesh', 'db.elsewhere.mesh', 'deleted.mesh', 'a b.mesh'])
+    assert.equal(await ask(name), 'NXDOMAIN', name);
   const client = await Client.open(dns, front);
   const { authorities = [] } = decode((await client.ask(queryFor('nope.mesh'))) ?? assert.fail());
   client.close();
@@ -184,7 +226,10 @@ test('an answer repeats the question as it was written, and knows EDNS', async (
   const answer = (await client.ask(query)) ?? assert.fail();
   client.close();
   const { id, questions, answers, additionals } = decode(answer);
-  assert.deepEqual([id, questions?.[0]?.name, answers?.[0]?.name, additionals?.[0]?.type], [4711, 'dB.mEsH', 'dB.mEsH', 'OPT']);
+  assert.deepEqual(
+    [id, questions?.[0]?.name, answers?.[0]?.name, additionals?.[0]?.type],
+    [4711, 'dB.mEsH', 'dB.mEsH', 'OPT'],
+  );
 });
 
 test('all other names go to the resolvers of the machine, unchanged', async () => {
@@ -205,7 +250,11 @@ test('all other names go to the resolvers of the machine, unchanged', async () =
 });
 
 test('a truncated answer is complete over TCP, also for several queries on one connection', async () => {
-  const long = Array.from({ length: 200 }, (_, at) => ({ type: 'A' as const, name: 'long.example', data: `192.0.2.${at}` }));
+  const long = Array.from({ length: 200 }, (_, at) => ({
+    type: 'A' as const,
+    name: 'long.example',
+    data: `192.0.2.${at}`,
+  }));
   replies[0] = (query, _packet, isLong) => (isLong ? replyTo(query, long) : replyTo(query, [], TRUNCATED_RESPONSE));
   assert.equal(await ask('long.example'), 'NOERROR truncated');
   const answers = await askOverTcp(dns, front, [queryFor('long.example'), queryFor('db')]);
@@ -219,7 +268,11 @@ test('an answer with another id or question does not count', async () => {
   replies[0] = (query) => {
     const forged = replyTo(query, [{ type: 'A', name: 'example.com', data: '198.51.100.66' }]);
     const id = query.id ?? 0;
-    return [withId(forged, (id + 1) % 65_536), replyTo({ ...query, questions: [{ type: 'A', name: 'example.org' }] }, []), address(query)];
+    return [
+      withId(forged, (id + 1) % 65_536),
+      replyTo({ ...query, questions: [{ type: 'A', name: 'example.org' }] }, []),
+      address(query),
+    ];
   };
   assert.equal(await ask('example.com'), 'NOERROR A 192.0.2.1');
 });
@@ -293,7 +346,10 @@ test('a flood from one container leaves the others their answers', async () => {
     { ...dns, address: '127.9.2.1' },
   ];
   const flooding = flood(ofFront, front, queryFor('db'));
-  await waitFor('the flood to exceed its budget', async () => (await lookUp(ofFront, front, 'db', 'A', 100)) === 'no response');
+  await waitFor(
+    'the flood to exceed its budget',
+    async () => (await lookUp(ofFront, front, 'db', 'A', 100)) === 'no response',
+  );
   const answers: string[] = [];
   for (let count = 0; count < 50; count++) answers.push(await lookUp(ofOther, other, 'db'));
   await flooding.stop();
@@ -303,7 +359,9 @@ test('a flood from one container leaves the others their answers', async () => {
 test('a container with many silent connections leaves the others theirs', async (t) => {
   const held = Array.from({ length: 100 }, () => connect({ host: dns.address, port: dns.port, localAddress: front }));
   t.after(() => held.forEach((socket) => socket.destroy()));
-  const closed = held.map((socket) => new Promise((resolve) => socket.on('error', resolve).on('close', resolve).resume()));
+  const closed = held.map(
+    (socket) => new Promise((resolve) => socket.on('error', resolve).on('close', resolve).resume()),
+  );
   await Promise.any(closed);
   const [answer] = await askOverTcp(dns, other, [queryFor('db')]);
   assert.equal(summary(answer ?? assert.fail()), 'NOERROR A 127.211.0.10');
@@ -315,7 +373,8 @@ test('a message of any content is harmless', async () => {
   const manyRecords = queryFor('db');
   for (const at of [6, 8, 10]) manyRecords.writeUInt16BE(65_535, at);
   const loop = Buffer.concat([queryFor('db').subarray(0, 12), Buffer.from([0xc0, 12, 0, 1, 0, 1])]);
-  for (const packet of [huge, manyRecords, loop]) assert.equal(rcodeOf((await client.ask(withQueryFlags(packet))) ?? assert.fail()), 1);
+  for (const packet of [huge, manyRecords, loop])
+    assert.equal(rcodeOf((await client.ask(withQueryFlags(packet))) ?? assert.fail()), 1);
   const good = queryFor('db.mesh');
   const broken = fc.array(fc.tuple(fc.nat(good.length - 1), fc.nat(255)), { maxLength: 6 }).map((changes) => {
     const packet = Buffer.from(good);

@@ -1,6 +1,7 @@
 // Passes DNS queries to the resolvers of this machine, and their answers back, both unchanged.
-// Guarantees: an answer counts only if it comes from the server that was asked, to the port and with the id of this query, both random; a
-// silent server delays a query once, and is then asked last for a while; every query ends after a few seconds.
+// Guarantees: an answer counts only if it comes from the server that was asked, to the port and with the id of this
+// query, both random; a silent server delays a query once, and is then asked last for a while; every query ends after a
+// few seconds.
 import { randomInt } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { connect, isIPv6 } from 'node:net';
@@ -115,7 +116,8 @@ function overUdp({ server, port, question, signal }: Try, answered: Answered): v
   };
   const cancel = (): void => finish();
   const owner = { destroy: cancel };
-  const onMessage = (answer: Buffer): void => (isAnswerTo(answer, id, question.question) ? finish(asAsked(answer, question)) : undefined);
+  const onMessage = (answer: Buffer): void =>
+    isAnswerTo(answer, id, question.question) ? finish(asAsked(answer, question)) : undefined;
   signal.addEventListener('abort', cancel);
   socket.on('error', cancel);
   socket.on('message', contain(what, owner, onMessage));

@@ -24,7 +24,10 @@ export function serviceOfHost(host: string, { clusterId, own }: HostScope): stri
   return undefined;
 }
 
-/** Returns the subset or slot of a host name such as `db.standby.mesh`, as `calledName` formats it; undefined for any other form. */
+/**
+ * Returns the subset or slot of a host name such as `db.standby.mesh`, as `calledName` formats it; undefined for any
+ * other form.
+ */
 export function partOfHost(host: string, own: StackNames): string | undefined {
   const [, name = '', part] = /^([^.]+)\.([^.]+)\.mesh$/.exec(normalizeHost(host)) ?? [];
   return part === undefined ? undefined : calledName({ service: own.get(name) ?? name, part });

@@ -1,6 +1,6 @@
 // The DNS servers of this machine, from its resolv.conf.
-// Guarantees: a change takes effect within a second; an unreadable file changes nothing; never includes our own DNS server, which would
-// ask itself.
+// Guarantees: a change takes effect within a second; an unreadable file changes nothing; never includes our own DNS
+// server, which would ask itself.
 import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import type { Clock } from '#platform/ports.ts';
@@ -41,6 +41,8 @@ export class HostResolvers {
 }
 
 function serversIn(text: string): readonly string[] {
-  const found = [...text.matchAll(/^[ \t]*nameserver[ \t]+(\S+)/gm)].map(([, server = '']) => server).filter((server) => isIP(server) > 0);
+  const found = [...text.matchAll(/^[ \t]*nameserver[ \t]+(\S+)/gm)]
+    .map(([, server = '']) => server)
+    .filter((server) => isIP(server) > 0);
   return found.length === 0 ? usual : found.slice(0, maxServers);
 }

@@ -44,7 +44,9 @@ before(async () => {
   mesh = await Mesh.create('dev', clock);
   port = await freePort();
   await mesh.policy('all', '*', '*', 'strict', true);
-  const web = createHttpServer((req, res) => void res.end(`${String(req.headers['x-photoncloud-peer'])} ${req.headers.host}`));
+  const web = createHttpServer(
+    (req, res) => void res.end(`${String(req.headers['x-photoncloud-peer'])} ${req.headers.host}`),
+  );
   mesh.onClose(() => web.closeAllConnections());
   await serve('web', 'http', web);
   await serve(
@@ -52,7 +54,8 @@ before(async () => {
     'grpc',
     createHttp2Server((_req, res) => void res.end('over HTTP/2')),
   );
-  const greet = (socket: Socket): void => void socket.on('error', () => undefined).on('data', (bytes) => socket.end(bytes));
+  const greet = (socket: Socket): void =>
+    void socket.on('error', () => undefined).on('data', (bytes) => socket.end(bytes));
   await serve(
     'db',
     'tcp',
@@ -81,11 +84,17 @@ after(() => mesh.close());
 /** The status, the mesh's error if there is one, and the text. */
 function get(host: string, localAddress = front): Promise<string> {
   return new Promise((resolve, reject) => {
-    const call = request({ host, port, localAddress, path: '/', agent: false, headers: { host: 'web:8080' } }, (answer) => {
-      const { statusCode, headers } = answer;
-      const text = answer.setEncoding('utf8').toArray();
-      text.then((parts) => resolve([statusCode, headers['x-photoncloud-error'] ?? '', parts.join('').trim()].join(' ')), reject);
-    });
+    const call = request(
+      { host, port, localAddress, path: '/', agent: false, headers: { host: 'web:8080' } },
+      (answer) => {
+        const { statusCode, headers } = answer;
+        const text = answer.setEncoding('utf8').toArray();
+        text.then(
+          (parts) => resolve([statusCode, headers['x-photoncloud-error'] ?? '', parts.join('').trim()].join(' ')),
+          reject,
+        );
+      },
+    );
     call.on('error', reject).end();
   });
 }
@@ -139,9 +148,15 @@ test('the proxy finds services by the names of the stack of the caller', async (
     return (await answer.setEncoding('utf8').toArray()).join('');
   };
   await mesh.agent.reload();
-  await waitFor('the names to be known', async () => (await through({ host: 'web' })) === 'the web of the shop, called web');
+  await waitFor(
+    'the names to be known',
+    async () => (await through({ host: 'web' })) === 'the web of the shop, called web',
+  );
   assert.equal(await through({ host: 'www.internal:80' }), 'the web of the shop, called www.internal:80');
-  assert.equal(await through({ 'x-photoncloud-service': 'web', host: 'example.com' }), 'the web of the shop, called example.com');
+  assert.equal(
+    await through({ 'x-photoncloud-service': 'web', host: 'example.com' }),
+    'the web of the shop, called example.com',
+  );
   assert.match(await through({ host: 'idle' }), /no instance of idle is ready/);
   const tunnel = request({ port: control, method: 'CONNECT', path: 'web:80', agent: false }).end();
   const [answer, socket] = (await once(tunnel, 'connect')) as [IncomingMessage, Socket];
@@ -154,7 +169,11 @@ test('a service without instances or ports, or that does not exist yet, answers 
   assert.match(await get(addresses.idle), /^503 no_endpoint no instance of idle is ready/);
   assert.match(await get(addresses.worker), /^404 no_port the service worker has no port/);
   assert.match(await get(addresses.planned), /^404 unknown_service the service planned does not exist/);
-  assert.match(await afterDetection(talk(addresses.planned, '')), /ECONNRESET/, 'a client that waits for the server is reset');
+  assert.match(
+    await afterDetection(talk(addresses.planned, '')),
+    /ECONNRESET/,
+    'a client that waits for the server is reset',
+  );
   await serve(
     'planned',
     'http',
@@ -169,12 +188,16 @@ test('a released address leads to its old service only', async () => {
 });
 
 test('an address without a service is refused', async () => {
-  assert.match(await clock.runDuring(get('127.211.9.9'), 1000), /^404 unknown_service no service has the address 127.211.9.9/);
+  assert.match(
+    await clock.runDuring(get('127.211.9.9'), 1000),
+    /^404 unknown_service no service has the address 127.211.9.9/,
+  );
   assert.match(await clock.runDuring(talk('127.211.9.9', '\x00\x01'), 1000), /ECONNRESET/);
 });
 
 test('a caller that belongs to no service is refused, and logged once', async () => {
-  for (let times = 0; times < 3; times++) assert.match(await get(addresses.web, '127.211.77.7'), /^403 peer_refused .* set run.user/);
+  for (let times = 0; times < 3; times++)
+    assert.match(await get(addresses.web, '127.211.77.7'), /^403 peer_refused .* set run.user/);
   const refused = mesh.logLines.filter(({ remote }) => remote === '127.211.77.7');
   assert.deepEqual(
     refused.map(({ reason }) => reason),
@@ -185,9 +208,15 @@ test('a caller that belongs to no service is refused, and logged once', async ()
 
 test('a process is known by the virtual address of its service', async () => {
   await mesh.address('127.211.0.30', 'front');
-  await waitFor('the address to be known', async () => (await get(addresses.web, '127.211.0.30')).startsWith('200  spiffe'));
+  await waitFor('the address to be known', async () =>
+    (await get(addresses.web, '127.211.0.30')).startsWith('200  spiffe'),
+  );
   assert.equal(await get(addresses.web, '127.211.0.30'), '200  spiffe://photoncloud/demo/service/front web:8080');
-  assert.equal(await get(addresses.web, addresses.web), '200  spiffe://photoncloud/demo/service/web web:8080', 'also in its own service');
+  assert.equal(
+    await get(addresses.web, addresses.web),
+    '200  spiffe://photoncloud/demo/service/web web:8080',
+    'also in its own service',
+  );
 });
 
 test('a DNS connection closes ten seconds after its last query', async () => {
@@ -226,5 +255,7 @@ test('a names port in use is reported, and used later when it is free', async ()
   assert.ok(agent.services().every(({ taken }) => taken.includes(`0.0.0.0:${used}`)));
   assert.match(agent.unready() ?? '', /names do not work: .*EADDRINUSE/);
   blocker.close();
-  await clock.runUntil('the port to be used', () => agent.services().every(({ taken }) => !taken.includes(`0.0.0.0:${used}`)));
+  await clock.runUntil('the port to be used', () =>
+    agent.services().every(({ taken }) => !taken.includes(`0.0.0.0:${used}`)),
+  );
 });

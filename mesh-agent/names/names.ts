@@ -1,7 +1,7 @@
 // The names port: where the firewall of the machine sends every connection to a virtual address, and every DNS query.
-// Guarantees: the caller is known by its source address, the called service by the virtual address; a connection whose caller or service is
-// unknown is refused, never forwarded. The next process shares the sockets before this one closes them. Each caller has its own sockets for
-// DNS queries, so a flood overflows only the queues of its sender.
+// Guarantees: the caller is known by its source address, the called service by the virtual address; a connection whose
+// caller or service is unknown is refused, never forwarded. The next process shares the sockets before this one closes
+// them. Each caller has its own sockets for DNS queries, so a flood overflows only the queues of its sender.
 import { createSocket, type Socket as DatagramSocket } from 'node:dgram';
 import type { Socket } from 'node:net';
 import { contain } from '#platform/exceptions.ts';
@@ -76,7 +76,10 @@ export class Names {
   readonly #callers = new Callers();
   readonly #listeners = new Map<string, Listener>();
   readonly #problems = new Map<string, PhotonError>();
-  /** The sockets of single callers for DNS queries, and those of UDP ports, by protocol and address. Undefined: it could not be opened. */
+  /**
+   * The sockets of single callers for DNS queries, and those of UDP ports, by protocol and address. Undefined: it could
+   * not be opened.
+   */
   readonly #queues = new Map<string, Promise<Listener | undefined>>();
   #followed: readonly Caller[] = [];
   #subscriptions: { cancel(): void }[] = [];
@@ -89,14 +92,21 @@ export class Names {
   /** Throws PhotonError `invalid_argument`. */
   constructor(config: NamesConfig, ports: NamesPorts) {
     const range = parseServiceRange(config.range);
-    if (!range) throw new PhotonError('invalid_argument', `${config.range} is not a service range`, { expected: 'such as 10.211.0.0/16' });
+    if (!range)
+      throw new PhotonError('invalid_argument', `${config.range} is not a service range`, {
+        expected: 'such as 10.211.0.0/16',
+      });
     const { clock, metrics } = ports;
     this.range = range;
     this.#config = config;
     this.#ports = ports;
     this.#dnsAddress = dnsAddressOf(config.range);
     this.#budget = new Budget(dnsAllowance, clock);
-    const resolvers = new HostResolvers({ file: config.resolvers.file, isOwn: (address) => isInServiceRange(range, address), clock });
+    const resolvers = new HostResolvers({
+      file: config.resolvers.file,
+      isOwn: (address) => isInServiceRange(range, address),
+      clock,
+    });
     this.#dns = new DnsServer({ resolvers, port: config.resolvers.port, clock, metrics, budget: this.#budget });
     this.#refusals = new RefusalLog(ports);
   }
@@ -111,15 +121,21 @@ export class Names {
     this.#updateQueues();
   }
 
-  /** Opens each caller's sockets: the firewall sends queries of containers to their gateway, those of processes to a service address. */
+  /**
+   * Opens each caller's sockets: the firewall sends queries of containers to their gateway, those of processes to a
+   * service address.
+   */
   #updateQueues(): void {
     const { port } = this.#config;
     if (this.#isClosed || !this.#listeners.has(`${this.#dnsAddress}:${port}`)) return;
-    const gateways = this.#followed.flatMap(({ subnets }) => subnets.flatMap((one) => parseSubnet(one) ?? [])).map(gatewayOf);
+    const gateways = this.#followed
+      .flatMap(({ subnets }) => subnets.flatMap((one) => parseSubnet(one) ?? []))
+      .map(gatewayOf);
     const virtual = this.#followed.flatMap(({ addresses, service }) => addresses.addressOf(service) ?? []);
     const desired = new Map<string, () => Promise<Listener | undefined>>();
     for (const host of [...gateways, ...virtual]) desired.set(`udp ${host}`, () => this.#receive({ host, port }));
-    for (const host of [...gateways, ...virtual.map(dnsQueueOf)]) desired.set(`tcp ${host}`, () => this.#listen({ host, port }));
+    for (const host of [...gateways, ...virtual.map(dnsQueueOf)])
+      desired.set(`tcp ${host}`, () => this.#listen({ host, port }));
     for (const [host, target] of this.#followed.flatMap(({ addresses, service }) => addresses.udpPortsFor(service)))
       desired.set(`udp ${host}`, () => this.#relay({ host, port }, target));
     for (const [where, queue] of this.#queues) {
@@ -127,14 +143,21 @@ export class Names {
       this.#queues.delete(where);
       contain(what, undefined, async () => (await queue)?.leave())();
     }
-    for (const [where, open] of desired) if (!this.#queues.has(where)) this.#queues.set(where, this.#openQueue(where, open));
+    for (const [where, open] of desired)
+      if (!this.#queues.has(where)) this.#queues.set(where, this.#openQueue(where, open));
   }
 
-  /** Opens a caller's socket. After a failure, the one for all addresses receives its queries, and the next update tries again. */
+  /**
+   * Opens a caller's socket. After a failure, the one for all addresses receives its queries, and the next update tries
+   * again.
+   */
   #openQueue(where: string, open: () => Promise<Listener | undefined>): Promise<Listener | undefined> {
     return open().catch((err: unknown) => {
       this.#queues.delete(where);
-      this.#ports.log.warn({ err, listener: where }, 'could not open a socket for a UDP port, or for the DNS queries of a service');
+      this.#ports.log.warn(
+        { err, listener: where },
+        'could not open a socket for a UDP port, or for the DNS queries of a service',
+      );
       return undefined;
     });
   }
@@ -158,7 +181,9 @@ export class Names {
 
   /** Addresses that another process uses. */
   taken(): string[] {
-    return [...this.#problems].flatMap(([where, { cause }]) => ((cause as NodeJS.ErrnoException)?.code === 'EADDRINUSE' ? [where] : []));
+    return [...this.#problems].flatMap(([where, { cause }]) =>
+      (cause as NodeJS.ErrnoException)?.code === 'EADDRINUSE' ? [where] : [],
+    );
   }
 
   /** Leaves new connections and queries to the next process. Resolves when the waiting queries are answered. */
@@ -185,7 +210,8 @@ export class Names {
       if (this.#isClosed) await listener?.leave();
       else if (listener) this.#listeners.set(where, listener);
     } catch (thrown) {
-      if (!this.#problems.has(where)) this.#ports.log.error({ err: thrown, listener: where }, 'could not serve names; retrying');
+      if (!this.#problems.has(where))
+        this.#ports.log.error({ err: thrown, listener: where }, 'could not serve names; retrying');
       this.#problems.set(where, asPhotonError(thrown));
     }
   }
@@ -193,7 +219,11 @@ export class Names {
   async #listen(address: { host: string; port: number }): Promise<Listener> {
     const server = createTcpServer((socket: Socket) => this.#accept(socket));
     // With `reusePort`, only this user can open the port again, for the address of one caller.
-    await listenAt(server, { ...address, exclusive: true, reusePort: true }, { where: `${address.host}:${address.port}` });
+    await listenAt(
+      server,
+      { ...address, exclusive: true, reusePort: true },
+      { where: `${address.host}:${address.port}` },
+    );
     return { leave: () => (closeServer(server), Promise.resolve()) };
   }
 
@@ -222,7 +252,10 @@ export class Names {
     };
   }
 
-  /** Receives datagrams at the virtual address of a UDP port. Only a socket of its own shows to which address one was sent. */
+  /**
+   * Receives datagrams at the virtual address of a UDP port. Only a socket of its own shows to which address one was
+   * sent.
+   */
   async #relay(address: { host: string; port: number }, target: string): Promise<Listener | undefined> {
     const socket = createSocket({ type: 'udp4', reusePort: true });
     const flows = new UdpFlows(socket, target, this.#ports.clock);
@@ -245,13 +278,15 @@ export class Names {
   async #answer(socket: DatagramSocket, { packet, client, from }: Asked): Promise<void> {
     const answer = await this.#dns.answer(packet, client, false);
     // A client that does not read its answers must not fill the memory.
-    if (answer && socket.getSendQueueSize() < maxSendBytes) socket.send(answer, from.port, from.address, () => undefined);
+    if (answer && socket.getSendQueueSize() < maxSendBytes)
+      socket.send(answer, from.port, from.address, () => undefined);
   }
 
   #answerStranger(socket: DatagramSocket, packet: Buffer, { address, port }: Asked['from']): void {
     const answer = answerTrial(packet, this.#dnsAddress);
     if (!answer) this.#noteRefusal(address, '', this.#unknownCaller(address));
-    else if (port !== 0 && socket.getSendQueueSize() < maxSendBytes) socket.send(answer, port, address, () => undefined);
+    else if (port !== 0 && socket.getSendQueueSize() < maxSendBytes)
+      socket.send(answer, port, address, () => undefined);
   }
 
   /** Returns the sender of a DNS query. The machine's own processes may ask too. */
@@ -259,7 +294,13 @@ export class Names {
     const caller = this.#callers.at(address);
     if (caller) {
       const { addresses, hasOwnServers = false, names, service } = caller;
-      return { caller: service, ...(!isInServiceRange(this.range, address) && { container: address }), addresses, names, hasOwnServers };
+      return {
+        caller: service,
+        ...(!isInServiceRange(this.range, address) && { container: address }),
+        addresses,
+        names,
+        hasOwnServers,
+      };
     }
     const [addresses] = this.#callers.tables();
     if (!addresses || !this.#isOwnMachine(address)) return undefined;
@@ -281,7 +322,11 @@ export class Names {
     if (!caller) return this.#refuse(socket, '', this.#unknownCaller(remote));
     const { service: source, addresses } = caller;
     if (!caller.admits(socket)) {
-      this.#refusals.note(remote, { service: source, reason: 'too_many_connections', message: `${source} has too many open connections` });
+      this.#refusals.note(remote, {
+        service: source,
+        reason: 'too_many_connections',
+        message: `${source} has too many open connections`,
+      });
       return resetStream(socket);
     }
     await addresses.waitFor(() => addresses.serviceAt(called) !== undefined || socket.destroyed, recordMs);

@@ -1,4 +1,5 @@
-// Counts and logs refused callers. Anyone on the network may try, so each address is logged once in a while, and only some of them.
+// Counts and logs refused callers. Anyone on the network may try, so each address is logged once in a while, and only
+// some of them.
 import type { Clock, Log } from '#platform/ports.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 

@@ -1,6 +1,7 @@
-// The UDP clients of one virtual address, or of a route. Each client port has a connection of its own to the called service.
-// Guarantees: a caller has a limited number of them, and a new one ends one of another caller only if all together are at their limit; an
-// idle one ends.
+// The UDP clients of one virtual address, or of a route. Each client port has a connection of its own to the called
+// service.
+// Guarantees: a caller has a limited number of them, and a new one ends one of another caller only if all together are
+// at their limit; an idle one ends.
 import type { Socket } from 'node:dgram';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';

@@ -27,26 +27,38 @@ export interface Asker {
   address: string;
 }
 
-/** Answers a name of the cluster; undefined for others. `own`: names of the caller's stack; undefined if they are not loaded yet. */
-export function answerLocally(query: Query, table: Known, own: StackNames | undefined, asker?: Asker): Local | undefined {
+/**
+ * Answers a name of the cluster; undefined for others. `own`: names of the caller's stack; undefined if they are not
+ * loaded yet.
+ */
+export function answerLocally(
+  query: Query,
+  table: Known,
+  own: StackNames | undefined,
+  asker?: Asker,
+): Local | undefined {
   const isMesh = /\.mesh\.?$/i.test(query.name);
   const scope = { clusterId: table.clusterId, own: own ?? noStack };
   const part = partOfHost(query.name, scope.own);
   // A subset may have the name of the cluster.
-  const service = part !== undefined && table.addressOf(part) !== undefined ? part : (serviceOfHost(query.name, scope) ?? part);
+  const service =
+    part !== undefined && table.addressOf(part) !== undefined ? part : (serviceOfHost(query.name, scope) ?? part);
   if (service === undefined && !isMesh) return undefined;
   // As with Docker, a container of a stack can listen at its own name, and reach itself there before it is ready.
   if (asker && service === asker.service && own && own !== noStack && !isMesh)
     return { result: 'service', answer: found(query, asker.address) };
   const address = service === undefined || !own ? undefined : table.addressOf(service);
   if (address !== undefined) return { result: 'service', answer: found(query, address) };
-  if (service !== undefined && !(own && table.isKnown)) return { result: 'unknown', answer: answerTo(query, rcodes.failed) };
-  return isMesh ? { result: 'absent', answer: answerTo(query, rcodes.noSuchName, { authorities: [missing('mesh')] }) } : undefined;
+  if (service !== undefined && !(own && table.isKnown))
+    return { result: 'unknown', answer: answerTo(query, rcodes.failed) };
+  return isMesh
+    ? { result: 'absent', answer: answerTo(query, rcodes.noSuchName, { authorities: [missing('mesh')] }) }
+    : undefined;
 }
 
 /**
- * Answers a name of Docker Compose; undefined if no container has it. `target`: the service, for the name of a replica. That of the only
- * replica leads to the virtual address, which all machines reach, and which survives an update.
+ * Answers a name of Docker Compose; undefined if no container has it. `target`: the service, for the name of a replica.
+ * That of the only replica leads to the virtual address, which all machines reach, and which survives an update.
  */
 export function answerComposeName(
   query: Query,
@@ -65,14 +77,17 @@ export function answerComposeName(
   return answer(isOnly ? ofService : containers.get(slot));
 }
 
-/** Returns the answer to the query of `doctor`, whose container belongs to no service; undefined for any other packet. */
+/**
+ * Returns the answer to the query of `doctor`, whose container belongs to no service; undefined for any other packet.
+ */
 export function answerTrial(packet: Buffer, dnsAddress: string): Buffer | undefined {
   const query = parseQuery(packet);
   return typeof query === 'object' && query.name === trialHost ? found(query, dnsAddress) : undefined;
 }
 
 function found(query: Query, address: string): Buffer {
-  if (query.type !== 'A' && query.type !== 'ANY') return answerTo(query, rcodes.noError, { authorities: [missing(query.name)] });
+  if (query.type !== 'A' && query.type !== 'ANY')
+    return answerTo(query, rcodes.noError, { authorities: [missing(query.name)] });
   return answerTo(query, rcodes.noError, { answers: [{ type: 'A', name: query.name, ttl: ttlS, data: address }] });
 }
 

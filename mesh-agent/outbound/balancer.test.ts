@@ -8,8 +8,14 @@ const keys = ['a', 'b', 'c'];
 const candidates = (all = keys) => all.map((key) => ({ key, isLocal: key === 'c' }));
 const usual = { max_requests: 1000, prefer_local: false };
 
-/** How often each endpoint is chosen in 3000 calls with the latency of `latencyOf`, or a failure if that is undefined. */
-function run(balancer: Balancer, latencyOf: (key: string) => number | undefined, preference = usual): Record<string, number> {
+/**
+ * How often each endpoint is chosen in 3000 calls with the latency of `latencyOf`, or a failure if that is undefined.
+ */
+function run(
+  balancer: Balancer,
+  latencyOf: (key: string) => number | undefined,
+  preference = usual,
+): Record<string, number> {
   const counts: Record<string, number> = { a: 0, b: 0, c: 0 };
   for (let n = 0; n < 3000; n++) {
     const key = balancer.choose(candidates(), preference)?.key;
@@ -89,7 +95,8 @@ describe('balancing', () => {
     const balancer = new Balancer(new SimulatedClock(), seededRandom(11));
     const groups = { canaries: candidates(['c']), replicas: candidates(['a', 'b']), near: candidates(['a']) };
     const share = (key: string, preference = usual): number =>
-      Array.from({ length: 3000 }, () => balancer.chooseBySite(groups, preference)).filter((one) => one?.key === key).length / 3000;
+      Array.from({ length: 3000 }, () => balancer.chooseBySite(groups, preference)).filter((one) => one?.key === key)
+        .length / 3000;
     assert.equal(share('b'), 0);
     assert.ok(Math.abs(share('c') - 1 / 3) < 0.05);
     balancer.begin('a');

@@ -1,8 +1,8 @@
-// Chooses the endpoint of the next call: power of two choices by latency (a moving average) times open calls. Of two endpoints the cheaper
-// one is chosen with a probability by their costs, so that equal endpoints share the load despite noise, and slow ones get few calls. Old
-// measurements fade, so that a recovered endpoint is used again.
-// Guarantees: a failure counts as a slow response; an endpoint with repeated failures is ejected for a growing time, but at least half of
-// all endpoints stay in use.
+// Chooses the endpoint of the next call: power of two choices by latency (a moving average) times open calls. Of two
+// endpoints the cheaper one is chosen with a probability by their costs, so that equal endpoints share the load despite
+// noise, and slow ones get few calls. Old measurements fade, so that a recovered endpoint is used again.
+// Guarantees: a failure counts as a slow response; an endpoint with repeated failures is ejected for a growing time,
+// but at least half of all endpoints stay in use.
 import type { Clock, Random } from '#platform/ports.ts';
 import type { ResolvedTraffic } from '#model/network/defaults.ts';
 
@@ -71,11 +71,19 @@ export class Balancer {
     const free = candidates.filter(({ key }) => this.load(key).underWay < max_requests);
     const healthy = free.filter(({ key }) => !this.isEjected(key));
     const local = prefer_local ? healthy.filter(({ isLocal }) => isLocal) : [];
-    return this.#choose(local.length > 0 ? local : this.#atLeast(Math.ceil(candidates.length * floorShare), healthy, free));
+    return this.#choose(
+      local.length > 0 ? local : this.#atLeast(Math.ceil(candidates.length * floorShare), healthy, free),
+    );
   }
 
-  /** Prefers the caller's site while the last call to one of its endpoints has succeeded. Canaries get their share wherever they run. */
-  chooseBySite<C extends Candidate>({ canaries, near, replicas }: SiteGroups<C>, preference: Preference): C | undefined {
+  /**
+   * Prefers the caller's site while the last call to one of its endpoints has succeeded. Canaries get their share
+   * wherever they run.
+   */
+  chooseBySite<C extends Candidate>(
+    { canaries, near, replicas }: SiteGroups<C>,
+    preference: Preference,
+  ): C | undefined {
     const isUsable = ({ key }: C): boolean => this.load(key).underWay < preference.max_requests && !this.isEjected(key);
     const isCanaryTurn = this.#random.next() * (canaries.length + replicas.length) < canaries.length;
     const canary = isCanaryTurn ? this.#choose(canaries.filter(isUsable)) : undefined;
@@ -114,7 +122,13 @@ export class Balancer {
   load(key: string): Load {
     let load = this.#loads.get(key);
     if (!load) {
-      load = { latencyMs: startMs, learntAt: this.#clock.monotonic(), underWay: 0, failures: 0, ejectedUntil: Number.NEGATIVE_INFINITY };
+      load = {
+        latencyMs: startMs,
+        learntAt: this.#clock.monotonic(),
+        underWay: 0,
+        failures: 0,
+        ejectedUntil: Number.NEGATIVE_INFINITY,
+      };
       this.#loads.set(key, load);
     }
     return load;

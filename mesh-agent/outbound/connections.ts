@@ -1,7 +1,8 @@
 // The connections of one service to others.
-// Guarantees: each belongs to one instance and one identity, and is dropped if the instance disappears or the identity changes; a
-// connection is reset if policies no longer allow it, if its instance has left the called subset, or if a certificate of either side was
-// revoked. An instance that was called with mTLS gets a confirmation when it leaves the routes.
+// Guarantees: each belongs to one instance and one identity, and is dropped if the instance disappears or the identity
+// changes; a connection is reset if policies no longer allow it, if its instance has left the called subset, or if a
+// certificate of either side was revoked. An instance that was called with mTLS gets a confirmation when it leaves the
+// routes.
 import type { Socket } from 'node:net';
 import { parseCalledName } from '#model/core/address.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
@@ -85,9 +86,20 @@ export class Connections {
     if (found) return found;
     const { clock, limits } = this.#options;
     const connect = (): Promise<Socket> => this.open(target, route);
-    const options = { connect, idleMs: limits.poolIdleMs, greetingMs: limits.lostMs, lostMs: limits.lostMs, clock, limits };
+    const options = {
+      connect,
+      idleMs: limits.poolIdleMs,
+      greetingMs: limits.lostMs,
+      lostMs: limits.lostMs,
+      clock,
+      limits,
+    };
     const pool = new Pool(options);
-    const silence = new Silence({ connect: () => openTcp(clock, route.address, limits.connectMs), onSilent: () => pool.dropIdle(), clock });
+    const silence = new Silence({
+      connect: () => openTcp(clock, route.address, limits.connectMs),
+      onSilent: () => pool.dropIdle(),
+      clock,
+    });
     const kept = { target, route, dials: new Dials(), pool, sessions: new Sessions(options), silence };
     this.#kept.set(key, kept);
     return kept;
@@ -136,7 +148,9 @@ export class Connections {
     return { address, transport, service: parseCalledName(target).service, clusterId, clock, connectMs, handshakeMs };
   }
 
-  /** Drops the connections that are outdated. Call after a change of discovery, policies, revocations or the identity. */
+  /**
+   * Drops the connections that are outdated. Call after a change of discovery, policies, revocations or the identity.
+   */
   changed(): void {
     const current = new Set<string>();
     for (const target of new Set([...this.#kept.values()].map((kept) => kept.target)))
@@ -155,7 +169,10 @@ export class Connections {
     for (const [stream, live] of this.#live) this.#recheck(stream, live);
   }
 
-  /** Lets the drain of an instance end early. If this fails, the instance waits until no caller has connected for a while. */
+  /**
+   * Lets the drain of an instance end early. If this fails, the instance waits until no caller has connected for a
+   * while.
+   */
   async #confirmLeaving(target: string, route: Route): Promise<void> {
     const { clock, limits } = this.#options;
     const stream = await this.openToSidecar(target, route.address, leavingName);
@@ -186,7 +203,12 @@ export class Connections {
   }
 
   live(): LiveConnection[] {
-    return [...this.#live.values()].map(({ target, endpoint, transport, since }) => ({ target, endpoint, transport, since }));
+    return [...this.#live.values()].map(({ target, endpoint, transport, since }) => ({
+      target,
+      endpoint,
+      transport,
+      since,
+    }));
   }
 
   #recheck(stream: Socket, { target, endpoint, transport, far, own }: Live): void {
@@ -196,7 +218,8 @@ export class Connections {
     const revoked = [far, replacedOwn].some((one) => one !== undefined && discovery.revoked().has(one));
     const { members, target: found } = this.#routing.table(target) ?? {};
     const hasMeshPort =
-      transport !== 'plain' || found?.endpoints.some((one) => keyOfEndpoint(one) === endpoint && one.meshPort !== undefined);
+      transport !== 'plain' ||
+      found?.endpoints.some((one) => keyOfEndpoint(one) === endpoint && one.meshPort !== undefined);
     const desired = found && this.#routing.dial(target, found, hasMeshPort === true);
     const weak = desired !== undefined && ('refused' in desired || strength[desired.transport] > strength[transport]);
     if (!revoked && !weak && members?.has(endpoint) !== false) return;

@@ -1,6 +1,7 @@
 // Finds the called service of a request on the control port.
-// Guarantees: accepts only names of this cluster: `creditservice`, `creditservice.mesh`, `creditservice.{cluster}.mesh`. The names of the
-// caller's stack have precedence. An underscore is like a hyphen, because services of compose files may be called `my_db`.
+// Guarantees: accepts only names of this cluster: `creditservice`, `creditservice.mesh`,
+// `creditservice.{cluster}.mesh`. The names of the caller's stack have precedence. An underscore is like a hyphen,
+// because services of compose files may be called `my_db`.
 import { isIP } from 'node:net';
 import { serviceHeader } from '#mesh-agent/http1/reserved-headers.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
@@ -61,7 +62,11 @@ function resolve(named: string | undefined, host: string, scope: HostScope, usua
 
 function parseAbsolute(target: string): { host: string; path: string } {
   const found = /^http:\/\/([^/?#@\s]+)([/?][^#\s]*)?$/i.exec(target);
-  if (!found?.[1]) throw new CallFailure('bad_request', 'the request target must be a path, or an http:// URL without user information');
+  if (!found?.[1])
+    throw new CallFailure(
+      'bad_request',
+      'the request target must be a path, or an http:// URL without user information',
+    );
   const rest = found[2] ?? '/';
   return { host: found[1], path: rest.startsWith('?') ? `/${rest}` : rest };
 }
@@ -81,6 +86,7 @@ export function connectTarget(authority: string, scope: HostScope): CalledPort {
   const found = /^([^:\s]+):([0-9]{1,5})$/.exec(authority);
   const service = found?.[1] === undefined ? undefined : serviceOfHost(found[1], scope);
   if (!found) throw new CallFailure('bad_request', 'CONNECT needs name:port, such as creditservice:80');
-  if (service === undefined) throw new CallFailure('unknown_service', `${JSON.stringify(found[1])} is not a service name`);
+  if (service === undefined)
+    throw new CallFailure('unknown_service', `${JSON.stringify(found[1])} is not a service name`);
   return { service, port: Number(found[2]) };
 }

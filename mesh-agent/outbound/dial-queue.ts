@@ -1,6 +1,6 @@
 // Opens new connections to one endpoint, a few at a time.
-// Guarantees: many simultaneous callers open no more connections than both sides can handshake in time; if one fails, the waiting callers
-// fail with it at once, and can try another endpoint.
+// Guarantees: many simultaneous callers open no more connections than both sides can handshake in time; if one fails,
+// the waiting callers fail with it at once, and can try another endpoint.
 
 const maxParallel = 16;
 

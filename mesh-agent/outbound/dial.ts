@@ -1,6 +1,6 @@
 // Connects to one endpoint with the transport that policies require.
-// Guarantees: the returned stream is connected; with TLS, the server has proved to be the called service of this cluster (whole SPIFFE id),
-// with a valid and unrevoked certificate. Never falls back to plaintext after a TLS error.
+// Guarantees: the returned stream is connected; with TLS, the server has proved to be the called service of this
+// cluster (whole SPIFFE id), with a valid and unrevoked certificate. Never falls back to plaintext after a TLS error.
 import { connect as connectTcp, type Socket } from 'node:net';
 import { connect as connectTls, type DetailedPeerCertificate, TLSSocket } from 'node:tls';
 import { contain } from '#platform/exceptions.ts';
@@ -48,7 +48,10 @@ const nameOf = ({ address: { host, port }, instanceId }: DialOptions): string =>
 export async function dial(options: DialOptions): Promise<Dialled> {
   const { transport, identity } = options;
   if (transport !== 'plain' && !identity) {
-    throw new CallFailure('no_identity', `calls to ${options.service} need a certificate, and this service has no valid one`);
+    throw new CallFailure(
+      'no_identity',
+      `calls to ${options.service} need a certificate, and this service has no valid one`,
+    );
   }
   const tcp = await openTcp(options.clock, options.address, options.connectMs, nameOf(options));
   if (transport === 'plain' && options.hasPreamble) tcp.write(preambleOf(options.namedPort));
@@ -62,13 +65,27 @@ export async function dial(options: DialOptions): Promise<Dialled> {
 }
 
 /** Connects before a deadline. Throws CallFailure connect_failed. */
-export function openTcp(clock: Clock, { host, port }: Address, timeoutMs: number, name = `${host}:${port}`): Promise<Socket> {
+export function openTcp(
+  clock: Clock,
+  { host, port }: Address,
+  timeoutMs: number,
+  name = `${host}:${port}`,
+): Promise<Socket> {
   return new Promise((resolve, reject) => {
-    const socket = connectTcp({ host, port, allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 });
+    const socket = connectTcp({
+      host,
+      port,
+      allowHalfOpen: true,
+      noDelay: true,
+      keepAlive: true,
+      keepAliveInitialDelay: 30_000,
+    });
     const fail = (cause: NodeJS.ErrnoException): void => {
       giveUp();
       socket.destroy();
-      reject(new CallFailure('connect_failed', `could not connect to ${name}: ${cause.code ?? cause.message}`, { cause }));
+      reject(
+        new CallFailure('connect_failed', `could not connect to ${name}: ${cause.code ?? cause.message}`, { cause }),
+      );
     };
     const owner = { destroy: fail };
     const onLate = contain(what, owner, () => fail(new Error(`no response within ${timeoutMs} ms`)));
@@ -103,7 +120,8 @@ function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<
       ...(options.namedPort !== undefined && { servername: serverNameOf(options.namedPort) }),
       ...(options.serverName !== undefined && { servername: options.serverName }),
     });
-    // Node reads the whole chain to check host names, which leaks native memory (see presentedLeaf): return the leaf only.
+    // Node reads the whole chain to check host names, which leaks native memory (see presentedLeaf): return the leaf
+    // only.
     tls.getPeerCertificate = () => TLSSocket.prototype.getPeerCertificate.call(tls) as DetailedPeerCertificate;
     tls.on('error', ignoreError);
     noteCarrier(tls, tcp);
@@ -126,7 +144,9 @@ function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<
       const verdict = checkServer(tls, identity, options);
       if (!verdict.ok) {
         options.onRefused(verdict);
-        return fail(new CallFailure('identity_mismatch', `${nameOf(options)} is not ${options.service}: ${verdict.message}`));
+        return fail(
+          new CallFailure('identity_mismatch', `${nameOf(options)} is not ${options.service}: ${verdict.message}`),
+        );
       }
       resolve({ stream: tls, fingerprintSha256: verdict.fingerprintSha256 });
     };
@@ -137,13 +157,17 @@ function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<
 }
 
 function checkServer(tls: TLSSocket, identity: Identity, options: DialOptions): ReturnType<typeof verifyPeer> {
-  if (tls.isSessionReused()) return { ok: false, reason: 'tls_unauthorized', message: 'the session was resumed, which skips the checks' };
+  if (tls.isSessionReused())
+    return { ok: false, reason: 'tls_unauthorized', message: 'the session was resumed, which skips the checks' };
   return verifyPeer(presentedLeaf(tls), {
     anchors: identity.anchors,
     clusterId: options.clusterId,
     expect: { kind: 'service', name: options.service },
     now: options.clock.now(),
     revoked: options.revoked,
-    tls: { authorized: tls.authorized, error: tls.authorizationError === undefined ? undefined : String(tls.authorizationError) },
+    tls: {
+      authorized: tls.authorized,
+      error: tls.authorizationError === undefined ? undefined : String(tls.authorizationError),
+    },
   });
 }

@@ -1,7 +1,8 @@
-// The ports where a service's own app (or the local Caddy) calls other services: the control port and the fixed upstream ports.
-// Guarantees: serves only peers from loopback, the configured subnets and the app's own addresses; reports every failure with status and
-// code; never forwards fields that only the mesh may set. On a fixed port, requests of http and grpc services are balanced one by one;
-// other connections are forwarded as a whole.
+// The ports where a service's own app (or the local Caddy) calls other services: the control port and the fixed
+// upstream ports.
+// Guarantees: serves only peers from loopback, the configured subnets and the app's own addresses; reports every
+// failure with status and code; never forwards fields that only the mesh may set. On a fixed port, requests of http and
+// grpc services are balanced one by one; other connections are forwarded as a whole.
 import { BlockList, isIPv6, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { Field } from '#http2/field.ts';
@@ -55,7 +56,10 @@ type Ended = Pick<FinishedCall, 'instance' | 'transport' | 'status' | 'code'> & 
 type Opened = Awaited<ReturnType<Calls['open']>>;
 
 /** An open call. Only a request has a `route`. */
-type Call = Pick<FinishedCall, 'protocol' | 'method' | 'path' | 'target' | 'traceparent'> & { startedAt: number; route?: string };
+type Call = Pick<FinishedCall, 'protocol' | 'method' | 'path' | 'target' | 'traceparent'> & {
+  startedAt: number;
+  route?: string;
+};
 
 /** Callers with long HTTP/2 connections reconnect spread over this time. */
 const leaveSpreadMs = 5000;
@@ -79,7 +83,11 @@ export class Outbound {
       limits,
       keepAliveMs: limits.localKeepAliveMs,
     });
-    this.#http2 = new Http2Front((request, connection) => this.#relay(request, connection), options, limits.localKeepAliveMs);
+    this.#http2 = new Http2Front(
+      (request, connection) => this.#relay(request, connection),
+      options,
+      limits.localKeepAliveMs,
+    );
     this.#drain = new Drain({
       open: () => [...this.#joined],
       leftMs: () => this.#leavesAt && this.#leavesAt - clock.monotonic(),
@@ -125,7 +133,9 @@ export class Outbound {
     }
   }
 
-  /** Detects the protocol of a connection; `opaque` for a service of protocol `tcp`, where the server may speak first. */
+  /**
+   * Detects the protocol of a connection; `opaque` for a service of protocol `tcp`, where the server may speak first.
+   */
   async #spokenTo(service: string, socket: Socket): Promise<DetectedProtocol> {
     const { calls, clock, limits } = this.#options;
     try {
@@ -145,7 +155,10 @@ export class Outbound {
     this.#http2.leave(() => true);
   }
 
-  /** Leaves new connections to the next process: HTTP connections close with their next response, others one after another. */
+  /**
+   * Leaves new connections to the next process: HTTP connections close with their next response, others one after
+   * another.
+   */
   leave(withinMs: number): void {
     this.#leavesAt = this.#options.clock.monotonic() + withinMs;
     this.#leaveSessions();
@@ -177,7 +190,8 @@ export class Outbound {
     if (isAllowed && client.connect(socket)) return true;
     // The peer has already disconnected.
     if (!isAllowed && address === '') socket.destroy();
-    else if (isAllowed) this.#refuse(socket, isHttp, new CallFailure('overloaded', `${service} has too many open connections`));
+    else if (isAllowed)
+      this.#refuse(socket, isHttp, new CallFailure('overloaded', `${service} has too many open connections`));
     else this.#refuse(socket, isHttp, new CallFailure('peer_refused', `${address} may not call as ${service}`));
     return false;
   }
@@ -216,7 +230,10 @@ export class Outbound {
       call.path = destination?.path ?? call.path;
       const head = headOf(request, destination, { service: call.target, traceparent });
       const closeAfter = (): boolean => this.#leavesAt !== undefined;
-      return this.#answered(call, await this.#options.calls.request(call.target, { downstream, request, head, closeAfter }));
+      return this.#answered(
+        call,
+        await this.#options.calls.request(call.target, { downstream, request, head, closeAfter }),
+      );
     });
   }
 
@@ -236,7 +253,10 @@ export class Outbound {
     };
     await this.#logged(call, async () => {
       if (call.method === 'CONNECT') throw new CallFailure('bad_request', 'CONNECT is supported over HTTP/1 only');
-      const destination = fixed === undefined ? destinationOf({ target: request.target, fields: request }, await this.#scope()) : undefined;
+      const destination =
+        fixed === undefined
+          ? destinationOf({ target: request.target, fields: request }, await this.#scope())
+          : undefined;
       if (destination) await this.#address(call, destination);
       const begun = request.get(traceField) === undefined ? [new Field(traceField, traceparent)] : [];
       const head = requestHead(request.head, destination?.host ?? request.get('host') ?? call.target, begun);
@@ -311,7 +331,8 @@ export class Outbound {
   /** Counts a request for the history. Of a route, each failure counts: its clients see it. */
   #count({ route, target }: Call, code: string | undefined, isError: boolean, headMs?: number): void {
     const { requests, stackOf } = this.#options;
-    if (route !== undefined && (route !== '' || countsForService(code))) requests.note({ target, route, isError, headMs }, stackOf);
+    if (route !== undefined && (route !== '' || countsForService(code)))
+      requests.note({ target, route, isError, headMs }, stackOf);
   }
 
   /** Records and rethrows an error of `run`. */
@@ -323,7 +344,13 @@ export class Outbound {
       this.#options.log.debug({ target: call.target, code: failure.code }, `a call failed: ${failure.message}`);
       // An unknown name comes from the app, and must not become a metric label.
       const isKnown = failure.code !== 'unknown_service' && failure.code !== 'bad_request';
-      const ended = { instance: undefined, transport: undefined, status: failure.status, code: failure.code, headMs: undefined };
+      const ended = {
+        instance: undefined,
+        transport: undefined,
+        status: failure.status,
+        code: failure.code,
+        headMs: undefined,
+      };
       if (isKnown) this.#count(call, failure.code, true);
       this.#finished(call, ended, isKnown ? call.target : '');
       throw failure;
@@ -336,7 +363,15 @@ export class Outbound {
     metrics.calls.note(source, label, ended.transport ?? 'none', code ?? status ?? 'done', headMs);
     if (!accessLog.wants(status, code)) return;
     const { startedAt, route: _route, ...asked } = call;
-    accessLog.note({ side: 'outbound', source, ...asked, ...rest, status, code, durationMs: clock.monotonic() - startedAt });
+    accessLog.note({
+      side: 'outbound',
+      source,
+      ...asked,
+      ...rest,
+      status,
+      code,
+      durationMs: clock.monotonic() - startedAt,
+    });
   }
 }
 

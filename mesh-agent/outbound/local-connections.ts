@@ -55,5 +55,8 @@ export async function openLocalPort({ address, take, closeIdle, clock }: LocalPo
   };
   const server = createTcpServer(onConnection);
   await listen(server, address);
-  return { stop: (drainMs) => open.drain(clock, drainMs, closeIdle, closeServer(server)), leave: () => closeServer(server) };
+  return {
+    stop: (drainMs) => open.drain(clock, drainMs, closeIdle, closeServer(server)),
+    leave: () => closeServer(server),
+  };
 }

@@ -21,12 +21,22 @@ function testCaddy(command: () => string): void {
     const web = await startReplicas(t, options);
     const port = await freePort();
     const listen = [`127.0.0.1:${port}`];
-    const route = { id: 'r', host: 'web.example', path: '/', service: 'web', upstream_addr: `127.0.0.1:${web.port}`, created_revision: 1 };
+    const route = {
+      id: 'r',
+      host: 'web.example',
+      path: '/',
+      service: 'web',
+      upstream_addr: `127.0.0.1:${web.port}`,
+      created_revision: 1,
+    };
     const table = { revision: 1, listen, routes: [{ ...route, grpc: options.isHttp2 === true }] };
     const photoncloud = desiredServer(table, { listen, running: { known: true, value: {} }, secrets: new Map() }, []);
     const write = { method: 'POST', headers: { 'content-type': 'application/json', origin: caddy.admin } };
     const body = JSON.stringify({ http: { servers: { photoncloud } } });
-    await waitFor('Caddy to take the route', async () => (await fetch(`${caddy.admin}/config/apps`, { ...write, body })).ok);
+    await waitFor(
+      'Caddy to take the route',
+      async () => (await fetch(`${caddy.admin}/config/apps`, { ...write, body })).ok,
+    );
     const ask = async (path = '/'): Promise<number | undefined> => {
       const sent = get({ host: '127.0.0.1', port, path, headers: { host: route.host }, agent: false });
       const [response] = (await once(sent, 'response')) as [IncomingMessage];

@@ -18,7 +18,11 @@ async function start(t: TestContext, options: ReplicaOptions) {
   return { ...web, ask };
 }
 
-const ways = { 'reused connections': {}, 'new connections': { closes: true }, 'apps without a sidecar': { hasSidecar: false } };
+const ways = {
+  'reused connections': {},
+  'new connections': { closes: true },
+  'apps without a sidecar': { hasSidecar: false },
+};
 
 for (const [way, options] of Object.entries(ways)) {
   for (const [count, left] of [

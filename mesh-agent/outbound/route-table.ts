@@ -67,7 +67,9 @@ export class Routing {
     this.#membershipOf = membershipOf;
   }
 
-  /** Returns the routes to `service`, which includes the port if that is an extra one; undefined if it is not watched. */
+  /**
+   * Returns the routes to `service`, which includes the port if that is an extra one; undefined if it is not watched.
+   */
   table(service: string): RoutingTable | undefined {
     const found = this.#tables.get(service);
     if (found) return found;
@@ -98,29 +100,47 @@ export class Routing {
       if ('refused' in dial) refused ??= dial.refused;
       else routes.push(routeTo(target, endpoint, dial, ownHosts));
     }
-    return { target, routes, members, bySite: this.#groupBySite(target, routes), refused: routes.length === 0 ? refused : undefined };
+    return {
+      target,
+      routes,
+      members,
+      bySite: this.#groupBySite(target, routes),
+      refused: routes.length === 0 ? refused : undefined,
+    };
   }
 
-  /** Returns the endpoints for new calls. Of a subset, a leaving one gets them only if there is no other, as for the only primary. */
-  #membersOf(service: string, { endpoints, subset }: Target): { called: readonly Endpoint[]; members?: ReadonlySet<string> } {
+  /**
+   * Returns the endpoints for new calls. Of a subset, a leaving one gets them only if there is no other, as for the
+   * only primary.
+   */
+  #membersOf(
+    service: string,
+    { endpoints, subset }: Target,
+  ): { called: readonly Endpoint[]; members?: ReadonlySet<string> } {
     if (subset === undefined) return { called: endpoints };
     const { inside = [], unknown = [] } = Object.groupBy(endpoints, ({ instanceId }) => {
       const membership = this.#membershipOf(service, instanceId);
       return membership === undefined ? 'unknown' : isInSubset(membership, subset) ? 'inside' : 'outside';
     });
     const staying = inside.filter(({ isLeaving }) => !isLeaving);
-    return { called: staying.length > 0 ? staying : inside, members: new Set([...inside, ...unknown].map(keyOfEndpoint)) };
+    return {
+      called: staying.length > 0 ? staying : inside,
+      members: new Set([...inside, ...unknown].map(keyOfEndpoint)),
+    };
   }
 
   #groupBySite({ canary, endpoints, sites }: Target, routes: readonly Route[]): SiteGroups<Route> | undefined {
     const { discovery, nodeId = '', service } = this.#options;
     const site = sites && discovery.watched(service)?.sites?.get(nodeId);
     if (site === undefined) return undefined;
-    const keysOf = (matches: (one: Endpoint) => boolean): Set<string> => new Set(endpoints.filter(matches).map(keyOfEndpoint));
+    const keysOf = (matches: (one: Endpoint) => boolean): Set<string> =>
+      new Set(endpoints.filter(matches).map(keyOfEndpoint));
     const here = keysOf((one) => sites?.get(one.nodeId) === site);
     if (here.size === 0 || here.size === endpoints.length) return undefined;
     const tried = keysOf(({ revision }) => canary !== undefined && revision === canary);
-    const { canaries = [], replicas = [] } = Object.groupBy(routes, ({ key }) => (tried.has(key) ? 'canaries' : 'replicas'));
+    const { canaries = [], replicas = [] } = Object.groupBy(routes, ({ key }) =>
+      tried.has(key) ? 'canaries' : 'replicas',
+    );
     return { canaries, replicas, near: replicas.filter(({ key }) => here.has(key)) };
   }
 

@@ -1,7 +1,8 @@
 // Calls from one service to others: chooses endpoints and retries.
-// Guarantees: uses the transport that policies require at the time of the call; an unsent request goes to another endpoint; a request that
-// may have arrived is repeated only if it is idempotent, and reaches at most one more instance, never the last working one unless a machine
-// is silent; a call waits for an instance only for a limited time, in a limited queue; a call ends by its deadline.
+// Guarantees: uses the transport that policies require at the time of the call; an unsent request goes to another
+// endpoint; a request that may have arrived is repeated only if it is idempotent, and reaches at most one more
+// instance, never the last working one unless a machine is silent; a call waits for an instance only for a limited
+// time, in a limited queue; a call ends by its deadline.
 import type { Duplex } from 'node:stream';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { BasePorts } from '#platform/ports.ts';
@@ -97,13 +98,19 @@ export class Calls {
     this.#seenBefore = options.takesOver ? this.#budgetAt : Number.NEGATIVE_INFINITY;
   }
 
-  /** Returns the current knowledge of a target. Throws CallFailure overloaded, discovery_unavailable, unknown_service or no_port. */
+  /**
+   * Returns the current knowledge of a target. Throws CallFailure overloaded, discovery_unavailable, unknown_service or
+   * no_port.
+   */
   find(target: string): Target | Promise<Target> {
     const found = this.#options.discovery.current(target);
     return found?.exists && found.hasPort ? found : this.#waitForTarget(target);
   }
 
-  /** Returns the name of the called port: outside of stacks, a port that the service lacks leads to its main one. Throws like `find`. */
+  /**
+   * Returns the name of the called port: outside of stacks, a port that the service lacks leads to its main one. Throws
+   * like `find`.
+   */
   nameOf({ port, service }: CalledPort): string | Promise<string> {
     if (port === undefined) return service;
     const name = calledName({ service, port });
@@ -127,7 +134,8 @@ export class Calls {
     const { discovery, limits } = this.#options;
     const found = await discovery.targetKnown(target, limits.discoveryMs);
     if (!found) throw new CallFailure('overloaded', 'this sidecar already watches too many services');
-    if (!discovery.isKnown || !found.known) throw new CallFailure('discovery_unavailable', `${target} is not loaded from the store yet`);
+    if (!discovery.isKnown || !found.known)
+      throw new CallFailure('discovery_unavailable', `${target} is not loaded from the store yet`);
     if (!found.exists) throw new CallFailure('unknown_service', `the service ${target} does not exist in this cluster`);
     return found;
   }
@@ -153,7 +161,10 @@ export class Calls {
     });
   }
 
-  /** Makes one HTTP/1 request. Resolves when the response is complete or truncated; throws CallFailure if none has begun. */
+  /**
+   * Makes one HTTP/1 request. Resolves when the response is complete or truncated; throws CallFailure if none has
+   * begun.
+   */
   request(target: string, call: HttpCall): Promise<Carried> {
     const { clock, limits } = this.#options;
     const unsentBy = call.request.body === 0 ? appUnreachable : undefined;
@@ -165,7 +176,15 @@ export class Calls {
       run: (route, headTimeoutMs, mayMove) => {
         const { pool, silence } = this.#connections.keptFor(target, route);
         const dropFromAnswer = droppedFrom(route);
-        return exchange({ ...options, dropFromAnswer, headTimeoutMs, mayMove, pool, silence, addToAnswer: session?.cookieFor(route) });
+        return exchange({
+          ...options,
+          dropFromAnswer,
+          headTimeoutMs,
+          mayMove,
+          pool,
+          silence,
+          addToAnswer: session?.cookieFor(route),
+        });
       },
     });
   }
@@ -236,10 +255,18 @@ export class Calls {
 
   /** Returns how calls to each called service are secured. */
   pairs(): PairView[] {
-    const services = [...this.#options.discovery.targets()].filter(([name]) => parseCalledName(name).port === undefined);
+    const services = [...this.#options.discovery.targets()].filter(
+      ([name]) => parseCalledName(name).port === undefined,
+    );
     return services.map(([service, target]) => {
       const { speaks, rule } = this.#routing.resolution(service, target);
-      return { source: this.#options.service, target: service, side: 'outbound', transports: [speaks], rule: describeRule(rule) };
+      return {
+        source: this.#options.service,
+        target: service,
+        side: 'outbound',
+        transports: [speaks],
+        rule: describeRule(rule),
+      };
     });
   }
 
@@ -254,8 +281,11 @@ export class Calls {
         // The first attempt gets the whole timeout: node groups timers of the same length.
         const leftMs = call.rounds === 0 ? call.traffic.timeout_ms : call.deadline - this.#options.clock.monotonic();
         const mayMove = (isSilent: boolean): boolean => mayRetry && this.#spareRoutes(call, route, isSilent).length > 0;
-        const result = await this.#attempt(target, route, () => run(route, Math.max(1, Math.min(tryTimeoutMs, leftMs)), mayMove));
-        if (result.end === 'answered' || result.end === 'cut') return { result, instanceId: route.instanceId, transport: route.transport };
+        const result = await this.#attempt(target, route, () =>
+          run(route, Math.max(1, Math.min(tryTimeoutMs, leftMs)), mayMove),
+        );
+        if (result.end === 'answered' || result.end === 'cut')
+          return { result, instanceId: route.instanceId, transport: route.transport };
         if (result.end === 'unsent') await this.#tryAnother(call, route, asCallFailure(result.error));
         else if (mayRetry) return this.#retry(call, route, result, run);
         else throw this.#unanswered(target, result);
@@ -264,8 +294,8 @@ export class Calls {
   }
 
   /**
-   * Sends a request that `first` may have received once more: to a spare endpoint, or else to the same one. Never waits for an endpoint, as
-   * that may be the restarted app. Throws CallFailure.
+   * Sends a request that `first` may have received once more: to a spare endpoint, or else to the same one. Never waits
+   * for an endpoint, as that may be the restarted app. Throws CallFailure.
    */
   async #retry(call: PendingCall, first: Route, failed: Unanswered, run: Carrier['run']): Promise<Carried> {
     const { deadline, target, traffic, tried } = call;
@@ -278,16 +308,20 @@ export class Calls {
       const route = this.#balancer.choose(this.#spareRoutes(call, first, isSilent), traffic) ?? same;
       const leftMs = deadline - this.#options.clock.monotonic();
       if (!route || leftMs <= 0 || !this.#takeRetry(target)) throw this.#unanswered(target, failed);
-      const result = await this.#attempt(target, route, () => run(route, Math.min(traffic.try_timeout_ms, leftMs), () => false));
-      if (result.end === 'answered' || result.end === 'cut') return { result, instanceId: route.instanceId, transport: route.transport };
+      const result = await this.#attempt(target, route, () =>
+        run(route, Math.min(traffic.try_timeout_ms, leftMs), () => false),
+      );
+      if (result.end === 'answered' || result.end === 'cut')
+        return { result, instanceId: route.instanceId, transport: route.transport };
       if (result.end === 'unanswered') throw this.#unanswered(target, result);
       tried.add(route.key);
     }
   }
 
   /**
-   * Returns the other endpoints that may get a request which `first` may have received. The request may crash its app, so one whose last
-   * call has not failed must remain. That does not hold after a silent machine: the kernel of a crashed app still responds.
+   * Returns the other endpoints that may get a request which `first` may have received. The request may crash its app,
+   * so one whose last call has not failed must remain. That does not hold after a silent machine: the kernel of a
+   * crashed app still responds.
    */
   #spareRoutes(call: PendingCall, first: Route, isSilent: boolean): readonly Route[] {
     const others = this.#untried(call).filter(({ key }) => key !== first.key);
@@ -301,7 +335,10 @@ export class Calls {
   }
 
   #unanswered(target: string, { error, timedOut }: Unanswered): CallFailure {
-    return new CallFailure(timedOut ? 'timeout' : 'upstream_failed', `${target} did not respond: ${error.message}${this.#hint(target)}`);
+    return new CallFailure(
+      timedOut ? 'timeout' : 'upstream_failed',
+      `${target} did not respond: ${error.message}${this.#hint(target)}`,
+    );
   }
 
   #hint(target: string): string {
@@ -339,7 +376,8 @@ export class Calls {
 
   async #counted<T>(target: string, run: () => Promise<T>): Promise<T> {
     const count = this.#underWay.get(target) ?? 0;
-    if (count >= this.#options.limits.maxOutbound) throw new CallFailure('overloaded', `${count} calls to ${target} are already open`);
+    if (count >= this.#options.limits.maxOutbound)
+      throw new CallFailure('overloaded', `${count} calls to ${target} are already open`);
     this.#underWay.set(target, count + 1);
     this.#earn();
     try {
@@ -382,9 +420,15 @@ export class Calls {
   #whyNoRoute({ target }: PendingCall): { failure: CallFailure; mayChange: boolean } {
     const table = this.#routing.table(target);
     if (table?.refused !== undefined)
-      return { failure: new CallFailure('policy_refused', `could not call ${target}: ${table.refused}`), mayChange: false };
+      return {
+        failure: new CallFailure('policy_refused', `could not call ${target}: ${table.refused}`),
+        mayChange: false,
+      };
     if (table && table.routes.length > 0)
-      return { failure: new CallFailure('overloaded', `every instance of ${target} is at its limit of open calls`), mayChange: true };
+      return {
+        failure: new CallFailure('overloaded', `every instance of ${target} is at its limit of open calls`),
+        mayChange: true,
+      };
     const subset = table?.target.subset;
     if (subset !== undefined) {
       const name = subset === firstSubset ? 'its first subset' : `the subset ${subset}`;
@@ -441,7 +485,11 @@ export class Calls {
         return this.#end(target, route, result.by === 'upstream' ? { ok: false } : { ok: true, latencyMs: undefined });
       case 'unanswered':
         // A closed idle connection says nothing about the endpoint.
-        return this.#end(target, route, result.reused && !result.timedOut ? { ok: true, latencyMs: undefined } : { ok: false });
+        return this.#end(
+          target,
+          route,
+          result.reused && !result.timedOut ? { ok: true, latencyMs: undefined } : { ok: false },
+        );
       case 'unsent':
         return this.#end(target, route, { ok: false });
     }
@@ -470,10 +518,15 @@ export class Calls {
   }
 }
 
-/** Returns the fields to drop from a response. Only a sidecar reports failures of the mesh: an app could cause retries without limit. */
+/**
+ * Returns the fields to drop from a response. Only a sidecar reports failures of the mesh: an app could cause retries
+ * without limit.
+ */
 const droppedFrom = ({ hasSidecar }: Route) => (hasSidecar ? noneDropped : ownInAnswers);
 
 /** Returns a failure if the called mesh agent could not reach its app: another instance may work. */
 function appUnreachable(code: string): CallFailure | undefined {
-  return code === 'app_unreachable' ? new CallFailure(code, "the instance's mesh agent could not reach the app") : undefined;
+  return code === 'app_unreachable'
+    ? new CallFailure(code, "the instance's mesh agent could not reach the app")
+    : undefined;
 }

@@ -1,6 +1,6 @@
 // Sticky sessions of routes: a cookie names the instance of a client.
-// Guarantees: all ingress nodes read the cookie alike, without shared state. It shows no name or address, and can only choose among the
-// ready instances of the called service.
+// Guarantees: all ingress nodes read the cookie alike, without shared state. It shows no name or address, and can only
+// choose among the ready instances of the called service.
 import { sha256Hex } from '#model/core/digest.ts';
 import { oncePer } from '#model/core/once-per.ts';
 import { stickyHeader } from '#model/ingress/route-options.ts';
@@ -28,6 +28,7 @@ export function sessionOf(target: string, fields: Fields): Session | undefined {
   const isAt = (route: Route): boolean => tokenOf(route) === token;
   return {
     isAt,
-    cookieFor: (route) => (isAt(route) ? '' : `set-cookie: ${name}=${tokenOf(route)}; Path=/; HttpOnly; SameSite=Lax${secure}\r\n`),
+    cookieFor: (route) =>
+      isAt(route) ? '' : `set-cookie: ${name}=${tokenOf(route)}; Path=/; HttpOnly; SameSite=Lax${secure}\r\n`,
   };
 }

@@ -1,7 +1,8 @@
-// Follows the subsets of the instances that one service calls, by a connection to the sidecar of each. It needs the store only for their
-// addresses.
-// Guarantees: an instance that stays silent is in no subset. A connection that closes changes nothing before that: a sidecar that is
-// replaced closes it. A service stays watched from its first call, as its connections may stay open for days.
+// Follows the subsets of the instances that one service calls, by a connection to the sidecar of each. It needs the
+// store only for their addresses.
+// Guarantees: an instance that stays silent is in no subset. A connection that closes changes nothing before that: a
+// sidecar that is replaced closes it. A service stays watched from its first call, as its connections may stay open for
+// days.
 import type { Socket } from 'node:net';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';

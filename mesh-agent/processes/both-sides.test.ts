@@ -55,7 +55,9 @@ before(async () => {
   await mesh.place({ name: 'front', control, upstreams: [{ service: 'echo', port: upstream }] }, 'callers');
   // The node's agent names its processes, which therefore wait for a successor after SIGTERM.
   const env = { PHOTONCLOUD_PROCESS: 'test' };
-  programs = await Promise.all(['callers', 'callees'].map((configDir) => Program.start(mesh, [], { flags: [], env, configDir })));
+  programs = await Promise.all(
+    ['callers', 'callees'].map((configDir) => Program.start(mesh, [], { flags: [], env, configDir })),
+  );
   rpc = new Client(`127.0.0.1:${control}`, credentials.createInsecure(), { 'grpc.default_authority': 'rpc' });
   mesh.onClose(() => rpc.close());
 });
@@ -87,7 +89,9 @@ const message = Buffer.from('ok');
 
 function unary(): Promise<string> {
   return new Promise((resolve, reject) => {
-    rpc.makeUnaryRequest('/test/echo', bytes, bytes, message, (error, answer) => (error ? reject(error) : resolve(String(answer))));
+    rpc.makeUnaryRequest('/test/echo', bytes, bytes, message, (error, answer) =>
+      error ? reject(error) : resolve(String(answer)),
+    );
   });
 }
 

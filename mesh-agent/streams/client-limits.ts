@@ -1,5 +1,6 @@
 // Limits what the clients of one TCP or UDP route may open.
-// Guarantees: one sender gets only a part of a route, and all routes together leave half of the connections of `ingress` to Caddy.
+// Guarantees: one sender gets only a part of a route, and all routes together leave half of the connections of
+// `ingress` to Caddy.
 import type { Duplex } from 'node:stream';
 import type { Clock } from '#platform/ports.ts';
 import { senderOf } from '#model/core/address.ts';

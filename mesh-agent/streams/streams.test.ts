@@ -17,17 +17,30 @@ beforeEach(async () => {
   clock = new MeshClock();
   mesh = await Mesh.create('dev', clock);
   for (const name of Object.keys(ports) as (keyof typeof ports)[]) ports[name] = await freePort();
-  const echo = createServer((socket) => void socket.on('error', () => undefined).pipe(socket)).listen(ports.app, '127.0.0.1');
+  const echo = createServer((socket) => void socket.on('error', () => undefined).pipe(socket)).listen(
+    ports.app,
+    '127.0.0.1',
+  );
   const hidden = createServer((socket) => void socket.end('hidden')).listen(ports.hidden, '127.0.0.1');
   const udp = createSocket('udp4').bind(ports.app, '127.0.0.1');
   // The port of the sidecar's socket shows whether a client has kept its flow.
   udp.on('message', (_datagram, from) => udp.send(String(from.port), from.port, from.address));
   mesh.onClose(() => void [echo.close(), hidden.close(), udp.close()]);
-  const service = { protocol: 'tcp', ports: { tcp: ports.app }, stack: 'shop', run: { image: 'db' }, udp_ports: [ports.app] } as const;
+  const service = {
+    protocol: 'tcp',
+    ports: { tcp: ports.app },
+    stack: 'shop',
+    run: { image: 'db' },
+    udp_ports: [ports.app],
+  } as const;
   await mesh.service('shop-db', { ...service, udp_ports: [ports.app], routes: [{ listen: ports.first }] });
   await mesh.instance('shop-db', 'db-0', ports.mesh);
   for (const name of ['ingress', 'shop-db']) await mesh.placeIdentity(name);
-  await mesh.place({ name: 'shop-db', protocol: 'tcp', instances: [{ id: 'db-0', app: ports.app, mesh: ports.mesh, everyPort: true }] });
+  await mesh.place({
+    name: 'shop-db',
+    protocol: 'tcp',
+    instances: [{ id: 'db-0', app: ports.app, mesh: ports.mesh, everyPort: true }],
+  });
 });
 
 afterEach(() => mesh.close());
@@ -53,7 +66,9 @@ function client(port: number, localAddress = '127.0.0.1'): Socket {
 /** Whether the bytes return, rather than that the connection closes. */
 function echoes(socket: Socket, sent: Buffer = Buffer.from('hello')): Promise<boolean> {
   socket.write(sent);
-  return new Promise((resolve) => socket.once('data', (found) => resolve(sent.equals(found))).once('close', () => resolve(false)));
+  return new Promise((resolve) =>
+    socket.once('data', (found) => resolve(sent.equals(found))).once('close', () => resolve(false)),
+  );
 }
 
 async function udpClient(from: string, to = '127.0.0.1'): Promise<DatagramSocket> {

@@ -1,5 +1,6 @@
 // The TCP and UDP routes of an ingress node: ports that any client may call, and that lead to one service each.
-// Guarantees: a change of one route touches no other; no port is shared with another program; the bytes of a client are never parsed.
+// Guarantees: a change of one route touches no other; no port is shared with another program; the bytes of a client are
+// never parsed.
 import { createSocket } from 'node:dgram';
 import { isIPv6, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
@@ -67,7 +68,8 @@ export class Streams {
   apply(configs: readonly StreamConfig[]): Promise<void> {
     const desired = new Map(configs.map((config) => [JSON.stringify(config), config]));
     for (const [key, route] of this.#routes) if (!desired.has(key)) this.#end(key, route, this.#options.limits.drainMs);
-    for (const [key, config] of desired) if (!this.#routes.has(key) && !this.#isClosed) this.#routes.set(key, this.#routeOf(config));
+    for (const [key, config] of desired)
+      if (!this.#routes.has(key) && !this.#isClosed) this.#routes.set(key, this.#routeOf(config));
     return this.#listenInTurn();
   }
 
@@ -105,14 +107,26 @@ export class Streams {
   #routeOf(config: StreamConfig): Route {
     const [name, hasRoom] = [streamName(config), this.#admission.forRoute()];
     const { outboundFor, service } = this.#options;
-    const refusal = { service, reason: 'too_many_connections', message: `too many connections to the route at ${name}` };
+    const refusal = {
+      service,
+      reason: 'too_many_connections',
+      message: `too many connections to the route at ${name}`,
+    };
     const admits = (connection: Duplex, remote: string): boolean => {
       if (hasRoom(connection, remote)) return true;
       this.#refusals.note(remote, refusal);
       return false;
     };
     const connections = new LocalConnections();
-    return { config, outbound: outboundFor(name), admits, connections, sockets: new Map(), problem: pending, retry: undefined };
+    return {
+      config,
+      outbound: outboundFor(name),
+      admits,
+      connections,
+      sockets: new Map(),
+      problem: pending,
+      retry: undefined,
+    };
   }
 
   #end(key: string, route: Route, drainMs: number): void {
@@ -144,7 +158,8 @@ export class Streams {
     let own: string[] | undefined;
     for (const [key, route] of this.#routes) {
       const { addresses, protocol } = route.config;
-      // A socket for all addresses would answer from another one than the client has called, and the client would discard that.
+      // A socket for all addresses would answer from another one than the client has called, and the client would
+      // discard that.
       const everywhere = protocol === 'udp' && addresses.length === 0 ? (own ??= ownAddresses()) : [''];
       await this.#listenAt(route, addresses.length > 0 ? addresses : everywhere);
       if (this.#routes.get(key) !== route) closeSockets(route);
@@ -157,11 +172,15 @@ export class Streams {
     closeSockets(route, addresses);
     if (clock.monotonic() < (route.retry?.retryAt ?? 0)) return;
     let problem: string | undefined;
-    // One process has all connections of a route: to share its port, the others would need SO_REUSEPORT, and so would any other program.
+    // One process has all connections of a route: to share its port, the others would need SO_REUSEPORT, and so would
+    // any other program.
     for (const address of isFirstWorker ? addresses : []) {
       if (route.sockets.has(address)) continue;
       try {
-        route.sockets.set(address, await (route.config.protocol === 'tcp' ? this.#accept(route, address) : this.#receive(route, address)));
+        route.sockets.set(
+          address,
+          await (route.config.protocol === 'tcp' ? this.#accept(route, address) : this.#receive(route, address)),
+        );
       } catch (thrown) {
         problem = (asPhotonError(thrown).cause as NodeJS.ErrnoException | undefined)?.code ?? 'unknown';
         if (problem !== route.problem)
@@ -170,7 +189,10 @@ export class Streams {
     }
     route.problem = problem;
     // As for a published port: with frequent attempts, a route would take the port of a program that only restarts.
-    route.retry = problem === undefined ? undefined : afterFailure(backoffFor('port_taken'), route.retry, clock.monotonic(), random.next());
+    route.retry =
+      problem === undefined
+        ? undefined
+        : afterFailure(backoffFor('port_taken'), route.retry, clock.monotonic(), random.next());
   }
 
   async #accept({ admits, config, connections, outbound }: Route, host: string): Promise<() => void> {
@@ -193,7 +215,11 @@ export class Streams {
     const take = (datagram: Buffer, from: { address: string; port: number }): void => {
       // The answer would go to loopback.
       if (isUnspecified(from.address)) return;
-      flows.pass(datagram, { service: senderOf(from.address), admits: (stream) => admits(stream, from.address), carry }, from);
+      flows.pass(
+        datagram,
+        { service: senderOf(from.address), admits: (stream) => admits(stream, from.address), carry },
+        from,
+      );
     };
     socket.on('message', contain('connection', undefined, take));
     await listenForDatagrams(socket, { host, port: config.listen });
@@ -212,8 +238,13 @@ function closeSockets({ sockets }: Route, except: readonly string[] = []): void 
   }
 }
 
-/** Lists this machine's addresses, without link-local ones and those of containers' bridges, of which it may have hundreds. */
+/**
+ * Lists this machine's addresses, without link-local ones and those of containers' bridges, of which it may have
+ * hundreds.
+ */
 function ownAddresses(): string[] {
   const interfaces = Object.entries(networkInterfaces()).filter(([name]) => !/^br-[0-9a-f]{12}$/.test(name));
-  return [...new Set(interfaces.flatMap(([, all = []]) => all.flatMap(({ address, scopeid }) => (scopeid ? [] : [address]))))];
+  return [
+    ...new Set(interfaces.flatMap(([, all = []]) => all.flatMap(({ address, scopeid }) => (scopeid ? [] : [address])))),
+  ];
 }

@@ -1,7 +1,10 @@
 // Logs one line per finished call, as the operator has configured.
 import type { Log, Random } from '#platform/ports.ts';
 
-/** off: none. errors: calls that the mesh could not make, and responses of 500 and above. sampled: these, and some of the others. all. */
+/**
+ * off: none. errors: calls that the mesh could not make, and responses of 500 and above. sampled: these, and some of
+ * the others. all.
+ */
 export const accessLogModes = ['off', 'errors', 'sampled', 'all'] as const;
 export type AccessLogMode = (typeof accessLogModes)[number];
 
@@ -51,7 +54,11 @@ export class AccessLog {
   }
 
   note({ method, path, durationMs, traceparent, ...rest }: FinishedCall): void {
-    const asked = { method: shortened(method), path: shortened(path?.split('?', 1)[0]), trace_id: shortened(traceparent?.split('-')[1]) };
+    const asked = {
+      method: shortened(method),
+      path: shortened(path?.split('?', 1)[0]),
+      trace_id: shortened(traceparent?.split('-')[1]),
+    };
     this.#log.info({ ...rest, ...asked, duration_ms: Math.round(durationMs * 10) / 10 }, 'call');
   }
 }

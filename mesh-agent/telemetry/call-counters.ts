@@ -1,5 +1,5 @@
-// Counts calls by their labels. prom-client would format the labels for each count, which costs more than forwarding the call: here a count
-// is one lookup, and the metrics are computed on request.
+// Counts calls by their labels. prom-client would format the labels for each count, which costs more than forwarding
+// the call: here a count is one lookup, and the metrics are computed on request.
 import type { Metric, Registry } from 'prom-client';
 
 /** The format of prom-client's own metrics. */
@@ -38,7 +38,8 @@ export class CallTally {
     const seconds = headMs / 1000;
     series.answered++;
     series.seconds += seconds;
-    for (let at = boundsS.length - 1; at >= 0 && seconds <= (boundsS[at] ?? 0); at--) series.buckets[at] = (series.buckets[at] ?? 0) + 1;
+    for (let at = boundsS.length - 1; at >= 0 && seconds <= (boundsS[at] ?? 0); at--)
+      series.buckets[at] = (series.buckets[at] ?? 0) + 1;
   }
 
   /** Adds both metrics to the registry. */
@@ -65,7 +66,11 @@ export class CallTally {
 
 function histogram(name: string, { labels, answered, seconds, buckets }: Series): Value[] {
   if (answered === 0) return [];
-  const bucket = (le: number | string, value: number) => ({ metricName: `${name}_bucket`, labels: { ...labels, le }, value });
+  const bucket = (le: number | string, value: number) => ({
+    metricName: `${name}_bucket`,
+    labels: { ...labels, le },
+    value,
+  });
   return [
     ...boundsS.map((bound, at) => bucket(bound, buckets[at] ?? 0)),
     bucket('+Inf', answered),

@@ -29,7 +29,12 @@ export class RequestHistory {
   note({ headMs, isError, route, target }: Request, stackOf: (target: string) => string | undefined): void {
     const key = `${target} ${route}`;
     if (!this.#series.has(key) && this.#series.size < mostSeries)
-      this.#series.set(key, { stack: stackOf(target) ?? '', service: parseCalledName(target).service, route, sums: {} });
+      this.#series.set(key, {
+        stack: stackOf(target) ?? '',
+        service: parseCalledName(target).service,
+        route,
+        sums: {},
+      });
     countRequest(this.#series.get(key)?.sums ?? {}, isError, headMs);
   }
 

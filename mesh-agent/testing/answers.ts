@@ -1,5 +1,6 @@
-// The rules of RFC 9113 for a client, one row each: the response of an app, and the reaction of the relay. Another request is open on the
-// same connection, and continues if the RFC asks for a stream error. The caller never receives an invalid response as a valid one.
+// The rules of RFC 9113 for a client, one row each: the response of an app, and the reaction of the relay. Another
+// request is open on the same connection, and continues if the RFC asks for a stream error. The caller never receives
+// an invalid response as a valid one.
 import assert from 'node:assert/strict';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { endOf } from './conformance.ts';
@@ -90,8 +91,12 @@ const row = (
 ): AnswerRow => ({ section, about, answer, outcome, asks });
 
 /** Frames that the app sends as its response. */
-const answers = (section: string, about: string, outcome: AnswerOutcome, make: (stream: number) => Buffer[]): AnswerRow =>
-  row(section, about, outcome, ({ peer, stream }) => peer.send(...make(stream)));
+const answers = (
+  section: string,
+  about: string,
+  outcome: AnswerOutcome,
+  make: (stream: number) => Buffer[],
+): AnswerRow => row(section, about, outcome, ({ peer, stream }) => peer.send(...make(stream)));
 
 const protocolError = connectionError('PROTOCOL_ERROR');
 const sizeError = connectionError('FRAME_SIZE_ERROR');
@@ -107,7 +112,9 @@ const connections: AnswerRow[] = [
   answers('4.2', 'HEADERS longer than allowed', sizeError, (stream) => [
     headers(stream, Buffer.concat([ok, literal('x-long', 'a'.repeat(16_384))])),
   ]),
-  answers('4.3', 'a field that is not in the table', compressionError, (stream) => [headers(stream, Buffer.concat([ok, indexed(100)]))]),
+  answers('4.3', 'a field that is not in the table', compressionError, (stream) => [
+    headers(stream, Buffer.concat([ok, indexed(100)])),
+  ]),
   answers('4.3', 'a truncated field block', compressionError, (stream) => [headers(stream, ok.subarray(0, -1))]),
   answers('4.3', 'PING within a field block', protocolError, (stream) => [headers(stream, ok, endStream), ping()]),
   answers('5.1', 'DATA on an idle stream', protocolError, () => [data(idle, 'x')]),
@@ -123,10 +130,17 @@ const connections: AnswerRow[] = [
   answers('6.4', 'RST_STREAM of 3 bytes', sizeError, (stream) => [frame(kinds.reset, 0, stream, Buffer.alloc(3))]),
   answers('6.5', 'SETTINGS on a stream', protocolError, (stream) => [frame(kinds.settings, 0, stream)]),
   answers('6.5.2', 'SETTINGS_ENABLE_PUSH of 1', protocolError, () => [settings([setting.enablePush, 1])]),
-  answers('6.5.2', 'SETTINGS_INITIAL_WINDOW_SIZE of 2^31', flowError, () => [settings([setting.initialWindowSize, 2 ** 31])]),
+  answers('6.5.2', 'SETTINGS_INITIAL_WINDOW_SIZE of 2^31', flowError, () => [
+    settings([setting.initialWindowSize, 2 ** 31]),
+  ]),
   answers('6.5.2', 'SETTINGS_MAX_FRAME_SIZE of 1', protocolError, () => [settings([setting.maxFrameSize, 1])]),
   answers('6.6', 'PUSH_PROMISE', protocolError, (stream) => [
-    frame(kinds.push, endHeaders, stream, Buffer.concat([uint32(2), fields([':method', 'GET'], [':scheme', 'http'], [':path', '/'])])),
+    frame(
+      kinds.push,
+      endHeaders,
+      stream,
+      Buffer.concat([uint32(2), fields([':method', 'GET'], [':scheme', 'http'], [':path', '/'])]),
+    ),
   ]),
   answers('6.7', 'PING of 9 bytes', sizeError, () => [frame(kinds.ping, 0, 0, Buffer.alloc(9))]),
   answers('6.8', 'GOAWAY on a stream', protocolError, (stream) => [frame(kinds.goaway, 0, stream, Buffer.alloc(8))]),
@@ -136,10 +150,20 @@ const connections: AnswerRow[] = [
 ];
 
 /** A response whose head has these fields. */
-const head = (section: string, about: string, outcome: AnswerOutcome, ...all: (readonly [string, string])[]): AnswerRow =>
-  answers(section, about, outcome, (stream) => [headers(stream, fields(...all))]);
+const head = (
+  section: string,
+  about: string,
+  outcome: AnswerOutcome,
+  ...all: (readonly [string, string])[]
+): AnswerRow => answers(section, about, outcome, (stream) => [headers(stream, fields(...all))]);
 const refused = (section: string, name: string, value: string): AnswerRow =>
-  head(section, `the field ${JSON.stringify(name)} with the value ${JSON.stringify(value)}`, malformed, [':status', '200'], [name, value]);
+  head(
+    section,
+    `the field ${JSON.stringify(name)} with the value ${JSON.stringify(value)}`,
+    malformed,
+    [':status', '200'],
+    [name, value],
+  );
 
 const malformedAnswers: AnswerRow[] = [
   answers('6.9', 'an increment of 0 for a stream', malformed, (stream) => [windowUpdate(stream, 0)]),
@@ -147,8 +171,14 @@ const malformedAnswers: AnswerRow[] = [
     windowUpdate(stream, 2 ** 31 - 1),
   ]),
   answers('8.1', 'DATA before HEADERS', malformed, (stream) => [data(stream, 'x', endStream)]),
-  answers('8.1', 'a second head', malformed, (stream) => [headers(stream, ok, bodyFollows), headers(stream, ok, bodyFollows)]),
-  answers('8.1', 'trailers with :status', malformed, (stream) => [headers(stream, ok, bodyFollows), headers(stream, ok)]),
+  answers('8.1', 'a second head', malformed, (stream) => [
+    headers(stream, ok, bodyFollows),
+    headers(stream, ok, bodyFollows),
+  ]),
+  answers('8.1', 'trailers with :status', malformed, (stream) => [
+    headers(stream, ok, bodyFollows),
+    headers(stream, ok),
+  ]),
   answers('8.1', 'trailers that do not end the stream', malformed, (stream) => [
     headers(stream, ok, bodyFollows),
     headers(stream, fields(['x', 'y']), endHeaders),
@@ -193,7 +223,8 @@ const malformedAnswers: AnswerRow[] = [
 ];
 const valuesOf = ({ fields: answer }: Message, ...desired: string[]): (string | undefined)[] =>
   desired.map((name) => valueOf(answer, name));
-const bodyIs = (body: string): AnswerOutcome => passed((answer) => assert.equal(Buffer.concat(answer.body).toString(), body));
+const bodyIs = (body: string): AnswerOutcome =>
+  passed((answer) => assert.equal(Buffer.concat(answer.body).toString(), body));
 
 /** The app refuses the first attempt unprocessed and answers the next one. */
 function onlyOnce(refuse: (asked: Asked) => void): AnswerRow['answer'] {
@@ -209,7 +240,9 @@ const good: AnswerRow[] = [
   answers(
     '4.1',
     'frames of an unknown kind, padding, and a head in two frames',
-    passed((answer) => assert.deepEqual([...valuesOf(answer, 'x-late'), Buffer.concat(answer.body).toString()], ['late', 'body'])),
+    passed((answer) =>
+      assert.deepEqual([...valuesOf(answer, 'x-late'), Buffer.concat(answer.body).toString()], ['late', 'body']),
+    ),
     (stream) => [
       frame(0x16, 0xff, stream, Buffer.alloc(9)),
       headers(stream, pad(ok, 9), padded),
@@ -224,7 +257,9 @@ const good: AnswerRow[] = [
     passed((answer) => assert.equal(valuesOf(answer, 'x-long')[0]?.length, 100_000)),
     (stream) => {
       const block = Buffer.concat([ok, literal('x-long', 'a'.repeat(100_000))]);
-      const parts = Array.from({ length: Math.ceil(block.length / 16_384) }, (_, at) => block.subarray(at * 16_384, (at + 1) * 16_384));
+      const parts = Array.from({ length: Math.ceil(block.length / 16_384) }, (_, at) =>
+        block.subarray(at * 16_384, (at + 1) * 16_384),
+      );
       return parts.map((part, at) => {
         const last = at === parts.length - 1 ? endHeaders : 0;
         return at === 0 ? headers(stream, part, endStream | last) : continuation(stream, part, last);
@@ -234,9 +269,15 @@ const good: AnswerRow[] = [
   answers(
     '4.3.1',
     'fields from the table, after a change of its size',
-    passed((answer) => assert.deepEqual([...valuesOf(answer, 'x-a'), valueOf(answer.trailers, 'x-a')], ['kept', 'kept'])),
+    passed((answer) =>
+      assert.deepEqual([...valuesOf(answer, 'x-a'), valueOf(answer.trailers, 'x-a')], ['kept', 'kept']),
+    ),
     (stream) => [
-      headers(stream, Buffer.concat([resized(0), resized(4096), ok, literal('x-a', 'kept', 'incremental')]), bodyFollows),
+      headers(
+        stream,
+        Buffer.concat([resized(0), resized(4096), ok, literal('x-a', 'kept', 'incremental')]),
+        bodyFollows,
+      ),
       headers(stream, indexed(62)),
     ],
   ),
@@ -245,7 +286,9 @@ const good: AnswerRow[] = [
     await peer.inStep();
     peer.send(frame(kinds.ping, ack, 0, Buffer.from('unasked!')), headers(stream, ok));
   }),
-  row('6.8', 'GOAWAY before the response', passed(), ({ peer, stream }) => peer.send(goaway(stream), headers(stream, ok))),
+  row('6.8', 'GOAWAY before the response', passed(), ({ peer, stream }) =>
+    peer.send(goaway(stream), headers(stream, ok)),
+  ),
   row(
     '6.8',
     'GOAWAY that excludes the request: it is sent again',
@@ -290,7 +333,8 @@ const good: AnswerRow[] = [
     '8.1',
     'a response that ends before its request, and RST_STREAM with NO_ERROR',
     bodyIs('early'),
-    ({ peer, stream }) => peer.send(headers(stream, ok, bodyFollows), data(stream, 'early', endStream), reset(stream, 'NO_ERROR')),
+    ({ peer, stream }) =>
+      peer.send(headers(stream, ok, bodyFollows), data(stream, 'early', endStream), reset(stream, 'NO_ERROR')),
     'open',
   ),
   ...['204', '304'].map((status) =>
@@ -344,7 +388,8 @@ const cutOff: AnswerRow[] = [
         await waitFor('the reset', () => answer.reset === 'INTERNAL_ERROR');
       },
     },
-    ({ peer, stream }) => peer.send(headers(stream, ok, bodyFollows), data(stream, 'half', endStream), reset(stream, 'INTERNAL_ERROR')),
+    ({ peer, stream }) =>
+      peer.send(headers(stream, ok, bodyFollows), data(stream, 'half', endStream), reset(stream, 'INTERNAL_ERROR')),
     'open',
   ),
   row(

@@ -1,5 +1,5 @@
-// One app per protocol: it waits for a complete request and answers it completely. Faults on the way belong to wire.ts, clients to
-// clients.ts.
+// One app per protocol: it waits for a complete request and answers it completely. Faults on the way belong to wire.ts,
+// clients to clients.ts.
 import { EventEmitter, once } from 'node:events';
 import { createServer as createHttp1 } from 'node:http';
 import { createServer as createHttp2 } from 'node:http2';
@@ -85,7 +85,12 @@ function http2(): Promise<App> {
 }
 
 const bytes = (value: Buffer): Buffer => value;
-const method = { requestSerialize: bytes, requestDeserialize: bytes, responseSerialize: bytes, responseDeserialize: bytes };
+const method = {
+  requestSerialize: bytes,
+  requestDeserialize: bytes,
+  responseSerialize: bytes,
+  responseDeserialize: bytes,
+};
 export const grpcMethods = {
   unary: { path: '/matrix/unary', requestStream: false, responseStream: false, ...method },
   stream: { path: '/matrix/stream', requestStream: true, responseStream: true, ...method },
@@ -153,5 +158,7 @@ function tcp(): Promise<App> {
 }
 
 export function partsOf(whole: Buffer): Buffer[] {
-  return Array.from({ length: Math.ceil(whole.length / partBytes) }, (_, at) => whole.subarray(at * partBytes, (at + 1) * partBytes));
+  return Array.from({ length: Math.ceil(whole.length / partBytes) }, (_, at) =>
+    whole.subarray(at * partBytes, (at + 1) * partBytes),
+  );
 }

@@ -1,4 +1,5 @@
-// Clients for the apps of apps.ts, each with the usual library, which report how a call ended in the terms of its protocol.
+// Clients for the apps of apps.ts, each with the usual library, which report how a call ended in the terms of its
+// protocol.
 import { request as requestHttp1 } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
@@ -32,14 +33,21 @@ function http1({ port, service, framing }: Ask): Promise<Ending> {
   return new Promise((resolve) => {
     const sent = framing === 'chunked' ? { 'transfer-encoding': 'chunked' } : { 'content-length': request.length };
     const headers = { host: service, ...sent };
-    const req = requestHttp1({ host: '127.0.0.1', port, method: 'POST', path: `/${framing}`, headers, agent: false }, (res) => {
-      const parts: Buffer[] = [];
-      res.on('data', (part: Buffer) => parts.push(part));
-      res.on('error', (error) => resolve(codeOf(error)));
-      res.on('end', () =>
-        resolve(res.statusCode === 200 ? endingOf(parts) : `${res.statusCode} ${String(res.headers['x-photoncloud-error'])}`),
-      );
-    });
+    const req = requestHttp1(
+      { host: '127.0.0.1', port, method: 'POST', path: `/${framing}`, headers, agent: false },
+      (res) => {
+        const parts: Buffer[] = [];
+        res.on('data', (part: Buffer) => parts.push(part));
+        res.on('error', (error) => resolve(codeOf(error)));
+        res.on('end', () =>
+          resolve(
+            res.statusCode === 200
+              ? endingOf(parts)
+              : `${res.statusCode} ${String(res.headers['x-photoncloud-error'])}`,
+          ),
+        );
+      },
+    );
     req.on('error', (error) => resolve(codeOf(error)));
     req.end(request);
   });
@@ -68,7 +76,10 @@ function http2({ port, service, framing }: Ask): Promise<Ending> {
   });
 }
 
-const grpcOptions = (service: string): ClientOptions => ({ 'grpc.default_authority': service, 'grpc.enable_retries': 0 });
+const grpcOptions = (service: string): ClientOptions => ({
+  'grpc.default_authority': service,
+  'grpc.enable_retries': 0,
+});
 const { requestSerialize: serialize, responseDeserialize: deserialize } = grpcMethods.unary;
 const statusOf = (error: ServiceError): string => status[error.code] ?? String(error.code);
 
@@ -76,10 +87,18 @@ function grpcUnary({ port, service, deadlineMs }: Ask): Promise<Ending> {
   return new Promise((resolve) => {
     const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), grpcOptions(service));
     const deadline = { deadline: Date.now() + deadlineMs };
-    client.makeUnaryRequest(grpcMethods.unary.path, serialize, deserialize, request, new Metadata(), deadline, (error, message) => {
-      client.close();
-      resolve(error ? statusOf(error) : endingOf(message ? [message] : []));
-    });
+    client.makeUnaryRequest(
+      grpcMethods.unary.path,
+      serialize,
+      deserialize,
+      request,
+      new Metadata(),
+      deadline,
+      (error, message) => {
+        client.close();
+        resolve(error ? statusOf(error) : endingOf(message ? [message] : []));
+      },
+    );
   });
 }
 
@@ -87,7 +106,13 @@ function grpcStream({ port, service, deadlineMs }: Ask): Promise<Ending> {
   return new Promise((resolve) => {
     const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), grpcOptions(service));
     const deadline = { deadline: Date.now() + deadlineMs };
-    const call = client.makeBidiStreamRequest(grpcMethods.stream.path, serialize, deserialize, new Metadata(), deadline);
+    const call = client.makeBidiStreamRequest(
+      grpcMethods.stream.path,
+      serialize,
+      deserialize,
+      new Metadata(),
+      deadline,
+    );
     const parts: Buffer[] = [];
     call.on('data', (part: Buffer) => parts.push(part));
     call.on('error', (error: ServiceError) => resolve(statusOf(error)));

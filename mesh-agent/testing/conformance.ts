@@ -1,6 +1,6 @@
-// The rules of RFC 9113 and RFC 7541 that a relay can break as a server, one row each: the frames of a client, and the reaction of the
-// port. Each row has its own connection and tests stream 1. If the RFC asks for a stream error, the other streams of the connection must
-// continue.
+// The rules of RFC 9113 and RFC 7541 that a relay can break as a server, one row each: the frames of a client, and the
+// reaction of the port. Each row has its own connection and tests stream 1. If the RFC asks for a stream error, the
+// other streams of the connection must continue.
 import assert from 'node:assert/strict';
 import {
   ack,
@@ -169,7 +169,12 @@ export interface Row {
   bare?: boolean;
 }
 
-const row = (section: string, about: string, run: Row['run'], outcome: Outcome): Row => ({ section, about, run, outcome });
+const row = (section: string, about: string, run: Row['run'], outcome: Outcome): Row => ({
+  section,
+  about,
+  run,
+  outcome,
+});
 /** A row that sends all its frames at once. */
 const sends = (section: string, about: string, outcome: Outcome, frames: (trial: Trial) => Buffer[]): Row =>
   row(section, about, (trial) => trial.send(...frames(trial)), outcome);
@@ -210,7 +215,11 @@ const beginning: Row[] = [
     bare: true,
   },
   {
-    ...sends('3.4', 'a request that does not wait for the settings of the port', served(), (t) => [magic, settings(), headers(1, t.ask())]),
+    ...sends('3.4', 'a request that does not wait for the settings of the port', served(), (t) => [
+      magic,
+      settings(),
+      headers(1, t.ask()),
+    ]),
     bare: true,
   },
 ];
@@ -241,10 +250,12 @@ const frames: Row[] = [
     served(({ bytes }) => assert.equal(bytes, 16_384)),
     (t) => [headers(1, t.ask(), bodyFollows), data(1, Buffer.alloc(16_384, 'a'), endStream)],
   ),
-  sends('4.2', 'DATA longer than the port takes', either('connection error FRAME_SIZE_ERROR', 'stream error FRAME_SIZE_ERROR'), (t) => [
-    headers(1, t.ask(), bodyFollows),
-    data(1, Buffer.alloc(mostPayload(t) + 1), endStream),
-  ]),
+  sends(
+    '4.2',
+    'DATA longer than the port takes',
+    either('connection error FRAME_SIZE_ERROR', 'stream error FRAME_SIZE_ERROR'),
+    (t) => [headers(1, t.ask(), bodyFollows), data(1, Buffer.alloc(mostPayload(t) + 1), endStream)],
+  ),
   sends('4.2', 'HEADERS longer than the port takes', sizeError, (t) => [
     headers(1, Buffer.concat([t.ask(), literal('x-long', 'a'.repeat(mostPayload(t)))])),
   ]),
@@ -307,7 +318,10 @@ const fieldBlocks: Row[] = [
     data(1, 'x'),
     continuation(1, fields(['x', 'y'])),
   ]),
-  sends('6.10', 'CONTINUATION on stream 0', protocolError, (t) => [headers(1, t.ask(), endStream), continuation(0, fields(['x', 'y']))]),
+  sends('6.10', 'CONTINUATION on stream 0', protocolError, (t) => [
+    headers(1, t.ask(), endStream),
+    continuation(0, fields(['x', 'y'])),
+  ]),
   row(
     '4.3',
     'fields that a refused request has added to the table',
@@ -369,10 +383,20 @@ const states: Row[] = [
   sends('5.1', 'RST_STREAM on an idle stream', protocolError, () => [reset(1)]),
   sends('5.1', 'WINDOW_UPDATE on an idle stream', protocolError, () => [windowUpdate(1, 100)]),
   sends('5.1', 'CONTINUATION on an idle stream', protocolError, (t) => [continuation(1, t.ask())]),
-  sends('5.1', 'PRIORITY on an idle stream', served(), (t) => [frame(kinds.priority, 0, 9, Buffer.alloc(5)), headers(1, t.ask())]),
+  sends('5.1', 'PRIORITY on an idle stream', served(), (t) => [
+    frame(kinds.priority, 0, 9, Buffer.alloc(5)),
+    headers(1, t.ask()),
+  ]),
   sends('5.1', 'DATA after the end of a request', streamError('STREAM_CLOSED'), (t) => [asked(t), data(1, 'x')]),
-  sends('5.1', 'HEADERS after the end of a request', streamError('STREAM_CLOSED'), (t) => [asked(t), headers(1, fields(['x', 'y']))]),
-  sends('5.1', 'DATA after trailers', streamError('STREAM_CLOSED'), (t) => [open(t), headers(1, fields(['x', 'y'])), data(1, 'x')]),
+  sends('5.1', 'HEADERS after the end of a request', streamError('STREAM_CLOSED'), (t) => [
+    asked(t),
+    headers(1, fields(['x', 'y'])),
+  ]),
+  sends('5.1', 'DATA after trailers', streamError('STREAM_CLOSED'), (t) => [
+    open(t),
+    headers(1, fields(['x', 'y'])),
+    data(1, 'x'),
+  ]),
   sends('5.1', 'WINDOW_UPDATE and PRIORITY after the end of a request', ignored, (t) => [
     asked(t),
     windowUpdate(1, 1),
@@ -385,12 +409,18 @@ const states: Row[] = [
     '5.1',
     'HEADERS on a closed stream',
     async (t) => closed(t).then(() => t.send(headers(1, t.ask()))),
-    either('answer 200', 'stream error STREAM_CLOSED', 'connection error STREAM_CLOSED', 'connection error PROTOCOL_ERROR'),
+    either(
+      'answer 200',
+      'stream error STREAM_CLOSED',
+      'connection error STREAM_CLOSED',
+      'connection error PROTOCOL_ERROR',
+    ),
   ),
   row(
     '5.1',
     'WINDOW_UPDATE, RST_STREAM and PRIORITY on a closed stream',
-    async (t) => closed(t).then(() => t.send(windowUpdate(1, 1), frame(kinds.priority, 0, 1, Buffer.alloc(5)), reset(1))),
+    async (t) =>
+      closed(t).then(() => t.send(windowUpdate(1, 1), frame(kinds.priority, 0, 1, Buffer.alloc(5)), reset(1))),
     either('answer 200'),
   ),
   row(
@@ -430,7 +460,12 @@ const states: Row[] = [
   sends(
     '5.1.1',
     'a stream with a lower number than the one before',
-    either('ignored', 'stream error STREAM_CLOSED', 'connection error STREAM_CLOSED', 'connection error PROTOCOL_ERROR'),
+    either(
+      'ignored',
+      'stream error STREAM_CLOSED',
+      'connection error STREAM_CLOSED',
+      'connection error PROTOCOL_ERROR',
+    ),
     (t) => [headers(5, t.ask()), headers(1, t.ask())],
   ),
   row(
@@ -494,25 +529,40 @@ const payloads: Row[] = [
       frame(kinds.data, padded, 1, Buffer.from([length, 0, 0, 0, 0])),
     ]),
   ),
-  sends('6.1', 'padding without its length', either('connection error FRAME_SIZE_ERROR', 'connection error PROTOCOL_ERROR'), (t) => [
-    open(t),
-    frame(kinds.data, padded, 1),
-  ]),
+  sends(
+    '6.1',
+    'padding without its length',
+    either('connection error FRAME_SIZE_ERROR', 'connection error PROTOCOL_ERROR'),
+    (t) => [open(t), frame(kinds.data, padded, 1)],
+  ),
   sends('6.2', 'HEADERS on stream 0', protocolError, (t) => [headers(0, t.ask())]),
   sends('6.2', 'HEADERS with padding and priority', served(), (t) => [
-    headers(1, pad(Buffer.concat([uint32(0), Buffer.from([16]), t.ask()]), 7), endStream | endHeaders | padded | prioritized),
+    headers(
+      1,
+      pad(Buffer.concat([uint32(0), Buffer.from([16]), t.ask()]), 7),
+      endStream | endHeaders | padded | prioritized,
+    ),
   ]),
   sends('6.2', 'HEADERS with more padding than payload', protocolError, (t) => [
     headers(1, Buffer.concat([Buffer.from([255]), t.ask()]).subarray(0, 200), endStream | endHeaders | padded),
   ]),
-  sends('6.2', 'HEADERS too short for its priority', either('connection error FRAME_SIZE_ERROR', 'connection error PROTOCOL_ERROR'), () => [
-    headers(1, Buffer.alloc(4), endStream | endHeaders | prioritized),
-  ]),
+  sends(
+    '6.2',
+    'HEADERS too short for its priority',
+    either('connection error FRAME_SIZE_ERROR', 'connection error PROTOCOL_ERROR'),
+    () => [headers(1, Buffer.alloc(4), endStream | endHeaders | prioritized)],
+  ),
   sends('6.3', 'PRIORITY on stream 0', protocolError, () => [frame(kinds.priority, 0, 0, Buffer.alloc(5))]),
-  sends('6.3', 'PRIORITY of 4 bytes', streamError('FRAME_SIZE_ERROR'), (t) => [asked(t), frame(kinds.priority, 0, 1, Buffer.alloc(4))]),
+  sends('6.3', 'PRIORITY of 4 bytes', streamError('FRAME_SIZE_ERROR'), (t) => [
+    asked(t),
+    frame(kinds.priority, 0, 1, Buffer.alloc(4)),
+  ]),
   sends('6.4', 'RST_STREAM on stream 0', protocolError, () => [reset(0)]),
   ...[3, 5].map((length) =>
-    sends('6.4', `RST_STREAM of ${length} bytes`, sizeError, (t) => [asked(t), frame(kinds.reset, 0, 1, Buffer.alloc(length))]),
+    sends('6.4', `RST_STREAM of ${length} bytes`, sizeError, (t) => [
+      asked(t),
+      frame(kinds.reset, 0, 1, Buffer.alloc(length)),
+    ]),
   ),
   row(
     '6.4',
@@ -533,7 +583,9 @@ const settled: Row[] = [
   sends('6.5', 'SETTINGS of 5 bytes', sizeError, () => [frame(kinds.settings, 0, 0, Buffer.alloc(5))]),
   sends('6.5.2', 'an unknown setting', served(), (t) => [settings([0xfe, 1], [0, 5]), headers(1, t.ask())]),
   sends('6.5.2', 'SETTINGS_ENABLE_PUSH of 2', protocolError, () => [settings([setting.enablePush, 2])]),
-  sends('6.5.2', 'SETTINGS_INITIAL_WINDOW_SIZE of 2^31', flowError, () => [settings([setting.initialWindowSize, 2 ** 31])]),
+  sends('6.5.2', 'SETTINGS_INITIAL_WINDOW_SIZE of 2^31', flowError, () => [
+    settings([setting.initialWindowSize, 2 ** 31]),
+  ]),
   ...[16_383, 2 ** 24].map((size) =>
     sends('6.5.2', `SETTINGS_MAX_FRAME_SIZE of ${size}`, protocolError, () => [settings([setting.maxFrameSize, size])]),
   ),
@@ -549,7 +601,12 @@ const settled: Row[] = [
     headers(1, t.ask()),
   ]),
   sends('6.5.2', 'the smallest values that are allowed', served(), (t) => [
-    settings([setting.headerTableSize, 0], [setting.enablePush, 0], [setting.maxConcurrentStreams, 0], [setting.maxFrameSize, 16_384]),
+    settings(
+      [setting.headerTableSize, 0],
+      [setting.enablePush, 0],
+      [setting.maxConcurrentStreams, 0],
+      [setting.maxFrameSize, 16_384],
+    ),
     headers(1, t.ask()),
   ]),
   byHand('6.5.3', 'each SETTINGS is acknowledged, and the last of its values is used', async (t) => {
@@ -596,7 +653,8 @@ const settled: Row[] = [
   ),
 ];
 
-const acknowledged = ({ heard }: Peer): number => heard.filter(({ kind, flags }) => kind === kinds.settings && flags === ack).length;
+const acknowledged = ({ heard }: Peer): number =>
+  heard.filter(({ kind, flags }) => kind === kinds.settings && flags === ack).length;
 
 const lengthOf = ({ messages }: Peer, stream: number): number =>
   messages.get(stream)?.body.reduce((sum, part) => sum + part.length, 0) ?? 0;
@@ -614,11 +672,20 @@ const windows: Row[] = [
   sends('6.9', 'an increment of 0 for the connection', protocolError, () => [windowUpdate(0, 0)]),
   sends('6.9', 'an increment of 0 for a stream', streamError('PROTOCOL_ERROR'), (t) => [asked(t), windowUpdate(1, 0)]),
   ...[3, 5].map((length) =>
-    sends('6.9', `WINDOW_UPDATE of ${length} bytes`, sizeError, () => [frame(kinds.windowUpdate, 0, 0, Buffer.alloc(length, 1))]),
+    sends('6.9', `WINDOW_UPDATE of ${length} bytes`, sizeError, () => [
+      frame(kinds.windowUpdate, 0, 0, Buffer.alloc(length, 1)),
+    ]),
   ),
   sends('6.9.1', 'a window of the connection beyond 2^31-1', flowError, () => [windowUpdate(0, greatest)]),
-  sends('6.9.1', 'a window of a stream beyond 2^31-1', streamError('FLOW_CONTROL_ERROR'), (t) => [asked(t), windowUpdate(1, greatest)]),
-  sends('6.9.1', 'windows of 2^31-1', ignored, (t) => [asked(t), windowUpdate(0, greatest - 65_535), windowUpdate(1, greatest - 65_535)]),
+  sends('6.9.1', 'a window of a stream beyond 2^31-1', streamError('FLOW_CONTROL_ERROR'), (t) => [
+    asked(t),
+    windowUpdate(1, greatest),
+  ]),
+  sends('6.9.1', 'windows of 2^31-1', ignored, (t) => [
+    asked(t),
+    windowUpdate(0, greatest - 65_535),
+    windowUpdate(1, greatest - 65_535),
+  ]),
   sends('6.9.2', 'a window beyond 2^31-1 by a setting', flowError, (t) => [
     asked(t),
     windowUpdate(1, greatest - 65_535),
@@ -731,7 +798,10 @@ const messages: Row[] = [
     data(1, '', endStream),
   ]),
   ...[':path', ':status'].map((name) =>
-    sends('8.1', `trailers with ${name}`, malformed, (t) => [headers(1, t.ask(), bodyFollows), headers(1, fields([name, '200']))]),
+    sends('8.1', `trailers with ${name}`, malformed, (t) => [
+      headers(1, t.ask(), bodyFollows),
+      headers(1, fields([name, '200'])),
+    ]),
   ),
   sends('8.2', 'trailers with a name in upper case', malformed, (t) => [
     headers(1, t.ask(), bodyFollows),
@@ -764,20 +834,34 @@ const messages: Row[] = [
     '8.1.1',
     'a body as long as its content-length, with padding',
     served(({ body, fields: sent }) => assert.deepEqual([body, valueOf(sent, 'content-length')], ['body', '4'])),
-    (t) => [headers(1, t.ask(['content-length', '4']), bodyFollows), frame(kinds.data, padded | endStream, 1, pad('body', 9))],
+    (t) => [
+      headers(1, t.ask(['content-length', '4']), bodyFollows),
+      frame(kinds.data, padded | endStream, 1, pad('body', 9)),
+    ],
   ),
   ...['-1', '+4', '4x', ''].map((length) => refused('8.1.1', 'content-length', length)),
-  requests('8.1.1', 'two values of content-length', malformed, (t) => [...t.pseudo(), ['content-length', '0'], ['content-length', '1']]),
+  requests('8.1.1', 'two values of content-length', malformed, (t) => [
+    ...t.pseudo(),
+    ['content-length', '0'],
+    ['content-length', '1'],
+  ]),
 ];
 
 const names: Row[] = [
   ...['X-Upper', 'x y', 'x\ty', 'x\0', 'x\x7f', 'x\x80', 'x:y', 'x\ny', ''].map((name) => refused('8.2.1', name, 'z')),
   ...['a\0b', 'a\rb', 'a\nb', 'a\r\nx-b: c', 'a\x0bb', 'a\x1fb', 'a\x7fb'].map((value) => refused('8.2.1', 'x', value)),
   passed('8.2.1', 'all characters of a name', ["x!#$%&'*+-.^`|~09", 'z']),
-  passed('8.2.1', 'a value with characters beyond ASCII, and an empty one', ['x-far', 'gr\xfc\xdfe \xff\t!'], ['x-empty', '']),
+  passed(
+    '8.2.1',
+    'a value with characters beyond ASCII, and an empty one',
+    ['x-far', 'gr\xfc\xdfe \xff\t!'],
+    ['x-empty', ''],
+  ),
   // Deliberately against §8.2.1: gRPC servers send messages with a space at the end.
   passed('8.2.1', 'a space at either end of a value', ['x-spaces', ' value ']),
-  ...['connection', 'proxy-connection', 'keep-alive', 'transfer-encoding', 'upgrade'].map((name) => refused('8.2.2', name, 'x')),
+  ...['connection', 'proxy-connection', 'keep-alive', 'transfer-encoding', 'upgrade'].map((name) =>
+    refused('8.2.2', name, 'x'),
+  ),
   refused('8.2.2', 'te', 'gzip'),
   refused('8.2.2', 'te', 'trailers, deflate'),
   passed('8.2.2', 'the field te with the value trailers', ['te', 'trailers']),
@@ -810,9 +894,13 @@ const control: Row[] = [
     return [...rest, ['x', 'y'], ...(first ? [first] : [])];
   }),
   ...[':method', ':scheme', ':path', ':authority'].map((name) =>
-    requests('8.3', `${name} twice`, malformed, (t) => t.pseudo().flatMap((pair) => (pair[0] === name ? [pair, pair] : [pair]))),
+    requests('8.3', `${name} twice`, malformed, (t) =>
+      t.pseudo().flatMap((pair) => (pair[0] === name ? [pair, pair] : [pair])),
+    ),
   ),
-  ...[':method', ':scheme', ':path'].map((name) => requests('8.3.1', `no ${name}`, malformed, (t) => t.pseudo({ [name]: undefined }))),
+  ...[':method', ':scheme', ':path'].map((name) =>
+    requests('8.3.1', `no ${name}`, malformed, (t) => t.pseudo({ [name]: undefined })),
+  ),
   ...(
     [
       [':path', ''],
@@ -840,7 +928,10 @@ const control: Row[] = [
       return [...t.pseudo({ ':authority': undefined }), ['host', authority]];
     },
   ),
-  requests('8.3.1', 'an invalid host instead of :authority', malformed, (t) => [...t.pseudo({ ':authority': undefined }), ['host', 'a b']]),
+  requests('8.3.1', 'an invalid host instead of :authority', malformed, (t) => [
+    ...t.pseudo({ ':authority': undefined }),
+    ['host', 'a b'],
+  ]),
   requests(
     '8.3.1',
     'a host that is not :authority never reaches the app',
@@ -858,7 +949,13 @@ const control: Row[] = [
   sends(
     '10.5.1',
     'a field section larger than the port takes',
-    alone('refused', 'answer 431', 'stream error PROTOCOL_ERROR', 'stream error ENHANCE_YOUR_CALM', 'stream error REFUSED_STREAM'),
+    alone(
+      'refused',
+      'answer 431',
+      'stream error PROTOCOL_ERROR',
+      'stream error ENHANCE_YOUR_CALM',
+      'stream error REFUSED_STREAM',
+    ),
     (t) => {
       const most = t.peer.theirs.get(setting.maxHeaderListSize) ?? assert.fail('there is no limit');
       // Each of these bytes counts as 60 (§6.5.2).
@@ -883,7 +980,8 @@ const plainNames = staticTable.flatMap(({ name }, at) =>
 );
 
 /** A field whose entry in the table has this size. */
-const entry = (name: string, bytes: number): Buffer => literal(name, 'v'.repeat(bytes - 32 - name.length), 'incremental');
+const entry = (name: string, bytes: number): Buffer =>
+  literal(name, 'v'.repeat(bytes - 32 - name.length), 'incremental');
 const block = (t: Trial, ...parts: Buffer[]): Buffer => Buffer.concat([t.ask(), ...parts]);
 /** Requests on streams 1, 3, 5 and so on. */
 const inTurn = (...blocks: Buffer[]): Buffer[] => blocks.map((one, at) => headers(2 * at + 1, one));
@@ -914,8 +1012,12 @@ const compression: Row[] = [
       return [headers(1, Buffer.concat([indexed(3), indexed(6), fields(...rest), indexed(16)]))];
     },
   ),
-  sends('HPACK 2.3.3', 'the index of a field that is not in the table', compressionError, (t) => [headers(1, block(t, indexed(62)))]),
-  sends('HPACK 2.3.3', 'the index of a name that is not in the table', compressionError, (t) => [headers(1, block(t, literal(70, 'x')))]),
+  sends('HPACK 2.3.3', 'the index of a field that is not in the table', compressionError, (t) => [
+    headers(1, block(t, indexed(62))),
+  ]),
+  sends('HPACK 2.3.3', 'the index of a name that is not in the table', compressionError, (t) => [
+    headers(1, block(t, literal(70, 'x'))),
+  ]),
   sends('HPACK 6.1', 'the index 0', compressionError, (t) => [headers(1, block(t, indexed(0)))]),
   row(
     'HPACK 4.1',
@@ -937,7 +1039,13 @@ const compression: Row[] = [
     'HPACK 4.4',
     'an entry that takes its name from the evicted entry',
     async (t) => {
-      t.send(...inTurn(block(t, entry('x-a', 4000)), block(t, literal(62, 'v'.repeat(4000), 'incremental')), block(t, indexed(62))));
+      t.send(
+        ...inTurn(
+          block(t, entry('x-a', 4000)),
+          block(t, literal(62, 'v'.repeat(4000), 'incremental')),
+          block(t, indexed(62)),
+        ),
+      );
       assert.equal(valueOf((await t.echo(5)).fields, 'x-a')?.length, 4000);
     },
     served(),
@@ -945,7 +1053,9 @@ const compression: Row[] = [
   sends('HPACK 4.2', 'a table of 0 bytes and then of 4096', served(), (t) => [
     headers(1, Buffer.concat([resized(0), resized(4096), t.ask()])),
   ]),
-  sends('HPACK 4.2', 'a size of the table after a field', compressionError, (t) => [headers(1, block(t, resized(100)))]),
+  sends('HPACK 4.2', 'a size of the table after a field', compressionError, (t) => [
+    headers(1, block(t, resized(100))),
+  ]),
   sends('HPACK 4.3', 'the index of an entry from before the table was emptied', compressionError, (t) =>
     inTurn(block(t, entry('x-a', 100)), Buffer.concat([resized(0), resized(4096), t.ask(), indexed(62)])),
   ),
@@ -963,7 +1073,9 @@ const compression: Row[] = [
   sends('HPACK 5.2', 'a text longer than its block', compressionError, (t) => [
     headers(1, block(t, Buffer.from([0]), text('x'), integer(100, 7), Buffer.from('short'))),
   ]),
-  sends('HPACK 5.2', 'a field without its value', compressionError, (t) => [headers(1, block(t, Buffer.from([0]), text('x')))]),
+  sends('HPACK 5.2', 'a field without its value', compressionError, (t) => [
+    headers(1, block(t, Buffer.from([0]), text('x'))),
+  ]),
   sends(
     'HPACK 5.2',
     "Huffman's code of all characters",
@@ -985,9 +1097,12 @@ const compression: Row[] = [
   sends('HPACK 6.2.3', 'a field that must never be indexed stays so', writtenAs('x-token', 'never'), (t) => [
     headers(1, block(t, literal('x-token', 'secret', 'never'))),
   ]),
-  sends('HPACK 6.2.3', 'a field of the static table that must never be indexed stays so', writtenAs('authorization', 'never'), (t) => [
-    headers(1, block(t, literal(23, 'secret', 'never'))),
-  ]),
+  sends(
+    'HPACK 6.2.3',
+    'a field of the static table that must never be indexed stays so',
+    writtenAs('authorization', 'never'),
+    (t) => [headers(1, block(t, literal(23, 'secret', 'never')))],
+  ),
 ];
 
 const allCharacters = `a${Array.from({ length: 256 }, (_, at) => String.fromCodePoint(at))

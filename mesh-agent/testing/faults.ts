@@ -1,7 +1,8 @@
 // Makes functions of the mesh agent throw at random; loaded into the program with `--import`.
-// Guarantees: nothing throws before the first SIGUSR2, nor after the second. Rarely called functions throw about as often as others. After
-// an exception nothing throws until the event loop's next turn, so that its handling is undisturbed. Each exception is written to the file,
-// with its time, place and callers; each signal writes the memory in use after a collection.
+// Guarantees: nothing throws before the first SIGUSR2, nor after the second. Rarely called functions throw about as
+// often as others. After an exception nothing throws until the event loop's next turn, so that its handling is
+// undisturbed. Each exception is written to the file, with its time, place and callers; each signal writes the memory
+// in use after a collection.
 import { appendFileSync } from 'node:fs';
 import { registerHooks, stripTypeScriptTypes } from 'node:module';
 import { collectAll } from '#platform/program/idle-gc.ts';
@@ -16,7 +17,10 @@ const first = 500;
 const instrumented = /(?:mesh-agent|src\/http2)\/(?!testing\/)[^?]*(?<!-validator|\.test)\.ts$/;
 /** The first line of a block, in which a statement can be inserted: not so in a `switch`. */
 const block = /^(?!.*\bswitch \().*(?:\)|=>|\belse|\btry)\s*\{$/;
-/** Beginnings of a block that cannot throw: a plain assignment, and the way to a retry, whose work has faults of its own. */
+/**
+ * Beginnings of a block that cannot throw: a plain assignment, and the way to a retry, whose work has faults of its
+ * own.
+ */
 const cannotThrow = /^\s*(?:this\.#?\w+ = \w+;|\w+\.\w+ = undefined;|(?:try \{\s*)?(?:\/\/.*\s*)?retryOnce\()/;
 
 function prepared(source: string, place: string): string {
@@ -62,7 +66,11 @@ function begin(file: string, seed: number): void {
       const loaded = next(url, context);
       const [place] = instrumented.exec(url) ?? [];
       if (place === undefined || loaded.source === undefined || loaded.source === null) return loaded;
-      return { ...loaded, format: 'module', source: prepared(Buffer.from(loaded.source as Uint8Array).toString(), place) };
+      return {
+        ...loaded,
+        format: 'module',
+        source: prepared(Buffer.from(loaded.source as Uint8Array).toString(), place),
+      };
     },
   });
 }

@@ -13,7 +13,14 @@ import type { Clock, Store, Timer } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
 import { targetSpecOf } from '#model/network/call-target.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import type { ClusterMeta, MTLSPolicy, Service, ServiceAddress, ServiceInstance, Subset } from '#model/core/generated.ts';
+import type {
+  ClusterMeta,
+  MTLSPolicy,
+  Service,
+  ServiceAddress,
+  ServiceInstance,
+  Subset,
+} from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { stringify } from 'smol-toml';
 import type { StreamConfig } from '#mesh-agent/config/config.ts';
@@ -69,12 +76,18 @@ export interface ServiceFile {
   endpoint?: string;
 }
 
-/** Simulated time for real sockets, which do not follow it: before advancing, wait for an event that shows that the bytes have arrived. */
+/**
+ * Simulated time for real sockets, which do not follow it: before advancing, wait for an event that shows that the
+ * bytes have arrived.
+ */
 export class MeshClock extends SimulatedClock {
   readonly #timers = new Set<{ delayMs: number }>();
   #advancing = Promise.resolve();
 
-  /** Starts at the real time, by which OpenSSL checks certificates: it refuses those issued minutes ahead. So each mesh needs its own. */
+  /**
+   * Starts at the real time, by which OpenSSL checks certificates: it refuses those issued minutes ahead. So each mesh
+   * needs its own.
+   */
   constructor() {
     super(Date.now());
   }
@@ -205,7 +218,12 @@ export class Mesh {
     return this.put(keyOf(clusterId, 'call-target', name), encodeRecord({ service: name, spec: targetSpecOf(record) }));
   }
 
-  async instance(service: string, id: string, meshPort: number | undefined, rest: Partial<ServiceInstance> = {}): Promise<void> {
+  async instance(
+    service: string,
+    id: string,
+    meshPort: number | undefined,
+    rest: Partial<ServiceInstance> = {},
+  ): Promise<void> {
     const record: ServiceInstance = {
       instance_id: id,
       service,
@@ -232,7 +250,12 @@ export class Mesh {
     return this.#putPolicy(id, source, target, { access });
   }
 
-  #putPolicy(id: string, source: string, target: string, decides: Pick<MTLSPolicy, 'mode' | 'mtls_required' | 'access'>): Promise<void> {
+  #putPolicy(
+    id: string,
+    source: string,
+    target: string,
+    decides: Pick<MTLSPolicy, 'mode' | 'mtls_required' | 'access'>,
+  ): Promise<void> {
     const record: MTLSPolicy = {
       policy_id: id,
       environment: this.environment,
@@ -291,7 +314,16 @@ export class Mesh {
   }
 
   toml(file: ServiceFile): string {
-    const { name, protocol = 'http', control, controlHost = '127.0.0.1', allow = [], instances = [], upstreams = [], mode = 'auto' } = file;
+    const {
+      name,
+      protocol = 'http',
+      control,
+      controlHost = '127.0.0.1',
+      allow = [],
+      instances = [],
+      upstreams = [],
+      mode = 'auto',
+    } = file;
     const { endpoint = this.endpoint, streams = [] } = file;
     return [
       `[service]\nname = "${name}"\nprotocol = "${protocol}"\ncontrol_allow = ${JSON.stringify(allow)}`,
@@ -319,7 +351,9 @@ export class Mesh {
     limits: Partial<Limits> = {},
     rest: { forceDisabled?: boolean; store?: Store; names?: NamesConfig } = {},
   ): Promise<MeshAgent> {
-    const destination = { write: (line: string) => void this.logLines.push(JSON.parse(line) as Record<string, unknown>) };
+    const destination = {
+      write: (line: string) => void this.logLines.push(JSON.parse(line) as Record<string, unknown>),
+    };
     this.registry = new Registry();
     const agent = new MeshAgent({
       config: [join(this.dir, defaultConfigDir)],

@@ -38,7 +38,8 @@ const after =
 /** Each makes frame number `at` of an endless sequence. */
 export const floods: Record<string, (at: number) => Buffer> = {
   'rapid resets': (at) => Buffer.concat([headers(streamOf(at), request), reset(streamOf(at))]),
-  'requests that the port must reset': (at) => Buffer.concat([headers(streamOf(at), request), windowUpdate(streamOf(at), 0)]),
+  'requests that the port must reset': (at) =>
+    Buffer.concat([headers(streamOf(at), request), windowUpdate(streamOf(at), 0)]),
   'malformed requests': (at) => headers(streamOf(at), Buffer.alloc(0)),
   'streams that send their head and nothing else': (at) => headers(streamOf(at), unanswered, endHeaders),
   'fields that grow when they are decoded': (at) => headers(streamOf(at), bomb),
@@ -56,7 +57,10 @@ export const floods: Record<string, (at: number) => Buffer> = {
   'CONTINUATION with fields': after(headers(1, request, endStream), continuation(1, fields(['x', 'y'.repeat(100)]), 0)),
   'empty CONTINUATION': after(headers(1, request, endStream), continuation(1, Buffer.alloc(0), 0)),
   'empty DATA': after(headers(1, unanswered, endHeaders), data(1)),
-  'windows that grow by one byte': after(Buffer.concat([settings([setting.initialWindowSize, 0]), headers(1, large)]), windowUpdate(1, 1)),
+  'windows that grow by one byte': after(
+    Buffer.concat([settings([setting.initialWindowSize, 0]), headers(1, large)]),
+    windowUpdate(1, 1),
+  ),
 };
 
 const many = (make: (stream: number) => Buffer[]): Buffer =>
@@ -66,7 +70,10 @@ const firstWindow = [16_384, 16_384, 16_384, 16_383].map((length) => Buffer.allo
 
 /** Sent once; then the connection stays open and reads nothing. */
 export const burdens: Record<string, Buffer> = {
-  'downloads without a window': Buffer.concat([settings([setting.initialWindowSize, 0]), many((stream) => [headers(stream, large)])]),
+  'downloads without a window': Buffer.concat([
+    settings([setting.initialWindowSize, 0]),
+    many((stream) => [headers(stream, large)]),
+  ]),
   'downloads with all windows open': Buffer.concat([
     settings([setting.initialWindowSize, 2 ** 31 - 1]),
     windowUpdate(0, 2 ** 31 - 65_536),

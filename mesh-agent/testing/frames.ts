@@ -97,13 +97,17 @@ export const headers = (stream: number, block: Uint8Array, flags = endStream | e
 export const continuation = (stream: number, block: Uint8Array, flags = endHeaders): Buffer =>
   frame(kinds.continuation, flags, stream, block);
 
-export const reset = (stream: number, code: Code = 'CANCEL'): Buffer => frame(kinds.reset, 0, stream, uint32(codes.indexOf(code)));
+export const reset = (stream: number, code: Code = 'CANCEL'): Buffer =>
+  frame(kinds.reset, 0, stream, uint32(codes.indexOf(code)));
 
-export const goaway = (last: number, code: Code = 'NO_ERROR'): Buffer => frame(kinds.goaway, 0, 0, uint32(last, codes.indexOf(code)));
+export const goaway = (last: number, code: Code = 'NO_ERROR'): Buffer =>
+  frame(kinds.goaway, 0, 0, uint32(last, codes.indexOf(code)));
 
-export const windowUpdate = (stream: number, increment: number): Buffer => frame(kinds.windowUpdate, 0, stream, uint32(increment));
+export const windowUpdate = (stream: number, increment: number): Buffer =>
+  frame(kinds.windowUpdate, 0, stream, uint32(increment));
 
-export const ping = (payload = '12345678', flags = 0): Buffer => frame(kinds.ping, flags, 0, Buffer.from(payload, 'latin1'));
+export const ping = (payload = '12345678', flags = 0): Buffer =>
+  frame(kinds.ping, flags, 0, Buffer.from(payload, 'latin1'));
 
 export function settings(...values: [identifier: number, value: number][]): Buffer {
   const bytes = Buffer.alloc(6 * values.length);

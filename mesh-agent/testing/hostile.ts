@@ -2,7 +2,19 @@
 // Guarantees: a round ends within seconds, whatever the other side does, and leaves no connection open.
 import { connect, type Socket } from 'node:net';
 import type { Random } from '#platform/ports.ts';
-import { data, continuation, endHeaders, frame, headers, kinds, ping, preface, reset, settings, windowUpdate } from './frames.ts';
+import {
+  data,
+  continuation,
+  endHeaders,
+  frame,
+  headers,
+  kinds,
+  ping,
+  preface,
+  reset,
+  settings,
+  windowUpdate,
+} from './frames.ts';
 import { fields } from './hpack.ts';
 
 /** A port of this machine, or the path of a socket. */
@@ -26,7 +38,11 @@ export function open(door: Door): Socket {
 }
 
 /** Sends everything, reads nothing, and leaves after the other side has closed, or after a while. */
-async function shout(door: Door, parts: readonly Buffer[], { random, staysMs }: { random: Random; staysMs: number }): Promise<void> {
+async function shout(
+  door: Door,
+  parts: readonly Buffer[],
+  { random, staysMs }: { random: Random; staysMs: number },
+): Promise<void> {
   const socket = open(door);
   if (random.next() < 0.5) socket.resume();
   for (const part of parts) {
@@ -122,7 +138,8 @@ const streamOf = (at: number): number => at * 2 + 1;
 
 export const attacks: Record<string, Attack> = {
   'fuzzed heads': async (doors, random) => {
-    const one = (door: Door) => () => shout(door, pieces(mutate(pick(random, requests), random), random), { random, staysMs: 50 });
+    const one = (door: Door) => () =>
+      shout(door, pieces(mutate(pick(random, requests), random), random), { random, staysMs: 50 });
     await Promise.all(Object.values(doors).flatMap((door: Door) => many(20, one(door))));
   },
   'fuzzed frames': async ({ control, mesh, upstream }, random) => {
@@ -137,7 +154,10 @@ export const attacks: Record<string, Attack> = {
     await Promise.all(many(40, () => shout(mesh, pieces(record(), random), { random, staysMs: 50 })));
   },
   'endless header sections': async (doors, random) => {
-    const head = Buffer.from(`GET / HTTP/1.1\r\nHost: web\r\n${many(100_000, (at) => `x-${at}: 1\r\n`).join('')}`, 'latin1');
+    const head = Buffer.from(
+      `GET / HTTP/1.1\r\nHost: web\r\n${many(100_000, (at) => `x-${at}: 1\r\n`).join('')}`,
+      'latin1',
+    );
     await Promise.all(Object.values(doors).map((door: Door) => shout(door, [head], { random, staysMs: roundMs / 4 })));
   },
   slowloris: async (doors) => {
@@ -154,6 +174,8 @@ export const attacks: Record<string, Attack> = {
   'PING flood': flood(() => ping()),
   'PRIORITY flood': flood((at) => frame(kinds.priority, 0, streamOf(at), Buffer.alloc(5))),
   'WINDOW_UPDATE flood': flood(() => windowUpdate(0, 1)),
-  'CONTINUATION flood': flood((at) => (at === 0 ? headers(1, getHeaders, 0) : continuation(1, fields([`x-${at}`, 'y']), 0))),
+  'CONTINUATION flood': flood((at) =>
+    at === 0 ? headers(1, getHeaders, 0) : continuation(1, fields([`x-${at}`, 'y']), 0),
+  ),
   'empty DATA flood': flood((at) => (at === 0 ? headers(1, getHeaders, endHeaders) : data(1))),
 };

@@ -156,7 +156,9 @@ export class Peer {
     const before = this.heard.length;
     this.send(frame(kinds.ping, 0, 0, token));
     await this.hears('a response to a ping', () =>
-      this.heard.slice(before).some(({ kind, flags, payload }) => kind === kinds.ping && flags === ack && payload.equals(token)),
+      this.heard
+        .slice(before)
+        .some(({ kind, flags, payload }) => kind === kinds.ping && flags === ack && payload.equals(token)),
     );
   }
 
@@ -164,7 +166,10 @@ export class Peer {
   get story(): string {
     const names = Object.keys(kinds);
     const frames = this.heard.map(({ kind, flags, stream, payload }) => {
-      const code = kind === kinds.reset || kind === kinds.goaway ? ` ${codes[payload.readUInt32BE(kind === kinds.goaway ? 4 : 0)]}` : '';
+      const code =
+        kind === kinds.reset || kind === kinds.goaway
+          ? ` ${codes[payload.readUInt32BE(kind === kinds.goaway ? 4 : 0)]}`
+          : '';
       return `${names[kind] ?? kind} ${stream}${flags === 0 ? '' : ` flags ${flags}`}${code}`;
     });
     return [...frames, ...(this.closed ? ['the end'] : [])].join(', ');
@@ -199,7 +204,8 @@ export class Peer {
 
   #outOfPlace({ kind, stream, flags, payload }: Frame): string | undefined {
     const isContinued = kind === kinds.continuation && this.#block?.head.stream === stream;
-    if ((this.#block !== undefined || kind === kinds.continuation) && !isContinued) return 'within or without a field block';
+    if ((this.#block !== undefined || kind === kinds.continuation) && !isContinued)
+      return 'within or without a field block';
     if (this.heard.length === 0 && (kind !== kinds.settings || flags !== 0)) return 'before the settings';
     const message = this.messages.get(stream);
     if (message?.reset !== undefined && kind !== kinds.priority) return 'after a reset';
@@ -218,12 +224,14 @@ export class Peer {
     else if (kind === kinds.reset) this.#message(stream).reset ??= codes[payload.readUInt32BE()] ?? 'INTERNAL_ERROR';
     else if (kind === kinds.data) this.#body(next);
     else if (kind === kinds.headers) this.#begun({ head: next, parts: [unpadded(next)] });
-    else if (kind === kinds.continuation && this.#block) this.#begun({ ...this.#block, parts: [...this.#block.parts, payload] }, flags);
+    else if (kind === kinds.continuation && this.#block)
+      this.#begun({ ...this.#block, parts: [...this.#block.parts, payload] }, flags);
   }
 
   #settings(isAcknowledgement: boolean, payload: Buffer): void {
     if (isAcknowledgement) return this.#acknowledged(this.#announced.shift() ?? assert.fail('nothing to acknowledge'));
-    for (let at = 0; at < payload.length; at += 6) this.theirs.set(payload.readUInt16BE(at), payload.readUInt32BE(at + 2));
+    for (let at = 0; at < payload.length; at += 6)
+      this.theirs.set(payload.readUInt16BE(at), payload.readUInt32BE(at + 2));
     this.credit.initial = this.theirs.get(setting.initialWindowSize) ?? this.credit.initial;
     this.send(frame(kinds.settings, ack, 0));
   }
@@ -267,8 +275,13 @@ export class Peer {
   #opened(stream: number): void {
     assert.ok(stream % 2 === 1 && stream > this.#lastStream, `it comes after stream ${this.#lastStream}`);
     this.#lastStream = stream;
-    const open = [...this.messages].filter(([id, { ended, reset }]) => reset === undefined && !(ended && this.#left.has(id)));
-    assert.ok(open.length < (this.#own.get(setting.maxConcurrentStreams) ?? Infinity), `${open.length} streams are open`);
+    const open = [...this.messages].filter(
+      ([id, { ended, reset }]) => reset === undefined && !(ended && this.#left.has(id)),
+    );
+    assert.ok(
+      open.length < (this.#own.get(setting.maxConcurrentStreams) ?? Infinity),
+      `${open.length} streams are open`,
+    );
   }
 
   #message(stream: number): Message {
@@ -342,7 +355,8 @@ function malformed(fields: readonly Field[], kind: keyof typeof pseudo): string 
   const names = fields.map(({ name }) => name);
   const own = names.filter((name) => name.startsWith(':'));
   const known: readonly string[] = pseudo[kind];
-  if (own.some((name, at) => !known.includes(name) || own.indexOf(name) !== at || names[at] !== name)) return `fields ${names.join(' ')}`;
+  if (own.some((name, at) => !known.includes(name) || own.indexOf(name) !== at || names[at] !== name))
+    return `fields ${names.join(' ')}`;
   if (known.slice(0, 3).some((name) => !own.includes(name))) return `only ${own.join(' ')}`;
   const wrong = names.find((name) => ofOneHop.includes(name) || !/^:?[!#-'*+\-.0-9^-z|~]+$/.test(name));
   return wrong ?? fields.find(({ value }) => /[\0\r\n]/.test(value))?.name;

@@ -1,5 +1,5 @@
-// The real mesh agent: a separate process with the configuration files of a mesh and a real store, so that a test can watch its memory and
-// descriptors.
+// The real mesh agent: a separate process with the configuration files of a mesh and a real store, so that a test can
+// watch its memory and descriptors.
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -36,7 +36,14 @@ export class Program {
     const { configDir = defaultConfigDir } = node;
     this.socketPath = join(mesh.dir, `${configDir}.sock`);
     this.health = health;
-    const own = ['--config', join(mesh.dir, configDir), '--admin', `unix:${this.socketPath}`, '--health-listen', `127.0.0.1:${health}`];
+    const own = [
+      '--config',
+      join(mesh.dir, configDir),
+      '--admin',
+      `unix:${this.socketPath}`,
+      '--health-listen',
+      `127.0.0.1:${health}`,
+    ];
     this.args = [...node.flags, node.main ?? programFile('mesh-agent'), ...own, ...flags];
     this.#child = spawn(process.execPath, this.args, {
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -51,7 +58,11 @@ export class Program {
   }
 
   /** Copies the records of the mesh to the agent's store, also later ones, and resolves when the agent is ready. */
-  static async start(mesh: Mesh, flags: readonly string[] = [], node: Runtime = { flags: [], env: {} }): Promise<Program> {
+  static async start(
+    mesh: Mesh,
+    flags: readonly string[] = [],
+    node: Runtime = { flags: [], env: {} },
+  ): Promise<Program> {
     if (mesh.followers.length === 0) await follow(mesh);
     const program = new Program(mesh, await freePort(), flags, node);
     await waitFor('the program to be ready', () => program.#isReady());
@@ -84,7 +95,11 @@ export class Program {
   async replace(args = this.args): Promise<{ status: number; text: string }> {
     const launch = { command: process.execPath, args, env: this.#env };
     const bounds = { timeoutMs: 90_000, largestAnswer: 10_000 };
-    const answer = await exchange({ socketPath: this.socketPath, method: 'POST', path: '/successor' }, bounds, JSON.stringify(launch));
+    const answer = await exchange(
+      { socketPath: this.socketPath, method: 'POST', path: '/successor' },
+      bounds,
+      JSON.stringify(launch),
+    );
     const { pid } = JSON.parse(answer.text) as { pid?: number };
     if (pid !== undefined) this.#mesh.onClose(() => endGroup(pid));
     return answer;
@@ -118,7 +133,8 @@ function endGroup(pid: number): void {
 
 async function follow(mesh: Mesh): Promise<void> {
   const store = openEtcd({ endpoints: [mesh.endpoint] });
-  for (const { key, value } of (await mesh.store.list('photoncloud/')).kvs) await store.transact([], [{ type: 'put', key, value }]);
+  for (const { key, value } of (await mesh.store.list('photoncloud/')).kvs)
+    await store.transact([], [{ type: 'put', key, value }]);
   mesh.followers.push(store);
   mesh.onClose(() => store.close());
 }

@@ -1,4 +1,5 @@
-// An app that speaks HTTP/2 frame by frame, for tests. The path of a request selects the response, which may be invalid.
+// An app that speaks HTTP/2 frame by frame, for tests. The path of a request selects the response, which may be
+// invalid.
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import { data, endHeaders, endStream, goaway, headers, settings } from './frames.ts';
@@ -33,7 +34,12 @@ async function echo({ peer, stream, request }: Asked): Promise<void> {
   await peer.whole(stream, patienceMs);
   if (!request.ended) return;
   const body = Buffer.concat(request.body);
-  const echo = { fields: request.fields, body: body.toString('latin1', 0, 1000), bytes: body.length, trailers: request.trailers };
+  const echo = {
+    fields: request.fields,
+    body: body.toString('latin1', 0, 1000),
+    bytes: body.length,
+    trailers: request.trailers,
+  };
   peer.send(headers(stream, ok, endHeaders));
   await peer.sendBody(stream, Buffer.from(JSON.stringify(echo)));
 }
@@ -86,7 +92,9 @@ export class RawApp {
 
   /** The requests to a path, as received so far. */
   seen(path: string): Message[] {
-    return this.peers.flatMap(({ messages }) => [...messages.values()].filter(({ fields }) => valueOf(fields, ':path') === path));
+    return this.peers.flatMap(({ messages }) =>
+      [...messages.values()].filter(({ fields }) => valueOf(fields, ':path') === path),
+    );
   }
 
   /** Violations by the sidecar since the last call. */
@@ -110,7 +118,9 @@ export class RawApp {
       const path = valueOf(request.fields, ':path') ?? '';
       const answer = this.answers.get(path) ?? answers[path.split('/')[1] ?? ''] ?? echo;
       // The test reports it as a fault.
-      void Promise.resolve(answer({ peer, stream, path, request })).catch((thrown: unknown) => peer.faults.push(String(thrown)));
+      void Promise.resolve(answer({ peer, stream, path, request })).catch((thrown: unknown) =>
+        peer.faults.push(String(thrown)),
+      );
     };
   }
 }

@@ -27,10 +27,14 @@ export interface ReplicaOptions {
 }
 
 /**
- * `/exit` crashes each replica, and `/exit-once` the first that gets it. `/drop-once` closes the first connection, `/exit-late` crashes after
- * the head of the response, `/malformed` has an invalid body, and `/forged` responds as a sidecar whose app is unreachable.
+ * `/exit` crashes each replica, and `/exit-once` the first that gets it. `/drop-once` closes the first connection,
+ * `/exit-late` crashes after the head of the response, `/malformed` has an invalid body, and `/forged` responds as a
+ * sidecar whose app is unreachable.
  */
-export async function startReplicas(t: TestContext, { count, closes, hasSidecar = true, isHttp2, traffic }: ReplicaOptions) {
+export async function startReplicas(
+  t: TestContext,
+  { count, closes, hasSidecar = true, isHttp2, traffic }: ReplicaOptions,
+) {
   const mesh = await Mesh.create('dev', new MeshClock());
   t.after(() => mesh.close());
   const replicas: Replica[] = [];
@@ -79,7 +83,8 @@ export async function startReplicas(t: TestContext, { count, closes, hasSidecar 
   await mesh.start();
   /** Repeats `ask` until each replica has answered, so that all hops have connections to reuse. */
   const warm = async (ask: () => Promise<unknown>): Promise<void> => {
-    // The clock does not advance, so a replica that has responded would seem infinitely fast, and get all further requests.
+    // The clock does not advance, so a replica that has responded would seem infinitely fast, and get all further
+    // requests.
     const { promise, resolve } = Promise.withResolvers<void>();
     warming = promise;
     const asked: Promise<unknown>[] = [];

@@ -62,7 +62,8 @@ const dripS = 0.05;
 
 async function carry(from: Socket, to: Socket, treatment: () => Treatment): Promise<void> {
   try {
-    for await (const bytes of from.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) await treat(bytes, to, treatment());
+    for await (const bytes of from.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>)
+      await treat(bytes, to, treatment());
     if (to.writable && treatment().kind !== 'hold') to.end();
   } catch {
     resetStream(to);

@@ -55,6 +55,9 @@ test('Prometheus loads the example alerts', () => {
 
 test('each example alert fires for its problem, and none in a healthy cluster', () => {
   const file = join(dir, 'test.json');
-  writeFileSync(file, JSON.stringify({ rule_files: [rules], evaluation_interval: '1m', tests: [scenario(0, []), scenario(1, alerts)] }));
+  writeFileSync(
+    file,
+    JSON.stringify({ rule_files: [rules], evaluation_interval: '1m', tests: [scenario(0, []), scenario(1, alerts)] }),
+  );
   assert.match(promtool('test', 'rules', file), /SUCCESS/);
 });

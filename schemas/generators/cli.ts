@@ -11,12 +11,17 @@ const docs = join(import.meta.dirname, '../../docs');
 const directory = join(docs, 'reference/cli');
 const notice = '<!-- Made from src/cli/ by `make generate`. Do not edit. -->';
 
-/** Turns a text of the help into Markdown. Outside of backticks, options and URLs become code, and no character is markup. */
+/**
+ * Turns a text of the help into Markdown. Outside of backticks, options and URLs become code, and no character is
+ * markup.
+ */
 function markdown(text: string): string {
   const literal = /(`[^`]*`|(?<![\w-])--[a-z][a-z-]*|\b(?:https|sftp|smtp):\/\/\S*[^\s.,;)])/;
   const parts = text.split(literal);
   return parts
-    .map((part, at) => (at % 2 === 0 ? part.replaceAll(/[<*[\]]/g, '\\$&') : part.startsWith('`') ? part : `\`${part}\``))
+    .map((part, at) =>
+      at % 2 === 0 ? part.replaceAll(/[<*[\]]/g, '\\$&') : part.startsWith('`') ? part : `\`${part}\``,
+    )
     .join('');
 }
 
@@ -27,13 +32,15 @@ function table(head: string, rows: readonly (readonly [string, string])[]): stri
 
 /** Returns a table of the subcommands for each of their groups. `title` formats the name of a group. */
 function lists(parent: Command, title: (name: string) => string, linkOf: (words: string) => string): string[] {
-  return [...Map.groupBy(listedIn(parent), (command) => command.helpGroup().replace(/:$/, ''))].flatMap(([group, commands]) => [
-    ...(group === '' ? [] : [title(group)]),
-    ...table(
-      'command',
-      commands.map((command) => [`[\`${wordsOf(command)}\`](${linkOf(wordsOf(command))})`, command.summary()]),
-    ),
-  ]);
+  return [...Map.groupBy(listedIn(parent), (command) => command.helpGroup().replace(/:$/, ''))].flatMap(
+    ([group, commands]) => [
+      ...(group === '' ? [] : [title(group)]),
+      ...table(
+        'command',
+        commands.map((command) => [`[\`${wordsOf(command)}\`](${linkOf(wordsOf(command))})`, command.summary()]),
+      ),
+    ],
+  );
 }
 
 function guideLink(guide: string): string {
@@ -63,7 +70,9 @@ function section(command: Command): string[] {
       'option',
       command.options.filter((option) => !option.hidden).map((option) => [`\`${option.flags}\``, optionText(option)]),
     ),
-    ...(lines.length > 0 ? [lines.length > 1 ? 'Examples:' : 'Example:', `\`\`\`sh\n${lines.join('\n\n')}\n\`\`\``] : []),
+    ...(lines.length > 0
+      ? [lines.length > 1 ? 'Examples:' : 'Example:', `\`\`\`sh\n${lines.join('\n\n')}\n\`\`\``]
+      : []),
     ...(guides.length > 0 ? [`${guides.length > 1 ? 'Guides' : 'Guide'}: ${guides.map(guideLink).join(', ')}.`] : []),
     ...subcommands.flatMap((one) => [`## ${wordsOf(one)}`, ...section(one)]),
   ];

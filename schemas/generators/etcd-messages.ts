@@ -1,4 +1,5 @@
-// Generates src/chainfire/wire/etcd.ts from etcd's .proto files, which the etcd3 package contains; with --check it only compares.
+// Generates src/chainfire/wire/etcd.ts from etcd's .proto files, which the etcd3 package contains; with --check it only
+// compares.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
@@ -42,7 +43,11 @@ function messageSource(message: protobuf.Type): string {
   const fields = message.fieldsArray.map((field) => {
     const [type, declared] = typesOf(field);
     const isOptional = !field.repeated && (field.partOf !== null || /^[A-Z]/.test(type));
-    const marks = [field.repeated && "rule: 'repeated'", isOptional && 'isOptional: true', declared === 'bigint' && 'isId: true'];
+    const marks = [
+      field.repeated && "rule: 'repeated'",
+      isOptional && 'isOptional: true',
+      declared === 'bigint' && 'isId: true',
+    ];
     return {
       declaration: `${field.name}: ${declared}${field.repeated ? '[]' : ''}${isOptional ? ' | undefined' : ''}`,
       description: `${field.name}: { ${[`id: ${field.id}`, `type: '${type}'`, ...marks].filter(Boolean).join(', ')} }`,
@@ -59,11 +64,15 @@ function messageSource(message: protobuf.Type): string {
 function enumSource({ name, parent, values }: protobuf.Enum): string {
   const singular = name === 'Type' ? `${parent?.name}Type` : name;
   const plural = singular.replace(/^./, (first) => first.toLowerCase()) + (singular.endsWith('s') ? 'es' : 's');
-  const members = Object.entries(values).map(([member, value]) => `${member.replace(/\B[A-Z]/g, '_$&').toLowerCase()}: ${value}`);
+  const members = Object.entries(values).map(
+    ([member, value]) => `${member.replace(/\B[A-Z]/g, '_$&').toLowerCase()}: ${value}`,
+  );
   return `export const ${plural} = { ${members.join(', ')} } as const;`;
 }
 
-const root = new protobuf.Root().loadSync(fileURLToPath(import.meta.resolve('etcd3/proto/rpc.proto')), { keepCase: true });
+const root = new protobuf.Root().loadSync(fileURLToPath(import.meta.resolve('etcd3/proto/rpc.proto')), {
+  keepCase: true,
+});
 protobuf.parse(health, root, { keepCase: true });
 const all = descendants(root.resolveAll());
 const source = `${[

@@ -1,4 +1,5 @@
-// Generates the types of records from their schemas, and the schemas of operations from their types; with --check it only compares.
+// Generates the types of records from their schemas, and the schemas of operations from their types; with --check it
+// only compares.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { compile } from 'json-schema-to-typescript';
 import { describeOperations } from '#schemas/generators/api/describe.ts';

@@ -35,7 +35,8 @@ const programs: readonly { title: string; about: string; address: string; metric
   },
   {
     title: 'photoncloud-agent',
-    about: 'The agent reports its own work, the disks of its machine, and the CPU, memory and network usage of each instance.',
+    about:
+      'The agent reports its own work, the disks of its machine, and the CPU, memory and network usage of each instance.',
     address: '`health.listen`, by default `127.0.0.1:9101`',
     metrics: metricsOf((registry) => {
       createAgentMetrics(registry, { cluster: '', node: '' });
@@ -56,7 +57,10 @@ const programs: readonly { title: string; about: string; address: string; metric
   },
 ];
 
-export const allMetrics: readonly MetricInfo[] = [...shared, ...programs.flatMap(({ metrics }) => metrics.filter(isOwn))];
+export const allMetrics: readonly MetricInfo[] = [
+  ...shared,
+  ...programs.flatMap(({ metrics }) => metrics.filter(isOwn)),
+];
 
 function table(metrics: readonly MetricInfo[]): string {
   const rows = metrics.map(({ name, type, labelNames, help }) => {

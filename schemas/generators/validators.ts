@@ -1,5 +1,5 @@
-// Generates the validators of records, configurations and the input of operations with ajv. The set-up runs it. Programs start twice as
-// fast without ajv, and use 6 MiB less.
+// Generates the validators of records, configurations and the input of operations with ajv. The set-up runs it.
+// Programs start twice as fast without ajv, and use 6 MiB less.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { _ } from 'ajv';
@@ -13,7 +13,11 @@ const configs = ['agent/config', 'controller/config', 'mesh-agent/config', 'src/
 
 /** Modules that ajv's code needs at run time, and how ours import them. */
 const runtime: Record<string, { call: string; from: string; import: string }> = {
-  ucs2length: { call: 'require("ajv/dist/runtime/ucs2length").default', from: 'ajv/dist/runtime/ucs2length.js', import: 'ucs2length' },
+  ucs2length: {
+    call: 'require("ajv/dist/runtime/ucs2length").default',
+    from: 'ajv/dist/runtime/ucs2length.js',
+    import: 'ucs2length',
+  },
   equal: { call: 'require("ajv/dist/runtime/equal").default', from: 'ajv/dist/runtime/equal.js', import: 'equal' },
 };
 
@@ -38,7 +42,8 @@ function moduleOf(schemas: readonly object[], names: Record<string, string>, opt
     imports.push(`import ${name} from '${from}';`);
   }
   if (/\bformats[.[]/.test(code)) imports.push(`import { formats } from '#model/validation/formats.ts';`);
-  if (code.includes('require(')) throw new Error(`ajv's code needs a module that is not imported: ${/.*require\(.*/.exec(code)?.[0]}`);
+  if (code.includes('require('))
+    throw new Error(`ajv's code needs a module that is not imported: ${/.*require\(.*/.exec(code)?.[0]}`);
   return [
     '// @ts-nocheck -- ajv writes no types.',
     '// Generated from the schemas by `make generate`. Do not edit.',
@@ -81,16 +86,23 @@ function composeModule(): string {
   // It is older than `pre_start`, whose hooks may also name an image, and need no command.
   const { service, service_hook: hook } = schema.definitions;
   const own = { image: { type: 'string' }, per_replica: { type: ['boolean', 'string'] } };
-  service.properties['pre_start'] ??= { type: 'array', items: { ...hook, properties: { ...hook.properties, ...own }, required: [] } };
+  service.properties['pre_start'] ??= {
+    type: 'array',
+    items: { ...hook, properties: { ...hook.properties, ...own }, required: [] },
+  };
   return moduleOf([{ ...schema, $id: 'compose' }], { compose: 'compose' }, { strict: false, validateFormats: false });
 }
 
 /** Stops at the first fault, because a hostile input can have millions. */
 function inputsModule(): string {
-  const { properties } = withoutExamples('api/operations.json') as { properties?: Record<string, { properties: { input: object } }> };
+  const { properties } = withoutExamples('api/operations.json') as {
+    properties?: Record<string, { properties: { input: object } }>;
+  };
   // Operations with the same input share their code.
   const groups = Map.groupBy(Object.entries(properties ?? {}), ([, one]) =>
-    JSON.stringify(one.properties.input, (key, value) => (key === 'description' && typeof value === 'string' ? undefined : value)),
+    JSON.stringify(one.properties.input, (key, value) =>
+      key === 'description' && typeof value === 'string' ? undefined : value,
+    ),
   );
   const inputs = [...groups.keys()].map((text, at) => ({ ...JSON.parse(text), $id: `api/input${at}` }));
   const names = Object.fromEntries(inputs.map(({ $id }, at) => [`input${at}`, $id]));

@@ -1,6 +1,6 @@
 // Requests to the API of an agent.
-// Guarantees: sends nothing to a server without the node's own certificate. Checks everything that it receives, and limits its size: a
-// compromised node can send anything.
+// Guarantees: sends nothing to a server without the node's own certificate. Checks everything that it receives, and
+// limits its size: a compromised node can send anything.
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import { connect, type TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
@@ -25,7 +25,10 @@ export interface AgentServer {
   name: string;
   host: string;
   port: number;
-  /** Fingerprints of the node's valid certificates; for a controller, the root that must have issued its certificate, unless it is public. */
+  /**
+   * Fingerprints of the node's valid certificates; for a controller, the root that must have issued its certificate,
+   * unless it is public.
+   */
   certificates: readonly string[] | { rootPem: string | undefined };
 }
 
@@ -42,7 +45,10 @@ export interface AgentRequest {
   method?: 'DELETE' | undefined;
   path: string;
   signal: AbortSignal;
-  /** Time limit of the beginning of the response; default 10 s. It may also shorten the limit of the connection, but not extend it. */
+  /**
+   * Time limit of the beginning of the response; default 10 s. It may also shorten the limit of the connection, but not
+   * extend it.
+   */
   answerMs?: number;
 }
 
@@ -79,7 +85,10 @@ export async function* readCalls(request: AgentRequest): AsyncGenerator<Instance
   }
 }
 
-/** Yields the volumes of a node; none for a deletion. Throws as `readLines`, and `conflict` if the volume to delete is in use. */
+/**
+ * Yields the volumes of a node; none for a deletion. Throws as `readLines`, and `conflict` if the volume to delete is
+ * in use.
+ */
 export async function* readVolumes(request: AgentRequest): AsyncGenerator<NodeVolume[]> {
   for await (const lines of readLines(request)) yield lines.flatMap((line) => parseNodeVolume(line) ?? []);
 }
@@ -102,7 +111,13 @@ export async function requestUpgrade(request: AgentRequest, headers: OutgoingHtt
   try {
     const socket = await openSocket(server, own, signal, limitMs);
     return await openResponse(
-      { createConnection: () => socket, method, path, headers: { ...headers, host: 'agent', ...request.headers }, signal },
+      {
+        createConnection: () => socket,
+        method,
+        path,
+        headers: { ...headers, host: 'agent', ...request.headers },
+        signal,
+      },
       limitMs,
     );
   } catch (error) {
@@ -111,14 +126,27 @@ export async function requestUpgrade(request: AgentRequest, headers: OutgoingHtt
 }
 
 /**
- * Opens a websocket. Throws `not_found`, `api_denied` or `policy_refused` if the agent refuses it, and `api_unreachable`. Listen for
- * messages at once, without waiting for anything else.
+ * Opens a websocket. Throws `not_found`, `api_denied` or `policy_refused` if the agent refuses it, and
+ * `api_unreachable`. Listen for messages at once, without waiting for anything else.
  */
-export async function openChannel({ headers, own, path, server, signal, answerMs: limitMs = answerMs }: AgentRequest): Promise<WebSocket> {
+export async function openChannel({
+  headers,
+  own,
+  path,
+  server,
+  signal,
+  answerMs: limitMs = answerMs,
+}: AgentRequest): Promise<WebSocket> {
   const socket = await openSocket(server, own, signal, limitMs).catch((error: unknown) => {
     throw unreachable(server, error);
   });
-  const options = { createConnection: () => socket, headers, maxPayload: longestItem, perMessageDeflate: false, autoPong: false };
+  const options = {
+    createConnection: () => socket,
+    headers,
+    maxPayload: longestItem,
+    perMessageDeflate: false,
+    autoPong: false,
+  };
   const channel = new WebSocket(`ws://agent${path}`, options);
   // The time limit of `ws` is only for connections that it opens itself.
   const inTime = systemClock.deadline(limitMs, () => socket.destroy(timeoutError(limitMs)));
@@ -151,8 +179,8 @@ function addressOf({ host, port }: AgentServer): string {
 type Fields = Record<string, unknown>;
 
 /**
- * Yields the objects in a response, as they arrive. Throws `not_found`, `api_denied` or `policy_refused` if the agent refuses the request,
- * and `api_unreachable` if the response does not come or ends early.
+ * Yields the objects in a response, as they arrive. Throws `not_found`, `api_denied` or `policy_refused` if the agent
+ * refuses the request, and `api_unreachable` if the response does not come or ends early.
  */
 export async function* readLines(request: AgentRequest): AsyncGenerator<Fields[]> {
   const { server } = request;
@@ -183,7 +211,12 @@ export function parseLine(line: string): Fields[] {
 function itemOf({ at, cut, dropped, live, text, time }: Fields): LogItem | undefined {
   if (live === true) return { live };
   if (dropped === true) return { dropped };
-  if (typeof at !== 'string' || typeof text !== 'string' || typeof time !== 'string' || parseTimestamp(time) === undefined)
+  if (
+    typeof at !== 'string' ||
+    typeof text !== 'string' ||
+    typeof time !== 'string' ||
+    parseTimestamp(time) === undefined
+  )
     return undefined;
   return { time, text, at, ...(cut === true && { cut }) };
 }
@@ -197,7 +230,9 @@ function openSocket(
   return new Promise((resolve, reject) => {
     // The fingerprint identifies the server.
     const trust =
-      'rootPem' in certificates ? { ca: certificates.rootPem, servername: isIp(host) ? '' : host } : { rejectUnauthorized: false };
+      'rootPem' in certificates
+        ? { ca: certificates.rootPem, servername: isIp(host) ? '' : host }
+        : { rejectUnauthorized: false };
     const options = { host, port, cert: own?.certPem, key: own?.keyPem, ...trust, minVersion: 'TLSv1.3' } as const;
     const socket = connect(options, () => {
       inTime();
@@ -220,16 +255,24 @@ function openSocket(
 
 const codes = { 401: 'api_denied', 403: 'policy_refused', 404: 'not_found', 409: 'conflict' } as const;
 
-async function readAgentError(response: IncomingMessage, server: AgentServer, limitMs = answerMs): Promise<PhotonError> {
+async function readAgentError(
+  response: IncomingMessage,
+  server: AgentServer,
+  limitMs = answerMs,
+): Promise<PhotonError> {
   // Without a readable reason, the status is enough.
   const text = await readBody(response, { timeoutMs: limitMs, largestAnswer: longestItem }).catch(() => '');
   // A controller's own refusal has `detail`.
   const { detail, message: problem = detail } = parseLine(text)[0] ?? {};
   const status = response.statusCode ?? 0;
   const reason = typeof problem === 'string' ? plainText(problem.slice(0, 500)) : 'it gave no reason';
-  return new PhotonError(codes[status as keyof typeof codes] ?? 'api_unreachable', `${server.name} answered ${status}: ${reason}`, {
-    where: addressOf(server),
-  });
+  return new PhotonError(
+    codes[status as keyof typeof codes] ?? 'api_unreachable',
+    `${server.name} answered ${status}: ${reason}`,
+    {
+      where: addressOf(server),
+    },
+  );
 }
 
 function unreachable(server: AgentServer, cause: unknown): PhotonError {

@@ -1,24 +1,30 @@
-// The protocol of an agent's API, for people's tools. Both sides import this; docs/guides/logs.md and docs/guides/usage.md describe it.
-//   GET /v1/logs/{service}/{instance_id}?after&since&until&tail&grep&follow&stack&archived → 200, a LogItem as JSON on each line
+// The protocol of an agent's API, for people's tools. Both sides import this; docs/guides/logs.md and
+// docs/guides/usage.md describe it.
+//   GET /v1/logs/{service}/{instance_id}?after&since&until&tail&grep&follow&stack&archived → 200, a LogItem as JSON on
+//     each line
 //   GET /v1/logs?name=A,B → 200, a GoneInstance as JSON on each line: those with one of these names (`goneNamesOf`)
-// tunnel-protocol.ts defines GET /v1/tunnel, image-protocol.ts GET /v1/images, git-protocol.ts GET /v1/git, and build-protocol.ts
-// GET /v1/builds.
+// tunnel-protocol.ts defines GET /v1/tunnel, image-protocol.ts GET /v1/images, git-protocol.ts GET /v1/git, and
+// build-protocol.ts GET /v1/builds.
 //   GET /v1/usage → 200, a NodeLoad as JSON (src/plan/explain/usage/usage.ts)
-//   GET /v1/usage/history?since&until&step&stack&service&route → 200, the lines of a NodeHistory (src/plan/explain/usage/history.ts)
+//   GET /v1/usage/history?since&until&step&stack&service&route → 200, the lines of a NodeHistory
+//     (src/plan/explain/usage/history.ts)
 //   GET /v1/usage/{service}/calls → 200, one InstanceCalls as JSON per line (src/plan/explain/usage/error-rates.ts)
 //   GET /v1/volumes → 200, a NodeVolume as JSON on each line (src/plan/volumes/report.ts)
 //   DELETE /v1/volumes/{name} → 200, when the volume and its data are deleted
-//   GET /v1/volumes/{name}/{sha256}?bytes=N → a websocket for the files of a new volume: the agent sends ArchiveAnswers, the client a tar file
+//   GET /v1/volumes/{name}/{sha256}?bytes=N → a websocket for the files of a new volume: the agent sends
+//     ArchiveAnswers, the client a tar file
 //   GET /v1/data?query=JSON → 200, {found: ForeignData[]} for a DataQuery (src/plan/volumes/outside-writers.ts)
 //     With `containers` in the query, {found: ComposeContainer[]}
 //   GET /v1/data/{stack} → 200, {found}: whether Docker Compose has data of a project with this name
 //   GET /v1/external-networks → 200, {found: ExternalNetwork[]} (src/plan/stacks/external-networks.ts)
 //   GET /v1/debug/{service}/{instance_id} → a websocket for a terminal; debug-protocol.ts defines it
 //   GET /v1/system → 200, OsFacts as JSON (src/plan/explain/doctor/os.ts)
-//   GET /v1/network?peers=A,B → 200, PathFacts as JSON on each line (src/plan/explain/doctor/pairs.ts); peers as in AddressesRequest
+//   GET /v1/network?peers=A,B → 200, PathFacts as JSON on each line (src/plan/explain/doctor/pairs.ts); peers as in
+//     AddressesRequest
 // A controller answers the same requests with /v1/nodes/{node_id} instead of /v1, and passes them on, websockets too.
-// An error is {code, message}: 401 for an unknown certificate, 403 if its role or the node's policy does not allow the request, 404 if the
-// node has no output of the instance, or no such volume, 409 if a container uses the volume, 429 over a limit, 503 if the store does not respond.
+// An error is {code, message}: 401 for an unknown certificate, 403 if its role or the node's policy does not allow the
+// request, 404 if the node has no output of the instance, or no such volume, 409 if a container uses the volume, 429
+// over a limit, 503 if the store does not respond.
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { mostPeers } from '#plan/explain/doctor/pairs.ts';
 import { type HistoryQuery, mostPoints, resolutions } from '#plan/explain/usage/history.ts';
@@ -84,7 +90,12 @@ export const mostGone = 20_000;
 export const usagePath = '/v1/usage';
 
 export function historyPath({ sinceMs, stepMs, untilMs, ...series }: HistoryQuery): string {
-  const search = new URLSearchParams({ since: String(sinceMs), until: String(untilMs), step: String(stepMs), ...series });
+  const search = new URLSearchParams({
+    since: String(sinceMs),
+    until: String(untilMs),
+    step: String(stepMs),
+    ...series,
+  });
   return `${usagePath}/history?${search.toString()}`;
 }
 
@@ -95,7 +106,9 @@ export function parseHistoryPath(text: string): HistoryQuery | undefined {
   const query: HistoryQuery = { sinceMs: numberOf('since'), untilMs: numberOf('until'), stepMs: numberOf('step') };
   for (const name of ['stack', 'service', 'route'] as const) if (search.has(name)) query[name] = search.get(name) ?? '';
   const { sinceMs, stepMs, untilMs } = query;
-  return resolutions.some((one) => one.stepMs === stepMs) && untilMs - sinceMs <= mostPoints * stepMs ? query : undefined;
+  return resolutions.some((one) => one.stepMs === stepMs) && untilMs - sinceMs <= mostPoints * stepMs
+    ? query
+    : undefined;
 }
 
 export function callsPath(service: string): string {
@@ -132,7 +145,9 @@ export function dataPath(query: DataQuery): string {
 
 /** Returns the query; undefined for any other URL. */
 export function parseDataPath(url: string): DataQuery | undefined {
-  const query = unlessThrown((): unknown => JSON.parse(decodeURIComponent(/^\/v1\/data\?query=(.+)$/.exec(url)?.[1] ?? 'null')));
+  const query = unlessThrown((): unknown =>
+    JSON.parse(decodeURIComponent(/^\/v1\/data\?query=(.+)$/.exec(url)?.[1] ?? 'null')),
+  );
   return isDataQuery(query) ? query : undefined;
 }
 
@@ -167,7 +182,9 @@ export function volumePath(name: string): string {
 /** Parses a request for one volume, or without `name` for all; undefined for any other URL. */
 export function parseVolumesPath(url: string): { name?: string } | undefined {
   const [found, name] = /^\/v1\/volumes(?:\/([a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}|%2F[^/?]{1,3072}))?$/.exec(url) ?? [];
-  return unlessThrown(() => (found === undefined ? undefined : { ...(name !== undefined && { name: decodeURIComponent(name) }) }));
+  return unlessThrown(() =>
+    found === undefined ? undefined : { ...(name !== undefined && { name: decodeURIComponent(name) }) },
+  );
 }
 
 /** A tar file with the files of a new volume, all below `archiveRoot`. */
@@ -217,11 +234,18 @@ export function logsPath(service: string, instanceId: string, asked: LogQuery): 
 export const ownPrograms = '-';
 
 /** Returns the names by which a request finds a removed instance. */
-export function goneNamesOf({ instance_id: id, service, stack }: Pick<GoneInstance, 'instance_id' | 'service' | 'stack'>): string[] {
+export function goneNamesOf({
+  instance_id: id,
+  service,
+  stack,
+}: Pick<GoneInstance, 'instance_id' | 'service' | 'stack'>): string[] {
   return [id, service, ...(stack === undefined ? [] : [`stack/${stack}`])];
 }
 
-/** Returns the path that lists removed instances. `name`: one of `goneNamesOf`, or several with commas; it is not escaped. */
+/**
+ * Returns the path that lists removed instances. `name`: one of `goneNamesOf`, or several with commas; it is not
+ * escaped.
+ */
 export function gonePath(name: string): string {
   return `/v1/logs?name=${name}`;
 }
@@ -272,7 +296,15 @@ export function parseLogsPath(
 }
 
 /** Returns the name of the first invalid parameter of a query; undefined if there is none. */
-export function invalidParameterOf({ after, follow, grep = '', sinceMs = 0, stack, tail = 0, untilMs }: LogQuery): string | undefined {
+export function invalidParameterOf({
+  after,
+  follow,
+  grep = '',
+  sinceMs = 0,
+  stack,
+  tail = 0,
+  untilMs,
+}: LogQuery): string | undefined {
   if (stack !== undefined && !/^[a-z0-9-]{1,63}$/.test(stack)) return 'stack';
   if (after !== undefined && !/^[0-9.-]{1,64}$/.test(after)) return 'after';
   if (!Number.isSafeInteger(sinceMs) || sinceMs < 0) return 'since';

@@ -6,8 +6,8 @@ import { parseLine } from './agent-client.ts';
 import { plainText } from './agent-protocol.ts';
 
 /**
- * Calls `read` only if the agent asks for the archive, and closes the channel. Throws `api_unreachable` unless the agent confirms. `onSent`
- * gets the bytes so far.
+ * Calls `read` only if the agent asks for the archive, and closes the channel. Throws `api_unreachable` unless the
+ * agent confirms. `onSent` gets the bytes so far.
  */
 export async function sendArchive(
   channel: WebSocket,

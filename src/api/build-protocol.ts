@@ -25,13 +25,22 @@ export type BuildQuestion =
   | ({ type: 'build' } & BuildRequest)
   /** Lines of text. `commit`: its first digits. `running`: only a build that has not ended. */
   | { type: 'log'; commit?: string | undefined; follow?: boolean | undefined; running?: boolean | undefined }
-  /** The sizes of the image's parts as the first message, and then its content. Also nodes that are no builder answer it. */
+  /**
+   * The sizes of the image's parts as the first message, and then its content. Also nodes that are no builder answer
+   * it.
+   */
   | { type: 'image'; id: string }
   /** Nothing, when the stack's cache and logs are deleted. */
   | { type: 'forget' };
 
 /** A builder may choose them, besides the codes of git. */
-export const buildCodes: readonly ErrorCode[] = ['process_failed', 'image_missing', 'conflict', 'engine_failed', 'engine_unreachable'];
+export const buildCodes: readonly ErrorCode[] = [
+  'process_failed',
+  'image_missing',
+  'conflict',
+  'engine_failed',
+  'engine_unreachable',
+];
 
 export const mostBuilds = 32;
 
@@ -57,11 +66,19 @@ export function parseBuildQuestion(text: string): BuildQuestion {
   const { builds, commit = '', id, remote, type, variables } = fields;
   const areBuilds = Array.isArray(builds) && builds.length <= mostBuilds && builds.every(isBuild);
   const isValid: Record<BuildQuestion['type'], boolean> = {
-    build: areBuilds && isGitRemote(remote) && isCommitId(commit) && isObject(variables) && Object.values(variables).every(isText),
+    build:
+      areBuilds &&
+      isGitRemote(remote) &&
+      isCommitId(commit) &&
+      isObject(variables) &&
+      Object.values(variables).every(isText),
     log: isText(commit) && /^[0-9a-f]{0,64}$/.test(commit),
     image: isText(id) && isImageId(id),
     forget: true,
   };
   if (isText(type) && ownField(isValid, type)) return fields as unknown as BuildQuestion;
-  throw new PhotonError('invalid_argument', `the request for the builder is invalid, or has more than ${mostBuilds} builds`);
+  throw new PhotonError(
+    'invalid_argument',
+    `the request for the builder is invalid, or has more than ${mostBuilds} builds`,
+  );
 }

@@ -1,6 +1,6 @@
 // One request to a controller's API over HTTPS.
-// Guarantees: trusts only servers whose certificate comes from the given roots and names the host; time and size of a response are limited;
-// a missing response is `api_unreachable` with advice; errors never contain what was sent.
+// Guarantees: trusts only servers whose certificate comes from the given roots and names the host; time and size of a
+// response are limited; a missing response is `api_unreachable` with advice; errors never contain what was sent.
 import { urlToHttpOptions } from 'node:url';
 import { parseJsonObject } from '#model/core/json.ts';
 import { exchange, type HttpRequest } from '#platform/net/http-request.ts';
@@ -53,7 +53,11 @@ export async function callApi(api: string, call: ApiCall): Promise<ApiAnswer> {
 
 /** Turns a connection error into a message with advice. */
 export function unreachable(api: string, error: unknown): PhotonError {
-  return new PhotonError('api_unreachable', `no response: ${reasonOf(error)}`, { where: api, cause: error, next: adviceOn(error) });
+  return new PhotonError('api_unreachable', `no response: ${reasonOf(error)}`, {
+    where: api,
+    cause: error,
+    next: adviceOn(error),
+  });
 }
 
 /** Parses a JSON object; empty for any other text, as then only the status counts. */
@@ -61,7 +65,10 @@ export function parseFields(text: string): Record<string, unknown> {
   return parseJsonObject(text) ?? {};
 }
 
-/** Returns the error for a failed response; `api_unreachable` if a retry may succeed. `next`: the advice if the response has none. */
+/**
+ * Returns the error for a failed response; `api_unreachable` if a retry may succeed. `next`: the advice if the response
+ * has none.
+ */
 export function controllerError(api: string, answer: ApiAnswer, next?: string): PhotonError {
   const { status, fields } = answer;
   const { message, next: advice = next } = fields;
@@ -76,7 +83,10 @@ export function controllerError(api: string, answer: ApiAnswer, next?: string): 
 }
 
 /** Returns the error code of a response. 408 and 429 are temporary; another 4xx would be the same after a retry. */
-function codeOf({ status, fields }: ApiAnswer): 'identity_taken' | 'identity_revoked' | 'api_denied' | 'api_unreachable' {
+function codeOf({
+  status,
+  fields,
+}: ApiAnswer): 'identity_taken' | 'identity_revoked' | 'api_denied' | 'api_unreachable' {
   if (status === 401 && fields['code'] === 'identity_revoked') return 'identity_revoked';
   if (status === 409) return 'identity_taken';
   return status >= 400 && status < 500 && status !== 408 && status !== 429 ? 'api_denied' : 'api_unreachable';

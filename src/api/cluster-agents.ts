@@ -1,12 +1,18 @@
-// Finds the agents of nodes through the store, and authenticates to them. Implements the port `Agents` of operations, which describes
-// each request. Guarantees: if a node can't be reached from here, a controller passes the request on.
+// Finds the agents of nodes through the store, and authenticates to them. Implements the port `Agents` of operations,
+// which describes each request. Guarantees: if a node can't be reached from here, a controller passes the request on.
 import type { WebSocket } from 'ws';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { type OsFacts, parseOsFacts } from '#plan/reboots/needs-reboot.ts';
 import { type PathFacts, parsePathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
-import { type HistoryQuery, mostPoints, mostSeries, type NodeHistory, parseHistory } from '#plan/explain/usage/history.ts';
+import {
+  type HistoryQuery,
+  mostPoints,
+  mostSeries,
+  type NodeHistory,
+  parseHistory,
+} from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import { type ExternalNetwork, isExternalNetwork } from '#plan/stacks/external-networks.ts';
 import {
@@ -103,7 +109,11 @@ export class ClusterAgents {
     return new ClusterAgents(options, identityFor);
   }
 
-  logs({ instance_id: id, node_id: nodeId, service }: Instance, query: LogQuery, signal: AbortSignal): AsyncIterable<LogItem[]> {
+  logs(
+    { instance_id: id, node_id: nodeId, service }: Instance,
+    query: LogQuery,
+    signal: AbortSignal,
+  ): AsyncIterable<LogItem[]> {
     return this.#ask(nodeId, logsPath(service, id, query), signal, readItems);
   }
 
@@ -135,7 +145,8 @@ export class ClusterAgents {
         throw new PhotonError('unsupported', 'its agent sent too much history');
     }
     const history = parseHistory(lines);
-    if (!history) throw new PhotonError('internal', 'its agent could not read the history; the log of the agent has the reason');
+    if (!history)
+      throw new PhotonError('internal', 'its agent could not read the history; the log of the agent has the reason');
     return history;
   }
 
@@ -180,7 +191,11 @@ export class ClusterAgents {
     return all;
   }
 
-  async findContainers(nodeId: string, query: Omit<DataQuery, 'sources'>, signal: AbortSignal): Promise<ComposeContainer[]> {
+  async findContainers(
+    nodeId: string,
+    query: Omit<DataQuery, 'sources'>,
+    signal: AbortSignal,
+  ): Promise<ComposeContainer[]> {
     const found = await this.#found(nodeId, dataPath({ ...query, sources: [], containers: true }), signal);
     if (Array.isArray(found) && found.every(isComposeContainer)) return found;
     throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
@@ -222,19 +237,39 @@ export class ClusterAgents {
     }
   }
 
-  async pushImage(nodeId: string, image: PushRequest & ImageContent, onSent: (bytes: number) => void, signal: AbortSignal): Promise<void> {
+  async pushImage(
+    nodeId: string,
+    image: PushRequest & ImageContent,
+    onSent: (bytes: number) => void,
+    signal: AbortSignal,
+  ): Promise<void> {
     return sendArchive(await this.#channel(nodeId, pushPath(image), signal), () => image.read(), onSent);
   }
 
-  async sendArchive(nodeId: string, archive: VolumeArchive, read: () => AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+  async sendArchive(
+    nodeId: string,
+    archive: VolumeArchive,
+    read: () => AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<void> {
     return sendArchive(await this.#channel(nodeId, archivePath(archive), signal), read);
   }
 
-  async *git(nodeId: string, stack: string | undefined, request: GitRequest, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  async *git(
+    nodeId: string,
+    stack: string | undefined,
+    request: GitRequest,
+    signal: AbortSignal,
+  ): AsyncGenerator<Uint8Array> {
     yield* askGit(await this.#channel(nodeId, gitPath(stack), signal), request);
   }
 
-  async *builds(nodeId: string, stack: string, question: BuildQuestion, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  async *builds(
+    nodeId: string,
+    stack: string,
+    question: BuildQuestion,
+    signal: AbortSignal,
+  ): AsyncGenerator<Uint8Array> {
     yield* askGit(await this.#channel(nodeId, buildsPath(stack), signal), question, buildCodes);
   }
 
@@ -258,7 +293,12 @@ export class ClusterAgents {
   }
 
   /** Asks the agent itself, or a controller if the agent can't be reached from here. */
-  async *#ask<T>(nodeId: string, path: string, signal: AbortSignal, read: (request: AgentRequest) => AsyncGenerator<T>): AsyncGenerator<T> {
+  async *#ask<T>(
+    nodeId: string,
+    path: string,
+    signal: AbortSignal,
+    read: (request: AgentRequest) => AsyncGenerator<T>,
+  ): AsyncGenerator<T> {
     const own = await this.#identityFor(path);
     if (!this.#relayed.has(nodeId)) {
       let isAnswered = false;
@@ -270,7 +310,8 @@ export class ClusterAgents {
         }
         return;
       } catch (thrown) {
-        if (!this.#mayRelay || isAnswered || signal.aborted || asPhotonError(thrown).code !== 'api_unreachable') throw thrown;
+        if (!this.#mayRelay || isAnswered || signal.aborted || asPhotonError(thrown).code !== 'api_unreachable')
+          throw thrown;
       }
     }
     for await (const part of read({ server: await this.#controller(), own, path: relayPath(nodeId, path), signal })) {
@@ -284,7 +325,12 @@ export class ClusterAgents {
   #controller(): Promise<AgentServer> {
     return withController(this.#options, async (api, rootPem) => {
       const { hostname, port } = new URL(api);
-      return { name: 'the controller', host: hostname.replace(/^\[|\]$/g, ''), port: Number(port || 443), certificates: { rootPem } };
+      return {
+        name: 'the controller',
+        host: hostname.replace(/^\[|\]$/g, ''),
+        port: Number(port || 443),
+        certificates: { rootPem },
+      };
     });
   }
 }

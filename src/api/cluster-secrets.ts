@@ -1,4 +1,5 @@
-// Asks a controller about secrets, with the person's certificate. Implements the port `Secrets` of operations, which describes each request.
+// Asks a controller about secrets, with the person's certificate. Implements the port `Secrets` of operations, which
+// describes each request.
 // Guarantees: a value goes only to a server with a certificate of the cluster's CA.
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import {
@@ -58,7 +59,8 @@ export class ClusterSecrets {
     const call = { path: paths.secrets, own, largestAnswer: secretMessageBytes };
     const callOf = (body: Request) => ({ ...call, body, ...(body.action === 'test' && { timeoutMs: testMs }) });
     return new ClusterSecrets(
-      (...requests) => withController(options, (api, roots) => askEach(requests, (body) => post(api, { ...callOf(body), roots }))),
+      (...requests) =>
+        withController(options, (api, roots) => askEach(requests, (body) => post(api, { ...callOf(body), roots }))),
       () => own.close(),
     );
   }
@@ -82,7 +84,9 @@ export class ClusterSecrets {
   }
 
   async put(content: SecretContent, isNew = false): Promise<{ version: string; changed: boolean; unchecked?: string }> {
-    const [{ changed = false, unchecked, version = '' } = {}] = await this.#ask(requestOf(isNew ? 'create' : 'set', content));
+    const [{ changed = false, unchecked, version = '' } = {}] = await this.#ask(
+      requestOf(isNew ? 'create' : 'set', content),
+    );
     return { version, changed, ...(unchecked !== undefined && { unchecked }) };
   }
 
@@ -113,7 +117,8 @@ export class ClusterSecrets {
 
   async digestsOf(stack: string, tags: readonly ServiceTag[]): Promise<ImageAnswer[]> {
     const requests: DigestsRequest[] = [];
-    for (let at = 0; at < tags.length; at += mostTags) requests.push({ action: 'digests', stack, tags: tags.slice(at, at + mostTags) });
+    for (let at = 0; at < tags.length; at += mostTags)
+      requests.push({ action: 'digests', stack, tags: tags.slice(at, at + mostTags) });
     return (await this.#ask(...requests)).flatMap(({ digests = [] }) => digests);
   }
 
@@ -128,7 +133,10 @@ export class ClusterSecrets {
   }
 }
 
-async function askEach(requests: readonly Request[], ask: (request: Request) => Promise<SecretsAnswer>): Promise<SecretsAnswer[]> {
+async function askEach(
+  requests: readonly Request[],
+  ask: (request: Request) => Promise<SecretsAnswer>,
+): Promise<SecretsAnswer[]> {
   const answers: SecretsAnswer[] = [];
   for (const request of requests) answers.push(await ask(request));
   return answers;
@@ -142,9 +150,14 @@ async function post(api: string, call: Omit<ApiCall, 'method'>): Promise<ApiAnsw
 }
 
 /** Implements `askAboutKey` of operations. */
-export async function askAboutKey(options: PersonOptions, body: KeyRequest, apis?: readonly string[]): Promise<KeyAnswer> {
+export async function askAboutKey(
+  options: PersonOptions,
+  body: KeyRequest,
+  apis?: readonly string[],
+): Promise<KeyAnswer> {
   const own = await openIdentity(options);
-  const ask = (api: string, roots: string): Promise<KeyAnswer> => post(api, { path: paths.masterKey, roots, own, body });
+  const ask = (api: string, roots: string): Promise<KeyAnswer> =>
+    post(api, { path: paths.masterKey, roots, own, body });
   try {
     return await withController(options, ask, apis);
   } finally {

@@ -3,7 +3,11 @@ import { test } from 'node:test';
 import { parseDebugChange, parseDebugEnd, parseDebugPath, parseDebugRequest } from './debug-protocol.ts';
 
 test('requests, changes and ends are accepted only if all of their fields are valid; unknown fields are left out', () => {
-  const request = { command: ['sh', '-c', ''], image: 'tools:1', terminal: { columns: 80, rows: 24, type: 'xterm-256color' } };
+  const request = {
+    command: ['sh', '-c', ''],
+    image: 'tools:1',
+    terminal: { columns: 80, rows: 24, type: 'xterm-256color' },
+  };
   assert.deepEqual(parseDebugRequest(JSON.stringify({ ...request, more: 1 })), request);
   assert.deepEqual(parseDebugRequest('{}'), {});
   const invalid = [

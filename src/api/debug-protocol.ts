@@ -1,6 +1,7 @@
-// A terminal beside an instance: GET /v1/debug/{service}/{instance_id} of an agent's API, which opens a websocket. Both sides import this.
-// The client sends a DebugRequest as text, then input as binary messages, and as text the new size of its terminal, or {end: true} after its
-// last input. The agent sends output as binary messages, each with the number of its stream in front, and finally a DebugEnd as text.
+// A terminal beside an instance: GET /v1/debug/{service}/{instance_id} of an agent's API, which opens a websocket. Both
+// sides import this. The client sends a DebugRequest as text, then input as binary messages, and as text the new size
+// of its terminal, or {end: true} after its last input. The agent sends output as binary messages, each with the number
+// of its stream in front, and finally a DebugEnd as text.
 import { parseJsonObject } from '#model/core/json.ts';
 import { plainText } from './agent-protocol.ts';
 
@@ -39,8 +40,9 @@ export interface ExecOptions {
 const copyActions = ['read', 'read_target', 'write_file', 'write_directory', 'write_archive'] as const;
 
 /**
- * `read`: stdout is a tar archive of the path; `read_target` follows a link there. `write_*`: stdout has one line, and then stdin takes the
- * archive. The line is the name that its first entry must have, or empty if the path is a directory, which gets the entries as they are.
+ * `read`: stdout is a tar archive of the path; `read_target` follows a link there. `write_*`: stdout has one line, and
+ * then stdin takes the archive. The line is the name that its first entry must have, or empty if the path is a
+ * directory, which gets the entries as they are.
  */
 export interface CopyRequest {
   action: (typeof copyActions)[number];
@@ -83,7 +85,8 @@ export function parseDebugRequest(text: string): DebugRequest | undefined {
   if (fields['attach'] === true) return isValid ? { attach: true, ...own } : undefined;
   const [exec, copy] = [execOf(fields['exec']), copyOf(fields['copy'])];
   if (fields['copy'] !== undefined) return copy && Object.keys(fields).length === 1 ? { copy } : undefined;
-  if (!isValid || (fields['exec'] !== undefined && (!exec || command === undefined || image !== undefined))) return undefined;
+  if (!isValid || (fields['exec'] !== undefined && (!exec || command === undefined || image !== undefined)))
+    return undefined;
   return {
     ...(exec && { exec }),
     ...(command !== undefined && { command }),
@@ -102,7 +105,9 @@ function execOf(value: unknown): ExecOptions | undefined {
     Array.isArray(env) &&
     (env.length === 0 || (isCommand(env) && env.every((line) => line.indexOf('=') > 0))) &&
     [user, workdir].every((text) => text === undefined || isText(text, pathPattern));
-  return isValid ? { detach, env, ...(user !== undefined && { user }), ...(workdir !== undefined && { workdir }) } : undefined;
+  return isValid
+    ? { detach, env, ...(user !== undefined && { user }), ...(workdir !== undefined && { workdir }) }
+    : undefined;
 }
 
 function copyOf(value: unknown): CopyRequest | undefined {
@@ -116,7 +121,10 @@ export function parseDebugChange(text: string): TerminalSize | 'end' | undefined
   return fields?.['end'] === true ? 'end' : sizeOf(fields);
 }
 
-/** Parses the agent's last text; undefined without a valid exit code or a message, which is shortened and cannot control the terminal. */
+/**
+ * Parses the agent's last text; undefined without a valid exit code or a message, which is shortened and cannot control
+ * the terminal.
+ */
 export function parseDebugEnd(text: string): DebugEnd | undefined {
   const { exit_code: code, message: why } = parseJsonObject(text) ?? {};
   if (Number.isInteger(code) && Number(code) >= 0 && Number(code) <= 255) return { exit_code: Number(code) };
@@ -134,6 +142,7 @@ function isText(value: unknown, pattern: RegExp): boolean {
 
 function sizeOf(value: unknown): TerminalSize | undefined {
   const { columns, rows } = Object(value) as Partial<TerminalSize>;
-  const isCount = (count: unknown): count is number => Number.isInteger(count) && Number(count) > 0 && Number(count) <= mostCells;
+  const isCount = (count: unknown): count is number =>
+    Number.isInteger(count) && Number(count) > 0 && Number(count) <= mostCells;
   return isCount(columns) && isCount(rows) ? { columns, rows } : undefined;
 }

@@ -1,6 +1,6 @@
 // Finds root certificates by their fingerprints, before the caller trusts any.
-// Guarantees: the caller sends nothing beyond the handshake until the server's chain contains a requested root; otherwise it fails with
-// `certificate_invalid`.
+// Guarantees: the caller sends nothing beyond the handshake until the server's chain contains a requested root;
+// otherwise it fails with `certificate_invalid`.
 import type { CertificateAuthorities, Controller } from '#model/core/generated.ts';
 import { trustedRoots } from '#plan/certificates/ca-record.ts';
 import { X509Certificate } from 'node:crypto';
@@ -44,18 +44,28 @@ export async function findRoot(api: string, fingerprints: readonly string[], tim
   return { rootPem: writePem(root, 'CERTIFICATE'), clusterId: clusterOf(new X509Certificate(root)), localAddress };
 }
 
-/** Returns the root that a server presents, for a person to confirm. `isPublic`: this machine trusts the server's certificate already. */
-export async function presentedRoot(api: string, timeoutMs: number): Promise<{ rootPem: string; fingerprint: string; isPublic: boolean }> {
+/**
+ * Returns the root that a server presents, for a person to confirm. `isPublic`: this machine trusts the server's
+ * certificate already.
+ */
+export async function presentedRoot(
+  api: string,
+  timeoutMs: number,
+): Promise<{ rootPem: string; fingerprint: string; isPublic: boolean }> {
   const { chain, isPublic } = await handshake(api, timeoutMs);
   const root = chain.at(-1) ?? Buffer.alloc(0);
   return { rootPem: writePem(root, 'CERTIFICATE'), fingerprint: fingerprintSha256(root), isPublic };
 }
 
 /**
- * Fetches the roots with these fingerprints that reachable controllers have, in one PEM. Rejects if there is none. Fingerprints are enough:
- * a node that was offline during a CA rotation may trust no current controller.
+ * Fetches the roots with these fingerprints that reachable controllers have, in one PEM. Rejects if there is none.
+ * Fingerprints are enough: a node that was offline during a CA rotation may trust no current controller.
  */
-export async function askForRoots(apis: readonly string[], fingerprints: readonly string[], timeoutMs?: number): Promise<string> {
+export async function askForRoots(
+  apis: readonly string[],
+  fingerprints: readonly string[],
+  timeoutMs?: number,
+): Promise<string> {
   const found = new Map<string, string>();
   let last: unknown = new PhotonError('api_unreachable', 'no controller is known that could send the roots');
   for (const api of apis) {
@@ -64,7 +74,8 @@ export async function askForRoots(apis: readonly string[], fingerprints: readonl
       const { fields } = await callApi(api, { method: 'GET', path: paths.ca, roots: rootPem, timeoutMs });
       const { bundle_pem: bundle } = fields;
       for (const root of readCertificates(rootPem + (typeof bundle === 'string' ? bundle : '')))
-        if (fingerprints.includes(fingerprintSha256(root))) found.set(fingerprintSha256(root), writePem(root, 'CERTIFICATE'));
+        if (fingerprints.includes(fingerprintSha256(root)))
+          found.set(fingerprintSha256(root), writePem(root, 'CERTIFICATE'));
     } catch (error) {
       last = error;
     }
@@ -104,8 +115,14 @@ function handshake(api: string, timeoutMs: number): Promise<Handshake> {
   }).catch((error: unknown) => Promise.reject(unreachable(api, error)));
 }
 
-/** Fetches the roots from a controller, and accepts only those whose fingerprints are in the store's record. Throws as `askForRoots` does. */
-export function askForTrustedRoots(controllers: readonly Controller[], authorities: CertificateAuthorities | undefined): Promise<string> {
+/**
+ * Fetches the roots from a controller, and accepts only those whose fingerprints are in the store's record. Throws as
+ * `askForRoots` does.
+ */
+export function askForTrustedRoots(
+  controllers: readonly Controller[],
+  authorities: CertificateAuthorities | undefined,
+): Promise<string> {
   const fingerprints = authorities ? trustedRoots(authorities).map(({ fingerprint_sha256 }) => fingerprint_sha256) : [];
   const apis = controllers.flatMap(({ api }) => api);
   return askForRoots(apis, fingerprints);

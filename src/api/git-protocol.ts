@@ -1,6 +1,8 @@
 // How operations read git repositories through the agent of a builder. Both sides import this.
-//   GET /v1/git/{stack}, or GET /v1/git for a catalog → a websocket. The client sends one GitRequest as JSON, which has credentials.
-//     The agent sends its answer in binary messages, and then a GitEnd as text. An archive is a tar file, and every other answer is JSON.
+//   GET /v1/git/{stack}, or GET /v1/git for a catalog → a websocket. The client sends one GitRequest as JSON, which has
+//     credentials.
+//     The agent sends its answer in binary messages, and then a GitEnd as text. An archive is a tar file, and every
+//     other answer is JSON.
 import { on } from 'node:events';
 import type { WebSocket } from 'ws';
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
@@ -27,7 +29,9 @@ export type GitQuestion =
 
 export type GitRequest = GitQuestion & { remote: GitRemote };
 
-export type GitEnd = { state: 'done' } | { state: 'failed'; code: ErrorCode; message: string; next?: string | undefined };
+export type GitEnd =
+  | { state: 'done' }
+  | { state: 'failed'; code: ErrorCode; message: string; next?: string | undefined };
 
 /** Of the contents in one answer of JSON together, in bytes. */
 export const mostContent = 8 * 2 ** 20;
@@ -44,7 +48,8 @@ export function parseGitPath(url: string): { stack: string | undefined } | undef
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string';
-const isTexts = (value: unknown, most: number): boolean => Array.isArray(value) && value.length <= most && value.every(isText);
+const isTexts = (value: unknown, most: number): boolean =>
+  Array.isArray(value) && value.length <= most && value.every(isText);
 
 export function isGitRemote(value: unknown): value is GitRemote {
   const { host_key: hostKey, private_key: key = '', token = '', url } = isObject(value) ? value : {};
@@ -65,7 +70,8 @@ export function parseGitRequest(text: string): GitRequest {
     archive: isCommitId(commit) && isText(path),
     volumes: isTexts(images, 100),
   };
-  if (isGitRemote(remote) && Object.entries(isValid).some(([name, is]) => is && name === type)) return fields as unknown as GitRequest;
+  if (isGitRemote(remote) && Object.entries(isValid).some(([name, is]) => is && name === type))
+    return fields as unknown as GitRequest;
   throw new PhotonError('invalid_argument', 'the request for the builder is invalid, or names too many files');
 }
 
@@ -82,13 +88,21 @@ const codes: readonly ErrorCode[] = [
   'disk_full',
 ];
 
-/** Sends a request, yields the answer, and closes the channel. Throws the agent's error, and `api_unreachable` if the answer ends early. */
-export async function* askGit(channel: WebSocket, request: object, moreCodes: readonly ErrorCode[] = []): AsyncGenerator<Buffer> {
+/**
+ * Sends a request, yields the answer, and closes the channel. Throws the agent's error, and `api_unreachable` if the
+ * answer ends early.
+ */
+export async function* askGit(
+  channel: WebSocket,
+  request: object,
+  moreCodes: readonly ErrorCode[] = [],
+): AsyncGenerator<Buffer> {
   const shown = (text: unknown): string | undefined => (isText(text) ? plainText(text.slice(0, 500)) : undefined);
   let end: Record<string, unknown> | undefined;
   try {
     const text = JSON.stringify(request);
-    if (Buffer.byteLength(text) > largestRequest) throw new PhotonError('too_large', 'the compose files name too many or too long paths');
+    if (Buffer.byteLength(text) > largestRequest)
+      throw new PhotonError('too_large', 'the compose files name too many or too long paths');
     channel.send(text);
     for await (const [data, isBinary] of on(channel, 'message', { close: ['close'], highWaterMark: 16 })) {
       if (isBinary) yield data as Buffer;
@@ -105,5 +119,7 @@ export async function* askGit(channel: WebSocket, request: object, moreCodes: re
   // The dashboard makes actions of the commands in advice. These only lead to a page.
   const next = shown(end?.['next']);
   const isSafe = !/photoncloud-ctl(?! (image push|registry login|stack set-env) )/i.test(next ?? '');
-  throw new PhotonError(code, shown(end?.['message']) ?? 'the connection to the builder closed', { next: isSafe ? next : undefined });
+  throw new PhotonError(code, shown(end?.['message']) ?? 'the connection to the builder closed', {
+    next: isSafe ? next : undefined,
+  });
 }

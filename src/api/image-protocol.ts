@@ -1,6 +1,7 @@
 // How a person sends an image to an agent. Both sides import this.
 //   GET /v1/images/{id} → 200 if the node has the image, and then it counts as just pushed; otherwise 404
-//   GET /v1/images/{id}?name=NAME&sizes=N,N,… → a websocket. The client sends the image's configuration and then its uncompressed layers,
+//   GET /v1/images/{id}?name=NAME&sizes=N,N,… → a websocket. The client sends the image's configuration and then its
+//     uncompressed layers,
 //     with these sizes. The agent sends ArchiveAnswers, and fails at once if a part is wrong.
 //   With `stack=STACK`, both are about an image that is private to this stack.
 // There are no file names and no tags: the agent writes the archive for its engine itself. 409: the node has no room.
@@ -17,7 +18,9 @@ export interface LocalImage {
   arch?: string | undefined;
   /** The stack to which it is private. */
   stack?: string;
-  /** Opens the image, which may take long. The content is readable until the signal fires. Throws if it can't be read. */
+  /**
+   * Opens the image, which may take long. The content is readable until the signal fires. Throws if it can't be read.
+   */
   open(signal?: AbortSignal): Promise<ImageContent>;
 }
 
@@ -50,7 +53,8 @@ export function pushPath({ id, name, sizes, stack }: PushRequest): string {
 
 /** Parses a request about an image; undefined if it is for something else, or invalid. */
 export function parseImagePath(url: string): ImageOfStack | PushRequest | undefined {
-  const [, id = '', stack, search] = /^\/v1\/images\/([^?]+)(?:\?stack=([a-z0-9-]{1,40}))?(?:[?&](.+))?$/.exec(url) ?? [];
+  const [, id = '', stack, search] =
+    /^\/v1\/images\/([^?]+)(?:\?stack=([a-z0-9-]{1,40}))?(?:[?&](.+))?$/.exec(url) ?? [];
   if (!isImageId(id)) return undefined;
   const image = { id, ...(stack !== undefined && { stack }) };
   if (search === undefined) return image;

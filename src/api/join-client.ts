@@ -1,6 +1,6 @@
 // Asks a controller to let this machine join, once the machine has found the root.
-// Guarantees: trusts only that root; checks the new certificate like any other. Fails with `api_unreachable` (a retry may succeed) or
-// `api_denied`.
+// Guarantees: trusts only that root; checks the new certificate like any other. Fails with `api_unreachable` (a retry
+// may succeed) or `api_denied`.
 import type { Clock, SignedCertificate } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { type ApiAnswer, callApi, controllerError } from './client.ts';
@@ -8,7 +8,13 @@ import { type ClusterFacts, type JoinAnswer, type JoinRequest, paths } from './p
 import { readCertificateAnswer } from './signer-client.ts';
 
 export type JoinOutcome =
-  | { joined: true; nodeId: string; cluster: ClusterFacts; certificate: SignedCertificate; wireguard: JoinAnswer['wireguard'] }
+  | {
+      joined: true;
+      nodeId: string;
+      cluster: ClusterFacts;
+      certificate: SignedCertificate;
+      wireguard: JoinAnswer['wireguard'];
+    }
   /** The machine must ask again with its key for the mesh in this range. */
   | { joined: false; wireguardRange: string }
   /** An operator must approve the machine first. */
@@ -23,17 +29,27 @@ export async function askToJoin(
   request: JoinRequest,
   { rootPem, clock, next, timeoutMs }: { rootPem: string; clock: Clock; next: string; timeoutMs?: number },
 ): Promise<JoinOutcome> {
-  const limits = { ...(timeoutMs && { timeoutMs }), ...(request.wireguard_key !== undefined && { largestAnswer: largestMeshBytes }) };
+  const limits = {
+    ...(timeoutMs && { timeoutMs }),
+    ...(request.wireguard_key !== undefined && { largestAnswer: largestMeshBytes }),
+  };
   const answer = await callApi(api, { method: 'POST', path: paths.join, roots: rootPem, body: request, ...limits });
   if (answer.status === 428 && request.wireguard_key === undefined)
     return { joined: false, wireguardRange: String(answer.fields['wireguard_range']) };
   if (answer.status === 202) return readWaiting(answer);
   // Only for refused credentials: a new token does not fix an invalid request.
-  if (answer.status !== 200) throw controllerError(api, answer, answer.status === 401 || answer.status === 403 ? next : undefined);
+  if (answer.status !== 200)
+    throw controllerError(api, answer, answer.status === 401 || answer.status === 403 ? next : undefined);
   const { nodeId, cluster } = readFacts(api, answer);
   const identity = { clusterId: cluster.cluster_id, kind: 'node', name: nodeId } as const;
   const certificate = readCertificateAnswer(api, answer, { identity, csrPem: request.csr_pem, now: clock.now() });
-  return { joined: true, nodeId, cluster, certificate, wireguard: answer.fields['wireguard'] as JoinAnswer['wireguard'] };
+  return {
+    joined: true,
+    nodeId,
+    cluster,
+    certificate,
+    wireguard: answer.fields['wireguard'] as JoinAnswer['wireguard'],
+  };
 }
 
 function readWaiting({ fields }: ApiAnswer): JoinOutcome {
@@ -45,7 +61,8 @@ function readWaiting({ fields }: ApiAnswer): JoinOutcome {
 /** Reads the cluster's facts from an answer. The configuration's own checks validate the texts later. */
 function readFacts(api: string, { fields }: ApiAnswer): { nodeId: string; cluster: ClusterFacts } {
   const { node_id: nodeId, cluster_id, environment, endpoints, controllers } = fields;
-  const texts = (value: unknown): value is string[] => Array.isArray(value) && value.every((one) => typeof one === 'string');
+  const texts = (value: unknown): value is string[] =>
+    Array.isArray(value) && value.every((one) => typeof one === 'string');
   if (
     typeof nodeId === 'string' &&
     typeof cluster_id === 'string' &&

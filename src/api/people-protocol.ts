@@ -1,5 +1,6 @@
 // The protocol of the controllers' API for people. It imports nothing, so that the dashboard can use it.
-//   POST /v1/operations/NAME   the input of an operation, as JSON → 200 with its result. NAME: `deploy-stack` for `deployStack`
+//   POST /v1/operations/NAME   the input of an operation, as JSON → 200 with its result. NAME: `deploy-stack` for
+//     `deployStack`
 //   GET  /v1/changes           server-sent events: `changes` with ChangeNotice[], and `reset`
 // An operation with progress answers with one OperationLine per line if the request accepts `application/x-ndjson`.
 
@@ -45,10 +46,15 @@ export interface ClusterAccess {
   roots_pem: string;
 }
 
-/** The header in which a client lists what it can be asked about: `directories`, `findImage`, `fetchRoute`, `converse`. */
+/**
+ * The header in which a client lists what it can be asked about: `directories`, `findImage`, `fetchRoute`, `converse`.
+ */
 export const portsHeader = 'photoncloud-ports';
 
-/** What an operation asks about its client's machine; see src/ops/caller.ts. Each read gives the next chunk in base64, and null at the end. */
+/**
+ * What an operation asks about its client's machine; see src/ops/caller.ts. Each read gives the next chunk in base64,
+ * and null at the end.
+ */
 export type Question =
   | { what: 'measure' | 'writers'; path: string }
   | { what: 'is_missing'; previous_path: string }
@@ -76,7 +82,10 @@ export type OperationLine<Progress = unknown, Result = unknown> =
   | { error: ApiError }
   | { question: Question; id: string };
 
-/** A record that was written or deleted. The id of its event is the store's revision, and resumes the stream at any controller. */
+/**
+ * A record that was written or deleted. The id of its event is the store's revision, and resumes the stream at any
+ * controller.
+ */
 export interface ChangeNotice {
   type: 'changed' | 'deleted';
   kind: string;
@@ -84,11 +93,14 @@ export interface ChangeNotice {
 }
 
 /**
- * A browser gets one half of its session as a cookie, which all ports of the host receive. The page keeps the other half, the key, in the
- * storage of its origin, and sends it in this header.
+ * A browser gets one half of its session as a cookie, which all ports of the host receive. The page keeps the other
+ * half, the key, in the storage of its origin, and sends it in this header.
  */
 export const sessionKeyHeader = 'photoncloud-session-key';
-/** A page can't set a header of a websocket: it offers this prefix and the key as a subprotocol, after one that the server can select. */
+/**
+ * A page can't set a header of a websocket: it offers this prefix and the key as a subprotocol, after one that the
+ * server can select.
+ */
 export const sessionKeyProtocol = `${sessionKeyHeader}.`;
 
 export interface BrowserSession {
@@ -130,8 +142,8 @@ export const loginPaths = {
 
 interface Device {
   /**
-   * A random secret of at least 16 characters, which the client keeps and sends with each password. Once the user has logged in with it, no
-   * attempts of other clients count against this one.
+   * A random secret of at least 16 characters, which the client keeps and sends with each password. Once the user has
+   * logged in with it, no attempts of other clients count against this one.
    */
   device?: string;
 }
@@ -144,8 +156,8 @@ export interface PasswordLogin extends Device {
 }
 
 /**
- * A user's own login. A change needs a session from the last 10 minutes, and returns 204. Or it has the fragment of an invitation as its
- * bearer token: it then uses that up, and returns a BrowserSession.
+ * A user's own login. A change needs a session from the last 10 minutes, and returns 204. Or it has the fragment of an
+ * invitation as its bearer token: it then uses that up, and returns a BrowserSession.
  */
 export const accountPaths = {
   /** GET → Account */

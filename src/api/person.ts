@@ -11,7 +11,10 @@ import type { ClusterStore } from '#platform/ports.ts';
 
 /** The cluster to ask, and the person on whose behalf to ask. */
 export interface PersonOptions extends Pick<ClientOptions, 'clock' | 'clusterId' | 'random' | 'store' | 'user'> {
-  /** The person's certificate and key, in PEM. If it is absent or the store does not list it, a temporary one is registered for `user`. */
+  /**
+   * The person's certificate and key, in PEM. If it is absent or the store does not list it, a temporary one is
+   * registered for `user`.
+   */
   certificate: { certPem: string; keyPem: string } | undefined;
 }
 
@@ -19,7 +22,8 @@ const controllerMs = 5000;
 
 /** Returns the operator's own certificate if the store lists it, else a temporary one. The caller must call `close`. */
 export async function openIdentity(options: PersonOptions): Promise<ClientIdentity> {
-  if (options.certificate && (await listedCertificate(options))) return { ...options.certificate, close: () => Promise.resolve() };
+  if (options.certificate && (await listedCertificate(options)))
+    return { ...options.certificate, close: () => Promise.resolve() };
   return registerClient({ ...options, log: silentLog });
 }
 
@@ -28,7 +32,10 @@ export async function controllerApis(cluster: ClusterStore): Promise<string[]> {
   return (await getRecords(cluster, 'controller')).flatMap(({ api }) => api);
 }
 
-/** Calls `use` with each live controller and its root, or with those at `only`, until a call does not throw `api_unreachable`. */
+/**
+ * Calls `use` with each live controller and its root, or with those at `only`, until a call does not throw
+ * `api_unreachable`.
+ */
 export async function withController<R>(
   cluster: ClusterStore,
   use: (api: string, rootPem: string) => Promise<R>,
@@ -37,7 +44,9 @@ export async function withController<R>(
   const [apis, authorities] = await Promise.all([controllerApis(cluster), getRecord(cluster, 'ca')]);
   const roots = authorities ? trustedRoots(authorities) : [];
   const fingerprints = roots.map(({ fingerprint_sha256 }) => fingerprint_sha256);
-  let last: unknown = new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'See: photoncloud-ctl status' });
+  let last: unknown = new PhotonError('api_unreachable', 'no controller with an API runs', {
+    next: 'See: photoncloud-ctl status',
+  });
   for (const api of only ?? apis) {
     let rootPem: string | undefined;
     try {
@@ -52,6 +61,9 @@ export async function withController<R>(
 }
 
 /** Returns the record of the person's own certificate, if `store credentials` has listed it. */
-export async function listedCertificate({ certificate, ...cluster }: PersonOptions): Promise<ClientCertificate | undefined> {
+export async function listedCertificate({
+  certificate,
+  ...cluster
+}: PersonOptions): Promise<ClientCertificate | undefined> {
   return certificate && getRecord(cluster, 'client-certificate', fingerprintSha256(certificate.certPem));
 }

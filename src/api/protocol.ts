@@ -1,7 +1,8 @@
 // The protocol between agents and the controller's API: JSON over HTTPS. Both sides import this.
 //   GET  /v1/health         anyone                               → 200 {status: 'ok'}
 //   GET  /v1/ca             anyone                               → 200 TrustAnswer
-//   POST /v1/join           JoinRequest; a token, or none        → 200 JoinAnswer, 202 WaitingAnswer, 428 KeyNeededAnswer
+//   POST /v1/join           JoinRequest; a token, or none        → 200 JoinAnswer, 202 WaitingAnswer, 428
+//     KeyNeededAnswer
 //   GET  /v1/cluster        with a node's certificate            → 200 ClusterFacts
 //   POST /v1/certificates   CertificateRequest; with a node's certificate → 200 CertificateAnswer
 //   POST /v1/refusals       RefusalsReport; with a node's certificate → 204
@@ -10,18 +11,20 @@
 //   POST /v1/image-sources  ImageSourcesRequest; with a node's certificate → 200 {sources: ImageSource[]}
 //   POST /v1/volumes        VolumeReport; with a node's certificate → 204, when it is in the audit log
 //   POST /v1/pushes         PushReport; with a node's certificate → 204, when it is in the audit log
-//   POST /v1/log-batches    {streams: LogStream[]} (src/plan/logs/forwarding.ts); with a node's certificate → 200 Delivery
+//   POST /v1/log-batches    {streams: LogStream[]} (src/plan/logs/forwarding.ts); with a node's certificate → 200
+//     Delivery
 //   POST /v1/addresses      AddressesRequest; with a node's certificate → 200 {addresses: NodeAddress[]}
 //   POST /v1/instance-secrets  InstanceSecretsRequest; with a node's certificate → 200 InstanceSecretsAnswer
 //   POST /v1/registry-login LoginRequest; with a node's certificate → 200 ClusterLogin
 //   POST /v1/route-secrets  RouteSecretRequest; with a node's certificate → 200 RouteSecretAnswer
 //   POST /v1/backup-keys    BackupKeysRequest; with a node's certificate → 200 BackupKeysAnswer
 //   GET  /v1/repository     BackupKeysRequest as the query; with a node's certificate → 101, then `repositoryProtocol`
-//   POST /v1/secrets        SecretsRequest, PublicKeyRequest or DigestsRequest; with a person's certificate → 200 SecretsAnswer
+//   POST /v1/secrets        SecretsRequest, PublicKeyRequest or DigestsRequest; with a person's certificate → 200
+//     SecretsAnswer
 //   POST /v1/master-key     KeyRequest (src/plan/secrets/master-keys.ts); with a person's certificate → 200 KeyAnswer
 //   POST /v1/peer-key       {id}; with a controller's certificate → 200 {key}, in hex
-// An error is {code, message, request_id}. 400 and 413 explain the fault; 401 and 403 do not, except `identity_revoked`, for a node with a
-// revoked certificate.
+// An error is {code, message, request_id}. 400 and 413 explain the fault; 401 and 403 do not, except
+// `identity_revoked`, for a node with a revoked certificate.
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { LoginTest } from '#model/secrets/secrets.ts';
 import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
@@ -180,7 +183,8 @@ export interface InstanceSecretsAnswer {
 
 /**
  * restic's REST protocol, and one more path. It needs an upgrade, because other requests must arrive within seconds.
- * `unfinished`: the status for `open` if restic could not reach the target. It is below 500, because an order must fail then.
+ * `unfinished`: the status for `open` if restic could not reach the target. It is below 500, because an order must fail
+ * then.
  */
 export const repositoryProtocol = { name: 'restic', open: '/open', unfinished: 408 } as const;
 
@@ -205,7 +209,10 @@ export interface NodeAddress {
   ports: number[];
 }
 
-/** The node gets a login only for the registry of this instance's image. With `stack`, a builder gets each login of a stack in git. */
+/**
+ * The node gets a login only for the registry of this instance's image. With `stack`, a builder gets each login of a
+ * stack in git.
+ */
 export type LoginRequest = (LoginUser | { stack: string }) & { registry: string };
 
 /** An instance of the node, or one of its orders. */
@@ -220,8 +227,8 @@ export interface RouteSecretAnswer {
 }
 
 /**
- * What a person asks about one secret. `version` and `fingerprints` only compute hashes of `value`, which is in base64. `root` gives the
- * certificate of the internal CA. The `value` of `test` is a `Trial` in JSON.
+ * What a person asks about one secret. `version` and `fingerprints` only compute hashes of `value`, which is in base64.
+ * `root` gives the certificate of the internal CA. The `value` of `test` is a `Trial` in JSON.
  */
 export interface SecretsRequest {
   action: 'version' | 'fingerprints' | 'create' | 'set' | 'stage' | 'read' | 'delete' | 'root' | 'test';

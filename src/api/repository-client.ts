@@ -1,5 +1,6 @@
 // Reaches the repository of an order through the controllers, which have the keys of its target.
-// Guarantees: each new connection goes to the first controller that accepts it, so restic's retries outlast the loss of one.
+// Guarantees: each new connection goes to the first controller that accepts it, so restic's retries outlast the loss of
+// one.
 import { Agent } from 'node:http';
 import type { Socket } from 'node:net';
 import { urlToHttpOptions } from 'node:url';

@@ -32,7 +32,12 @@ const credentials = {
 describe('signer', () => {
   let answer: (body: string, response: ServerResponse, request: IncomingMessage) => void;
   const key = generateKey();
-  const { certPem } = issueServerCertificate(authorities.issuing, { dns: [], ips: ['127.0.0.1'], publicKey: key.privateKey, now });
+  const { certPem } = issueServerCertificate(authorities.issuing, {
+    dns: [],
+    ips: ['127.0.0.1'],
+    publicKey: key.privateKey,
+    now,
+  });
   const secured = { key: key.privateKeyPem, cert: certPem + authorities.issuing.certPem };
   const server = createServer({ ...secured, requestCert: true, ca: authorities.root.certPem }, (request, response) => {
     let body = '';
@@ -65,7 +70,8 @@ describe('signer', () => {
     };
     return createSigner(options);
   };
-  const sign = (extra: Partial<SignerOptions> = {}, service = 'iam') => signer(extra).sign({ ...(service !== '' && { service }), csrPem });
+  const sign = (extra: Partial<SignerOptions> = {}, service = 'iam') =>
+    signer(extra).sign({ ...(service !== '' && { service }), csrPem });
   const issued = ({ identity = iam, csr = csrPem, by = authorities, lifetimeMs = 3_600_000 } = {}) => {
     const leaf = issueLeaf(by.issuing, { identity, publicKey: readCsr(csr).publicKey, now: Date.now(), lifetimeMs });
     return { cert_pem: leaf.certPem, chain_pem: by.issuing.certPem, bundle_pem: authorities.root.certPem };
@@ -93,7 +99,13 @@ describe('signer', () => {
     const good = issued();
     answer = (body, response, request) => {
       const socket = request.socket as TLSSocket;
-      seen = [request.method, request.url, socket.authorized, socket.getPeerX509Certificate()?.subjectAltName, JSON.parse(body)];
+      seen = [
+        request.method,
+        request.url,
+        socket.authorized,
+        socket.getPeerX509Certificate()?.subjectAltName,
+        JSON.parse(body),
+      ];
       response.end(JSON.stringify(good));
     };
     assert.deepEqual(await sign(), { certPem: good.cert_pem, chainPem: good.chain_pem, bundlePem: good.bundle_pem });
@@ -143,7 +155,10 @@ describe('signer', () => {
   for (const [name, words, value] of lies) {
     test(`refused: ${name}`, async () => {
       answer = json(value());
-      await assert.rejects(sign(), (error: PhotonError) => error.code === 'api_unreachable' && words.test(error.message));
+      await assert.rejects(
+        sign(),
+        (error: PhotonError) => error.code === 'api_unreachable' && words.test(error.message),
+      );
     });
   }
 
@@ -194,7 +209,9 @@ describe('signer', () => {
     await assert.rejects(sign({ api: 'https://127.0.0.1:1' }), (error: PhotonError) =>
       /: no response: .*ECONNREFUSED.*\. Check that a controller runs there/.test(error.explain()),
     );
-    await assert.rejects(sign({ api: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }), { code: 'api_unreachable' });
+    await assert.rejects(sign({ api: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }), {
+      code: 'api_unreachable',
+    });
     assert.equal(asked, false);
   });
 
@@ -234,7 +251,10 @@ describe('signer', () => {
       ['closes the connection', (response) => void response.destroy()],
       ['is not the leader, or has no authorities', status(503)],
       ['limits its requests', status(429)],
-      ['answers without a certificate of ours', (response) => void response.end(JSON.stringify(issued({ by: others })))],
+      [
+        'answers without a certificate of ours',
+        (response) => void response.end(JSON.stringify(issued({ by: others }))),
+      ],
     ];
     for (const [what, bad] of failing) {
       test(`the first ${what}: the second is asked, once, and its certificate accepted`, () =>

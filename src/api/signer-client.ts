@@ -1,7 +1,7 @@
 // The Signer port over the controller's HTTPS API, authenticated with the node's own certificate.
-// Guarantees: trusts only servers with a certificate of the cluster's roots; a returned certificate matches the key and the identity of the
-// request, and verifies against the bundle. Fails with `api_unreachable` (a retry may succeed), `api_denied`, or `identity_revoked` if the
-// node must join again.
+// Guarantees: trusts only servers with a certificate of the cluster's roots; a returned certificate matches the key and
+// the identity of the request, and verifies against the bundle. Fails with `api_unreachable` (a retry may succeed),
+// `api_denied`, or `identity_revoked` if the node must join again.
 import { X509Certificate } from 'node:crypto';
 import type { ClusterLogin, NodePorts, SignedCertificate, Signer } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -61,18 +61,27 @@ export interface SignerOptions extends Pick<NodePorts, 'clock' | 'clusterId' | '
 /** Of `run.secrets`. */
 const mostSecrets = 64;
 
-/** Opens a new connection for each call. A refusal ends the call; after any other failure it tries the next controller. */
+/**
+ * Opens a new connection for each call. A refusal ends the call; after any other failure it tries the next controller.
+ */
 export function createSigner(options: SignerOptions): Signer {
   return {
     sign: (request) => sign(options, request),
     roots: (fingerprints) => askForRoots(apisOf(options), fingerprints, options.timeoutMs),
-    reportRefusals: (refusals) => ask(options, paths.refusals, { refusals: [...refusals] } satisfies RefusalsReport, checkAccepted),
+    reportRefusals: (refusals) =>
+      ask(options, paths.refusals, { refusals: [...refusals] } satisfies RefusalsReport, checkAccepted),
     routeSecret: (id) => askForRoute(options, id),
     routeCertificate: async (host, csrPem) => (await askForRoute(options, { host, csr_pem: csrPem })).toString(),
-    neededImages: (images) => ask(options, paths.images, { images: [...images] } satisfies ImagesRequest, readNeededImages),
+    neededImages: (images) =>
+      ask(options, paths.images, { images: [...images] } satisfies ImagesRequest, readNeededImages),
     secrets: (service, instance) => {
       const body: InstanceSecretsRequest = { service, instance_id: instance };
-      return ask({ ...options, largestAnswer: mostSecrets * secretMessageBytes }, paths.instanceSecrets, body, readSecrets);
+      return ask(
+        { ...options, largestAnswer: mostSecrets * secretMessageBytes },
+        paths.instanceSecrets,
+        body,
+        readSecrets,
+      );
     },
   };
 }
@@ -85,12 +94,15 @@ export function reportDebug(options: SignerOptions, report: DebugReport): Promis
 function readNeededImages(api: string, answer: ApiAnswer): string[] {
   const { needed } = fieldsOf(api, answer) as ImagesAnswer;
   if (Array.isArray(needed)) return needed;
-  throw new PhotonError('api_unreachable', 'this controller does not know now which images the cluster needs', { where: api });
+  throw new PhotonError('api_unreachable', 'this controller does not know now which images the cluster needs', {
+    where: api,
+  });
 }
 
 function readSecrets(api: string, answer: ApiAnswer): Awaited<ReturnType<Signer['secrets']>> {
   const { next, secrets } = answer.fields as Partial<InstanceSecretsAnswer> & { next?: unknown };
-  if (answer.status === 200 && Array.isArray(secrets)) return secrets.map((one) => ({ ...one, value: Buffer.from(one.value, 'base64') }));
+  if (answer.status === 200 && Array.isArray(secrets))
+    return secrets.map((one) => ({ ...one, value: Buffer.from(one.value, 'base64') }));
   const { code, message } = controllerError(api, answer);
   throw new PhotonError(code, message, { where: api, ...(typeof next === 'string' && { next: next.slice(0, 500) }) });
 }
@@ -101,10 +113,15 @@ export function askBackupKeys(
   orderId: string,
 ): Promise<Pick<BackupKeysAnswer, 'keys'> & { secrets: ReturnType<typeof readSecrets> }> {
   const body: BackupKeysRequest = { order_id: orderId };
-  return ask({ ...options, largestAnswer: (mostSecrets + 1) * secretMessageBytes }, paths.backupKeys, body, (api, answer) => ({
-    secrets: readSecrets(api, answer),
-    keys: (answer.fields as unknown as BackupKeysAnswer).keys,
-  }));
+  return ask(
+    { ...options, largestAnswer: (mostSecrets + 1) * secretMessageBytes },
+    paths.backupKeys,
+    body,
+    (api, answer) => ({
+      secrets: readSecrets(api, answer),
+      keys: (answer.fields as unknown as BackupKeysAnswer).keys,
+    }),
+  );
 }
 
 function askForRoute(options: SignerOptions, body: RouteSecretRequest): Promise<Buffer> {
@@ -157,7 +174,10 @@ function checkAccepted(api: string, answer: ApiAnswer): void {
   if (answer.status !== 204) throw controllerError(api, answer);
 }
 
-function sign(options: SignerOptions, { service, csrPem, inUse }: Parameters<Signer['sign']>[0]): Promise<SignedCertificate> {
+function sign(
+  options: SignerOptions,
+  { service, csrPem, inUse }: Parameters<Signer['sign']>[0],
+): Promise<SignedCertificate> {
   const { clusterId, nodeId, clock } = options;
   const body: CertificateRequest = {
     ...(service !== undefined && { service }),
@@ -176,7 +196,10 @@ export function askStoreEndpoints(options: SignerOptions): Promise<string[]> {
   return ask(options, paths.cluster, undefined, (api, answer) => {
     const { endpoints } = fieldsOf(api, answer) as Partial<ClusterFacts>;
     if (Array.isArray(endpoints) && endpoints.every((one) => /^https?:\/\/[^/]+:\d+$/.test(one))) return endpoints;
-    throw new PhotonError('api_unreachable', 'the response does not follow the API', { where: api, expected: 'endpoints of the store' });
+    throw new PhotonError('api_unreachable', 'the response does not follow the API', {
+      where: api,
+      expected: 'endpoints of the store',
+    });
   });
 }
 
@@ -224,10 +247,14 @@ export function combinedError(problems: readonly PhotonError[]): PhotonError {
   if (!first) return new PhotonError('api_unreachable', 'no controller is configured');
   if (more.length === 0) return first;
   const each = problems.map(({ where, message }) => `${where}: ${message}`).join('; ');
-  return new PhotonError('api_unreachable', `none of the ${problems.length} known controllers can serve the request: ${each}`, {
-    next: first.next,
-    cause: first,
-  });
+  return new PhotonError(
+    'api_unreachable',
+    `none of the ${problems.length} known controllers can serve the request: ${each}`,
+    {
+      next: first.next,
+      cause: first,
+    },
+  );
 }
 
 /** What a returned certificate must match: the identity, the key of the request, and the time in ms since 1970. */
@@ -237,7 +264,10 @@ export interface Expected {
   now: number;
 }
 
-/** Reads the certificate in a response. Throws `api_unreachable` if it does not match the request, so that another controller is tried. */
+/**
+ * Reads the certificate in a response. Throws `api_unreachable` if it does not match the request, so that another
+ * controller is tried.
+ */
 export function readCertificateAnswer(api: string, { fields }: ApiAnswer, expected: Expected): SignedCertificate {
   const { cert_pem: certPem, chain_pem: chainPem, bundle_pem: bundlePem } = fields;
   if (typeof certPem !== 'string' || typeof chainPem !== 'string' || typeof bundlePem !== 'string') {
@@ -253,7 +283,10 @@ export function readCertificateAnswer(api: string, { fields }: ApiAnswer, expect
   return signed;
 }
 
-function problemOf({ certPem, chainPem, bundlePem }: SignedCertificate, { identity, csrPem, now }: Expected): string | undefined {
+function problemOf(
+  { certPem, chainPem, bundlePem }: SignedCertificate,
+  { identity, csrPem, now }: Expected,
+): string | undefined {
   try {
     const verdict = verifyPeer([...readCertificates(certPem), ...readCertificates(chainPem)], {
       anchors: trustAnchors(bundlePem),

@@ -1,7 +1,8 @@
 // Tunnels of people to apps, in the API of an agent. Both sides import this.
-//   GET /v1/tunnel/{service}/{instance_id}?port → 101, a websocket that carries one TCP connection (src/platform/net/carry.ts)
-// Without a request for a websocket, the answer is 200 if the tunnel would be allowed. Errors are those of agent-protocol.ts; 404 is sent too if
-// the app does not accept the connection.
+//   GET /v1/tunnel/{service}/{instance_id}?port → 101, a websocket that carries one TCP connection
+//     (src/platform/net/carry.ts)
+// Without a request for a websocket, the answer is 200 if the tunnel would be allowed. Errors are those of
+// agent-protocol.ts; 404 is sent too if the app does not accept the connection.
 
 /** The instance and port to which a tunnel leads. */
 export interface TunnelRequest {

@@ -25,7 +25,10 @@ const put = (key: Buffer | string, value: Buffer | string = ''): Promise<wire.Pu
 const read = (request: Draft<wire.RangeRequest>): Promise<wire.RangeResponse> =>
   client.call('KV/Range', wire.RangeRequest, wire.RangeResponse, request);
 const remove = (key: string, end = ''): Promise<wire.DeleteRangeResponse> =>
-  client.call('KV/DeleteRange', wire.DeleteRangeRequest, wire.DeleteRangeResponse, { key: Buffer.from(key), range_end: Buffer.from(end) });
+  client.call('KV/DeleteRange', wire.DeleteRangeRequest, wire.DeleteRangeResponse, {
+    key: Buffer.from(key),
+    range_end: Buffer.from(end),
+  });
 const watch = (from: Client = client) => from.open('Watch/Watch', wire.WatchRequest, wire.WatchResponse);
 async function many<T>(count: number, make: (at: number) => Promise<T>): Promise<T[]> {
   return Promise.all(Array.from({ length: count }, (_, at) => make(at)));
@@ -60,7 +63,9 @@ test('reads and watches continue while the data file is rewritten', async () => 
   })();
   for (let at = 0; at < 5; at++) {
     const behind = watch();
-    behind.send({ create_request: { key: Buffer.from('defrag/'), range_end: Buffer.from('defrag0'), start_revision: first } });
+    behind.send({
+      create_request: { key: Buffer.from('defrag/'), range_end: Buffer.from('defrag0'), start_revision: first },
+    });
     await client.call('Maintenance/Defragment', wire.Nothing, wire.Done, {});
     for (let seen = 0; seen < 4001; ) seen += (await behind.next()).events.length;
     behind.end();
@@ -71,14 +76,17 @@ test('reads and watches continue while the data file is rewritten', async () => 
 
 test('the first write after the data file was rewritten may be a large one', async () => {
   const success = (from: number) =>
-    Array.from({ length: 100 }, (_, at) => ({ request_put: { key: Buffer.from(`large/${from}/${at}`), value: Buffer.alloc(200, 'x') } }));
+    Array.from({ length: 100 }, (_, at) => ({
+      request_put: { key: Buffer.from(`large/${from}/${at}`), value: Buffer.alloc(200, 'x') },
+    }));
   await many(300, (from) => client.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, { success: success(from) }));
   await client.call('Maintenance/Defragment', wire.Nothing, wire.Done, {});
   assert.equal((await remove('large/', 'large0')).deleted, 30_000);
 });
 
 test('a watch from the compacted revision gets the deletions of that revision, even after a second compaction', async () => {
-  const compact = (revision: number) => client.call('KV/Compact', wire.CompactionRequest, wire.Done, { revision, physical: true });
+  const compact = (revision: number) =>
+    client.call('KV/Compact', wire.CompactionRequest, wire.Done, { revision, physical: true });
   await put('compacted', '1');
   const deleted = (await remove('compacted')).header?.revision ?? 0;
   await compact(deleted);
@@ -157,7 +165,12 @@ const manyKeys = 20_000;
 const removals: Record<string, (lease: bigint) => Promise<Buffer[]>> = {
   'a range': async () => {
     const all = { key: Buffer.from('many/'), range_end: Buffer.from('many0'), prev_kv: true };
-    const { deleted, prev_kvs: before } = await client.call('KV/DeleteRange', wire.DeleteRangeRequest, wire.DeleteRangeResponse, all);
+    const { deleted, prev_kvs: before } = await client.call(
+      'KV/DeleteRange',
+      wire.DeleteRangeRequest,
+      wire.DeleteRangeResponse,
+      all,
+    );
     assert.equal(deleted, manyKeys);
     return before;
   },
@@ -200,8 +213,12 @@ for (const [name, removeAll] of Object.entries(removals)) {
       if (seen.length === 2) assert.equal((await read({ ...all, revision, count_only: true })).count, manyKeys);
     }
     const before = await removing;
-    if (before.length > 0) assert.equal(new Set(before.map((kv) => wire.KeyValue.decode(kv).key.toString())).size, manyKeys);
-    assert.ok(seen.filter((one) => one === '1 at 0').length > 1, `no other request was answered in the meantime: ${seen.join(', ')}`);
+    if (before.length > 0)
+      assert.equal(new Set(before.map((kv) => wire.KeyValue.decode(kv).key.toString())).size, manyKeys);
+    assert.ok(
+      seen.filter((one) => one === '1 at 0').length > 1,
+      `no other request was answered in the meantime: ${seen.join(', ')}`,
+    );
     assert.deepEqual(
       seen.filter((one) => !['1 at 0', '0 at 1', '0 at 2'].includes(one)),
       [],
@@ -218,7 +235,10 @@ for (const [name, removeAll] of Object.entries(removals)) {
     assert.ok((events.get(1)?.length ?? 0) > 1);
     for (const one of events.get(0)?.[0] ?? []) {
       const event = wire.Event.decode(one);
-      assert.deepEqual([event.type, wire.KeyValue.decode(event.kv).mod_revision], [wire.eventTypes.delete, revision + 1]);
+      assert.deepEqual(
+        [event.type, wire.KeyValue.decode(event.kv).mod_revision],
+        [wire.eventTypes.delete, revision + 1],
+      );
       assert.equal(wire.KeyValue.decode(event.prev_kv).value.length, 100);
     }
     stream.end();
@@ -262,7 +282,10 @@ test('requests that wait for the client to read a long response are answered whe
     call.end();
     return call;
   };
-  const answeredAfter = async (unread: Draft<wire.RangeRequest>[], request: Draft<wire.RangeRequest>): Promise<number> => {
+  const answeredAfter = async (
+    unread: Draft<wire.RangeRequest>[],
+    request: Draft<wire.RangeRequest>,
+  ): Promise<number> => {
     const streams = unread.map((one) => ask(one).stream.pause());
     await Promise.all(streams.map((stream) => once(stream, 'response')));
     const next = ask(request);
@@ -273,7 +296,10 @@ test('requests that wait for the client to read a long response are answered whe
     return (await next.next()).kvs.length;
   };
   for (let at = 0; at < 10; at++) await put(`given-up/${at}`, 'x'.repeat(1_000_000));
-  const [one, all] = [{ key: Buffer.from('given-up/1') }, { key: Buffer.from('given-up/'), range_end: Buffer.from('given-up0') }];
+  const [one, all] = [
+    { key: Buffer.from('given-up/1') },
+    { key: Buffer.from('given-up/'), range_end: Buffer.from('given-up0') },
+  ];
   assert.equal(await answeredAfter([all, all, all, all], all), 10, 'four long responses at a time');
   // With the last of these, the unread bytes exceed the limit.
   assert.equal(
@@ -309,7 +335,10 @@ test('if a client cancels its waiting requests, the store reads its connection a
   }
   // More than the window of the connection.
   for (let at = 0; at < 20; at++)
-    await asking.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from('cancelled'), value: Buffer.from(value) });
+    await asking.call('KV/Put', wire.PutRequest, wire.PutResponse, {
+      key: Buffer.from('cancelled'),
+      value: Buffer.from(value),
+    });
   asking.close();
   await remove('cancelled', 'cancelled0');
 });

@@ -104,7 +104,10 @@ async function made<T>(call: Call, steps: Steps<T>): Promise<T | undefined> {
 function partsOf<T>(type: Message<T>, answer: Draft<T>): Part[] {
   const { length, parts } = framed(type, answer);
   if (length <= maxBytes) return parts;
-  throw new StatusError(codes.resourceExhausted, `grpc: trying to send message larger than max (${length} vs. ${maxBytes})`);
+  throw new StatusError(
+    codes.resourceExhausted,
+    `grpc: trying to send message larger than max (${length} vs. ${maxBytes})`,
+  );
 }
 
 async function sendPieces(call: Call, part: EncodedList): Promise<void> {

@@ -1,4 +1,5 @@
-// Runs the store's conformance tests, which etcd passes too, against Chainfire, through the client that the programs use.
+// Runs the store's conformance tests, which etcd passes too, against Chainfire, through the client that the programs
+// use.
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { describeStore } from '#store/testing/conformance.ts';
 import { openEtcd } from '#store/etcd/client.ts';

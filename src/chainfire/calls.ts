@@ -1,7 +1,7 @@
 // The calls of one client, and the server memory that they use.
-// Guarantees: memory is limited whatever a client sends or does not read: too many bytes in incomplete requests or unread responses close
-// a connection of this client; while many responses are unread, complete requests wait and the server stops reading from the client. Other
-// clients are answered between its requests, however many it sends at once.
+// Guarantees: memory is limited whatever a client sends or does not read: too many bytes in incomplete requests or
+// unread responses close a connection of this client; while many responses are unread, complete requests wait and the
+// server stops reading from the client. Other clients are answered between its requests, however many it sends at once.
 import type { Socket } from 'node:net';
 import PQueue from 'p-queue';
 import { contain } from '#platform/exceptions.ts';
@@ -41,11 +41,16 @@ const http2Limits: Omit<Http2Limits, 'backlog'> = {
 };
 
 const limits = {
-  /** The limit for each value of a client's `load`. Above it, the server reads no more requests, and closes a connection with incomplete ones. */
+  /**
+   * The limit for each value of a client's `load`. Above it, the server reads no more requests, and closes a connection
+   * with incomplete ones.
+   */
   loadBytes: 134_217_728,
   /** Bytes of responses that the client has not read: above this, its next requests wait. */
   waitingBytes: 67_108_864,
-  /** A client with waiting requests that reads nothing for so long is disconnected: it holds memory that others need. */
+  /**
+   * A client with waiting requests that reads nothing for so long is disconnected: it holds memory that others need.
+   */
   maxStalledMs: 60_000,
   /** Long responses that are built at the same time for one client. */
   longAnswers: 4,
@@ -79,7 +84,10 @@ export class Call implements StreamUser {
     return this.#stream.isOver;
   }
 
-  /** Resolves when everything written was sent or the call is over. The call is reset if the client reads nothing for too long. */
+  /**
+   * Resolves when everything written was sent or the call is over. The call is reset if the client reads nothing for
+   * too long.
+   */
   drained(): Promise<void> {
     if (!this.#isBlocked || this.isOver) return Promise.resolve();
     return new Promise((resolve) => {
@@ -168,7 +176,10 @@ export class ClientCalls {
   readonly #open = new Set<Call>();
   #isStopping = false;
   #longAnswers: PQueue | undefined;
-  /** Complete requests that wait until the client has read more of the previous responses, or for the next turn of the event loop. */
+  /**
+   * Complete requests that wait until the client has read more of the previous responses, or for the next turn of the
+   * event loop.
+   */
   readonly #postponed = new Set<Call>();
   #isTurnDue = false;
   #isAnswering = false;
@@ -228,7 +239,8 @@ export class ClientCalls {
     call.held += bytes;
     const { load } = this.#client;
     load.incomplete += bytes;
-    if (load.incomplete > limits.loadBytes) this.#connection.refuse(errors.enhanceYourCalm, 'too many bytes in incomplete requests');
+    if (load.incomplete > limits.loadBytes)
+      this.#connection.refuse(errors.enhanceYourCalm, 'too many bytes in incomplete requests');
   }
 
   release(call: Call, bytes: number): void {
@@ -310,7 +322,10 @@ export class ClientCalls {
     return setTimeout(contain('http2_connection', this, look), limits.maxStalledMs).unref();
   }
 
-  /** The server is answering many requests of this client: it reads nothing from this connection until the load is lower. */
+  /**
+   * The server is answering many requests of this client: it reads nothing from this connection until the load is
+   * lower.
+   */
   #pauseForLoad(): void {
     this.#connection.pauseReceiving(true);
     this.#loadTimer ??= setTimeout(() => {

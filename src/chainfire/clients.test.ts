@@ -1,4 +1,5 @@
-// One client cannot use up what others need: watches, open requests and memory for unread events have limits for each client.
+// One client cannot use up what others need: watches, open requests and memory for unread events have limits for each
+// client.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { Clients } from './clients.ts';

@@ -1,4 +1,5 @@
-// What each client uses of the server, over all its connections: a client is a certificate's user at an address, or an address.
+// What each client uses of the server, over all its connections: a client is a certificate's user at an address, or an
+// address.
 // Guarantees: a client that reaches a limit is refused, and others are not affected.
 import { systemClock } from '#platform/time/clock.ts';
 import { senderOf } from '#model/core/address.ts';
@@ -11,7 +12,9 @@ export interface ClientLimits {
   unreadBytes: number;
 }
 
-/** Enough for a node with a thousand services, each with its own sidecar. A watch in its own request takes about 6 KB. */
+/**
+ * Enough for a node with a thousand services, each with its own sidecar. A watch in its own request takes about 6 KB.
+ */
 export const defaultLimits: ClientLimits = { count: 32_768, unreadBytes: 268_435_456 };
 const maxConnections = 4096;
 /** How long the requests of one client may take in a turn of the event loop: other clients wait meanwhile. */
@@ -54,7 +57,10 @@ export class Clients {
     this.#limits = { ...defaultLimits, ...limits };
   }
 
-  /** Counts a connection. Undefined if the client has too many. The caller must call the returned function when the connection ends. */
+  /**
+   * Counts a connection. Undefined if the client has too many. The caller must call the returned function when the
+   * connection ends.
+   */
   connect(address: string, certificateNames: readonly string[]): { client: Client; leave: () => void } | undefined {
     // Sidecars of all nodes share a user.
     const id = `${certificateNames[0] ?? ''} ${senderOf(address)}`;

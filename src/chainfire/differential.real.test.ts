@@ -43,7 +43,11 @@ after(async () => {
 
 const toTheEnd = Buffer.from([0]);
 const key = fc.constantFrom('a', 'ab', 'b', 'b/1', 'b/2', 'c', 'c\u00ff').map((text) => Buffer.from(text, 'latin1'));
-const rangeEnd = fc.oneof({ weight: 3, arbitrary: fc.constant(Buffer.alloc(0)) }, { weight: 2, arbitrary: key }, fc.constant(toTheEnd));
+const rangeEnd = fc.oneof(
+  { weight: 3, arbitrary: fc.constant(Buffer.alloc(0)) },
+  { weight: 2, arbitrary: key },
+  fc.constant(toTheEnd),
+);
 const value = fc.constantFrom('', '1', '2', 'long value').map((text) => Buffer.from(text));
 /** Counted back from the newest revision; 0 is the newest. */
 const past = fc.oneof({ weight: 3, arbitrary: fc.constant(0) }, fc.integer({ min: -1, max: 12 }));
@@ -71,10 +75,12 @@ const put = fc.record({
 });
 const remove = fc.record({ key, range_end: rangeEnd, prev_kv: fc.boolean() });
 /**
- * etcd does not detect a put after a deletion to the end of all keys, and crashes if that put keeps the lease of a key that was just
- * deleted.
+ * etcd does not detect a put after a deletion to the end of all keys, and crashes if that put keeps the lease of a key
+ * that was just deleted.
  */
-const removeWithin = remove.map((request) => (request.range_end.equals(toTheEnd) ? { ...request, range_end: Buffer.alloc(0) } : request));
+const removeWithin = remove.map((request) =>
+  request.range_end.equals(toTheEnd) ? { ...request, range_end: Buffer.alloc(0) } : request,
+);
 const compare = fc.oneof(
   fc.record({ key, range_end: rangeEnd, result: fc.nat(3), target: fc.constant(0), version: fc.nat(3) }),
   fc.record({ key, range_end: rangeEnd, result: fc.nat(3), target: fc.constant(3), value }),
@@ -129,7 +135,8 @@ function normal(answer: unknown): unknown {
       if (name === 'header') return [name, (one as wire.ResponseHeader | undefined)?.revision];
       if (name === 'prev_kv' || name === 'kv')
         return [name, (one as Buffer).length > 0 ? normal(wire.KeyValue.decode(one as Buffer)) : undefined];
-      if (name === 'kvs' || name === 'prev_kvs') return [name, (one as Buffer[]).map((kv) => normal(wire.KeyValue.decode(kv)))];
+      if (name === 'kvs' || name === 'prev_kvs')
+        return [name, (one as Buffer[]).map((kv) => normal(wire.KeyValue.decode(kv)))];
       return [name, normal(one)];
     }),
   );
@@ -137,23 +144,36 @@ function normal(answer: unknown): unknown {
 
 /** The keys of a lease, without the remaining time, which differs. */
 async function keysOf(client: Client, ID: bigint): Promise<unknown> {
-  const { keys, grantedTTL } = await client.call('Lease/LeaseTimeToLive', wire.LeaseTimeToLiveRequest, wire.LeaseTimeToLiveResponse, {
-    ID,
-    keys: true,
-  });
+  const { keys, grantedTTL } = await client.call(
+    'Lease/LeaseTimeToLive',
+    wire.LeaseTimeToLiveRequest,
+    wire.LeaseTimeToLiveResponse,
+    {
+      ID,
+      keys: true,
+    },
+  );
   return { keys: keys.map(String).sort(), grantedTTL };
 }
 
 async function answerOf(client: Client, act: Act, newest: number): Promise<unknown> {
   const answered = (): Promise<unknown> => {
     if (act.kind === 'put') return client.call('KV/Put', wire.PutRequest, wire.PutResponse, act.request);
-    if (act.kind === 'delete') return client.call('KV/DeleteRange', wire.DeleteRangeRequest, wire.DeleteRangeResponse, act.request);
+    if (act.kind === 'delete')
+      return client.call('KV/DeleteRange', wire.DeleteRangeRequest, wire.DeleteRangeResponse, act.request);
     if (act.kind === 'txn') return client.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, act.request);
     if (act.kind === 'compact')
-      return client.call('KV/Compact', wire.CompactionRequest, wire.Done, { revision: newest - act.back, physical: true });
+      return client.call('KV/Compact', wire.CompactionRequest, wire.Done, {
+        revision: newest - act.back,
+        physical: true,
+      });
     if (act.kind === 'grant')
-      return client.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, { ID: act.ID, TTL: 1000 });
-    if (act.kind === 'revoke') return client.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest, wire.Done, { ID: act.ID });
+      return client.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, {
+        ID: act.ID,
+        TTL: 1000,
+      });
+    if (act.kind === 'revoke')
+      return client.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest, wire.Done, { ID: act.ID });
     if (act.kind === 'keys') return keysOf(client, act.ID);
     const back = act.request.revision ?? 0;
     return client.call('KV/Range', wire.RangeRequest, wire.RangeResponse, {
@@ -178,14 +198,17 @@ async function revisionOf(client: Client): Promise<number> {
 /** Brings both servers to the same revision, without keys and leases. */
 async function beginAlike(...both: [Client, Client]): Promise<void> {
   for (const client of both)
-    for (const ID of [1n, 2n]) await client.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest, wire.Done, { ID }).catch(() => undefined);
+    for (const ID of [1n, 2n])
+      await client.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest, wire.Done, { ID }).catch(() => undefined);
   const put = (client: Client): Promise<wire.PutResponse> =>
     client.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from('z') });
   const reached = await Promise.all(both.map(async (client) => (await put(client)).header?.revision ?? 0));
   const most = Math.max(...reached);
-  for (const [at, client] of both.entries()) for (let revision = reached[at] ?? 0; revision < most; revision++) await put(client);
+  for (const [at, client] of both.entries())
+    for (let revision = reached[at] ?? 0; revision < most; revision++) await put(client);
   const all = { key: Buffer.from([0]), range_end: Buffer.from([0]) };
-  for (const client of both) await client.call('KV/DeleteRange', wire.DeleteRangeRequest, wire.DeleteRangeResponse, all);
+  for (const client of both)
+    await client.call('KV/DeleteRange', wire.DeleteRangeRequest, wire.DeleteRangeResponse, all);
 }
 
 test('Chainfire answers ranges, puts, deletions, transactions and compactions like etcd', async () => {

@@ -80,7 +80,9 @@ after(async () => {
 /** `until`: etcdctl is interrupted, as with Ctrl-C, when this returns true for its output. */
 function etcdctl(url: string, args: string[], input = '', until?: (said: string) => boolean): Promise<string> {
   return new Promise((resolve, reject) => {
-    const child = spawn('etcdctl', ['--endpoints', url, '--command-timeout=10s', ...args], { env: { ...process.env, ETCDCTL_API: '3' } });
+    const child = spawn('etcdctl', ['--endpoints', url, '--command-timeout=10s', ...args], {
+      env: { ...process.env, ETCDCTL_API: '3' },
+    });
     // Kept apart, because the order between the two streams is not defined.
     const said = { out: '', err: '' };
     child.stdout.setEncoding('utf8').on('data', (text: string) => {

@@ -1,6 +1,6 @@
 // gRPC over HTTP/2: methods by path, messages in their frames, errors as trailers.
-// Guarantees: a message above the limit is refused before it is received completely; if a method throws an error without a status, the
-// client gets `internal` and the error is logged; a canceled call gets no response.
+// Guarantees: a message above the limit is refused before it is received completely; if a method throws an error
+// without a status, the client gets `internal` and the error is logged; a canceled call gets no response.
 import type { Socket } from 'node:net';
 import { codes, refused, StatusError } from '#chainfire/data/errors.ts';
 import { type Field, valueOf } from '#http2/field.ts';
@@ -41,7 +41,10 @@ export interface Method {
 
 /** The limit of one message: etcd's limit for a request, plus room for the fields around it. */
 export const maxMessageBytes = 1_572_864 + 524_288;
-/** Several times what a transaction of 2,048 operations needs. A million empty operations would block the server for a second. */
+/**
+ * Several times what a transaction of 2,048 operations needs. A million empty operations would block the server for a
+ * second.
+ */
 const maxTokens = 200_000;
 const prefixLength = 5;
 
@@ -82,14 +85,18 @@ function sizeOf(bytes: Buffer): number {
   if (bytes[0] !== 0) throw new StatusError(codes.unimplemented, 'grpc: compressed messages are not taken');
   const size = bytes.readUInt32BE(1);
   if (size <= maxMessageBytes) return size;
-  throw new StatusError(codes.resourceExhausted, `grpc: received message larger than max (${size} vs. ${maxMessageBytes})`);
+  throw new StatusError(
+    codes.resourceExhausted,
+    `grpc: received message larger than max (${size} vs. ${maxMessageBytes})`,
+  );
 }
 
 function decoded<T>(type: Message<T>, bytes: Buffer): T {
   try {
     return type.decode(bytes, maxTokens);
   } catch (thrown) {
-    if (thrown instanceof WireError) throw new StatusError(codes.internal, `grpc: error unmarshalling request: ${thrown.message}`);
+    if (thrown instanceof WireError)
+      throw new StatusError(codes.internal, `grpc: error unmarshalling request: ${thrown.message}`);
     throw thrown;
   }
 }
@@ -228,7 +235,8 @@ export class GrpcServer {
   async close(withinMs: number): Promise<void> {
     for (const calls of this.#connections) calls.leave();
     const until = performance.now() + withinMs;
-    while (this.#connections.size > 0 && performance.now() < until) await new Promise((resolve) => setTimeout(resolve, 20));
+    while (this.#connections.size > 0 && performance.now() < until)
+      await new Promise((resolve) => setTimeout(resolve, 20));
     for (const calls of this.#connections) calls.destroy();
   }
 
@@ -238,7 +246,8 @@ export class GrpcServer {
     const method = this.#options.methods.get(path);
     const { pages } = this.#options;
     const isGrpc = method !== undefined || valueOf(fields, 'content-type')?.startsWith('application/grpc');
-    if (pages && !isGrpc) return void pages(valueOf(fields, ':method') ?? '', path).then((page) => sendPage(call, page));
+    if (pages && !isGrpc)
+      return void pages(valueOf(fields, ':method') ?? '', path).then((page) => sendPage(call, page));
     if (!method) return fail(call, new StatusError(codes.unimplemented, `unknown method ${path}`));
     const caller = { token: valueOf(fields, 'token') ?? valueOf(fields, 'authorization'), ...from };
     call.user = method.open(call, caller, (thrown) => {

@@ -1,5 +1,5 @@
-// Clients that violate the protocol or send too much: the server continues, its memory is limited, and other clients are not affected.
-// FUZZ_S sets how long random input is sent.
+// Clients that violate the protocol or send too much: the server continues, its memory is limited, and other clients
+// are not affected. FUZZ_S sets how long random input is sent.
 import assert from 'node:assert/strict';
 import { connect, type Socket } from 'node:net';
 import { after, before, test } from 'node:test';
@@ -152,7 +152,10 @@ test('a thousand connections, ten thousand watches, and a client that never read
   const idle = Array.from({ length: 1000 }, () => open());
   for (const socket of idle) socket.write(preface);
   for (let at = 0; at < 200; at++) {
-    await neighbour.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from('large'), value: Buffer.alloc(1_000_000, at) });
+    await neighbour.call('KV/Put', wire.PutRequest, wire.PutResponse, {
+      key: Buffer.from('large'),
+      value: Buffer.alloc(1_000_000, at),
+    });
   }
   await neighbour.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from('watched/7') });
   for (let at = 0; at < 100; at++) assert.equal((await all.next()).events.length, 1);
@@ -172,7 +175,9 @@ test('a response of 280 MB takes little memory, and a response that is longer th
   await asking.call('KV/Put', wire.PutRequest, wire.PutResponse, { key, value: Buffer.alloc(1_400_000) });
   const hundred = { request_txn: { success: Array.from({ length: 100 }, () => ({ request_range: { key } })) } };
   const ask = (hundreds: number) =>
-    asking.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, { success: Array.from({ length: hundreds }, () => hundred) });
+    asking.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, {
+      success: Array.from({ length: hundreds }, () => hundred),
+    });
   const before = memory();
   let most = 0;
   const looking = setInterval(() => (most = Math.max(most, memory())), 10);
@@ -188,7 +193,10 @@ test('a response of 280 MB takes little memory, and a response that is longer th
 });
 
 test('a transaction with a million fields or endless nesting is refused before it is decoded completely', async () => {
-  const raw = (bytes: Buffer): Message<object> => ({ ...wire.Nothing, write: (_, writer) => void writer.uint32(0x12).bytes(bytes) });
+  const raw = (bytes: Buffer): Message<object> => ({
+    ...wire.Nothing,
+    write: (_, writer) => void writer.uint32(0x12).bytes(bytes),
+  });
   const ask = (op: Buffer) => neighbour.call('KV/Txn', raw(op), wire.TxnResponse, {});
   await assert.rejects(ask(Buffer.alloc(2_000_000, '0a00', 'hex')), /^Error: 13: .*the message has too many fields/);
   await assert.rejects(ask(Buffer.alloc(2_000_000, 0x7b)), /^Error: 13: .*maximum nesting depth exceeded/);
@@ -197,5 +205,8 @@ test('a transaction with a million fields or endless nesting is refused before i
 
 test('the built program keeps all 64 bits of a lease id', async () => {
   const ID = 2n ** 63n - 15n;
-  assert.equal((await neighbour.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, { ID, TTL: 600 })).ID, ID);
+  assert.equal(
+    (await neighbour.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, { ID, TTL: 600 })).ID,
+    ID,
+  );
 });

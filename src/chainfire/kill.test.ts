@@ -47,7 +47,10 @@ async function write(to: Client, writer: number, round: number, onWritten: () =>
   for (let at = 0; ; at++) {
     const [key, value] = [`${writer}/${at % 20}`, `${round}.${at}`];
     try {
-      const answer = await to.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from(key), value: Buffer.from(value) });
+      const answer = await to.call('KV/Put', wire.PutRequest, wire.PutResponse, {
+        key: Buffer.from(key),
+        value: Buffer.from(value),
+      });
       done.push({ key, value, revision: answer.header?.revision ?? 0 });
       onWritten();
     } catch {
@@ -62,7 +65,9 @@ test(`after ${kills} kills no acknowledged write is missing`, async () => {
     const to = await start();
     const { promise: isLoaded, resolve } = Promise.withResolvers<void>();
     let left = 50 + ((137 * round) % 400);
-    const writing = Array.from({ length: writers }, (_, writer) => write(to, writer, round, () => --left === 0 && resolve()));
+    const writing = Array.from({ length: writers }, (_, writer) =>
+      write(to, writer, round, () => --left === 0 && resolve()),
+    );
     await Promise.race([isLoaded, ...writing]);
     await program?.stop('SIGKILL');
     for (const one of (await Promise.all(writing)).flat()) {
@@ -92,7 +97,8 @@ test('the copy that remains after a kill during defragmentation is removed at th
   while (!existsSync(copy)) {
     const to = await start();
     const value = Buffer.alloc(1_400_000);
-    for (let at = 0; at < 40; at++) await to.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from(`large/${at}`), value });
+    for (let at = 0; at < 40; at++)
+      await to.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from(`large/${at}`), value });
     const over = new AbortController();
     const defragment = to.call('Maintenance/Defragment', wire.Nothing, wire.Done, {});
     defragment.finally(() => over.abort()).catch(() => undefined);
@@ -113,13 +119,16 @@ test('a kill during the deletion of many keys leaves all of them unchanged', asy
   let after: wire.RangeResponse;
   do {
     for (let from = 0; from < keys; from += 100) {
-      const success = Array.from({ length: 100 }, (_, at) => ({ request_put: { key: Buffer.from(`many/${from + at}`), lease: ID } }));
+      const success = Array.from({ length: 100 }, (_, at) => ({
+        request_put: { key: Buffer.from(`many/${from + at}`), lease: ID },
+      }));
       await to.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, { success });
     }
     before = await list(to);
     assert.equal(before.count, keys);
     to.call('KV/DeleteRange', wire.DeleteRangeRequest, wire.DeleteRangeResponse, all).catch(() => undefined);
-    for (let at = 0; at < 5; at++) await to.call('KV/Range', wire.RangeRequest, wire.RangeResponse, { key: Buffer.from('other') });
+    for (let at = 0; at < 5; at++)
+      await to.call('KV/Range', wire.RangeRequest, wire.RangeResponse, { key: Buffer.from('other') });
     await program?.stop('SIGKILL');
     to = await start();
     after = await list(to);
@@ -129,7 +138,8 @@ test('a kill during the deletion of many keys leaves all of them unchanged', asy
   assert.deepEqual(after.kvs, before.kvs);
   const asked = { ID, keys: true };
   assert.equal(
-    (await to.call('Lease/LeaseTimeToLive', wire.LeaseTimeToLiveRequest, wire.LeaseTimeToLiveResponse, asked)).keys.length,
+    (await to.call('Lease/LeaseTimeToLive', wire.LeaseTimeToLiveRequest, wire.LeaseTimeToLiveResponse, asked)).keys
+      .length,
     keys,
   );
 });

@@ -36,12 +36,17 @@ await runMain({
     if (exposed !== undefined) log.warn({ url: exposed }, exposure);
     log.info({ url: server.url, revision: server.store.revision }, 'serving');
     watchdog();
-    await Promise.race([lost.promise, new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }))]);
+    await Promise.race([
+      lost.promise,
+      new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true })),
+    ]);
     await server.close();
     await health?.close();
   },
 });
 
 function unreadyFor({ store }: ChainfireServer): string | undefined {
-  return store.isFull ? 'out of space: run photoncloud-ctl store compact, then photoncloud-ctl store defrag' : undefined;
+  return store.isFull
+    ? 'out of space: run photoncloud-ctl store compact, then photoncloud-ctl store defrag'
+    : undefined;
 }

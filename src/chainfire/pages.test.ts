@@ -38,7 +38,8 @@ test('a first letter that is common to both HTTP versions does not decide the pr
   const server = await startChainfire();
   try {
     const answers = {
-      'OST /health HTTP/1.1\r\nhost: a\r\n\r\n': (bytes: Buffer) => bytes.toString('latin1').startsWith('HTTP/1.1 405 '),
+      'OST /health HTTP/1.1\r\nhost: a\r\n\r\n': (bytes: Buffer) =>
+        bytes.toString('latin1').startsWith('HTTP/1.1 405 '),
       'RI * HTTP/2.0\r\n\r\nSM\r\n\r\n': (bytes: Buffer) => bytes[3] === frameTypes.settings,
     };
     for (const [rest, isRight] of Object.entries(answers)) {

@@ -10,14 +10,20 @@ interface Sources {
   onFault: (path: string, thrown: unknown) => void;
 }
 
-const json = (status: number, value: object): Page => ({ status, type: 'application/json', body: JSON.stringify(value) });
+const json = (status: number, value: object): Page => ({
+  status,
+  type: 'application/json',
+  body: JSON.stringify(value),
+});
 const text = (status: number, body: string): Page => ({ status, type: 'text/plain; charset=utf-8', body: `${body}\n` });
 
 export function createPages({ store, metrics, onFault }: Sources): Pages {
   const pages: Readonly<Record<string, (query: URLSearchParams) => Page | Promise<Page>>> = {
     '/health': (query) => {
       const isHealthy = !store.isFull || query.getAll('exclude').includes('NOSPACE');
-      return isHealthy ? json(200, { health: 'true', reason: '' }) : json(503, { health: 'false', reason: 'ALARM NOSPACE' });
+      return isHealthy
+        ? json(200, { health: 'true', reason: '' })
+        : json(503, { health: 'false', reason: 'ALARM NOSPACE' });
     },
     '/version': () => json(200, { etcdserver: etcdVersion, etcdcluster: etcdVersion }),
     '/metrics': async () => {

@@ -1,11 +1,28 @@
 // The program and its data directory: ownership, damaged files, invalid flags, signals.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { open } from 'lmdb';
-import { createScratch, freePort, patienceMs, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import {
+  createScratch,
+  freePort,
+  patienceMs,
+  type Program,
+  type Scratch,
+  startProgram,
+  waitFor,
+} from '#e2e/harness/scratch.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import { readSettings } from './settings.ts';
 import type { Client } from './testing/client.ts';
@@ -40,7 +57,12 @@ function refused(...args: string[]): Promise<{ code: number; said: string }> {
 }
 
 test('a second process is refused, and the first one continues', async () => {
-  const { code, said } = await refused('--data-dir', dir, '--listen-client-url', `http://127.0.0.1:${await freePort()}`);
+  const { code, said } = await refused(
+    '--data-dir',
+    dir,
+    '--listen-client-url',
+    `http://127.0.0.1:${await freePort()}`,
+  );
   assert.deepEqual([code, said.includes('another process has this directory open')], [exitCodes.conflict, true], said);
   (await answering(url)).close();
 });
@@ -51,9 +73,13 @@ test('a process that does not see the first one takes over the data; the first o
     const at = `http://127.0.0.1:${await freePort()}`;
     const logFile = join(scratch.dir, `${name}.log`);
     const args = [mainFile, '--data-dir', own, '--listen-client-url', at];
-    return { program: startProgram(scratch, { name, command: process.execPath, args, logFile }), client: await answering(at) };
+    return {
+      program: startProgram(scratch, { name, command: process.execPath, args, logFile }),
+      client: await answering(at),
+    };
   };
-  const put = (client: Client, key: string) => client.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from(key) });
+  const put = (client: Client, key: string) =>
+    client.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from(key) });
   const first = await start('first');
   await put(first.client, 'a');
   // As if the volume were mounted elsewhere: the socket of the first process is missing.
@@ -79,7 +105,12 @@ test('other users cannot read the data, even in a directory that they can read',
   mkdirSync(open, { mode: 0o755 });
   const at = `http://127.0.0.1:${await freePort()}`;
   const args = [mainFile, '--data-dir', open, '--listen-client-url', at];
-  const opened = startProgram(scratch, { name: 'open', command: process.execPath, args, logFile: join(scratch.dir, 'open.log') });
+  const opened = startProgram(scratch, {
+    name: 'open',
+    command: process.execPath,
+    args,
+    logFile: join(scratch.dir, 'open.log'),
+  });
   const client = await answering(at);
   await client.call('Maintenance/Defragment', wire.Nothing, wire.Done, {});
   const modes = readdirSync(open).map((name) => [name, statSync(join(open, name)).mode & 0o077]);
@@ -103,7 +134,9 @@ test('a stop ends open watches and lease streams with the status that makes clie
   const alive = client.open('Lease/LeaseKeepAlive', wire.LeaseKeepAliveRequest, wire.LeaseKeepAliveResponse);
   alive.send({ ID: 1n });
   await alive.next();
-  const ends = Promise.all([watch, alive].map((one) => assert.rejects(one.next(), /^Error: 14: etcdserver: server stopped$/)));
+  const ends = Promise.all(
+    [watch, alive].map((one) => assert.rejects(one.next(), /^Error: 14: etcdserver: server stopped$/)),
+  );
   await stopped.stop('SIGTERM');
   await ends;
   client.close();
@@ -130,10 +163,17 @@ test('a damaged file, or one of another format, is refused and not changed', asy
   for (const format of [2, 4]) {
     const said = await spoil(`format-${format}`, async (path) => {
       const root = open({ path, keyEncoding: 'binary', encoding: 'binary' });
-      await root.openDB({ name: 'meta', keyEncoding: 'binary', encoding: 'binary' }).put(Buffer.from('format'), Buffer.from([format]));
+      await root
+        .openDB({ name: 'meta', keyEncoding: 'binary', encoding: 'binary' })
+        .put(Buffer.from('format'), Buffer.from([format]));
       await root.close();
     });
-    assert.match(said, new RegExp(`the file has format ${format}, but this program supports only format 3.*Use the version .* that wrote`));
+    assert.match(
+      said,
+      new RegExp(
+        `the file has format ${format}, but this program supports only format 3.*Use the version .* that wrote`,
+      ),
+    );
   }
   program = startChainfireProgram(scratch, url);
   (await answering(url)).close();
@@ -143,7 +183,10 @@ test('beyond loopback, a store starts without TLS only if --insecure accepts the
   const url = 'http://0.0.0.0:2379';
   const own = join(scratch.dir, 'exposed');
   const start = (...more: string[]) => readSettings(['--data-dir', own, '--listen-client-url', url, ...more])?.exposed;
-  const refusal = { code: 'invalid_argument', message: /any program that can reach the store has full access to the cluster/ };
+  const refusal = {
+    code: 'invalid_argument',
+    message: /any program that can reach the store has full access to the cluster/,
+  };
   assert.throws(() => start(), refusal);
   assert.equal(start('--insecure'), url);
   assert.equal(start('--same-user'), undefined);
@@ -178,7 +221,12 @@ test('files that cannot be used are named, with what to do', async () => {
   const directory = await at(join(mainFile, 'data'));
   mkdirSync(join(scratch.dir, 'etcd/member'), { recursive: true });
   mkdirSync(join(scratch.dir, 'folder/chainfire.lmdb'), { recursive: true });
-  const others = [await at(join(scratch.dir, 'etcd')), await at(join(scratch.dir, 'folder')), await at(mainFile), await at('/proc/none')];
+  const others = [
+    await at(join(scratch.dir, 'etcd')),
+    await at(join(scratch.dir, 'folder')),
+    await at(mainFile),
+    await at('/proc/none'),
+  ];
   for (const { code, said } of [certificate, directory, ...others]) {
     assert.equal(code, exitCodes.invalid, said);
     assert.doesNotMatch(said, /^ +at /m);

@@ -29,7 +29,9 @@ export interface TlsFiles {
   clientCa?: string;
 }
 
-export interface ServerOptions extends Omit<StoreOptions, 'onFault' | 'onNotice' | 'onLost'>, Partial<Pick<StoreOptions, 'onLost'>> {
+export interface ServerOptions
+  extends Omit<StoreOptions, 'onFault' | 'onNotice' | 'onLost'>,
+    Partial<Pick<StoreOptions, 'onLost'>> {
   name: string;
   listen: readonly Address[];
   /** The URLs that the member list shows to clients; absent: the URLs where the server listens. */
@@ -71,11 +73,17 @@ export async function startServer({
     onNotice: (message) => log.warn({}, message),
   });
   const clientUrls = [...(advertised ?? [])];
-  const onFault = (path: string, thrown: unknown): void => log.error({ err: thrown, path }, 'a request failed inside the server');
+  const onFault = (path: string, thrown: unknown): void =>
+    log.error({ err: thrown, path }, 'a request failed inside the server');
   let registry: Metrics | undefined;
   const metrics = (): Metrics => (registry ??= createMetrics(store, () => grpc.connections));
   const pages = createPages({ store, metrics, onFault });
-  const grpc: GrpcServer = new GrpcServer({ methods: createMethods({ store, name, clientUrls }), pages, limits, onFault });
+  const grpc: GrpcServer = new GrpcServer({
+    methods: createMethods({ store, name, clientUrls }),
+    pages,
+    limits,
+    onFault,
+  });
   const port = new SharedPort(grpc, pages);
   const revocations = new Revocations({
     keyspace: store.keyspace,
@@ -97,7 +105,8 @@ export async function startServer({
   };
   try {
     const urls: string[] = [];
-    for (const [at, server] of servers.entries()) urls.push(await listenAt(server, listen[at] as Address, tls ? 'https' : 'http'));
+    for (const [at, server] of servers.entries())
+      urls.push(await listenAt(server, listen[at] as Address, tls ? 'https' : 'http'));
     if (!advertised) clientUrls.push(...urls);
     return {
       store,
@@ -150,7 +159,10 @@ function usable<T>(cert: string, use: () => T): T {
   }
 }
 
-/** If the certificate file is renewed, the server presents the new one. The client CA is read only at the start, as in etcd. */
+/**
+ * If the certificate file is renewed, the server presents the new one. The client CA is read only at the start, as in
+ * etcd.
+ */
 function secured({ cert, key, clientCa }: TlsFiles, port: SharedPort, revocations: Revocations): Server {
   const own = (): { cert: Buffer; key: Buffer } => ({ cert: readPem(cert), key: readPem(key) });
   const others = {

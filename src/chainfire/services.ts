@@ -28,7 +28,9 @@ export function createMethods(options: ServiceOptions): Map<string, Method> {
   const services = {
     'etcdserverpb.KV': kv(store),
     'etcdserverpb.Watch': {
-      Watch: streaming(wire.WatchRequest, wire.WatchResponse, (answers, caller) => store.watches.open(headed(store, answers), caller)),
+      Watch: streaming(wire.WatchRequest, wire.WatchResponse, (answers, caller) =>
+        store.watches.open(headed(store, answers), caller),
+      ),
     },
     'etcdserverpb.Lease': lease(store),
     'etcdserverpb.Auth': auth(store),
@@ -50,7 +52,13 @@ interface Headed {
 
 /** Adds the header with the ids of the server. The revision is the newest one, unless the response has its own. */
 function withHeader<T extends object>({ ids, revision }: Store, answer: T): T {
-  const header = { cluster_id: ids.cluster, member_id: ids.member, raft_term: term, revision, ...(answer as Headed).header };
+  const header = {
+    cluster_id: ids.cluster,
+    member_id: ids.member,
+    raft_term: term,
+    revision,
+    ...(answer as Headed).header,
+  };
   return { ...answer, header };
 }
 
@@ -63,7 +71,10 @@ async function writtenInSteps<T extends object>(store: Store, { client }: Caller
 }
 
 /** Returns the response, or a long response if some ranges took more than one step: these are read while it is sent. */
-function finished<T extends object>(store: Store, { answer, rest, revision }: PartialAnswer<Draft<T>>): Draft<T> | LongAnswer<T> {
+function finished<T extends object>(
+  store: Store,
+  { answer, rest, revision }: PartialAnswer<Draft<T>>,
+): Draft<T> | LongAnswer<T> {
   if (rest.length === 0) return withHeader(store, answer as object) as Draft<T>;
   const steps = function* (): Steps<Draft<T>> {
     for (const one of rest) yield* one;
@@ -128,7 +139,10 @@ function kv(store: Store): Record<string, Method> {
         if (adds) store.checkSpace(actor, puts);
         return yield* keyspace.transact(request);
       };
-      const begun = adds || ops.some((op) => op.request_delete_range) ? await store.writes.doSteps(run, caller.client) : runNow(run());
+      const begun =
+        adds || ops.some((op) => op.request_delete_range)
+          ? await store.writes.doSteps(run, caller.client)
+          : runNow(run());
       return finished<wire.TxnResponse>(store, begun);
     }),
     Compact: unary(wire.CompactionRequest, wire.Done, async ({ revision, physical }, caller) => {
@@ -178,7 +192,12 @@ function lease(store: Store): Record<string, Method> {
       if (keys) permitLease(actor, ID, leases, 'read');
       const time = leases.timeOf(ID);
       if (!time) return withHeader(store, { ID, TTL: -1 });
-      return withHeader(store, { ID, TTL: time.leftS, grantedTTL: time.grantedS, keys: keys ? [...leases.keysOf(ID)] : [] });
+      return withHeader(store, {
+        ID,
+        TTL: time.leftS,
+        grantedTTL: time.grantedS,
+        keys: keys ? [...leases.keysOf(ID)] : [],
+      });
     }),
     LeaseLeases: unary(wire.Nothing, wire.LeaseLeasesResponse, (_, caller) => {
       // With the id of a new lease, a client could attach a key to it, and its owner could no longer use it.
@@ -213,7 +232,9 @@ function auth(store: Store): Record<string, Method> {
       users.addUser(name, options?.no_password ? undefined : password),
     ),
     UserDelete: change(wire.AuthUserDeleteRequest, ({ name }) => store.deleteUser(name)),
-    UserChangePassword: change(wire.AuthUserChangePasswordRequest, ({ name, password }) => users.changePassword(name, password)),
+    UserChangePassword: change(wire.AuthUserChangePasswordRequest, ({ name, password }) =>
+      users.changePassword(name, password),
+    ),
     UserGrantRole: change(wire.AuthUserGrantRoleRequest, ({ user, role }) => users.grantRole(user, role)),
     UserRevokeRole: change(wire.AuthUserRevokeRoleRequest, ({ name, role }) => users.revokeRole(name, role)),
     UserGet: unary(wire.AuthUserGetRequest, wire.AuthUserGetResponse, ({ name }, caller) => {
@@ -227,8 +248,12 @@ function auth(store: Store): Record<string, Method> {
     }),
     RoleAdd: change(wire.AuthRoleAddRequest, ({ name }) => users.addRole(name)),
     RoleDelete: change(wire.AuthRoleDeleteRequest, ({ role }) => users.deleteRole(role)),
-    RoleGrantPermission: change(wire.AuthRoleGrantPermissionRequest, ({ name, perm }) => users.grantPermission(name, perm)),
-    RoleRevokePermission: change(wire.AuthRoleRevokePermissionRequest, ({ role, ...range }) => users.revokePermission(role, range)),
+    RoleGrantPermission: change(wire.AuthRoleGrantPermissionRequest, ({ name, perm }) =>
+      users.grantPermission(name, perm),
+    ),
+    RoleRevokePermission: change(wire.AuthRoleRevokePermissionRequest, ({ role, ...range }) =>
+      users.revokePermission(role, range),
+    ),
     RoleList: unary(wire.Nothing, wire.AuthRoleListResponse, (_, caller) => {
       isRoot(store.actor(caller));
       return withHeader(store, { roles: users.roles() });
@@ -244,8 +269,10 @@ function auth(store: Store): Record<string, Method> {
 // ---------------------------------------------------------------- the single member and its maintenance
 
 function maintenance({ store }: ServiceOptions): Record<string, Method> {
-  const alarms = (): wire.AlarmMember[] => (store.isFull ? [{ memberID: store.ids.member, alarm: wire.alarmTypes.nospace }] : []);
-  const spaceAlarms = (): string[] => (store.isFull ? ['alarm:NOSPACE'] : store.isReserveReached ? ['alarm:RESERVE'] : []);
+  const alarms = (): wire.AlarmMember[] =>
+    store.isFull ? [{ memberID: store.ids.member, alarm: wire.alarmTypes.nospace }] : [];
+  const spaceAlarms = (): string[] =>
+    store.isFull ? ['alarm:NOSPACE'] : store.isReserveReached ? ['alarm:RESERVE'] : [];
   return {
     Status: unary(wire.Nothing, wire.StatusResponse, (_, caller) =>
       withHeader(store, {
@@ -256,7 +283,9 @@ function maintenance({ store }: ServiceOptions): Record<string, Method> {
         raftIndex: store.revision,
         raftTerm: term,
         raftAppliedIndex: store.revision,
-        errors: [...spaceAlarms(), ...store.crowdedShares(caller).map(shareAlarm)].map((text) => `memberID:${store.ids.member} ${text} `),
+        errors: [...spaceAlarms(), ...store.crowdedShares(caller).map(shareAlarm)].map(
+          (text) => `memberID:${store.ids.member} ${text} `,
+        ),
       }),
     ),
     Alarm: unary(wire.AlarmRequest, wire.AlarmResponse, ({ action, alarm }, caller) => {
@@ -313,6 +342,7 @@ const health: Record<string, Method> = {
     return { status: wire.servingStatuses.serving };
   }),
   Watch: streaming(wire.HealthCheckRequest, wire.HealthCheckResponse, (answers) => ({
-    onMessage: ({ service }) => answers.send({ status: wire.servingStatuses[service === '' ? 'serving' : 'service_unknown'] }),
+    onMessage: ({ service }) =>
+      answers.send({ status: wire.servingStatuses[service === '' ? 'serving' : 'service_unknown'] }),
   })),
 };

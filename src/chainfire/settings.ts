@@ -12,7 +12,8 @@ import { type ClientLimits, defaultLimits } from './clients.ts';
 import type { Address, ServerOptions, TlsFiles } from './server.ts';
 import type { StoreOptions } from './store.ts';
 
-export interface Settings extends Pick<ServerOptions, 'advertised' | 'dir' | 'keep' | 'listen' | 'name' | 'quotaBytes' | 'tls'> {
+export interface Settings
+  extends Pick<ServerOptions, 'advertised' | 'dir' | 'keep' | 'listen' | 'name' | 'quotaBytes' | 'tls'> {
   /** A URL that other machines can reach without TLS. */
   exposed?: string;
   sameUser: boolean;
@@ -47,9 +48,16 @@ interface Flags extends EtcdFlags {
 }
 
 const wrong = (flag: string, value: string, expected: string): PhotonError =>
-  new PhotonError('invalid_argument', `found '${value}'`, { where: flag, expected, next: 'photoncloud-chainfire --help lists the flags' });
+  new PhotonError('invalid_argument', `found '${value}'`, {
+    where: flag,
+    expected,
+    next: 'photoncloud-chainfire --help lists the flags',
+  });
 
-/** Reads the settings from the command line, without the program's name. Undefined if the user asked only for help. Throws PhotonError. */
+/**
+ * Reads the settings from the command line, without the program's name. Undefined if the user asked only for help.
+ * Throws PhotonError.
+ */
 export function readSettings(args: readonly string[]): Settings | undefined {
   const command = new Command('photoncloud-chainfire')
     .description('An etcd-compatible store for one machine.')
@@ -64,7 +72,11 @@ export function readSettings(args: readonly string[]): Settings | undefined {
     .option('--insecure', `allow a URL without TLS that other machines can reach: ${exposure}`, false)
     .option('--quota <size>', 'size of the data above which writes that add data are refused', '8GiB')
     .option('--auto-compaction <keep>', 'history to keep: a time such as 15m, a number of revisions, or off', '15m')
-    .option('--client-limit <number>', 'watches that one client may have, and as many open requests', String(defaultLimits.count))
+    .option(
+      '--client-limit <number>',
+      'watches that one client may have, and as many open requests',
+      String(defaultLimits.count),
+    )
     .option('--health-listen <addr>', 'address for /healthz, /readyz and /metrics')
     .option('--log-format <format>', 'json or pretty', 'json')
     .option('--log-level <level>', 'debug, info, warn or error', 'info')
@@ -136,14 +148,21 @@ function withOwnFiles(flags: Flags): Flags {
   return { ...flags, certFile: own(storeFiles.cert), keyFile: own(storeFiles.key), clientCaFile: own(storeFiles.ca) };
 }
 
-function readTls({ certFile: cert, keyFile: key, clientCaFile, trustedCaFile }: Flags, isSecure: boolean): TlsFiles | undefined {
+function readTls(
+  { certFile: cert, keyFile: key, clientCaFile, trustedCaFile }: Flags,
+  isSecure: boolean,
+): TlsFiles | undefined {
   const clientCa = clientCaFile ?? trustedCaFile;
   const given = [cert, key, clientCa].filter((one) => one !== undefined).length;
   if (isSecure ? cert === undefined || key === undefined : given > 0) {
-    throw new PhotonError('invalid_argument', isSecure ? 'https needs a certificate' : 'certificates cannot be used with http', {
-      where: '--listen-client-url',
-      expected: `https with --cert-file and --key-file or with files in ${storeFilesDir} of the data directory, or http without certificates`,
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      isSecure ? 'https needs a certificate' : 'certificates cannot be used with http',
+      {
+        where: '--listen-client-url',
+        expected: `https with --cert-file and --key-file or with files in ${storeFilesDir} of the data directory, or http without certificates`,
+      },
+    );
   }
   if (cert === undefined || key === undefined) return undefined;
   return { cert, key, ...(clientCa !== undefined && { clientCa }) };
@@ -173,5 +192,7 @@ function readKeep(text: string): StoreOptions['keep'] {
   const [, number, unit] = /^(\d+)([smhd])?$/.exec(text) ?? [];
   if (number === undefined || Number(number) === 0)
     throw wrong('--auto-compaction', text, 'a time such as 15m, a number of revisions, or off');
-  return unit === undefined ? { revisions: Number(number) } : { ms: Number(number) * times[unit as keyof typeof times] };
+  return unit === undefined
+    ? { revisions: Number(number) }
+    : { ms: Number(number) * times[unit as keyof typeof times] };
 }

@@ -16,7 +16,8 @@ import * as wire from './wire/etcd.ts';
 
 const quotaBytes = 16 * 1_048_576;
 const usedUp = /^Error: 8: etcdserver: mvcc: database space exceeded: this node has used up its share$/;
-const reserved = /^Error: 8: etcdserver: mvcc: database space exceeded: the rest is reserved for controllers and operators$/;
+const reserved =
+  /^Error: 8: etcdserver: mvcc: database space exceeded: the rest is reserved for controllers and operators$/;
 const full = /^Error: 8: etcdserver: mvcc: database space exceeded$/;
 const users = {
   root: { kind: 'controller' },
@@ -31,9 +32,19 @@ const nameOf = (user: User): string => (user === 'root' ? user : storeUser('prod
 const own = (path: string): string => reportsPrefix('prod', 'evil') + path;
 const call = <T>(client: Client, method: string, type: Message<T>, value: Draft<T>): Promise<wire.Done> =>
   client.call(method, type, wire.Done, value);
-const put = (client: Client, key: string | Buffer, size: number, more: Draft<wire.PutRequest> = {}): Promise<wire.PutResponse> =>
-  client.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from(key), value: Buffer.alloc(size), ...more });
-const remove = (client: Client, prefix: string) => call(client, 'KV/DeleteRange', wire.DeleteRangeRequest, rangeRequest(prefix));
+const put = (
+  client: Client,
+  key: string | Buffer,
+  size: number,
+  more: Draft<wire.PutRequest> = {},
+): Promise<wire.PutResponse> =>
+  client.call('KV/Put', wire.PutRequest, wire.PutResponse, {
+    key: Buffer.from(key),
+    value: Buffer.alloc(size),
+    ...more,
+  });
+const remove = (client: Client, prefix: string) =>
+  call(client, 'KV/DeleteRange', wire.DeleteRangeRequest, rangeRequest(prefix));
 const grant = async (client: Client): Promise<bigint> =>
   (await client.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, { TTL: 3600 })).ID;
 
@@ -73,7 +84,9 @@ async function startStore(t: TestContext) {
     const client = new Client(running.url);
     clients.push(client);
     const login = { name: nameOf(user), password: nameOf(user) };
-    client.token = (await client.call('Auth/Authenticate', wire.AuthenticateRequest, wire.AuthenticateResponse, login)).token;
+    client.token = (
+      await client.call('Auth/Authenticate', wire.AuthenticateRequest, wire.AuthenticateResponse, login)
+    ).token;
     return client;
   };
   return {
@@ -110,12 +123,14 @@ test('however a node writes, it is refused at its share; others write, and compa
   const { as, compact, running } = await startStore(t);
   const [root, evil, honest] = [await as('root'), await as('evil'), await as('honest')];
   const lease = await grant(evil);
-  const many = (at: number) => Array.from({ length: 100 }, (_, one) => ({ request_put: { key: Buffer.from(own(`${at}/${one}`)) } }));
+  const many = (at: number) =>
+    Array.from({ length: 100 }, (_, one) => ({ request_put: { key: Buffer.from(own(`${at}/${one}`)) } }));
   const attacks: Record<string, (at: number) => Promise<unknown>> = {
     'new keys': (at) => put(evil, own(`junk/${at}`), 20_000),
     overwrites: () => put(evil, own('node'), 20_000),
     'puts and deletions': () => put(evil, own('x'), 20_000).then(() => remove(evil, own('x'))),
-    'copies of a value': (at) => (at === 0 ? put(evil, own('x'), 20_000) : put(evil, own('x'), 0, { ignore_value: true })),
+    'copies of a value': (at) =>
+      at === 0 ? put(evil, own('x'), 20_000) : put(evil, own('x'), 0, { ignore_value: true }),
     'long keys with a lease': (at) => put(evil, own(`${at}`).padEnd(1970, 'x'), 0, { lease }),
     'keys that are no text': (at) => put(evil, Buffer.concat([Buffer.from(own(`${at}`)), Buffer.from([0xff])]), 20_000),
     'tiny keys in nested transactions': (at) =>
@@ -148,7 +163,10 @@ test('a share stays used up after a restart, until its history is compacted; the
   await restart();
   const [root, evil] = [await as('root'), await as('evil')];
   await assert.rejects(put(evil, own('node'), 20_000), usedUp);
-  assert.deepEqual([await crowdedFor(await as('operator')), await crowdedFor(await as('honest'))], [['evil states'], []]);
+  assert.deepEqual(
+    [await crowdedFor(await as('operator')), await crowdedFor(await as('honest'))],
+    [['evil states'], []],
+  );
   await compact(root);
   assert.deepEqual(await crowdedFor(root), []);
   await put(evil, own('node'), 20_000);
@@ -168,11 +186,18 @@ test('a node with too much output and too many events still reports its states a
 test('any other user leaves room for controllers and operators, and nodes write even when these have filled the store', async (t) => {
   const { as, compact, running } = await startStore(t);
   const storeStatus = async (): Promise<string> => {
-    const { printed, ended } = runHere(['store', 'status'], { env: { PHOTONCLOUD_ENDPOINTS: running().url, HOME: '/nonexistent' } });
+    const { printed, ended } = runHere(['store', 'status'], {
+      env: { PHOTONCLOUD_ENDPOINTS: running().url, HOME: '/nonexistent' },
+    });
     assert.equal(await ended, 0, printed.err);
     return printed.out;
   };
-  const [root, operator, other, honest] = [await as('root'), await as('operator'), await as('other'), await as('honest')];
+  const [root, operator, other, honest] = [
+    await as('root'),
+    await as('operator'),
+    await as('other'),
+    await as('honest'),
+  ];
   const service = keyOf('prod', 'service', 'web');
   assert.match(await storeStatus(), /good/);
   await assert.rejects(
@@ -212,9 +237,19 @@ test('the keys of a node are deleted in pages, also those that are no text, and 
     await store.close();
     await running.stop();
   });
-  const others = [keyOf('prod', 'liveness', 'evil2'), keyOf('prod', 'node-report', 'evil.a'), keyOf('prod', 'node-report', 'evil0')];
+  const others = [
+    keyOf('prod', 'liveness', 'evil2'),
+    keyOf('prod', 'node-report', 'evil.a'),
+    keyOf('prod', 'node-report', 'evil0'),
+  ];
   const binary = [0, 0xff].map((byte) => Buffer.concat([Buffer.from(own('')), Buffer.from([byte])]));
-  const keys = [...others, ...binary, own(''), keyOf('prod', 'liveness', 'evil'), ...Array.from({ length: 2500 }, (_, at) => own(`${at}`))];
+  const keys = [
+    ...others,
+    ...binary,
+    own(''),
+    keyOf('prod', 'liveness', 'evil'),
+    ...Array.from({ length: 2500 }, (_, at) => own(`${at}`)),
+  ];
   await Promise.all(keys.map((key) => put(client, key, 0)));
   const { revision } = running.server.store;
   assert.equal(await deleteNodeKeys(store, 'prod', 'evil', [{ key: 'absent', modRevision: 1 }]), false);

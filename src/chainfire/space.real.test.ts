@@ -1,4 +1,5 @@
-// No space is left on the disk or in the quota: writes that add data are refused, reads and deletions continue, and the store recovers.
+// No space is left on the disk or in the quota: writes that add data are refused, reads and deletions continue, and the
+// store recovers.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -20,7 +21,10 @@ const isFull = (thrown: unknown): boolean =>
 const all = { key: Buffer.from('fill/'), range_end: Buffer.from('fill0') };
 
 const put = (client: Client, at: number, bytes = 100_000): Promise<wire.PutResponse> =>
-  client.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from(`fill/${at}`), value: Buffer.alloc(bytes, at) });
+  client.call('KV/Put', wire.PutRequest, wire.PutResponse, {
+    key: Buffer.from(`fill/${at}`),
+    value: Buffer.alloc(bytes, at),
+  });
 
 /** Repeats `add` until there is no space. Returns how often it succeeded. */
 async function fill(client: Client, add: (client: Client, at: number) => Promise<unknown> = put): Promise<number> {
@@ -40,7 +44,10 @@ async function heal(client: Client, taken: number, between: () => void = () => u
   const found = await client.call('KV/Range', wire.RangeRequest, wire.RangeResponse, { ...all, count_only: true });
   assert.equal(found.count, taken, 'all acknowledged keys are there, and no others');
   await assert.rejects(put(client, 0), isFull);
-  await assert.rejects(client.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, { TTL: 10 }), isFull);
+  await assert.rejects(
+    client.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, { TTL: 10 }),
+    isFull,
+  );
   const { alarms } = await client.call('Maintenance/Alarm', wire.AlarmRequest, wire.AlarmResponse, {});
   assert.deepEqual(
     alarms.map(({ alarm }) => alarm),
@@ -51,9 +58,21 @@ async function heal(client: Client, taken: number, between: () => void = () => u
 }
 
 /** Deletes a range, compacts, defragments and clears the alarm. Returns how many keys it deleted. */
-async function makeRoom(client: Client, range: Draft<wire.DeleteRangeRequest>, between: () => void = () => undefined): Promise<number> {
-  const { deleted, header } = await client.call('KV/DeleteRange', wire.DeleteRangeRequest, wire.DeleteRangeResponse, range);
-  await client.call('KV/Compact', wire.CompactionRequest, wire.Done, { revision: header?.revision ?? 0, physical: true });
+async function makeRoom(
+  client: Client,
+  range: Draft<wire.DeleteRangeRequest>,
+  between: () => void = () => undefined,
+): Promise<number> {
+  const { deleted, header } = await client.call(
+    'KV/DeleteRange',
+    wire.DeleteRangeRequest,
+    wire.DeleteRangeResponse,
+    range,
+  );
+  await client.call('KV/Compact', wire.CompactionRequest, wire.Done, {
+    revision: header?.revision ?? 0,
+    physical: true,
+  });
   between();
   await client.call('Maintenance/Defragment', wire.Nothing, wire.Done, {});
   const alarm = { action: wire.alarmActions.deactivate, alarm: wire.alarmTypes.nospace };
@@ -147,8 +166,12 @@ test('after a kill during a long deletion, the store starts on a full disk', asy
   try {
     const keys = 10_000;
     const store = await open(dir);
-    const success = Array.from({ length: keys }, (_, at) => ({ request_put: { key: Buffer.from(`fill/${at}`.padEnd(500, '.')) } }));
-    await store.writes.doSteps(() => store.keyspace.transact(wire.TxnRequest.decode(encoded(wire.TxnRequest, { success }))));
+    const success = Array.from({ length: keys }, (_, at) => ({
+      request_put: { key: Buffer.from(`fill/${at}`.padEnd(500, '.')) },
+    }));
+    await store.writes.doSteps(() =>
+      store.keyspace.transact(wire.TxnRequest.decode(encoded(wire.TxnRequest, { success }))),
+    );
     // Leaves no free pages in the file.
     await store.defragment();
     await store.writes.doSteps(function* () {
@@ -162,7 +185,9 @@ test('after a kill during a long deletion, the store starts on a full disk', asy
     await store.close();
     fillDisk(join(disk, 'other'));
     const again = await open(disk);
-    const { answer } = again.keyspace.range(wire.RangeRequest.decode(encoded(wire.RangeRequest, { ...all, count_only: true })));
+    const { answer } = again.keyspace.range(
+      wire.RangeRequest.decode(encoded(wire.RangeRequest, { ...all, count_only: true })),
+    );
     assert.equal(answer.count, keys);
     await again.close();
   } finally {

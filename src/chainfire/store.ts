@@ -1,5 +1,6 @@
 // The store: connects its parts and runs the background work: it expires leases, compacts, and watches the disk space.
-// Guarantees: an answered write is on disk; after a disk failure the request fails, and the state in memory matches the disk.
+// Guarantees: an answered write is on disk; after a disk failure the request fails, and the state in memory matches the
+// disk.
 import { randomBytes } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { PhotonError } from '#model/core/errors.ts';
@@ -33,7 +34,10 @@ export interface StoreOptions {
   onFault(what: string, thrown: unknown): void;
   /** Information for the operator; nothing failed. */
   onNotice(message: string): void;
-  /** The state in memory may be wrong, for example because another process has taken over the data: the program must end. */
+  /**
+   * The state in memory may be wrong, for example because another process has taken over the data: the program must
+   * end.
+   */
   onLost(reason: unknown): void;
   /** Called each minute, after a write has passed the queue of all writes. */
   watchdog?: () => void;
@@ -177,8 +181,8 @@ export class Store {
   }
 
   /**
-   * Call it within a write transaction, with all puts that the request may run. A node depends only on its own share, so that no other
-   * writer can end its liveness or its reports.
+   * Call it within a write transaction, with all puts that the request may run. A node depends only on its own share,
+   * so that no other writer can end its liveness or its reports.
    */
   checkSpace({ isManager }: Actor, puts: readonly PutRequest[]): void {
     if (isManager) return this.#checkQuota();
@@ -193,7 +197,9 @@ export class Store {
       // Liveness is small enough for the room that is kept for deletions.
       if (share.part !== 'liveness' && this.#isDiskFull) throw refused('no_space');
       const id = Object.values(share).join('/');
-      const bytes = (added.get(id) ?? this.keyspace.history.shares.bytesOf(share)) + versionBytes(put.key.length, this.#valueBytes(put));
+      const bytes =
+        (added.get(id) ?? this.keyspace.history.shares.bytesOf(share)) +
+        versionBytes(put.key.length, this.#valueBytes(put));
       if (bytes > this.#limitOf(share)) throw refused('share_used_up');
       added.set(id, bytes);
     }
@@ -212,7 +218,8 @@ export class Store {
 
   #limitOf({ part }: Share): number {
     const { revision } = this.users;
-    if (this.#nodes?.revision !== revision) this.#nodes = { revision, count: this.users.users().filter(isNodeUser).length };
+    if (this.#nodes?.revision !== revision)
+      this.#nodes = { revision, count: this.users.users().filter(isNodeUser).length };
     return embeddedLimit(part, this.quotaBytes, this.#nodes.count);
   }
 
@@ -222,10 +229,15 @@ export class Store {
     const mayRead = this.#readPermissionOf(caller);
     return [...this.keyspace.history.shares.all()]
       .map((share) => ({ ...share, limit: this.#limitOf(share) }))
-      .filter(({ bytes, limit, clusterId, nodeId }) => bytes > limit / 2 && mayRead(below(reportsPrefix(clusterId, nodeId))));
+      .filter(
+        ({ bytes, limit, clusterId, nodeId }) => bytes > limit / 2 && mayRead(below(reportsPrefix(clusterId, nodeId))),
+      );
   }
 
-  /** Call it within a write transaction. The leases of the user end, or they would count for the next user with this name. */
+  /**
+   * Call it within a write transaction. The leases of the user end, or they would count for the next user with this
+   * name.
+   */
   deleteUser(name: string): void {
     this.users.deleteUser(name);
     this.leases.expireAllOf(name);
@@ -308,8 +320,8 @@ export class Store {
   }
 
   /**
-   * Returns free space to the disk, after a running compaction. No write runs in the meantime. If the disk has no room for the copy that
-   * this needs, the file keeps its size, and its free pages are used again.
+   * Returns free space to the disk, after a running compaction. No write runs in the meantime. If the disk has no room
+   * for the copy that this needs, the file keeps its size, and its free pages are used again.
    */
   async defragment(): Promise<void> {
     await this.cleaned();
@@ -319,7 +331,9 @@ export class Store {
         await this.#data.shrink();
       } catch (thrown) {
         if (!isDiskFull(thrown)) throw thrown;
-        this.#options.onNotice(`the data file keeps its size: the disk has no room for a copy of ${this.usedBytes} bytes`);
+        this.#options.onNotice(
+          `the data file keeps its size: the disk has no room for a copy of ${this.usedBytes} bytes`,
+        );
       }
     });
     this.#keepReserve();

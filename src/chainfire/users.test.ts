@@ -28,7 +28,9 @@ const txn = (client: Client, request: Draft<wire.TxnRequest>): Promise<wire.TxnR
   client.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, request);
 
 async function tokenOf(client: Client, name: string, password: string): Promise<string> {
-  return (await client.call('Auth/Authenticate', wire.AuthenticateRequest, wire.AuthenticateResponse, { name, password })).token;
+  return (
+    await client.call('Auth/Authenticate', wire.AuthenticateRequest, wire.AuthenticateResponse, { name, password })
+  ).token;
 }
 
 before(async () => {
@@ -63,14 +65,23 @@ test('a client without a token, or with an invalid one, can do nothing', async (
   try {
     const empty = refused('user name is empty');
     await assert.rejects(txn(nobody, {}), empty);
-    await assert.rejects(nobody.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, { TTL: 60 }), empty);
+    await assert.rejects(
+      nobody.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, { TTL: 60 }),
+      empty,
+    );
     await assert.rejects(nobody.call('Lease/LeaseLeases', wire.Nothing, wire.LeaseLeasesResponse, {}), empty);
     await assert.rejects(
       nobody.call('Lease/LeaseTimeToLive', wire.LeaseTimeToLiveRequest, wire.LeaseTimeToLiveResponse, { ID: 1n }),
       empty,
     );
-    await assert.rejects(nobody.call('Lease/LeaseKeepAlive', wire.LeaseKeepAliveRequest, wire.LeaseKeepAliveResponse, { ID: 1n }), empty);
-    await assert.rejects(tokenOf(nobody, 'ann', 'wrong'), refused('authentication failed, invalid user ID or password'));
+    await assert.rejects(
+      nobody.call('Lease/LeaseKeepAlive', wire.LeaseKeepAliveRequest, wire.LeaseKeepAliveResponse, { ID: 1n }),
+      empty,
+    );
+    await assert.rejects(
+      tokenOf(nobody, 'ann', 'wrong'),
+      refused('authentication failed, invalid user ID or password'),
+    );
     nobody.token = 'made up';
     await assert.rejects(txn(nobody, {}), refused('invalid auth token'));
   } finally {
@@ -87,7 +98,10 @@ test('a permission applies to its range, and to each operation in nested transac
   await assert.rejects(txn(reader, { failure: [put('other')] }), denied);
   await assert.rejects(txn(reader, { success: [inner(put('other'), 1)] }), denied);
   await assert.rejects(txn(reader, { success: [inner(put('other'), 20)] }), denied);
-  await assert.rejects(txn(reader, { success: [inner({ request_range: { key: bytes('own/'), range_end: bytes('own1') } }, 3)] }), denied);
+  await assert.rejects(
+    txn(reader, { success: [inner({ request_range: { key: bytes('own/'), range_end: bytes('own1') } }, 3)] }),
+    denied,
+  );
   await assert.rejects(txn(reader, { compare: [{ key: bytes('other') }] }), denied);
   await assert.rejects(auth(reader, 'UserAdd', wire.AuthUserAddRequest, { name: 'eve', password: 'x' }), denied);
 });
@@ -100,8 +114,14 @@ test('a client that may not delete a key may neither revoke its lease nor keep i
   keeping.send({ ID });
   await assert.rejects(keeping.next(), denied);
   const names = { ID, keys: true };
-  await assert.rejects(reader.call('Lease/LeaseTimeToLive', wire.LeaseTimeToLiveRequest, wire.LeaseTimeToLiveResponse, names), denied);
-  await assert.rejects(reader.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: bytes('own/a'), lease: ID }), denied);
+  await assert.rejects(
+    reader.call('Lease/LeaseTimeToLive', wire.LeaseTimeToLiveRequest, wire.LeaseTimeToLiveResponse, names),
+    denied,
+  );
+  await assert.rejects(
+    reader.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: bytes('own/a'), lease: ID }),
+    denied,
+  );
 });
 
 test('only a client that may write a whole cluster can list leases', async () => {

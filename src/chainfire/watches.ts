@@ -1,7 +1,8 @@
 // Watches: they send every change of a range of keys to the clients that asked for it.
-// Guarantees: no event is lost, duplicated or out of order, and the events of a revision come together; a change is encoded once for all
-// watches; a slow client gets only as much as it reads: it continues from the history on disk, or learns that this was compacted. Watches
-// that read from the history take turns, and other requests are answered in between.
+// Guarantees: no event is lost, duplicated or out of order, and the events of a revision come together; a change is
+// encoded once for all watches; a slow client gets only as much as it reads: it continues from the history on disk, or
+// learns that this was compacted. Watches that read from the history take turns, and other requests are answered in
+// between.
 import type { Keyspace } from './data/keyspace.ts';
 import { holds, type KeyRange, keyRange } from './data/range.ts';
 import { type Entry, isBefore, maxKeyBytes, type Place } from './data/records.ts';
@@ -10,7 +11,15 @@ import { refused } from '#chainfire/data/errors.ts';
 import type { Answers, Caller, Listener } from './grpc.ts';
 import { Elements } from './wire/encoded-list.ts';
 import { type Draft, encoded, noBytes } from './wire/protobuf.ts';
-import { Event, eventTypes, filterTypes, KeyValue, type WatchCreateRequest, type WatchRequest, WatchResponse } from './wire/etcd.ts';
+import {
+  Event,
+  eventTypes,
+  filterTypes,
+  KeyValue,
+  type WatchCreateRequest,
+  type WatchRequest,
+  WatchResponse,
+} from './wire/etcd.ts';
 
 /** A change as watches need it. It is encoded when the first watch needs it. */
 interface Change extends Place {
@@ -47,7 +56,10 @@ interface Watch {
 
 /** A client with more unread bytes is slow. */
 const slowBytes = 1_048_576;
-/** Limits of one read from the history. It is shorter if many watches are behind, because each of them checks every event. */
+/**
+ * Limits of one read from the history. It is shorter if many watches are behind, because each of them checks every
+ * event.
+ */
 const catchUpEvents = 1000;
 const catchUpChecks = 100_000;
 const catchUpBytes = 4_194_304;
@@ -109,7 +121,8 @@ export class WatchHub {
 
   #pieceFrom(from: Place, upTo: number, maxChanges: number): Piece {
     const last = this.#piece;
-    const isSame = last?.upTo === upTo && last.maxChanges === maxChanges && !isBefore(last.from, from) && !isBefore(from, last.from);
+    const isSame =
+      last?.upTo === upTo && last.maxChanges === maxChanges && !isBefore(last.from, from) && !isBefore(from, last.from);
     return isSame ? last : (this.#piece = readPiece(this.#options.keyspace.history, { from, upTo, maxChanges }));
   }
 
@@ -172,7 +185,9 @@ interface SessionOptions {
   onGone(): void;
 }
 
-/** All watches of one client's stream. Watches that are not behind have received everything that the hub has published. */
+/**
+ * All watches of one client's stream. Watches that are not behind have received everything that the hub has published.
+ */
 class WatchSession implements Listener<WatchRequest> {
   readonly #options: SessionOptions;
   readonly #watches = new Map<number, Watch>();
@@ -234,14 +249,20 @@ class WatchSession implements Listener<WatchRequest> {
     if (Math.max(request.key.length, request.range_end.length) > maxKeyBytes)
       return refuse(refused('key_too_long').message, request.watch_id);
     if (range && !this.#options.mayRead(range)) {
-      return refuse(`rpc error: code = PermissionDenied desc = ${refused('permission_denied').message}`, request.watch_id);
+      return refuse(
+        `rpc error: code = PermissionDenied desc = ${refused('permission_denied').message}`,
+        request.watch_id,
+      );
     }
     if (!range) return refuse('mvcc: watcher range is empty');
     if (this.#watches.has(request.watch_id) && request.watch_id !== 0)
       return refuse('mvcc: duplicate watch ID provided on the WatchStream');
     const { client } = this.#options;
     if (client.watches >= client.limits.count)
-      return refuse(`rpc error: code = ResourceExhausted desc = ${refused('too_many_watches').message}`, request.watch_id);
+      return refuse(
+        `rpc error: code = ResourceExhausted desc = ${refused('too_many_watches').message}`,
+        request.watch_id,
+      );
     const watch: Watch = {
       id: request.watch_id === 0 ? this.#freeId() : request.watch_id,
       // Copied, so that the request's buffer can be freed.
@@ -313,7 +334,8 @@ class WatchSession implements Listener<WatchRequest> {
       else byWatch.set(watch, [change]);
     };
     for (const change of changes) {
-      if (this.#ofKeys.size > 0) for (const watch of this.#ofKeys.get(change.key.toString('latin1')) ?? []) want(watch, change);
+      if (this.#ofKeys.size > 0)
+        for (const watch of this.#ofKeys.get(change.key.toString('latin1')) ?? []) want(watch, change);
       for (const watch of this.#ofRanges) if (holds(watch.range, change.key)) want(watch, change);
     }
     this.#publishedRevision = revision;
@@ -329,7 +351,8 @@ class WatchSession implements Listener<WatchRequest> {
 
   /** There are too many changes up to `revision` to send them at once. */
   fallBehind(revision: number): void {
-    for (const watch of this.#watches.values()) if (!this.#behind.has(watch)) this.#readFromHistory(watch, this.#publishedRevision + 1);
+    for (const watch of this.#watches.values())
+      if (!this.#behind.has(watch)) this.#readFromHistory(watch, this.#publishedRevision + 1);
     this.#publishedRevision = revision;
     if (this.#behind.size > 0) this.#options.onBehind();
   }
@@ -402,12 +425,14 @@ class WatchSession implements Listener<WatchRequest> {
   /** All events of a revision are collected. */
   #sendGathered(watch: Watch): void {
     const fragments = watch.gathered.splice(0);
-    for (const [at, events] of fragments.entries()) this.#send({ watch_id: watch.id, events, fragment: at < fragments.length - 1 });
+    for (const [at, events] of fragments.entries())
+      this.#send({ watch_id: watch.id, events, fragment: at < fragments.length - 1 });
   }
 
   #sendProgress(): void {
     // A watch that is behind would skip the events that it has not received.
-    for (const watch of this.#watches.values()) if (watch.wantsProgress && !this.#behind.has(watch)) this.#send({ watch_id: watch.id });
+    for (const watch of this.#watches.values())
+      if (watch.wantsProgress && !this.#behind.has(watch)) this.#send({ watch_id: watch.id });
   }
 
   /** Answers when every watch has reached the published revision. */
@@ -423,7 +448,10 @@ class WatchSession implements Listener<WatchRequest> {
 }
 
 /** All changes of one revision stay together, unless there are very many. */
-function readPiece(history: Keyspace['history'], { from, upTo, maxChanges }: Pick<Piece, 'from' | 'upTo' | 'maxChanges'>): Piece {
+function readPiece(
+  history: Keyspace['history'],
+  { from, upTo, maxChanges }: Pick<Piece, 'from' | 'upTo' | 'maxChanges'>,
+): Piece {
   const changes: Change[] = [];
   let bytes = 0;
   for (const entry of history.entries(from.revision, upTo, from.sub)) {
@@ -452,7 +480,11 @@ function changeOf(entry: Place & Entry, history: Keyspace['history']): Change {
       if (!withPrevious) return (plain ??= encoded(Event, { type, kv: entry.kv }));
       if (full) return full;
       const previous = history.before(entry);
-      return (full = encoded(Event, { type, kv: entry.kv, prev_kv: previous && !previous.isDelete ? previous.kv : noBytes }));
+      return (full = encoded(Event, {
+        type,
+        kv: entry.kv,
+        prev_kv: previous && !previous.isDelete ? previous.kv : noBytes,
+      }));
     },
   };
 }

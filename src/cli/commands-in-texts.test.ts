@@ -18,7 +18,9 @@ test('every command in a text exists in the program, and names a kind of record 
     (file) => !/\.test\.ts$|\/testing\//.test(file),
   );
   const named = new Set(
-    files.flatMap((file) => readFileSync(root + file, 'utf8').match(/(?<=photoncloud-ctl )[a-z][\w/-]*( [\w/-]+){0,2}/g) ?? []),
+    files.flatMap(
+      (file) => readFileSync(root + file, 'utf8').match(/(?<=photoncloud-ctl )[a-z][\w/-]*( [\w/-]+){0,2}/g) ?? [],
+    ),
   );
   assert.ok(named.size > 15, [...named].join());
   for (const text of named) {

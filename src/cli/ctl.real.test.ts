@@ -1,8 +1,18 @@
-// Tests the whole command line of photoncloud-ctl against a real etcd. Runs it in this process, and in a separate one for exit codes,
-// signals, pipes and races.
+// Tests the whole command line of photoncloud-ctl against a real etcd. Runs it in this process, and in a separate one
+// for exit codes, signals, pipes and races.
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
@@ -58,7 +68,10 @@ class Ctl {
   }
 
   /** Runs in this process. The caller can read the output while the command runs. */
-  begin(args: string[], { input = '', env }: RunOptions = {}): { printed: { out: string; err: string }; ended: Promise<Output> } {
+  begin(
+    args: string[],
+    { input = '', env }: RunOptions = {},
+  ): { printed: { out: string; err: string }; ended: Promise<Output> } {
     const { printed, ended } = runHere(args, { env: this.#env(env), input });
     return { printed, ended: ended.then((code) => ({ code, ...printed })) };
   }
@@ -78,7 +91,9 @@ class Ctl {
 
   /** Runs in a shell on a pseudo-terminal. */
   startOnTerminal(line: string): ChildProcess {
-    return spawn('script', ['--quiet', '--command', `'${process.execPath}' '${main}' ${line}`, '/dev/null'], { env: this.#env() });
+    return spawn('script', ['--quiet', '--command', `'${process.execPath}' '${main}' ${line}`, '/dev/null'], {
+      env: this.#env(),
+    });
   }
 
   /** Runs in a separate process. */
@@ -144,7 +159,8 @@ describe('init', () => {
     assert.ok(!existsSync(join(dir, 'init/lost')), 'nothing was made');
     const files = readdirSync(ca).sort();
     const [caId = '', masterKey = ''] = files;
-    for (const key of [join(caId, 'issuing.key'), masterKey]) assert.equal(statSync(join(ca, key)).mode & 0o777, 0o600, key);
+    for (const key of [join(caId, 'issuing.key'), masterKey])
+      assert.equal(statSync(join(ca, key)).mode & 0o777, 0o600, key);
     assert.ok(!existsSync(join(ca, caId, 'root.key')), 'the key of the root is elsewhere');
     const meta = (await ctl.json(['get', 'cluster'])) as Record<string, unknown>;
     assert.deepEqual([meta['cluster_id'], meta['environment'], typeof meta['uid']], [ctl.cluster, 'prod', 'string']);
@@ -212,7 +228,11 @@ describe('records', () => {
     writeFileSync(join(files, 'README.md'), 'not a manifest');
     assert.equal(await ctl.ok(['apply', '-f', files]), 'service/web created\nnode/n1 created\nnode/n2 created\n');
     assert.equal(await ctl.ok(['apply', '-f', files]), 'service/web unchanged\nnode/n1 unchanged\nnode/n2 unchanged\n');
-    const { mod_revision: revision, kind, ...record } = (await ctl.json(['get', 'service', 'web'])) as Record<string, unknown>;
+    const {
+      mod_revision: revision,
+      kind,
+      ...record
+    } = (await ctl.json(['get', 'service', 'web'])) as Record<string, unknown>;
     assert.deepEqual([kind, record], ['Service', service]);
     assert.ok(typeof revision === 'number' && revision > 0);
     assert.equal(((await ctl.json(['get', 'nodes'])) as unknown[]).length, 2);
@@ -222,7 +242,10 @@ describe('records', () => {
     const changed = await ctl.run(['diff', '-f', '-'], { input: manifest.replace('"replicas":2', '"replicas":3') });
     assert.equal(changed.code, 1);
     assert.match(changed.out, /~ service\/web\n {4}\$\.replicas: 2 → 3\n/);
-    assert.match(await ctl.ok(['describe', 'service', 'web']), /service\/web[\s\S]*replicas: 2[\s\S]*Status:\n {2}ready \?\/2/);
+    assert.match(
+      await ctl.ok(['describe', 'service', 'web']),
+      /service\/web[\s\S]*replicas: 2[\s\S]*Status:\n {2}ready \?\/2/,
+    );
     assert.equal(await ctl.ok(['delete', 'service', 'web']), 'service/web deleted\n');
     assert.equal((await ctl.run(['get', 'service', 'web'])).code, 1);
   });
@@ -248,7 +271,10 @@ describe('records', () => {
     );
     assert.equal(actions.filter(({ kind }) => kind === 'instance_create').length, 2);
     const kvsOf = (text: string): unknown => (JSON.parse(text) as { kvs: unknown }).kvs;
-    assert.deepEqual(kvsOf(await etcd.etcdctl('get', '--prefix', `photoncloud/clusters/${ctl.cluster}/`, '-w', 'json')), kvsOf(before));
+    assert.deepEqual(
+      kvsOf(await etcd.etcdctl('get', '--prefix', `photoncloud/clusters/${ctl.cluster}/`, '-w', 'json')),
+      kvsOf(before),
+    );
   });
 
   test('one invalid document of fifty: exit code 2 with its position, and nothing is written', async () => {
@@ -270,13 +296,21 @@ describe('records', () => {
   test('a thousand documents are written, each of them once', async () => {
     const ctl = new Ctl();
     await ctl.init();
-    const documents = Array.from({ length: 1000 }, (_, at) => ({ kind: 'Service', name: `s${at}`, protocol: 'http', ports: { http: 80 } }));
+    const documents = Array.from({ length: 1000 }, (_, at) => ({
+      kind: 'Service',
+      name: `s${at}`,
+      protocol: 'http',
+      ports: { http: 80 },
+    }));
     const input = JSON.stringify(documents);
     // Input and output are larger than the buffer of a pipe: the process must not lose any of it when it exits.
     const created = await ctl.process(['apply', '-f', '-'], { input });
     assert.deepEqual([created.code, created.err], [0, '']);
     assert.equal(created.out.split('\n').filter((line) => line.endsWith('created')).length, 1000);
-    assert.equal((await ctl.ok(['apply', '-f', '-'], input)).split('\n').filter((line) => line.endsWith('unchanged')).length, 1000);
+    assert.equal(
+      (await ctl.ok(['apply', '-f', '-'], input)).split('\n').filter((line) => line.endsWith('unchanged')).length,
+      1000,
+    );
     assert.equal(((await ctl.json(['get', 'service'])) as unknown[]).length, 1000);
   });
 
@@ -330,7 +364,11 @@ describe('records', () => {
     }
     assert.equal((await etcd.etcdctl('get', '--prefix', `photoncloud/clusters/${ctl.cluster}/`)).trim(), '');
     assert.equal(
-      (await ctl.run(['diff', '-f', '-'], { input: `${manifest}\n---\nkind: Cluster\nenvironment: dev\ncluster_id: ${ctl.cluster}` })).code,
+      (
+        await ctl.run(['diff', '-f', '-'], {
+          input: `${manifest}\n---\nkind: Cluster\nenvironment: dev\ncluster_id: ${ctl.cluster}`,
+        })
+      ).code,
       1,
     );
     const { code, out } = await ctl.run(['status']);
@@ -346,7 +384,11 @@ describe('records', () => {
     const ctl = new Ctl();
     await ctl.init();
     const key = keyOf(ctl.cluster, 'cluster');
-    const { kind: _kind, mod_revision: _revision, ...meta } = (await ctl.json(['get', 'cluster'])) as Record<string, string>;
+    const {
+      kind: _kind,
+      mod_revision: _revision,
+      ...meta
+    } = (await ctl.json(['get', 'cluster'])) as Record<string, string>;
     const { uid, ...rest } = meta;
     const reasons = async (): Promise<string[]> =>
       ((await ctl.json(['status'])) as { findings: { reason: string }[] }).findings.flatMap(({ reason }) =>
@@ -385,8 +427,15 @@ describe('records', () => {
     };
     await etcd.etcdctl('put', keyOf(ctl.cluster, 'controller', 'c-1'), JSON.stringify(controller));
     assert.match(await ctl.ok(['status']), /store: uid_lost: the meta record has lost the uid/);
-    await etcd.etcdctl('put', keyOf(ctl.cluster, 'service', 'web'), JSON.stringify({ name: 'web', ports: { http: 80 }, protocol: 'http' }));
-    assert.match(await ctl.ok(['why', 'web']), /the store: uid_lost: the meta record has lost the uid .*\n +do: put the uid back/);
+    await etcd.etcdctl(
+      'put',
+      keyOf(ctl.cluster, 'service', 'web'),
+      JSON.stringify({ name: 'web', ports: { http: 80 }, protocol: 'http' }),
+    );
+    assert.match(
+      await ctl.ok(['why', 'web']),
+      /the store: uid_lost: the meta record has lost the uid .*\n +do: put the uid back/,
+    );
   });
 
   test('put guards writes with --expect, and needs --force for kinds of other owners', async () => {
@@ -395,7 +444,9 @@ describe('records', () => {
     await ctl.ok(['put', 'service', 'web'], JSON.stringify(service));
     const { mod_revision: read } = (await ctl.json(['get', 'service', 'web'])) as { mod_revision: number };
     await ctl.ok(['put', 'service', '--expect', String(read)], JSON.stringify({ ...service, replicas: 3 }));
-    const stale = await ctl.run(['put', 'service', '--expect', String(read)], { input: JSON.stringify({ ...service, replicas: 4 }) });
+    const stale = await ctl.run(['put', 'service', '--expect', String(read)], {
+      input: JSON.stringify({ ...service, replicas: 4 }),
+    });
     assert.equal(stale.code, 4);
     assert.match(stale.err, /\$\.replicas: 2 → 3/);
     assert.equal(((await ctl.json(['get', 'service', 'web'])) as { replicas: number }).replicas, 3);
@@ -416,7 +467,9 @@ describe('records', () => {
     await ctl.ok(['apply', '-f', '-'], manifest);
     const expected = [3, 4, 5, 6];
     const all = await Promise.all(
-      expected.map((replicas) => ctl.run(['apply', '-f', '-'], { input: JSON.stringify({ kind: 'Service', ...service, replicas }) })),
+      expected.map((replicas) =>
+        ctl.run(['apply', '-f', '-'], { input: JSON.stringify({ kind: 'Service', ...service, replicas }) }),
+      ),
     );
     const written = expected.filter((_, at) => all[at]?.code === 0);
     for (const { code, err } of all) {
@@ -434,8 +487,13 @@ describe('records', () => {
     const ctl = new Ctl();
     await ctl.init();
     await ctl.ok(['apply', '-f', '-'], manifest);
-    assert.equal((await ctl.run(['edit', 'service', 'web'], { env: { EDITOR: 'true' } })).out, 'service/web unchanged\n');
-    const edited = await ctl.run(['edit', 'service', 'web'], { env: { EDITOR: "sed -i 's/replicas: 2/replicas: 5/'" } });
+    assert.equal(
+      (await ctl.run(['edit', 'service', 'web'], { env: { EDITOR: 'true' } })).out,
+      'service/web unchanged\n',
+    );
+    const edited = await ctl.run(['edit', 'service', 'web'], {
+      env: { EDITOR: "sed -i 's/replicas: 2/replicas: 5/'" },
+    });
     assert.deepEqual([edited.code, edited.out], [0, 'service/web updated\n']);
     assert.equal(((await ctl.json(['get', 'service', 'web'])) as { replicas: number }).replicas, 5);
     const broken = await ctl.process(['edit', 'service', 'web'], {
@@ -458,7 +516,10 @@ describe('records', () => {
     const ctl = new Ctl();
     await ctl.init();
     const long = { ...service, metadata: { about: 'x'.repeat(500), version: '7' } };
-    for (const text of [JSON.stringify({ ...long, replicas: 'many' }), JSON.stringify(long).replace('"replicas":', '"replicas"')]) {
+    for (const text of [
+      JSON.stringify({ ...long, replicas: 'many' }),
+      JSON.stringify(long).replace('"replicas":', '"replicas"'),
+    ]) {
       await etcd.etcdctl('put', ctl.key('service', 'web'), text);
       const EDITOR = `sed -i -E 's/replicas: many/replicas: 2/; s/"replicas"([0-9])/"replicas":\\1/'`;
       const mended = await ctl.run(['edit', 'service', 'web'], { env: { EDITOR } });
@@ -486,7 +547,10 @@ describe('records', () => {
     await etcd.etcdctl('put', ctl.key('assignment', 'n1', 'ingress', 'ingress-0'), JSON.stringify(ingress));
     const node = await ctl.run(['delete', 'node', 'n1']);
     assert.equal(node.code, 2);
-    assert.match(node.err, /the node has 1 instance\. The node does not respond.*photoncloud-ctl node delete n1 --force/);
+    assert.match(
+      node.err,
+      /the node has 1 instance\. The node does not respond.*photoncloud-ctl node delete n1 --force/,
+    );
     const liveness = { session: 'a', agent_uid: 'a', machine_id: 'a', boot_id: 'a', version: '2.0.0' };
     const [, lease] = (await etcd.etcdctl('lease', 'grant', '600')).split(' ');
     await etcd.etcdctl('put', `--lease=${lease}`, ctl.key('liveness', 'n1'), JSON.stringify(liveness));
@@ -512,7 +576,10 @@ describe('records', () => {
     await ctl.ok(['apply', '-f', '-'], manifest);
     const policy = (id: string, source: string, mode: string, required: boolean): string =>
       `kind: MTLSPolicy\npolicy_id: ${id}\nenvironment: dev\nsource_service: "${source}"\ntarget_service: web\nmtls_required: ${required}\nmode: ${mode}\n`;
-    await ctl.ok(['apply', '-f', '-'], `${policy('all', '*', 'strict', true)}---\n${policy('open', 'legacy', 'disabled', false)}`);
+    await ctl.ok(
+      ['apply', '-f', '-'],
+      `${policy('all', '*', 'strict', true)}---\n${policy('open', 'legacy', 'disabled', false)}`,
+    );
     const strict = await ctl.run(['policy', 'explain', 'other', 'web']);
     assert.match(strict.out, /policy all \(\* → web\)[\s\S]*uses mtls[\s\S]*accepts mtls/);
     assert.match(strict.err, /policy open \(legacy → web\) allows calls to web from anonymous callers \(plain/);
@@ -527,7 +594,15 @@ describe('waiting and watching', () => {
   async function beController(ctl: Ctl, ready: number): Promise<void> {
     const service = (await ctl.json(['get', 'service', 'web'])) as Service & { mod_revision: number };
     const [observed, revision] = [service.mod_revision, revisionOf(service)];
-    const status = { observed_mod_revision: observed, revision, desired: 2, ready, updated: ready, blocked: [], conditions: [] };
+    const status = {
+      observed_mod_revision: observed,
+      revision,
+      desired: 2,
+      ready,
+      updated: ready,
+      blocked: [],
+      conditions: [],
+    };
     await ctl.ok(['put', 'status', 'web', '--force'], JSON.stringify(status));
   }
 
@@ -536,7 +611,9 @@ describe('waiting and watching', () => {
     await ctl.init();
     await ctl.ok(['apply', '-f', '-'], manifest);
     await beController(ctl, 2);
-    const { printed, ended } = ctl.begin(['apply', '-f', '-', `--wait=${patienceMs}ms`], { input: manifest.replace('x:1', 'x:2') });
+    const { printed, ended } = ctl.begin(['apply', '-f', '-', `--wait=${patienceMs}ms`], {
+      input: manifest.replace('x:1', 'x:2'),
+    });
     await waitFor('the old status does not count', () => printed.out.includes('waiting for a controller'));
     await beController(ctl, 1);
     await waitFor('progress is printed', () => printed.out.includes('1/2 ready'));

@@ -15,7 +15,8 @@ const unsupported = [
   { age: 'an older', format: 2, advice: /no migration from that format, so save the data/ },
   { age: 'a newer', format: 99, advice: /upgrade this program/i },
 ];
-const refusalFor = (format: number): RegExp => new RegExp(`the cluster has format ${format}, but this program supports only format 3`);
+const refusalFor = (format: number): RegExp =>
+  new RegExp(`the cluster has format ${format}, but this program supports only format 3`);
 
 /** An empty store, and ctl for the cluster `demo` in it. */
 async function emptyStore(t: TestContext) {
@@ -27,7 +28,11 @@ async function emptyStore(t: TestContext) {
     await server.stop();
     rmSync(dir, { recursive: true });
   });
-  const ctl = async (args: string[], input?: object, env: Record<string, string> = {}): Promise<{ code: number; text: string }> => {
+  const ctl = async (
+    args: string[],
+    input?: object,
+    env: Record<string, string> = {},
+  ): Promise<{ code: number; text: string }> => {
     const options = { env: { HOME: dir, ...env }, ...(input && { input: JSON.stringify(input) }) };
     const { printed, ended } = runHere(['--endpoints', server.url, '--cluster', 'demo', ...args], options);
     return { code: await ended, text: printed.out + printed.err };
@@ -54,7 +59,10 @@ test('init records the format, and apply, edit and put neither remove nor raise 
   const document = { kind: 'ClusterMeta', cluster_id: 'demo', environment: 'dev' };
   assert.equal((await meta())['format'], 3);
   assert.equal((await ctl(['apply', '-f', '-'], document)).code, 0);
-  assert.match((await ctl(['apply', '-f', '-'], { ...document, format: 4 })).text, /\$\.format is ignored: only an upgrade changes it/);
+  assert.match(
+    (await ctl(['apply', '-f', '-'], { ...document, format: 4 })).text,
+    /\$\.format is ignored: only an upgrade changes it/,
+  );
   const refusal = /\$\.format changes only with an upgrade; expected format: 3/;
   for (const script of ['/format/s/3/4/', '/format/d'])
     assert.match((await ctl(['edit', 'cluster'], undefined, { EDITOR: `sed -i '${script}'` })).text, refusal);

@@ -28,7 +28,8 @@ async function ask(question: string, isSecret: boolean, signal: AbortSignal): Pr
   return value;
 }
 
-const setTerminal = (setting: string): unknown => spawnSync('stty', [setting], { stdio: ['inherit', 'ignore', 'ignore'] });
+const setTerminal = (setting: string): unknown =>
+  spawnSync('stty', [setting], { stdio: ['inherit', 'ignore', 'ignore'] });
 
 function terminal(signal: AbortSignal): Terminal {
   const interactive = process.stdout.isTTY && process.env['TERM'] !== 'dumb';
@@ -43,7 +44,10 @@ function terminal(signal: AbortSignal): Terminal {
   };
 }
 
-/** Reads standard input to its end. Refuses a terminal that `ask` cannot use: it would wait without a prompt, and echo a secret. */
+/**
+ * Reads standard input to its end. Refuses a terminal that `ask` cannot use: it would wait without a prompt, and echo a
+ * secret.
+ */
 async function readStdin(): Promise<Buffer> {
   if (!isatty(0) || isatty(2)) return buffer(process.stdin);
   throw new PhotonError('invalid_argument', 'cannot ask for the input: standard error is not a terminal', {
@@ -73,15 +77,20 @@ function operator(): string {
 async function becomeOurs(name: string, args: readonly string[]): Promise<void> {
   const path = await findBeside(name);
   if (path !== undefined) become(path, args);
-  throw new PhotonError('not_found', `${name} is neither in the PATH nor beside this program`, { next: needsFullPackage });
+  throw new PhotonError('not_found', `${name} is neither in the PATH nor beside this program`, {
+    next: needsFullPackage,
+  });
 }
 
 // A reader that closes the pipe early, such as `| head`, is not an error.
-process.stdout.on('error', (error: NodeJS.ErrnoException) => process.exit(error.code === 'EPIPE' ? exitCodes.done : exitCodes.failed));
+process.stdout.on('error', (error: NodeJS.ErrnoException) =>
+  process.exit(error.code === 'EPIPE' ? exitCodes.done : exitCodes.failed),
+);
 
 /** Waits until all output is written: the rest would be lost when the process exits. */
 async function flush(): Promise<void> {
-  for (const stream of [process.stdout, process.stderr]) await new Promise<void>((resolve) => stream.write('', () => resolve()));
+  for (const stream of [process.stdout, process.stderr])
+    await new Promise<void>((resolve) => stream.write('', () => resolve()));
 }
 
 await runMain({

@@ -79,11 +79,10 @@ test('table columns are aligned, and a record cannot move the cursor', () => {
 });
 
 test('differences name each change, and are empty exactly if two values are equal', () => {
-  assert.deepEqual(differences({ a: 1, b: [1, 2], c: { d: 1 } }, { a: 2, b: [1, 3], c: { d: 1, 'e f': 2 } }).map(describeDifference), [
-    '$.a: 1 → 2',
-    '$.b[1]: 2 → 3',
-    '$.c["e f"]: 2 added',
-  ]);
+  assert.deepEqual(
+    differences({ a: 1, b: [1, 2], c: { d: 1 } }, { a: 2, b: [1, 3], c: { d: 1, 'e f': 2 } }).map(describeDifference),
+    ['$.a: 1 → 2', '$.b[1]: 2 → 3', '$.c["e f"]: 2 added'],
+  );
   assert.deepEqual(differences({ a: [1] }, { a: [1, 2] }).map(describeDifference), ['$.a: [1] → [1,2]']);
   assert.deepEqual(differences({ a: 1 }, {}).map(describeDifference), ['$.a: 1 removed']);
   const [before, after] = [
@@ -92,7 +91,10 @@ test('differences name each change, and are empty exactly if two values are equa
   ];
   const lines = ['$.run.env.DB_PASSWORD: "(hidden)" → "(hidden)"', '$.run.env.MODE: "a" → "b"'];
   const added = '$.run.env.DB_URL: "db://me:(hidden)@db/x" added';
-  assert.deepEqual(differences({ run: { env: before } }, { run: { env: after } }).map(describeDifference), [...lines, added]);
+  assert.deepEqual(differences({ run: { env: before } }, { run: { env: after } }).map(describeDifference), [
+    ...lines,
+    added,
+  ]);
   for (const one of [{}, { run: {} }])
     assert.match(
       differences(one, { run: { env: before } })
@@ -189,10 +191,14 @@ test('a wait ends only when the controller saw the write and exactly the updated
   assert.equal(stateOf(ready, [instance({ desired: 'draining' })]), 'waiting');
   assert.equal(stateOf(ready, [instance({ revision: '1'.repeat(16) })]), 'waiting');
   assert.equal(stateOf(ready, [], 7, 1), 'waiting');
-  assert.equal(stateOf({ ...ready, rollout: { state: 'progressing', revision: '0'.repeat(16), since: '' } }), 'waiting');
+  assert.equal(
+    stateOf({ ...ready, rollout: { state: 'progressing', revision: '0'.repeat(16), since: '' } }),
+    'waiting',
+  );
   assert.equal(stateOf({ ...ready, rollout: { state: 'rolled_back', revision: '0'.repeat(16), since: '' } }), 'failed');
   assert.equal(
-    progressOf({ service: 'a', modRevision: 7 }, { service: undefined, status: ready, instances: [], unreadable: 0 }).state,
+    progressOf({ service: 'a', modRevision: 7 }, { service: undefined, status: ready, instances: [], unreadable: 0 })
+      .state,
     'failed',
   );
   assert.equal(stateOf({ ...ready, desired: 0, ready: 0, updated: 0 }), 'done');
@@ -203,9 +209,19 @@ test('a wait ends only when the controller saw the write and exactly the updated
     unreadable: 0,
     replicas: 0,
   };
-  assert.deepEqual(progressOf({ service: 'a', modRevision: 7 }, stopping), { state: 'waiting', text: '1 still stopping' });
-  const blocked = { ...ready, ready: 1, blocked: [{ slot: 1, reason: 'no_node_fits', message: 'memory removed 3 of 3 nodes', since: '' }] };
-  const { text } = progressOf({ service: 'a', modRevision: 7 }, { service: 7, status: blocked, instances: [], unreadable: 0 });
+  assert.deepEqual(progressOf({ service: 'a', modRevision: 7 }, stopping), {
+    state: 'waiting',
+    text: '1 still stopping',
+  });
+  const blocked = {
+    ...ready,
+    ready: 1,
+    blocked: [{ slot: 1, reason: 'no_node_fits', message: 'memory removed 3 of 3 nodes', since: '' }],
+  };
+  const { text } = progressOf(
+    { service: 'a', modRevision: 7 },
+    { service: 7, status: blocked, instances: [], unreadable: 0 },
+  );
   assert.equal(text, '1/2 ready, 2 updated: slot 1: no_node_fits: memory removed 3 of 3 nodes');
 });
 
@@ -266,7 +282,11 @@ test('a job is not ok if its last completed run has failed', () => {
     valid: true,
     record: { ...record },
   });
-  const job = { id: 'web', valid: true, record: { kind: 'Job', name: 'web', protocol: 'tcp', ports: {}, run: { image: 'web' } } };
+  const job = {
+    id: 'web',
+    valid: true,
+    record: { kind: 'Job', name: 'web', protocol: 'tcp', ports: {}, run: { image: 'web' } },
+  };
   const textAfter = (...states: string[]): string | undefined => {
     const runs = states.map((state, at) =>
       listed('job-run', `web/r${at}`, { service: 'web', run_id: `r${at}`, created_at: `${at}`, state }),

@@ -1,6 +1,6 @@
 // Defines the command line of photoncloud-ctl: parses it, opens the store, and runs one command.
-// Guarantees: uses arguments, environment, stdin, terminal and signals only through Host, never ends the process, and closes the store
-// after the command.
+// Guarantees: uses arguments, environment, stdin, terminal and signals only through Host, never ends the process, and
+// closes the store after the command.
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { type Command, CommanderError, Option } from '@commander-js/extra-typings';
@@ -17,13 +17,26 @@ import { chooseApi, refuseOtherCluster } from './api/logins.ts';
 import { auditKeyFile, openOperatorChain } from '#cli/core/audit-key.ts';
 import { addCertCommands } from '#cli/certificates/index.ts';
 import { addClusterCommands } from '#cli/install/cluster.ts';
-import { type Context, type DirectContext, limitStore, type OutputFormat, type StoreContext } from '#cli/core/context.ts';
+import {
+  type Context,
+  type DirectContext,
+  limitStore,
+  type OutputFormat,
+  type StoreContext,
+} from '#cli/core/context.ts';
 import type { Terminal } from '#platform/terminal.ts';
 import { addAuditCommands } from '#cli/access/audit.ts';
 import { addBackupCommands } from '#cli/backups/index.ts';
 import { addAuthCommands } from '#cli/access/auth.ts';
 import { addNodeCommands } from '#cli/nodes/index.ts';
-import { clusterOf, configFileFor, type Environment, type GlobalFlags, resolveSettings, type Settings } from '#cli/core/options.ts';
+import {
+  clusterOf,
+  configFileFor,
+  type Environment,
+  type GlobalFlags,
+  resolveSettings,
+  type Settings,
+} from '#cli/core/options.ts';
 import { stateDirectory } from '#platform/user-directories.ts';
 import { addStoreCommands, explainDenied } from '#cli/store/index.ts';
 import { createCommand, type Runner, type Runners } from '#cli/core/command.ts';
@@ -110,7 +123,11 @@ export interface Host {
 }
 
 /** Returns a function that opens the store over a connection. */
-async function storeOpener(flags: GlobalFlags, terminal: Terminal, timeoutMs: number): Promise<(options: StoreOptions) => StoreContext> {
+async function storeOpener(
+  flags: GlobalFlags,
+  terminal: Terminal,
+  timeoutMs: number,
+): Promise<(options: StoreOptions) => StoreContext> {
   // Loaded on demand: --version, --help and usage errors do not need the etcd client, which is most of ctl's code.
   const { openEtcd } = await import('#store/etcd/client.ts');
   return (options) => {
@@ -144,12 +161,23 @@ async function openStore(flags: GlobalFlags, { env, terminal }: Host): Promise<S
 /** Returns how agents and controllers know the user. */
 function personOf({ clock, connection, store }: StoreContext, clusterId: string, user: string): PersonOptions {
   const [certPem, keyPem] = [connection.certFile, connection.keyFile].map((file) => file && readFileSync(file, 'utf8'));
-  return { store, clock, random: systemRandom, clusterId, user, certificate: certPem && keyPem ? { certPem, keyPem } : undefined };
+  return {
+    store,
+    clock,
+    random: systemRandom,
+    clusterId,
+    user,
+    certificate: certPem && keyPem ? { certPem, keyPem } : undefined,
+  };
 }
 
 type Open = typeof openContext;
 
-async function openContext(flags: GlobalFlags, { env, terminal, operator, signal }: Host, own?: ClusterSection): Promise<DirectContext> {
+async function openContext(
+  flags: GlobalFlags,
+  { env, terminal, operator, signal }: Host,
+  own?: ClusterSection,
+): Promise<DirectContext> {
   const settings = await resolveSettings(flags, env, own);
   const clusterId = clusterOf(settings);
   const open = await storeOpener(flags, terminal, settings.timeoutMs);
@@ -169,9 +197,12 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
       configFile: configFileFor(flags, env),
       random: systemRandom,
       operator: user,
-      openAgents: async () => (await import('#api/cluster-agents.ts')).ClusterAgents.open(personOf(opened, clusterId, user)),
-      openSecrets: async () => (await import('#api/cluster-secrets.ts')).ClusterSecrets.open(personOf(opened, clusterId, user)),
-      askAboutKey: async (...asked) => (await import('#api/cluster-secrets.ts')).askAboutKey(personOf(opened, clusterId, user), ...asked),
+      openAgents: async () =>
+        (await import('#api/cluster-agents.ts')).ClusterAgents.open(personOf(opened, clusterId, user)),
+      openSecrets: async () =>
+        (await import('#api/cluster-secrets.ts')).ClusterSecrets.open(personOf(opened, clusterId, user)),
+      askAboutKey: async (...asked) =>
+        (await import('#api/cluster-secrets.ts')).askAboutKey(personOf(opened, clusterId, user), ...asked),
       resolveHost: async (host) => (await import('#platform/net/dns.ts')).resolveHost(host),
       audit: openOperatorChain(chain, auditKeyFile(env, clusterId), terminal.err),
       signal,
@@ -203,7 +234,8 @@ async function openChosenApi(flags: GlobalFlags, host: Host) {
 /** Throws if, after a login, a command that needs the store would act on the other cluster of a configuration file. */
 async function checkDirect(given: unknown[], { env, isDirect }: Host): Promise<void> {
   const command = given.at(-1) as Command;
-  if (!isDirect) await refuseOtherCluster(`${command.parent?.name()} ${command.name()}`, command.optsWithGlobals(), env);
+  if (!isDirect)
+    await refuseOtherCluster(`${command.parent?.name()} ${command.name()}`, command.optsWithGlobals(), env);
 }
 
 /** Wrappers that open the store for a command, run it and close the store; `ran` gets the exit code. */
@@ -261,7 +293,8 @@ function installHostOf(host: Host, open: Open): InstallHost {
     open: (flags, other) => open(flags, { ...host, ...other }),
     execute: (other) => execute({ ...host, ...other, isDirect: true }, open),
     readTargetKeys: (given, input) => readKeys(host, given, input),
-    showWait: (endpoints, ...wait) => showWait({ clock: systemClock, endpoints, output: 'table', terminal: host.terminal }, ...wait),
+    showWait: (endpoints, ...wait) =>
+      showWait({ clock: systemClock, endpoints, output: 'table', terminal: host.terminal }, ...wait),
   };
 }
 
@@ -296,7 +329,9 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addSecretCommands(program, host);
   // All arguments after `join` are for the agent, even if they look like global flags.
   const { args, become } = host;
-  addNodeCommands(program, host.env, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
+  addNodeCommands(program, host.env, () =>
+    become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))),
+  );
   addNetworkCommands(program);
   addPeerCommands(program);
   addUserCommands(program);
@@ -340,7 +375,8 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
     ...host,
     open: (flags) => openStore(flags, host),
     openApi: (flags, signal) => openChosenApi(flags, { ...host, signal }),
-    parser: () => build({ ...host, terminal: { ...host.terminal, out: () => undefined, err: () => undefined } }, open, ran),
+    parser: () =>
+      build({ ...host, terminal: { ...host.terminal, out: () => undefined, err: () => undefined } }, open, ran),
   });
   addDevCommand(program, host);
   const installHost = installHostOf(host, open);
@@ -353,7 +389,11 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
 
 /** Returns the commands and their help, for man pages and the reference. None of them can run. */
 export function describeProgram(): Command {
-  return build({ env: {}, terminal: { out: () => undefined, err: () => undefined } } as unknown as Host, openContext, () => undefined);
+  return build(
+    { env: {}, terminal: { out: () => undefined, err: () => undefined } } as unknown as Host,
+    openContext,
+    () => undefined,
+  );
 }
 
 /** Parses the arguments, which may be a habit from Docker or kubectl, and runs the action of their command. */

@@ -43,7 +43,12 @@ const echo = (req: IncomingMessage, res: ServerResponse): void => {
   req.toArray().then(
     (chunks) =>
       res.end(
-        JSON.stringify({ method: req.method, url: req.url, headers: req.headers, body: Buffer.concat(chunks as Buffer[]).toString() }),
+        JSON.stringify({
+          method: req.method,
+          url: req.url,
+          headers: req.headers,
+          body: Buffer.concat(chunks as Buffer[]).toString(),
+        }),
       ),
     () => res.destroy(),
   );
@@ -52,12 +57,26 @@ const echo = (req: IncomingMessage, res: ServerResponse): void => {
 describe('callService', () => {
   it('names the service, and sends method, path, headers and body', async () => {
     handler = echo;
-    const answer = await callService('creditservice', '/v1/accounts?limit=1', { mesh, headers: { 'x-trace': 'a' }, body: 'text' });
+    const answer = await callService('creditservice', '/v1/accounts?limit=1', {
+      mesh,
+      headers: { 'x-trace': 'a' },
+      body: 'text',
+    });
     assert.equal(answer.status, 200);
-    const seen = (await answer.json()) as { method: string; url: string; headers: Record<string, string>; body: string };
+    const seen = (await answer.json()) as {
+      method: string;
+      url: string;
+      headers: Record<string, string>;
+      body: string;
+    };
     assert.deepEqual([seen.method, seen.url, seen.body], ['POST', '/v1/accounts?limit=1', 'text']);
     assert.deepEqual(
-      [seen.headers['host'], seen.headers['x-photoncloud-service'], seen.headers['x-trace'], seen.headers['content-length']],
+      [
+        seen.headers['host'],
+        seen.headers['x-photoncloud-service'],
+        seen.headers['x-trace'],
+        seen.headers['content-length'],
+      ],
       ['creditservice', 'creditservice', 'a', '4'],
     );
   });
@@ -99,7 +118,8 @@ describe('callService', () => {
       handler = (_req, res) => void res.writeHead(status, { 'x-photoncloud-error': code }).end(`why ${code}\n`);
       await assert.rejects(
         callService('creditservice', '/', { mesh }),
-        (error: PhotonError) => error.code === expected && error.message === `why ${code}` && error.where === 'creditservice/',
+        (error: PhotonError) =>
+          error.code === expected && error.message === `why ${code}` && error.where === 'creditservice/',
       );
     }
   });
@@ -152,7 +172,8 @@ describe('callService', () => {
       ['creditservice', '/', { mesh: 'https://127.0.0.1' }],
       ['creditservice', '/', { mesh: 'nonsense' }],
     ];
-    for (const [name, path, options] of bad) assert.equal(await codeOf(callService(name, path, options)), 'invalid_argument');
+    for (const [name, path, options] of bad)
+      assert.equal(await codeOf(callService(name, path, options)), 'invalid_argument');
   });
 
   it('a failed connection is retried only for idempotent requests; an error of the mesh is not retried', async () => {
@@ -192,7 +213,10 @@ describe('callService', () => {
   });
 
   it('unreachable mesh agent: mesh_upstream_failed', async () => {
-    assert.equal(await codeOf(callService('creditservice', '/', { mesh: 'http://127.0.0.1:1' })), 'mesh_upstream_failed');
+    assert.equal(
+      await codeOf(callService('creditservice', '/', { mesh: 'http://127.0.0.1:1' })),
+      'mesh_upstream_failed',
+    );
   });
 });
 
@@ -209,23 +233,37 @@ describe('meshFetch', () => {
       res.setHeader('set-cookie', ['a=1', 'b=2']);
       echo(req, res);
     };
-    const answer = await meshFetch('http://creditservice.mesh/v1?x=1', { method: 'PUT', body: '{"a":1}', headers: { 'x-trace': 't' } });
+    const answer = await meshFetch('http://creditservice.mesh/v1?x=1', {
+      method: 'PUT',
+      body: '{"a":1}',
+      headers: { 'x-trace': 't' },
+    });
     assert.deepEqual([answer.status, answer.headers.getSetCookie()], [200, ['a=1', 'b=2']]);
-    const seen = (await answer.json()) as { method: string; url: string; headers: Record<string, string>; body: string };
+    const seen = (await answer.json()) as {
+      method: string;
+      url: string;
+      headers: Record<string, string>;
+      body: string;
+    };
     assert.deepEqual([seen.method, seen.url, seen.headers['x-trace'], seen.body], ['PUT', '/v1?x=1', 't', '{"a":1}']);
     assert.equal(seen.headers['content-length'], '7');
   });
 
   it('names the port of the URL', async () => {
     handler = echo;
-    const { headers } = (await (await meshFetch('http://auth.mesh:9300/')).json()) as { headers: Record<string, string> };
+    const { headers } = (await (await meshFetch('http://auth.mesh:9300/')).json()) as {
+      headers: Record<string, string>;
+    };
     assert.deepEqual([headers['host'], headers['x-photoncloud-service']], ['auth:9300', 'auth']);
   });
 
   it('streams bodies, and supports responses without one', async () => {
     handler = (req, res) => void req.pipe(res);
     const body = Readable.toWeb(Readable.from([Buffer.from('one '), Buffer.from('two')])) as ReadableStream;
-    assert.equal(await (await meshFetch('http://creditservice/', { method: 'POST', body, duplex: 'half' })).text(), 'one two');
+    assert.equal(
+      await (await meshFetch('http://creditservice/', { method: 'POST', body, duplex: 'half' })).text(),
+      'one two',
+    );
     handler = (_req, res) => void res.writeHead(204).end();
     assert.equal((await meshFetch('http://creditservice/')).body, null);
   });

@@ -1,8 +1,8 @@
 // callService: calls another service through the application's mesh agent.
-// Guarantees: the head of the response arrives as soon as possible, and its body is a stream; a truncated body fails while it is read; an
-// error before the head is a PhotonError (mesh_*, timeout, aborted). An HTTP error of the called service is a response, not an exception.
-// The mesh agent retries what it can; this client only retries the connection to the mesh agent, while that restarts. Connections are
-// reused within the process.
+// Guarantees: the head of the response arrives as soon as possible, and its body is a stream; a truncated body fails
+// while it is read; an error before the head is a PhotonError (mesh_*, timeout, aborted). An HTTP error of the called
+// service is a response, not an exception. The mesh agent retries what it can; this client only retries the connection
+// to the mesh agent, while that restarts. Connections are reused within the process.
 // Callers must: read the body of the response, or call `discard()`.
 import { Agent, type IncomingMessage, request } from 'node:http';
 import { Readable } from 'node:stream';
@@ -18,7 +18,10 @@ export interface CallOptions {
   body?: string | Uint8Array | Readable | AsyncIterable<Uint8Array>;
   /** Until the head of the response, over all attempts; 30 s by default, 0 for no limit. The body may take longer. */
   timeoutMs?: number;
-  /** Retries while the mesh agent is unreachable; 3 by default. A request that may have arrived is repeated only if it is idempotent. */
+  /**
+   * Retries while the mesh agent is unreachable; 3 by default. A request that may have arrived is repeated only if it
+   * is idempotent.
+   */
   retries?: number;
   /** Cancels the call, also while the body is read. */
   signal?: AbortSignal;
@@ -45,7 +48,10 @@ const firstPauseMs = 50;
 const agent = new Agent({ keepAlive: true, maxFreeSockets: 32 });
 const serviceName = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(:[1-9][0-9]{0,4})?$/;
 
-/** Calls `path` (with its query) of a service, or of an extra port such as `auth:9300`. Throws PhotonError invalid_argument, mesh_*, timeout or aborted. */
+/**
+ * Calls `path` (with its query) of a service, or of an extra port such as `auth:9300`. Throws PhotonError
+ * invalid_argument, mesh_*, timeout or aborted.
+ */
 export async function callService(name: string, path: string, options: CallOptions = {}): Promise<CallAnswer> {
   const mesh = meshUrl(options.mesh ?? process.env['PHOTONCLOUD_MESH']);
   if (!serviceName.test(name))
@@ -57,7 +63,10 @@ export async function callService(name: string, path: string, options: CallOptio
       expected: 'a path such as /v1/accounts?limit=10',
     });
   if (options.signal?.aborted)
-    throw new PhotonError('aborted', 'the caller cancelled the call', { where: `${name}${path}`, cause: options.signal.reason });
+    throw new PhotonError('aborted', 'the caller cancelled the call', {
+      where: `${name}${path}`,
+      cause: options.signal.reason,
+    });
   const { timeoutMs = defaultTimeoutMs, retries = defaultRetries } = options;
   const deadline = timeoutMs > 0 ? performance.now() + timeoutMs : Number.POSITIVE_INFINITY;
   for (let attempt = 0; ; attempt++) {
@@ -79,16 +88,24 @@ async function callOnce(mesh: URL, name: string, path: string, options: CallOpti
   const code = answer.headers[errorHeader];
   if (typeof code !== 'string') return answerOf(answer);
   const message = await textOf(answer).catch(() => '');
-  throw new PhotonError(meshFailureOf(code)?.error ?? 'mesh_upstream_failed', message.trim() || `the mesh agent answered ${code}`, {
-    where: `${name}${path}`,
-  });
+  throw new PhotonError(
+    meshFailureOf(code)?.error ?? 'mesh_upstream_failed',
+    message.trim() || `the mesh agent answered ${code}`,
+    {
+      where: `${name}${path}`,
+    },
+  );
 }
 
 const idempotent = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE']);
 
-/** Whether a call that failed before it reached the mesh agent can be repeated (RFC 9110 §9.2.2). A streamed body cannot. */
+/**
+ * Whether a call that failed before it reached the mesh agent can be repeated (RFC 9110 §9.2.2). A streamed body
+ * cannot.
+ */
 function mayRepeat(thrown: unknown, { method, body }: CallOptions): boolean {
-  if (!(thrown instanceof PhotonError) || thrown.code !== 'mesh_upstream_failed' || !thrown.cause || isStream(body)) return false;
+  if (!(thrown instanceof PhotonError) || thrown.code !== 'mesh_upstream_failed' || !thrown.cause || isStream(body))
+    return false;
   const refused = (thrown.cause as NodeJS.ErrnoException).code === 'ECONNREFUSED';
   return refused || idempotent.has(method ?? (body === undefined ? 'GET' : 'POST'));
 }
@@ -105,7 +122,9 @@ function meshUrl(mesh: string | undefined): URL {
   }
   const url = URL.parse(mesh);
   if (url?.protocol !== 'http:')
-    throw new PhotonError('invalid_argument', `PHOTONCLOUD_MESH is ${JSON.stringify(mesh)}`, { expected: 'an http:// URL' });
+    throw new PhotonError('invalid_argument', `PHOTONCLOUD_MESH is ${JSON.stringify(mesh)}`, {
+      expected: 'an http:// URL',
+    });
   return url;
 }
 
@@ -134,7 +153,8 @@ function send(mesh: URL, name: string, path: string, options: CallOptions): Prom
     req.on('error', (cause) => {
       giveUp?.();
       signal?.removeEventListener('abort', abort);
-      if (signal?.aborted) reject(new PhotonError('aborted', 'the caller cancelled the call', { where, cause: signal.reason }));
+      if (signal?.aborted)
+        reject(new PhotonError('aborted', 'the caller cancelled the call', { where, cause: signal.reason }));
       else if (timedOut) reject(new PhotonError('timeout', `timed out after ${timeoutMs} ms`, { where }));
       else reject(new PhotonError('mesh_upstream_failed', `the call failed: ${cause.message}`, { where, cause }));
     });

@@ -1,5 +1,5 @@
-// Errors between a caller and its mesh agent. The mesh agent answers with the status and the code (header `x-photoncloud-error`); the
-// client turns the code into a PhotonError.
+// Errors between a caller and its mesh agent. The mesh agent answers with the status and the code (header
+// `x-photoncloud-error`); the client turns the code into a PhotonError.
 import type { ErrorCode } from '#model/core/errors.ts';
 
 export const errorHeader = 'x-photoncloud-error';

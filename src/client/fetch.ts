@@ -7,7 +7,10 @@ import { callService } from './call.ts';
 /** Statuses whose responses have no body (https://fetch.spec.whatwg.org/#null-body-status). */
 const bodiless = new Set([101, 204, 205, 304]);
 
-/** fetch for `http://SERVICE/PATH`, through the mesh. Does not follow redirects. Without a response it throws the errors of callService. */
+/**
+ * fetch for `http://SERVICE/PATH`, through the mesh. Does not follow redirects. Without a response it throws the errors
+ * of callService.
+ */
 export async function meshFetch(input: string | URL | Request, init?: RequestInit): Promise<Response> {
   const request = new Request(input, init);
   const { hostname, pathname, port, search, protocol } = new URL(request.url);
@@ -18,16 +21,26 @@ export async function meshFetch(input: string | URL | Request, init?: RequestIni
   // A buffered body has a length and can be sent again; a stream is sent in chunks.
   const isStream = init?.body instanceof globalThis.ReadableStream;
   const body =
-    request.body && (isStream ? Readable.fromWeb(request.body as ReadableStream<Uint8Array>) : new Uint8Array(await request.arrayBuffer()));
-  const answer = await callService(hostname.replace(/(\.[a-z0-9-]+)?\.mesh$/, '') + (port && `:${port}`), pathname + search, {
-    method: request.method,
-    headers: Object.fromEntries(request.headers),
-    signal: request.signal,
-    ...(body && { body }),
-  });
+    request.body &&
+    (isStream
+      ? Readable.fromWeb(request.body as ReadableStream<Uint8Array>)
+      : new Uint8Array(await request.arrayBuffer()));
+  const answer = await callService(
+    hostname.replace(/(\.[a-z0-9-]+)?\.mesh$/, '') + (port && `:${port}`),
+    pathname + search,
+    {
+      method: request.method,
+      headers: Object.fromEntries(request.headers),
+      signal: request.signal,
+      ...(body && { body }),
+    },
+  );
   const headers = new Headers();
-  for (const [name, value] of Object.entries(answer.headers)) for (const one of [value ?? []].flat()) headers.append(name, one);
+  for (const [name, value] of Object.entries(answer.headers))
+    for (const one of [value ?? []].flat()) headers.append(name, one);
   if (bodiless.has(answer.status)) answer.discard();
-  const stream = bodiless.has(answer.status) ? null : (Readable.toWeb(answer.body) as globalThis.ReadableStream<Uint8Array>);
+  const stream = bodiless.has(answer.status)
+    ? null
+    : (Readable.toWeb(answer.body) as globalThis.ReadableStream<Uint8Array>);
   return new Response(stream, { status: answer.status, headers });
 }

@@ -9,7 +9,11 @@ function convert(services: string, ...routes: AddedRoute[]) {
   const bundle = { names: ['compose.yaml'], directory: '/app', env_files: [], profiles: [], variables: {}, files };
   const result = convertPacked(withRoutes(bundle, routes), { stack: 'shop' });
   const refused = result.findings.filter(({ effect }) => effect === 'refused').map(describeFinding);
-  return { ...result, refused, routes: Object.fromEntries(result.services.flatMap((one) => (one.routes ? [[one.name, one.routes]] : []))) };
+  return {
+    ...result,
+    refused,
+    routes: Object.fromEntries(result.services.flatMap((one) => (one.routes ? [[one.name, one.routes]] : []))),
+  };
 }
 
 const host = 'shop.example.org';

@@ -31,7 +31,11 @@ export function parseHostFlag(text: string): AddedRoute {
     throw new PhotonError('invalid_argument', `--host ${text} is invalid`, {
       expected: 'HOST[=SERVICE[:PORT]], such as shop.example.org or shop.example.org=web:8080',
     });
-  return { host: host.toLowerCase(), ...(service !== undefined && { service }), ...(port !== undefined && { port: Number(port) }) };
+  return {
+    host: host.toLowerCase(),
+    ...(service !== undefined && { service }),
+    ...(port !== undefined && { port: Number(port) }),
+  };
 }
 
 /** Returns the bundle with one more compose file, which has these routes. */

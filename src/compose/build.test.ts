@@ -4,8 +4,17 @@ import { composeInputOf } from './bundle.ts';
 import { type Conversion, convertCompose } from './convert.ts';
 
 function convert(texts: Record<string, string>): Conversion {
-  const files = Object.fromEntries(Object.entries(texts).map(([name, text]) => [`/app/${name}`, { kind: 'file' as const, text }]));
-  const bundle = { names: Object.keys(texts), directory: '/app', env_files: [], profiles: [], variables: { TOWN: 'Bonn' }, files };
+  const files = Object.fromEntries(
+    Object.entries(texts).map(([name, text]) => [`/app/${name}`, { kind: 'file' as const, text }]),
+  );
+  const bundle = {
+    names: Object.keys(texts),
+    directory: '/app',
+    env_files: [],
+    profiles: [],
+    variables: { TOWN: 'Bonn' },
+    files,
+  };
   return convertCompose({ ...composeInputOf(bundle), stack: 'shop' });
 }
 
@@ -43,7 +52,11 @@ secrets: { token: { environment: TOKEN }, key: { file: ./key } }
     --build-context=base=docker-image://localhost/shop-base:latest --build-context=docs=/app/docs --secret=id=token,env=TOKEN
     --secret=id=other,src=/app/key /app/web`;
   assert.deepEqual(builds, [
-    { image: 'localhost/shop-base:latest', args: ['--tag=localhost/shop-base:latest', '--file=-', '/app'], dockerfile: 'FROM scratch' },
+    {
+      image: 'localhost/shop-base:latest',
+      args: ['--tag=localhost/shop-base:latest', '--file=-', '/app'],
+      dockerfile: 'FROM scratch',
+    },
     { image: 'example/web:1', args: web.split(/\s+/) },
     {
       image: 'localhost/shop-remote:latest',

@@ -23,7 +23,12 @@ export const build: Rule = (part, scope) => {
   const image = imageOf(scope.service, scope);
   // A builder builds the images of a commit.
   if (!scope.project.built.has(image) && !isWithin(part.source.directory, repositoryRoot))
-    scope.report('note', part, 'build', `to build the image ${image} and send it to the machines, add --build to stack deploy`);
+    scope.report(
+      'note',
+      part,
+      'build',
+      `to build the image ${image} and send it to the machines, add --build to stack deploy`,
+    );
   return { run: { image } };
 };
 
@@ -67,7 +72,9 @@ const secrets: Flags = (part, scope) =>
 
 /** Keys that are missing here change nothing in the image that a node gets. */
 const flags: Readonly<Record<string, Flags>> = {
-  args: named('--build-arg', (part, { project }, name) => (part.value === null ? project.variables.get(name) : textOf(part))),
+  args: named('--build-arg', (part, { project }, name) =>
+    part.value === null ? project.variables.get(name) : textOf(part),
+  ),
   labels: named('--label', textOf),
   target: each('--target'),
   tags: each('--tag'),
@@ -80,12 +87,17 @@ const flags: Readonly<Record<string, Flags>> = {
   no_cache: when('--no-cache'),
   pull: when('--pull'),
   shm_size: (part, scope) => [`--shm-size=${bytesOf(part, 'build.shm_size', scope)}`],
-  extra_hosts: (part) => [...fieldsOf(part)].flatMap(([name, given]) => itemsOf(given).map((one) => `--add-host=${name}:${textOf(one)}`)),
-  ulimits: named('--ulimit', (part) => ['soft', 'hard'].map((key) => textOf(fieldsOf(part).get(key) ?? part)).join(':')),
+  extra_hosts: (part) =>
+    [...fieldsOf(part)].flatMap(([name, given]) => itemsOf(given).map((one) => `--add-host=${name}:${textOf(one)}`)),
+  ulimits: named('--ulimit', (part) =>
+    ['soft', 'hard'].map((key) => textOf(fieldsOf(part).get(key) ?? part)).join(':'),
+  ),
   ssh: (part, scope) => [...fieldsOf(part)].map(([id, key]) => `--ssh=${id}${textOf(key) && `=${pathOf(key, scope)}`}`),
   additional_contexts: named('--build-context', (part, scope) => {
     const text = textOf(part);
-    return text.startsWith(servicePrefix) ? `docker-image://${imageOf(text.slice(servicePrefix.length), scope)}` : pathOf(part, scope);
+    return text.startsWith(servicePrefix)
+      ? `docker-image://${imageOf(text.slice(servicePrefix.length), scope)}`
+      : pathOf(part, scope);
   }),
   secrets,
 };
@@ -103,7 +115,13 @@ function buildOf(part: Part, scope: Scope): ImageBuild {
     const value = keys.get(key);
     return value && value.value !== null && value.value !== '' ? flagsOf(value, scope) : [];
   });
-  const args = [`--tag=${image}`, ...(file ? [`--file=${file}`] : []), ...(platform ? [`--platform=${platform}`] : []), ...others, context];
+  const args = [
+    `--tag=${image}`,
+    ...(file ? [`--file=${file}`] : []),
+    ...(platform ? [`--platform=${platform}`] : []),
+    ...others,
+    context,
+  ];
   return { image, args, ...(dockerfile && { dockerfile }) };
 }
 

@@ -23,10 +23,14 @@ services:
 };
 
 function pack(): ReturnType<typeof packBundle> {
-  const variables = new Map(Object.entries({ TAG: '2', TOWN: 'Bonn', USER: 'anna', AWS_SECRET_ACCESS_KEY: 'secret of the operator' }));
+  const variables = new Map(
+    Object.entries({ TAG: '2', TOWN: 'Bonn', USER: 'anna', AWS_SECRET_ACCESS_KEY: 'secret of the operator' }),
+  );
   const read = (path: string) => {
     const text = disk[path];
-    return text === undefined ? undefined : { kind: 'file' as const, text, mode: path.endsWith('.sh') ? '0755' : '0644' };
+    return text === undefined
+      ? undefined
+      : { kind: 'file' as const, text, mode: path.endsWith('.sh') ? '0755' : '0644' };
   };
   const request = { names: ['compose.yaml'], directory: '/app', env_files: [], profiles: [] };
   return packBundle(request, { home: '/home/anna', variables, read }, 'shop');

@@ -1,6 +1,6 @@
 // Packs compose files and everything that they use into plain data, and converts this data without a disk.
-// Guarantees: a bundle has only the files, contents and variables that the conversion reads. Files with variables, such as .env,
-// are included whole.
+// Guarantees: a bundle has only the files, contents and variables that the conversion reads. Files with variables, such
+// as .env, are included whole.
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject } from '#model/core/json.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -38,7 +38,10 @@ export interface ComposeBundle {
   built?: Record<string, string>;
   /** Small mounted directories, by absolute path: tar archives in base64, as `LocalDirectories` reads them. */
   archives?: Record<string, string>;
-  /** Of an app: the texts as its template gave them, by absolute path. An update finds the user's changes by them. Its mounts are packed from `files`. */
+  /**
+   * Of an app: the texts as its template gave them, by absolute path. An update finds the user's changes by them. Its
+   * mounts are packed from `files`.
+   */
   template_files?: Record<string, string>;
 }
 
@@ -53,7 +56,10 @@ export interface ComposeMachine {
 /** Returns the content of a file, as the conversion gets it. */
 export function contentOf(bytes: Buffer): Pick<FoundFile, 'base64' | 'text'> {
   // The decoder drops a byte order mark.
-  const text = bytes.length <= largestFile ? unlessThrown(() => new TextDecoder('utf8', { fatal: true }).decode(bytes)) : undefined;
+  const text =
+    bytes.length <= largestFile
+      ? unlessThrown(() => new TextDecoder('utf8', { fatal: true }).decode(bytes))
+      : undefined;
   const isExact = text !== undefined && Buffer.byteLength(text) === bytes.length;
   return { ...(text !== undefined && { text }), ...(!isExact && { base64: bytes.toString('base64') }) };
 }
@@ -73,8 +79,9 @@ function resolvePath(directory: string, path: string, home: () => string): strin
 }
 
 /**
- * Converts the files once, and keeps what the conversion reads. The bundle does not get the `clusterVariables`. `images`: those that need an
- * entry in `image_volumes`. `taken`: describes all that a deployment would take from the machine, even if a key is refused.
+ * Converts the files once, and keeps what the conversion reads. The bundle does not get the `clusterVariables`.
+ * `images`: those that need an entry in `image_volumes`. `taken`: describes all that a deployment would take from the
+ * machine, even if a key is refused.
  */
 export function packBundle(
   request: Pick<ComposeBundle, 'names' | 'directory' | 'env_files' | 'profiles'>,
@@ -100,7 +107,8 @@ export function packBundle(
     if (base64 !== undefined) Object.defineProperty(watched, 'base64', { get: () => (packed.base64 = base64) });
     return watched;
   };
-  const resolve = (directory: string, path: string): string => resolvePath(directory, path, () => (bundle.home = machine.home));
+  const resolve = (directory: string, path: string): string =>
+    resolvePath(directory, path, () => (bundle.home = machine.home));
   const conversion = convertCompose({
     ...composeInputOf(bundle),
     variables: { get },
@@ -111,14 +119,23 @@ export function packBundle(
   bundle.variables = Object.fromEntries(variables);
   const { builds, relative } = conversion;
   const taken = [
-    ...Object.entries(bundle.files).flatMap(([path, { base64, text }]) => ((base64 ?? text) === undefined ? [] : `the file ${path}`)),
-    ...relative.flatMap(({ kind, path }) => (kind === undefined ? [] : `the ${kind === 'file' ? kind : 'directory'} ${path}`)),
+    ...Object.entries(bundle.files).flatMap(([path, { base64, text }]) =>
+      (base64 ?? text) === undefined ? [] : `the file ${path}`,
+    ),
+    ...relative.flatMap(({ kind, path }) =>
+      kind === undefined ? [] : `the ${kind === 'file' ? kind : 'directory'} ${path}`,
+    ),
     ...[...variables.keys()].map((name) => `the environment variable ${name}`),
     ...builds.flatMap(({ args }) =>
       args.flatMap((one) => (/^--(build-arg|label|platform|tag|target)=/.test(one) ? [] : `${one} for a build`)),
     ),
   ];
-  return { bundle, images: imagesOf(conversion), builds: hasRefusedKey(conversion) ? [] : builds, taken: [...new Set(taken)] };
+  return {
+    bundle,
+    images: imagesOf(conversion),
+    builds: hasRefusedKey(conversion) ? [] : builds,
+    taken: [...new Set(taken)],
+  };
 }
 
 /** Returns the images of all services, each once. */
@@ -132,7 +149,15 @@ export function hasRefusedKey({ findings }: Conversion): boolean {
 }
 
 /** Turns a bundle into the input of `convertCompose`, without the volumes of images. */
-export function composeInputOf({ directory, env_files: envFiles, files, home, names, profiles, variables }: ComposeBundle): ComposeInput {
+export function composeInputOf({
+  directory,
+  env_files: envFiles,
+  files,
+  home,
+  names,
+  profiles,
+  variables,
+}: ComposeBundle): ComposeInput {
   const homeOf = (): string => {
     if (home !== undefined) return home;
     throw new PhotonError('invalid_argument', 'a path starts with ~, but the bundle has no home');
@@ -158,11 +183,16 @@ export function convertPacked(
 const isText = (value: unknown): value is string => typeof value === 'string';
 const isTexts = (value: unknown): boolean => Array.isArray(value) && value.every(isText);
 const isPath = (value: unknown): boolean => isText(value) && value.startsWith('/');
-const isMapOf = (isValid: (one: unknown) => boolean) => (value: unknown) => isObject(value) && Object.values(value).every(isValid);
+const isMapOf = (isValid: (one: unknown) => boolean) => (value: unknown) =>
+  isObject(value) && Object.values(value).every(isValid);
 
 function isFile(value: unknown): boolean {
   const { base64 = '', kind, text = '' } = isObject(value) ? value : {};
-  const isSmall = isText(text) && text.length <= largestFile && isText(base64) && Buffer.byteLength(base64, 'base64') <= largestSecretBytes;
+  const isSmall =
+    isText(text) &&
+    text.length <= largestFile &&
+    isText(base64) &&
+    Buffer.byteLength(base64, 'base64') <= largestSecretBytes;
   return (kind === 'file' || kind === 'directory' || kind === 'other') && isSmall;
 }
 
@@ -173,7 +203,10 @@ const fields: Record<keyof ComposeBundle, [isValid: (value: unknown) => boolean,
   env_files: [isTexts, 'a list of names'],
   profiles: [isTexts, 'a list of names'],
   variables: [isMapOf(isText), 'texts by name'],
-  files: [isMapOf(isFile), '{kind, text, base64, mode, owner} by path, with at most 256 KiB of text and 500 KiB in base64'],
+  files: [
+    isMapOf(isFile),
+    '{kind, text, base64, mode, owner} by path, with at most 256 KiB of text and 500 KiB in base64',
+  ],
   machine_id: [(value) => value === undefined || isText(value), 'a text'],
   built: [(value = {}) => isMapOf((id) => isText(id) && isImageId(id))(value), 'ids of images by name'],
   template_files: [(value = {}) => isMapOf(isText)(value), 'texts by path'],

@@ -1,4 +1,5 @@
-// Checks compose files against the JSON Schema of the Compose Specification, and fields of records in them against that of the record.
+// Checks compose files against the JSON Schema of the Compose Specification, and fields of records in them against that
+// of the record.
 import type { ErrorObject } from 'ajv';
 import type { Service } from '#model/core/generated.ts';
 import { describeProblem } from '#model/core/problem.ts';
@@ -8,7 +9,10 @@ import { fieldsOf, itemsOf, type Part, plainOf } from './file/part.ts';
 import type { Report } from './file/findings.ts';
 import { compose } from './compose-validator.ts';
 
-/** Checks a model against the Compose schema and returns whether it is valid. Reports only the innermost problem of each key. */
+/**
+ * Checks a model against the Compose schema and returns whether it is valid. Reports only the innermost problem of each
+ * key.
+ */
 export function checkModel(model: Part, report: Report): boolean {
   const value = plainOf(model);
   if (compose(value)) return true;
@@ -43,7 +47,10 @@ interface FieldProblem {
   why: string;
 }
 
-/** Parses `x-photoncloud` as fields of a service record, and lists the malformed ones. The check of the whole record finds unknown ones. */
+/**
+ * Parses `x-photoncloud` as fields of a service record, and lists the malformed ones. The check of the whole record
+ * finds unknown ones.
+ */
 export function checkFields(part: Part): { piece: Partial<Service>; problems: FieldProblem[] } {
   if (!(part.value instanceof Map)) {
     const problem = { at: part, path: '', why: 'it must have fields of the record, such as routes' };
@@ -65,7 +72,10 @@ function namesIn({ instancePath, params }: ErrorObject): string[] {
   return [...instancePath.split('/').slice(1), ...(typeof unknown === 'string' ? [unknown] : [])];
 }
 
-/** Ranks an error by its depth. An error about a form that the value does not have, such as text instead of a list, ranks lower. */
+/**
+ * Ranks an error by its depth. An error about a form that the value does not have, such as text instead of a list,
+ * ranks lower.
+ */
 function rankOfError({ instancePath, keyword }: ErrorObject): number {
   return instancePath.split('/').length * 2 + (['type', 'oneOf', 'anyOf'].includes(keyword) ? 0 : 1);
 }

@@ -8,8 +8,8 @@ interface Words {
 }
 
 /**
- * Splits a command line into words. A backslash quotes the next character, except within single quotes; \n and \t are a new line and a tab.
- * Like Compose, drops the text from the first operator of a shell on.
+ * Splits a command line into words. A backslash quotes the next character, except within single quotes; \n and \t are a
+ * new line and a tab. Like Compose, drops the text from the first operator of a shell on.
  */
 export function splitWords(text: string): Words {
   const words: string[] = [];

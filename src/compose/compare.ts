@@ -1,5 +1,6 @@
 // Compares the files, variables, domains and databases of two deployments.
-// Guarantees: shows the text only of compose files, and of files that records have as plain text. Of others, it names what has changed.
+// Guarantees: shows the text only of compose files, and of files that records have as plain text. Of others, it names
+// what has changed.
 import { createTwoFilesPatch, FILE_HEADERS_ONLY } from 'diff';
 import type { Stack } from '#model/core/generated.ts';
 import { relativePath } from '#model/core/path.ts';
@@ -29,7 +30,10 @@ const maxEditLength = 5000;
 
 export function compareBundles(stack: string, before: Side | undefined, after: Side): FileChange[] {
   const isDeployed = after.directories !== undefined;
-  const [had, has] = [before ? itemsOf(stack, before, isDeployed) : new Map<string, Item>(), itemsOf(stack, after, isDeployed)];
+  const [had, has] = [
+    before ? itemsOf(stack, before, isDeployed) : new Map<string, Item>(),
+    itemsOf(stack, after, isDeployed),
+  ];
   return [...new Set([...had.keys(), ...has.keys()])].sort().flatMap((name): FileChange[] => {
     const [old, next] = [had.get(name), has.get(name)];
     if (old?.value === next?.value) return [];
@@ -44,7 +48,11 @@ export function compareBundles(stack: string, before: Side | undefined, after: S
 const ignore = (): void => undefined;
 
 /** Returns the parts of a side by name. `isDeployed`: also those that only a deployment knows. */
-function itemsOf(stack: string, { bundle, directories = {}, overrides = {}, variables }: Side, isDeployed: boolean): Map<string, Item> {
+function itemsOf(
+  stack: string,
+  { bundle, directories = {}, overrides = {}, variables }: Side,
+  isDeployed: boolean,
+): Map<string, Item> {
   const built = Object.entries(bundle.built ?? {});
   const input = { stack, built: new Set(built.map(([name]) => name)), clusterVariables: variables };
   const { project, secrets, services, sources, usedVariables } = convertPacked(bundle, input);
@@ -54,7 +62,8 @@ function itemsOf(stack: string, { bundle, directories = {}, overrides = {}, vari
   for (const [path, { base64, text }] of Object.entries(bundle.files)) {
     const isEnvFile = /(^|\.)env(\.|$)/.test(path.split('/').at(-1) ?? '');
     const isShown =
-      text !== undefined && (sources.includes(path) || (plain.has(text) && !isEnvFile && !secrets.some((one) => one.path === path)));
+      text !== undefined &&
+      (sources.includes(path) || (plain.has(text) && !isEnvFile && !secrets.some((one) => one.path === path)));
     const value = isShown ? text : (base64 ?? text);
     if (value !== undefined) items.set(nameOf(path), { value, isShown });
     // Only names that a shell accepts: the lines of a key without quotes would look like others.
@@ -66,10 +75,12 @@ function itemsOf(stack: string, { bundle, directories = {}, overrides = {}, vari
   for (const name of usedVariables) items.set(`variable ${name} of the cluster`, { value: variables[name] ?? '' });
   for (const [service, { databases = [], routes = [] }] of Object.entries(overrides)) {
     for (const { host, port } of routes) items.set(`domain ${host} of ${service}`, { value: String(port) });
-    for (const { env, name, server } of databases) items.set(`database on ${server} in ${env} of ${service}`, { value: name ?? '' });
+    for (const { env, name, server } of databases)
+      items.set(`database on ${server} in ${env} of ${service}`, { value: name ?? '' });
   }
   for (const name of bundle.profiles) items.set(`profile ${name}`, { value: '' });
-  for (const [path, value] of isDeployed ? Object.entries(directories) : []) items.set(`mount ${nameOf(path)}`, { value });
+  for (const [path, value] of isDeployed ? Object.entries(directories) : [])
+    items.set(`mount ${nameOf(path)}`, { value });
   for (const [name, value] of isDeployed ? built : []) items.set(`built image ${name}`, { value });
   return items;
 }

@@ -24,7 +24,8 @@ const workingDir: Rule = (part, { report }) => {
 
 const hostname: Rule = (part, { project, report, service }) => {
   const name = project.names.get(service);
-  if (name && !isReachedAs(name, textOf(part))) report('ignored', part, 'the hostname as an alias', `calls must use ${name.record}`);
+  if (name && !isReachedAs(name, textOf(part)))
+    report('ignored', part, 'the hostname as an alias', `calls must use ${name.record}`);
   return { run: { hostname: textOf(part) } };
 };
 
@@ -52,7 +53,8 @@ const profileByOption = new Map([
 const securityOpt: Rule = (part, { report }) => {
   const pieces = itemsOf(part).map((item): Piece => {
     const option = textOf(item).replace(/[:=]/, '=');
-    if (option.startsWith('no-new-privileges')) return { run: { sandbox: { no_new_privileges: !option.endsWith('=false') } } };
+    if (option.startsWith('no-new-privileges'))
+      return { run: { sandbox: { no_new_privileges: !option.endsWith('=false') } } };
     const profile = profileByOption.get(option);
     if (profile) return { run: { sandbox: { unconfined: [profile] } } };
     if (!['apparmor=docker-default', 'seccomp=builtin'].includes(option))
@@ -72,7 +74,11 @@ const devices: Rule = (part) => ({
       const source = textOf(keys.get('source')) || first;
       const target = textOf(keys.get('target')) || rest[0];
       const permissions = textOf(keys.get('permissions')) || access;
-      return { source, ...(target && target !== source && { target }), ...(permissions && permissions !== 'rwm' && { permissions }) };
+      return {
+        source,
+        ...(target && target !== source && { target }),
+        ...(permissions && permissions !== 'rwm' && { permissions }),
+      };
     }),
   },
 });
@@ -84,7 +90,8 @@ function nvidiaGpus(part: Part, { keys, project, report }: Scope): Piece {
   const name = 'NVIDIA_VISIBLE_DEVICES';
   const variable = fieldsOf(keys.get('environment')).get(name);
   const given = variable && variable.value !== null ? textOf(variable) : variable && project.variables.get(name);
-  if (given === undefined) report('note', part, 'runtime', `the app gets all GPUs; to choose some, set ${name} in environment`);
+  if (given === undefined)
+    report('note', part, 'runtime', `the app gets all GPUs; to choose some, set ${name} in environment`);
   return { run: { gpus: (given ?? 'all').split(/, */).filter((gpu) => !['', 'none', 'void'].includes(gpu)) } };
 }
 
@@ -107,7 +114,8 @@ const ipc: Rule = (part, { report }) => {
 /** Converts `dns` and keeps two servers: Docker asks three, and the first one resolves the names of services. */
 const dns: Rule = (part, { report }) => {
   const servers = texts(part);
-  if (servers.length > 2) report('ignored', part, `dns: ${servers.slice(2).join(', ')}`, 'a container asks only two servers of its own');
+  if (servers.length > 2)
+    report('ignored', part, `dns: ${servers.slice(2).join(', ')}`, 'a container asks only two servers of its own');
   return { run: { dns: servers.slice(0, 2) } };
 };
 
@@ -116,7 +124,12 @@ const usualShares = 1024;
 const cpuShares: Rule = (part, scope) => {
   const shares = numberOf(part, 'cpu_shares', scope);
   if (shares > usualShares)
-    scope.report('ignored', part, 'cpu_shares', `no app gets more than the usual ${usualShares}; lower those of the other services`);
+    scope.report(
+      'ignored',
+      part,
+      'cpu_shares',
+      `no app gets more than the usual ${usualShares}; lower those of the other services`,
+    );
   return shares > 0 && shares < usualShares ? { run: { cpu_shares: Math.max(2, shares) } } : {};
 };
 
@@ -134,7 +147,9 @@ function memoryLimitOf(scope: Scope): number | undefined {
   return limit && bytesOf(limit, 'memory', scope);
 }
 
-/** Reports `memswap_limit` as ignored, unless it equals the memory limit: that turns swap off, as the agent does anyway. */
+/**
+ * Reports `memswap_limit` as ignored, unless it equals the memory limit: that turns swap off, as the agent does anyway.
+ */
 const memswapLimit: Rule = (part, scope) => {
   const limit = memoryLimitOf(scope);
   if (limit && (textOf(part) === '-1' || bytesOf(part, 'memswap_limit', scope) !== limit))
@@ -151,7 +166,8 @@ const logging: Rule = (part, scope) => {
   }
   const pieces = [...fieldsOf(keys.get('options'))].map(([name, option]): Piece => {
     const key = `logging.options.${name}`;
-    if (name === 'max-size') return { run: { log_file_bytes: within(1024, 2 ** 30, bytesOf(option, key, scope), option) } };
+    if (name === 'max-size')
+      return { run: { log_file_bytes: within(1024, 2 ** 30, bytesOf(option, key, scope), option) } };
     if (name === 'max-file') return { run: { log_files: within(1, 100, numberOf(option, key, scope), option) } };
     scope.report('ignored', option, key, why);
     return {};
@@ -160,7 +176,8 @@ const logging: Rule = (part, scope) => {
 
   function within(least: number, most: number, value: number, option: Part): number {
     const kept = Math.max(least, Math.min(most, value));
-    if (kept !== value) scope.report('ignored', option, `logging: ${textOf(option)}`, `the nearest allowed value is used: ${kept}`);
+    if (kept !== value)
+      scope.report('ignored', option, `logging: ${textOf(option)}`, `the nearest allowed value is used: ${kept}`);
     return kept;
   }
 };
@@ -185,10 +202,20 @@ const pullPolicy: Rule = (part, { keys, report }) => {
   const image = textOf(keys.get('image'));
   if (textOf(part) === 'never' && !keys.has('build') && !/^(localhost\/|sha256:)/.test(image)) {
     const instead = `to run only an image that the machines have, name it localhost/…, or use: photoncloud-ctl image push ${image}`;
-    report('ignored', part, 'pull_policy: never for a new image', `it is pulled from its registry, and then kept; ${instead}`);
+    report(
+      'ignored',
+      part,
+      'pull_policy: never for a new image',
+      `it is pulled from its registry, and then kept; ${instead}`,
+    );
   }
   if (!pullPolicies.has(textOf(part)))
-    report('note', part, 'pull_policy', 'each deployment checks the tag; for a schedule, set update.follow in x-photoncloud');
+    report(
+      'note',
+      part,
+      'pull_policy',
+      'each deployment checks the tag; for a schedule, set update.follow in x-photoncloud',
+    );
   return {};
 };
 
@@ -226,4 +253,6 @@ const rules = {
   cpu_percent: withoutEffect,
 } satisfies Record<string, Rule>;
 
-export const containerKeys: Record<string, Rule> = Object.fromEntries(Object.entries(rules).map(([key, rule]) => [key, unlessEmpty(rule)]));
+export const containerKeys: Record<string, Rule> = Object.fromEntries(
+  Object.entries(rules).map(([key, rule]) => [key, unlessEmpty(rule)]),
+);

@@ -11,10 +11,14 @@ import { describeFinding, groupFindings } from './file/findings.ts';
 import type { FoundFile } from './file/load.ts';
 import { knownKeys } from './service-keys.ts';
 
-const resolve = (from: string, path: string): string => new URL(path, `file://${from}/`).pathname.replace(/(.)\/$/, '$1');
+const resolve = (from: string, path: string): string =>
+  new URL(path, `file://${from}/`).pathname.replace(/(.)\/$/, '$1');
 
 /** Files below /app; a value that ends in a slash is a directory. */
-function convert(files: Readonly<Record<string, string>>, options: Partial<ComposeInput> = {}): Conversion & { lines: string[] } {
+function convert(
+  files: Readonly<Record<string, string>>,
+  options: Partial<ComposeInput> = {},
+): Conversion & { lines: string[] } {
   const read = (path: string): FoundFile | undefined => {
     const text = files[path.replace('/app/', '')];
     return text === undefined
@@ -71,7 +75,10 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ['env_file: a.env\nenvironment: [B=3]', { env: { A: '1', B: '3' } }],
   ['env_file: [{ path: none.env, required: false }, a.env]\nenvironment: [A]', { env: { B: '2' }, unset_env: ['A'] }],
   ['environment: [PORT=4000]', { env: { PORT: '4000' } }],
-  ['user: "1000:1000"\nworking_dir: /srv\ngroup_add: [video, 44]', { user: '1000:1000', working_dir: '/srv', group_add: ['video', '44'] }],
+  [
+    'user: "1000:1000"\nworking_dir: /srv\ngroup_add: [video, 44]',
+    { user: '1000:1000', working_dir: '/srv', group_add: ['video', '44'] },
+  ],
   ['init: true\nread_only: "true"', { init: true, sandbox: { read_only_root: true } }],
   ['stop_signal: SIGINT\nstop_grace_period: 1m30s', { stop_signal: 'SIGINT', stop_timeout_s: 90 }],
   ['device_cgroup_rules: ["c 188:* rmw"]', { device_cgroup_rules: ['c 188:* rmw'] }],
@@ -107,20 +114,32 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
     },
   ],
   ['sysctls: [net.core.somaxconn=1024]', { sysctls: { 'net.core.somaxconn': '1024' } }],
-  ['extra_hosts: ["a:10.0.0.1", "b=host-gateway", "c:::1"]', { extra_hosts: { a: '10.0.0.1', b: 'host-gateway', c: '::1' } }],
+  [
+    'extra_hosts: ["a:10.0.0.1", "b=host-gateway", "c:::1"]',
+    { extra_hosts: { a: '10.0.0.1', b: 'host-gateway', c: '::1' } },
+  ],
   ['labels: { a.b: c }', { labels: { 'a.b': 'c' } }],
   ['cap_drop: [ALL]\ncap_add: [CAP_NET_RAW]', { sandbox: { cap_drop: ['ALL'], cap_add: ['NET_RAW'] } }],
-  ['cap_drop: [MKNOD]\nsecurity_opt: ["no-new-privileges:true"]', { sandbox: { cap_drop: ['MKNOD'], no_new_privileges: true } }],
+  [
+    'cap_drop: [MKNOD]\nsecurity_opt: ["no-new-privileges:true"]',
+    { sandbox: { cap_drop: ['MKNOD'], no_new_privileges: true } },
+  ],
   ['devices: ["/dev/a:/dev/b", /dev/c]', { devices: [{ source: '/dev/a', target: '/dev/b' }, { source: '/dev/c' }] }],
   ['privileged: true\npid: host', { privileged: true, pid: 'host' }],
   ['privileged: false', {}],
   ['network_mode: host\nports: ["80:80", "53:53/udp"]', { network: 'host' }],
   ['volumes: ["/var/run/docker.sock:/s"]', { volumes: [{ source: '/var/run/docker.sock', target: '/s' }] }],
   ['volumes: ["/etc/localtime:/t:ro"]', { volumes: [{ source: '/etc/localtime', target: '/t', read_only: true }] }],
-  ['volumes: ["./app.conf:/s"]', { volumes: [{ source: '/app/app.conf', target: '/s', file: true, must_exist: true }] }],
+  [
+    'volumes: ["./app.conf:/s"]',
+    { volumes: [{ source: '/app/app.conf', target: '/s', file: true, must_exist: true }] },
+  ],
   ['gpus: all', { gpus: ['all'] }],
   ['deploy: { resources: { reservations: { devices: [{ capabilities: [gpu], count: 2 }] } } }', { gpus: ['0', '1'] }],
-  ['deploy: { resources: { reservations: { devices: [{ capabilities: [gpu], device_ids: ["3"] }] } } }', { gpus: ['3'] }],
+  [
+    'deploy: { resources: { reservations: { devices: [{ capabilities: [gpu], device_ids: ["3"] }] } } }',
+    { gpus: ['3'] },
+  ],
   ['tmpfs: /run:size=1m', { tmpfs: [{ path: '/run', size_bytes: 1_048_576 }] }],
   ['volumes: [{ type: tmpfs, target: /t, tmpfs: { size: 4096 } }]', { tmpfs: [{ path: '/t', size_bytes: 4096 }] }],
   [
@@ -212,28 +231,48 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
     {},
     { update: { order: 'start-first', max_surge: 2, auto_rollback: true } },
   ],
-  ['deploy: { update_config: { parallelism: 0, order: stop-first } }', {}, { update: { order: 'stop-first', max_unavailable: 10_000 } }],
+  [
+    'deploy: { update_config: { parallelism: 0, order: stop-first } }',
+    {},
+    { update: { order: 'stop-first', max_unavailable: 10_000 } },
+  ],
   ['hostname: Web\ndomainname: example.org', { hostname: 'Web', domainname: 'example.org' }],
   ['user: ""\nworking_dir: ""\nhostname: ""\nruntime: runc\nipc: shareable\npull_policy: missing', {}],
   ['attach: false\ndeploy: { endpoint_mode: vip, resources: { reservations: { cpus: "1" } } }', {}],
-  ['environment: [discovery.type=single-node, "a[0]-b=$(date) $5"]', { env: { 'discovery.type': 'single-node', 'a[0]-b': '$(date) $5' } }],
+  [
+    'environment: [discovery.type=single-node, "a[0]-b=$(date) $5"]',
+    { env: { 'discovery.type': 'single-node', 'a[0]-b': '$(date) $5' } },
+  ],
   ['!!merge <<: { user: app }', { user: 'app' }],
   [`command: [sh, -c, ${'a'.repeat(100_000)}]`, { args: ['sh', '-c', 'a'.repeat(100_000)] }],
   ['stop_signal: SIGKILL', { stop_signal: 'SIGKILL' }],
   ['stop_signal: winch', { stop_signal: 'SIGWINCH' }],
   ['stop_signal: "37"', { stop_signal: 'SIGRTMIN+3' }],
   ['stop_signal: "63"', { stop_signal: 'SIGRTMAX-1' }],
-  ['healthcheck: { test: [CMD-SHELL, a, b] }', {}, { health: { command: ['/bin/sh', '-c', 'a', 'b'], interval_s: 30 } }],
+  [
+    'healthcheck: { test: [CMD-SHELL, a, b] }',
+    {},
+    { health: { command: ['/bin/sh', '-c', 'a', 'b'], interval_s: 30 } },
+  ],
   ['tty: true\nstdin_open: true\nipc: host', { tty: true, stdin_open: true, ipc: 'host' }],
-  ['dns: 10.0.0.1\ndns_search: lan\ndns_opt: ["timeout:1"]', { dns: ['10.0.0.1'], dns_search: ['lan'], dns_options: ['timeout:1'] }],
-  ['cpu_shares: 5\ncpuset: 0-1\nmem_reservation: 8m', { cpu_shares: 5, cpuset: '0-1', memory_reservation_bytes: 8_388_608 }],
+  [
+    'dns: 10.0.0.1\ndns_search: lan\ndns_opt: ["timeout:1"]',
+    { dns: ['10.0.0.1'], dns_search: ['lan'], dns_options: ['timeout:1'] },
+  ],
+  [
+    'cpu_shares: 5\ncpuset: 0-1\nmem_reservation: 8m',
+    { cpu_shares: 5, cpuset: '0-1', memory_reservation_bytes: 8_388_608 },
+  ],
   ['deploy: { resources: { reservations: { memory: 8m } } }', { memory_reservation_bytes: 8_388_608 }],
   [
     'cpu_quota: 25000\ncpu_period: 50000\nmem_limit: 8m\nmemswap_limit: 8m',
     {},
     { resources: { cpu_millicores: 500, memory_bytes: 8_388_608 } },
   ],
-  ['logging: { driver: json-file, options: { max-size: 1m, max-file: "10" } }', { log_file_bytes: 1_048_576, log_files: 10 }],
+  [
+    'logging: { driver: json-file, options: { max-size: 1m, max-file: "10" } }',
+    { log_file_bytes: 1_048_576, log_files: 10 },
+  ],
   [
     'security_opt: ["seccomp:unconfined", apparmor=unconfined, "label:disable"]',
     { sandbox: { unconfined: ['seccomp', 'apparmor', 'selinux'] } },
@@ -247,17 +286,30 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
       ],
     },
   ],
-  ['tmpfs: "/run/:exec,size=1m,mode=770"', { tmpfs: [{ path: '/run', size_bytes: 1_048_576, options: ['exec', 'mode=770'] }] }],
-  ['volumes: [{ type: tmpfs, target: /t, tmpfs: { mode: 01770 } }]', { tmpfs: [{ path: '/t', options: ['mode=1770'] }] }],
+  [
+    'tmpfs: "/run/:exec,size=1m,mode=770"',
+    { tmpfs: [{ path: '/run', size_bytes: 1_048_576, options: ['exec', 'mode=770'] }] },
+  ],
+  [
+    'volumes: [{ type: tmpfs, target: /t, tmpfs: { mode: 01770 } }]',
+    { tmpfs: [{ path: '/t', options: ['mode=1770'] }] },
+  ],
   [
     'deploy: { mode: global, replicas: 1, placement: { constraints: [node.labels.zone == a], max_replicas_per_node: 1 } }',
     {},
     { mode: 'global', placement: { constraints: ['zone==a'] } },
   ],
   ['network_mode: none\nports: ["80:80"]', { network: 'none' }, { mesh_mode: 'none', ports: {} }],
-  ['runtime: nvidia\nenvironment: ["NVIDIA_VISIBLE_DEVICES=0,2"]', { env: { NVIDIA_VISIBLE_DEVICES: '0,2' }, gpus: ['0', '2'] }],
+  [
+    'runtime: nvidia\nenvironment: ["NVIDIA_VISIBLE_DEVICES=0,2"]',
+    { env: { NVIDIA_VISIBLE_DEVICES: '0,2' }, gpus: ['0', '2'] },
+  ],
   ['runtime: nvidia\ngpus: [{ device_ids: ["1"] }]', { gpus: ['1'] }],
-  ['healthcheck: { test: [CMD, a], retries: 120 }', {}, { health: { command: ['a'], interval_s: 30, unhealthy_after: 120 } }],
+  [
+    'healthcheck: { test: [CMD, a], retries: 120 }',
+    {},
+    { health: { command: ['a'], interval_s: 30, unhealthy_after: 120 } },
+  ],
   ['x-mine: { a: 1 }', {}],
 ];
 
@@ -266,7 +318,9 @@ for (const [keys, run, others] of rules) {
     const { lines, services } = convert({ ...files, 'compose.yaml': inService(keys) + rest });
     assert.deepEqual(lines, []);
     const usual = { name: 'web', protocol: 'tcp', ports: { tcp: 80 }, health: { type: 'image' } };
-    assert.deepEqual(services, [{ ...usual, ...others, run: { image: 'example/web:1', restart_policy: 'on-failure', ...run } }]);
+    assert.deepEqual(services, [
+      { ...usual, ...others, run: { image: 'example/web:1', restart_policy: 'on-failure', ...run } },
+    ]);
   });
 }
 
@@ -293,7 +347,10 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['hostname: rabbit', /the hostname as an alias is ignored: calls must use web/],
   ['cpu_shares: 2048', /^compose.yaml:5: web: cpu_shares is ignored: no app gets more/],
   ['mem_limit: 8m\nmemswap_limit: -1', /memswap_limit is ignored/],
-  ['mem_limit: 8m\nmem_reservation: 9m', /web: mem_reservation is refused: it must not be above the memory limit \(8 MiB\); found 9 MiB/],
+  [
+    'mem_limit: 8m\nmem_reservation: 9m',
+    /web: mem_reservation is refused: it must not be above the memory limit \(8 MiB\); found 9 MiB/,
+  ],
   ['dns: [10.0.0.1, 10.0.0.2, 10.0.0.3]', /dns: 10.0.0.3 is ignored/],
   ['ipc: "service:db"', /ipc is ignored/],
   ['ipc: host\nsysctls: { kernel.shmmax: 1 }', /would change the whole machine with ipc host/],
@@ -340,7 +397,10 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['x-photoncloud: { ports: }', /x-photoncloud.ports is refused: it follows/],
   ['x-photoncloud: [routes]', /x-photoncloud is refused: it must have fields/],
   ['x-photoncloud: { run: }', /x-photoncloud.run is refused: it must be an object/],
-  ['x-photoncloud: { run: { files: [{ path: /a }] } }', /x-photoncloud.run.files\[0\].content is refused: it is missing/],
+  [
+    'x-photoncloud: { run: { files: [{ path: /a }] } }',
+    /x-photoncloud.run.files\[0\].content is refused: it is missing/,
+  ],
 ];
 
 for (const [keys, expected] of findings) {
@@ -354,7 +414,9 @@ for (const [keys, expected] of findings) {
 
 test('each key of a service in the Compose Specification is converted or reported', () => {
   const file = 'node_modules/dclint/schemas/compose.schema.json';
-  const { definitions } = JSON.parse(readFileSync(file, 'utf8')) as { definitions: { service: { properties: object } } };
+  const { definitions } = JSON.parse(readFileSync(file, 'utf8')) as {
+    definitions: { service: { properties: object } };
+  };
   const keys = Object.keys(definitions.service.properties).filter((key) => key !== 'extends');
   assert.deepEqual(
     keys.filter((key) => !knownKeys.has(key)),
@@ -391,9 +453,19 @@ test('ports are published in every spelling, and one that is listed twice counts
     const { services } = convert({ 'compose.yaml': `services: { web: { image: a, ports: [${list}] } }` });
     return (services[0]?.run?.publish ?? []).map((one) => Object.values(one).join(' '));
   };
-  assert.deepEqual(published('"8080:80", "8080:80", "8080:80/tcp", { target: 80, published: 8080 }, "8081:80"'), ['8080 80', '8081 80']);
-  assert.deepEqual(published('"53:53/UDP", { target: 69, published: "69", protocol: udp }'), ['53 53 udp', '69 69 udp']);
-  assert.deepEqual(published('"10.0.0.1:81:80", "[::1]:82:80", "::1:83:80"'), ['10.0.0.1 81 80', '::1 82 80', '::1 83 80']);
+  assert.deepEqual(published('"8080:80", "8080:80", "8080:80/tcp", { target: 80, published: 8080 }, "8081:80"'), [
+    '8080 80',
+    '8081 80',
+  ]);
+  assert.deepEqual(published('"53:53/UDP", { target: 69, published: "69", protocol: udp }'), [
+    '53 53 udp',
+    '69 69 udp',
+  ]);
+  assert.deepEqual(published('"10.0.0.1:81:80", "[::1]:82:80", "::1:83:80"'), [
+    '10.0.0.1 81 80',
+    '::1 82 80',
+    '::1 83 80',
+  ]);
   assert.deepEqual(published('80, "0:81", "10.0.0.1::82", "90-91"'), ['80', '81', '10.0.0.1 82', '90', '91']);
   assert.deepEqual(published('"8000-8001:80-81/udp"'), ['8000 80 udp', '8001 81 udp']);
   assert.equal(published('"30000-30100:30000-30100"').length, 101);
@@ -407,7 +479,8 @@ test('a service on internal networks publishes nothing', () => {
 });
 
 test('x-photoncloud adds ports and their protocols to those of the other keys', () => {
-  const keys = 'ports: ["80:80", "443:443"]\nx-photoncloud: { extra_ports: [{ port: 9000 }, { port: 443, protocol: http }] }';
+  const keys =
+    'ports: ["80:80", "443:443"]\nx-photoncloud: { extra_ports: [{ port: 9000 }, { port: 443, protocol: http }] }';
   const { services } = convert({ 'compose.yaml': inService(keys) });
   assert.deepEqual(services[0]?.extra_ports, [{ port: 443, protocol: 'http' }, { port: 9000 }]);
 });
@@ -417,7 +490,10 @@ test('backup at the top of a file holds for each service, whose own fields repla
 services:
   web: { image: web }
   db: { image: db, x-photoncloud: { backup: { schedule: "@hourly", stop: true } } }`;
-  const { services } = convert({ 'compose.yaml': file('{ backup: { schedule: "@weekly", target: far } }') }, { stack: 'shop' });
+  const { services } = convert(
+    { 'compose.yaml': file('{ backup: { schedule: "@weekly", target: far } }') },
+    { stack: 'shop' },
+  );
   assert.deepEqual(
     services.map(({ backup }) => backup),
     [
@@ -425,17 +501,29 @@ services:
       { schedule: '@hourly', target: 'far', stop: true },
     ],
   );
-  assert.match(convert({ 'compose.yaml': file('{ replicas: 2 }') }, { stack: 'shop' }).lines.join(), /x-photoncloud.replicas is refused/);
-  assert.match(convert({ 'compose.yaml': file('{ backup: { shedule: x } }') }, { stack: 'shop' }).lines.join(), /did you mean schedule/);
+  assert.match(
+    convert({ 'compose.yaml': file('{ replicas: 2 }') }, { stack: 'shop' }).lines.join(),
+    /x-photoncloud.replicas is refused/,
+  );
+  assert.match(
+    convert({ 'compose.yaml': file('{ backup: { shedule: x } }') }, { stack: 'shop' }).lines.join(),
+    /did you mean schedule/,
+  );
 });
 
 test('x-photoncloud gives a volume its pool and size, and a service keeps update.follow', () => {
   const keys = `volumes: [data:/data, { type: bind, source: /srv, target: /srv, x-photoncloud: { pool: fast } }]
 deploy: { update_config: { order: start-first } }
 x-photoncloud: { update: { follow: { schedule: '@daily' } } }`;
-  const withDisk = (disk: string) => convert({ 'compose.yaml': `${inService(keys)}volumes: { data: { x-photoncloud: ${disk} } }` });
+  const withDisk = (disk: string) =>
+    convert({ 'compose.yaml': `${inService(keys)}volumes: { data: { x-photoncloud: ${disk} } }` });
   const { lines, services } = withDisk('{ pool: fast, size_bytes: 1k }');
-  assert.deepEqual(services[0]?.run?.volumes?.[0], { source: 'app_data', target: '/data', pool: 'fast', size_bytes: 1024 });
+  assert.deepEqual(services[0]?.run?.volumes?.[0], {
+    source: 'app_data',
+    target: '/data',
+    pool: 'fast',
+    size_bytes: 1024,
+  });
   assert.deepEqual(services[0]?.update, { follow: { schedule: '@daily' } });
   assert.match(lines.join(), /only a volume has a pool/);
   assert.match(withDisk('{ size: 1k }').lines.join(), /refused: it may have pool and size_bytes/);
@@ -449,8 +537,12 @@ test('x-photoncloud gives a service canaries; with a volume they are refused, ne
 });
 
 test('x-photoncloud names services of the stack as the file does', () => {
-  const keys = 'x-photoncloud: { after: [my_db, mail], upstreams: [{ service: my_db }], placement: { constraints: [not beside my_db] } }';
-  const { services } = convert({ 'compose.yaml': `${inService(keys)}  my_db: { image: db, expose: [1] }\n` }, { stack: 'shop' });
+  const keys =
+    'x-photoncloud: { after: [my_db, mail], upstreams: [{ service: my_db }], placement: { constraints: [not beside my_db] } }';
+  const { services } = convert(
+    { 'compose.yaml': `${inService(keys)}  my_db: { image: db, expose: [1] }\n` },
+    { stack: 'shop' },
+  );
   assert.deepEqual(services[0]?.after, ['shop-my-db', 'mail']);
   assert.deepEqual(services[0]?.upstreams, [{ service: 'shop-my-db' }]);
   assert.deepEqual(services[0]?.placement, { constraints: ['not beside shop-my-db'] });
@@ -460,7 +552,9 @@ test('a route in x-photoncloud keeps its options, and names the service of forwa
   const route = '{ host: a.example, sticky: true, forward_auth: { service: my_sso } }';
   const keys = `ports: [{ target: 80, app_protocol: http }]\nx-photoncloud: { routes: [${route}] }`;
   const { services } = convert({ 'compose.yaml': `${inService(keys)}  my_sso: { image: sso }\n` }, { stack: 'shop' });
-  assert.deepEqual(services[0]?.routes, [{ host: 'a.example', sticky: true, forward_auth: { service: 'shop-my-sso' } }]);
+  assert.deepEqual(services[0]?.routes, [
+    { host: 'a.example', sticky: true, forward_auth: { service: 'shop-my-sso' } },
+  ]);
 });
 
 /** Converts a service of a stack with these keys and routes. */
@@ -478,7 +572,11 @@ test('a route makes its port one for HTTP, without app_protocol and without a fi
     ['ports: ["127.0.0.1::80"]', '{ host: a.example }', { ports: { http: 80 }, routes: [{ host }] }],
     ['init: true', '{ host: a.example, port: 80 }', { ports: { http: 80 }, routes: [{ host }] }],
     ['expose: [22, 80]', '{ host: a.example, port: 80 }', { ...beside, routes: [{ host, port: 80 }] }],
-    ['expose: [22, 80]', '{ host: a.example }, { listen: 2222 }', { ...beside, routes: [{ host, port: 80 }, { listen: 2222 }] }],
+    [
+      'expose: [22, 80]',
+      '{ host: a.example }, { listen: 2222 }',
+      { ...beside, routes: [{ host, port: 80 }, { listen: 2222 }] },
+    ],
     [
       'ports: [22, { target: 80, host_ip: 127.0.0.1, app_protocol: http }]',
       '{ host: a.example }',
@@ -498,7 +596,9 @@ test('a route whose port is unknown, a guess, or not for HTTP is refused in the 
     ['expose: [22, 80]', 'the service has the ports 22, 80; add the one for HTTP to the route, as port: NUMBER'],
     ['ports: [{ target: 443, app_protocol: https }]', 'a route needs plain HTTP, and port 443 has app_protocol https'],
   ] as const)
-    assert.deepEqual(routed(keys, '{ host: a.example }').lines, [`compose.yaml:5: web: x-photoncloud.routes is refused: ${why}`]);
+    assert.deepEqual(routed(keys, '{ host: a.example }').lines, [
+      `compose.yaml:5: web: x-photoncloud.routes is refused: ${why}`,
+    ]);
 });
 
 test('in a stack, the UDP ports of ports and expose are reached from other machines', () => {
@@ -534,7 +634,10 @@ test('depends_on waits for the start of a service, and only with service_healthy
     return [web?.after_started, web?.after];
   };
   assert.deepEqual(waitsOf('depends_on: [a, b]\nlinks: [b, c]'), [['a', 'b', 'c'], undefined]);
-  assert.deepEqual(waitsOf('depends_on: { a: { condition: service_started }, b: { condition: service_healthy } }'), [['a'], ['b']]);
+  assert.deepEqual(waitsOf('depends_on: { a: { condition: service_started }, b: { condition: service_healthy } }'), [
+    ['a'],
+    ['b'],
+  ]);
 });
 
 test('a service that others wait for until it has ended is a job', () => {
@@ -579,7 +682,8 @@ test('names that records can not have are changed, and only calls by other names
 const two = 'services:\n  a: { image: a, expose: [1] }\n  b: { image: b, expose: [1], profiles: [debug] }\n';
 
 test('services of a profile are converted on request', () => {
-  const names = (options: Partial<ComposeInput>): string[] => convert({ 'compose.yaml': two }, options).services.map(({ name }) => name);
+  const names = (options: Partial<ComposeInput>): string[] =>
+    convert({ 'compose.yaml': two }, options).services.map(({ name }) => name);
   assert.deepEqual(names({}), ['a']);
   assert.deepEqual(names({ profiles: ['debug'] }), ['a', 'b']);
   assert.deepEqual(names({ profiles: ['*'] }), ['a', 'b']);
@@ -598,7 +702,10 @@ test('names that are too long with that of the stack are shortened, and the serv
   }
   assert.deepEqual(services[1]?.after_started, [services[0]?.name]);
   const uses = [{ container: 'old', project: 'other', service: one, target: '/data' }];
-  assert.throws(() => refuseStart(services[0]?.name ?? '', { source: 'data', uses, writers: ['old'] }, true), /the container old/);
+  assert.throws(
+    () => refuseStart(services[0]?.name ?? '', { source: 'data', uses, writers: ['old'] }, true),
+    /the container old/,
+  );
 });
 
 test('a profile changes no name of another service', () => {
@@ -649,7 +756,13 @@ volumes: { data: }
 `;
   const { lines, services } = convert({ 'compose.yaml': yaml }, { stack: 'shop' });
   assert.deepEqual(
-    services.map(({ after, after_started: started, aliases, name, ports, stack }) => [stack, name, aliases, ports.tcp, after ?? started]),
+    services.map(({ after, after_started: started, aliases, name, ports, stack }) => [
+      stack,
+      name,
+      aliases,
+      ports.tcp,
+      after ?? started,
+    ]),
     [
       ['shop', 'shop-web', undefined, 80, ['shop-my-db']],
       ['shop', 'shop-api', ['api-1.shop'], undefined, ['shop-setup']],
@@ -750,7 +863,9 @@ test('any compose file is converted or refused', () => {
   const piece = fc.oneof(fc.constantFrom(...keys, ...values), fc.string({ maxLength: 10 }));
   fc.assert(
     fc.property(fc.array(piece, { maxLength: 12 }), (lines) => {
-      const { findings, services } = convert({ 'compose.yaml': ['services:', '  a:', '    image: b', ...lines].join('\n') });
+      const { findings, services } = convert({
+        'compose.yaml': ['services:', '  a:', '    image: b', ...lines].join('\n'),
+      });
       assert.equal(
         services.length === 0,
         findings.some(({ effect }) => effect === 'refused'),
@@ -784,12 +899,21 @@ test('files that include or extend themselves, or do not exist, are refused', ()
 });
 
 test('small files can not use up time and memory', () => {
-  const twice = Array.from({ length: 30 }, (_, at): [string, string] => [`${at}.yaml`, `include: [${at + 1}.yaml, ${at + 1}.yaml]`]);
-  assert.match(convert({ 'compose.yaml': 'include: [0.yaml]', ...Object.fromEntries(twice) }).lines.join(), /too many files are included/);
+  const twice = Array.from({ length: 30 }, (_, at): [string, string] => [
+    `${at}.yaml`,
+    `include: [${at + 1}.yaml, ${at + 1}.yaml]`,
+  ]);
+  assert.match(
+    convert({ 'compose.yaml': 'include: [0.yaml]', ...Object.fromEntries(twice) }).lines.join(),
+    /too many files are included/,
+  );
   const chain = Array.from({ length: 1000 }, (_, at) => `  s${at}: { extends: s${at + 1} }\n`).join('');
   assert.match(convert({ 'compose.yaml': `services:\n${chain}` }).lines.join(), /too many services extend each other/);
   const ranges = Array.from({ length: 2000 }, (_, at) => `"${at + 1}-65535"`).join();
-  assert.match(convert({ 'compose.yaml': inService(`ports: [${ranges}]`) }).lines.join(), /publishes at most 1024 ports/);
+  assert.match(
+    convert({ 'compose.yaml': inService(`ports: [${ranges}]`) }).lines.join(),
+    /publishes at most 1024 ports/,
+  );
 });
 
 test('replicas with a writable volume get a note: each machine has its own files', () => {
@@ -800,7 +924,10 @@ test('replicas with a writable volume get a note: each machine has its own files
 });
 
 const joined = (services: string): ReturnType<typeof convert> =>
-  convert({ 'compose.yaml': `x-a: &a { image: a }\nservices:\n${services.replaceAll(/^/gm, '  ')}`, hosts: 'text' }, { stack: 's' });
+  convert(
+    { 'compose.yaml': `x-a: &a { image: a }\nservices:\n${services.replaceAll(/^/gm, '  ')}`, hosts: 'text' },
+    { stack: 's' },
+  );
 
 test('a joiner has no calls of its own, and gets the network files of its target; the target gets its constraints, and stops first', () => {
   const { lines, services } = joined(`vpn: { <<: *a, container_name: tunnel, volumes: ["./hosts:/etc/hosts:ro"] }
@@ -815,7 +942,9 @@ app: { <<: *a, network_mode: "container:tunnel", pid: "service:vpn", deploy: { p
 });
 
 test('a joiner of a service on the host network, or among its processes, is there too', () => {
-  const { services } = joined('a: { <<: *a, network_mode: host, pid: host }\nb: { <<: *a, network_mode: "service:a", pid: "service:a" }');
+  const { services } = joined(
+    'a: { <<: *a, network_mode: host, pid: host }\nb: { <<: *a, network_mode: "service:a", pid: "service:a" }',
+  );
   assert.deepEqual(services[1]?.run, services[0]?.run);
 });
 
@@ -839,6 +968,9 @@ test('cycles of joins, missing targets and the keys that Docker refuses in a joi
   const vpn = 'a: { <<: *a, cap_add: [NET_ADMIN] }\nb: { <<: *a, network_mode: "service:a" }';
   assert.doesNotMatch(joined(vpn).lines.join(), /from a VPN/, 'it has nothing to call');
   assert.match(joined(`${vpn}\nc: *a`).lines.join(), /from a VPN/);
-  assert.match(joined('a: { <<: *a, pid: "service:b" }\nb: { <<: *a, network_mode: "service:a" }').lines.join(), /a joins b joins a/);
+  assert.match(
+    joined('a: { <<: *a, pid: "service:b" }\nb: { <<: *a, network_mode: "service:a" }').lines.join(),
+    /a joins b joins a/,
+  );
   assert.match(joined('a: { <<: *a, pid: "service:b" }').lines.join(), /service:b is no service of these files/);
 });

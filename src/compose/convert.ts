@@ -1,5 +1,6 @@
 // Converts compose files to records. Pure: all files are read through `files`.
-// Guarantees: each key of the files is in the records or in the findings. Records are valid, and there are none if a key is refused.
+// Guarantees: each key of the files is in the records or in the findings. Records are valid, and there are none if a
+// key is refused.
 import { backupCommandsOf } from '#model/backups/backups.ts';
 import type { Service, Stack } from '#model/core/generated.ts';
 import { dataVolumes, hasCommonVolume } from '#model/volumes/mounts.ts';
@@ -111,7 +112,12 @@ export function convertCompose(input: ComposeInput): Conversion {
     const hasCallers = takesCalls(draft.record);
     const record = hasCallers ? withUdpPorts(withPorts(draft.record, scope), scope) : draft.record;
     if (hasCallers && input.stack === undefined && !isCalled(record))
-      report('note', scope.at, scope.service, 'no port is known, so nothing can call it; add it as expose, or convert with --stack');
+      report(
+        'note',
+        scope.at,
+        scope.service,
+        'no port is known, so nothing can call it; add it as expose, or convert with --stack',
+      );
     const isRefused = found.some(({ effect, what }) => effect === 'refused' && what.startsWith(`${scope.service}: `));
     if (!isRefused) checkRecord({ ...draft, record });
     return record;
@@ -136,7 +142,8 @@ export function convertCompose(input: ComposeInput): Conversion {
     sources: [...loader.sources],
     backup,
   };
-  if (findings.some(({ effect }) => effect === 'refused')) return { ...known, services: [], secrets: [], traefik: new Map() };
+  if (findings.some(({ effect }) => effect === 'refused'))
+    return { ...known, services: [], secrets: [], traefik: new Map() };
   return { ...known, services, secrets: [...(project?.secrets.values() ?? [])], traefik: traefikRoutesOf(drafts) };
 }
 
@@ -148,9 +155,11 @@ function loadProject(
   const { envFiles, files, from, names, profiles } = input;
   const directory = files.resolve(files.resolve(from, names[0] ?? ''), '..');
   const given = overlay(cluster, input.variables);
-  const known = envFiles.length > 0 ? loader.variables(envFiles, from, given) : loader.variables(['.env'], directory, given, false);
+  const known =
+    envFiles.length > 0 ? loader.variables(envFiles, from, given) : loader.variables(['.env'], directory, given, false);
   const application = { files: names, from, directory, variables: known };
-  const own = known.get('COMPOSE_PROJECT_NAME') || loader.projectName(application) || (directory.split('/').at(-1) ?? '');
+  const own =
+    known.get('COMPOSE_PROJECT_NAME') || loader.projectName(application) || (directory.split('/').at(-1) ?? '');
   const ownName = own.toLowerCase().replaceAll(/^[^a-z0-9]+|[^a-z0-9_-]/g, '') || 'default';
   const name = input.stack ?? ownName;
   const variables = overlay(new Map([['COMPOSE_PROJECT_NAME', name]]), known);
@@ -165,7 +174,9 @@ function loadProject(
     report('refused', model, 'services', 'there are none, or their profiles are not enabled; add --profile');
   reportTopLevel(model, report);
   const conditions = [...services.values()].flatMap((service) => [...fieldsOf(fieldsOf(service).get('depends_on'))]);
-  const jobs = conditions.filter(([, part]) => textOf(fieldsOf(part).get('condition')) === 'service_completed_successfully');
+  const jobs = conditions.filter(
+    ([, part]) => textOf(fieldsOf(part).get('condition')) === 'service_completed_successfully',
+  );
   const scheduled = [...services].filter(([, service]) => hasSchedule(service));
   const { stack } = input;
   const declared = fieldsOf(fieldsOf(all).get('services'));
@@ -209,7 +220,8 @@ const withoutSubnet =
 /** Reports the options of top-level networks and volumes that are ignored. */
 function reportTopLevel(model: Part, report: Report): void {
   const why: Readonly<Record<string, string>> = {
-    networks: 'services call each other through the mesh, and reach other networks like their machine; see docs/guides/network-policies.md',
+    networks:
+      'services call each other through the mesh, and reach other networks like their machine; see docs/guides/network-policies.md',
     volumes: 'to use it, create the volume on the machine before the app starts: docker volume create',
   };
   for (const [section, reason] of Object.entries(why))
@@ -235,7 +247,9 @@ function draftsOf(project: Project, input: ComposeInput, backup: Service['backup
       report: (effect, at, key, why) => report(effect, at, `${service}: ${key}`, why),
     };
     const pieces = piecesOf(scope);
-    const origins = new Map(pieces.flatMap(({ piece, ...from }) => fieldsIn(piece).map((field) => [field, from] as const)));
+    const origins = new Map(
+      pieces.flatMap(({ piece, ...from }) => fieldsIn(piece).map((field) => [field, from] as const)),
+    );
     const record = withOverrides(join([networkFieldsOf(scope), ...pieces.map(({ piece }) => piece)]), scope, overrides);
     return { scope, origins, record: join([record, attachmentFieldsOf(record, scope)]) };
   });
@@ -252,7 +266,9 @@ function draftsOf(project: Project, input: ComposeInput, backup: Service['backup
   return finished.map((draft) => {
     const [record, owner] = [withJoined(draft.record, records), ownerRecordOf(draft.scope)];
     if (owner === undefined) return { ...draft, record };
-    const group = finished.flatMap((one) => (one.record.name === owner || ownerRecordOf(one.scope) === owner ? one.record : []));
+    const group = finished.flatMap((one) =>
+      one.record.name === owner || ownerRecordOf(one.scope) === owner ? one.record : [],
+    );
     return { ...draft, record: asHook(record, owner, group) };
   });
 }
@@ -268,13 +284,20 @@ function backupOfStack(model: Part, report: Report): Service['backup'] {
   if (!part) return undefined;
   const { piece, problems } = checkFields(part);
   for (const [name, at] of fieldsOf(part))
-    if (name !== 'backup') report('refused', at, `x-photoncloud.${name}`, 'only backup holds for a whole stack; move it to a service');
+    if (name !== 'backup')
+      report('refused', at, `x-photoncloud.${name}`, 'only backup holds for a whole stack; move it to a service');
   for (const { at, path, why } of problems) report('refused', at, `x-photoncloud${path}`, why);
   return problems.length > 0 ? undefined : piece.backup;
 }
 
-/** Separates what the record of a stack has from what each service gets. Commands run in an image, and a grant must cover them. */
-function splitBackup(all: Service['backup'], { isDeployment }: ComposeInput): Record<'backup' | 'ofServices', Service['backup']> {
+/**
+ * Separates what the record of a stack has from what each service gets. Commands run in an image, and a grant must
+ * cover them.
+ */
+function splitBackup(
+  all: Service['backup'],
+  { isDeployment }: ComposeInput,
+): Record<'backup' | 'ofServices', Service['backup']> {
   if (!all || !isDeployment) return { backup: undefined, ofServices: all };
   const { after: _after, before: _before, dump: _dump, load: _load, ...backup } = all;
   return { backup, ofServices: backupCommandsOf({ backup: all }).backup };
@@ -283,7 +306,12 @@ function splitBackup(all: Service['backup'], { isDeployment }: ComposeInput): Re
 /** Lists the paths of the fields that a piece sets, such as `replicas` and `run.env`. */
 function fieldsIn({ resources = {}, run: { sandbox = {}, ...run } = {}, ...others }: Piece): string[] {
   const below = (path: string, fields: object): string[] => Object.keys(fields).map((field) => `${path}.${field}`);
-  return [...Object.keys(others), ...below('resources', resources), ...below('run', run), ...below('run.sandbox', sandbox)];
+  return [
+    ...Object.keys(others),
+    ...below('resources', resources),
+    ...below('run', run),
+    ...below('run.sandbox', sandbox),
+  ];
 }
 
 function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Scope): Service {
@@ -293,20 +321,38 @@ function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Sco
   const base = { name, protocol: 'tcp', ports: {}, ...naming } as const;
   if (jobs.has(scope.service)) {
     const hasCopies = [mode, update, replicas].some((field) => field !== undefined);
-    const ignored = ['ports', 'expose', 'healthcheck', ...(hasCopies ? ['scale', 'deploy'] : [])].filter((key) => scope.keys.has(key));
-    for (const key of ignored) scope.report('ignored', scope.keys.get(key) ?? scope.at, key, 'a job has no callers and one task');
+    const ignored = ['ports', 'expose', 'healthcheck', ...(hasCopies ? ['scale', 'deploy'] : [])].filter((key) =>
+      scope.keys.has(key),
+    );
+    for (const key of ignored)
+      scope.report('ignored', scope.keys.get(key) ?? scope.at, key, 'a job has no callers and one task');
     const start = stack === undefined ? `start it with photoncloud-ctl job run ${name}` : 'stack deploy starts it';
     if (!hasSchedule(scope.at) && !knownJobs?.has(name))
       scope.report('note', scope.at, 'the job', `other services wait until it has succeeded; ${start}`);
     return { ...base, kind: 'job', ...others };
   }
-  const rest = { ...(mode && { mode }), ...(replicas !== undefined && { replicas }), health: health ?? { type: 'image' } };
+  const rest = {
+    ...(mode && { mode }),
+    ...(replicas !== undefined && { replicas }),
+    health: health ?? { type: 'image' },
+  };
   // With a writable volume, the previous instance always stops first.
-  const isStartFirst = update?.order === 'start-first' && (dataVolumes(others.run).length > 0 || others.run?.volume_paths !== undefined);
+  const isStartFirst =
+    update?.order === 'start-first' && (dataVolumes(others.run).length > 0 || others.run?.volume_paths !== undefined);
   if (isStartFirst)
-    scope.report('ignored', scope.keys.get('deploy') ?? scope.at, 'deploy.update_config.order', 'only one instance can use a volume');
+    scope.report(
+      'ignored',
+      scope.keys.get('deploy') ?? scope.at,
+      'deploy.update_config.order',
+      'only one instance can use a volume',
+    );
   else if (update?.order === 'start-first' && machinePortsOf(others.run).length > 0)
-    scope.report('ignored', scope.keys.get('deploy') ?? scope.at, 'deploy.update_config.order', 'only one instance can publish a port');
+    scope.report(
+      'ignored',
+      scope.keys.get('deploy') ?? scope.at,
+      'deploy.update_config.order',
+      'only one instance can publish a port',
+    );
   if ((replicas ?? 1) > 1 && hasCommonVolume(others.run))
     scope.report(
       'note',
@@ -328,8 +374,14 @@ function checkRecord({ origins, record, scope }: Draft): void {
   const result = validateInput('service', record);
   for (const problem of result.ok ? [] : result.problems) {
     const path = problem.path.replace('$.', '');
-    const [field, from] = [...origins].find(([one]) => path.startsWith(one) && !/\w/.test(path.charAt(one.length))) ?? [];
-    scope.report('refused', from?.part ?? scope.at, keyText(from?.key, path, path === field), describeProblem({ ...problem, path: 'it' }));
+    const [field, from] =
+      [...origins].find(([one]) => path.startsWith(one) && !/\w/.test(path.charAt(one.length))) ?? [];
+    scope.report(
+      'refused',
+      from?.part ?? scope.at,
+      keyText(from?.key, path, path === field),
+      describeProblem({ ...problem, path: 'it' }),
+    );
   }
 }
 

@@ -67,7 +67,9 @@ const reservations: ReadonlyMap<string, Rule> = new Map([
 ]);
 
 function resourcesOf(part: Part, scope: Scope): Piece {
-  const given = [...fieldsOf(fieldsOf(part).get('limits'))].map(([name, limit]) => limits.get(name)?.(limit, scope) ?? {});
+  const given = [...fieldsOf(fieldsOf(part).get('limits'))].map(
+    ([name, limit]) => limits.get(name)?.(limit, scope) ?? {},
+  );
   const reserved = fieldsOf(fieldsOf(part).get('reservations'));
   return join([...given, ...[...reserved].map(([name, amount]) => reservations.get(name)?.(amount, scope) ?? {})]);
 }
@@ -106,13 +108,15 @@ function placementOf(part: Part, scope: Scope): Piece {
   const keys = fieldsOf(part);
   const constraints = itemsOf(keys.get('constraints')).flatMap((item) => {
     const own = constraintsFor(textOf(item));
-    const why = 'machines run Linux, and only node.labels.NAME, node.id, node.hostname and node.platform.arch can be compared';
+    const why =
+      'machines run Linux, and only node.labels.NAME, node.id, node.hostname and node.platform.arch can be compared';
     if (!own) scope.report('refused', item, `the constraint ${textOf(item)}`, why);
     return own ?? [];
   });
   const [first, ...others] = itemsOf(keys.get('preferences'));
   const spread = textOf(fieldsOf(first).get('spread')).replace('node.labels.', '');
-  for (const other of others) scope.report('ignored', other, 'deploy.placement.preferences', 'only the first preference counts');
+  for (const other of others)
+    scope.report('ignored', other, 'deploy.placement.preferences', 'only the first preference counts');
   const most = keys.get('max_replicas_per_node');
   return {
     placement: {
@@ -127,14 +131,25 @@ function updateOf(part: Part, scope: Scope): Piece {
   const keys = fieldsOf(part);
   const order = textOf(keys.get('order')) === 'start-first' ? 'start-first' : 'stop-first';
   if (!keys.has('order'))
-    scope.report('note', part, 'deploy.update_config', 'without order, an instance stops first; to avoid downtime, set order: start-first');
+    scope.report(
+      'note',
+      part,
+      'deploy.update_config',
+      'without order, an instance stops first; to avoid downtime, set order: start-first',
+    );
   const parallelism = keys.get('parallelism');
   const count = parallelism ? numberOf(parallelism, 'deploy.update_config.parallelism', scope) : 1;
   // 0 means all at once.
   const most = count > 0 ? count : 10_000;
   for (const name of ['delay', 'monitor', 'max_failure_ratio']) {
     const key = keys.get(name);
-    if (key) scope.report('ignored', key, `deploy.update_config.${name}`, 'a rollout continues as soon as new instances are ready');
+    if (key)
+      scope.report(
+        'ignored',
+        key,
+        `deploy.update_config.${name}`,
+        'a rollout continues as soon as new instances are ready',
+      );
   }
   const update: Service['update'] = {
     order,
@@ -146,7 +161,8 @@ function updateOf(part: Part, scope: Scope): Piece {
 
 const modes: Rule = (part, scope) => {
   if (textOf(part) === 'global') return { mode: 'global' };
-  if (textOf(part) !== 'replicated') scope.report('refused', part, 'deploy.mode', `must be replicated or global; found ${textOf(part)}`);
+  if (textOf(part) !== 'replicated')
+    scope.report('refused', part, 'deploy.mode', `must be replicated or global; found ${textOf(part)}`);
   return {};
 };
 
@@ -175,7 +191,9 @@ const rules: ReadonlyMap<string, Rule> = new Map([
 
 export const deploy: Rule = (part, scope) => {
   const keys: Fields = fieldsOf(part);
-  const piece = join([...keys].map(([name, value]) => (plainOf(value) === null ? {} : (rules.get(name)?.(value, scope) ?? {}))));
+  const piece = join(
+    [...keys].map(([name, value]) => (plainOf(value) === null ? {} : (rules.get(name)?.(value, scope) ?? {}))),
+  );
   if (piece.mode !== 'global') return piece;
   // Docker Compose accepts these beside the mode, and they change nothing about one instance on each machine.
   const { placement: { constraints } = {}, replicas: count, ...others } = piece;

@@ -1,6 +1,6 @@
 // Turns a bundle into a directory in which `docker compose up` needs no flag and no variable of the shell.
-// Guarantees: has only files that the compose files read or mount. Only `.env` differs from the files of the bundle, and keeps its lines.
-// Each path is relative, and has no `..`.
+// Guarantees: has only files that the compose files read or mount. Only `.env` differs from the files of the bundle,
+// and keeps its lines. Each path is relative, and has no `..`.
 import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
 import { isServiceVariable } from '#model/stacks/rules.ts';
 import { type ComposeBundle, composeInputOf, convertPacked, packBundle, usualFiles } from './bundle.ts';
@@ -27,10 +27,16 @@ export interface ExportedProject {
 
 export function exportBundle(stack: string, { bundle: whole, variables }: DeployedBundle): ExportedProject {
   const built = new Set(Object.keys(whole.built ?? {}));
-  const { builds, project, relative } = convertPacked(whole, { stack, built, isDeployment: true, clusterVariables: variables });
+  const { builds, project, relative } = convertPacked(whole, {
+    stack,
+    built,
+    isDeployment: true,
+    clusterVariables: variables,
+  });
   const { directory } = project;
   const { files: given, variables: ofShell } = composeInputOf(whole);
-  const read = packBundle(whole, { home: whole.home ?? '/', variables: ofShell, read: given.read }, stack, variables).bundle.files;
+  const read = packBundle(whole, { home: whole.home ?? '/', variables: ofShell, read: given.read }, stack, variables)
+    .bundle.files;
   const isMounted = (path: string): boolean => relative.some((one) => isWithin(normalizePath(path), one.path));
   const { used = [], unused = [] } = Object.groupBy(
     Object.entries(whole.files).filter(([, file]) => bytesOfFile(file)),
@@ -38,16 +44,21 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
   );
   const bundle = { ...whole, files: Object.fromEntries(used) };
   const files = new Map(
-    used.map(([path, file]) => [normalizePath(path), { base64: bytesOfFile(file)?.toString('base64') ?? '', mode: file.mode ?? '0644' }]),
+    used.map(([path, file]) => [
+      normalizePath(path),
+      { base64: bytesOfFile(file)?.toString('base64') ?? '', mode: file.mode ?? '0644' },
+    ]),
   );
   const env = envFileOf({ bundle, variables }, directory, isMounted(directory));
-  if (env !== undefined) files.set(normalizePath(`${directory}/.env`), { base64: Buffer.from(env).toString('base64'), mode: '0600' });
+  if (env !== undefined)
+    files.set(normalizePath(`${directory}/.env`), { base64: Buffer.from(env).toString('base64'), mode: '0600' });
   const archives = Object.entries(bundle.archives ?? {}).flatMap(([path, base64]) =>
     isMounted(path) ? { path: normalizePath(path), base64 } : [],
   );
   const kept = [...files.keys(), ...archives.map(({ path }) => path)];
   let root = directory;
-  for (const path of [...kept, ...relative.map((one) => one.path)]) while (!isWithin(path, root)) root = normalizePath(`${root}/..`);
+  for (const path of [...kept, ...relative.map((one) => one.path)])
+    while (!isWithin(path, root)) root = normalizePath(`${root}/..`);
   const lacking = relative.filter(({ kind, path }) => kind !== undefined && !kept.some((one) => isWithin(path, one)));
   const volumes = `photoncloud-ctl volume list shows where the cluster has it`;
   return {
@@ -58,8 +69,13 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
       ...lacking.map(({ name }) => `The export lacks ${name}, which is data, large, or a path of a node; ${volumes}`),
       ...relative
         .filter((one) => one.isWritten && one.kind !== undefined && !lacking.includes(one))
-        .map(({ name }) => `The export has ${name} as it was first sent, and lacks what containers have written since; ${volumes}`),
-      ...unused.map(([path]) => `The export lacks ${relativePath(directory, normalizePath(path))}, which no compose file uses`),
+        .map(
+          ({ name }) =>
+            `The export has ${name} as it was first sent, and lacks what containers have written since; ${volumes}`,
+        ),
+      ...unused.map(
+        ([path]) => `The export lacks ${relativePath(directory, normalizePath(path))}, which no compose file uses`,
+      ),
       ...Object.keys(variables)
         .filter(isServiceVariable)
         .map((name) => `The export lacks the variable ${name}; to print it: photoncloud-ctl stack env ${stack}`),
@@ -73,13 +89,18 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
 
 const ignore = (): void => undefined;
 
-/** Returns `.env` with all that the deployment got from the cluster, the shell and flags; undefined if it needs no change. */
+/**
+ * Returns `.env` with all that the deployment got from the cluster, the shell and flags; undefined if it needs no
+ * change.
+ */
 function envFileOf({ bundle, variables }: DeployedBundle, directory: string, isMounted: boolean): string | undefined {
   const { files } = composeInputOf(bundle);
   const textOf = (from: string, name: string): string => files.read(files.resolve(from, name))?.text ?? '';
   const parse = (text: string, known: ReadonlyMap<string, string>) =>
     parseEnvFile(text, { variables: known, refuse: ignore, missing: ignore });
-  const given = new Map(Object.entries({ ...bundle.variables, ...variables }).filter(([name]) => !isServiceVariable(name)));
+  const given = new Map(
+    Object.entries({ ...bundle.variables, ...variables }).filter(([name]) => !isServiceVariable(name)),
+  );
   const own = textOf(directory, '.env');
   const texts = bundle.env_files.length > 0 ? bundle.env_files.map((name) => textOf(bundle.directory, name)) : [own];
   const values = new Map([...texts.flatMap((text) => [...parse(text, given)]), ...given]);

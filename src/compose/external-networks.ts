@@ -14,18 +14,26 @@ export function namedNetworksOf({ keys, project }: Scope): NamedNetwork[] {
   const named = (keys.has('network_mode') ? [] : composeNetworksOf(keys)).flatMap((key) => {
     const options = fieldsOf(declared.get(key));
     const isExternal = isOn(options.get('external')) || fieldsOf(options.get('external')).has('name');
-    return isExternal || options.has('name') ? { name: dockerName(key, declared.get(key), project.name), isExternal } : [];
+    return isExternal || options.has('name')
+      ? { name: dockerName(key, declared.get(key), project.name), isExternal }
+      : [];
   });
   return [...new Map(named.map((one) => [one.name, one])).values()];
 }
 
-/** Returns the fields that attach a service to networks of Docker, and keep it on their nodes. `record`: its other fields. */
+/**
+ * Returns the fields that attach a service to networks of Docker, and keep it on their nodes. `record`: its other
+ * fields.
+ */
 export function attachmentFieldsOf(record: Piece, scope: Scope): Piece {
   const { keys, project, service } = scope;
   const { constraint } = project.attached.get(project.names.get(service)?.record ?? '') ?? {};
   if (constraint === undefined) return {};
   // The agent adds the host name, and the name of each replica.
-  const own = [service, textOf(keys.get('container_name')) || ((record.replicas ?? 1) > 1 ? '' : `${project.name}-${service}-1`)];
+  const own = [
+    service,
+    textOf(keys.get('container_name')) || ((record.replicas ?? 1) > 1 ? '' : `${project.name}-${service}-1`),
+  ];
   const networks = composeNetworksOf(keys).flatMap((key): NonNullable<Run['external_networks']> => {
     const [name, options] = [attachedNetworkOf(key, scope)?.name, fieldsOf(fieldsOf(keys.get('networks')).get(key))];
     const aliases = [...new Set([...own, ...itemsOf(options.get('aliases')).map(textOf)])].filter(Boolean);
@@ -34,10 +42,15 @@ export function attachmentFieldsOf(record: Piece, scope: Scope): Piece {
   });
   const labels = Object.keys(record.run?.labels ?? {});
   const only = composeNetworksOf(keys).length === 1 ? networks[0]?.name : undefined;
-  // With Docker Compose, the container has one address. Of two, Traefik takes either, and does not reach the service's bridge.
-  const needsLabel = only !== undefined && labels.some((one) => one.startsWith('traefik.')) && !labels.includes(traefikNetworkLabel);
+  // With Docker Compose, the container has one address. Of two, Traefik takes either, and does not reach the service's
+  // bridge.
+  const needsLabel =
+    only !== undefined && labels.some((one) => one.startsWith('traefik.')) && !labels.includes(traefikNetworkLabel);
   return {
     ...(!record.placement?.constraints?.includes(constraint) && { placement: { constraints: [constraint] } }),
-    run: { ...(networks.length > 0 && { external_networks: networks }), ...(needsLabel && { labels: { [traefikNetworkLabel]: only } }) },
+    run: {
+      ...(networks.length > 0 && { external_networks: networks }),
+      ...(needsLabel && { labels: { [traefikNetworkLabel]: only } }),
+    },
   };
 }

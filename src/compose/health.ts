@@ -32,7 +32,11 @@ function timesOf(part: Part, scope: Scope): Health {
     const time = keys.get(name);
     return time ? secondsOf(time, `healthcheck.${name}`, scope) : 0;
   };
-  const [timeout, startPeriod, startInterval] = [seconds('timeout'), seconds('start_period'), seconds('start_interval')];
+  const [timeout, startPeriod, startInterval] = [
+    seconds('timeout'),
+    seconds('start_period'),
+    seconds('start_interval'),
+  ];
   const retries = keys.get('retries');
   const count = retries ? numberOf(retries, 'healthcheck.retries', scope) : 0;
   return {

@@ -29,7 +29,13 @@ test('post_start becomes commands of the record; a note says where they run, and
       - { command: chown -R 1 "/my data", user: root, working_dir: /srv, privileged: true, environment: [A=$PASSWORD, NONE] }
       - command: [b]`);
   assert.deepEqual(services[0]?.run?.post_start, [
-    { command: ['chown', '-R', '1', '/my data'], user: 'root', working_dir: '/srv', env: { A: 'swordfish' }, privileged: true },
+    {
+      command: ['chown', '-R', '1', '/my data'],
+      user: 'root',
+      working_dir: '/srv',
+      env: { A: 'swordfish' },
+      privileged: true,
+    },
     { command: ['b'] },
   ]);
   assert.match(lines, /post_start: each command runs in a container beside the app/);
@@ -59,22 +65,51 @@ test('each hook of pre_start becomes a job with the variables, mounts and networ
   const [, first, second, web] = services;
   assert.doesNotMatch(lines, /ignored|refused/);
   assert.deepEqual(
-    [first, second].map((one) => [one?.name, one?.job, one?.after, one?.run?.image, one?.run?.args, one?.run?.user, one?.run?.env]),
+    [first, second].map((one) => [
+      one?.name,
+      one?.job,
+      one?.after,
+      one?.run?.image,
+      one?.run?.args,
+      one?.run?.user,
+      one?.run?.env,
+    ]),
     [
-      ['shop-web-pre-start-1', { stops: 'shop-web' }, undefined, 'tools', ['chown', '70', '/data'], 'root', { A: 'service', B: 'hook' }],
-      ['shop-web-pre-start-2', { stops: 'shop-web' }, [first?.name], 'web', ['migrate'], undefined, { A: 'service', B: 'service' }],
+      [
+        'shop-web-pre-start-1',
+        { stops: 'shop-web' },
+        undefined,
+        'tools',
+        ['chown', '70', '/data'],
+        'root',
+        { A: 'service', B: 'hook' },
+      ],
+      [
+        'shop-web-pre-start-2',
+        { stops: 'shop-web' },
+        [first?.name],
+        'web',
+        ['migrate'],
+        undefined,
+        { A: 'service', B: 'service' },
+      ],
     ],
   );
   assert.deepEqual(web?.after, [first?.name, second?.name]);
-  assert.deepEqual([first?.after_started, first?.networks, first?.placement], [['shop-db'], web.networks, web.placement]);
+  assert.deepEqual(
+    [first?.after_started, first?.networks, first?.placement],
+    [['shop-db'], web.networks, web.placement],
+  );
   assert.deepEqual([second?.aliases, second?.run?.publish, second?.run?.command], [undefined, undefined, undefined]);
   const [ofHook, ofService] = [first, web].map((one) => one?.run?.volumes?.map(({ source }) => source));
   assert.deepEqual([ofHook, ofHook?.length], [ofService, 2]);
 });
 
 test('all hooks run again if their service or one of them changes, and not for another number of replicas', () => {
-  const revisions = (text: string) => convert(text).services.flatMap((one) => (one.kind === 'job' ? [revisionOf(one)] : []));
-  const changed = (from: string, to: string) => revisions(prepared.replace(from, to)).filter((one) => !revisions(prepared).includes(one));
+  const revisions = (text: string) =>
+    convert(text).services.flatMap((one) => (one.kind === 'job' ? [revisionOf(one)] : []));
+  const changed = (from: string, to: string) =>
+    revisions(prepared.replace(from, to)).filter((one) => !revisions(prepared).includes(one));
   assert.deepEqual(
     [
       changed('[serve]', '[other]'),
@@ -102,5 +137,6 @@ test('hooks for each replica or machine, unknown keys of a hook, and a service w
     ['pre_start: [{ comand: a }]', /comand is refused/],
     ['pre_start: [{}] }, web-pre-start-1: { image: a', /gets the same name/],
   ];
-  for (const [keys, refusal] of cases) assert.match(convert(`services: { web: { image: web, ${keys} } }`).lines, refusal);
+  for (const [keys, refusal] of cases)
+    assert.match(convert(`services: { web: { image: web, ${keys} } }`).lines, refusal);
 });

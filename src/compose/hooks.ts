@@ -1,5 +1,7 @@
-// Converts the hooks of a service. Each hook of `pre_start` becomes a job, which has an image, a grant and logs as any other.
-// Guarantees: the jobs of a service run in order, while it is stopped. They all run again if it, or the command of one, changes.
+// Converts the hooks of a service. Each hook of `pre_start` becomes a job, which has an image, a grant and logs as any
+// other.
+// Guarantees: the jobs of a service run in order, while it is stopped. They all run again if it, or the command of one,
+// changes.
 import { revisionOf } from '#model/apps/revision.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Service } from '#model/core/generated.ts';
@@ -23,7 +25,8 @@ export const postStart: Rule = (part, scope) => {
     };
   });
   if (hooks.length === 0) return {};
-  const why = 'each command runs in a container beside the app: they share the network and the volumes, but no other files';
+  const why =
+    'each command runs in a container beside the app: they share the network and the volumes, but no other files';
   scope.report('note', part, 'post_start', why);
   return { run: { post_start: hooks } };
 };
@@ -32,11 +35,26 @@ export const postStart: Rule = (part, scope) => {
 export const preStart: Rule = (part, { at, keys, report }) => {
   for (const item of itemsOf(part))
     if (isOn(fieldsOf(item).get('per_replica')))
-      report('refused', item, 'pre_start.per_replica', 'as with Docker Compose, a hook runs once for all replicas; remove the key');
+      report(
+        'refused',
+        item,
+        'pre_start.per_replica',
+        'as with Docker Compose, a hook runs once for all replicas; remove the key',
+      );
   if (itemsOf(part).length > 0 && textOf(fieldsOf(keys.get('deploy')).get('mode')) === 'global')
-    report('refused', part, 'pre_start', 'a hook runs on one machine, and a global service on all; call it in the command');
+    report(
+      'refused',
+      part,
+      'pre_start',
+      'a hook runs on one machine, and a global service on all; call it in the command',
+    );
   if (itemsOf(part).length > 0 && hasSchedule(at))
-    report('refused', part, 'pre_start', 'a hook runs at a deployment, not before each run of a cron job; call it in the command');
+    report(
+      'refused',
+      part,
+      'pre_start',
+      'a hook runs at a deployment, not before each run of a cron job; call it in the command',
+    );
   return {};
 };
 
@@ -48,7 +66,10 @@ export function ownerOfHook(keys: Fields): string | undefined {
   return textOf(keys.get(hookOf)) || undefined;
 }
 
-/** Adds a service for each hook of `pre_start`, before its owner. Each waits for the previous one, and the owner for the last. */
+/**
+ * Adds a service for each hook of `pre_start`, before its owner. Each waits for the previous one, and the owner for the
+ * last.
+ */
 export function withPreStartJobs(model: Part, project: string): Part {
   const services = fieldsOf(model).get('services');
   if (!services) return model;
@@ -64,13 +85,23 @@ export function withPreStartJobs(model: Part, project: string): Part {
       waits.push([name, withFields(hook, [['condition', { ...hook, value: 'service_completed_successfully' }]])]);
       return [name, job];
     });
-    return [...jobs, [owner, jobs.length === 0 ? service : withFields(service, [...keys, ['depends_on', withFields(service, waits)]])]];
+    return [
+      ...jobs,
+      [owner, jobs.length === 0 ? service : withFields(service, [...keys, ['depends_on', withFields(service, waits)]])],
+    ];
   });
   return withFields(model, [...fieldsOf(model), ['services', withFields(services, expanded)]]);
 }
 
-/** Returns the keys of a hook's job. As with Docker Compose, it has the variables, mounts and networks of its service, but not its user. */
-function jobOf(hook: Part, service: Fields, { image, owner, waits }: { image: string; owner: string; waits: Part }): Part {
+/**
+ * Returns the keys of a hook's job. As with Docker Compose, it has the variables, mounts and networks of its service,
+ * but not its user.
+ */
+function jobOf(
+  hook: Part,
+  service: Fields,
+  { image, owner, waits }: { image: string; owner: string; waits: Part },
+): Part {
   const own = fieldsOf(hook);
   const valued = (value: Part['value']): Part => ({ ...hook, value });
   const picked = (from: Fields, ...names: string[]): [string, Part][] =>

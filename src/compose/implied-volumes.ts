@@ -1,6 +1,6 @@
 // Mounts that a service has without naming them: those of `volumes_from`, and the volumes that its image declares.
-// Guarantees: as with Docker, its own mounts have precedence over those of other services, and these over those of the image. A volume
-// without a name counts as one of the image, unless another service shares it.
+// Guarantees: as with Docker, its own mounts have precedence over those of other services, and these over those of the
+// image. A volume without a name counts as one of the image, unless another service shares it.
 import type { Run } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { secretPathOf } from '#model/secrets/secrets.ts';
@@ -19,11 +19,17 @@ interface Converted {
 export interface ImageVolumes {
   /** Undefined if the image could not be read. */
   paths: readonly string[] | undefined;
-  /** The services that have `run.image_volumes`. They keep it, or each change of the deploying machine would update them. */
+  /**
+   * The services that have `run.image_volumes`. They keep it, or each change of the deploying machine would update
+   * them.
+   */
   keptBy?: readonly string[];
 }
 
-/** Returns a run spec with its implied mounts. `declared`: the volumes of each image. `askers`: services that wait for the result. */
+/**
+ * Returns a run spec with its implied mounts. `declared`: the volumes of each image. `askers`: services that wait for
+ * the result.
+ */
 export function withImpliedVolumes(
   { record, scope }: Converted,
   all: readonly Converted[],
@@ -44,7 +50,9 @@ export function withImpliedVolumes(
     const [name = '', mode] = textOf(item).split(':');
     const other = all.find((one) => one.scope.service === name);
     if (!other || [...askers, scope.service].includes(name)) {
-      const why = other ? `${name} takes its volumes from this service` : `${textOf(item)} is not a service of the compose files`;
+      const why = other
+        ? `${name} takes its volumes from this service`
+        : `${textOf(item)} is not a service of the compose files`;
       scope.report('refused', item, 'volumes_from', why);
       continue;
     }
@@ -52,7 +60,13 @@ export function withImpliedVolumes(
       const why = `the image of ${name} could not be read; pull or build it on this machine, or name the volumes in both services`;
       // Most images declare no volume that their hooks need.
       if (ownerOfHook(scope.keys) === undefined) scope.report('refused', item, 'volumes_from', why);
-      else scope.report('note', item, 'its mounts', `the image of ${name} could not be read, so it gets only those that the file has`);
+      else
+        scope.report(
+          'note',
+          item,
+          'its mounts',
+          `the image of ${name} could not be read, so it gets only those that the file has`,
+        );
     }
     const theirs = withImpliedVolumes(other, all, declared, [...askers, scope.service]);
     // All slots share the volume of the other service's first slot, and only that service labels its paths.
@@ -73,7 +87,10 @@ export function withImpliedVolumes(
   if (isLent) volumes.push(...unmounted.map((target) => slotVolume(target, scope)));
   const isUnnamed = ({ read_only: isReadOnly, source, target }: (typeof volumes)[number]): boolean =>
     !isLent && !isReadOnly && source === slotVolume(target, scope).source;
-  const [named, added] = [volumes.filter((one) => !isUnnamed(one)), volumes.filter(isUnnamed).map(({ target }) => target)];
+  const [named, added] = [
+    volumes.filter((one) => !isUnnamed(one)),
+    volumes.filter(isUnnamed).map(({ target }) => target),
+  ];
   const isKept = wasKept || !paths || unmounted.length + added.length > 0;
   return {
     ...rest,

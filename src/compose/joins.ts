@@ -41,24 +41,32 @@ function joining(part: Part, key: Key, scope: Scope): Piece {
   const target = targetOf(keys, key, project);
   const record = project.names.get(target ?? '')?.record;
   if (target === undefined || record === undefined)
-    return refuse(`${textOf(part)} is no service of these files, or its profile is not enabled; write host or service:NAME`);
+    return refuse(
+      `${textOf(part)} is no service of these files, or its profile is not enabled; write host or service:NAME`,
+    );
   if (project.stack === undefined) return refuse('only the services of a stack can join each other; add --stack');
-  if (project.jobs.has(target)) return refuse(`${target} is a job, whose container exits; name a service that keeps running`);
+  if (project.jobs.has(target))
+    return refuse(`${target} is a job, whose container exits; name a service that keeps running`);
   const targetsOf = (name: string): string[] =>
-    (['network_mode', 'pid'] as const).flatMap((one) => targetOf(fieldsOf(servicesOf(project).get(name)), one, project) ?? []);
+    (['network_mode', 'pid'] as const).flatMap(
+      (one) => targetOf(fieldsOf(servicesOf(project).get(name)), one, project) ?? [],
+    );
   const cycle = cycleOf(service, targetsOf);
   if (cycle) return refuse(`${cycle.join(' joins ')}, so none of them can start; remove one of these keys`);
   // The namespace of the target is that of the machine, which needs a grant of its own.
   if (joinChainOf(scope, key).some((one) => textOf(one.get(key)) === 'host'))
     return { run: key === 'pid' ? { pid: 'host' } : { network: 'host' } };
-  if (new Set(targetsOf(service)).size > 1) return refuse('network_mode and pid name different services; name the same in both');
+  if (new Set(targetsOf(service)).size > 1)
+    return refuse('network_mode and pid name different services; name the same in both');
   const join = { service: record, ...(key === 'pid' ? { pid: true } : { network: true }) };
   return { ...(key === 'network_mode' && { mesh_mode: 'none' }), run: { join } };
 }
 
 /** Checks whether a joiner has more to call than its target: another service, a network, an upstream or a database. */
 function mayCallOthers({ keys, project }: Scope): boolean {
-  const unjoined = [...servicesOf(project).values()].filter((one) => !textOf(fieldsOf(one).get('network_mode')).includes(':'));
+  const unjoined = [...servicesOf(project).values()].filter(
+    (one) => !textOf(fieldsOf(one).get('network_mode')).includes(':'),
+  );
   return unjoined.length > 1 || fieldsOf(project.model).has('networks') || keys.has('x-photoncloud');
 }
 
@@ -78,7 +86,12 @@ export const networkMode: Rule = (part, scope) => {
   for (const key of piece.run ? ofOwnNetwork : []) {
     const given = scope.keys.get(key);
     if (given && itemsOf(given).some((item) => textOf(item) !== '' || fieldsOf(item).size > 0))
-      scope.report('refused', given, key, `as with Docker, it conflicts with network_mode ${textOf(part)}; set it in that service`);
+      scope.report(
+        'refused',
+        given,
+        key,
+        `as with Docker, it conflicts with network_mode ${textOf(part)}; set it in that service`,
+      );
   }
   return piece;
 };
@@ -89,7 +102,11 @@ export const pid: Rule = (part, scope) => {
 };
 
 /** Returns the service, and those that it joins, directly or through others. */
-function withTargets(service: Service, all: readonly Service[], follows: (one: Service) => boolean = () => true): Service[] {
+function withTargets(
+  service: Service,
+  all: readonly Service[],
+  follows: (one: Service) => boolean = () => true,
+): Service[] {
   const found = new Set([service]);
   for (const one of found) {
     const target = one.run?.join && follows(one) && all.find(({ name }) => name === one.run?.join?.service);
@@ -98,7 +115,10 @@ function withTargets(service: Service, all: readonly Service[], follows: (one: S
   return [...found];
 }
 
-/** Adapts a service that others join: it must run where its joiners can, and update stop-first, as they can't be in two instances. */
+/**
+ * Adapts a service that others join: it must run where its joiners can, and update stop-first, as they can't be in two
+ * instances.
+ */
 function asTarget(service: Service, all: readonly Service[]): Service {
   const joiners = all.filter((one) => one !== service && one.run?.join && withTargets(one, all).includes(service));
   if (joiners.length === 0) return service;
@@ -107,7 +127,9 @@ function asTarget(service: Service, all: readonly Service[]): Service {
   return { ...service, ...placement, update: { order: 'stop-first', ...service.update } };
 }
 
-/** Returns a joiner's run spec with its target's mounts of /etc/hosts, /etc/hostname and /etc/resolv.conf, as in Docker. */
+/**
+ * Returns a joiner's run spec with its target's mounts of /etc/hosts, /etc/hostname and /etc/resolv.conf, as in Docker.
+ */
 function runOfJoiner(service: Service, all: readonly Service[]): Run {
   const [, ...targets] = withTargets(service, all, ({ run }) => run?.join?.network === true);
   let { run = {} } = service;
@@ -115,13 +137,16 @@ function runOfJoiner(service: Service, all: readonly Service[]): Run {
     const own = networkFilesOf(run);
     const isNew = (path: string): boolean => isNetworkFile(path) && !own.includes(normalizePath(path));
     for (const one of files) if (isNew(one.path)) run = { ...run, files: [...(run.files ?? []), one] };
-    for (const one of secrets) if (isNew(secretPathOf(one) ?? '')) run = { ...run, secrets: [...(run.secrets ?? []), one] };
+    for (const one of secrets)
+      if (isNew(secretPathOf(one) ?? '')) run = { ...run, secrets: [...(run.secrets ?? []), one] };
     for (const one of volumes) if (isNew(one.target)) run = { ...run, volumes: [...(run.volumes ?? []), one] };
   }
   return run;
 }
 
-/** Adds to a record what it needs from the services that it joins, or that join it. `all` includes the record itself. */
+/**
+ * Adds to a record what it needs from the services that it joins, or that join it. `all` includes the record itself.
+ */
 export function withJoined(service: Service, all: readonly Service[]): Service {
   return { ...asTarget(service, all), ...(service.run?.join && { run: runOfJoiner(service, all) }) };
 }

@@ -46,9 +46,19 @@ function mountOf(item: Part, { report }: Scope): Mount {
       if (mode !== 'ro' && mode !== 'rw' && !relabels.has(mode))
         report('ignored', item, `the mode ${mode} of ${target}`, 'the mount has the defaults of the engine');
     const relabel = relabels.get(modes.findLast((mode) => relabels.has(mode)) ?? '');
-    return { type: /^[./~]/.test(source) ? 'bind' : 'volume', source, target, isReadOnly: modes.includes('ro'), relabel };
+    return {
+      type: /^[./~]/.test(source) ? 'bind' : 'volume',
+      source,
+      target,
+      isReadOnly: modes.includes('ro'),
+      relabel,
+    };
   }
-  const mount = { source: textOf(keys.get('source')), target: textOf(keys.get('target')), isReadOnly: isOn(keys.get('read_only')) };
+  const mount = {
+    source: textOf(keys.get('source')),
+    target: textOf(keys.get('target')),
+    isReadOnly: isOn(keys.get('read_only')),
+  };
   const type = textOf(keys.get('type'));
   for (const kind of ['bind', 'volume'])
     for (const [name, option] of fieldsOf(keys.get(kind)))
@@ -133,15 +143,22 @@ function diskOf(part: Part | undefined, scope: Scope): Pick<Volume, 'pool' | 'si
   if (given && (keys.size === 0 || [...keys.keys()].some((key) => key !== 'pool' && key !== 'size_bytes')))
     scope.report('refused', given, 'x-photoncloud of a volume', 'it may have pool and size_bytes');
   const [pool, size] = [keys.get('pool'), keys.get('size_bytes')];
-  return { ...(pool && { pool: textOf(pool) }), ...(size && { size_bytes: bytesOf(size, 'x-photoncloud.size_bytes', scope) }) };
+  return {
+    ...(pool && { pool: textOf(pool) }),
+    ...(size && { size_bytes: bytesOf(size, 'x-photoncloud.size_bytes', scope) }),
+  };
 }
 
-/** Converts a bind mount. A file beside the compose file that is only read is copied, unless a deployment finds a place for it. */
+/**
+ * Converts a bind mount. A file beside the compose file that is only read is copied, unless a deployment finds a place
+ * for it.
+ */
 function bindOf(item: Part, { isReadOnly, mustExist, relabel, source, target }: Mount, scope: Scope): Run {
   const { files, isDeployment, places } = scope.project;
   const path = files.resolve(item.source.directory, source);
   if (harmlessFiles.includes(path)) {
-    if (!isReadOnly) scope.report('note', item, `the mount of ${path}`, 'it becomes read-only, so that it needs no grant');
+    if (!isReadOnly)
+      scope.report('note', item, `the mount of ${path}`, 'it becomes read-only, so that it needs no grant');
     return { volumes: [{ source: path, target, read_only: true }] };
   }
   const found = files.read(path);
@@ -153,7 +170,8 @@ function bindOf(item: Part, { isReadOnly, mustExist, relabel, source, target }: 
   // A deployment converts the files again once it has decided the places.
   if (copy && (!isDeployment || places)) return copy;
   if (isRelative) addRelative(path, found, { isWritten: !isReadOnly, mayBeCopied: copy !== undefined }, scope.project);
-  if (isLeftHere) scope.report('note', item, `the file ${source}`, `it is not sent; each machine that runs the app needs ${path}`);
+  if (isLeftHere)
+    scope.report('note', item, `the file ${source}`, `it is not sent; each machine that runs the app needs ${path}`);
   const { constraint: _constraint, ...placed } = { source: path, ...place };
   // The agent would create a directory in place of a file.
   const isNeeded = placed.source.startsWith('/') && (mustExist || found?.kind === 'file');
@@ -163,13 +181,21 @@ function bindOf(item: Part, { isReadOnly, mustExist, relabel, source, target }: 
   return { volumes: [{ ...placed, target, ...access, ...(isNeeded && { must_exist: true }), ...label }] };
 }
 
-/** Copies a file into a secret if it is private, and else, as text, into the record. Undefined if neither is possible. */
+/**
+ * Copies a file into a secret if it is private, and else, as text, into the record. Undefined if neither is possible.
+ */
 function copyOf(found: FoundFile, path: string, target: string, scope: Scope): Run | undefined {
   const { mode, text } = found;
   const value = isPrivate(found) && bytesOfFile(found);
   if (value)
-    return { secrets: [{ ...privateFile({ ...found, path, relative: relativeName(path, scope.project) }, value, scope), target }] };
-  return text === undefined ? undefined : { files: [{ path: target, content: text, ...(mode !== undefined && { mode }) }] };
+    return {
+      secrets: [
+        { ...privateFile({ ...found, path, relative: relativeName(path, scope.project) }, value, scope), target },
+      ],
+    };
+  return text === undefined
+    ? undefined
+    : { files: [{ path: target, content: text, ...(mode !== undefined && { mode }) }] };
 }
 
 function relativeName(path: string, { directory }: Project): string {
@@ -197,10 +223,15 @@ function addRelative(
 
 /** Adds the constraints that keep a service on the machine that has its relative paths. */
 export function withConstraints(piece: Piece, { places }: Project): Piece {
-  const used = [...(places?.values() ?? [])].filter(({ origin }) => piece.run?.volumes?.some((volume) => volume.origin === origin));
+  const used = [...(places?.values() ?? [])].filter(({ origin }) =>
+    piece.run?.volumes?.some((volume) => volume.origin === origin),
+  );
   const added = used.flatMap(({ constraint }) => constraint ?? []);
   if (added.length === 0) return piece;
-  return { ...piece, placement: { ...piece.placement, constraints: [...new Set([...(piece.placement?.constraints ?? []), ...added])] } };
+  return {
+    ...piece,
+    placement: { ...piece.placement, constraints: [...new Set([...(piece.placement?.constraints ?? []), ...added])] },
+  };
 }
 
 export const tmpfs: Rule = (part, scope) => ({

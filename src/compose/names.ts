@@ -1,5 +1,5 @@
-// Names of compose services as names of records. The mesh finds `my_db` and `My-DB` at the service `my-db`, and within a stack also the
-// aliases of a service.
+// Names of compose services as names of records. The mesh finds `my_db` and `My-DB` at the service `my-db`, and within
+// a stack also the aliases of a service.
 import { nameInStack } from '#model/stacks/names.ts';
 import type { Report } from './file/findings.ts';
 import { type Fields, fieldsOf, isList, itemsOf, type Part, textOf, withFields } from './file/part.ts';
@@ -29,7 +29,10 @@ export function isReachedAs({ aliases, record, short }: ServiceName, name: strin
   return [record, short, ...aliases].includes(hostOf(name));
 }
 
-/** Returns the record name and aliases of each service. `all` includes other profiles, so that enabling one renames nothing. */
+/**
+ * Returns the record name and aliases of each service. `all` includes other profiles, so that enabling one renames
+ * nothing.
+ */
 export function serviceNamesOf(
   services: Fields,
   { all, stack }: { all: Fields; stack: string | undefined },
@@ -41,7 +44,8 @@ export function serviceNamesOf(
   for (const [name, part] of services) {
     const short = recordName(name);
     const other = taken.get(short);
-    if (other !== undefined) report('refused', part, name, `it gets the same name as ${other}: ${short}; rename one of them`);
+    if (other !== undefined)
+      report('refused', part, name, `it gets the same name as ${other}: ${short}; rename one of them`);
     taken.set(short, name);
     if (stack !== undefined) {
       const record = recordInStack(stack, name, all);
@@ -59,7 +63,10 @@ export function serviceNamesOf(
   return names;
 }
 
-/** Returns the record name `STACK-NAME`. `immich-server` of the stack `immich` keeps its name, unless a service `server` exists. */
+/**
+ * Returns the record name `STACK-NAME`. `immich-server` of the stack `immich` keeps its name, unless a service `server`
+ * exists.
+ */
 export function recordInStack(stack: string, name: string, all: Fields): string {
   const short = recordName(name);
   const rest = short.startsWith(`${stack}-`) ? short.slice(stack.length + 1) : '';
@@ -70,7 +77,11 @@ function inStack(stack: string, record: string, aliases: readonly string[]): Ser
   const short = record.slice(stack.length + 1);
   const known = [record, short];
   const isHost = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/;
-  return { record, short, aliases: [...new Set(aliases.map(hostOf))].filter((host) => !known.includes(host) && isHost.test(host)) };
+  return {
+    record,
+    short,
+    aliases: [...new Set(aliases.map(hostOf))].filter((host) => !known.includes(host) && isHost.test(host)),
+  };
 }
 
 /** Returns the networks that the service joins. */
@@ -82,13 +93,23 @@ export function composeNetworksOf(keys: Fields): string[] {
 /** Returns the other names under which containers reach the service with Docker. */
 export function aliasesOf(service: string, services: Fields): string[] {
   const keys = fieldsOf(services.get(service));
-  const inNetworks = [...fieldsOf(keys.get('networks')).values()].flatMap((network) => itemsOf(fieldsOf(network).get('aliases')));
-  const links = [...services.values()].flatMap((other) => itemsOf(fieldsOf(other).get('links')).map((link) => textOf(link).split(':')));
+  const inNetworks = [...fieldsOf(keys.get('networks')).values()].flatMap((network) =>
+    itemsOf(fieldsOf(network).get('aliases')),
+  );
+  const links = [...services.values()].flatMap((other) =>
+    itemsOf(fieldsOf(other).get('links')).map((link) => textOf(link).split(':')),
+  );
   const linked = links.flatMap(([name, alias]) => (name === service && alias ? [alias] : []));
-  return [...['container_name', 'hostname'].map((key) => textOf(keys.get(key))), ...inNetworks.map(textOf), ...linked].filter(Boolean);
+  return [
+    ...['container_name', 'hostname'].map((key) => textOf(keys.get(key))),
+    ...inNetworks.map(textOf),
+    ...linked,
+  ].filter(Boolean);
 }
 
-/** Replaces the compose file's service names by record names in the fields of a record, such as `after` and `upstreams`. */
+/**
+ * Replaces the compose file's service names by record names in the fields of a record, such as `after` and `upstreams`.
+ */
 export function withRecordNames(fields: Part, names: ReadonlyMap<string, ServiceName>): Part {
   const renamed = (part: Part): Part => ({ ...part, value: names.get(textOf(part))?.record ?? part.value });
   const inUpstream = (part: Part): Part => changed(part, 'service', renamed);

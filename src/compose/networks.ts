@@ -4,7 +4,10 @@ import { fieldsOf, isOn, type Part, textOf } from './file/part.ts';
 import { composeNetworksOf } from './names.ts';
 import type { Piece, Scope } from './scope.ts';
 
-/** Returns the fields of a record that follow from the service's networks. With `network_mode`, a container joins no network. */
+/**
+ * Returns the fields of a record that follow from the service's networks. With `network_mode`, a container joins no
+ * network.
+ */
 export function networkFieldsOf(scope: Scope): Piece {
   const { keys, project } = scope;
   const fixed = fixedAddressesOf(scope);
@@ -27,7 +30,8 @@ function fixedAddressesOf(scope: Scope): [network: string, address: string][] {
   const declared = fieldsOf(fieldsOf(project.model).get('networks'));
   return [...fieldsOf(keys.get('networks'))].flatMap(([key, options]): [string, string][] => {
     const [four, six] = ['ipv4_address', 'ipv6_address'].map((name) => fieldsOf(options).get(name));
-    if (six && textOf(six)) report('refused', six, 'networks.ipv6_address', 'only IPv4 addresses can be fixed; remove it');
+    if (six && textOf(six))
+      report('refused', six, 'networks.ipv6_address', 'only IPv4 addresses can be fixed; remove it');
     const [address, driver] = [textOf(four), textOf(fieldsOf(declared.get(key)).get('driver'))];
     // On a network of Docker, the container has the address itself.
     if (!four || address === '' || attachedNetworkOf(key, scope)) return [];
@@ -46,12 +50,19 @@ function fixedAddressesOf(scope: Scope): [network: string, address: string][] {
 /** Checks whether all networks of a service are `internal`. */
 export function isInternal(scope: Scope): boolean {
   const declared = fieldsOf(fieldsOf(scope.project.model).get('networks'));
-  const isIt = (key: string): boolean => isOn(fieldsOf(declared.get(key)).get('internal')) || !!attachedNetworkOf(key, scope)?.is_internal;
+  const isIt = (key: string): boolean =>
+    isOn(fieldsOf(declared.get(key)).get('internal')) || !!attachedNetworkOf(key, scope)?.is_internal;
   return !scope.keys.has('network_mode') && composeNetworksOf(scope.keys).every(isIt);
 }
 
-/** Returns the network of Docker behind a key of the service's `networks`; undefined if the service is not attached to one. */
-export function attachedNetworkOf(key: string, { project, service }: Scope): Attachment['networks'][number] | undefined {
+/**
+ * Returns the network of Docker behind a key of the service's `networks`; undefined if the service is not attached to
+ * one.
+ */
+export function attachedNetworkOf(
+  key: string,
+  { project, service }: Scope,
+): Attachment['networks'][number] | undefined {
   const name = dockerName(key, fieldsOf(fieldsOf(project.model).get('networks')).get(key), project.name);
   return project.attached.get(project.names.get(service)?.record ?? '')?.networks.find((one) => one.name === name);
 }
@@ -60,5 +71,9 @@ export function attachedNetworkOf(key: string, { project, service }: Scope): Att
 export function dockerName(key: string, network: Part | undefined, project: string): string {
   const options = fieldsOf(network);
   const external = options.get('external');
-  return textOf(options.get('name')) || textOf(fieldsOf(external).get('name')) || (isOn(external) ? key : `${project}_${key}`);
+  return (
+    textOf(options.get('name')) ||
+    textOf(fieldsOf(external).get('name')) ||
+    (isOn(external) ? key : `${project}_${key}`)
+  );
 }

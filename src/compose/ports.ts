@@ -9,7 +9,9 @@ import type { Scope } from './scope.ts';
 /** The extra ports that a service can have, and its main one. */
 const mostPorts = 33;
 
-/** Lists the ports of `80` or `80-89`; empty without a number. A range that is too long is cut one port past the limit. */
+/**
+ * Lists the ports of `80` or `80-89`; empty without a number. A range that is too long is cut one port past the limit.
+ */
 function portsInRange(text: string): number[] {
   const [first = Number.NaN, last = first] = text.split('-').map((part) => Number.parseInt(part));
   return Array.from({ length: Math.min(mostPorts + 1, last - first + 1) || 0 }, (_, at) => first + at);
@@ -20,7 +22,9 @@ export function takesCalls({ kind, run }: Service): boolean {
   return kind !== 'job' && run?.network !== 'none' && !run?.join?.network;
 }
 
-/** Adds the ports of `ports`, `expose` and HTTP routes; the first is the main one. A route makes its port one for HTTP. */
+/**
+ * Adds the ports of `ports`, `expose` and HTTP routes; the first is the main one. A route makes its port one for HTTP.
+ */
 export function withPorts(record: Service, scope: Scope): Service {
   const tcp = publishedPorts(scope.keys).filter(({ protocol }) => protocol === 'tcp');
   const exposed = itemsOf(scope.keys.get('expose')).map(textOf);
@@ -64,14 +68,28 @@ export function withPorts(record: Service, scope: Scope): Service {
 
 const isHttp = (app: string): boolean => app.startsWith('http') && app !== 'https';
 
-/** Picks the port for routes that name none. Refuses them instead of guessing: HTTP at the wrong port also breaks its other callers. */
-function portForRoutes(record: Service, ports: readonly number[], appOf: (port: number) => string, scope: Scope): number | undefined {
-  const streamed = streamsOf(record).flatMap(({ stream }) => (stream.protocol === 'tcp' ? (stream.port ?? ports[0] ?? []) : []));
+/**
+ * Picks the port for routes that name none. Refuses them instead of guessing: HTTP at the wrong port also breaks its
+ * other callers.
+ */
+function portForRoutes(
+  record: Service,
+  ports: readonly number[],
+  appOf: (port: number) => string,
+  scope: Scope,
+): number | undefined {
+  const streamed = streamsOf(record).flatMap(({ stream }) =>
+    stream.protocol === 'tcp' ? (stream.port ?? ports[0] ?? []) : [],
+  );
   const open = ports.filter((port) => appOf(port) === '' && !streamed.includes(port));
   const found = ports.find((port) => isHttp(appOf(port))) ?? (open.length > 1 ? undefined : (open[0] ?? ports[0]));
-  if (ports.length === 0) refuseRoutes(scope, 'a route needs the port at which the app listens; add it, such as expose: [8080]');
+  if (ports.length === 0)
+    refuseRoutes(scope, 'a route needs the port at which the app listens; add it, such as expose: [8080]');
   else if (found === undefined)
-    refuseRoutes(scope, `the service has the ports ${open.join(', ')}; add the one for HTTP to the route, as port: NUMBER`);
+    refuseRoutes(
+      scope,
+      `the service has the ports ${open.join(', ')}; add the one for HTTP to the route, as port: NUMBER`,
+    );
   return found;
 }
 
@@ -79,8 +97,14 @@ function refuseRoutes({ at, keys, report }: Scope, why: string): void {
   report('refused', fieldsOf(keys.get('x-photoncloud')).get('routes') ?? at, 'x-photoncloud.routes', why);
 }
 
-/** Maps a service's own name to 127.0.0.1 if its health check uses it: outside a stack, the name leads only to ready instances. */
-function ownNameOf({ health, name: record, run }: Service, { project, service }: Scope): Pick<NonNullable<Service['run']>, 'extra_hosts'> {
+/**
+ * Maps a service's own name to 127.0.0.1 if its health check uses it: outside a stack, the name leads only to ready
+ * instances.
+ */
+function ownNameOf(
+  { health, name: record, run }: Service,
+  { project, service }: Scope,
+): Pick<NonNullable<Service['run']>, 'extra_hosts'> {
   const words = health?.command?.join(' ').split(/[^\w.-]+/) ?? [];
   const names = project.stack === undefined ? [service.toLowerCase(), record] : [];
   const used = names.filter((name) => words.includes(name));
@@ -91,10 +115,13 @@ function ownNameOf({ health, name: record, run }: Service, { project, service }:
 /** Adds the UDP ports of `ports` and `expose`, as many as a record can have. Only a stack has them. */
 export function withUdpPorts(record: Service, { at, keys, report }: Scope): Service {
   const published = publishedPorts(keys).flatMap(({ protocol, target }) => (protocol === 'udp' ? [target] : []));
-  const exposed = itemsOf(keys.get('expose')).flatMap((part) => (textOf(part).endsWith('/udp') ? portsInRange(textOf(part)) : []));
+  const exposed = itemsOf(keys.get('expose')).flatMap((part) =>
+    textOf(part).endsWith('/udp') ? portsInRange(textOf(part)) : [],
+  );
   const ports = [...new Set([...exposed, ...published])].filter((port) => port > 0);
   if (ports.length === 0 || !hasEveryPort(record)) return record;
   const kept = ports.slice(0, mostPorts - 1);
-  if (kept.length < ports.length) report('note', at, 'UDP', `services on other machines reach only the first ${kept.length} ports`);
+  if (kept.length < ports.length)
+    report('note', at, 'UDP', `services on other machines reach only the first ${kept.length} ports`);
   return { ...record, udp_ports: record.udp_ports ?? kept };
 }

@@ -49,7 +49,10 @@ function parsePortRange(text: string): Range | undefined {
 const sizeOf = ({ first, last }: Range): number => last - first + 1;
 const portsIn = (range: Range): number[] => Array.from({ length: sizeOf(range) }, (_, at) => range.first + at);
 
-/** Lists the container ports in `ports`, each with its `app_protocol` as `app`. Skips ranges that are too long to publish. */
+/**
+ * Lists the container ports in `ports`, each with its `app_protocol` as `app`. Skips ranges that are too long to
+ * publish.
+ */
 export function publishedPorts(keys: Fields): { target: number; protocol: string; app: string }[] {
   let room = mostPorts;
   return itemsOf(keys.get('ports')).flatMap((part) => {
@@ -62,19 +65,27 @@ export function publishedPorts(keys: Fields): { target: number; protocol: string
 }
 
 /** Converts one entry of `ports` to published ports. `room`: how many more ports the service can publish. */
-function publicationsOf({ address, app, hosts, part, protocol, targets }: Mapping, room: number, { keys, report }: Scope): Publication[] {
+function publicationsOf(
+  { address, app, hosts, part, protocol, targets }: Mapping,
+  room: number,
+  { keys, report }: Scope,
+): Publication[] {
   const [inside, outside, ip] = [parsePortRange(targets), parsePortRange(hosts), normalizedIp(address)];
   const what = `the published port ${hosts || targets}`;
   const none = (effect: 'ignored' | 'refused', why: string): [] => {
     report(effect, part, what, why);
     return [];
   };
-  if (!inside || (hosts !== '' && !outside)) return none('refused', 'a port is a number from 1 to 65535, and a range is like 8000-8009');
+  if (!inside || (hosts !== '' && !outside))
+    return none('refused', 'a port is a number from 1 to 65535, and a range is like 8000-8009');
   if (address !== '' && ip === undefined) return none('refused', `${JSON.stringify(address)} is not an IP address`);
   if (textOf(keys.get('network_mode')) === 'host')
-    return hosts === '' || hosts === targets ? [] : none('ignored', 'on the host network, the app listens at its own port');
+    return hosts === '' || hosts === targets
+      ? []
+      : none('ignored', 'on the host network, the app listens at its own port');
   if (protocol !== 'tcp' && protocol !== 'udp') return none('refused', `its protocol is ${protocol}; use tcp or udp`);
-  if (sizeOf(inside) > room) return none('refused', `a service publishes at most ${mostPorts} ports; use network_mode: host`);
+  if (sizeOf(inside) > room)
+    return none('refused', `a service publishes at most ${mostPorts} ports; use network_mode: host`);
   if (outside && sizeOf(outside) !== sizeOf(inside)) {
     if (sizeOf(inside) > 1) return none('refused', `it must have as many ports as ${targets}`);
     report('ignored', part, `the range ${hosts}`, 'only its first port counts');
@@ -82,7 +93,9 @@ function publicationsOf({ address, app, hosts, part, protocol, targets }: Mappin
   if (!outside && ip !== undefined && isLoopback(ip)) {
     // This form declares a port for routes, or its protocol, without publishing it.
     const isDeclaration = app !== '' || fieldsOf(keys.get('x-photoncloud')).has('routes');
-    return isDeclaration ? [] : none('ignored', 'on a loopback address it needs a number; add one, or use photoncloud-ctl port-forward');
+    return isDeclaration
+      ? []
+      : none('ignored', 'on a loopback address it needs a number; add one, or use photoncloud-ctl port-forward');
   }
   return portsIn(inside).map((port, at) => ({
     ...(ip !== undefined && { address: ip }),
@@ -101,6 +114,7 @@ export const ports: Rule = (part, scope) => {
   }
   const found = new Map<string, Publication>();
   for (const item of itemsOf(part))
-    for (const one of publicationsOf(mappingOf(item), mostPorts - found.size, scope)) found.set(JSON.stringify(one), one);
+    for (const one of publicationsOf(mappingOf(item), mostPorts - found.size, scope))
+      found.set(JSON.stringify(one), one);
   return found.size > 0 ? { run: { publish: [...found.values()] } } : {};
 };

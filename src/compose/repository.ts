@@ -1,5 +1,7 @@
-// Packs the compose files of a commit. The caller does not know which files they use, so it repeats this until none is missing. Pure.
-// Guarantees: no path outside of the repository exists, and only the given variables are set. They are those of the cluster.
+// Packs the compose files of a commit. The caller does not know which files they use, so it repeats this until none is
+// missing. Pure.
+// Guarantees: no path outside of the repository exists, and only the given variables are set. They are those of the
+// cluster.
 import { PhotonError } from '#model/core/errors.ts';
 import { isWithin } from '#model/core/path.ts';
 import { type RepositoryFile, repositoryRoot, submoduleError } from '#model/stacks/git.ts';
@@ -13,8 +15,8 @@ export interface RepositoryProject extends Pick<ComposeBundle, 'directory' | 'en
 }
 
 /**
- * Returns the bundle, or the paths that `known` lacks for it. In `known`, undefined means that a path does not exist. Throws
- * `invalid_argument` if there is no compose file, or the files use a submodule.
+ * Returns the bundle, or the paths that `known` lacks for it. In `known`, undefined means that a path does not exist.
+ * Throws `invalid_argument` if there is no compose file, or the files use a submodule.
  */
 export function packRepository(
   { names: given, stack, variables, ...request }: RepositoryProject,
@@ -30,7 +32,8 @@ export function packRepository(
     return { kind: 'file', mode: found.is_executable ? '0755' : '0644', owner: '0:0', ...content };
   };
   const names = given ?? usualFiles((name) => read(`${request.directory}/${name}`) !== undefined);
-  const packed = names && packBundle({ ...request, names }, { home: '/root', variables: new Map(), read }, stack, variables);
+  const packed =
+    names && packBundle({ ...request, names }, { home: '/root', variables: new Map(), read }, stack, variables);
   if (missing.size > 0) return { missing: [...missing] };
   const [submodule] = submodules;
   if (submodule !== undefined) throw submoduleError(submodule);

@@ -5,7 +5,9 @@ import { type Fields, fieldsOf, itemsOf, type Part, textOf, withFields, without 
 /** Not below `x-photoncloud`: a later file replaces that key as a whole. */
 export const routesKey = 'x-photoncloud-routes';
 
-/** Moves each route of the top-level key to `x-photoncloud` of its service. Refuses a route whose service is unknown. */
+/**
+ * Moves each route of the top-level key to `x-photoncloud` of its service. Refuses a route whose service is unknown.
+ */
 export function withRoutesAtServices(model: Part, report: Report): Part {
   const all = fieldsOf(model).get('services');
   const added = itemsOf(fieldsOf(model).get(routesKey));
@@ -19,20 +21,28 @@ export function withRoutesAtServices(model: Part, report: Report): Part {
       const host = textOf(fieldsOf(route).get('host'));
       const why = name === undefined ? 'it names no service' : `there is no service ${name}`;
       const names = [...services.keys()].join(', ');
-      report('refused', route, `the route of ${host}`, `${why}; choose one of ${names}, as in --host ${host}=SERVICE:PORT`);
+      report(
+        'refused',
+        route,
+        `the route of ${host}`,
+        `${why}; choose one of ${names}, as in --host ${host}=SERVICE:PORT`,
+      );
       continue;
     }
     const fields = fieldsOf(service).get('x-photoncloud') ?? withFields(route, []);
     const routes = { ...route, value: [...routesOf(service), without(route, 'service')] };
     // The rule for the key refuses any other value.
-    if (fields.value instanceof Map) services.set(name, withField(service, 'x-photoncloud', withField(fields, 'routes', routes)));
+    if (fields.value instanceof Map)
+      services.set(name, withField(service, 'x-photoncloud', withField(fields, 'routes', routes)));
   }
   return withField(model, 'services', withFields(all, services));
 }
 
 const withField = (part: Part, name: string, value: Part): Part => withFields(part, [...fieldsOf(part), [name, value]]);
-const routesOf = (service: Part): readonly Part[] => itemsOf(fieldsOf(fieldsOf(service).get('x-photoncloud')).get('routes'));
-const addressOf = (route: Part): string => textOf(fieldsOf(route).get('host')) + (textOf(fieldsOf(route).get('path')) || '/');
+const routesOf = (service: Part): readonly Part[] =>
+  itemsOf(fieldsOf(fieldsOf(service).get('x-photoncloud')).get('routes'));
+const addressOf = (route: Part): string =>
+  textOf(fieldsOf(route).get('host')) + (textOf(fieldsOf(route).get('path')) || '/');
 
 /** Returns the service for a route that names none; undefined instead of a guess, which could publish a database. */
 function usualService(services: Fields): string | undefined {

@@ -71,7 +71,8 @@ export function joinPieces(a: unknown, b: unknown): unknown {
   if (Array.isArray(a) && Array.isArray(b)) return [...(a as unknown[]), ...(b as unknown[])];
   if (!isObject(a) || !isObject(b)) return b;
   const joined = new Map(Object.entries(a));
-  for (const [name, value] of Object.entries(b)) joined.set(name, joined.has(name) ? joinPieces(joined.get(name), value) : value);
+  for (const [name, value] of Object.entries(b))
+    joined.set(name, joined.has(name) ? joinPieces(joined.get(name), value) : value);
   return Object.fromEntries(joined);
 }
 
@@ -82,7 +83,10 @@ export function joinRuns(runs: readonly Run[]): Piece {
 
 /** Returns the variables of `environment` that have a value: their own, or else that of the project. */
 export function variablesOf(part: Part | undefined, { variables }: Project): Record<string, string> {
-  const entries = [...fieldsOf(part)].map(([name, value]) => [name, value.value === null ? variables.get(name) : textOf(value)]);
+  const entries = [...fieldsOf(part)].map(([name, value]) => [
+    name,
+    value.value === null ? variables.get(name) : textOf(value),
+  ]);
   return Object.fromEntries(entries.filter(([, value]) => value !== undefined)) as Record<string, string>;
 }
 

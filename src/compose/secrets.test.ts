@@ -14,9 +14,19 @@ const files: ComposeBundle['files'] = {
 /** The run spec of the last service, the values of secrets by name, and the findings. */
 function convert(services: string, rest = '') {
   const text = `services: { ${services} }\n${rest}`;
-  const request = { names: ['compose.yaml'], directory: '/app', env_files: [], profiles: [], variables: { PASSWORD: 'swordfish' } };
+  const request = {
+    names: ['compose.yaml'],
+    directory: '/app',
+    env_files: [],
+    profiles: [],
+    variables: { PASSWORD: 'swordfish' },
+  };
   const input = composeInputOf({ ...request, files: { ...files, '/app/compose.yaml': { kind: 'file', text } } });
-  const { findings, secrets, services: records } = convertCompose({ ...input, stack: 'shop', isDeployment: true, places: new Map() });
+  const {
+    findings,
+    secrets,
+    services: records,
+  } = convertCompose({ ...input, stack: 'shop', isDeployment: true, places: new Map() });
   const values = Object.fromEntries(secrets.map(({ name, value }) => [name, value]));
   return { run: records.at(-1)?.run, values, lines: findings.map(describeFinding).join('\n') };
 }
@@ -54,9 +64,17 @@ test('a private file becomes a secret if it is mounted read-only, also for a ser
   );
   const [name = ''] = Object.keys(values);
   assert.match(name, /^compose\.file\.key-[0-9a-f]{8}$/);
-  assert.deepEqual([run?.secrets, values[name]], [[{ name, target: '/key', mode: '0640', uid: 1000, gid: 100 }], binary]);
-  assert.deepEqual(convert('db: { image: a, volumes: ["./key:/key", "./token:/token:ro", "./huge:/huge:ro"] }').values, {});
-  const joiner = convert('vpn: { image: a, volumes: ["./key:/etc/hosts:ro"] }, app: { image: b, network_mode: "service:vpn" }');
+  assert.deepEqual(
+    [run?.secrets, values[name]],
+    [[{ name, target: '/key', mode: '0640', uid: 1000, gid: 100 }], binary],
+  );
+  assert.deepEqual(
+    convert('db: { image: a, volumes: ["./key:/key", "./token:/token:ro", "./huge:/huge:ro"] }').values,
+    {},
+  );
+  const joiner = convert(
+    'vpn: { image: a, volumes: ["./key:/etc/hosts:ro"] }, app: { image: b, network_mode: "service:vpn" }',
+  );
   assert.deepEqual(joiner.run?.secrets?.[0]?.target, '/etc/hosts');
 });
 
@@ -70,8 +88,13 @@ test('a config becomes a secret if it has a password, a variable or a private fi
 });
 
 test('a note names each password that stays readable, and not its value', () => {
-  const { lines } = convert(`web: { image: "a:\${KEYCLOAK:-1}", command: "run $PASSWORD \${KEY_FILE:-a}", labels: ["a=\${A:-$PASSWORD}"],
+  const { lines } =
+    convert(`web: { image: "a:\${KEYCLOAK:-1}", command: "run $PASSWORD \${KEY_FILE:-a}", labels: ["a=\${A:-$PASSWORD}"],
     environment: { A: $PASSWORD }, entrypoint: [sh, $$PASSWORD], healthcheck: { test: [CMD, a, "\${PASSWORD}"] } }`);
-  assert.deepEqual(lines.match(/\w+(?=: every reader of the store sees the value of PASSWORD)/g), ['command', 'labels', 'healthcheck']);
+  assert.deepEqual(lines.match(/\w+(?=: every reader of the store sees the value of PASSWORD)/g), [
+    'command',
+    'labels',
+    'healthcheck',
+  ]);
   assert.doesNotMatch(lines, /swordfish|KEY/);
 });

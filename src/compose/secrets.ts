@@ -22,21 +22,37 @@ export function bytesOfFile({ base64, text }: FoundFile): Buffer | undefined {
 }
 
 /** Adds a secret to the project, and returns its name. */
-function add(kind: 'secret' | 'config' | 'file', own: string, value: Buffer, path: string | undefined, { project }: Scope): string {
+function add(
+  kind: 'secret' | 'config' | 'file',
+  own: string,
+  value: Buffer,
+  path: string | undefined,
+  { project }: Scope,
+): string {
   // Without a deployment, a person creates it.
   const name = project.isDeployment ? deploymentSecretName(kind, own) : kind === 'secret' ? own : `${kind}.${own}`;
   project.secrets.set(name, { name, value, ...(path !== undefined && { path }) });
   return name;
 }
 
-/** Returns a file's mode, and its owner only if the file is private: the owner would change the revision with each user who deploys. */
+/**
+ * Returns a file's mode, and its owner only if the file is private: the owner would change the revision with each user
+ * who deploys.
+ */
 function permissionsOf(found: FoundFile): Pick<SecretUse, 'mode' | 'uid' | 'gid'> {
   const [uid, gid] = isPrivate(found) ? (found.owner?.split(':').map(Number) ?? []) : [];
   return { ...(found.mode !== undefined && { mode: found.mode }), ...(uid && { uid }), ...(gid && { gid }) };
 }
 
-/** Turns a mounted file into a secret. `relative`: its path from the project's directory, which is the same on each machine. */
-export function privateFile(file: FoundFile & { path: string; relative: string }, value: Buffer, scope: Scope): SecretUse {
+/**
+ * Turns a mounted file into a secret. `relative`: its path from the project's directory, which is the same on each
+ * machine.
+ */
+export function privateFile(
+  file: FoundFile & { path: string; relative: string },
+  value: Buffer,
+  scope: Scope,
+): SecretUse {
   const words = file.relative.replace(/.*\//s, '').replaceAll(/[^\w.-]+/g, '_');
   const own = `${words.slice(0, 100)}-${sha256Hex(file.relative).slice(0, 8)}`;
   return { name: add('file', own, value, file.path, scope), ...permissionsOf(file) };
@@ -63,12 +79,22 @@ function definitionOf(item: Part, section: Section, { project, report }: Scope) 
   const definition = fieldsOf(fieldsOf(project.model).get(section)).get(name);
   const keys = fieldsOf(definition);
   const refuse = (why: string): Run => {
-    report('refused', definition ?? item, `${section}.${name}`, definition ? why : `it is not in the top-level ${section}`);
+    report(
+      'refused',
+      definition ?? item,
+      `${section}.${name}`,
+      definition ? why : `it is not in the top-level ${section}`,
+    );
     return {};
   };
   for (const [key, option] of keys)
     if (!['file', 'content', 'environment', 'external', 'name'].includes(key) && !key.startsWith('x-'))
-      report(key === 'labels' ? 'ignored' : 'refused', option, `${section}.${name}.${key}`, 'only the content reaches the container');
+      report(
+        key === 'labels' ? 'ignored' : 'refused',
+        option,
+        `${section}.${name}.${key}`,
+        'only the content reaches the container',
+      );
   const [file, variable] = [keys.get('file'), keys.get('environment')];
   const path = file && project.files.resolve(file.source.directory, textOf(file));
   const found = path === '/dev/null' ? emptyFile : path === undefined ? undefined : project.files.read(path);
@@ -81,11 +107,15 @@ function configOf(item: Part, scope: Scope): Run {
   const inline = keys.get('content');
   const content = path === undefined ? (keys.has('environment') ? text : inline && textOf(inline)) : found?.text;
   const hasPassword = keys.has('environment') || (inline?.variables ?? []).length > 0;
-  const value = found ? isPrivate(found) && bytesOfFile(found) : hasPassword && content !== undefined && Buffer.from(content);
+  const value = found
+    ? isPrivate(found) && bytesOfFile(found)
+    : hasPassword && content !== undefined && Buffer.from(content);
   const given = givenPermissions(item, 'configs', scope);
   if (value) {
     const own = found && permissionsOf(found);
-    return { secrets: [{ name: add('config', name, value, path, scope), target: target || `/${name}`, ...own, ...given }] };
+    return {
+      secrets: [{ name: add('config', name, value, path, scope), target: target || `/${name}`, ...own, ...given }],
+    };
   }
   if (content === undefined) return refuse('it needs a text file, content, or a variable that is set');
   ignore(item, 'configs', ['uid', 'gid'], 'the owner of the file is the user of the agent', scope);
@@ -107,7 +137,8 @@ function secretOf(item: Part, scope: Scope): Run {
   const external = keys.get('external');
   if (isOn(external) || fieldsOf(external).size > 0)
     return { secrets: [{ name: textOf(keys.get('name')) || textOf(fieldsOf(external).get('name')) || name, ...use }] };
-  if (text !== undefined) return { secrets: [{ name: add('secret', name, Buffer.from(text), undefined, scope), ...use }] };
+  if (text !== undefined)
+    return { secrets: [{ name: add('secret', name, Buffer.from(text), undefined, scope), ...use }] };
   const variable = textOf(keys.get('environment'));
   return refuse(
     variable
@@ -120,13 +151,19 @@ export const configs: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) 
 
 export const secrets: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) => secretOf(item, scope)));
 
-/** Returns the variables in a value that are set in the cluster, or whose names suggest a password, each with its place. */
+/**
+ * Returns the variables in a value that are set in the cluster, or whose names suggest a password, each with its place.
+ */
 function secretVariablesIn(part: Part | undefined, ofCluster: ReadonlySet<string>): [name: string, at: Part][] {
   if (!part) return [];
-  const names = (part.variables ?? []).filter((name) => ofCluster.has(name) || /PASS|SECRET|TOKEN|CREDENTIAL|_PWD|KEY(_|$)/i.test(name));
+  const names = (part.variables ?? []).filter(
+    (name) => ofCluster.has(name) || /PASS|SECRET|TOKEN|CREDENTIAL|_PWD|KEY(_|$)/i.test(name),
+  );
   const own = names.filter((name) => !/_(FILE|DIR|PATH)$/i.test(name)).map((name): [string, Part] => [name, part]);
   return typeof part.value === 'object'
-    ? [...fieldsOf(part).values(), ...itemsOf(part).filter((one) => one !== part)].flatMap((one) => secretVariablesIn(one, ofCluster))
+    ? [...fieldsOf(part).values(), ...itemsOf(part).filter((one) => one !== part)].flatMap((one) =>
+        secretVariablesIn(one, ofCluster),
+      )
     : own;
 }
 
@@ -134,7 +171,10 @@ function secretVariablesIn(part: Part | undefined, ofCluster: ReadonlySet<string
 export function reportReadable({ keys, project, report }: Scope): void {
   for (const key of ['entrypoint', 'command', 'healthcheck', 'post_start', 'labels', 'deploy'])
     for (const [name, at] of secretVariablesIn(keys.get(key), project.cluster.used)) {
-      const instead = key === 'labels' || key === 'deploy' ? '' : `. To avoid that, set it in environment, and let a shell read $$${name}`;
+      const instead =
+        key === 'labels' || key === 'deploy'
+          ? ''
+          : `. To avoid that, set it in environment, and let a shell read $$${name}`;
       report('note', at, key, `every reader of the store sees the value of ${name}${instead}`);
     }
 }

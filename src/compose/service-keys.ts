@@ -33,16 +33,19 @@ function fileVariables(part: Part, key: string, { project, report }: Scope): [st
     const path = textOf(keys.get('path') ?? item);
     const whole = project.files.resolve(item.source.directory, path);
     // A repository has no .env, so the variables of the cluster are also enough without it.
-    const ofCluster = key === 'env_file' && whole === project.files.resolve(project.directory, '.env') ? project.cluster.all() : [];
+    const ofCluster =
+      key === 'env_file' && whole === project.files.resolve(project.directory, '.env') ? project.cluster.all() : [];
     const text = project.files.read(whole)?.text ?? (ofCluster.length > 0 ? '' : undefined);
     if (text === undefined) {
-      if (!keys.has('required') || isOn(keys.get('required'))) report('refused', item, key, `there is no text file ${path}`);
+      if (!keys.has('required') || isOn(keys.get('required')))
+        report('refused', item, key, `there is no text file ${path}`);
       return [];
     }
     const context = {
       variables: project.variables,
       refuse: (why: string) => report('note', item, `a value in ${path} is kept as it is`, why),
-      missing: (name: string) => report('note', item, path, `the variable ${name} is not set, so an empty text is used`),
+      missing: (name: string) =>
+        report('note', item, path, `the variable ${name} is not set, so an empty text is used`),
     };
     return [...parseEnvFile(text, context, textOf(keys.get('format')) === 'raw'), ...ofCluster];
   });
@@ -51,17 +54,24 @@ function fileVariables(part: Part, key: string, { project, report }: Scope): [st
 const envFile: Rule = (part, scope) => {
   // A variable of `environment` without a value is unset, even if a file has it.
   const own = fieldsOf(scope.keys.get('environment'));
-  return { run: { env: Object.fromEntries(fileVariables(part, 'env_file', scope).filter(([name]) => !own.has(name))) } };
+  return {
+    run: { env: Object.fromEntries(fileVariables(part, 'env_file', scope).filter(([name]) => !own.has(name))) },
+  };
 };
 
-/** Converts `environment`. A name without a value gets that of the project; if there is none, it unsets the variable of the image. */
+/**
+ * Converts `environment`. A name without a value gets that of the project; if there is none, it unsets the variable of
+ * the image.
+ */
 const environment: Rule = (part, { project }) => {
   const env = variablesOf(part, project);
   const unset = [...fieldsOf(part).keys()].filter((name) => name !== '' && !Object.hasOwn(env, name));
   return { run: { env, ...(unset.length > 0 && { unset_env: unset.sort() }) } };
 };
 
-const labelFile: Rule = (part, scope) => ({ run: { labels: Object.fromEntries(fileVariables(part, 'label_file', scope)) } });
+const labelFile: Rule = (part, scope) => ({
+  run: { labels: Object.fromEntries(fileVariables(part, 'label_file', scope)) },
+});
 
 const ulimits: Rule = (part, scope) => ({
   run: {
@@ -83,7 +93,8 @@ const networks: Rule = (part, { project, report, service }) => {
         .map(textOf)
         .filter((alias) => !isReachedAs(name, alias));
       if (key !== 'aliases') report('ignored', option, `networks.${key}`, 'the agent chooses addresses');
-      else if (others.length > 0) report('ignored', option, `the alias ${others.join(', ')}`, `calls must use ${name.record}`);
+      else if (others.length > 0)
+        report('ignored', option, `the alias ${others.join(', ')}`, `calls must use ${name.record}`);
     }
   }
   return {};
@@ -91,14 +102,16 @@ const networks: Rule = (part, { project, report, service }) => {
 
 const containerName: Rule = (part, { project, report, service }) => {
   const name = project.names.get(service);
-  if (name && !isReachedAs(name, textOf(part))) report('ignored', part, 'container_name as an alias', `calls must use ${name.record}`);
+  if (name && !isReachedAs(name, textOf(part)))
+    report('ignored', part, 'container_name as an alias', `calls must use ${name.record}`);
   return textOf(part) === '' ? {} : { run: { container_name: textOf(part) } };
 };
 
 const extraHosts: Rule = (part, { report }) => {
   const hosts = [...fieldsOf(part)].map(([name, given]) => {
     const [first = '', ...others] = texts(given);
-    if (others.length > 0) report('ignored', given, `extra_hosts.${name}: ${others.join(', ')}`, 'a name has one address');
+    if (others.length > 0)
+      report('ignored', given, `extra_hosts.${name}: ${others.join(', ')}`, 'a name has one address');
     return [name, first.replace(/^\[(.*)\]$/, '$1')];
   });
   return { run: { extra_hosts: Object.fromEntries(hosts) as Record<string, string> } };
@@ -108,7 +121,8 @@ const extraHosts: Rule = (part, { report }) => {
 const recordFields: Rule = (part, { project, report }) => {
   const fixed = ['name', 'stack', 'aliases', 'fixed_addresses', 'kind', 'ports', 'protocol'];
   for (const [name, value] of fieldsOf(part))
-    if (fixed.includes(name)) report('refused', value, `x-photoncloud.${name}`, 'it follows from the other keys of the service');
+    if (fixed.includes(name))
+      report('refused', value, `x-photoncloud.${name}`, 'it follows from the other keys of the service');
   const { piece, problems } = checkFields(withRecordNames(part, project.names));
   for (const { at, path, why } of problems) report('refused', at, `x-photoncloud${path}`, why);
   return problems.length > 0 || fixed.some((name) => fieldsOf(part).has(name)) ? {} : piece;
@@ -130,7 +144,9 @@ const rules: ReadonlyMap<string, Rule> = new Map(
     group_add: (part) => ({ run: { group_add: texts(part) } }),
     init: (part) => (isOn(part) ? { run: { init: true } } : {}),
     read_only: (part) => (isOn(part) ? { run: { sandbox: { read_only_root: true } } } : {}),
-    stop_grace_period: (part, scope) => ({ run: { stop_timeout_s: Math.ceil(secondsOf(part, 'stop_grace_period', scope)) } }),
+    stop_grace_period: (part, scope) => ({
+      run: { stop_timeout_s: Math.ceil(secondsOf(part, 'stop_grace_period', scope)) },
+    }),
     shm_size: (part, scope) => ({ run: { shm_bytes: bytesOf(part, 'shm_size', scope) } }),
     ulimits,
     sysctls: (part) => ({ run: { sysctls: textsOf(fieldsOf(part)) } }),

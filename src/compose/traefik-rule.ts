@@ -11,7 +11,9 @@ export interface Match {
 const mostMatches = 64;
 const mostTokens = 512;
 
-/** Returns the alternatives of a rule such as ``Host(`a`) && PathPrefix(`/b`)``; undefined unless each has a host name. */
+/**
+ * Returns the alternatives of a rule such as ``Host(`a`) && PathPrefix(`/b`)``; undefined unless each has a host name.
+ */
 export function parseRule(rule: string): Match[] | undefined {
   const tokens: string[] = rule.match(/`[^`]*`|"[^"]*"|&&|\|\||\w+|\S/g) ?? [];
   const found = tokens.length > mostTokens ? undefined : alternatives(tokens);

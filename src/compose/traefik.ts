@@ -1,5 +1,6 @@
 // Translates the labels for Traefik into routes, as advice: no record gets them.
-// Guarantees: the conversion accepts the routes if they are added to the file. Each middleware and each router that they lack is named.
+// Guarantees: the conversion accepts the routes if they are added to the file. Each middleware and each router that
+// they lack is named.
 import type { Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { declaredPortsOf } from '#model/network/ports.ts';
@@ -57,13 +58,21 @@ export function traefikRoutesOf(drafts: readonly Draft[]): Map<string, TraefikRo
 
 /** Reads `labels`, and `deploy.labels`, which Traefik reads in a Swarm. */
 function labelsOf({ metadata, run }: Service): Labels {
-  const all = Object.entries({ ...metadata, ...run?.labels }).map(([name, value]) => [name.toLowerCase(), value.trim()] as const);
-  return new Map(all.flatMap(([name, value]) => (name.startsWith('traefik.') ? [[name.slice('traefik.'.length), value]] : [])));
+  const all = Object.entries({ ...metadata, ...run?.labels }).map(
+    ([name, value]) => [name.toLowerCase(), value.trim()] as const,
+  );
+  return new Map(
+    all.flatMap(([name, value]) => (name.startsWith('traefik.') ? [[name.slice('traefik.'.length), value]] : [])),
+  );
 }
 
 /** Returns each name that follows a prefix in the labels. */
 function namesBelow(labels: Labels, prefix: string): string[] {
-  return [...new Set([...labels.keys()].flatMap((key) => (key.startsWith(prefix) ? key.slice(prefix.length).split('.', 1) : [])))];
+  return [
+    ...new Set(
+      [...labels.keys()].flatMap((key) => (key.startsWith(prefix) ? key.slice(prefix.length).split('.', 1) : [])),
+    ),
+  ];
 }
 
 const listOf = (text = ''): string[] => text.split(',').flatMap((one) => one.trim() || []);
@@ -85,23 +94,34 @@ function routersOf(labels: Labels): Router[] {
   const rule = labels.get('frontend.rule');
   if (rule === undefined) return routers;
   // Traefik 1 has one router, whose options do what middlewares do now.
-  const options = namesBelow(labels, 'frontend.').filter((name) => !['rule', 'entrypoints', 'passhostheader', 'priority'].includes(name));
+  const options = namesBelow(labels, 'frontend.').filter(
+    (name) => !['rule', 'entrypoints', 'passhostheader', 'priority'].includes(name),
+  );
   const upstream = (setting: string): string | undefined =>
     labels.get({ 'server.port': 'port', 'server.scheme': 'protocol' }[setting] ?? '');
   return [
     ...routers,
-    { name: 'frontend', rule: modernRule(rule), middlewares: options.map((name) => `frontend.${name}`), upstream, isOwn: true },
+    {
+      name: 'frontend',
+      rule: modernRule(rule),
+      middlewares: options.map((name) => `frontend.${name}`),
+      upstream,
+      isOwn: true,
+    },
   ];
 }
 
 function translate(draft: Draft, labels: Labels, all: Labels): TraefikRoutes {
-  const streams = ['tcp', 'udp'].flatMap((kind) => namesBelow(labels, `${kind}.routers.`).map((name) => `${name} (${kind})`));
+  const streams = ['tcp', 'udp'].flatMap((kind) =>
+    namesBelow(labels, `${kind}.routers.`).map((name) => `${name} (${kind})`),
+  );
   const found = { routes: [] as Route[], middlewares: [] as string[], routers: streams, isPortGuessed: false };
   // Like Traefik, take the lowest port.
   const declared = Math.min(...declaredPortsOf(withPorts(draft.record, { ...draft.scope, report: () => undefined })));
   const routers = routersOf(labels);
   // A route redirects to HTTPS by itself, if its host gets a certificate.
-  const isRedirect = (name: string): boolean => all.get(`http.middlewares.${plainName(name)}.redirectscheme.scheme`) === 'https';
+  const isRedirect = (name: string): boolean =>
+    all.get(`http.middlewares.${plainName(name)}.redirectscheme.scheme`) === 'https';
   const isSpare = ({ middlewares, rule }: Router): boolean =>
     middlewares.some(isRedirect) && routers.some((other) => other.rule === rule && !other.middlewares.some(isRedirect));
   for (const router of routers.filter((one) => !isSpare(one))) {
@@ -115,7 +135,8 @@ function translate(draft: Draft, labels: Labels, all: Labels): TraefikRoutes {
       else found.middlewares.push(type === undefined ? name : `${name} (${type})`);
     }
     const joined = joinRoutes(found.routes, routes);
-    if (joined && isAccepted(draft, joined)) Object.assign(found, { routes: joined, isPortGuessed: found.isPortGuessed || isGuessed });
+    if (joined && isAccepted(draft, joined))
+      Object.assign(found, { routes: joined, isPortGuessed: found.isPortGuessed || isGuessed });
     else found.routers.push(router.name);
   }
   if (found.routes.some(({ host = '' }) => defaultTls(host, undefined) === 'off'))
@@ -125,10 +146,15 @@ function translate(draft: Draft, labels: Labels, all: Labels): TraefikRoutes {
   return { ...found, middlewares: [...new Set(found.middlewares)], hasFields: draft.scope.keys.has('x-photoncloud') };
 }
 
-/** Returns the routes of a router without its middlewares; none if they would lead elsewhere, or the app does not speak plain HTTP. */
+/**
+ * Returns the routes of a router without its middlewares; none if they would lead elsewhere, or the app does not speak
+ * plain HTTP.
+ */
 function routesOf({ isOwn, rule, upstream }: Router, port: number): Route[] {
   if (!isOwn || upstream('server.url') !== undefined || (upstream('server.scheme') ?? 'http') !== 'http') return [];
-  const isSticky = ['sticky', 'sticky.cookie'].some((name) => upstream(name) === 'true') || upstream('sticky.cookie.name') !== undefined;
+  const isSticky =
+    ['sticky', 'sticky.cookie'].some((name) => upstream(name) === 'true') ||
+    upstream('sticky.cookie.name') !== undefined;
   return (parseRule(rule) ?? []).map(({ host = '', path = '/' }) => ({
     host,
     ...(path !== '/' && { path }),
@@ -137,18 +163,27 @@ function routesOf({ isOwn, rule, upstream }: Router, port: number): Route[] {
   }));
 }
 
-/** Returns the routes with the fields that do what a middleware does; undefined if there are none. `prefix`: of its labels. */
+/**
+ * Returns the routes with the fields that do what a middleware does; undefined if there are none. `prefix`: of its
+ * labels.
+ */
 function withMiddleware(routes: readonly Route[], prefix: string, labels: Labels): Route[] | undefined {
   const [only, ...others] = [...labels].filter(([key]) => key.startsWith(prefix));
   if (!only || others.length > 0 || routes.length === 0) return undefined;
   const [setting, values] = [only[0].slice(prefix.length), listOf(only[1])];
-  if (/^ip(allow|white)list\.sourcerange$/.test(setting) && !routes[0]?.allow) return routes.map((one) => ({ ...one, allow: values }));
+  if (/^ip(allow|white)list\.sourcerange$/.test(setting) && !routes[0]?.allow)
+    return routes.map((one) => ({ ...one, allow: values }));
   const isStripped = ({ path }: Route): boolean =>
     path !== undefined && values.length === 1 && values[0]?.replace(/\/$/, '') === path.replace(/\/$/, '');
-  return setting === 'stripprefix.prefixes' && routes.every(isStripped) ? routes.map((one) => ({ ...one, strip_prefix: true })) : undefined;
+  return setting === 'stripprefix.prefixes' && routes.every(isStripped)
+    ? routes.map((one) => ({ ...one, strip_prefix: true }))
+    : undefined;
 }
 
-/** Adds the routes of a router, which may repeat those of another entry point. Undefined if it has none, or one contradicts another. */
+/**
+ * Adds the routes of a router, which may repeat those of another entry point. Undefined if it has none, or one
+ * contradicts another.
+ */
 function joinRoutes(known: readonly Route[], added: readonly Route[]): Route[] | undefined {
   const joined = new Map(known.map((one) => [`${one.host}${one.path}`, one]));
   for (const route of added) {
@@ -161,6 +196,9 @@ function joinRoutes(known: readonly Route[], added: readonly Route[]): Route[] |
 
 function isAccepted({ record, scope }: Draft, routes: Route[]): boolean {
   let isRefused = !takesCalls(record);
-  const routed = withPorts({ ...record, routes }, { ...scope, report: (effect) => void (isRefused ||= effect === 'refused') });
+  const routed = withPorts(
+    { ...record, routes },
+    { ...scope, report: (effect) => void (isRefused ||= effect === 'refused') },
+  );
   return !isRefused && validateInput('service', routed).ok;
 }

@@ -1,4 +1,5 @@
-// Keys of services that have no equivalent. A key is refused if the app would not work without it, or be less protected than requested.
+// Keys of services that have no equivalent. A key is refused if the app would not work without it, or be less protected
+// than requested.
 import type { Effect } from './file/findings.ts';
 
 const engine = 'the engine of the machine decides';

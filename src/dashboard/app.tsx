@@ -54,7 +54,9 @@ function Frame({ name, roles }: { name: string; roles: string }) {
         </Link>
         <nav aria-label="Pages">{routes.map((route) => route.label && <PageLink key={route.path} {...route} />)}</nav>
         <div className="connection" role="status">
-          <Status tone={({ connecting: 'idle', live: 'good', disconnected: 'warn' } as const)[connection]}>{wordsOf(connection)}</Status>
+          <Status tone={({ connecting: 'idle', live: 'good', disconnected: 'warn' } as const)[connection]}>
+            {wordsOf(connection)}
+          </Status>
         </div>
         <div className="person">
           <div className="grow">
@@ -102,7 +104,8 @@ function Incomplete() {
       <div className="banner">
         <Notice tone="warn" title="A part of this page could not be loaded">
           <p>
-            What you see may be incomplete or outdated. <QuietButton onClick={() => noteChanges()}>Try again</QuietButton>
+            What you see may be incomplete or outdated.{' '}
+            <QuietButton onClick={() => noteChanges()}>Try again</QuietButton>
           </p>
         </Notice>
       </div>
@@ -114,7 +117,9 @@ function PageLink({ label, needs = 'whoAmI', path }: PageRoute) {
   const [location] = useLocation();
   const href = path.replace(/\/:.*/, '');
   const isCurrent =
-    href === '/' ? /^\/($|stacks\/|services\/|checks|events$|advice$)/.test(location) : `${location}/`.startsWith(`${href}/`);
+    href === '/'
+      ? /^\/($|stacks\/|services\/|checks|events$|advice$)/.test(location)
+      : `${location}/`.startsWith(`${href}/`);
   return (
     useMay(needs) && (
       <Link href={href} aria-current={isCurrent ? 'page' : undefined}>

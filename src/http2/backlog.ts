@@ -1,5 +1,6 @@
 // The bytes that wait to be sent, over all connections that share this backlog.
-// Guarantees: over the limit one connection ends: the one with the largest product of waiting bytes and time without progress.
+// Guarantees: over the limit one connection ends: the one with the largest product of waiting bytes and time without
+// progress.
 import type { Clock } from '#platform/ports.ts';
 
 interface Holder {

@@ -80,7 +80,10 @@ const limits = { ...defaultLimits, backlog: new Backlog(Number.POSITIVE_INFINITY
 async function clientTo(port: number): Promise<Connection> {
   const socket = connectTcp(port, '127.0.0.1');
   const ready = Promise.withResolvers<void>();
-  const client = new Connection(socket, limits, clock, { onReady: ready.resolve, onClose: () => ready.reject(new Error('closed')) });
+  const client = new Connection(socket, limits, clock, {
+    onReady: ready.resolve,
+    onClose: () => ready.reject(new Error('closed')),
+  });
   await ready.promise;
   return client;
 }
@@ -90,7 +93,12 @@ describe('an HTTP/2 connection', () => {
     const port = await listening(createTcpServer((socket) => void new Connection(socket, limits, clock, echo)));
     const session = connect(`http://127.0.0.1:${port}`);
     for (let at = 0; at < 50; at++) {
-      const stream = session.request({ ':method': 'POST', ':path': `/${at}`, 'x-repeated': 'again', 'x-new': String(at) });
+      const stream = session.request({
+        ':method': 'POST',
+        ':path': `/${at}`,
+        'x-repeated': 'again',
+        'x-new': String(at),
+      });
       const trailers = once(stream, 'trailers') as Promise<[IncomingHttpHeaders]>;
       stream.end(large.subarray(0, at * 60_000));
       const body = Buffer.concat((await stream.toArray()) as Buffer[]);
@@ -110,7 +118,13 @@ describe('an HTTP/2 connection', () => {
     const answers = await Promise.all(
       Array.from({ length: 30 }, async (_, at) => {
         const answer = new Answer();
-        const head = fieldsOf({ ':method': 'POST', ':scheme': 'http', ':authority': 'a', ':path': `/${at}`, 'x-new': String(at % 7) });
+        const head = fieldsOf({
+          ':method': 'POST',
+          ':scheme': 'http',
+          ':authority': 'a',
+          ':path': `/${at}`,
+          'x-new': String(at % 7),
+        });
         const stream = client.request(head, false, answer);
         answer.consume = (bytes) => stream.consumed(bytes);
         stream.data(large.subarray(0, at * 60_000), true);
@@ -131,7 +145,9 @@ describe('an HTTP/2 connection', () => {
       const backlog = new Backlog(1_000_000, clock);
       const closed = Promise.withResolvers<void>();
       const server: ConnectionUser = { onRequest: () => undefined, onClose: closed.resolve };
-      const port = await listening(createTcpServer((socket) => void new Connection(socket, { ...limits, backlog }, clock, server)));
+      const port = await listening(
+        createTcpServer((socket) => void new Connection(socket, { ...limits, backlog }, clock, server)),
+      );
       const client = await clientTo(port);
       const head = fieldsOf({ ':method': 'GET', ':scheme': 'http', ':authority': 'a', ':path': '/' });
       const long = fieldsOf({ 'x-long': 'x'.repeat(100_000) });
@@ -177,11 +193,17 @@ describe('an HTTP/2 connection', () => {
       },
       onClose: () => undefined,
     };
-    const port = await listening(createTcpServer((socket) => void (connection = new Connection(socket, limits, clock, refusing))));
+    const port = await listening(
+      createTcpServer((socket) => void (connection = new Connection(socket, limits, clock, refusing))),
+    );
     const client = await clientTo(port);
     for (let count = 0; count < 3; count++) {
       const answer = new Answer();
-      const stream = client.request(fieldsOf({ ':method': 'POST', ':scheme': 'http', ':authority': 'a', ':path': '/' }), false, answer);
+      const stream = client.request(
+        fieldsOf({ ':method': 'POST', ':scheme': 'http', ':authority': 'a', ':path': '/' }),
+        false,
+        answer,
+      );
       stream.data(large.subarray(0, 10_000), true);
       await answer.ended.promise;
     }

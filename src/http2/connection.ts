@@ -1,6 +1,6 @@
 // One HTTP/2 connection (RFC 9113), as server or as client.
-// Guarantees: memory is bounded whatever the peer sends; a stream error resets that stream, a connection error or an exceeded limit closes
-// the connection; malformed messages never reach a user; a stream's user gets exactly one end.
+// Guarantees: memory is bounded whatever the peer sends; a stream error resets that stream, a connection error or an
+// exceeded limit closes the connection; malformed messages never reach a user; a stream's user gets exactly one end.
 // Callers must: leave the socket's data to this class, and call `consumed` for the bytes they received.
 import type { Duplex } from 'node:stream';
 import { contain, endOwner, retryOnce } from '#platform/exceptions.ts';
@@ -46,14 +46,17 @@ export interface ConnectionUser {
 }
 
 /**
- * How many reset streams to remember, for frames that the peer sent before it saw the reset. Above `maxStreams`, as resets may follow each
- * other quickly.
+ * How many reset streams to remember, for frames that the peer sent before it saw the reset. Above `maxStreams`, as
+ * resets may follow each other quickly.
  */
 const maxRememberedResets = 10_000;
 /** How long to read on after the last frame: closing a socket with unread bytes discards what was written. */
 const lingerMs = 1000;
 const slowReaderMs = 60_000;
-/** A busy client answers late. Meanwhile it may send requests, and some clients repeat a refused one only once, or never. */
+/**
+ * A busy client answers late. Meanwhile it may send requests, and some clients repeat a refused one only once, or
+ * never.
+ */
 const pongMs = 10_000;
 /** A client's stream ids end at 2^31. Long before that it opens another connection. */
 const lastId = 2 ** 30;
@@ -118,7 +121,13 @@ export class Connection implements Carrier {
     this.#blocks = new Blocks(limits.headerBytes);
     this.#resets = new Budget(limits.resets, clock);
     this.#idleFrames = new Budget(limits.idleFrames, clock);
-    this.#sender = new Sender({ socket, backlog: limits.backlog, clock, owner: this, onEnd: (stream) => this.#sentAll(stream) });
+    this.#sender = new Sender({
+      socket,
+      backlog: limits.backlog,
+      clock,
+      owner: this,
+      onEnd: (stream) => this.#sentAll(stream),
+    });
     this.#greet();
     this.#listen();
   }
@@ -361,7 +370,12 @@ export class Connection implements Carrier {
 
   fault(stream: Stream, error: Error | undefined): void {
     this.reset(stream, errors.internal);
-    stream.giveReset({ code: errors.internal, by: 'fault', isUnprocessed: false, message: error?.message ?? 'cancelled' });
+    stream.giveReset({
+      code: errors.internal,
+      by: 'fault',
+      isUnprocessed: false,
+      message: error?.message ?? 'cancelled',
+    });
   }
 
   /** The peer broke a rule of the stream: it gets a reset, the user gets the message. */
@@ -422,7 +436,8 @@ export class Connection implements Carrier {
     try {
       const rest = this.#prefaceLeft > 0 ? this.#readPreface(bytes) : bytes;
       if (rest.length > 0) this.#frames.read(rest, this.#frame);
-      // Once for all window updates: if each were used by itself, frames would become ever smaller (silly window syndrome).
+      // Once for all window updates: if each were used by itself, frames would become ever smaller (silly window
+      // syndrome).
       if (!this.#isClosing) this.#sender.pump();
     } catch (thrown) {
       if (!(thrown instanceof Http2Error)) throw thrown;
@@ -433,14 +448,16 @@ export class Connection implements Carrier {
   #readPreface(bytes: Buffer): Buffer {
     const from = preface.length - this.#prefaceLeft;
     const length = Math.min(this.#prefaceLeft, bytes.length);
-    if (bytes.compare(preface, from, from + length, 0, length) !== 0) throw new Http2Error(errors.protocol, 'this port speaks HTTP/2 only');
+    if (bytes.compare(preface, from, from + length, 0, length) !== 0)
+      throw new Http2Error(errors.protocol, 'this port speaks HTTP/2 only');
     this.#prefaceLeft -= length;
     return bytes.subarray(length);
   }
 
   #frame = (type: number, flagged: number, id: number, payload: Buffer): void => {
     if (this.#isClosing) return;
-    if (!this.#isReady && type !== frameTypes.settings) throw new Http2Error(errors.protocol, 'the first frame must be SETTINGS');
+    if (!this.#isReady && type !== frameTypes.settings)
+      throw new Http2Error(errors.protocol, 'the first frame must be SETTINGS');
     if (this.#blocks.isOpen && type !== frameTypes.continuation)
       throw new Http2Error(errors.protocol, 'a header block was interrupted by another frame');
     switch (type) {
@@ -471,7 +488,10 @@ export class Connection implements Carrier {
     }
   };
 
-  /** Frames without effect cost processor time: their rate is limited. `cost`: how many others the frame costs as much as. */
+  /**
+   * Frames without effect cost processor time: their rate is limited. `cost`: how many others the frame costs as much
+   * as.
+   */
   #onIdleFrame(cost = 1): void {
     if (this.#idleFrames.spend(cost)) return;
     this.#idleFrames.earn(this.#sender.takeUseful());
@@ -568,7 +588,8 @@ export class Connection implements Carrier {
     const { fault, length, status } = checkAnswer(fields);
     const isFinal = status >= 200;
     if (fault !== undefined) return this.#refuseStream(stream, new Http2Error(errors.protocol, fault));
-    if (!isFinal && isEnd) return this.#refuseStream(stream, new Http2Error(errors.protocol, `the response ends with status ${status}`));
+    if (!isFinal && isEnd)
+      return this.#refuseStream(stream, new Http2Error(errors.protocol, `the response ends with status ${status}`));
     stream.hasHead = isFinal;
     stream.missing = stream.isHead || status === 204 || status === 304 ? undefined : length;
     const wrong = isFinal ? stream.take(0, isEnd) : undefined;
@@ -614,8 +635,10 @@ export class Connection implements Carrier {
 
   #onSettings(flagged: number, id: number, payload: Buffer): void {
     const isAck = (flagged & flags.ack) !== 0;
-    if (id !== 0 || (isAck && !this.#isReady)) throw new Http2Error(errors.protocol, 'SETTINGS must come first, on stream 0');
-    if (payload.length % 6 !== 0 || (isAck && payload.length > 0)) throw new Http2Error(errors.frameSize, 'SETTINGS is truncated');
+    if (id !== 0 || (isAck && !this.#isReady))
+      throw new Http2Error(errors.protocol, 'SETTINGS must come first, on stream 0');
+    if (payload.length % 6 !== 0 || (isAck && payload.length > 0))
+      throw new Http2Error(errors.frameSize, 'SETTINGS is truncated');
     this.#onIdleFrame();
     if (isAck) return;
     for (let at = 0; at < payload.length; at += 6) {
@@ -645,7 +668,8 @@ export class Connection implements Carrier {
       case settings.window:
         return this.#resizeWindows(value);
       case settings.maxFrame:
-        if (value < maxFrame || value >= 2 ** 24) throw new Http2Error(errors.protocol, 'SETTINGS_MAX_FRAME_SIZE is invalid');
+        if (value < maxFrame || value >= 2 ** 24)
+          throw new Http2Error(errors.protocol, 'SETTINGS_MAX_FRAME_SIZE is invalid');
         return;
       default:
     }
@@ -658,7 +682,8 @@ export class Connection implements Carrier {
       this.#mostCredit = 0;
       for (const { sendCredit } of this.#streams.values()) this.#mostCredit = Math.max(this.#mostCredit, sendCredit);
     }
-    if (initial + this.#mostCredit > largestWindow) throw new Http2Error(errors.flowControl, 'a flow-control window is too large');
+    if (initial + this.#mostCredit > largestWindow)
+      throw new Http2Error(errors.flowControl, 'a flow-control window is too large');
     this.#onIdleFrame(this.#sender.resizeWindows(initial));
   }
 
@@ -674,7 +699,8 @@ export class Connection implements Carrier {
     if (id !== 0) throw new Http2Error(errors.protocol, 'GOAWAY must be on stream 0');
     if (payload.length < 8) throw new Http2Error(errors.frameSize, 'GOAWAY is truncated');
     const code = payload.readUInt32BE(4);
-    if (this.#isServer && code !== errors.none) throw new Http2Error(errors.none, `the client closed the connection: ${errorName(code)}`);
+    if (this.#isServer && code !== errors.none)
+      throw new Http2Error(errors.none, `the client closed the connection: ${errorName(code)}`);
     this.#onIdleFrame();
     // A client's GOAWAY limits pushes only, and there are none: its requests may still be on their way.
     if (this.#isServer) return;
@@ -726,7 +752,11 @@ function faultOfWindow(more: number, window: number): Http2Error | undefined {
 /** Names the likely cause for the operator instead of a frame error. */
 function explainNotHttp2(bytes: Buffer, { code, message }: Http2Error): Http2Error {
   const isHttp1 = bytes.toString('latin1', 0, 5) === 'HTTP/';
-  return new Http2Error(code, isHttp1 ? 'the server responds in HTTP/1, not in HTTP/2' : `the server does not speak HTTP/2: ${message}`);
+  return new Http2Error(
+    code,
+    isHttp1 ? 'the server responds in HTTP/1, not in HTTP/2' : `the server does not speak HTTP/2: ${message}`,
+  );
 }
 
-const tooLarge = (bytes: number): Http2Error => new Http2Error(errors.cancel, `the header fields are larger than ${bytes} bytes`);
+const tooLarge = (bytes: number): Http2Error =>
+  new Http2Error(errors.cancel, `the header fields are larger than ${bytes} bytes`);

@@ -2,15 +2,15 @@
 // Guarantees: a field is checked once, when it is created; both sides of a relay share the object.
 
 /**
- * How the sender coded the field, which a relay keeps: `indexed` enters the connection's table, `literal` does not, `secret` must never
- * enter a table (RFC 7541 §6.2.3).
+ * How the sender coded the field, which a relay keeps: `indexed` enters the connection's table, `literal` does not,
+ * `secret` must never enter a table (RFC 7541 §6.2.3).
  */
 export type Indexing = 'indexed' | 'literal' | 'secret';
 
 const name = /^:?[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 /**
- * Control characters: an app that translates to HTTP/1 could end the field there. Spaces at the ends are kept, against RFC 9113 §8.2.1:
- * gRPC servers send them in `grpc-message`.
+ * Control characters: an app that translates to HTTP/1 could end the field there. Spaces at the ends are kept, against
+ * RFC 9113 §8.2.1: gRPC servers send them in `grpc-message`.
  */
 const forbidden = /[^\t\x20-\x7e\x80-\xff]/;
 const connectionSpecific = new Set(['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'upgrade']);

@@ -104,7 +104,12 @@ export function pingFrame(payload: Buffer, isAck: boolean): Buffer {
 
 /** Whether the bytes begin as an HTTP/2 server does: with a SETTINGS frame. */
 export function beginsWithSettings(bytes: Buffer): boolean {
-  return bytes.length >= headLength && bytes[3] === frameTypes.settings && bytes.readUInt32BE(5) === 0 && bytes.readUIntBE(0, 3) % 6 === 0;
+  return (
+    bytes.length >= headLength &&
+    bytes[3] === frameTypes.settings &&
+    bytes.readUInt32BE(5) === 0 &&
+    bytes.readUIntBE(0, 3) % 6 === 0
+  );
 }
 
 /** The payload without its padding. Throws Http2Error. */
@@ -139,7 +144,12 @@ export class FrameReader {
         this.#needed = headLength + length;
         break;
       }
-      take(all.readUInt8(at + 3), all.readUInt8(at + 4), all.readUInt32BE(at + 5) & 0x7fffffff, all.subarray(at + headLength, end));
+      take(
+        all.readUInt8(at + 3),
+        all.readUInt8(at + 4),
+        all.readUInt32BE(at + 5) & 0x7fffffff,
+        all.subarray(at + headLength, end),
+      );
       at = end;
     }
     this.#length = all.length - at;

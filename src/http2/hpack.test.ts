@@ -7,11 +7,19 @@ import { Http2Error } from './frames.ts';
 import { HeaderReader, HeaderWriter } from './hpack.ts';
 
 const read = (reader: HeaderReader, hex: string): string[] =>
-  (reader.read(Buffer.from(hex.replaceAll(/\s/g, ''), 'hex')) ?? assert.fail('too large')).map(({ name, value }) => `${name}: ${value}`);
+  (reader.read(Buffer.from(hex.replaceAll(/\s/g, ''), 'hex')) ?? assert.fail('too large')).map(
+    ({ name, value }) => `${name}: ${value}`,
+  );
 
 const first = [':method: GET', ':scheme: http', ':path: /', ':authority: www.example.com'];
 const second = [...first, 'cache-control: no-cache'];
-const third = [':method: GET', ':scheme: https', ':path: /index.html', ':authority: www.example.com', 'custom-key: custom-value'];
+const third = [
+  ':method: GET',
+  ':scheme: https',
+  ':path: /index.html',
+  ':authority: www.example.com',
+  'custom-key: custom-value',
+];
 
 describe('header blocks', () => {
   for (const [section, blocks] of [
@@ -53,7 +61,10 @@ describe('header blocks', () => {
   });
 
   it('random fields with random table sizes arrive as sent', () => {
-    const text = fc.string({ unit: fc.integer({ min: 0x20, max: 0xff }).map((code) => String.fromCharCode(code)), maxLength: 60 });
+    const text = fc.string({
+      unit: fc.integer({ min: 0x20, max: 0xff }).map((code) => String.fromCharCode(code)),
+      maxLength: 60,
+    });
     const field = fc
       .record({
         name: fc.constantFrom('a', 'accept', 'grpc-timeout', 'x-long'),
@@ -62,7 +73,10 @@ describe('header blocks', () => {
       })
       .map(({ name, value, indexing }) => new Field(name, value, indexing));
     const pool = fc.array(field, { minLength: 1, maxLength: 40 });
-    const step = fc.record({ resized: fc.option(fc.integer({ min: 0, max: 8192 })), picks: fc.array(fc.nat(), { maxLength: 30 }) });
+    const step = fc.record({
+      resized: fc.option(fc.integer({ min: 0, max: 8192 })),
+      picks: fc.array(fc.nat(), { maxLength: 30 }),
+    });
     fc.assert(
       fc.property(pool, fc.array(step, { maxLength: 12 }), (fields, steps) => {
         const [writer, reader] = [new HeaderWriter(), new HeaderReader(1_000_000)];
@@ -70,7 +84,11 @@ describe('header blocks', () => {
           if (resized !== null) writer.resize(resized);
           const sent = picks.map((pick) => fields[pick % fields.length] ?? assert.fail());
           // A field too large for the table is sent as a literal.
-          const seen = ({ name, value, indexing }: Field): string[] => [name, value, indexing === 'secret' ? 'secret' : ''];
+          const seen = ({ name, value, indexing }: Field): string[] => [
+            name,
+            value,
+            indexing === 'secret' ? 'secret' : '',
+          ];
           assert.deepEqual(reader.read(writer.write(sent))?.map(seen), sent.map(seen));
         }
       }),

@@ -1,6 +1,6 @@
 // Header blocks of HTTP/2 (RFC 7541): one reader and one writer per connection, each with its table.
-// Guarantees: the cost of a block is bounded, even if it repeats a large entry; an invalid block throws Http2Error, after which the
-// connection cannot be read further; a secret field enters no table.
+// Guarantees: the cost of a block is bounded, even if it repeats a large entry; an invalid block throws Http2Error,
+// after which the connection cannot be read further; a secret field enters no table.
 import { Field } from './field.ts';
 import { errors, Http2Error } from './frames.ts';
 import { huffmanDecoded } from './huffman.ts';
@@ -20,11 +20,58 @@ const fixed: readonly Field[] = [
   ['accept-charset'],
   ['accept-encoding', 'gzip, deflate'],
   ...[
-    ['accept-language', 'accept-ranges', 'accept', 'access-control-allow-origin', 'age', 'allow', 'authorization', 'cache-control'],
-    ['content-disposition', 'content-encoding', 'content-language', 'content-length', 'content-location', 'content-range', 'content-type'],
-    ['cookie', 'date', 'etag', 'expect', 'expires', 'from', 'host', 'if-match', 'if-modified-since', 'if-none-match', 'if-range'],
-    ['if-unmodified-since', 'last-modified', 'link', 'location', 'max-forwards', 'proxy-authenticate', 'proxy-authorization', 'range'],
-    ['referer', 'refresh', 'retry-after', 'server', 'set-cookie', 'strict-transport-security', 'transfer-encoding', 'user-agent'],
+    [
+      'accept-language',
+      'accept-ranges',
+      'accept',
+      'access-control-allow-origin',
+      'age',
+      'allow',
+      'authorization',
+      'cache-control',
+    ],
+    [
+      'content-disposition',
+      'content-encoding',
+      'content-language',
+      'content-length',
+      'content-location',
+      'content-range',
+      'content-type',
+    ],
+    [
+      'cookie',
+      'date',
+      'etag',
+      'expect',
+      'expires',
+      'from',
+      'host',
+      'if-match',
+      'if-modified-since',
+      'if-none-match',
+      'if-range',
+    ],
+    [
+      'if-unmodified-since',
+      'last-modified',
+      'link',
+      'location',
+      'max-forwards',
+      'proxy-authenticate',
+      'proxy-authorization',
+      'range',
+    ],
+    [
+      'referer',
+      'refresh',
+      'retry-after',
+      'server',
+      'set-cookie',
+      'strict-transport-security',
+      'transfer-encoding',
+      'user-agent',
+    ],
     ['vary', 'via', 'www-authenticate'],
   ]
     .flat()
@@ -97,7 +144,8 @@ export class HeaderReader {
       }
       const field = this.#field(first);
       size += field.size;
-      // Read an oversized block to its end, as the table depends on it, unless it repeats entries to waste processor time.
+      // Read an oversized block to its end, as the table depends on it, unless it repeats entries to waste processor
+      // time.
       if (size <= this.#maxBytes) fields.push(field);
       else if (size > this.#maxBytes * maxExcess)
         throw new Http2Error(errors.enhanceYourCalm, 'the fields of a header block are far too large');
@@ -150,7 +198,9 @@ export class HeaderReader {
     if (length > this.#block.length - this.#at) throw broken('a header field is truncated');
     const begin = this.#at;
     this.#at += length;
-    const text = isHuffman ? huffmanDecoded(this.#block.subarray(begin, this.#at)) : this.#block.toString('latin1', begin, this.#at);
+    const text = isHuffman
+      ? huffmanDecoded(this.#block.subarray(begin, this.#at))
+      : this.#block.toString('latin1', begin, this.#at);
     if (text === undefined) throw broken('a header field has an invalid Huffman code');
     return text;
   }

@@ -13,10 +13,15 @@ const lengths =
     });
 const endOfString = 256;
 
-/** The nodes of the code's tree, two places each, for bit 0 and bit 1. A positive number is another node, a negative one `~symbol`. */
+/**
+ * The nodes of the code's tree, two places each, for bit 0 and bit 1. A positive number is another node, a negative one
+ * `~symbol`.
+ */
 function grow(): number[] {
   const tree = [0, 0];
-  const symbols = lengths.map((length, symbol) => ({ length, symbol })).sort((a, b) => a.length - b.length || a.symbol - b.symbol);
+  const symbols = lengths
+    .map((length, symbol) => ({ length, symbol }))
+    .sort((a, b) => a.length - b.length || a.symbol - b.symbol);
   let code = 0;
   let last = 0;
   for (const { length, symbol } of symbols) {

@@ -17,8 +17,8 @@ export interface Http2Limits {
   /** Rate of requests that the peer cancels or that are refused. */
   resets: { burst: number; perS: number };
   /**
-   * Rate of frames without effect: PING, SETTINGS, empty DATA, tiny windows. A useful frame returns one. A larger initial window counts
-   * once for each stream that waits for it.
+   * Rate of frames without effect: PING, SETTINGS, empty DATA, tiny windows. A useful frame returns one. A larger
+   * initial window counts once for each stream that waits for it.
    */
   idleFrames: { burst: number; perS: number };
   /** Deadline for the peer's preface and settings. */
@@ -35,7 +35,8 @@ export const defaultLimits: Omit<Http2Limits, 'backlog'> = {
   // Odd, so that a body rarely ends exactly where the window does: see `connectionWindowBytes`.
   firstWindowBytes: 65_535,
   windowBytes: 262_143,
-  // Unlimited: a slow reader must not stop other streams, and node's server resets a stream if this window delays its last frame.
+  // Unlimited: a slow reader must not stop other streams, and node's server resets a stream if this window delays its
+  // last frame.
   connectionWindowBytes: largestWindow,
   unconsumedBytes: 4_194_304,
   // Callers with short deadlines cancel hundreds of requests a second. Each completed request returns one.

@@ -24,9 +24,13 @@ export function checkRequest(fields: readonly Field[], anyAuthority = false): He
   return { fault: fault ?? incomplete(parts, anyAuthority ? visible : authority), length, status: 0 };
 }
 
-function incomplete([method, protocol, path, host = '']: readonly (string | undefined)[], hosts: RegExp): string | undefined {
+function incomplete(
+  [method, protocol, path, host = '']: readonly (string | undefined)[],
+  hosts: RegExp,
+): string | undefined {
   if (!hosts.test(host)) return ':authority is invalid';
-  if (method === 'CONNECT') return protocol === undefined && path === undefined && host ? undefined : 'CONNECT allows only :authority';
+  if (method === 'CONNECT')
+    return protocol === undefined && path === undefined && host ? undefined : 'CONNECT allows only :authority';
   if (!method || !protocol || !path) return 'a request needs :method, :scheme and :path';
   if (!token.test(method)) return ':method is invalid';
   if (!scheme.test(protocol)) return ':scheme is invalid';
@@ -58,7 +62,8 @@ function read(fields: readonly Field[], names: readonly string[]): Reading {
     if (field.fault !== undefined) reading.fault ??= field.fault;
     if (field.isPseudo) {
       const part = names.indexOf(field.name);
-      if (isRegular || part < 0 || reading.parts[part] !== undefined) reading.fault ??= `${field.name} is not allowed here`;
+      if (isRegular || part < 0 || reading.parts[part] !== undefined)
+        reading.fault ??= `${field.name} is not allowed here`;
       reading.parts[part] = field.value;
     } else {
       isRegular = true;
@@ -71,6 +76,7 @@ function read(fields: readonly Field[], names: readonly string[]): Reading {
 
 function readLength(value: string, reading: Reading): void {
   const length = /^[0-9]{1,15}$/.test(value) ? Number(value) : undefined;
-  if (length === undefined || (reading.length !== undefined && reading.length !== length)) reading.fault ??= 'content-length is invalid';
+  if (length === undefined || (reading.length !== undefined && reading.length !== length))
+    reading.fault ??= 'content-length is invalid';
   reading.length = length;
 }

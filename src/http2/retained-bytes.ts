@@ -13,7 +13,11 @@ const joinedBytes = 4096;
 /** Appends a piece. Joins neighbours of similar size, as small buffers cost more than their bytes. */
 export function appendRetained(pieces: Buffer[], bytes: Buffer): void {
   let last = keep(bytes);
-  for (let before = pieces.at(-1); before && before.length <= last.length && last.length < joinedBytes; before = pieces.at(-1)) {
+  for (
+    let before = pieces.at(-1);
+    before && before.length <= last.length && last.length < joinedBytes;
+    before = pieces.at(-1)
+  ) {
     pieces.pop();
     const joined = Buffer.allocUnsafeSlow(before.length + last.length);
     before.copy(joined);

@@ -1,6 +1,6 @@
 // The sending side of one HTTP/2 connection.
-// Guarantees: frames of one event-loop turn leave together, in the order of the calls; DATA stays within the peer's windows; waiting
-// streams alternate, one frame each; a peer that keeps asking without reading is disconnected.
+// Guarantees: frames of one event-loop turn leave together, in the order of the calls; DATA stays within the peer's
+// windows; waiting streams alternate, one frame each; a peer that keeps asking without reading is disconnected.
 import type { Duplex } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -14,8 +14,8 @@ import type { Section, Stream } from './stream.ts';
 /** Bytes of a long body to write at once. */
 const pieceBytes = 262_144;
 /**
- * Unread bytes above which the peer is disconnected. HEADERS, RST_STREAM, PING and SETTINGS have no window; hundreds of gRPC errors with
- * long details must fit.
+ * Unread bytes above which the peer is disconnected. HEADERS, RST_STREAM, PING and SETTINGS have no window; hundreds of
+ * gRPC errors with long details must fit.
  */
 const unreadControlBytes = 33_554_432;
 const usefulBytes = 1024;
@@ -42,7 +42,10 @@ export class Sender {
   readonly #due = new Set<Stream>();
   /** Streams with waiting data that have used up their window. */
   readonly #blocked = new Set<Stream>();
-  /** The initial window of all streams. Streams count from it, so that a change costs the same with any number of streams. */
+  /**
+   * The initial window of all streams. Streams count from it, so that a change costs the same with any number of
+   * streams.
+   */
   #initialWindow = defaultWindow;
   #out: Buffer[] = [];
   #outBytes = 0;
@@ -128,7 +131,12 @@ export class Sender {
     const block = Buffer.isBuffer(section) ? section : this.#writer.write(section);
     const ended = isEnd ? flags.endStream : 0;
     let at = Math.min(block.length, maxFrame);
-    this.#sendBlock(frameTypes.headers, ended | (at === block.length ? flags.endHeaders : 0), stream.id, block.subarray(0, at));
+    this.#sendBlock(
+      frameTypes.headers,
+      ended | (at === block.length ? flags.endHeaders : 0),
+      stream.id,
+      block.subarray(0, at),
+    );
     while (at < block.length) {
       const part = block.subarray(at, at + maxFrame);
       at += part.length;
@@ -144,7 +152,8 @@ export class Sender {
   }
 
   data(stream: Stream, bytes: Buffer, isEnd: boolean): void {
-    const fits = bytes.length <= Math.min(maxFrame, this.windowOf(stream), this.window) && !this.#socket.writableNeedDrain;
+    const fits =
+      bytes.length <= Math.min(maxFrame, this.windowOf(stream), this.window) && !this.#socket.writableNeedDrain;
     if (stream.waitingBytes === 0 && (fits || bytes.length === 0)) return this.#sendPiece(stream, bytes, isEnd);
     stream.endsWithData = isEnd;
     if (bytes.length === 0) return;

@@ -11,14 +11,20 @@ export type Section = readonly Field[] | Buffer;
 export interface Reset {
   /** Error code of RFC 9113 §7. */
   code: number;
-  /** peer: it reset the stream; connection: closed or broken; fault: this side reset the stream, for an error of either side. */
+  /**
+   * peer: it reset the stream; connection: closed or broken; fault: this side reset the stream, for an error of either
+   * side.
+   */
   by: 'peer' | 'connection' | 'fault';
   /** The peer has certainly not processed the request (RFC 9113 §8.7). */
   isUnprocessed: boolean;
   message: string;
 }
 
-/** The user of a stream: a relay, or a server's method. Gets no calls after `onReset`, or after both sides have completed the stream. */
+/**
+ * The user of a stream: a relay, or a server's method. Gets no calls after `onReset`, or after both sides have
+ * completed the stream.
+ */
 export interface StreamUser {
   /** Client side: the head of a response. After a status below 200 another head follows. */
   onHead?(fields: readonly Field[], isEnd: boolean): void;
@@ -54,7 +60,10 @@ export class Stream {
   isOver = false;
 
   // State of sending, which belongs to the connection.
-  /** What the peer granted by WINDOW_UPDATE, less the bytes sent. With the initial window of all streams, it is this stream's window. */
+  /**
+   * What the peer granted by WINDOW_UPDATE, less the bytes sent. With the initial window of all streams, it is this
+   * stream's window.
+   */
   sendCredit = 0;
   readonly waiting: Buffer[] = [];
   waitingBytes = 0;
@@ -126,7 +135,10 @@ export class Stream {
     this.dropIfStalled();
   }
 
-  /** Discards waiting data if the peer accepts none of it, and sends what follows: a client that only sends must also see the end. */
+  /**
+   * Discards waiting data if the peer accepts none of it, and sends what follows: a client that only sends must also
+   * see the end.
+   */
   dropIfStalled(): void {
     if (this.waitingBytes > 0) this.#carrier.dropIfStalled(this);
   }

@@ -15,7 +15,11 @@ const initialWindow = (bytes: number): Buffer => settingsFrame([[settings.window
 const flagsOfRequest = flags.endHeaders | flags.endStream;
 
 /** A server whose peer has opened streams, and accepts no data on them yet. Frames are processed during `send`. */
-function serverWith(streams: number): { connection: Connection; send: (...frames: Buffer[]) => void; dataFrames: () => number } {
+function serverWith(streams: number): {
+  connection: Connection;
+  send: (...frames: Buffer[]) => void;
+  dataFrames: () => number;
+} {
   const socket = new Duplex({ read: () => undefined });
   const written: Buffer[] = [];
   socket.write = (bytes: Buffer): boolean => written.push(bytes) > 0;
@@ -33,7 +37,8 @@ function serverWith(streams: number): { connection: Connection; send: (...frames
     },
   );
   const send = (...frames: Buffer[]): void => void socket.emit('data', Buffer.concat(frames));
-  const open = (id: number): Buffer => Buffer.concat([frameHead(frameTypes.headers, flagsOfRequest, id, request.length), request]);
+  const open = (id: number): Buffer =>
+    Buffer.concat([frameHead(frameTypes.headers, flagsOfRequest, id, request.length), request]);
   send(preface, initialWindow(0), ...Array.from({ length: streams }, (_, at) => open(2 * at + 1)));
   assert.equal(connection.openStreams, streams);
   /** Closes the connection, so that everything is written. */
@@ -52,7 +57,11 @@ function visited(run: () => void): number {
   const originals = [
     [Map.prototype, 'values'],
     [Set.prototype, Symbol.iterator],
-  ].map(([owner, name]) => ({ owner, name, iterate: Reflect.get(owner as object, name as string) as () => Iterator<unknown> }));
+  ].map(([owner, name]) => ({
+    owner,
+    name,
+    iterate: Reflect.get(owner as object, name as string) as () => Iterator<unknown>,
+  }));
   for (const { owner, name, iterate } of originals)
     Reflect.set(owner as object, name as string, function* (this: unknown): Generator {
       const all = iterate.call(this);
@@ -116,7 +125,8 @@ test('a peer that returns the window of each frame gets long responses in large 
     },
     onClose: () => undefined,
   });
-  const open = (id: number): Buffer => Buffer.concat([frameHead(frameTypes.headers, flagsOfRequest, id, request.length), request]);
+  const open = (id: number): Buffer =>
+    Buffer.concat([frameHead(frameTypes.headers, flagsOfRequest, id, request.length), request]);
   let frames = [preface, initialWindow(65_535), ...Array.from({ length: streams }, (_, at) => open(2 * at + 1))];
   const reader = new FrameReader();
   let received = 0;

@@ -1,4 +1,5 @@
-// What the installer gets from the program that runs it. Results are returned; only questions and progress use the terminal.
+// What the installer gets from the program that runs it. Results are returned; only questions and progress use the
+// terminal.
 import type { NewStorage } from '#plan/backups/targets.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import type { Wait } from '#ops/store/wait-rows.ts';
@@ -21,7 +22,10 @@ export interface InstallContext extends SecretsContext {
 }
 
 /** Runs `use` with a context that the caller has opened, and closes it. */
-export async function closingAfter<C extends InstallContext, T>(context: C, use: (context: C) => Promise<T>): Promise<T> {
+export async function closingAfter<C extends InstallContext, T>(
+  context: C,
+  use: (context: C) => Promise<T>,
+): Promise<T> {
   try {
     return await use(context);
   } finally {

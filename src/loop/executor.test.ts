@@ -6,7 +6,9 @@ import { type ActionOutcome, Executor, type ExecutorOptions } from './executor.t
 import { silentLog } from '#platform/silent-log.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
 
-type Test = { kind: 'work'; key: string; reason: string; name: string } | { kind: 'fail'; key: string; reason: string; name: string };
+type Test =
+  | { kind: 'work'; key: string; reason: string; name: string }
+  | { kind: 'fail'; key: string; reason: string; name: string };
 
 function setUp(more: Partial<ExecutorOptions<Test>> = {}) {
   const clock = new SimulatedClock();
@@ -71,7 +73,10 @@ test('a failure ends its own key only, and delays it by a growing backoff', asyn
   assert.equal(executor.submit([fail('a')]), 1);
   await clock.advance(0);
   assert.equal(executor.backoffs().get('a')?.failures, 2);
-  assert.ok((executor.backoffs().get('a')?.remainingMs ?? 0) >= 500, 'the second pause is at least half of the doubled step');
+  assert.ok(
+    (executor.backoffs().get('a')?.remainingMs ?? 0) >= 500,
+    'the second pause is at least half of the doubled step',
+  );
   assert.deepEqual(
     outcomes.map((outcome) => outcome.ok),
     [false, true, false],
@@ -124,7 +129,9 @@ test('forget ends a backoff at once', async () => {
 });
 
 test('the backoff follows the rule that `ruleFor` returns', async () => {
-  const { clock, executor } = setUp({ ruleFor: () => ({ firstMs: 60_000, capMs: 60_000, factor: 1, forgetAfterMs: 1000 }) });
+  const { clock, executor } = setUp({
+    ruleFor: () => ({ firstMs: 60_000, capMs: 60_000, factor: 1, forgetAfterMs: 1000 }),
+  });
   executor.submit([fail('a')]);
   await clock.advance(0);
   const remainingMs = executor.backoffs().get('a')?.remainingMs ?? 0;

@@ -1,8 +1,8 @@
 // Runs planned actions through one typed handler per action kind.
-// Guarantees: actions of one key run one at a time, in the plan's order; keys run in parallel up to a limit; a failure ends only its own
-// key's actions and starts a backoff, which a success within the key resets.
-// Callers must: write idempotent handlers that respect their signal, and pass `busy` and `backoffs` to the next plan, so that it leaves
-// keys in progress alone.
+// Guarantees: actions of one key run one at a time, in the plan's order; keys run in parallel up to a limit; a failure
+// ends only its own key's actions and starts a backoff, which a success within the key resets.
+// Callers must: write idempotent handlers that respect their signal, and pass `busy` and `backoffs` to the next plan,
+// so that it leaves keys in progress alone.
 import PQueue from 'p-queue';
 import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
 import { actionBackoff, afterFailure, type Backoff, type BackoffRule } from '#plan/core/backoff.ts';
@@ -14,7 +14,10 @@ export type Handlers<A extends Action> = {
   [K in A['kind']]: (action: Extract<A, { kind: K }>, signal: AbortSignal) => Promise<void>;
 };
 
-export type ActionOutcome<A extends Action> = { action: A; durationMs: number } & ({ ok: true } | { ok: false; error: PhotonError });
+export type ActionOutcome<A extends Action> = { action: A; durationMs: number } & (
+  | { ok: true }
+  | { ok: false; error: PhotonError }
+);
 
 /** The failures of a key since its last success, with the last error. */
 export interface KeyBackoff {
@@ -50,8 +53,8 @@ interface Failure {
 }
 
 /**
- * Runs actions in the background. A failure reaches the caller through `onOutcome` and `backoffs`, never as an exception. The caller must
- * call `stop`.
+ * Runs actions in the background. A failure reaches the caller through `onOutcome` and `backoffs`, never as an
+ * exception. The caller must call `stop`.
  */
 export class Executor<A extends Action> {
   readonly #options: ExecutorOptions<A>;
@@ -66,13 +69,17 @@ export class Executor<A extends Action> {
     this.#queue = new PQueue({ concurrency: options.concurrency });
   }
 
-  /** Starts the actions of every key that is neither busy nor in backoff; the next plan covers the rest. Returns how many it accepted. */
+  /**
+   * Starts the actions of every key that is neither busy nor in backoff; the next plan covers the rest. Returns how
+   * many it accepted.
+   */
   submit(actions: readonly A[]): number {
     if (this.#stopped) return 0;
     const now = this.#options.clock.monotonic();
     let started = 0;
     for (const [key, group] of Map.groupBy(actions, (action) => action.key)) {
-      if (this.#busy.has(key) || group.some((action) => (this.#failureOf(action)?.backoff.retryAt ?? 0) > now)) continue;
+      if (this.#busy.has(key) || group.some((action) => (this.#failureOf(action)?.backoff.retryAt ?? 0) > now))
+        continue;
       this.#busy.add(key);
       started += group.length;
       void this.#queue.add(() => this.#runKey(key, group).catch((thrown: unknown) => noteException('action', thrown)));
@@ -90,8 +97,10 @@ export class Executor<A extends Action> {
     const now = this.#options.clock.monotonic();
     const result = new Map<string, KeyBackoff>();
     for (const [name, { backoff, error, kind, rule }] of this.#failures) {
-      if (now - backoff.failedAt >= Math.max(rule.forgetAfterMs, backoff.retryAt - backoff.failedAt)) this.#failures.delete(name);
-      else result.set(name, { failures: backoff.failures, remainingMs: Math.max(0, backoff.retryAt - now), error, kind });
+      if (now - backoff.failedAt >= Math.max(rule.forgetAfterMs, backoff.retryAt - backoff.failedAt))
+        this.#failures.delete(name);
+      else
+        result.set(name, { failures: backoff.failures, remainingMs: Math.max(0, backoff.retryAt - now), error, kind });
     }
     return result;
   }
@@ -103,7 +112,9 @@ export class Executor<A extends Action> {
 
   /** Milliseconds until the first backoff ends, or undefined. */
   nextRetryInMs(): number | undefined {
-    const waits = [...this.backoffs().values()].map((backoff) => backoff.remainingMs).filter((remainingMs) => remainingMs > 0);
+    const waits = [...this.backoffs().values()]
+      .map((backoff) => backoff.remainingMs)
+      .filter((remainingMs) => remainingMs > 0);
     return waits.length === 0 ? undefined : Math.min(...waits);
   }
 
@@ -136,12 +147,18 @@ export class Executor<A extends Action> {
     const startedAt = clock.monotonic();
     try {
       // TypeScript cannot express for a union that an action fits the handler of its own kind.
-      const handler = this.#options.handlers[action.kind as A['kind']] as (action: A, signal: AbortSignal) => Promise<void>;
+      const handler = this.#options.handlers[action.kind as A['kind']] as (
+        action: A,
+        signal: AbortSignal,
+      ) => Promise<void>;
       await handler(action, this.#abort.signal);
       this.forget(action.key);
       const durationMs = clock.monotonic() - startedAt;
       onOutcome?.({ action, durationMs, ok: true });
-      log.debug({ kind: action.kind, key: action.key, reason: action.reason, duration_ms: Math.round(durationMs) }, 'done');
+      log.debug(
+        { kind: action.kind, key: action.key, reason: action.reason, duration_ms: Math.round(durationMs) },
+        'done',
+      );
       return true;
     } catch (thrown) {
       const error = asPhotonError(thrown);

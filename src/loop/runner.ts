@@ -1,6 +1,6 @@
 // Runs the reconciliation pass: events mark keys dirty, and a pass evaluates the whole known state.
-// Guarantees: passes never overlap; marks that arrive during a pass start another; marks in quick succession share one pass; a full pass
-// runs at least every `fullEveryMs`; a failed pass is logged and retried with a growing backoff.
+// Guarantees: passes never overlap; marks that arrive during a pass start another; marks in quick succession share one
+// pass; a full pass runs at least every `fullEveryMs`; a failed pass is logged and retried with a growing backoff.
 // Callers must: decide from their own state in `pass`; a mark is only a hint.
 import { actionBackoff, pauseMs } from '#plan/core/backoff.ts';
 import { contain, retryOnce } from '#platform/exceptions.ts';
@@ -121,7 +121,10 @@ export class Runner {
         this.#running = undefined;
         retryOnce('pass', () => this.#next(againInMs));
         const durationMs = this.#options.clock.monotonic() - startedAt;
-        this.#options.log.debug({ duration_ms: Math.round(durationMs), dirty: pass.dirty.size, full: pass.full }, 'pass');
+        this.#options.log.debug(
+          { duration_ms: Math.round(durationMs), dirty: pass.dirty.size, full: pass.full },
+          'pass',
+        );
         reportPass({ durationMs, failed: this.#failures > 0, full: pass.full });
       });
   }

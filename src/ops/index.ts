@@ -1,5 +1,6 @@
-// Every operation on a cluster: `(context, input) => Promise<Result>`, or an async generator that yields progress and returns the result.
-// Input, progress and results are plain data. An operation never prints, knows no exit code and reads no local file.
+// Every operation on a cluster: `(context, input) => Promise<Result>`, or an async generator that yields progress and
+// returns the result. Input, progress and results are plain data. An operation never prints, knows no exit code and
+// reads no local file.
 // Its docstring ends with `@role ROLE[ for stacks][, changes][, secret]`: see `OperationRule`.
 // The comment above a group is its name in the reference of the API.
 
@@ -117,7 +118,14 @@ export { approveMachine, listPendingMachines, rejectMachine } from './nodes/wait
 export { finishUpgrade, readUpgradeState } from '#ops/install/upgrade.ts';
 
 // Certificates
-export { addFirstCa, advanceCaRotation, caRotationStatus, checkCaRotation, checkNoCa, startCaRotation } from './certificates/ca.ts';
+export {
+  addFirstCa,
+  advanceCaRotation,
+  caRotationStatus,
+  checkCaRotation,
+  checkNoCa,
+  startCaRotation,
+} from './certificates/ca.ts';
 export { findCertificates, listCertificates } from './certificates/inventory.ts';
 export { renewCertificates, revokeCertificates } from './certificates/revoke.ts';
 export { verifyCertificate } from './certificates/verify.ts';

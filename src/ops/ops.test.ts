@@ -31,7 +31,9 @@ async function runConfined(contents: string): Promise<{ status: number | null; s
 }
 
 test('every operation runs without a terminal or a file system, on plain data', async () => {
-  const tours = readdirSync(join(import.meta.dirname, 'testing/tours')).map((file) => `(await import('./testing/tours/${file}')).tour`);
+  const tours = readdirSync(join(import.meta.dirname, 'testing/tours')).map(
+    (file) => `(await import('./testing/tours/${file}')).tour`,
+  );
   const ended = await runConfined(`import { runTours } from './testing/tour.ts'; await runTours([${tours.join()}]);`);
   assert.deepEqual(ended, { status: 0, stdout: '', stderr: '' });
 });

@@ -4,7 +4,8 @@ import type * as operations from './index.ts';
 type Operations = typeof operations;
 export type OperationName = keyof Operations;
 
-export type InputOf<N extends OperationName> = Parameters<Operations[N]> extends [unknown, infer Input] ? Input : Record<string, never>;
+export type InputOf<N extends OperationName> =
+  Parameters<Operations[N]> extends [unknown, infer Input] ? Input : Record<string, never>;
 
 export type ResultOf<N extends OperationName> =
   ReturnType<Operations[N]> extends AsyncGenerator<unknown, infer Result> ? Result : Awaited<ReturnType<Operations[N]>>;

@@ -1,5 +1,6 @@
 // Packs a release as a .deb, an .rpm or a tarball, with the tools of each format.
-// Guarantees: a package only brings a release; its programs do the rest, the same for all formats. Removing a package deletes no data.
+// Guarantees: a package only brings a release; its programs do the rest, the same for all formats. Removing a package
+// deletes no data.
 import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { architectures, installPaths, linkedPrograms } from '#model/install/installation.ts';
@@ -9,7 +10,8 @@ import { type Release, removeShortLinkScript } from '#platform/system/release.ts
 const packagedRelease = '/usr/lib/photoncloud';
 const documentation = '/usr/share/doc/photoncloud';
 const summary = 'runs containers and processes on your own Linux machines';
-const description = 'PhotonCloud places apps on machines, updates them without failed requests, and secures their calls with mTLS.';
+const description =
+  'PhotonCloud places apps on machines, updates them without failed requests, and secures their calls with mTLS.';
 
 const afterInstall = `${packagedRelease}/photoncloud-ctl machine activate`;
 /** The machine may have refused the package's own release. The package must go even if Docker was removed first. */
@@ -39,8 +41,12 @@ export async function packDeb(release: Release, outDir: string, compression = 'g
   const file = join(outDir, `photoncloud_${version}_${arch}.deb`);
   await withTree(release, async (tree) => {
     // Debian's zsh reads another directory.
-    await runProgram('mv', [join(tree, 'usr/share/zsh/site-functions'), join(tree, 'usr/share/zsh/vendor-completions')]);
-    // Debian's wireguard-tools recommends a kernel, which apt would install on a machine that has that of another vendor.
+    await runProgram('mv', [
+      join(tree, 'usr/share/zsh/site-functions'),
+      join(tree, 'usr/share/zsh/vendor-completions'),
+    ]);
+    // Debian's wireguard-tools recommends a kernel, which apt would install on a machine that has that of another
+    // vendor.
     const control = `Package: photoncloud
 Version: ${version}
 Architecture: ${arch}
@@ -116,7 +122,16 @@ ${shared.map((entry) => `/${relative(tree, join(entry.parentPath, entry.name))}`
       _build_id_links: 'none',
     };
     const defines = Object.entries(macros).flatMap(([macro, value]) => ['--define', `${macro} ${value}`]);
-    await runProgram('rpmbuild', ['-bb', '--quiet', '--target', target, '--buildroot', tree, ...defines, join(work, 'spec')]);
+    await runProgram('rpmbuild', [
+      '-bb',
+      '--quiet',
+      '--target',
+      target,
+      '--buildroot',
+      tree,
+      ...defines,
+      join(work, 'spec'),
+    ]);
     await rm(work, { recursive: true });
   });
   return join(outDir, name);

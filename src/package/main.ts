@@ -1,4 +1,5 @@
-// make package: writes the packages of all architectures and the npm package to dist/, or to the given directory, with their checksums.
+// make package: writes the packages of all architectures and the npm package to dist/, or to the given directory, with
+// their checksums.
 import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
@@ -19,7 +20,11 @@ try {
   for (const name of await readdir(outDir)) if (packageName.test(name)) await rm(join(outDir, name));
   const names = await Promise.all(
     Object.values(architectures).map(async (arch) => {
-      const release = await buildRelease(programDir, join(work, arch, `photoncloud-${version}`), { version, format: formatVersion, arch });
+      const release = await buildRelease(programDir, join(work, arch, `photoncloud-${version}`), {
+        version,
+        format: formatVersion,
+        arch,
+      });
       const files: string[] = [];
       for (const pack of [packDeb, packRpm, packTarball]) {
         files.push(basename(await pack(release, outDir)));
@@ -30,7 +35,10 @@ try {
   );
   const cli = basename(await packNpm(programDir, join(work, 'npm'), outDir));
   process.stdout.write(`${cli}\n`);
-  await writeFile(join(outDir, 'SHA256SUMS'), await runProgram('env', ['-C', outDir, 'sha256sum', ...names.flat(), cli]));
+  await writeFile(
+    join(outDir, 'SHA256SUMS'),
+    await runProgram('env', ['-C', outDir, 'sha256sum', ...names.flat(), cli]),
+  );
 } finally {
   await rm(work, { recursive: true, force: true });
 }

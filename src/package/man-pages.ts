@@ -11,7 +11,8 @@ const verbatim = (text: string): string => `.nf\n${escape(text.trim())}\n.fi\n`;
 
 /** Returns the page of a program, in roff. */
 export async function manPage(programDir: string, name: string, version: string): Promise<string> {
-  const helpOf = (...args: string[]): Promise<string> => runProgram(process.execPath, [join(programDir, name), ...args, '--help']);
+  const helpOf = (...args: string[]): Promise<string> =>
+    runProgram(process.execPath, [join(programDir, name), ...args, '--help']);
   const help = await helpOf();
   const summary = (help.split('\n\n')[1] ?? '').replaceAll('\n', ' ');
   const commands = name === 'photoncloud-ctl' ? commandsOf(describeProgram(), name) : [];

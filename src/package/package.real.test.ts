@@ -21,17 +21,28 @@ after(() => scratch?.close());
 
 test('each package has a checksum, and the six for machines contain the same release', async () => {
   assert.equal((await shell('sha256sum --check SHA256SUMS')).match(/: OK$/gm)?.length, 7);
-  const files = readdirSync(join(dir, 'out')).flatMap((name) => (/^SHA256SUMS$|\.tgz$/.test(name) ? [] : [join(dir, 'out', name)]));
+  const files = readdirSync(join(dir, 'out')).flatMap((name) =>
+    /^SHA256SUMS$|\.tgz$/.test(name) ? [] : [join(dir, 'out', name)],
+  );
   await withReleases(files, async (releases) => {
     assert.equal(new Set(releases.map(({ id }) => id)).size, 1);
     assert.deepEqual(releases.map(({ arch }) => arch).sort(), ['amd64', 'amd64', 'amd64', 'arm64', 'arm64', 'arm64']);
-    for (const { arch, dir: release } of releases.filter((one) => one.arch === (process.arch === 'x64' ? 'amd64' : process.arch)))
-      assert.equal(await runProgram('env', ['PATH=/usr/bin:/bin', join(release, 'photoncloud-ctl'), '--version']), `${version}\n`, arch);
+    for (const { arch, dir: release } of releases.filter(
+      (one) => one.arch === (process.arch === 'x64' ? 'amd64' : process.arch),
+    ))
+      assert.equal(
+        await runProgram('env', ['PATH=/usr/bin:/bin', join(release, 'photoncloud-ctl'), '--version']),
+        `${version}\n`,
+        arch,
+      );
   });
 });
 
 test('the .deb and the .rpm depend on nftables and recommend Docker and Caddy, and man reads their pages', async () => {
-  assert.match(await shell('dpkg-deb --field *_amd64.deb Depends Recommends'), /nftables.*\nRecommends: docker\.io.*caddy/);
+  assert.match(
+    await shell('dpkg-deb --field *_amd64.deb Depends Recommends'),
+    /nftables.*\nRecommends: docker\.io.*caddy/,
+  );
   assert.match(
     await shell(`rpm --dbpath ${dir}/rpm -qp --requires --recommends *.x86_64.rpm`),
     /nftables.*docker-ce.*caddy|nftables.*caddy.*docker-ce/s,
@@ -41,7 +52,9 @@ test('the .deb and the .rpm depend on nftables and recommend Docker and Caddy, a
   );
   assert.match(page, /photoncloud-ctl stack deploy/);
   assert.doesNotMatch(page, /warning:/);
-  const summaries = await shell(`dpkg-deb --extract *_amd64.deb ${dir}/pages; lexgrog ${dir}/pages/usr/share/man/man1/photoncloud-*`);
+  const summaries = await shell(
+    `dpkg-deb --extract *_amd64.deb ${dir}/pages; lexgrog ${dir}/pages/usr/share/man/man1/photoncloud-*`,
+  );
   assert.match(summaries, /"photoncloud-mesh-agent - The sidecar/);
   assert.doesNotMatch(summaries, / --\w/);
 });
@@ -68,10 +81,15 @@ test('the store of the arm64 package runs under qemu, and its ctl creates a clus
     );
   const url = `http://127.0.0.1:${await freePort()}`;
   mkdirSync(join(dir, 'store'));
-  const store = run('chainfire', '--data-dir', join(dir, 'store'), '--listen-client-url', url).catch((error: unknown) => error);
+  const store = run('chainfire', '--data-dir', join(dir, 'store'), '--listen-client-url', url).catch(
+    (error: unknown) => error,
+  );
   t.after(() => stopping.abort());
   const listens = waitFor('the store', async () => (await fetch(`${url}/health`)).ok);
   assert.equal(await Promise.race([listens, store]), true);
   const flags = ['--endpoints', url, '--cluster', 'arm', '--timeout', '5m'];
-  assert.match(await run('ctl', ...flags, 'init', '--environment', 'dev', '--ca-dir', join(dir, 'ca')), /cluster arm \(dev\) created/);
+  assert.match(
+    await run('ctl', ...flags, 'init', '--environment', 'dev', '--ca-dir', join(dir, 'ca')),
+    /cluster arm \(dev\) created/,
+  );
 });

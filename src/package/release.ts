@@ -1,4 +1,5 @@
-// Builds a release: one directory with the programs, their units, a private Node.js, completions, man pages and the documentation.
+// Builds a release: one directory with the programs, their units, a private Node.js, completions, man pages and the
+// documentation.
 // Guarantees: the directory works at any place, and needs nothing of the machine but a shell and glibc.
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -15,8 +16,8 @@ const root = join(import.meta.dirname, '../..');
 const npmArchitectures = { amd64: 'x64', arm64: 'arm64' } as const;
 
 /**
- * Valid for both the shell and JavaScript: the shell starts the Node.js beside the program's real path. With an arena for each thread, glibc
- * would keep 7 to 20 MiB that V8's compilers have freed.
+ * Valid for both the shell and JavaScript: the shell starts the Node.js beside the program's real path. With an arena
+ * for each thread, glibc would keep 7 to 20 MiB that V8's compilers have freed.
  */
 const launcher = `#!/bin/sh\n':' //; own=$(readlink -f "$0"); export MALLOC_ARENA_MAX=1; exec "\${own%/*}/node" "$own" "$@"\n`;
 
@@ -44,7 +45,8 @@ export async function buildRelease(programDir: string, dir: string, info: Omit<R
   for (const [name, text] of await units()) await write(`units/${name}`, text);
   for (const [shell, names] of Object.entries(completionFiles))
     for (const name of names) await write(`share/${name}`, scripts[shell] ?? '');
-  for (const name of Object.keys(programs)) await write(`share/man/man1/${name}.1`, await manPage(programDir, name, info.version));
+  for (const name of Object.keys(programs))
+    await write(`share/man/man1/${name}.1`, await manPage(programDir, name, info.version));
   await write(`share/man/man1/${shortName}.1`, '.so man1/photoncloud-ctl.1\n');
   const release = { id: `${info.version}-${digest.copy().digest('hex').slice(0, 8)}`, ...info };
   await write('release.json', `${JSON.stringify(release)}\n`);
@@ -53,7 +55,10 @@ export async function buildRelease(programDir: string, dir: string, info: Omit<R
   await copyFile(join(await lmdbPackage(info.arch), 'node.napi.glibc.node'), join(dir, nativeName));
   await write('share/doc/photoncloud/copyright', await readFile(join(root, 'LICENSE')));
   await write('share/doc/photoncloud/LICENSE-node', await readFile(join(node, 'LICENSE')));
-  await write('share/doc/photoncloud/THIRD-PARTY-LICENSES.txt', await readFile(join(programDir, 'THIRD-PARTY-LICENSES.txt')));
+  await write(
+    'share/doc/photoncloud/THIRD-PARTY-LICENSES.txt',
+    await readFile(join(programDir, 'THIRD-PARTY-LICENSES.txt')),
+  );
   // Messages name pages of docs/, and these link to the other files.
   for (const name of ['docs', 'examples', 'README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md'])
     await cp(join(root, name), join(dir, 'share/doc/photoncloud', name), {
@@ -81,14 +86,19 @@ async function versionIn(packageDir: string): Promise<string> {
   return (JSON.parse(await readFile(join(packageDir, 'package.json'), 'utf8')) as { version: string }).version;
 }
 
-/** The directory of a package: the installed one, or else a download. npm installs only those of this machine's architecture. */
+/**
+ * The directory of a package: the installed one, or else a download. npm installs only those of this machine's
+ * architecture.
+ */
 async function npmPackage(name: string, version: string): Promise<string> {
   const cached = join(root, '.work/npm', `${name.replace('/', '-')}-${version}`);
   for (const dir of [join(root, 'node_modules', name), join(root, 'node_modules/node/node_modules', name), cached])
     if (existsSync(dir) && (await versionIn(dir)) === version) return dir;
   const download = `${cached}.${process.pid}`;
   await mkdir(download, { recursive: true });
-  const file = (await runProgram('npm', ['pack', '--silent', '--pack-destination', download, `${name}@${version}`])).trim();
+  const file = (
+    await runProgram('npm', ['pack', '--silent', '--pack-destination', download, `${name}@${version}`])
+  ).trim();
   await runProgram('tar', ['-xzf', join(download, file), '-C', download]);
   await rename(join(download, 'package'), cached);
   await rm(download, { recursive: true });

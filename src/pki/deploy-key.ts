@@ -1,4 +1,5 @@
-// Creates SSH keys for git servers. Node.js does not write OpenSSH's format, and OpenSSH 9.2 reads Ed25519 keys in no other.
+// Creates SSH keys for git servers. Node.js does not write OpenSSH's format, and OpenSSH 9.2 reads Ed25519 keys in no
+// other.
 import { generateKeyPairSync } from 'node:crypto';
 
 /** A key pair for SSH. */
@@ -24,7 +25,11 @@ export function createDeployKey(comment: string): DeployKey {
   const point = Buffer.from(x, 'base64url');
   const publicKey = strings(type, point);
   // Two equal numbers show that the passphrase was right.
-  const secret = Buffer.concat([Buffer.alloc(8), publicKey, strings(Buffer.concat([Buffer.from(d, 'base64url'), point]), comment)]);
+  const secret = Buffer.concat([
+    Buffer.alloc(8),
+    publicKey,
+    strings(Buffer.concat([Buffer.from(d, 'base64url'), point]), comment),
+  ]);
   const padding = Buffer.from([1, 2, 3, 4, 5, 6, 7].slice(0, -secret.length & 7));
   const header = Buffer.concat([Buffer.from('openssh-key-v1\0'), strings('none', 'none', ''), uint32(1)]);
   const file = Buffer.concat([header, strings(publicKey, Buffer.concat([secret, padding]))]);

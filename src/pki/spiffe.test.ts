@@ -21,7 +21,10 @@ describe('SPIFFE ids', () => {
     fc.assert(
       fc.property(identity, identity, (a, b) => {
         assert.deepEqual(parseSpiffeId(spiffeId(a)), { ok: true, identity: a });
-        assert.equal(spiffeId(a) === spiffeId(b), a.clusterId === b.clusterId && a.kind === b.kind && a.name === b.name);
+        assert.equal(
+          spiffeId(a) === spiffeId(b),
+          a.clusterId === b.clusterId && a.kind === b.kind && a.name === b.name,
+        );
       }),
     );
   });
@@ -111,7 +114,11 @@ describe('SPIFFE ids', () => {
   test('an invalid identity has no id', () => {
     for (const name of ['', 'a/b', '..', 'A', 'a b', '-a', 'a-', 'a.b', 'a'.repeat(64)]) {
       assert.throws(() => spiffeId({ clusterId: 'demo', kind: 'service', name }), { code: 'invalid_argument' }, name);
-      assert.throws(() => spiffeId({ clusterId: name, kind: 'service', name: 'iam' }), { code: 'invalid_argument' }, name);
+      assert.throws(
+        () => spiffeId({ clusterId: name, kind: 'service', name: 'iam' }),
+        { code: 'invalid_argument' },
+        name,
+      );
     }
   });
 });

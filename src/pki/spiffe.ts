@@ -1,6 +1,6 @@
 // SPIFFE ids of the cluster's identities: `spiffe://photoncloud/{cluster_id}/service/{name}` and `…/node/{node_id}`.
-// Guarantees: each identity has exactly one id, so comparing texts compares identities. Stricter than SPIFFE-ID §2: names are lower-case
-// DNS labels (node ids: labels joined by dots).
+// Guarantees: each identity has exactly one id, so comparing texts compares identities. Stricter than SPIFFE-ID §2:
+// names are lower-case DNS labels (node ids: labels joined by dots).
 import { PhotonError } from '#model/core/errors.ts';
 
 export const trustDomain = 'photoncloud';
@@ -15,7 +15,9 @@ export interface SpiffeIdentity {
 
 export type SpiffeRefusal = 'not_a_spiffe_id' | 'wrong_trust_domain' | 'malformed_spiffe_id';
 
-export type ParsedSpiffeId = { ok: true; identity: SpiffeIdentity } | { ok: false; reason: SpiffeRefusal; message: string };
+export type ParsedSpiffeId =
+  | { ok: true; identity: SpiffeIdentity }
+  | { ok: false; reason: SpiffeRefusal; message: string };
 
 const label = /^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$/;
 const dottedLabels = /^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?(?:\.[a-z0-9](?:[a-z0-9-]*[a-z0-9])?)*$/;
@@ -23,7 +25,9 @@ const maxName = 63;
 
 /** The identity of a certificate on a node: a service's, or the node's own if no service is given. */
 export function identityOn(clusterId: string, nodeId: string, service: string | undefined): SpiffeIdentity {
-  return service === undefined ? { clusterId, kind: 'node', name: nodeId } : { clusterId, kind: 'service', name: service };
+  return service === undefined
+    ? { clusterId, kind: 'node', name: nodeId }
+    : { clusterId, kind: 'service', name: service };
 }
 
 /** The SPIFFE id of an identity. Throws `invalid_argument` if a part is not allowed. */
@@ -52,7 +56,11 @@ export function parseSpiffeId(text: string): ParsedSpiffeId {
   const identity = { clusterId, kind, name } as SpiffeIdentity;
   const problem = more.length > 0 ? 'it has more than three path segments' : problemOf(identity);
   if (problem !== undefined)
-    return { ok: false, reason: 'malformed_spiffe_id', message: `${quote(text)} is not an id of this system: ${problem}` };
+    return {
+      ok: false,
+      reason: 'malformed_spiffe_id',
+      message: `${quote(text)} is not an id of this system: ${problem}`,
+    };
   return { ok: true, identity };
 }
 

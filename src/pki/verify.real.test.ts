@@ -1,4 +1,5 @@
-// Valid and invalid peers with certificates made by OpenSSL, and the verdict for each; then the same over a real handshake.
+// Valid and invalid peers with certificates made by OpenSSL, and the verdict for each; then the same over a real
+// handshake.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
@@ -12,7 +13,15 @@ import { fingerprintSha256, readCertificates } from './x509/certificate.ts';
 import * as der from './x509/der.ts';
 import { issueLeaf, issueServerCertificate } from './ca/issue.ts';
 import { generateKey } from './x509/keys.ts';
-import { type PeerRefusal, type PeerRules, type PeerVerdict, presentedChain, type TlsFacts, trustAnchors, verifyPeer } from './verify.ts';
+import {
+  type PeerRefusal,
+  type PeerRules,
+  type PeerVerdict,
+  presentedChain,
+  type TlsFacts,
+  trustAnchors,
+  verifyPeer,
+} from './verify.ts';
 
 const openssl = new OpensslWorkshop();
 after(() => openssl.close());
@@ -30,7 +39,14 @@ const goodChain = (): Buffer[] => chainOf(leafOf(makers), issuing);
 const peers = vectors.map((vector) => ({ ...vector, pairs: shown(makers, vector) }));
 
 function verdictOf(chain: Uint8Array[], rules: Partial<PeerRules> = {}): PeerVerdict {
-  return verifyPeer(chain, { anchors, clusterId: 'demo', expect: { kind: 'service', name: 'iam' }, now, revoked: new Set(), ...rules });
+  return verifyPeer(chain, {
+    anchors,
+    clusterId: 'demo',
+    expect: { kind: 'service', name: 'iam' },
+    now,
+    revoked: new Set(),
+    ...rules,
+  });
 }
 
 function reasonOf(verdict: PeerVerdict): PeerRefusal | 'accepted' {
@@ -48,28 +64,39 @@ describe('peers with certificates made by OpenSSL', () => {
     assert.equal(verdict.notAfter, Date.parse('2099-12-31T23:59:59Z'));
   });
 
-  const node = () => chainOf(leafOf(makers, { extensions: svid('URI:spiffe://photoncloud/demo/node/node-1.rack') }), issuing);
-  const cases: [name: string, expected: PeerRefusal | 'accepted', chain: () => Buffer[], rules?: Partial<PeerRules>][] = [
-    ...peers.map(({ name, verdict, pairs }): [string, PeerRefusal | 'accepted', () => Buffer[]] => [
-      name,
-      verdict,
-      () => chainOf(...pairs),
-    ]),
-    ['a node, if any identity is accepted', 'accepted', node, { expect: undefined } as never],
-    ['no certificate', 'no_certificate', () => []],
-    ['bytes that are not a certificate', 'malformed_certificate', () => [Buffer.from('hello')]],
+  const node = () =>
+    chainOf(leafOf(makers, { extensions: svid('URI:spiffe://photoncloud/demo/node/node-1.rack') }), issuing);
+  const cases: [name: string, expected: PeerRefusal | 'accepted', chain: () => Buffer[], rules?: Partial<PeerRules>][] =
     [
-      'a certificate with a byte after it',
-      'malformed_certificate',
-      () => goodChain().with(0, Buffer.concat([...chainOf(leafOf(makers)), Buffer.from([0])])),
-    ],
-    ['an endless chain', 'malformed_certificate', () => Array.from({ length: 7 }, () => chainOf(issuing)[0] ?? Buffer.alloc(0))],
-    ['an extension twice', 'malformed_certificate', () => goodChain().with(0, withExtensionTwice(goodChain()[0]))],
-    ['revoked', 'revoked', goodChain, { revoked: { has: () => true } }],
-    ['another certificate is revoked', 'accepted', goodChain, { revoked: new Set(['0'.repeat(64)]) }],
-    ['TLS refuses for a reason of its own', 'tls_unauthorized', goodChain, { tls: { authorized: false, error: 'CERT_SIGNATURE_FAILURE' } }],
-    ['TLS refuses without a reason', 'tls_unauthorized', goodChain, { tls: { authorized: false } }],
-  ];
+      ...peers.map(({ name, verdict, pairs }): [string, PeerRefusal | 'accepted', () => Buffer[]] => [
+        name,
+        verdict,
+        () => chainOf(...pairs),
+      ]),
+      ['a node, if any identity is accepted', 'accepted', node, { expect: undefined } as never],
+      ['no certificate', 'no_certificate', () => []],
+      ['bytes that are not a certificate', 'malformed_certificate', () => [Buffer.from('hello')]],
+      [
+        'a certificate with a byte after it',
+        'malformed_certificate',
+        () => goodChain().with(0, Buffer.concat([...chainOf(leafOf(makers)), Buffer.from([0])])),
+      ],
+      [
+        'an endless chain',
+        'malformed_certificate',
+        () => Array.from({ length: 7 }, () => chainOf(issuing)[0] ?? Buffer.alloc(0)),
+      ],
+      ['an extension twice', 'malformed_certificate', () => goodChain().with(0, withExtensionTwice(goodChain()[0]))],
+      ['revoked', 'revoked', goodChain, { revoked: { has: () => true } }],
+      ['another certificate is revoked', 'accepted', goodChain, { revoked: new Set(['0'.repeat(64)]) }],
+      [
+        'TLS refuses for a reason of its own',
+        'tls_unauthorized',
+        goodChain,
+        { tls: { authorized: false, error: 'CERT_SIGNATURE_FAILURE' } },
+      ],
+      ['TLS refuses without a reason', 'tls_unauthorized', goodChain, { tls: { authorized: false } }],
+    ];
   for (const [name, expected, chain, rules] of cases) {
     test(`${name}: ${expected}`, () => {
       const verdict = verdictOf(chain(), rules);
@@ -157,7 +184,8 @@ describe('the same peers over a handshake', () => {
       };
       const { byServer } = await handshake(root.certPem, good, shown);
       const { byClient } = await handshake(root.certPem, shown, good);
-      for (const { chain, tls } of [byServer, byClient]) assert.equal(reasonOf(verdictOf(chain, { tls })), overTls, tls.error);
+      for (const { chain, tls } of [byServer, byClient])
+        assert.equal(reasonOf(verdictOf(chain, { tls })), overTls, tls.error);
     });
   }
 });
@@ -167,7 +195,12 @@ describe('peers with certificates of ours over a handshake', () => {
   const leafKey = generateKey();
   const svidOf = (name: string, at = now, lifetimeMs?: number) => {
     const identity = { clusterId: 'demo', kind: 'service' as const, name };
-    const leaf = issueLeaf(authorities.issuing, { identity, publicKey: leafKey.privateKey, now: at, ...(lifetimeMs && { lifetimeMs }) });
+    const leaf = issueLeaf(authorities.issuing, {
+      identity,
+      publicKey: leafKey.privateKey,
+      now: at,
+      ...(lifetimeMs && { lifetimeMs }),
+    });
     return { key: leafKey.privateKeyPem, cert: leaf.certPem + authorities.issuing.certPem };
   };
   const trusted = trustAnchors(authorities.root.certPem);
@@ -181,13 +214,22 @@ describe('peers with certificates of ours over a handshake', () => {
 
   test('each side identifies the other', async () => {
     const { atServer, atClient } = await verdicts(svidOf('billing'));
-    assert.equal(atServer.ok && atServer.spiffeId, 'spiffe://photoncloud/demo/service/billing', JSON.stringify(atServer));
+    assert.equal(
+      atServer.ok && atServer.spiffeId,
+      'spiffe://photoncloud/demo/service/billing',
+      JSON.stringify(atServer),
+    );
     assert.equal(atClient.ok && atClient.spiffeId, id, JSON.stringify(atClient));
   });
 
   test('each invalid client is refused for its own reason', async () => {
     const expired = svidOf('billing', now - 20 * 60_000, 60_000);
-    const server = issueServerCertificate(authorities.issuing, { dns: ['billing'], ips: [], publicKey: leafKey.privateKey, now });
+    const server = issueServerCertificate(authorities.issuing, {
+      dns: ['billing'],
+      ips: [],
+      publicKey: leafKey.privateKey,
+      now,
+    });
     const others = createAuthorities({ clusterId: 'demo', now });
     const foreign = issueLeaf(others.issuing, {
       identity: { clusterId: 'demo', kind: 'service', name: 'billing' },
@@ -204,7 +246,10 @@ describe('peers with certificates of ours over a handshake', () => {
           cert: svidOf('billing').cert.split('-----END CERTIFICATE-----\n')[0] + '-----END CERTIFICATE-----\n',
         },
       ],
-      ['untrusted_ca', { key: leafKey.privateKeyPem, cert: foreign.certPem + others.issuing.certPem + others.root.certPem }],
+      [
+        'untrusted_ca',
+        { key: leafKey.privateKeyPem, cert: foreign.certPem + others.issuing.certPem + others.root.certPem },
+      ],
       ['expired', expired],
       ['wrong_extended_key_usage', { key: leafKey.privateKeyPem, cert: server.certPem + authorities.issuing.certPem }],
     ];

@@ -1,8 +1,9 @@
 // Decides whether a peer's certificate is an identity of this cluster, and which one.
-// Guarantees: checks in this order the chain, exactly one URI SAN, the SPIFFE id and its cluster, validity, and revocation; the first
-// failure is the verdict's reason, and anything unreadable fails. Ids are compared as a whole, never by prefix. On a connection, the caller
-// passes the TLS result (`tls`) and must have used exactly the anchors as `ca`: OpenSSL then checks the chain, as node hides the
-// intermediates that a client sent. Otherwise the chain is checked here. Policy is the caller's task.
+// Guarantees: checks in this order the chain, exactly one URI SAN, the SPIFFE id and its cluster, validity, and
+// revocation; the first failure is the verdict's reason, and anything unreadable fails. Ids are compared as a whole,
+// never by prefix. On a connection, the caller passes the TLS result (`tls`) and must have used exactly the anchors as
+// `ca`: OpenSSL then checks the chain, as node hides the intermediates that a client sent. Otherwise the chain is
+// checked here. Policy is the caller's task.
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import { asPhotonError } from '#model/core/errors.ts';
@@ -64,16 +65,20 @@ export function trustAnchors(bundlePem: string): X509Certificate[] {
   return readCertificates(bundlePem).map((bytes) => new X509Certificate(bytes));
 }
 
-/** The peer's certificate and, on a client's socket, its chain: in DER, empty if the peer presented none. For `verifyPeer`. */
+/**
+ * The peer's certificate and, on a client's socket, its chain: in DER, empty if the peer presented none. For
+ * `verifyPeer`.
+ */
 export function presentedChain(socket: TLSSocket): Buffer[] {
   const chain: Buffer[] = [];
-  for (let at = socket.getPeerX509Certificate(); at && chain.length < maxChain; at = at.issuerCertificate) chain.push(at.raw);
+  for (let at = socket.getPeerX509Certificate(); at && chain.length < maxChain; at = at.issuerCertificate)
+    chain.push(at.raw);
   return chain;
 }
 
 /**
- * Only the peer's certificate in DER, if it presented one: enough for `verifyPeer` with `tls`. For each connection, as reading the chain
- * leaks five kilobytes of native memory in Node 24 (docs/performance.md).
+ * Only the peer's certificate in DER, if it presented one: enough for `verifyPeer` with `tls`. For each connection, as
+ * reading the chain leaks five kilobytes of native memory in Node 24 (docs/performance.md).
  */
 export function presentedLeaf(socket: TLSSocket): Buffer[] {
   // Node returns an empty object if there is no certificate.
@@ -85,7 +90,8 @@ export function presentedLeaf(socket: TLSSocket): Buffer[] {
 export function verifyPeer(chain: readonly Uint8Array[], rules: PeerRules): PeerVerdict {
   const [leafDer, ...rest] = chain;
   if (!leafDer) return refuse('no_certificate', 'the peer presented no certificate');
-  if (chain.length > maxChain) return refuse('malformed_certificate', `the peer presented ${chain.length} certificates`);
+  if (chain.length > maxChain)
+    return refuse('malformed_certificate', `the peer presented ${chain.length} certificates`);
   const fingerprint = fingerprintSha256(leafDer);
   let facts: CertificateFacts;
   let problem: Refused | undefined;
@@ -121,8 +127,14 @@ function refuse(reason: PeerRefusal, message: string): Refused {
   return { ok: false, reason, message };
 }
 
-/** Follows the issuers from the leaf to an anchor. Each must be a valid authority that allows this many levels below it. */
-function checkChain(leaf: X509Certificate, presented: readonly X509Certificate[], rules: PeerRules): Refused | undefined {
+/**
+ * Follows the issuers from the leaf to an anchor. Each must be a valid authority that allows this many levels below it.
+ */
+function checkChain(
+  leaf: X509Certificate,
+  presented: readonly X509Certificate[],
+  rules: PeerRules,
+): Refused | undefined {
   let at = leaf;
   for (let below = 0; below < maxChain; below++) {
     const anchor = rules.anchors.find((candidate) => isIssuedBy(at, candidate));
@@ -132,7 +144,10 @@ function checkChain(leaf: X509Certificate, presented: readonly X509Certificate[]
       const selfSigned = at.subject === at.issuer && at.verify(at.publicKey);
       return selfSigned
         ? refuse('untrusted_ca', `the chain ends at ${oneLine(at.subject)}, which is not in the trust bundle`)
-        : refuse('issuer_missing', `the issuer of the certificate is neither presented nor trusted: ${oneLine(at.issuer)}`);
+        : refuse(
+            'issuer_missing',
+            `the issuer of the certificate is neither presented nor trusted: ${oneLine(at.issuer)}`,
+          );
     }
     const problem = issuerProblem(issuer, below, rules.now);
     if (problem !== undefined) return refuse('issuer_invalid', `the issuer ${oneLine(issuer.subject)} ${problem}`);
@@ -183,36 +198,58 @@ function checkTls(tls: TlsFacts, facts: CertificateFacts, now: number): Refused 
   if (tls.authorized) return undefined;
   const error = tls.error ?? 'no reason given';
   const reason = tlsReasons[error];
-  // Node reports few of OpenSSL's reasons, and never which certificate is meant: report problems of the peer's own certificate first.
-  const own = reason === undefined ? checkLeaf(facts) : reason === 'issuer_invalid' ? timeProblem(facts, now, 'the peer') : undefined;
+  // Node reports few of OpenSSL's reasons, and never which certificate is meant: report problems of the peer's own
+  // certificate first.
+  const own =
+    reason === undefined
+      ? checkLeaf(facts)
+      : reason === 'issuer_invalid'
+        ? timeProblem(facts, now, 'the peer')
+        : undefined;
   return own ?? refuse(reason ?? 'tls_unauthorized', `TLS does not trust the certificate: ${oneLine(error)}`);
 }
 
 function timeProblem({ notBefore, notAfter }: CertificateFacts, now: number, whose: string): Refused | undefined {
   const from = new Date(notBefore).toISOString();
   if (now < notBefore)
-    return refuse('not_yet_valid', `the certificate of ${whose} is valid from ${from}, but the clock shows ${new Date(now).toISOString()}`);
-  return now > notAfter ? refuse('expired', `the certificate of ${whose} expired at ${new Date(notAfter).toISOString()}`) : undefined;
+    return refuse(
+      'not_yet_valid',
+      `the certificate of ${whose} is valid from ${from}, but the clock shows ${new Date(now).toISOString()}`,
+    );
+  return now > notAfter
+    ? refuse('expired', `the certificate of ${whose} expired at ${new Date(notAfter).toISOString()}`)
+    : undefined;
 }
 
 /** SPIFFE X509-SVID §4: a leaf must not sign certificates. */
 function checkLeaf(facts: CertificateFacts): Refused | undefined {
   if (facts.keyAlgorithm !== oids.p256 || facts.signatureAlgorithm !== oids.ecdsaWithSha256)
     return refuse('wrong_algorithm', 'the certificate needs a P-256 key and a signature with ECDSA and SHA-256');
-  if (facts.basicConstraints?.authority) return refuse('leaf_is_ca', 'the certificate belongs to an authority, not to a peer');
+  if (facts.basicConstraints?.authority)
+    return refuse('leaf_is_ca', 'the certificate belongs to an authority, not to a peer');
   const usage = facts.keyUsage;
-  if (!usage?.has(keyUsageBits.digitalSignature)) return refuse('wrong_key_usage', 'the certificate does not allow signatures');
+  if (!usage?.has(keyUsageBits.digitalSignature))
+    return refuse('wrong_key_usage', 'the certificate does not allow signatures');
   if (usage.has(keyUsageBits.keyCertSign) || usage.has(keyUsageBits.crlSign))
-    return refuse('wrong_key_usage', 'the certificate allows signing certificates or revocation lists, which no peer may do');
+    return refuse(
+      'wrong_key_usage',
+      'the certificate allows signing certificates or revocation lists, which no peer may do',
+    );
   const purposes = facts.extendedKeyUsage;
   if (!purposes?.has(oids.serverAuth) || !purposes.has(oids.clientAuth))
     return refuse('wrong_extended_key_usage', 'the certificate must allow use by both servers and clients');
   for (const id of facts.critical)
-    if (!knownExtensions.has(id)) return refuse('malformed_certificate', `the certificate has the unknown critical extension ${id}`);
+    if (!knownExtensions.has(id))
+      return refuse('malformed_certificate', `the certificate has the unknown critical extension ${id}`);
   return undefined;
 }
 
-const knownExtensions: ReadonlySet<string> = new Set([oids.basicConstraints, oids.keyUsage, oids.extendedKeyUsage, oids.subjectAltName]);
+const knownExtensions: ReadonlySet<string> = new Set([
+  oids.basicConstraints,
+  oids.keyUsage,
+  oids.extendedKeyUsage,
+  oids.subjectAltName,
+]);
 
 function checkIdentity(facts: CertificateFacts, rules: PeerRules, fingerprint: string): PeerVerdict {
   const { uris } = facts.names;
@@ -222,16 +259,23 @@ function checkIdentity(facts: CertificateFacts, rules: PeerRules, fingerprint: s
   const parsed = parseSpiffeId(uri);
   if (!parsed.ok) return refuse(parsed.reason, parsed.message);
   const { identity } = parsed;
-  const refuseNamed = (reason: PeerRefusal, message: string): Refused => ({ ...refuse(reason, message), spiffeId: uri });
+  const refuseNamed = (reason: PeerRefusal, message: string): Refused => ({
+    ...refuse(reason, message),
+    spiffeId: uri,
+  });
   if (identity.clusterId !== rules.clusterId)
     return refuseNamed('wrong_cluster', `${uri} belongs to the cluster ${identity.clusterId}, not ${rules.clusterId}`);
   if (rules.expect && identity.kind !== rules.expect.kind)
-    return refuseNamed('wrong_kind', `${uri} is a ${identity.kind}, expected the ${rules.expect.kind} ${rules.expect.name}`);
+    return refuseNamed(
+      'wrong_kind',
+      `${uri} is a ${identity.kind}, expected the ${rules.expect.kind} ${rules.expect.name}`,
+    );
   if (rules.expect && identity.name !== rules.expect.name)
     return refuseNamed('wrong_name', `${uri} is not the ${rules.expect.kind} ${rules.expect.name}`);
   const time = timeProblem(facts, rules.now, uri);
   if (time) return { ...time, spiffeId: uri };
-  if (rules.revoked.has(fingerprint)) return refuseNamed('revoked', `the certificate ${fingerprint} of ${uri} is revoked`);
+  if (rules.revoked.has(fingerprint))
+    return refuseNamed('revoked', `the certificate ${fingerprint} of ${uri} is revoked`);
   return { ok: true, identity, spiffeId: uri, fingerprintSha256: fingerprint, notAfter: facts.notAfter };
 }
 

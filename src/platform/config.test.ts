@@ -5,7 +5,15 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { PhotonError } from '#model/core/errors.ts';
-import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection, parseConfig, readConfig } from './config.ts';
+import {
+  clusterSection,
+  type ConfigSchema,
+  healthSection,
+  listenAddress,
+  logSection,
+  parseConfig,
+  readConfig,
+} from './config.ts';
 
 const schema: ConfigSchema = {
   type: 'object',
@@ -19,7 +27,9 @@ const schema: ConfigSchema = {
     choice: { anyOf: [{ const: 'a' }, { type: 'string', pattern: '^b' }], title: 'a or b' },
   },
 };
-const validate = new Ajv2020({ allErrors: true, useDefaults: true, allowUnionTypes: true, verbose: true }).compile(schema);
+const validate = new Ajv2020({ allErrors: true, useDefaults: true, allowUnionTypes: true, verbose: true }).compile(
+  schema,
+);
 const good = '[cluster]\ncluster_id = "demo"\nendpoints = ["http://127.0.0.1:2379"]\n';
 
 function refusal(text: string): string {
@@ -83,7 +93,8 @@ test('a missing file is refused with its name', async () => {
     const file = join(directory, 'agent.toml');
     await assert.rejects(
       readConfig(file, validate),
-      (thrown) => thrown instanceof PhotonError && thrown.explain().startsWith(`${file}: could not read this file (ENOENT)`),
+      (thrown) =>
+        thrown instanceof PhotonError && thrown.explain().startsWith(`${file}: could not read this file (ENOENT)`),
     );
     await writeFile(file, good);
     assert.ok(await readConfig(file, validate));

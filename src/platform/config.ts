@@ -1,6 +1,6 @@
 // Reads all configuration files: TOML, checked against a JSON Schema, with defaults filled in.
-// Guarantees: the result fits the schema; an error names file, path, value and what is allowed for every problem, and suggests the nearest
-// key for an unknown one; errors are PhotonError `invalid_config` (exit code 2).
+// Guarantees: the result fits the schema; an error names file, path, value and what is allowed for every problem, and
+// suggests the nearest key for an unknown one; errors are PhotonError `invalid_config` (exit code 2).
 import { readFile } from 'node:fs/promises';
 import type { ErrorObject, ValidateFunction } from 'ajv';
 import { parse, TomlError } from 'smol-toml';
@@ -8,7 +8,8 @@ import { PhotonError } from '#model/core/errors.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 
 /**
- * JSON Schema of an object that lists all its keys. A `pattern` or `anyOf` needs a `title`, which errors show as the expected value.
+ * JSON Schema of an object that lists all its keys. A `pattern` or `anyOf` needs a `title`, which errors show as the
+ * expected value.
  */
 export interface ConfigSchema {
   type: 'object';
@@ -28,19 +29,30 @@ const label = {
   title: 'lower-case letters, digits and inner dashes, such as credit-1',
 } as const;
 
-/** Adds to a setting or a table its text in docs/reference/settings.md. The text is Markdown, with links from the top of the repository. */
+/**
+ * Adds to a setting or a table its text in docs/reference/settings.md. The text is Markdown, with links from the top of
+ * the repository.
+ */
 export function described<const S extends object>(schema: S, description: string) {
   return { ...schema, description };
 }
 
 /** Returns the schema of a table with exactly these keys. Without `required`, the table is empty by default. */
 export function section<const P extends Record<string, object>>(properties: P, required?: readonly string[]) {
-  return { type: 'object', additionalProperties: false, properties, ...(required ? { required } : { default: {} }) } as const;
+  return {
+    type: 'object',
+    additionalProperties: false,
+    properties,
+    ...(required ? { required } : { default: {} }),
+  } as const;
 }
 
 /** The keys of `[cluster]` with the credentials for the store. */
 export const credentialKeys = {
-  ca_file: described(text, "CA certificate of a store that has [another CA](docs/guides/store.md). Default: the cluster's CA."),
+  ca_file: described(
+    text,
+    "CA certificate of a store that has [another CA](docs/guides/store.md). Default: the cluster's CA.",
+  ),
   cert_file: described(text, "Client certificate for such a store. Default: the daemon's own certificate."),
   key_file: described(text, 'Private key of `cert_file`.'),
   username: described(text, 'User name, for a store with passwords.'),
@@ -85,7 +97,10 @@ export interface ClusterSection {
 export const logSection = described(
   section({
     level: described({ enum: ['debug', 'info', 'warn', 'error'], default: 'info' }, 'The lowest level that is logged.'),
-    format: described({ enum: ['json', 'pretty'], default: 'json' }, 'One JSON object on each line, or text for reading in a terminal.'),
+    format: described(
+      { enum: ['json', 'pretty'], default: 'json' },
+      'One JSON object on each line, or text for reading in a terminal.',
+    ),
   }),
   "Configures the daemon's own log. It does not affect the logs of apps.",
 );
@@ -178,7 +193,9 @@ export function checkConfig(value: unknown, file: string, validate: ConfigValida
 function pathOf(pointer: string): string {
   const segments = pointer.split('/').slice(1);
   return segments
-    .map((segment) => (/^\d+$/.test(segment) ? `[${segment}]` : `.${segment.replaceAll('~1', '/').replaceAll('~0', '~')}`))
+    .map((segment) =>
+      /^\d+$/.test(segment) ? `[${segment}]` : `.${segment.replaceAll('~1', '/').replaceAll('~0', '~')}`,
+    )
     .join('');
 }
 
@@ -194,8 +211,10 @@ function describe(error: ErrorObject): string {
   }
   if (error.keyword === 'required') return `${path}.${String(params['missingProperty'])}: missing`;
   const found = JSON.stringify(error.data)?.slice(0, 80) ?? 'nothing';
-  if (error.keyword === 'enum') return `${path}: found ${found}, allowed: ${(params['allowedValues'] as unknown[]).join(', ')}`;
+  if (error.keyword === 'enum')
+    return `${path}: found ${found}, allowed: ${(params['allowedValues'] as unknown[]).join(', ')}`;
   const { title } = parentSchema;
-  if (title !== undefined && ['pattern', 'anyOf'].includes(error.keyword)) return `${path}: found ${found}, expected ${title}`;
+  if (title !== undefined && ['pattern', 'anyOf'].includes(error.keyword))
+    return `${path}: found ${found}, expected ${title}`;
   return `${path}: found ${found}, ${error.message ?? error.keyword}`;
 }

@@ -44,7 +44,10 @@ test('an owner whose destroy throws causes no uncaught exception', () => {
 test('an event whose first argument is the owner destroys that owner', () => {
   continueAfterExceptions(silentLog);
   const owner = createOwner();
-  containEach('fourth', (one: typeof owner, fails: boolean) => (fails ? failing() : one.ended.push('used')))(owner, false);
+  containEach('fourth', (one: typeof owner, fails: boolean) => (fails ? failing() : one.ended.push('used')))(
+    owner,
+    false,
+  );
   containEach('fourth', failing)(owner);
   assert.deepEqual(owner.ended, ['used', 'no error']);
 });
@@ -58,7 +61,9 @@ test('work that must not be skipped runs again if it throws', () => {
 
 test('a thousand exceptions: all are counted, the first five are logged with their stacks', () => {
   const lines: string[] = [];
-  continueAfterExceptions(createLog({ name: 'x', format: 'json', level: 'info', destination: { write: (line) => void lines.push(line) } }));
+  continueAfterExceptions(
+    createLog({ name: 'x', format: 'json', level: 'info', destination: { write: (line) => void lines.push(line) } }),
+  );
   for (let at = 0; at < 1000; at++) contain('sixth', undefined, failing)();
   assert.equal(countOf('sixth'), 1000);
   assert.equal(lines.length, 5);

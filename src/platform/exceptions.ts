@@ -1,6 +1,7 @@
 // Limits an exception to the connection, stream, request or record that caused it.
-// Guarantees: if a callback throws, its owner is destroyed at once. Exceptions are counted, and the first ones of each kind are logged with
-// their stacks. In a process that serves no others (a one-shot command, a test) the exception also reaches the process.
+// Guarantees: if a callback throws, its owner is destroyed at once. Exceptions are counted, and the first ones of each
+// kind are logged with their stacks. In a process that serves no others (a one-shot command, a test) the exception also
+// reaches the process.
 // Callers must: end everything that the callback works on in `destroy`, and use one of a few fixed names for `what`.
 import type { Log } from './ports.ts';
 
@@ -20,8 +21,8 @@ const maxLogged = 5;
 const periodMs = 10_000;
 
 /**
- * More uncaught exceptions than this within a minute end the program, and its supervisor restarts it. Periodic work that always fails
- * exceeds the limit; an occasional fault in a request does not.
+ * More uncaught exceptions than this within a minute end the program, and its supervisor restarts it. Periodic work
+ * that always fails exceeds the limit; an occasional fault in a request does not.
  */
 const maxUncaught = 10;
 const uncaughtWithinMs = 60_000;
@@ -41,8 +42,8 @@ export function exceptionCounts(): [what: string, count: number][] {
 }
 
 /**
- * Wraps the callback of an event or a timer, with up to four arguments and perhaps a promise as result. Without an owner nothing is
- * destroyed, for work that repeats anyway.
+ * Wraps the callback of an event or a timer, with up to four arguments and perhaps a promise as result. Without an
+ * owner nothing is destroyed, for work that repeats anyway.
  */
 export function contain<A extends unknown[]>(
   what: string,
@@ -98,7 +99,8 @@ export function noteException(what: string, thrown: unknown): void {
   tally.count++;
   if (!servingLog) return process.nextTick(() => rethrow(thrown));
   if (now - tally.periodFrom > periodMs) [tally.logged, tally.periodFrom] = [0, now];
-  if (tally.logged++ < maxLogged) servingLog.error({ err: thrown, what, count: tally.count }, 'caught an unexpected exception');
+  if (tally.logged++ < maxLogged)
+    servingLog.error({ err: thrown, what, count: tally.count }, 'caught an unexpected exception');
 }
 
 /** Whether the program continues after an uncaught exception. */
@@ -109,14 +111,20 @@ export function continuesAfter(thrown: unknown): boolean {
   while (uncaughtAt[0] !== undefined && now - uncaughtAt[0] > uncaughtWithinMs) uncaughtAt.shift();
   uncaughtAt.push(now);
   if (uncaughtAt.length <= maxUncaught && !isOutOfMemory(thrown)) return true;
-  servingLog.error({ within_s: uncaughtWithinMs / 1000, count: uncaughtAt.length }, 'too many uncaught exceptions: the program exits');
+  servingLog.error(
+    { within_s: uncaughtWithinMs / 1000, count: uncaughtAt.length },
+    'too many uncaught exceptions: the program exits',
+  );
   return false;
 }
 
 /** Without memory, further work would fail too. */
 function isOutOfMemory(thrown: unknown): boolean {
   if (!(thrown instanceof Error)) return false;
-  return ('code' in thrown && thrown.code === 'ERR_MEMORY_ALLOCATION_FAILED') || thrown.message === 'Array buffer allocation failed';
+  return (
+    ('code' in thrown && thrown.code === 'ERR_MEMORY_ALLOCATION_FAILED') ||
+    thrown.message === 'Array buffer allocation failed'
+  );
 }
 
 function rethrow(thrown: unknown): never {

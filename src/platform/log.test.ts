@@ -21,7 +21,14 @@ test('one JSON object per line, with level, time, name and fields', () => {
   const { level, name, node, service, err, msg, time } = JSON.parse(lines[0] ?? '');
   assert.deepEqual(
     { level, name, node, service, err, msg },
-    { level: 'warn', name: 'x', node: 'n', service: 's', err: { code: 'timeout', message: 'late', cause: 'why' }, msg: 'hm' },
+    {
+      level: 'warn',
+      name: 'x',
+      node: 'n',
+      service: 's',
+      err: { code: 'timeout', message: 'late', cause: 'why' },
+      msg: 'hm',
+    },
   );
   assert.match(time, /^\d{4}-.*Z$/);
 });

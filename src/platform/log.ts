@@ -1,6 +1,6 @@
 // The log of every program: pino, one JSON object per line on stderr, or `pretty` for people.
-// Guarantees: an error in the field `err` is written with code, message and cause; fields that commonly hold secrets are masked on the
-// first two levels; a line that cannot be written (disk full) is lost, and nothing throws.
+// Guarantees: an error in the field `err` is written with code, message and cause; fields that commonly hold secrets
+// are masked on the first two levels; a line that cannot be written (disk full) is lost, and nothing throws.
 // Callers must: never log a secret under another name.
 import { type DestinationStream, type Logger, pino } from 'pino';
 import pretty from 'pino-pretty';
@@ -57,7 +57,8 @@ function sink(to: { fd: number } | { dest: string; mode: number }): DestinationS
 /** The real `Log`. Creates the file `copy` with mode 0600. */
 export function createLog(options: LogOptions): Log {
   const plain = options.destination ?? sink({ fd: 2 });
-  const shown = options.format === 'pretty' ? pretty({ destination: plain, sync: true, ignore: 'pid,hostname' }) : plain;
+  const shown =
+    options.format === 'pretty' ? pretty({ destination: plain, sync: true, ignore: 'pid,hostname' }) : plain;
   const { copy, level } = options;
   const both = (file: string): DestinationStream =>
     pino.multistream([

@@ -1,5 +1,5 @@
-// The ports: interfaces for everything outside the program. Each has a real and a simulated implementation, and both pass the same
-// conformance suite.
+// The ports: interfaces for everything outside the program. Each has a real and a simulated implementation, and both
+// pass the same conformance suite.
 import type { CallView } from '#model/network/sidecar-view.ts';
 import type { CaddyFeature, DriverName, Node } from '#model/core/generated.ts';
 import type { StoredImage } from '#plan/core/node/images-view.ts';
@@ -29,8 +29,8 @@ export interface Clock {
   monotonic(): number;
   after(delayMs: number, run: () => void): Timer;
   /**
-   * Like `after`, but data that arrived in time is read first, even after a pause of the process. Returns a function that cancels it. The
-   * timer keeps no process alive: an open connection does.
+   * Like `after`, but data that arrived in time is read first, even after a pause of the process. Returns a function
+   * that cancels it. The timer keeps no process alive: an open connection does.
    */
   deadline(delayMs: number, onLate: () => void): () => void;
   /** Resolves after delayMs; rejects with PhotonError `aborted` when the signal fires. */
@@ -47,7 +47,10 @@ export interface Random {
 
 // ---------------------------------------------------------------- store
 
-/** One version of a key. Revisions are those of the whole store; `version` counts the writes of this key since its creation, from 1. */
+/**
+ * One version of a key. Revisions are those of the whole store; `version` counts the writes of this key since its
+ * creation, from 1.
+ */
 export interface KeyValue {
   key: string;
   /** UTF-8; invalid bytes arrive as U+FFFD. */
@@ -60,10 +63,15 @@ export interface KeyValue {
 }
 
 /** A condition of a transaction. modRevision or createRevision 0: the key is absent. */
-export type Guard = { key: string; modRevision: number } | { key: string; createRevision: number } | { key: string; value: string };
+export type Guard =
+  | { key: string; modRevision: number }
+  | { key: string; createRevision: number }
+  | { key: string; value: string };
 
 /** A deletion with `end` deletes all keys from `key` up to that key, which stays. */
-export type Operation = { type: 'put'; key: string; value: string; lease?: string } | { type: 'delete'; key: string; end?: string };
+export type Operation =
+  | { type: 'put'; key: string; value: string; lease?: string }
+  | { type: 'delete'; key: string; end?: string };
 
 /** `succeeded` is false if a guard did not hold; then nothing was written. */
 export interface TransactionResult {
@@ -84,21 +92,29 @@ export interface WatchEvent {
 
 /** The callbacks of one watch. Nothing follows `onEnd`. */
 export interface WatchHandlers {
-  /** All events up to `revision`, and never only some events of a revision. An empty list is a progress notification. */
+  /**
+   * All events up to `revision`, and never only some events of a revision. An empty list is a progress notification.
+   */
   onEvents(events: WatchEvent[], revision: number): void;
-  /** The watch ended. compacted: list again; lost: watch again from the last revision seen; denied: final until permissions change. */
+  /**
+   * The watch ended. compacted: list again; lost: watch again from the last revision seen; denied: final until
+   * permissions change.
+   */
   onEnd(end: { reason: 'compacted' | 'lost' | 'denied'; message: string; compactRevision?: number }): void;
 }
 
 /**
- * An etcd-compatible store with full key names. A prefix ends with a slash, is empty (all keys), or is one whole key. Calls have their own
- * deadline, fail with PhotonError store_*, and are retried within it, except a transaction: if its response is lost, the caller must read
- * again.
+ * An etcd-compatible store with full key names. A prefix ends with a slash, is empty (all keys), or is one whole key.
+ * Calls have their own deadline, fail with PhotonError store_*, and are retried within it, except a transaction: if its
+ * response is lost, the caller must read again.
  */
 export interface Store {
   get(key: string): Promise<{ kv: KeyValue | undefined; revision: number }>;
   /** All keys below the prefix at one revision, which is returned. */
-  list(prefix: string, options?: { keysOnly?: boolean; revision?: number }): Promise<{ kvs: KeyValue[]; revision: number }>;
+  list(
+    prefix: string,
+    options?: { keysOnly?: boolean; revision?: number },
+  ): Promise<{ kvs: KeyValue[]; revision: number }>;
   /** At most 128 guards and 128 operations, each key once; more fail with `too_large`. */
   transact(guards: readonly Guard[], operations: readonly Operation[]): Promise<TransactionResult>;
   /** Events from `fromRevision` on, inclusive. */
@@ -118,9 +134,9 @@ export interface Store {
 export type { Unit, UnitLabels, UnitNetwork, UnitSpec, UnitState } from '#plan/core/unit.ts';
 
 /**
- * Runs the units of one driver. Calls are idempotent and fail with engine_*, image_missing, port_taken, disk_full, process_failed, or
- * `unit_broken` if a part of the unit is lost, so that only a replacement can start. The driver's row in `src/model/core/drivers.ts` says which
- * optional parts it has.
+ * Runs the units of one driver. Calls are idempotent and fail with engine_*, image_missing, port_taken, disk_full,
+ * process_failed, or `unit_broken` if a part of the unit is lost, so that only a replacement can start. The driver's
+ * row in `src/model/core/drivers.ts` says which optional parts it has.
  */
 export interface Engine {
   readonly driver: DriverName;
@@ -134,7 +150,10 @@ export interface Engine {
   hasNftablesBackend?(): boolean;
   /** The containers that it has killed after a takeover, or could not kill. `list` does not ask the engine. */
   readonly secondWriters?: { list(): Promise<readonly SecondWriter[]> };
-  /** Ids of the units that have a process on this machine, read without the engine; undefined if the kernel hides processes. */
+  /**
+   * Ids of the units that have a process on this machine, read without the engine; undefined if the kernel hides
+   * processes.
+   */
   alive?(): Promise<ReadonlySet<string> | undefined>;
   /** Returns the id of the new unit, or of the instance's existing one. */
   create(spec: UnitSpec): Promise<string>;
@@ -149,9 +168,14 @@ export interface Engine {
   output(id: string): Promise<Output>;
   /** Reports possible changes, and reconnects by itself. Without `instance`, any unit may have changed. */
   subscribe(onChange: (instance?: string) => void): { cancel(): void };
-  /** Runs the health command of an instance once. Absent for modules, and with `schedulesChecks`: the unit then has `health`. */
+  /**
+   * Runs the health command of an instance once. Absent for modules, and with `schedulesChecks`: the unit then has
+   * `health`.
+   */
   check?(instance: string, command: readonly string[], timeoutMs: number): Promise<CheckFailure | undefined>;
-  /** Runs a container with `UnitSpec.order` to its end, or until the signal, and removes it. Only with `isContainer`. */
+  /**
+   * Runs a container with `UnitSpec.order` to its end, or until the signal, and removes it. Only with `isContainer`.
+   */
   runBeside?(spec: UnitSpec, signal: AbortSignal): Promise<BesideResult>;
   /** Only with `hasImage`. */
   readonly images?: ImageStore;
@@ -170,10 +194,16 @@ export type MayUseImage = (id: string) => boolean | undefined;
 /** The images of an engine, which other programs may use too. */
 export interface ImageStore {
   /**
-   * Pulls the image if it is missing, and calls `askLogin` only then. Resolves to its repository digest, or to its id if it has none.
-   * `pulled`: its id, if it was missing. An image that `mayUse` refuses counts as missing, so the registry decides.
+   * Pulls the image if it is missing, and calls `askLogin` only then. Resolves to its repository digest, or to its id
+   * if it has none. `pulled`: its id, if it was missing. An image that `mayUse` refuses counts as missing, so the
+   * registry decides.
    */
-  ensure(image: string, signal: AbortSignal, askLogin?: AskLogin, mayUse?: MayUseImage): Promise<{ digest: string; pulled?: string }>;
+  ensure(
+    image: string,
+    signal: AbortSignal,
+    askLogin?: AskLogin,
+    mayUse?: MayUseImage,
+  ): Promise<{ digest: string; pulled?: string }>;
   /** All images. A failure means unknown, never empty. */
   list(): Promise<StoredImage[]>;
   /** Removes these names of an image, and thereby the image if it has no others. Fails if it is in use. */
@@ -182,7 +212,10 @@ export interface ImageStore {
 
 /** The bridge networks of this node's services. */
 export interface NetworkStore {
-  /** The service's network, with a subnet from `range`, else from the pool. `hasIpv6`: its second one, which also has an IPv6 subnet. */
+  /**
+   * The service's network, with a subnet from `range`, else from the pool. `hasIpv6`: its second one, which also has an
+   * IPv6 subnet.
+   */
   ensure(service: string, hasIpv6?: boolean, range?: string): Promise<UnitNetwork>;
   /** A failure means unknown, never empty. */
   list(): Promise<UnitNetwork[]>;
@@ -197,11 +230,14 @@ export interface VolumeStore {
   /** The selected volumes, except those of images that are known to have only the image's files. */
   withData(isSelected: (name: string) => boolean): Promise<string[]>;
   /**
-   * Deletes a volume with its data; returns false if there is none. Throws `policy_refused` if this node's agent has not created it, and
-   * `conflict` if a unit uses it.
+   * Deletes a volume with its data; returns false if there is none. Throws `policy_refused` if this node's agent has
+   * not created it, and `conflict` if a unit uses it.
    */
   remove(name: string): Promise<boolean>;
-  /** Returns the identity of a volume's copy; undefined if there is none. With `identifies`, a new copy gets one. Throws `mount_missing`. */
+  /**
+   * Returns the identity of a volume's copy; undefined if there is none. With `identifies`, a new copy gets one. Throws
+   * `mount_missing`.
+   */
   identityOf?(name: string, identifies: boolean): Promise<string | undefined>;
   /** The disks for volumes. Absent if the engine has none. Never rejects. */
   pools?(): Promise<NonNullable<Node['pools']>>;
@@ -285,18 +321,21 @@ export interface ObservedProcess {
 export interface ProcessStarter {
   list(): Promise<ObservedProcess[]>;
   /**
-   * `secretEnv` is added to the environment and never stored. A running process of that name stays as it is; an exited one starts again and
-   * appends to its log.
+   * `secretEnv` is added to the environment and never stored. A running process of that name stays as it is; an exited
+   * one starts again and appends to its log.
    */
   start(spec: ProcessSpec, secretEnv?: Record<string, string>): Promise<ObservedProcess>;
   /**
-   * Replaces the running process: that one starts its successor itself, and `handOver` resolves when the successor serves. If it fails, the
-   * running one stays. Until the old process ends, stop and remove affect both.
+   * Replaces the running process: that one starts its successor itself, and `handOver` resolves when the successor
+   * serves. If it fails, the running one stays. Until the old process ends, stop and remove affect both.
    */
   replace(spec: ProcessSpec, handOver: (launch: Launch) => Promise<void>): Promise<ObservedProcess>;
   /** Sends a signal to the program, and not to its children. */
   signal(name: string, signal: string): Promise<void>;
-  /** Runs a command with the user, environment and limits of a running process, and resolves with the reason if it fails. */
+  /**
+   * Runs a command with the user, environment and limits of a running process, and resolves with the reason if it
+   * fails.
+   */
   check(
     spec: ProcessSpec,
     command: readonly string[],
@@ -319,7 +358,10 @@ export type { ProbeTarget } from '#plan/apps/health/probing.ts';
 /** `timeoutMs`: there was no response within this time. */
 export type ProbeResult = { ok: true } | { ok: false; reason: string; timeoutMs?: number };
 
-/** Asks apps over the network; each call ends within its target's timeout. After `ended`, no request gets a connection any more. */
+/**
+ * Asks apps over the network; each call ends within its target's timeout. After `ended`, no request gets a connection
+ * any more.
+ */
 export interface Prober {
   /** Never rejects: a failure is a result with its reason. */
   probe(target: ProbeTarget, ended?: AbortSignal): Promise<ProbeResult>;
@@ -335,13 +377,17 @@ export interface CaddyAdmin {
   /** What the Caddy that answered the last `config` can do. */
   features(): Promise<CaddyFeature[]>;
   /**
-   * Replaces the value at a config path (`apps/http/servers/photoncloud`) and creates its parents. Atomic; each write reloads Caddy once.
+   * Replaces the value at a config path (`apps/http/servers/photoncloud`) and creates its parents. Atomic; each write
+   * reloads Caddy once.
    */
   put(path: string, value: unknown): Promise<void>;
   remove(path: string): Promise<void>;
 }
 
-/** The agent's own table in the machine's firewall, the route of virtual addresses, and their names. `range`: their CIDR. */
+/**
+ * The agent's own table in the machine's firewall, the route of virtual addresses, and their names. `range`: their
+ * CIDR.
+ */
 export interface PacketFilter {
   /** Fails if this agent may not read it, or if the machine has no firewall. */
   view(range: string): Promise<FilterView>;
@@ -350,7 +396,8 @@ export interface PacketFilter {
   /** Removes the table, and the route unless another agent on this machine needs it. */
   remove(range: string): Promise<void>;
   /**
-   * Reports within a second that the agent's table was removed or replaced, also by this agent. If the machine can't report that, only `view` shows it.
+   * Reports within a second that the agent's table was removed or replaced, also by this agent. If the machine can't
+   * report that, only `view` shows it.
    */
   subscribe(onRemoval: () => void): { cancel(): void };
   /** Creates the empty chains that Docker needs for new networks and ports. */
@@ -368,11 +415,16 @@ export interface PacketFilter {
   notedCalls(): Promise<Record<'passed' | 'refused', AddressPair[]>>;
   /** Resets the TCP connections with these peers, each `ADDRESS:PORT`, in the network of a process. */
   resetConnections(pid: number, peers: readonly string[]): Promise<void>;
-  /** Creates these cgroups, and returns all of this agent by name. Fails if rules can't name a cgroup on this machine. */
+  /**
+   * Creates these cgroups, and returns all of this agent by name. Fails if rules can't name a cgroup on this machine.
+   */
   ensureCgroups(names: readonly string[]): Promise<ReadonlyMap<string, Cgroup>>;
   /** Whether no process listens on this TCP port. Without `address`: on any address. */
   isFree(port: number, address?: string): Promise<boolean>;
-  /** A lock among the agents of this machine, held until `cancel` or the end of this process. Undefined if it can't be taken. */
+  /**
+   * A lock among the agents of this machine, held until `cancel` or the end of this process. Undefined if it can't be
+   * taken.
+   */
   lockPort(port: number): Promise<{ cancel(): void } | undefined>;
   /** The machine's hosts file; empty if it has none. */
   readHosts(): Promise<string>;
@@ -386,7 +438,9 @@ export interface PacketFilter {
 /** Small files of a program: state, sidecar configuration, keys. Paths are absolute. */
 export interface Files {
   read(path: string): Promise<string | undefined>;
-  /** Atomic: a temporary file, fsync, rename. `group` owns the file, and may enter the directories that this creates. */
+  /**
+   * Atomic: a temporary file, fsync, rename. `group` owns the file, and may enter the directories that this creates.
+   */
   write(path: string, content: string, mode: number, group?: number): Promise<void>;
   /** Removes a file, or a directory with its content. */
   remove(path: string): Promise<void>;
@@ -417,9 +471,15 @@ export interface MemoryFiles extends Pick<Files, 'read' | 'remove'> {
 
 /** The sidecar's admin API, over its local socket. */
 export interface SidecarAdmin {
-  /** Open inbound connections of an instance, at least 1 while more may arrive; undefined if the sidecar does not respond. */
+  /**
+   * Open inbound connections of an instance, at least 1 while more may arrive; undefined if the sidecar does not
+   * respond.
+   */
   inboundConnections(service: string, instanceId: string): Promise<number | undefined>;
-  /** The services it serves now, with configuration digest, callable instances, certificate, and fingerprints of the trusted roots. */
+  /**
+   * The services it serves now, with configuration digest, callable instances, certificate, and fingerprints of the
+   * trusted roots.
+   */
   services(): Promise<(ServedView & { service: string })[] | undefined>;
   /** Makes the sidecar reload its configuration and certificates; resolves when they are in effect. */
   reload(): Promise<void>;
@@ -449,13 +509,16 @@ export interface Signer {
   /** The roots with these fingerprints, in one PEM, as far as a reachable controller has them. */
   roots(fingerprints: readonly string[]): Promise<string>;
   /**
-   * Signs the key of `csrPem` for a service with an assignment on this node, or without one for the node itself. `inUse`: fingerprint of
-   * the certificate to replace.
+   * Signs the key of `csrPem` for a service with an assignment on this node, or without one for the node itself.
+   * `inUse`: fingerprint of the certificate to replace.
    */
   sign(request: { service?: string; csrPem: string; inUse?: string }): Promise<SignedCertificate>;
   /** Reports handshakes that this node's sidecars refused, for the audit log. */
   reportRefusals(refusals: readonly Refusal[]): Promise<void>;
-  /** Those of the images that a service, a kept revision or an instance of the cluster needs. Fails if no controller knows that. */
+  /**
+   * Those of the images that a service, a kept revision or an instance of the cluster needs. Fails if no controller
+   * knows that.
+   */
   neededImages(images: readonly string[]): Promise<string[]>;
   /** The versions that the assignment of an instance on this node names now. */
   secrets(service: string, instanceId: string): Promise<{ name: string; version: string; value: Buffer }[]>;
@@ -465,7 +528,10 @@ export interface Signer {
   routeCertificate(host: string, csrPem: string): Promise<string>;
 }
 
-/** What the cluster has for the registry of one service's image. Without `login`, the machine's Docker configuration counts. */
+/**
+ * What the cluster has for the registry of one service's image. Without `login`, the machine's Docker configuration
+ * counts.
+ */
 export interface ClusterLogin {
   login?: RegistryPassword;
   /** For `registry login --stack`. */
@@ -480,11 +546,14 @@ export type AskLogin = (registry: string) => Promise<ClusterLogin>;
 /** Registries of images, as the controller asks them. */
 export interface Registries {
   /**
-   * The digest that the image has now, as `NAME@sha256:…`. Rejects with `timeout` if the registry is silent, and with `facts.registry` if
-   * it requires a login, or another one.
+   * The digest that the image has now, as `NAME@sha256:…`. Rejects with `timeout` if the registry is silent, and with
+   * `facts.registry` if it requires a login, or another one.
    */
   digestOf(image: string, ofCluster?: ClusterLogin): Promise<string>;
-  /** The architectures of an image for Linux; undefined if the registry does not state all of them. Rejects as `digestOf`. */
+  /**
+   * The architectures of an image for Linux; undefined if the registry does not state all of them. Rejects as
+   * `digestOf`.
+   */
   architecturesOf(image: string, ofCluster?: ClusterLogin): Promise<string[] | undefined>;
 }
 

@@ -60,7 +60,10 @@ test('a tag has the digest of its manifest, and the signatures that cosign store
   const payload = JSON.stringify({ critical, optional: null });
   const signature = sign('sha256', Buffer.from(payload), privateKey).toString('base64');
   const signed = await pushBlob(payload, 'application/vnd.dev.cosign.simplesigning.v1+json');
-  await push(signatureTagOf(digest), '{}', { ...signed, annotations: { 'dev.cosignproject.cosign/signature': signature } });
+  await push(signatureTagOf(digest), '{}', {
+    ...signed,
+    annotations: { 'dev.cosignproject.cosign/signature': signature },
+  });
   const found = () => client.signaturesOf(`${registry}/team/app@${digest}`);
   assert.deepEqual((await found().next()).value, { form: 'payload', payload, signature });
   assert.equal(await checkSignatures([publicKey], digest, found()), 'signed');

@@ -42,7 +42,11 @@ beforeEach(() => {
 type Answers = (request: IncomingMessage, response: ServerResponse) => unknown;
 
 /** Returns `127.0.0.1:PORT`, or the address of `at`. */
-async function serve(answers: Answers, create: (listener: RequestListener) => Server = createServer, at = '127.0.0.1:0'): Promise<string> {
+async function serve(
+  answers: Answers,
+  create: (listener: RequestListener) => Server = createServer,
+  at = '127.0.0.1:0',
+): Promise<string> {
   const [host = '', port] = at.split(':');
   const server = create((request, response) => {
     requests.push(`${request.method} ${request.url} ${request.headers.authorization ?? '-'}`);
@@ -58,7 +62,11 @@ const besides = (registry: string): string => registry.replace('127.0.0.1', '127
 
 function clientOf(logins: object = {}, timeoutMs = patienceMs): RegistryClient {
   writeFileSync(join(directory, 'config.json'), JSON.stringify({ auths: logins }));
-  return new RegistryClient({ configDirectory: directory, certificatesDirectory: join(directory, 'certs.d'), timeoutMs });
+  return new RegistryClient({
+    configDirectory: directory,
+    certificatesDirectory: join(directory, 'certs.d'),
+    timeoutMs,
+  });
 }
 
 const passwordLogin = { auth: Buffer.from(`ops:${secret}`).toString('base64') };
@@ -97,16 +105,24 @@ test('a private registry gets the login by password, or as a token of the servic
     request.headers.authorization === 'Bearer pass'
       ? withDigest(two)(request, response)
       : response
-          .writeHead(401, { 'www-authenticate': `Bearer realm="http://${besides(bearer)}/token?a=b",service="images",scope="all"` })
+          .writeHead(401, {
+            'www-authenticate': `Bearer realm="http://${besides(bearer)}/token?a=b",service="images",scope="all"`,
+          })
           .end(),
   );
   await serve(issue, createServer, besides(bearer));
   requests = [];
   const scope = 'service=images&scope=repository%3Ateam%2Fapp%3Apull';
-  assert.equal(await clientOf({ [bearer]: passwordLogin }).digestOf(`${bearer}/team/app:1`), `${bearer}/team/app@${two}`);
+  assert.equal(
+    await clientOf({ [bearer]: passwordLogin }).digestOf(`${bearer}/team/app:1`),
+    `${bearer}/team/app@${two}`,
+  );
   assert.equal(requests[1], `GET /token?a=b&${scope} Basic ${passwordLogin.auth}`);
   requests = [];
-  assert.equal(await clientOf({ [bearer]: { identitytoken: 'refresh' } }).digestOf(`${bearer}/team/app:1`), `${bearer}/team/app@${two}`);
+  assert.equal(
+    await clientOf({ [bearer]: { identitytoken: 'refresh' } }).digestOf(`${bearer}/team/app:1`),
+    `${bearer}/team/app@${two}`,
+  );
   assert.deepEqual(requests.slice(1, 3), [
     'POST /token?a=b -',
     `${scope}&refresh_token=refresh&grant_type=refresh_token&client_id=photoncloud`,
@@ -116,7 +132,9 @@ test('a private registry gets the login by password, or as a token of the servic
 test("the cluster's login wins over the machine's, also for signatures; a registry that asks for none has accepted none", async () => {
   const login = { username: 'shop', password: 'other' };
   const registry = await serve(({ headers }, response) =>
-    response.writeHead(headers.authorization === `Basic ${btoa('shop:other')}` ? 404 : 401, { 'www-authenticate': 'Basic' }).end(),
+    response
+      .writeHead(headers.authorization === `Basic ${btoa('shop:other')}` ? 404 : 401, { 'www-authenticate': 'Basic' })
+      .end(),
   );
   const client = clientOf({ [registry]: passwordLogin });
   await assert.rejects(client.digestOf(`${registry}/app:1`), { facts: { registry } });
@@ -132,16 +150,24 @@ test('the target of a redirect gets no login', async () => {
       : response.writeHead(307, { location: `http://${besides(first)}/elsewhere` }).end(),
   );
   const other = await serve(withDigest(one), createServer, besides(first));
-  assert.equal(await clientOf({ [first]: passwordLogin, [other]: passwordLogin }).digestOf(`${first}/app:1`), `${first}/app@${one}`);
+  assert.equal(
+    await clientOf({ [first]: passwordLogin, [other]: passwordLogin }).digestOf(`${first}/app:1`),
+    `${first}/app@${one}`,
+  );
   assert.deepEqual(requests.slice(-1), ['HEAD /elsewhere -']);
 
-  const leading: string = await serve((_, response) => response.writeHead(307, { location: `http://${besides(leading)}/` }).end());
+  const leading: string = await serve((_, response) =>
+    response.writeHead(307, { location: `http://${besides(leading)}/` }).end(),
+  );
   const asking = await serve(
     (_, response) => response.writeHead(401, { 'www-authenticate': 'Basic' }).end(),
     createServer,
     besides(leading),
   );
-  await assert.rejects(clientOf({ [leading]: passwordLogin, [asking]: passwordLogin }).digestOf(`${leading}/app:1`), /answered 401/);
+  await assert.rejects(
+    clientOf({ [leading]: passwordLogin, [asking]: passwordLogin }).digestOf(`${leading}/app:1`),
+    /answered 401/,
+  );
   assert.ok(requests.filter((request) => request.includes('HEAD / ')).every((request) => request.endsWith(' -')));
 });
 
@@ -150,9 +176,15 @@ test('no redirect and no realm leads to another local port, by address or by nam
   for (const host of ['127.0.0.1', 'localhost', '0.0.0.0', '[::ffff:127.0.0.1]', '2130706433']) {
     for (const target of [`http://${host}:${port}/private`, `https://${host}:${port}/private`]) {
       const redirecting = await serve((_, response) => response.writeHead(307, { location: target }).end());
-      const asking = await serve((_, response) => response.writeHead(401, { 'www-authenticate': `Bearer realm="${target}"` }).end());
+      const asking = await serve((_, response) =>
+        response.writeHead(401, { 'www-authenticate': `Bearer realm="${target}"` }).end(),
+      );
       for (const registry of [redirecting, asking]) {
-        await assert.rejects(clientOf().digestOf(`${registry}/app:1`), /leads to a loopback or link-local address$/, target);
+        await assert.rejects(
+          clientOf().digestOf(`${registry}/app:1`),
+          /leads to a loopback or link-local address$/,
+          target,
+        );
         await assert.rejects(clientOf().signaturesOf(`${registry}/app@${one}`).next(), /leads to a loopback/, target);
       }
     }
@@ -164,8 +196,10 @@ test('no redirect and no realm leads to another local port, by address or by nam
 
 test('a name below localhost gets no request without TLS if DNS leads it to another machine', async (context) => {
   const found = [{ address: '192.0.2.1', family: 4 }];
-  const mocked = context.mock.method(dns, 'lookup', (_name: string, _options: object, done: (...all: unknown[]) => void) =>
-    done(null, found),
+  const mocked = context.mock.method(
+    dns,
+    'lookup',
+    (_name: string, _options: object, done: (...all: unknown[]) => void) => done(null, found),
   );
   syncBuiltinESMExports();
   try {
@@ -181,11 +215,16 @@ test('a registry needs a certificate of a known CA; certs.d adds CAs, as for Doc
   const key = generateKey();
   const names = { dns: [], ips: ['127.0.0.1'], publicKey: key.privateKey, now: Date.now() };
   const cert = issueServerCertificate(authorities.issuing, names).certPem + authorities.issuing.certPem;
-  const registry = await serve(withDigest(one), (listener) => createTlsServer({ key: key.privateKeyPem, cert }, listener));
+  const registry = await serve(withDigest(one), (listener) =>
+    createTlsServer({ key: key.privateKeyPem, cert }, listener),
+  );
   mkdirSync(join(directory, 'certs.d', registry), { recursive: true });
   const foreign = createAuthorities({ clusterId: 'demo', now: Date.now() }).root.certPem;
   writeFileSync(join(directory, 'certs.d', registry, 'ca.crt'), foreign);
-  await assert.rejects(clientOf().digestOf(`${registry}/app:1`), /unknown CA: .* \/etc\/docker\/certs\.d\/[^/]+:\d+\/ca\.crt/);
+  await assert.rejects(
+    clientOf().digestOf(`${registry}/app:1`),
+    /unknown CA: .* \/etc\/docker\/certs\.d\/[^/]+:\d+\/ca\.crt/,
+  );
   writeFileSync(join(directory, 'certs.d', registry, 'ca.crt'), authorities.root.certPem);
   assert.equal(await clientOf().digestOf(`${registry}/app:1`), `${registry}/app@${one}`);
 });
@@ -195,7 +234,9 @@ test('a registry is reached through the proxy in HTTPS_PROXY', async (context) =
   const key = generateKey();
   const names = { dns: ['hub.example'], ips: [], publicKey: key.privateKey, now: Date.now() };
   const cert = issueServerCertificate(authorities.issuing, names).certPem + authorities.issuing.certPem;
-  const registry = await serve(withDigest(one), (listener) => createTlsServer({ key: key.privateKeyPem, cert }, listener));
+  const registry = await serve(withDigest(one), (listener) =>
+    createTlsServer({ key: key.privateKeyPem, cert }, listener),
+  );
   const tunnels: (string | undefined)[] = [];
   const proxy = await serve(
     () => assert.fail('only tunnels are expected'),
@@ -241,11 +282,27 @@ test('every answer of a hostile registry ends in an error without its text and w
       /does not respond like a registry$/,
     ],
     ['an invalid digest', withDigest('sha256:../../evil'), /does not respond like a registry$/],
-    ['endless redirects', (_, response) => response.writeHead(302, { location: '/again' }).end(), /redirects too often$/],
+    [
+      'endless redirects',
+      (_, response) => response.writeHead(302, { location: '/again' }).end(),
+      /redirects too often$/,
+    ],
     ['a redirect without a target', (_, response) => response.writeHead(302).end(), /missing or unsafe$/],
-    ['a redirect to plain HTTP', (_, response) => response.writeHead(302, { location: 'http://10.0.0.1/' }).end(), /missing or unsafe$/],
-    ['no challenge', (_, response) => response.writeHead(401).end(evil), /answered 401: it requires another login for app$/],
-    ['endless challenges', (_, response) => response.writeHead(401, { 'www-authenticate': 'Basic' }).end(evil), /requires another login/],
+    [
+      'a redirect to plain HTTP',
+      (_, response) => response.writeHead(302, { location: 'http://10.0.0.1/' }).end(),
+      /missing or unsafe$/,
+    ],
+    [
+      'no challenge',
+      (_, response) => response.writeHead(401).end(evil),
+      /answered 401: it requires another login for app$/,
+    ],
+    [
+      'endless challenges',
+      (_, response) => response.writeHead(401, { 'www-authenticate': 'Basic' }).end(evil),
+      /requires another login/,
+    ],
     [
       'an unsafe token service',
       (_, response) => response.writeHead(401, { 'www-authenticate': 'Bearer realm="http://10.0.0.1/"' }).end(),
@@ -295,14 +352,17 @@ function payloadOf(digest: string): string {
 
 /** A registry with the signatures of image `one`. */
 function signed(...signatures: { payload: string; signature: string }[]): Promise<string> {
-  const blobs = new Map(signatures.map(({ payload }) => [`sha256:${createHash('sha256').update(payload).digest('hex')}`, payload]));
+  const blobs = new Map(
+    signatures.map(({ payload }) => [`sha256:${createHash('sha256').update(payload).digest('hex')}`, payload]),
+  );
   const layers = signatures.map(({ payload, signature }) => ({
     digest: `sha256:${createHash('sha256').update(payload).digest('hex')}`,
     annotations: { 'dev.cosignproject.cosign/signature': signature },
   }));
   return serve(({ url = '' }, response) => {
     const blob = blobs.get(url.split('/').at(-1) ?? '');
-    if (url === `/v2/app/manifests/${one.replace(':', '-')}.sig`) response.end(JSON.stringify({ layers: [null, {}, ...layers] }));
+    if (url === `/v2/app/manifests/${one.replace(':', '-')}.sig`)
+      response.end(JSON.stringify({ layers: [null, {}, ...layers] }));
     else if (blob === undefined) response.writeHead(404).end();
     else response.end(blob);
   });
@@ -324,14 +384,21 @@ test('an image is signed if a key has signed a payload with its digest', async (
   assert.equal(await isSigned(await signed(other, good)), true);
   assert.equal(await isSigned(await signed(good), two), false, 'no signatures');
   assert.equal(await isSigned(await signed(other)), false, 'another key');
-  assert.equal(await isSigned(await signed(signatureOf(own.privateKey, payloadOf(two)))), false, 'the signature of another image');
+  assert.equal(
+    await isSigned(await signed(signatureOf(own.privateKey, payloadOf(two)))),
+    false,
+    'the signature of another image',
+  );
   assert.equal(await isSigned(await signed({ ...good, payload: `${good.payload} ` })), false, 'a changed payload');
   for (const signature of ['', 'AAAA', '%']) assert.equal(await isSigned(await signed({ ...good, signature })), false);
   for (const payload of ['', '[]', '{"critical":null}', '{"critical":{"image":null}}'])
     assert.equal(await isSigned(await signed(signatureOf(own.privateKey, payload))), false);
 });
 
-/** What cosign 3.0.4 wrote to Debian's registry, by path: a signature of each key, in both forms, and an attestation of the first. */
+/**
+ * What cosign 3.0.4 wrote to Debian's registry, by path: a signature of each key, in both forms, and an attestation of
+ * the first.
+ */
 const made = JSON.parse(readFileSync(join(import.meta.dirname, 'testing/cosign-3.json'), 'utf8')) as {
   digest: string;
   keys: string[];
@@ -343,11 +410,18 @@ const referrersPath = `referrers/${made.digest}`;
 const { [referrersTag]: madeIndex = '', [`${referrersTag}.sig`]: madePayloads = '', ...madeContent } = made.answers;
 
 /** What the client finds in a registry with the content of cosign and these answers. A number is a status. */
-async function findingWith(answers: Record<string, string | number>, keys = madeKeys, links: Record<string, string> = {}): Promise<string> {
+async function findingWith(
+  answers: Record<string, string | number>,
+  keys = madeKeys,
+  links: Record<string, string> = {},
+): Promise<string> {
   const registry = await serve(({ url = '' }, response) => {
     const path = url.replace('/v2/app/', '');
     const answer = answers[path] ?? madeContent[path] ?? 404;
-    const headers = { 'content-type': 'application/vnd.oci.image.index.v1+json', ...(links[path] && { link: links[path] }) };
+    const headers = {
+      'content-type': 'application/vnd.oci.image.index.v1+json',
+      ...(links[path] && { link: links[path] }),
+    };
     if (typeof answer === 'number') response.writeHead(answer).end();
     else response.writeHead(200, headers).end(answer);
   });
@@ -356,14 +430,24 @@ async function findingWith(answers: Record<string, string | number>, keys = made
 
 test('signatures of cosign 3 are found by the referrers API, on any page, or by its tag, for each curve', async () => {
   const stranger = generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey;
-  for (const answers of [{ [referrersPath]: madeIndex }, { [referrersTag]: madeIndex }, { [`${referrersTag}.sig`]: madePayloads }]) {
+  for (const answers of [
+    { [referrersPath]: madeIndex },
+    { [referrersTag]: madeIndex },
+    { [`${referrersTag}.sig`]: madePayloads },
+  ]) {
     for (const key of madeKeys) assert.equal(await findingWith(answers, [stranger, key]), 'signed');
     assert.equal(await findingWith(answers, [stranger]), 'other_key');
   }
   for (const status of [400, 403, 405, 501])
     assert.equal(await findingWith({ [referrersPath]: status, [referrersTag]: madeIndex }), 'signed');
-  const pages = { [referrersPath]: JSON.stringify({ manifests: [{ digest: one }] }), [`${referrersPath}?last=1`]: madeIndex };
-  assert.equal(await findingWith(pages, madeKeys, { [referrersPath]: '<https://elsewhere.example/x?last=1>; rel="next"' }), 'signed');
+  const pages = {
+    [referrersPath]: JSON.stringify({ manifests: [{ digest: one }] }),
+    [`${referrersPath}?last=1`]: madeIndex,
+  };
+  assert.equal(
+    await findingWith(pages, madeKeys, { [referrersPath]: '<https://elsewhere.example/x?last=1>; rel="next"' }),
+    'signed',
+  );
   assert.equal(await findingWith({}), 'none');
   await assert.rejects(findingWith({ [referrersPath]: 503 }), /answered 503/, 'unknown is not absent');
 });
@@ -373,14 +457,24 @@ test('a bundle is a signature only if the key has signed that statement about th
   const mediaType = 'application/vnd.dev.sigstore.bundle.v0.3+json';
   const bundleOf = (changes: object, envelope: object = {}, payloadType = 'application/vnd.in-toto+json'): string => {
     const subject = [{ digest: { sha256: made.digest.slice('sha256:'.length) } }];
-    const fields = { _type: 'https://in-toto.io/Statement/v1', predicateType: 'https://sigstore.dev/cosign/sign/v1', subject };
+    const fields = {
+      _type: 'https://in-toto.io/Statement/v1',
+      predicateType: 'https://sigstore.dev/cosign/sign/v1',
+      subject,
+    };
     const text = JSON.stringify({ ...fields, ...changes });
-    const sig = sign('sha256', Buffer.from(`DSSEv1 ${payloadType.length} ${payloadType} ${text.length} ${text}`), privateKey);
+    const sig = sign(
+      'sha256',
+      Buffer.from(`DSSEv1 ${payloadType.length} ${payloadType} ${text.length} ${text}`),
+      privateKey,
+    );
     const signatures = [{ sig: sig.toString('base64') }];
     return JSON.stringify({ mediaType, dsseEnvelope: { payload: btoa(text), payloadType, signatures, ...envelope } });
   };
   const { payload } = (JSON.parse(bundleOf({})) as { dsseEnvelope: { payload: string } }).dsseEnvelope;
-  const attestation = Object.values(madeContent).find((text) => atob(/"payload":"([^"]+)"/.exec(text)?.[1] ?? '').includes('attestation'));
+  const attestation = Object.values(madeContent).find((text) =>
+    atob(/"payload":"([^"]+)"/.exec(text)?.[1] ?? '').includes('attestation'),
+  );
   const cases: [bundle: string, finding: string][] = [
     [bundleOf({}), 'signed'],
     [attestation ?? '', 'attestation'],
@@ -395,7 +489,10 @@ test('a bundle is a signature only if the key has signed that statement about th
     [bundleOf({}, { signatures: [] }), 'unsupported'],
     [bundleOf({}, { signatures: [{ sig: '' }] }), 'other_key'],
     [bundleOf({}).replace('v0.3', 'v9'), 'unsupported'],
-    ...['', 'null', JSON.stringify({ mediaType, messageSignature: {} })].map((text): [string, string] => [text, 'unsupported']),
+    ...['', 'null', JSON.stringify({ mediaType, messageSignature: {} })].map((text): [string, string] => [
+      text,
+      'unsupported',
+    ]),
   ];
   const listed = {
     [referrersPath]: JSON.stringify({ manifests: [null, { digest: one }] }),
@@ -412,7 +509,10 @@ test('a registry with endless lists of referrers gets a limited number of reques
   assert.equal(await findingWith({ [referrersPath]: JSON.stringify({ manifests }) }), 'too_many');
   assert.equal(requests.splice(0).length, 2 + 64);
   const [again, link] = [`${referrersPath}?again`, '<?again>; rel="next"'];
-  assert.equal(await findingWith({ [referrersPath]: '{}', [again]: '{}' }, madeKeys, { [referrersPath]: link, [again]: link }), 'too_many');
+  assert.equal(
+    await findingWith({ [referrersPath]: '{}', [again]: '{}' }, madeKeys, { [referrersPath]: link, [again]: link }),
+    'too_many',
+  );
   assert.equal(requests.length, 1 + 8);
 });
 
@@ -429,7 +529,9 @@ test('the volumes of an image are those of its Linux configuration', async () =>
     ['/v2/app/manifests/3', { manifests: [{ digest: one, platform: null }], config: null }],
   ]);
   const registry = await serve(({ url = '' }, response) => response.end(JSON.stringify(answers.get(url))));
-  const volumes = await Promise.all(['1', '2', '3'].map((tag) => clientOf().configurationOf(`${registry}/app:${tag}`).then(volumesIn)));
+  const volumes = await Promise.all(
+    ['1', '2', '3'].map((tag) => clientOf().configurationOf(`${registry}/app:${tag}`).then(volumesIn)),
+  );
   assert.deepEqual(volumes, [['/data', '/logs'], ['/data', '/logs'], []]);
 });
 

@@ -1,8 +1,9 @@
-// Asks registries about images, with a login of the cluster, or with the logins and CAs of this machine's Docker configuration.
-// Guarantees: a question ends within its time, whatever the registry answers, and reads at most 4 MB an answer. A login goes only to its
-// registry and to the token service that this registry names. No error contains a secret or a text of the registry. No
-// connection goes to a local address that the name of the image does not open. Plain HTTP is used only on loopback, and for registries
-// that Docker's configuration calls insecure.
+// Asks registries about images, with a login of the cluster, or with the logins and CAs of this machine's Docker
+// configuration.
+// Guarantees: a question ends within its time, whatever the registry answers, and reads at most 4 MB an answer. A login
+// goes only to its registry and to the token service that this registry names. No error contains a secret or a text of
+// the registry. No connection goes to a local address that the name of the image does not open. Plain HTTP is used only
+// on loopback, and for registries that Docker's configuration calls insecure.
 import { createHash } from 'node:crypto';
 import { lookup } from 'node:dns';
 import { readdir, readFile } from 'node:fs/promises';
@@ -13,7 +14,14 @@ import { createSecureContext, getCACertificates, type SecureContext } from 'node
 import { urlToHttpOptions } from 'node:url';
 import { isIp } from '#model/core/address.ts';
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
-import { bundleIn, type ImageSignature, listedReferrers, listedSignatures, referrersTagOf, signatureTagOf } from './cosign.ts';
+import {
+  bundleIn,
+  type ImageSignature,
+  listedReferrers,
+  listedSignatures,
+  referrersTagOf,
+  signatureTagOf,
+} from './cosign.ts';
 import {
   hostNameOf,
   isLocalAddress,
@@ -84,7 +92,8 @@ export class RegistryClient implements Registries {
     if (isDigest(digest)) return `${name}@${digest}`;
     const { headers, text } = await repository.read('GET', `manifests/${tag}`);
     // A web server may answer anything with its start page.
-    if (!manifestTypes.includes(headers['content-type'] ?? '')) throw repository.problem('does not respond like a registry');
+    if (!manifestTypes.includes(headers['content-type'] ?? ''))
+      throw repository.problem('does not respond like a registry');
     return `${name}@sha256:${createHash('sha256').update(text).digest('hex')}`;
   }
 
@@ -118,7 +127,8 @@ export class RegistryClient implements Registries {
     for (const referrer of digests) {
       // The tag still lists manifests that were deleted.
       const bundle = bundleIn((await repository.find(`manifests/${referrer}`))?.text ?? '');
-      if (typeof bundle === 'string') yield { form: 'bundle', text: (await repository.read('GET', `blobs/${bundle}`)).text };
+      if (typeof bundle === 'string')
+        yield { form: 'bundle', text: (await repository.read('GET', `blobs/${bundle}`)).text };
       else if (bundle) yield bundle;
     }
     if (!isComplete) yield { form: 'skipped', found: 'too_many' };
@@ -129,7 +139,10 @@ export class RegistryClient implements Registries {
     return (await this.#connect(host, undefined, { login })).logIn();
   }
 
-  /** Whether the registry names a token service to which this client would not send the login. Docker would. False if that is unknown. */
+  /**
+   * Whether the registry names a token service to which this client would not send the login. Docker would. False if
+   * that is unknown.
+   */
   exposes(host: string, login: RegistryPassword): Promise<boolean> {
     return this.#connect(host, undefined, { login })
       .then((registry) => registry.hasUnsafeRealm())
@@ -138,7 +151,8 @@ export class RegistryClient implements Registries {
 
   async #open(image: string, ofCluster: ClusterLogin): Promise<Repository> {
     const reference = referenceOf(image);
-    if (!isValidReference(reference)) throw new PhotonError('image_missing', `${image} is not a valid name of an image`);
+    if (!isValidReference(reference))
+      throw new PhotonError('image_missing', `${image} is not a valid name of an image`);
     return this.#connect(registryHostOf(image), reference.path, ofCluster);
   }
 
@@ -147,13 +161,24 @@ export class RegistryClient implements Registries {
     const address = addressOf(host, own !== '');
     if (!address) throw new PhotonError('image_missing', `${host} is not a valid name of a registry`);
     if (isLoopbackRegistry(host) && loopbackPortOf(host) === undefined)
-      throw new PhotonError('image_missing', `the registry ${host} is not asked: without a port, it names images that the machines have`);
+      throw new PhotonError(
+        'image_missing',
+        `the registry ${host} is not asked: without a port, it names images that the machines have`,
+      );
     const untilMs = performance.now() + this.#timeoutMs;
     const abort = new AbortController();
     const cancel = systemClock.deadline(this.#timeoutMs, () => abort.abort());
     const found = await findLogin(host, ofCluster, this.#configDirectory, abort.signal).finally(cancel);
     const logins = { login: found.login, advice: loginAdvice(host, ofCluster, found, this.#configDirectory) };
-    const options = { host, address, path, ...logins, context: () => this.#contextOf(own), timeoutMs: this.#timeoutMs, untilMs };
+    const options = {
+      host,
+      address,
+      path,
+      ...logins,
+      context: () => this.#contextOf(own),
+      timeoutMs: this.#timeoutMs,
+      untilMs,
+    };
     const repository = new Repository(options);
     const mayUsePlain = own === '' && isInsecure(host, await readFile(daemonFile, 'utf8').catch(() => ''));
     // As Docker does, it tries TLS first.
@@ -171,17 +196,25 @@ export class RegistryClient implements Registries {
   }
 
   #contextOf(own: string): SecureContext {
-    const context = this.#contexts.get(own) ?? createSecureContext({ ca: [...knownCas(), ...(own === '' ? [] : [own])] });
+    const context =
+      this.#contexts.get(own) ?? createSecureContext({ ca: [...knownCas(), ...(own === '' ? [] : [own])] });
     this.#contexts.set(own, context);
     return context;
   }
 }
 
 /** The digests of manifests that refer to an image: from the referrers API, or else from the tag that replaces it. */
-async function referrersOf(repository: Repository, digest: string): Promise<{ digests: string[]; isComplete: boolean }> {
+async function referrersOf(
+  repository: Repository,
+  digest: string,
+): Promise<{ digests: string[]; isComplete: boolean }> {
   // Registries without the API refuse the path in many ways.
-  let page = await repository.find(`referrers/${digest}`, (status) => status === 501 || (status < 500 && status !== 429));
-  if (!page?.headers['content-type']?.includes('json')) page = await repository.find(`manifests/${referrersTagOf(digest)}`);
+  let page = await repository.find(
+    `referrers/${digest}`,
+    (status) => status === 501 || (status < 500 && status !== 429),
+  );
+  if (!page?.headers['content-type']?.includes('json'))
+    page = await repository.find(`manifests/${referrersTagOf(digest)}`);
   let digests: string[] = [];
   for (let pages = 1; page; pages++) {
     digests = digests.concat(listedReferrers(page.text));
@@ -206,7 +239,8 @@ export function agentFor(url: URL): Agent {
 /** How OpenSSL reports an answer in another protocol. */
 const notTls = /wrong version number|packet length too long/;
 
-const unknownCa = /^(DEPTH_ZERO_SELF_SIGNED_CERT|SELF_SIGNED_CERT_IN_CHAIN|UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT(_LOCALLY)?))$/;
+const unknownCa =
+  /^(DEPTH_ZERO_SELF_SIGNED_CERT|SELF_SIGNED_CERT_IN_CHAIN|UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT(_LOCALLY)?))$/;
 
 /** OpenSSL's own text helps no operator. */
 function connectionProblem({ code = '', message }: NodeJS.ErrnoException, host: string): string {
@@ -220,7 +254,10 @@ function connectionProblem({ code = '', message }: NodeJS.ErrnoException, host: 
 
 const localAddress = 'it leads to a loopback or link-local address';
 
-/** A lookup for a connection to this URL, which yields only addresses that the registry may lead to. Throws if the URL itself has another. */
+/**
+ * A lookup for a connection to this URL, which yields only addresses that the registry may lead to. Throws if the URL
+ * itself has another.
+ */
 function checkedLookup(registry: string, url: URL): LookupFunction {
   const port = Number(url.port || (url.protocol === 'https:' ? 443 : 80));
   const isAllowed = (ip: string): boolean => mayConnect(localPortsOf(registry), ip, port);
@@ -328,18 +365,23 @@ class Repository {
   async #authorize(at: URL, header: string | undefined, isOwn: boolean): Promise<string> {
     const challenge = challengeOf(header);
     const login = isOwn ? this.#options.login : undefined;
-    const basic = login && 'username' in login && `Basic ${Buffer.from(`${login.username}:${login.password}`).toString('base64')}`;
+    const basic =
+      login && 'username' in login && `Basic ${Buffer.from(`${login.username}:${login.password}`).toString('base64')}`;
     if (challenge?.scheme === 'bearer') {
       const service = nextAddress(at, challenge.realm);
       if (!service) throw this.problem('names a token service whose address is missing or unsafe');
       const { path } = this.#options;
-      const query = { service: challenge.service ?? '', ...(path !== undefined && { scope: `repository:${path}:pull` }) };
+      const query = {
+        service: challenge.service ?? '',
+        ...(path !== undefined && { scope: `repository:${path}:pull` }),
+      };
       const answer = await (login && 'identitytoken' in login
         ? this.#refresh(service, { ...query, refresh_token: login.identitytoken })
         : this.#request(service, query, basic ? { authorization: basic } : {}));
       const token = answer.status === 200 ? tokenIn(answer.text) : undefined;
       if (token !== undefined) return `Bearer ${token}`;
-      if (answer.status >= 500 || answer.status === 429) throw this.problem(`has a token service that answered ${answer.status}`);
+      if (answer.status >= 500 || answer.status === 429)
+        throw this.problem(`has a token service that answered ${answer.status}`);
     } else if (basic) return basic;
     throw this.#loginNeeded(401);
   }
@@ -359,7 +401,11 @@ class Repository {
     const bounds = { timeoutMs: Math.max(1, untilMs - performance.now()), largestAnswer };
     try {
       const tls = url.protocol === 'https:' && { secureContext: context(), agent: agentFor(url) };
-      return await exchange({ ...urlToHttpOptions(url), method, headers, lookup: checkedLookup(host, url), ...tls }, bounds, body);
+      return await exchange(
+        { ...urlToHttpOptions(url), method, headers, lookup: checkedLookup(host, url), ...tls },
+        bounds,
+        body,
+      );
     } catch (error) {
       const cause = error as NodeJS.ErrnoException;
       const [code, problem] =

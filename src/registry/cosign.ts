@@ -1,11 +1,14 @@
-// Checks the signatures that `cosign sign --key` stores beside an image, with ECDSA: the Sigstore bundles of cosign 3, and the payloads
-// of earlier versions. Without I/O.
-// Guarantees: any text may be passed. Only signed bytes decide that an image is signed: lists and annotations merely say where to look.
+// Checks the signatures that `cosign sign --key` stores beside an image, with ECDSA: the Sigstore bundles of cosign 3,
+// and the payloads of earlier versions. Without I/O.
+// Guarantees: any text may be passed. Only signed bytes decide that an image is signed: lists and annotations merely
+// say where to look.
 import { type KeyObject, verify } from 'node:crypto';
 import type { MissingSignature } from '#model/grants/reasons.ts';
 import { isDigest, parsedObject } from './protocol.ts';
 
-/** Something unverified that a registry has beside an image. `signature` is in base64. `skipped`: not worth a download. */
+/**
+ * Something unverified that a registry has beside an image. `signature` is in base64. `skipped`: not worth a download.
+ */
 export type ImageSignature =
   | { form: 'payload'; payload: string; signature: string }
   | { form: 'bundle'; text: string }
@@ -50,20 +53,28 @@ function isAttestation({ annotations }: Fields): boolean {
   return (fieldsOf(annotations)['dev.sigstore.bundle.predicateType'] ?? signaturePredicate) !== signaturePredicate;
 }
 
-/** The digests of the manifests in a list of referrers, the likely signatures first. Under the tag, cosign lists no true type. */
+/**
+ * The digests of the manifests in a list of referrers, the likely signatures first. Under the tag, cosign lists no true
+ * type.
+ */
 export function listedReferrers(index: string): string[] {
   const listed = listOf(parsedObject(index)?.['manifests']);
   const likely = listed.filter((one) => isOfSigstore(one['artifactType']) && !isAttestation(one));
   return [...new Set([...likely, ...listed].map(({ digest }) => digest).filter(isDigest))];
 }
 
-/** The digest of the bundle in the manifest of a referrer, or why it is skipped. Undefined if it is nothing like a signature. */
+/**
+ * The digest of the bundle in the manifest of a referrer, or why it is skipped. Undefined if it is nothing like a
+ * signature.
+ */
 export function bundleIn(manifest: string): string | ImageSignature | undefined {
   const fields = parsedObject(manifest) ?? {};
   const { digest, size } = listOf(fields['layers']).find(({ mediaType }) => isOfSigstore(mediaType)) ?? {};
   if (!isDigest(digest)) {
     const type = fields['artifactType'] ?? fieldsOf(fields['config'])['mediaType'];
-    return typeof type === 'string' && /signature|\.sig\./.test(type) ? { form: 'skipped', found: 'unsupported' } : undefined;
+    return typeof type === 'string' && /signature|\.sig\./.test(type)
+      ? { form: 'skipped', found: 'unsupported' }
+      : undefined;
   }
   if (isAttestation(fields)) return { form: 'skipped', found: 'attestation' };
   return typeof size === 'number' && size <= largestBundle ? digest : { form: 'skipped', found: 'unsupported' };
@@ -74,7 +85,10 @@ type Finding = 'signed' | MissingSignature;
 /** What helps the operator most comes first. */
 const ranking: readonly MissingSignature[] = ['too_many', 'other_key', 'other_image', 'unsupported', 'attestation'];
 
-/** Whether one of the keys signed the image with this digest, or else what was found. Reads no further than to the first good signature. */
+/**
+ * Whether one of the keys signed the image with this digest, or else what was found. Reads no further than to the first
+ * good signature.
+ */
 export async function checkSignatures(
   keys: readonly KeyObject[],
   digest: string,
@@ -89,7 +103,11 @@ export async function checkSignatures(
   return ranking.find((finding) => findings.has(finding)) ?? 'none';
 }
 
-function checkPayload(keys: readonly KeyObject[], digest: string, { payload, signature }: { payload: string; signature: string }): Finding {
+function checkPayload(
+  keys: readonly KeyObject[],
+  digest: string,
+  { payload, signature }: { payload: string; signature: string },
+): Finding {
   const { image, type } = fieldsOf(parsedObject(payload)?.['critical']);
   if (type !== 'cosign container image signature') return 'unsupported';
   if (fieldsOf(image)['docker-manifest-digest'] !== digest) return 'other_image';
@@ -109,9 +127,13 @@ function checkBundle(keys: readonly KeyObject[], digest: string, text: string): 
   if (typeof predicateType === 'string' && predicateType !== signaturePredicate) return 'attestation';
   if (type !== 'https://in-toto.io/Statement/v1' || predicateType !== signaturePredicate) return 'unsupported';
   const [algorithm = '', hex] = digest.split(':');
-  if (hex === undefined || !listOf(subject).some((one) => fieldsOf(one['digest'])[algorithm] === hex)) return 'other_image';
+  if (hex === undefined || !listOf(subject).some((one) => fieldsOf(one['digest'])[algorithm] === hex))
+    return 'other_image';
   // DSSE signs the type together with the payload.
-  const signed = Buffer.concat([Buffer.from(`DSSEv1 ${statementType.length} ${statementType} ${statement.length} `), statement]);
+  const signed = Buffer.concat([
+    Buffer.from(`DSSEv1 ${statementType.length} ${statementType} ${statement.length} `),
+    statement,
+  ]);
   return isSignedBy(keys, signed, signature) ? 'signed' : 'other_key';
 }
 

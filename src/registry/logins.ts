@@ -1,6 +1,6 @@
 // Finds the login for a registry: that of the cluster, or else that in the Docker configuration of this program's user.
-// Guarantees: reads the configuration each time and never rejects. If the configuration or its credential helper fails, the caller
-// continues without a login. A helper that hangs is killed with all its children.
+// Guarantees: reads the configuration each time and never rejects. If the configuration or its credential helper fails,
+// the caller continues without a login. A helper that hangs is killed with all its children.
 import { spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
@@ -22,7 +22,12 @@ export function dockerConfigDirectory(): string {
 }
 
 /** `directory`: the one with config.json. `signal` ends a running credential helper. Never rejects. */
-export async function findLogin(host: string, ofCluster: ClusterLogin, directory: string, signal: AbortSignal): Promise<FoundLogin> {
+export async function findLogin(
+  host: string,
+  ofCluster: ClusterLogin,
+  directory: string,
+  signal: AbortSignal,
+): Promise<FoundLogin> {
   const registry = serverAddressOf(host);
   if (ofCluster.login) return { login: { ...ofCluster.login, serveraddress: registry } };
   const file = join(directory, 'config.json');
@@ -44,7 +49,11 @@ export async function findLogin(host: string, ofCluster: ClusterLogin, directory
 }
 
 /** `ended`: why there is no response. */
-function askHelper(command: string, registry: string, signal: AbortSignal): Promise<{ ended?: string; output: string }> {
+function askHelper(
+  command: string,
+  registry: string,
+  signal: AbortSignal,
+): Promise<{ ended?: string; output: string }> {
   return new Promise((resolve) => {
     // Its own process group allows the agent to kill the helper with its children.
     const child = spawn(command, ['get'], { stdio: ['pipe', 'pipe', 'ignore'], detached: true });
@@ -64,9 +73,13 @@ function askHelper(command: string, registry: string, signal: AbortSignal): Prom
     if (signal.aborted) stop();
     else signal.addEventListener('abort', stop, { once: true });
     child.once('error', (error: NodeJS.ErrnoException) =>
-      finish(error.code === 'ENOENT' ? 'is not in the PATH of the program that reads it' : `can't be run: ${error.message}`),
+      finish(
+        error.code === 'ENOENT' ? 'is not in the PATH of the program that reads it' : `can't be run: ${error.message}`,
+      ),
     );
-    child.once('close', (code) => finish(code === 0 ? undefined : code === null ? 'was killed by a signal' : `failed with code ${code}`));
+    child.once('close', (code) =>
+      finish(code === 0 ? undefined : code === null ? 'was killed by a signal' : `failed with code ${code}`),
+    );
     child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
       output += chunk;
       if (output.length > longestAnswer) kill('returned no valid login');

@@ -1,7 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isTagged, referenceOf, registryHostOf } from '#plan/images/reference.ts';
-import { architecturesIn, addressOf, isInsecure, challengeOf, isValidReference, mayBePrivate, nextAddress, tokenIn } from './protocol.ts';
+import {
+  architecturesIn,
+  addressOf,
+  isInsecure,
+  challengeOf,
+  isValidReference,
+  mayBePrivate,
+  nextAddress,
+  tokenIn,
+} from './protocol.ts';
 
 const digest = `sha256:${'0'.repeat(64)}`;
 
@@ -18,7 +27,11 @@ test('image references have a registry, a path, and a tag or digest', () => {
     [`127.0.0.1:5000/app:1@${digest}`, '127.0.0.1:5000', 'app', '1', '127.0.0.1:5000/app'],
   ] as const) {
     const reference = referenceOf(image);
-    assert.deepEqual([registryHostOf(image), reference.path, reference.tag, reference.name], [host, path, tag, name], image);
+    assert.deepEqual(
+      [registryHostOf(image), reference.path, reference.tag, reference.name],
+      [host, path, tag, name],
+      image,
+    );
     assert.ok(isValidReference(reference), image);
   }
   assert.deepEqual([`app@${digest}`, `app:1@${digest}`, digest, 'app', 'localhost:5000/app'].map(isTagged), [
@@ -33,7 +46,8 @@ test('image references have a registry, a path, and a tag or digest', () => {
 test('no image names another address of its registry', () => {
   for (const image of ['a/../../admin', 'a//b', 'a?x=1', 'a#b', 'a b', 'A', 'a:b?c', 'a:..', 'a/%2e%2e/b', ''])
     assert.equal(isValidReference(referenceOf(image)), false, image);
-  for (const host of ['user@evil.example', 'a/b', 'a?b', 'a:b:c', '']) assert.equal(addressOf(host, false), undefined, host);
+  for (const host of ['user@evil.example', 'a/b', 'a?b', 'a:b:c', ''])
+    assert.equal(addressOf(host, false), undefined, host);
 });
 
 test('registries use TLS, except on loopback without a CA', () => {
@@ -76,17 +90,27 @@ test('challenges and tokens are read from any text', () => {
   for (const header of [undefined, '', 'Negotiate']) assert.equal(challengeOf(header), undefined);
   assert.equal(tokenIn('{"token":"a.b"}'), 'a.b');
   assert.equal(tokenIn('{"access_token":"a.b"}'), 'a.b');
-  for (const text of ['', '[]', 'null', '{"token":1}', '{"token":"a\\r\\nb: c"}', '{"token":""}']) assert.equal(tokenIn(text), undefined);
+  for (const text of ['', '[]', 'null', '{"token":1}', '{"token":"a\\r\\nb: c"}', '{"token":""}'])
+    assert.equal(tokenIn(text), undefined);
 });
 
 test("a registry is insecure only if Docker's configuration names it, or a subnet with the address in its name", () => {
   const text = JSON.stringify({ 'insecure-registries': ['lab.example:5000', 'http://old.example', '10.1.0.0/16', 7] });
-  const hosts = ['lab.example:5000', 'lab.example', 'old.example', '10.1.2.3:5000', '10.2.0.1', '10.1.2.3.example', 'docker.io'];
+  const hosts = [
+    'lab.example:5000',
+    'lab.example',
+    'old.example',
+    '10.1.2.3:5000',
+    '10.2.0.1',
+    '10.1.2.3.example',
+    'docker.io',
+  ];
   assert.deepEqual(
     hosts.filter((host) => isInsecure(host, text)),
     ['lab.example:5000', 'old.example', '10.1.2.3:5000'],
   );
-  for (const other of ['', '{}', '{"insecure-registries":"lab.example"}']) assert.equal(isInsecure('lab.example', other), false);
+  for (const other of ['', '{}', '{"insecure-registries":"lab.example"}'])
+    assert.equal(isInsecure('lab.example', other), false);
 });
 
 test('a name without a registry and a user needs no login, so an image of the machines with that name still runs', () => {
@@ -98,7 +122,8 @@ test('a name without a registry and a user needs no login, so an image of the ma
 });
 
 test('the architectures of an image are those for Linux; if one is not stated, all are unknown', () => {
-  const of = (...platforms: unknown[]) => architecturesIn(JSON.stringify({ manifests: platforms.map((platform) => ({ platform })) }));
+  const of = (...platforms: unknown[]) =>
+    architecturesIn(JSON.stringify({ manifests: platforms.map((platform) => ({ platform })) }));
   const linux = (architecture: unknown) => ({ os: 'linux', architecture });
   const others = [
     { os: 'unknown', architecture: 'unknown' },
@@ -106,6 +131,8 @@ test('the architectures of an image are those for Linux; if one is not stated, a
   ];
   assert.deepEqual(of(linux('arm'), linux('aarch64'), linux('arm'), ...others), ['arm', 'arm64']);
   assert.deepEqual(architecturesIn(JSON.stringify(linux('amd64'))), ['amd64']);
-  for (const odd of [undefined, null, {}, linux(1), linux(''), linux('a'.repeat(17))]) assert.equal(of(linux('arm64'), odd), undefined);
-  for (const text of ['', '{}', '<html>', '{"manifests":[]}', '{"manifests":[null]}']) assert.equal(architecturesIn(text), undefined);
+  for (const odd of [undefined, null, {}, linux(1), linux(''), linux('a'.repeat(17))])
+    assert.equal(of(linux('arm64'), odd), undefined);
+  for (const text of ['', '{}', '<html>', '{"manifests":[]}', '{"manifests":[null]}'])
+    assert.equal(architecturesIn(text), undefined);
 });

@@ -1,6 +1,6 @@
 // What a registry's answers mean (OCI distribution API, Docker token authentication). Pure.
-// Guarantees: any text may be passed. No redirect or token service leads from TLS to plain HTTP, or from plain HTTP to another host
-// without TLS, except on loopback.
+// Guarantees: any text may be passed. No redirect or token service leads from TLS to plain HTTP, or from plain HTTP to
+// another host without TLS, except on loopback.
 import { architectures } from '#model/install/installation.ts';
 import { isLoopbackRegistry } from '#plan/images/registry-addresses.ts';
 import { hubHost, type ImageReference } from '#plan/images/reference.ts';
@@ -38,7 +38,10 @@ export function addressOf(host: string, hasOwnCa: boolean): URL | undefined {
   return URL.parse(`${scheme}://${host === hubHost ? `registry-1.${hubHost}` : host}/v2/`) ?? undefined;
 }
 
-/** Whether `insecure-registries` in the text of Docker's daemon.json has the host. A subnet has only IPv4 addresses: DNS must not decide. */
+/**
+ * Whether `insecure-registries` in the text of Docker's daemon.json has the host. A subnet has only IPv4 addresses: DNS
+ * must not decide.
+ */
 export function isInsecure(host: string, daemonJson: string): boolean {
   const listed: unknown = parsedObject(daemonJson)?.['insecure-registries'];
   const own = parseSubnet(`${host.replace(/:\d+$/, '')}/32`);
@@ -48,15 +51,20 @@ export function isInsecure(host: string, daemonJson: string): boolean {
   });
 }
 
-/** Where an answer leads, to a token service or by a redirect; undefined if the address is missing, invalid or unsafe. */
+/**
+ * Where an answer leads, to a token service or by a redirect; undefined if the address is missing, invalid or unsafe.
+ */
 export function nextAddress(from: URL, address: string | undefined): URL | undefined {
   const to = address === undefined ? null : URL.parse(address, from.href);
-  const staysPlain = to?.protocol === 'http:' && from.protocol === 'http:' && (to.host === from.host || isLoopbackRegistry(to.host));
+  const staysPlain =
+    to?.protocol === 'http:' && from.protocol === 'http:' && (to.host === from.host || isLoopbackRegistry(to.host));
   const isSafe = to?.protocol === 'https:' || staysPlain;
   return to && isSafe ? to : undefined;
 }
 
-/** The query of the next page in a Link header, with its `?`. Host and path are left out: a list never leads elsewhere. */
+/**
+ * The query of the next page in a Link header, with its `?`. Host and path are left out: a list never leads elsewhere.
+ */
 export function nextPageQuery(link: string | string[] | undefined): string | undefined {
   return /^<[^<>?]*(\?[^<>#\s]*)>\s*;\s*rel="?next\b/.exec(String(link))?.[1];
 }
@@ -85,29 +93,45 @@ export function parsedObject(text: string): Record<string, unknown> | undefined 
   return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : undefined;
 }
 
-/** The digest of the manifest for Linux in a list for several platforms, or of the configuration in the manifest of one. */
+/**
+ * The digest of the manifest for Linux in a list for several platforms, or of the configuration in the manifest of one.
+ */
 export function nextDigest(manifest: string): { kind: 'manifests' | 'blobs'; digest: string } | undefined {
   const { config, manifests } = parsedObject(manifest) ?? {};
-  const listed = (Array.isArray(manifests) ? manifests : []) as ({ digest?: unknown; platform?: { os?: unknown } | null } | null)[];
+  const listed = (Array.isArray(manifests) ? manifests : []) as ({
+    digest?: unknown;
+    platform?: { os?: unknown } | null;
+  } | null)[];
   const digest = listed.find((one) => one?.platform?.os === 'linux')?.digest;
   if (isDigest(digest)) return { kind: 'manifests', digest };
   const own = (config as { digest?: unknown } | null | undefined)?.digest;
   return isDigest(own) ? { kind: 'blobs', digest: own } : undefined;
 }
 
-/** The architectures for Linux in a list for several platforms, or in the configuration of one image; undefined if one is unknown. */
+/**
+ * The architectures for Linux in a list for several platforms, or in the configuration of one image; undefined if one
+ * is unknown.
+ */
 export function architecturesIn(text: string): string[] | undefined {
   const { manifests, ...own } = parsedObject(text) ?? {};
-  const listed = (Array.isArray(manifests) ? manifests : [{ platform: own }]) as ({ platform?: Record<string, unknown> | null } | null)[];
+  const listed = (Array.isArray(manifests) ? manifests : [{ platform: own }]) as ({
+    platform?: Record<string, unknown> | null;
+  } | null)[];
   // Attestations have the system `unknown`.
-  const platforms = listed.map((one) => one?.platform ?? {}).filter(({ os }) => typeof os !== 'string' || os === '' || os === 'linux');
+  const platforms = listed
+    .map((one) => one?.platform ?? {})
+    .filter(({ os }) => typeof os !== 'string' || os === '' || os === 'linux');
   const names = [...new Set(platforms.map(({ architecture: name }) => architectureAliases.get(name) ?? name))];
-  const isValid = names.every((name) => typeof name === 'string' && /^[a-z0-9_]{1,16}$/.test(name) && name !== 'unknown');
+  const isValid = names.every(
+    (name) => typeof name === 'string' && /^[a-z0-9_]{1,16}$/.test(name) && name !== 'unknown',
+  );
   return isValid && names.length > 0 && names.length <= 32 ? (names as string[]).sort() : undefined;
 }
 
 /** Other spellings that engines accept. */
-const architectureAliases = new Map<unknown, string>(Object.entries({ ...architectures, i386: '386', armhf: 'arm', armel: 'arm' }));
+const architectureAliases = new Map<unknown, string>(
+  Object.entries({ ...architectures, i386: '386', armhf: 'arm', armel: 'arm' }),
+);
 
 /** The paths that an image declares with VOLUME, in its configuration or in Docker's description of it. */
 export function volumesIn(configuration: string): string[] {

@@ -5,7 +5,10 @@ import { specKeyOf, withRunSpec } from '#model/apps/run-specs.ts';
 import type { Store } from '#platform/ports.ts';
 
 /** Reads the record under a key, an assignment with its `run`; undefined if there is none. */
-export async function readJoined({ clusterId, store }: { store: Store; clusterId: string }, key: string): Promise<ParsedEntry | undefined> {
+export async function readJoined(
+  { clusterId, store }: { store: Store; clusterId: string },
+  key: string,
+): Promise<ParsedEntry | undefined> {
   const { kv, revision } = await store.get(key);
   const parsed = kv && parseEntry(clusterId, kv);
   const specKey = specKeyOf(clusterId, parsed);

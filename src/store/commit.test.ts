@@ -15,7 +15,8 @@ function setUp() {
 }
 const put = (key: string, value: string, expect = 0): Write => ({ key, value, expect });
 const statuses = (outcomes: Outcome[]) => outcomes.map((outcome) => outcome.status);
-const puts = (count: number, value = 'x') => Array.from({ length: count }, (_, at): WriteGroup => ({ writes: [put(`k/${at}`, value)] }));
+const puts = (count: number, value = 'x') =>
+  Array.from({ length: count }, (_, at): WriteGroup => ({ writes: [put(`k/${at}`, value)] }));
 
 test('packs groups into as few transactions as the limits allow', async () => {
   const { store, server } = setUp();
@@ -30,7 +31,9 @@ test('leaves room for the fence, and never splits a group', async () => {
   const { store, server, other } = setUp();
   await other.transact([], [{ type: 'put', key: 'leader', value: 'me' }]);
   const fence: Guard[] = [{ key: 'leader', createRevision: server.revision }];
-  const groups = Array.from({ length: 3 }, (_, at) => ({ writes: Array.from({ length: 64 }, (_, n) => put(`g${at}/${n}`, 'x')) }));
+  const groups = Array.from({ length: 3 }, (_, at) => ({
+    writes: Array.from({ length: 64 }, (_, n) => put(`g${at}/${n}`, 'x')),
+  }));
   const before = server.revision;
   assert.deepEqual(statuses(await commit(store, groups, { fence })), ['done', 'done', 'done']);
   assert.equal(server.revision - before, 3);
@@ -141,7 +144,9 @@ test('an unreachable store fails the groups after the deadline of a call', async
 test('with any loss on the way, each outcome is correct', async () => {
   const fault = fc.constantFrom('none', 'lostAnswers', 'lostRequests');
   const write = fc.record({ key: fc.nat({ max: 11 }), stale: fc.boolean(), remove: fc.boolean() });
-  const groups = fc.array(fc.uniqueArray(write, { minLength: 1, maxLength: 4, selector: ({ key }) => key }), { maxLength: 8 });
+  const groups = fc.array(fc.uniqueArray(write, { minLength: 1, maxLength: 4, selector: ({ key }) => key }), {
+    maxLength: 8,
+  });
   await fc.assert(
     fc.asyncProperty(groups, fault, fc.integer({ min: 1, max: 3 }), async (groups, fault, count) => {
       const { store } = setUp();
@@ -191,10 +196,12 @@ test('a hundred concurrent writers lose no update', async () => {
   const increment = (at: number) => {
     const client = server.client(String(at));
     const once = (): Promise<unknown> =>
-      updateRecord(client, 'n', (current) => ({ put: String(Number(current?.value ?? 0) + 1) })).catch((error: unknown) => {
-        if (error instanceof PhotonError && error.code === 'conflict') return once();
-        throw error;
-      });
+      updateRecord(client, 'n', (current) => ({ put: String(Number(current?.value ?? 0) + 1) })).catch(
+        (error: unknown) => {
+          if (error instanceof PhotonError && error.code === 'conflict') return once();
+          throw error;
+        },
+      );
     return once();
   };
   await Promise.all(Array.from({ length: 100 }, (_, at) => increment(at)));

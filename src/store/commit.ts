@@ -1,8 +1,8 @@
 // Writes many guarded changes in few transactions.
-// Guarantees: a group is written as a whole, and only if all its keys have the expected revision and the fence holds; a stale group does
-// not affect the others. After a lost response the same transaction is sent again: its guards prevent a second write, and the keys show
-// whether the first one succeeded (an identical write of another client then counts as ours). The order of groups is arbitrary, except for
-// groups that share a key.
+// Guarantees: a group is written as a whole, and only if all its keys have the expected revision and the fence holds; a
+// stale group does not affect the others. After a lost response the same transaction is sent again: its guards prevent
+// a second write, and the keys show whether the first one succeeded (an identical write of another client then counts
+// as ours). The order of groups is arbitrary, except for groups that share a key.
 import type { Guard, KeyValue, Operation, Store, TransactionResult } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { guardBytes, limits, operationBytes } from './limits.ts';
@@ -45,7 +45,11 @@ interface Pending {
 }
 
 /** Writes the groups, and returns one outcome for each, in their order. Never rejects. */
-export async function commit(store: Store, groups: readonly WriteGroup[], options: { fence?: readonly Guard[] } = {}): Promise<Outcome[]> {
+export async function commit(
+  store: Store,
+  groups: readonly WriteGroup[],
+  options: { fence?: readonly Guard[] } = {},
+): Promise<Outcome[]> {
   const fence = options.fence ?? [];
   const outcomes: Outcome[] = Array.from({ length: groups.length });
   let waiting: Pending[] = [];
@@ -67,7 +71,9 @@ export async function commit(store: Store, groups: readonly WriteGroup[], option
   return outcomes;
 }
 
-/** Writes one group as `commit` does, and returns its outcome. `fence`: a further condition, such as that of a leader. */
+/**
+ * Writes one group as `commit` does, and returns its outcome. `fence`: a further condition, such as that of a leader.
+ */
 export async function commitOne(store: Store, group: WriteGroup, ...fence: Guard[]): Promise<Outcome> {
   const [outcome] = await commit(store, [group], { fence });
   return outcome as Outcome;
@@ -99,7 +105,10 @@ export function refuse(group: WriteGroup, fence: readonly Guard[]): PhotonError 
     });
   }
   if (new Set(group.writes.map((write) => write.key)).size !== group.writes.length) {
-    return new PhotonError('invalid_argument', 'one group writes a key twice', { where, expected: 'each key at most once' });
+    return new PhotonError('invalid_argument', 'one group writes a key twice', {
+      where,
+      expected: 'each key at most once',
+    });
   }
   return undefined;
 }
@@ -236,7 +245,9 @@ export function guardOf(write: Write): Guard {
 
 /** Returns the put, or the deletion if there is no value, without its guard. */
 export function operationOf({ key, value, lease }: Write): Operation {
-  return value === undefined ? { type: 'delete', key } : { type: 'put', key, value, ...(lease !== undefined && { lease }) };
+  return value === undefined
+    ? { type: 'delete', key }
+    : { type: 'put', key, value, ...(lease !== undefined && { lease }) };
 }
 
 /** Evaluates a guard as the store does. `kv`: undefined for an absent key, which has revision 0 and equals no value. */
@@ -258,10 +269,14 @@ function isWritten(group: WriteGroup, current: ReadonlyMap<string, KeyValue | un
 }
 
 function isWrittenBy(write: Write, kv: KeyValue | undefined): boolean {
-  return kv !== undefined && kv.modRevision > write.expect && kv.value === write.value && kv.lease === (write.lease ?? '0');
+  return (
+    kv !== undefined && kv.modRevision > write.expect && kv.value === write.value && kv.lease === (write.lease ?? '0')
+  );
 }
 
 function revisionOf(group: WriteGroup, current: ReadonlyMap<string, KeyValue | undefined>, now: number): number {
-  const revisions = group.writes.map((write) => current.get(write.key)?.modRevision ?? 0).filter((revision) => revision > 0);
+  const revisions = group.writes
+    .map((write) => current.get(write.key)?.modRevision ?? 0)
+    .filter((revision) => revision > 0);
   return revisions.length > 0 ? Math.max(...revisions) : now;
 }

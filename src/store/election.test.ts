@@ -43,7 +43,14 @@ function setUp(count: number) {
     assert.ok(leader && more.length === 0, `${leaders().length} leaders`);
     return leader;
   };
-  return { clock, server, contenders, leaders, theLeader, close: () => Promise.all(contenders.map(({ election }) => election.close())) };
+  return {
+    clock,
+    server,
+    contenders,
+    leaders,
+    theLeader,
+    close: () => Promise.all(contenders.map(({ election }) => election.close())),
+  };
 }
 
 test('one of three leads while it lives, and all know the leader', async () => {
@@ -68,7 +75,11 @@ test('another leader follows a closed one at once, and a disconnected one within
   const term = second.election.leadership()?.term ?? 0;
   second.store.setPartition('silent');
   const started = clock.monotonic();
-  await clock.until(() => contenders.some((one) => one !== second && one.election.leadership()), 60_000, 'the third leader');
+  await clock.until(
+    () => contenders.some((one) => one !== second && one.election.leadership()),
+    60_000,
+    'the third leader',
+  );
   assert.ok(clock.monotonic() - started <= ttlS * 1000 + 1_000);
   // Its own clock deposed it.
   assert.deepEqual(leaders().length, 1);
@@ -86,12 +97,21 @@ test('a deposed leader that has not noticed yet writes nothing', async () => {
   const { election, store } = theLeader();
   const first = election.leadership() ?? assert.fail('no leadership');
   const fence = [first.fence];
-  assert.equal((await commit(store, [{ writes: [{ key: 'a', value: '1', expect: 0 }] }], { fence }))[0]?.status, 'done');
+  assert.equal(
+    (await commit(store, [{ writes: [{ key: 'a', value: '1', expect: 0 }] }], { fence }))[0]?.status,
+    'done',
+  );
   await server.client('operator').transact([], [{ type: 'delete', key }]);
-  assert.equal((await commit(store, [{ writes: [{ key: 'b', value: '1', expect: 0 }] }], { fence }))[0]?.status, 'fenced');
+  assert.equal(
+    (await commit(store, [{ writes: [{ key: 'b', value: '1', expect: 0 }] }], { fence }))[0]?.status,
+    'fenced',
+  );
   // A new term has another fence.
   await clock.until(() => (election.leadership()?.term ?? 0) > first.term, 20_000, 'the new term');
-  assert.equal((await commit(store, [{ writes: [{ key: 'b', value: '1', expect: 0 }] }], { fence }))[0]?.status, 'fenced');
+  assert.equal(
+    (await commit(store, [{ writes: [{ key: 'b', value: '1', expect: 0 }] }], { fence }))[0]?.status,
+    'fenced',
+  );
   await close();
 });
 
@@ -144,7 +164,11 @@ test('one leader remains after lost watches, a compaction and an emptied store',
   assert.equal(theLeader(), before);
   assert.equal(before.heard.length, 1);
   server.restore();
-  await clock.until(() => leaders().length === 1 && theLeader().election.leadership()?.term === server.revision, 60_000, 'a new leader');
+  await clock.until(
+    () => leaders().length === 1 && theLeader().election.leadership()?.term === server.revision,
+    60_000,
+    'a new leader',
+  );
   await close();
 });
 

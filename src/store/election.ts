@@ -1,6 +1,7 @@
 // Leader election with one key that is bound to the leader's lease.
-// Guarantees: at most one process holds the key, and transactions with `fence` succeed only while it does. A leader that gets no response
-// from the store for the duration of its lease deposes itself. After a crash another leader follows within a lease, after `close` at once.
+// Guarantees: at most one process holds the key, and transactions with `fence` succeed only while it does. A leader
+// that gets no response from the store for the duration of its lease deposes itself. After a crash another leader
+// follows within a lease, after `close` at once.
 // Callers must: add `fence` to every write, stop acting at onDeposed, and call `close`.
 import type { BasePorts, Guard, KeyValue, Store, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
@@ -95,13 +96,19 @@ export class Election {
         const error = asPhotonError(thrown);
         if (this.#closed.signal.aborted) return;
         if (error.code === 'lease_lost') this.#lease.check();
-        log.warn({ code: error.code, key: this.#options.key }, `could not take part in the election: ${error.explain()}`);
+        log.warn(
+          { code: error.code, key: this.#options.key },
+          `could not take part in the election: ${error.explain()}`,
+        );
         await clock.sleep(jittered(random, retryMs, 0.5), this.#closed.signal);
       }
     }
   }
 
-  /** Takes the key if it is free; resolves to the key's current value. After a lost response, the next read shows the result. */
+  /**
+   * Takes the key if it is free; resolves to the key's current value. After a lost response, the next read shows the
+   * result.
+   */
   async #acquireKey(lease: string): Promise<{ kv: KeyValue; revision: number }> {
     const { key, value } = this.#options;
     for (;;) {
@@ -117,7 +124,8 @@ export class Election {
 
   #becomeLeader(lease: string, kv: KeyValue): void {
     const { key, log } = this.#options;
-    if (this.#leadership?.term === kv.createRevision || this.#lease.current() !== lease || !this.#isLeaseValid()) return;
+    if (this.#leadership?.term === kv.createRevision || this.#lease.current() !== lease || !this.#isLeaseValid())
+      return;
     this.#depose('the leader key was created again');
     const leadership: Leadership = { fence: { key, createRevision: kv.createRevision }, term: kv.createRevision };
     this.#leadership = leadership;
@@ -136,7 +144,8 @@ export class Election {
   }
 
   /**
-   * Resolves to true when the key changes its holder, and to false when the caller should check it: after a while, or if the watch ended.
+   * Resolves to true when the key changes its holder, and to false when the caller should check it: after a while, or
+   * if the watch ended.
    */
   #changed(kv: KeyValue, revision: number): Promise<boolean> {
     const { clock, random, key, ttlS } = this.#options;
@@ -151,7 +160,8 @@ export class Election {
       this.#wake = () => finish(false);
       const watch = this.#store.watch(key, revision + 1, {
         onEvents: (events) => {
-          if (events.some((event) => event.type === 'delete' || event.kv.createRevision !== kv.createRevision)) finish(true);
+          if (events.some((event) => event.type === 'delete' || event.kv.createRevision !== kv.createRevision))
+            finish(true);
         },
         onEnd: () => {
           timer.cancel();

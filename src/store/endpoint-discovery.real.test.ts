@@ -21,7 +21,9 @@ test('a failure to find the store is logged once, and as an error if an operator
   const [clock, log] = [new SimulatedClock(), new TestLog()];
   let asked = 0;
   const find = (): Promise<never> =>
-    Promise.reject(new PhotonError(++asked < 3 ? 'api_unreachable' : 'identity_revoked', `request ${asked}`, { next: 'Join again' }));
+    Promise.reject(
+      new PhotonError(++asked < 3 ? 'api_unreachable' : 'identity_revoked', `request ${asked}`, { next: 'Join again' }),
+    );
   const { contact } = new EndpointDiscovery({
     endpoints: ['http://10.0.0.1:2379'],
     find,
@@ -51,7 +53,10 @@ test('a client of a plaintext store that now requires certificates finds the new
   const tls = [`--cert-file=${certFile}`, `--key-file=${keyFile}`, `--trusted-ca-file=${caFile}`, '--client-cert-auth'];
   const urls = [`--listen-client-urls=${plain},${secure[0]}`, `--advertise-client-urls=${secure[0]}`];
   const etcd = await startEtcd({ args: [...urls, ...tls] });
-  const access = new StoreAccess('demo', { endpoints: secure, ...certificates.write('controller', { kind: 'controller' }) });
+  const access = new StoreAccess('demo', {
+    endpoints: secure,
+    ...certificates.write('controller', { kind: 'controller' }),
+  });
   const files = certificates.write('node', { kind: 'node', name: 'a' });
   const identity = {
     ca: readFileSync(caFile, 'utf8'),

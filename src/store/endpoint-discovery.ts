@@ -1,6 +1,6 @@
 // Finds the store's endpoints: as configured, until a controller reports that the store has moved or has other members.
-// Guarantees: asks only while the store does not respond or refuses, and never after close; the next calls use new endpoints. No response
-// leads from https to http.
+// Guarantees: asks only while the store does not respond or refuses, and never after close; the next calls use new
+// endpoints. No response leads from https to http.
 import type { BasePorts } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { asPhotonError } from '#model/core/errors.ts';
@@ -110,7 +110,8 @@ export class EndpointDiscovery {
       } catch (thrown) {
         const error = asPhotonError(thrown);
         const level = error.class === 'terminal' ? 'error' : 'info';
-        if (error.code !== lastLogged) log[level]({ code: error.code }, `could not find out where the store is: ${error.explain()}`);
+        if (error.code !== lastLogged)
+          log[level]({ code: error.code }, `could not find out where the store is: ${error.explain()}`);
         lastLogged = error.code;
       }
     }

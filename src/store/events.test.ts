@@ -171,7 +171,11 @@ test('the next run uses the same lease', async () => {
     events.note([{ ...ready, id: `web-${run}-aaaaaa` }]);
     await events.close();
   }
-  assert.equal((await bed.hand.list('photoncloud/clusters/demo/events/')).kvs.length, 20, 'a closing program writes its queue');
+  assert.equal(
+    (await bed.hand.list('photoncloud/clusters/demo/events/')).kvs.length,
+    20,
+    'a closing program writes its queue',
+  );
   assert.equal((await bed.leases()).size, 1);
 });
 

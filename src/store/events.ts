@@ -1,7 +1,8 @@
 // Records events in the store for a limited time.
-// Guarantees: `note` neither waits nor throws; the queue is bounded, and dropped events are counted and logged; a key is written at most
-// once per window, with a count of its events; events expire with a few shared leases; nothing is written while nothing happens. Writes are
-// guarded by revision and fence, so that a deposed writer writes none. Times are the writer's.
+// Guarantees: `note` neither waits nor throws; the queue is bounded, and dropped events are counted and logged; a key
+// is written at most once per window, with a count of its events; events expire with a few shared leases; nothing is
+// written while nothing happens. Writes are guarded by revision and fence, so that a deposed writer writes none. Times
+// are the writer's.
 // Callers must: use codes from closed tables, as they become keys, and call `close`.
 import type { ClusterPorts, Files, Guard, KeyValue, Timer } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -33,7 +34,10 @@ export type EventOutcome = 'written' | 'dropped';
 
 /** Events within this time share a write. */
 const gatherMs = 500;
-/** Pause between two writes of one key. It grows while the message stays the same, so that an endless loop of events costs little. */
+/**
+ * Pause between two writes of one key. It grows while the message stays the same, so that an endless loop of events
+ * costs little.
+ */
 const windowMs = { first: 10_000, most: 300_000 };
 /** Pause while the program must not write, or the store refuses. */
 const retryMs = 5000;
@@ -64,8 +68,8 @@ interface Known {
 }
 
 /**
- * Queues events and writes them in the background; a full queue drops events. The caller must call `close`, which writes the rest of the
- * queue.
+ * Queues events and writes them in the background; a full queue drops events. The caller must call `close`, which
+ * writes the rest of the queue.
  */
 export class EventRecorder {
   readonly #options: EventOptions;
@@ -93,7 +97,8 @@ export class EventRecorder {
     const [now, monotonic] = [clock.now(), clock.monotonic()];
     for (const note of notes) {
       const ids = [note.kind, note.id, note.reason];
-      const key = nodeId === undefined ? keyOf(clusterId, 'event', ...ids) : reportedKeyOf(clusterId, nodeId, 'event', ...ids);
+      const key =
+        nodeId === undefined ? keyOf(clusterId, 'event', ...ids) : reportedKeyOf(clusterId, nodeId, 'event', ...ids);
       const before = this.#pending.get(key);
       if (before) this.#pending.set(key, { ...before, note, count: before.count + 1, lastMs: now });
       else if (this.#pending.size >= maxPending) this.#drop(1, 'the queue is full');
@@ -205,7 +210,8 @@ export class EventRecorder {
       for (const [at, { key, pending, event }] of batch.entries()) {
         const outcome = outcomes[at];
         if (outcome && this.#isSettled(key, pending, event, outcome)) left.delete(key);
-        if (outcome?.status === 'fenced') error ??= new PhotonError('fenced', 'the writer is no longer the leader, or lost its session');
+        if (outcome?.status === 'fenced')
+          error ??= new PhotonError('fenced', 'the writer is no longer the leader, or lost its session');
         else if (outcome?.status === 'failed') error ??= outcome.error;
       }
       if (error && left.size > 0) return error;
@@ -242,7 +248,12 @@ export class EventRecorder {
     const before = this.#known.get(key);
     const same = before?.event?.message === event.message;
     const again = same && writtenMs - before.writtenMs < 2 * before.windowMs;
-    return { event, modRevision, writtenMs, windowMs: again ? Math.min(windowMs.most, 2 * before.windowMs) : windowMs.first };
+    return {
+      event,
+      modRevision,
+      writtenMs,
+      windowMs: again ? Math.min(windowMs.most, 2 * before.windowMs) : windowMs.first,
+    };
   }
 
   #learn(key: string, known: Known): void {

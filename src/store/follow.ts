@@ -1,8 +1,9 @@
-// Keeps one prefix of a mirror up to date: watches it, resumes the watch, lists again if the history is compacted, and compares regularly.
-// Guarantees: events at or below the listed revision are not applied again; a comparison never reverts newer events. A store restored from
-// a backup can reach the same revisions with another history. So a resumed watch begins with the last recent event: if the store does not
-// repeat that event, the prefix is listed again. A follower without a recent event is notified by those of other prefixes, and all of them
-// by the follower of the key that identifies the history.
+// Keeps one prefix of a mirror up to date: watches it, resumes the watch, lists again if the history is compacted, and
+// compares regularly.
+// Guarantees: events at or below the listed revision are not applied again; a comparison never reverts newer events. A
+// store restored from a backup can reach the same revisions with another history. So a resumed watch begins with the
+// last recent event: if the store does not repeat that event, the prefix is listed again. A follower without a recent
+// event is notified by those of other prefixes, and all of them by the follower of the key that identifies the history.
 import type { BasePorts, KeyValue, Store, WatchEvent } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
@@ -109,14 +110,19 @@ export class Follower {
       const { reason, message, confirmed } = await this.#watchOnce();
       this.#setLive(false);
       this.#unproven = this.#options.isProof;
-      if (!this.#closed.signal.aborted) log.info({ prefix: this.#prefix, reason, revision: this.#revision }, `watch ended: ${message}`);
+      if (!this.#closed.signal.aborted)
+        log.info({ prefix: this.#prefix, reason, revision: this.#revision }, `watch ended: ${message}`);
       if (confirmed) pauseMs = retryMs.first;
       await clock.sleep(jittered(random, reason === 'denied' ? deniedRetryMs : pauseMs, 0.5), this.#closed.signal);
       pauseMs = Math.min(retryMs.most, pauseMs * 2);
       if (reason === 'restored') this.#options.onRestored();
       if (reason !== 'restored' && reason !== 'compacted' && !this.#rewound && !this.#historyChanged) continue;
       this.#last = undefined;
-      for (this.#historyChanged = false; !(await this.#relist()) || this.#historyChanged; this.#historyChanged = false) {
+      for (
+        this.#historyChanged = false;
+        !(await this.#relist()) || this.#historyChanged;
+        this.#historyChanged = false
+      ) {
         await clock.sleep(jittered(random, pauseMs, 0.5), this.#closed.signal);
         pauseMs = Math.min(retryMs.most, pauseMs * 2);
       }
@@ -151,7 +157,8 @@ export class Follower {
         this.#unproven = false;
         this.#setLive(true);
       };
-      this.#interrupt = () => finish('doubted', "the store's history differs from the known one, as another watch has shown");
+      this.#interrupt = () =>
+        finish('doubted', "the store's history differs from the known one, as another watch has shown");
       this.#closed.signal.addEventListener('abort', aborted, { once: true });
       if (this.#closed.signal.aborted) return aborted();
       try {
@@ -187,7 +194,8 @@ export class Follower {
       const before = this.#map.get(key);
       if (type === 'put') this.#map.set(kv);
       else this.#map.delete(key);
-      if (type === 'put' || before) changes.push({ key, ...(before && { before }), ...(type === 'put' && { after: kv }) });
+      if (type === 'put' || before)
+        changes.push({ key, ...(before && { before }), ...(type === 'put' && { after: kv }) });
     }
     if (revision <= this.#revision) return;
     this.#revision = revision;
@@ -221,14 +229,21 @@ export class Follower {
       return true;
     } catch (thrown) {
       const error = asPhotonError(thrown);
-      this.#options.log.warn({ code: error.code, prefix: this.#prefix }, `could not list the store: ${error.explain()}`);
+      this.#options.log.warn(
+        { code: error.code, prefix: this.#prefix },
+        `could not list the store: ${error.explain()}`,
+      );
       return false;
     } finally {
       if (this.#touched === touched) this.#touched = undefined;
     }
   }
 
-  #applyList(list: { kvs: readonly KeyValue[]; revision: number }, rewound: boolean, touched: ReadonlySet<string>): void {
+  #applyList(
+    list: { kvs: readonly KeyValue[]; revision: number },
+    rewound: boolean,
+    touched: ReadonlySet<string>,
+  ): void {
     const changes: Change[] = [];
     const listed = new Set<string>();
     for (const after of list.kvs) {
@@ -249,7 +264,8 @@ export class Follower {
     this.#revision = rewound ? list.revision : Math.max(this.#revision, list.revision);
     this.#contactAt = this.#options.clock.monotonic();
     this.#options.onChange({ revision: this.#revision, relisted: true, changes }, rewound);
-    if (this.#options.isProof && changes.some(({ before, after }) => before && !isLater(before, after))) this.#options.onRestored();
+    if (this.#options.isProof && changes.some(({ before, after }) => before && !isLater(before, after)))
+      this.#options.onRestored();
   }
 
   #setLive(live: boolean): void {
@@ -262,11 +278,17 @@ export class Follower {
 function includesEvent(events: readonly WatchEvent[], known: WatchEvent): boolean {
   return events.some(
     ({ type, key, kv }) =>
-      type === known.type && key === known.key && kv.modRevision === known.kv.modRevision && kv.value === known.kv.value,
+      type === known.type &&
+      key === known.key &&
+      kv.modRevision === known.kv.modRevision &&
+      kv.value === known.kv.value,
   );
 }
 
-/** Checks whether `after` is a later version. Within one history, the revision of a key that is never deleted only grows. */
+/**
+ * Checks whether `after` is a later version. Within one history, the revision of a key that is never deleted only
+ * grows.
+ */
 function isLater(before: KeyValue, after: KeyValue | undefined): boolean {
   return after !== undefined && after.modRevision > before.modRevision;
 }

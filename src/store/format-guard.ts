@@ -1,5 +1,6 @@
 // Keeps a program from writing to a cluster whose format it does not understand.
-// Guarantees: reads the meta record before each transaction, so the refusal ends as soon as the format returns. Reads are never refused.
+// Guarantees: reads the meta record before each transaction, so the refusal ends as soon as the format returns. Reads
+// are never refused.
 import { PhotonError } from '#model/core/errors.ts';
 import { formatIn, formatVersion, isUnsupportedFormat, formatError } from '#model/store/format.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -7,10 +8,14 @@ import type { Store } from '#platform/ports.ts';
 import { withTransact } from './overriding.ts';
 
 /**
- * Returns the format that the meta record names; undefined if none. Throws `store_unsupported` if this program does not support it, and
- * `store_*` if the store does not respond.
+ * Returns the format that the meta record names; undefined if none. Throws `store_unsupported` if this program does not
+ * support it, and `store_*` if the store does not respond.
  */
-export async function checkClusterFormat(store: Pick<Store, 'get'>, clusterId: string, mayBeNewer = false): Promise<number | undefined> {
+export async function checkClusterFormat(
+  store: Pick<Store, 'get'>,
+  clusterId: string,
+  mayBeNewer = false,
+): Promise<number | undefined> {
   const key = keyOf(clusterId, 'cluster');
   const format = formatIn((await store.get(key)).kv?.value ?? '');
   if (isUnsupportedFormat(format) && !(mayBeNewer && format > formatVersion))
@@ -36,10 +41,14 @@ export interface FormatExceptions {
 }
 
 /**
- * Returns the same store, whose transactions throw `store_unsupported` if the cluster has an unsupported format, and `invalid_record` if they
- * would change or remove its `format`.
+ * Returns the same store, whose transactions throw `store_unsupported` if the cluster has an unsupported format, and
+ * `invalid_record` if they would change or remove its `format`.
  */
-export function withFormatGuard(store: Store, clusterId: string, { exceptPrefix, mayRaiseFormat }: FormatExceptions = {}): Store {
+export function withFormatGuard(
+  store: Store,
+  clusterId: string,
+  { exceptPrefix, mayRaiseFormat }: FormatExceptions = {},
+): Store {
   const metaKey = keyOf(clusterId, 'cluster');
   return withTransact(store, async (guards, operations) => {
     if (operations.length > 0) {
@@ -48,7 +57,11 @@ export function withFormatGuard(store: Store, clusterId: string, { exceptPrefix,
       const meta = operations.find(({ key }) => key === metaKey);
       // An empty value is no record: it only tests the permission to write.
       if (meta?.type === 'put' && meta.value !== '')
-        refuseChange(metaKey, mayRaiseFormat && format === formatVersion - 1 ? formatVersion : format, formatIn(meta.value));
+        refuseChange(
+          metaKey,
+          mayRaiseFormat && format === formatVersion - 1 ? formatVersion : format,
+          formatIn(meta.value),
+        );
     }
     return store.transact(guards, operations);
   });

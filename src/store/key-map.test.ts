@@ -4,7 +4,14 @@ import fc from '#model/testing/fast-check.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import { KeyMap } from './key-map.ts';
 
-const kvOf = (key: string, modRevision: number): KeyValue => ({ key, value: '', createRevision: 1, modRevision, version: 1, lease: '0' });
+const kvOf = (key: string, modRevision: number): KeyValue => ({
+  key,
+  value: '',
+  createRevision: 1,
+  modRevision,
+  version: 1,
+  lease: '0',
+});
 const keys = fc.stringMatching(/^[ab/]{0,4}$/);
 const step = fc.oneof(
   fc.record({ type: fc.constant('set' as const), key: keys }),
@@ -26,7 +33,9 @@ test('returns the same keys below a prefix as a plain map, in order, after any c
           model.delete(key);
         } else {
           const covered = (other: string) => (key === '' || key.endsWith('/') ? other.startsWith(key) : other === key);
-          const expected = [...model].filter(([other]) => covered(other)).toSorted(([left], [right]) => (left < right ? -1 : 1));
+          const expected = [...model]
+            .filter(([other]) => covered(other))
+            .toSorted(([left], [right]) => (left < right ? -1 : 1));
           assert.deepEqual(
             [...map.below(key)].map((kv) => [kv.key, kv.modRevision]),
             expected,

@@ -1,6 +1,6 @@
 // A map of keys with ordered reads below a prefix.
-// Guarantees: get, set and delete take constant time; the first ordered read after a change of keys costs one merge. A running read returns
-// the keys from its start, each once.
+// Guarantees: get, set and delete take constant time; the first ordered read after a change of keys costs one merge. A
+// running read returns the keys from its start, each once.
 import { compareTexts } from '#model/core/compare.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import { covers } from '#model/core/keys.ts';

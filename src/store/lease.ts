@@ -1,6 +1,6 @@
 // Holds a lease: resumes the saved one, keeps it alive, and replaces it if it is lost.
-// Guarantees: calls onHeld first for each lease, and onLost once for each lost one; saves the id before onHeld. An unreachable store does
-// not lose a lease: only the store's answer does.
+// Guarantees: calls onHeld first for each lease, and onLost once for each lost one; saves the id before onHeld. An
+// unreachable store does not lose a lease: only the store's answer does.
 // Callers must: write their keys again under the lease of the next onHeld, and call `close`.
 import type { BasePorts, Files, Store } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
@@ -22,8 +22,8 @@ const keepAliveShare = 1 / 3;
 const retryMs = { first: 200, most: 2_000 };
 
 /**
- * Keeps one lease alive at a time. It begins without one: `onHeld` reports the first. Lease ids are decimal text. The caller must call
- * `close`.
+ * Keeps one lease alive at a time. It begins without one: `onHeld` reports the first. Lease ids are decimal text. The
+ * caller must call `close`.
  */
 export class LeaseHolder {
   readonly #store: Store;
@@ -67,7 +67,9 @@ export class LeaseHolder {
     this.#aliveUntil = Number.NEGATIVE_INFINITY;
     if (!revoke || lease === undefined) return;
     await this.#attempt('revoke the lease', () => this.#store.leaseRevoke(lease));
-    await this.#attempt('delete the saved lease', async () => this.#options.kept?.files.remove(this.#options.kept.path));
+    await this.#attempt('delete the saved lease', async () =>
+      this.#options.kept?.files.remove(this.#options.kept.path),
+    );
   }
 
   async #run(): Promise<never> {

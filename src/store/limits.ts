@@ -1,5 +1,5 @@
-// Limits of a transaction: etcd's defaults (--max-txn-ops, --max-request-bytes). Every store enforces them, so that a transaction that
-// passes in a simulation passes in production.
+// Limits of a transaction: etcd's defaults (--max-txn-ops, --max-request-bytes). Every store enforces them, so that a
+// transaction that passes in a simulation passes in production.
 import type { Guard, Operation } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 
@@ -8,20 +8,28 @@ export const limits = { guards: 128, operations: 128, transactionBytes: 1_572_86
 /** Upper estimate of the encoding's overhead per key and value. */
 const overheadBytes = 32;
 
-/** Returns an upper estimate of a guard's size: its key appears in the condition and in the read that follows a conflict. */
+/**
+ * Returns an upper estimate of a guard's size: its key appears in the condition and in the read that follows a
+ * conflict.
+ */
 export function guardBytes(guard: Guard): number {
   return 2 * (Buffer.byteLength(guard.key) + overheadBytes) + ('value' in guard ? Buffer.byteLength(guard.value) : 0);
 }
 
 /** Returns an estimate of the operation's share of a request's size limit, with the overhead of its encoding. */
 export function operationBytes(operation: Operation): number {
-  return Buffer.byteLength(operation.key) + overheadBytes + (operation.type === 'put' ? Buffer.byteLength(operation.value) : 0);
+  return (
+    Buffer.byteLength(operation.key) +
+    overheadBytes +
+    (operation.type === 'put' ? Buffer.byteLength(operation.value) : 0)
+  );
 }
 
 /** Throws too_large or invalid_argument if the store would refuse the transaction for its size or form. */
 export function checkTransaction(guards: readonly Guard[], operations: readonly Operation[]): void {
   if (guards.length > limits.guards) throw tooLarge(`${guards.length} guards`, `at most ${limits.guards}`);
-  if (operations.length > limits.operations) throw tooLarge(`${operations.length} operations`, `at most ${limits.operations}`);
+  if (operations.length > limits.operations)
+    throw tooLarge(`${operations.length} operations`, `at most ${limits.operations}`);
   const keys = new Set<string>();
   let bytes = 0;
   let largest: { key: string; bytes: number } = { key: '', bytes: 0 };

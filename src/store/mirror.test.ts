@@ -16,7 +16,8 @@ function setUp() {
   const put = (key: string, value: string) => writer.transact([], [{ type: 'put', key, value }]);
   const remove = (key: string) => writer.transact([], [{ type: 'delete', key }]);
   const log = new TestLog();
-  const open = (prefixes: readonly string[], over: Store = store) => openMirror(over, prefixes, { clock, random: seededRandom(1), log });
+  const open = (prefixes: readonly string[], over: Store = store) =>
+    openMirror(over, prefixes, { clock, random: seededRandom(1), log });
   return { clock, server, store, writer, put, remove, open, log };
 }
 
@@ -26,7 +27,8 @@ function listen(mirror: Mirror): ChangeSet[] {
   return heard;
 }
 
-const valuesOf = (mirror: Mirror, prefix: string) => Object.fromEntries([...mirror.entries(prefix)].map((kv) => [kv.key, kv.value]));
+const valuesOf = (mirror: Mirror, prefix: string) =>
+  Object.fromEntries([...mirror.entries(prefix)].map((kv) => [kv.key, kv.value]));
 const shown = (change: ChangeSet) =>
   change.changes.map(({ key, before, after }) => `${key} ${before?.value ?? '-'}→${after?.value ?? '-'}`);
 
@@ -365,8 +367,15 @@ test('after any disconnects, compactions and restores, the mirror equals the sto
       return Object.fromEntries(kvs.filter((kv) => !kv.key.startsWith('c/')).map((kv) => [kv.key, kv.value]));
     };
     const equal = async () => JSON.stringify(valuesOf(mirror, '')) === JSON.stringify(await expected());
-    await clock.until(async () => mirror.state() === 'live' && (await equal()), 120_000, `seed ${seed}: the mirror at the store's state`);
-    assert.deepEqual(Object.fromEntries([...replica].toSorted(([left], [right]) => (left < right ? -1 : 1))), await expected());
+    await clock.until(
+      async () => mirror.state() === 'live' && (await equal()),
+      120_000,
+      `seed ${seed}: the mirror at the store's state`,
+    );
+    assert.deepEqual(
+      Object.fromEntries([...replica].toSorted(([left], [right]) => (left < right ? -1 : 1))),
+      await expected(),
+    );
     mirror.close();
   }
 });

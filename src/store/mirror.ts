@@ -1,8 +1,8 @@
 // A copy in memory of all keys below some prefixes, kept up to date by watches.
-// Guarantees: the first list of all prefixes has one revision. Then each prefix advances by whole revisions, in order, so that a read never
-// shows part of a transaction within a prefix; transactions over several prefixes need a mirror of their common prefix. A lost watch
-// resumes at the next revision. A prefix is listed again only if its history is gone (compacted, emptied, restored), and for rare
-// comparisons; handlers get all differences.
+// Guarantees: the first list of all prefixes has one revision. Then each prefix advances by whole revisions, in order,
+// so that a read never shows part of a transaction within a prefix; transactions over several prefixes need a mirror of
+// their common prefix. A lost watch resumes at the next revision. A prefix is listed again only if its history is gone
+// (compacted, emptied, restored), and for rare comparisons; handlers get all differences.
 // Callers must: call `close`. A handler that throws is logged, and the others run.
 import type { BasePorts, KeyValue, Store } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -17,17 +17,22 @@ export type MirrorState = 'listing' | 'live' | 'stale';
 /** What a mirror needs beside its store and its prefixes. */
 export interface MirrorPorts extends BasePorts {
   /**
-   * One of the prefixes: a key that is never deleted. After each lost watch it is read again: if it is older than before, all prefixes are.
+   * One of the prefixes: a key that is never deleted. After each lost watch it is read again: if it is older than
+   * before, all prefixes are.
    */
   proof?: string;
 }
 
-/** Opens a mirror. Each prefix ends with a slash, is one whole key, or is empty (everything); none may include another. */
+/**
+ * Opens a mirror. Each prefix ends with a slash, is one whole key, or is empty (everything); none may include another.
+ */
 export function openMirror(store: Store, prefixes: readonly string[], ports: MirrorPorts): Mirror {
   for (const prefix of prefixes) {
     const wider = prefixes.find((other) => other !== prefix && covers(other, prefix));
     if (wider !== undefined || prefixes.indexOf(prefix) !== prefixes.lastIndexOf(prefix)) {
-      throw new PhotonError('invalid_argument', `the mirror's prefixes overlap (${wider ?? prefix})`, { where: prefix });
+      throw new PhotonError('invalid_argument', `the mirror's prefixes overlap (${wider ?? prefix})`, {
+        where: prefix,
+      });
     }
   }
   return new Mirror(store, prefixes, ports);
@@ -35,9 +40,14 @@ export function openMirror(store: Store, prefixes: readonly string[], ports: Mir
 
 const listRetryMs = { first: 200, most: 5_000 };
 
-/** Reads are synchronous and never fail. While the store is unreachable they return the last known data: check `state`. */
+/**
+ * Reads are synchronous and never fail. While the store is unreachable they return the last known data: check `state`.
+ */
 export class Mirror {
-  /** Resolves after the first list; waits while the store is unreachable, and rejects with `aborted` if it is closed before. */
+  /**
+   * Resolves after the first list; waits while the store is unreachable, and rejects with `aborted` if it is closed
+   * before.
+   */
   readonly ready: Promise<void>;
   readonly #ports: MirrorPorts;
   readonly #map = new KeyMap();
@@ -79,7 +89,10 @@ export class Mirror {
     return this.#map.below(prefix);
   }
 
-  /** Calls `handler` after each change of the map, including the first list (`relisted`), and with no changes at a new state. */
+  /**
+   * Calls `handler` after each change of the map, including the first list (`relisted`), and with no changes at a new
+   * state.
+   */
   onChange(handler: (change: ChangeSet) => void): { cancel(): void } {
     // A separate function, so that a handler registered twice runs twice.
     const own = (change: ChangeSet): void => handler(change);

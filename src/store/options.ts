@@ -23,18 +23,29 @@ export interface StoreOptions {
   caFile?: string;
   certFile?: string;
   keyFile?: string;
-  /** The program's own certificate and trusted roots, used over https if no files are configured. Called for new connections. */
+  /**
+   * The program's own certificate and trusted roots, used over https if no files are configured. Called for new
+   * connections.
+   */
   identity?: () => StoreIdentity;
   username?: string;
   passwordFile?: string;
   password?: string;
-  /** No retry starts after this, whatever a call allows, so that a caller with a short deadline gets the cause instead of a timeout. */
+  /**
+   * No retry starts after this, whatever a call allows, so that a caller with a short deadline gets the cause instead
+   * of a timeout.
+   */
   retryTimeoutMs?: number;
   /**
-   * onSilence is called once if calls or watches were tried for `silentMs` and none succeeded, with the last error; onAnswer when one
-   * succeeds again.
+   * onSilence is called once if calls or watches were tried for `silentMs` and none succeeded, with the last error;
+   * onAnswer when one succeeds again.
    */
-  contact?: { silentMs: number; onSilence: (failure: PhotonError | undefined) => void; onAnswer: () => void; onClose?: () => void };
+  contact?: {
+    silentMs: number;
+    onSilence: (failure: PhotonError | undefined) => void;
+    onAnswer: () => void;
+    onClose?: () => void;
+  };
 }
 
 /** Files and user, with the names of the configuration. */
@@ -54,7 +65,10 @@ export function storeOptions(endpoints: readonly string[], settings: StoreSettin
   };
 }
 
-/** Wraps an asynchronous `read` as the synchronous `identity` option: each call starts a new read and returns the latest result. */
+/**
+ * Wraps an asynchronous `read` as the synchronous `identity` option: each call starts a new read and returns the latest
+ * result.
+ */
 export async function followIdentity(read: () => Promise<StoreIdentity>): Promise<() => StoreIdentity> {
   let latest: StoreIdentity = {};
   let reading: Promise<void> | undefined;
@@ -73,13 +87,20 @@ export async function followIdentity(read: () => Promise<StoreIdentity>): Promis
   };
 }
 
-/** Returns options that log early which store does not respond, and why, for programs that wait for an unreachable one. */
+/**
+ * Returns options that log early which store does not respond, and why, for programs that wait for an unreachable one.
+ */
 export function logContact(log: Log, endpoints: () => readonly string[]): Required<Pick<StoreOptions, 'contact'>> {
   const silentMs = 2000;
   const onSilence = (failure: PhotonError | undefined): void => {
     const why = failure?.explain() ?? 'no response yet; check the endpoint, and that no firewall drops the packets';
     const what = failure?.code === 'store_denied' ? 'has refused all calls' : 'has not responded';
-    log.warn({ endpoints: endpoints(), code: failure?.code }, `the store ${what} for ${silentMs / 1000} s, retrying: ${why}`);
+    log.warn(
+      { endpoints: endpoints(), code: failure?.code },
+      `the store ${what} for ${silentMs / 1000} s, retrying: ${why}`,
+    );
   };
-  return { contact: { silentMs, onSilence, onAnswer: () => log.info({ endpoints: endpoints() }, 'the store responds again') } };
+  return {
+    contact: { silentMs, onSilence, onAnswer: () => log.info({ endpoints: endpoints() }, 'the store responds again') },
+  };
 }

@@ -7,7 +7,10 @@ import { encodeRecord } from '#model/validation/validate.ts';
 import type { ClusterStore, Guard } from '#platform/ports.ts';
 import { updateRecord } from './update.ts';
 
-/** Changes the status, and returns it. An invalid one is replaced. May call `change` several times, and throws as `updateRecord`. */
+/**
+ * Changes the status, and returns it. An invalid one is replaced. May call `change` several times, and throws as
+ * `updateRecord`.
+ */
 export async function changeStackStatus(
   { clusterId, store }: ClusterStore,
   stack: string,

@@ -1,5 +1,6 @@
 // Remembers on disk that a program has used TLS with its store, so that it never returns to plaintext by itself.
-// Guarantees: while the file exists, whatever it contains, every http endpoint becomes https. Only an operator deletes the file.
+// Guarantees: while the file exists, whatever it contains, every http endpoint becomes https. Only an operator deletes
+// the file.
 import { lstatSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeDirectory } from '#platform/system/files.ts';
@@ -17,8 +18,8 @@ export class TlsPin {
   #isUnsaved = false;
 
   /**
-   * `directory`: for files that must survive restarts. `store`: the cluster id, or the address of a store without one. `configured`: the
-   * endpoints in the program's configuration; if they are https, no learned endpoint can be http.
+   * `directory`: for files that must survive restarts. `store`: the cluster id, or the address of a store without one.
+   * `configured`: the endpoints in the program's configuration; if they are https, no learned endpoint can be http.
    */
   constructor(directory: string | undefined, store: string, configured: readonly string[] = []) {
     this.#directory = directory;
@@ -28,7 +29,9 @@ export class TlsPin {
 
   /** Returns the endpoints to use instead of these. */
   secured(endpoints: readonly string[]): readonly string[] {
-    return this.#isConfigured || this.#isSet() ? endpoints.map((endpoint) => endpoint.replace(/^http:/, 'https:')) : endpoints;
+    return this.#isConfigured || this.#isSet()
+      ? endpoints.map((endpoint) => endpoint.replace(/^http:/, 'https:'))
+      : endpoints;
   }
 
   /** Remembers that the store uses TLS. Call after an answer over TLS. */

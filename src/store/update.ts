@@ -1,5 +1,6 @@
 // Guarded read-modify-write of one key.
-// Guarantees: writes only if the key still has the value that `change` received; otherwise calls `change` again with the new value.
+// Guarantees: writes only if the key still has the value that `change` received; otherwise calls `change` again with
+// the new value.
 // Callers must: decide from `current` alone in `change`, as it may run several times.
 import type { Guard, KeyValue, Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -25,7 +26,10 @@ export interface UpdateOptions {
 
 const attempts = 16;
 
-/** Updates a key. Throws `conflict` if others kept changing it, `fenced` if the fence is broken, and errors of the store or `change`. */
+/**
+ * Updates a key. Throws `conflict` if others kept changing it, `fenced` if the fence is broken, and errors of the store
+ * or `change`.
+ */
 export async function updateRecord(
   store: Store,
   key: string,
@@ -37,13 +41,18 @@ export async function updateRecord(
   for (let attempt = 0; attempt < attempts; attempt++) {
     const decision = change(before);
     if ('keep' in decision || ('delete' in decision && !before)) return { before, revision, changed: false };
-    const put = 'put' in decision && { value: decision.put, ...(decision.lease !== undefined && { lease: decision.lease }) };
+    const put = 'put' in decision && {
+      value: decision.put,
+      ...(decision.lease !== undefined && { lease: decision.lease }),
+    };
     const outcome = await write({ key, expect: before?.modRevision ?? 0, ...put }, before?.value);
     switch (outcome.status) {
       case 'done':
         return { before, revision: outcome.revision, changed: true };
       case 'fenced':
-        throw new PhotonError('fenced', 'not written: the writer is no longer the leader, or lost its session', { where: key });
+        throw new PhotonError('fenced', 'not written: the writer is no longer the leader, or lost its session', {
+          where: key,
+        });
       case 'failed':
         throw outcome.error;
       case 'conflict':

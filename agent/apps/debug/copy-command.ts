@@ -1,11 +1,12 @@
-// The shell script behind `cp`. It runs in a container or as an app's user, never in the agent: a link of an app leads to nothing of the
-// machine (ADR 14). Pure.
+// The shell script behind `cp`. It runs in a container or as an app's user, never in the agent: a link of an app leads
+// to nothing of the machine (ADR 14). Pure.
 import type { CopyRequest } from '#api/debug-protocol.ts';
 
 /** The app's own PATH may have a directory that the app can write to. */
 const setPath = 'PATH=/usr/sbin:/usr/bin:/sbin:/bin';
 
-// The kernel would resolve an absolute link below /proc/1/root in the wrong container, so `resolve` follows links itself.
+// The kernel would resolve an absolute link below /proc/1/root in the wrong container, so `resolve` follows links
+// itself.
 const script = `${setPath}; root=$1 action=$2 path=$3
 fail() { printf '%s: %s\\n' "$path" "$1" >&2; exit 1; }
 resolve() {
@@ -38,7 +39,9 @@ fi
 printf '%s\\n' "$name"
 exec tar -xof - -C "$parent"`;
 
-/** Returns the command that does the copy. `root`: where it finds the app's root directory; empty if that is its own. */
+/**
+ * Returns the command that does the copy. `root`: where it finds the app's root directory; empty if that is its own.
+ */
 export function copyCommand({ action, path }: CopyRequest, root: string): string[] {
   return ['/bin/sh', '-c', script, 'cp', root, action, path];
 }

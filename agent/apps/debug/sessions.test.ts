@@ -1,4 +1,5 @@
-// Terminals through the real API, beside a simulated app: with people who may not open them, and with clients that misbehave.
+// Terminals through the real API, beside a simulated app: with people who may not open them, and with clients that
+// misbehave.
 import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
 import { text } from 'node:stream/consumers';
@@ -65,7 +66,8 @@ before(async () => {
   const { privateKey, privateKeyPem: keyPem } = generateKey();
   const { certPem, fingerprintSha256 } = selfSigned('test', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
   const target = { start: ({ command }: { command?: string[] }) => Promise.resolve(simulated(command)) };
-  const find = (service: string) => Promise.resolve({ web: target, task: { ...target, isHeld: true as const } }[service]);
+  const find = (service: string) =>
+    Promise.resolve({ web: target, task: { ...target, isHeld: true as const } }[service]);
   api = await openAgentApi({
     ...ports,
     listen: '127.0.0.1:0',
@@ -93,7 +95,8 @@ async function person(user: string): Promise<ClientIdentity> {
   return own;
 }
 
-const open = (own: ClientIdentity, service = 'web') => openChannel({ server, own, path: debugPath(service, 'web-0'), signal });
+const open = (own: ClientIdentity, service = 'web') =>
+  openChannel({ server, own, path: debugPath(service, 'web-0'), signal });
 
 /** A client's input and output. */
 function streamsWith(input = '') {
@@ -102,7 +105,8 @@ function streamsWith(input = '') {
   return { stdin, stdout, stderr };
 }
 
-const refused = (code: string, message: RegExp) => (error: PhotonError) => error.code === code && message.test(error.message);
+const refused = (code: string, message: RegExp) => (error: PhotonError) =>
+  error.code === code && message.test(error.message);
 
 test('a terminal needs a listed certificate, a policy that allows it, and an instance on this node', async () => {
   const anna = await person('anna');
@@ -147,7 +151,11 @@ test('a policy can forbid exec alone; the audit log has each exec and cp, withou
 test('input, output, sizes and the exit code pass; the audit log has the person and the command', async () => {
   const streams = streamsWith('hello');
   const terminal = { columns: 80, rows: 24, type: 'xterm' };
-  const code = await converse(await open(await person('anna')), { command: ['cat', "it's"], image: 'tools:1', terminal }, streams);
+  const code = await converse(
+    await open(await person('anna')),
+    { command: ['cat', "it's"], image: 'tools:1', terminal },
+    streams,
+  );
   assert.equal(code, 7);
   streams.stdout.end();
   streams.stderr.end();
@@ -171,7 +179,10 @@ test('a person has few terminals at once; those of a client that disappears are 
   const channels = await Promise.all(Array.from({ length: 4 }, () => open(anna)));
   for (const one of channels) one.send('{}');
   await waitFor('four terminals', () => seen.started === 4);
-  await assert.rejects(open(await person('anna')), refused('api_unreachable', /429: .* 4 open terminals already, 4 of them yours/));
+  await assert.rejects(
+    open(await person('anna')),
+    refused('api_unreachable', /429: .* 4 open terminals already, 4 of them yours/),
+  );
   const other = await open(await person('ben'));
   for (const one of [...channels, other]) one.terminate();
   await waitFor('their removal', () => seen.removed === 4);

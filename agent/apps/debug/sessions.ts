@@ -1,6 +1,7 @@
 // Terminals in and beside instances, and copies of their files, for people.
-// Guarantees: each is in the audit log before it starts anything. What it has started is removed when it ends, even if the client disappears. A
-// client that sends too much, or reads nothing, delays only its own terminal and needs little memory.
+// Guarantees: each is in the audit log before it starts anything. What it has started is removed when it ends, even if
+// the client disappears. A client that sends too much, or reads nothing, delays only its own terminal and needs little
+// memory.
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -10,7 +11,13 @@ import type { DebugRun, DebugTarget, FindDebugTarget } from '#agent/core/driver.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { plainText } from '#api/agent-protocol.ts';
-import { type DebugEnd, type DebugRequest, type ExecOptions, parseDebugChange, parseDebugRequest } from '#api/debug-protocol.ts';
+import {
+  type DebugEnd,
+  type DebugRequest,
+  type ExecOptions,
+  parseDebugChange,
+  parseDebugRequest,
+} from '#api/debug-protocol.ts';
 import type { DebugReport } from '#api/protocol.ts';
 import { refuse } from '#api/clients/gate.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
@@ -52,7 +59,12 @@ export class DebugSessions {
     const { user } = client;
     const own = [...this.#open].filter((one) => one.user === user).length;
     if (own >= most.ofPerson || this.#open.size >= most.ofAll)
-      return refuse(response, 429, 'api_denied', `this node has ${this.#open.size} open terminals already, ${own} of them yours`);
+      return refuse(
+        response,
+        429,
+        'api_denied',
+        `this node has ${this.#open.size} open terminals already, ${own} of them yours`,
+      );
     const session = { user };
     this.#open.add(session);
     try {
@@ -62,16 +74,23 @@ export class DebugSessions {
       if (target.isHeld && forbidden !== undefined) return refuse(response, 403, 'policy_refused', forbidden);
       await converse(await grantChannel(request), async (asked, signal) => {
         if (asked.attach !== target.isHeld)
-          throw new PhotonError('conflict', `the instance ${target.isHeld ? 'has not started yet' : 'has started already'}`);
+          throw new PhotonError(
+            'conflict',
+            `the instance ${target.isHeld ? 'has not started yet' : 'has started already'}`,
+          );
         if (asked.exec && forbidden !== undefined)
           throw new PhotonError('policy_refused', forbidden, {
             next: `Open a shell beside the app instead: photoncloud-ctl debug ${instanceId}`,
           });
         const command = plainText(typed(instanceId, asked)).slice(0, longestLine);
         await report({ user, service, instance_id: instanceId, command }).catch((thrown: unknown) => {
-          throw new PhotonError('api_unreachable', `could not write this to the audit log: ${asPhotonError(thrown).explain()}`, {
-            cause: thrown,
-          });
+          throw new PhotonError(
+            'api_unreachable',
+            `could not write this to the audit log: ${asPhotonError(thrown).explain()}`,
+            {
+              cause: thrown,
+            },
+          );
         });
         log.info({ user, service, instance: instanceId }, 'a user opens a terminal beside an instance');
         return target.start(asked, signal);
@@ -87,23 +106,37 @@ function typed(instanceId: string, { attach, command, copy, exec, image }: Debug
   if (attach) return commandLine(['run', instanceId]);
   if (copy)
     return commandLine(
-      copy.action.startsWith('read') ? ['cp', `${instanceId}:${copy.path}`, '-'] : ['cp', '-', `${instanceId}:${copy.path}`],
+      copy.action.startsWith('read')
+        ? ['cp', `${instanceId}:${copy.path}`, '-']
+        : ['cp', '-', `${instanceId}:${copy.path}`],
     );
   if (exec) return commandLine(['exec', ...typedOptions(exec), instanceId, '--', ...(command ?? [])]);
-  return commandLine(['debug', instanceId, ...(image === undefined ? [] : ['--image', image]), ...(command ? ['--', ...command] : [])]);
+  return commandLine([
+    'debug',
+    instanceId,
+    ...(image === undefined ? [] : ['--image', image]),
+    ...(command ? ['--', ...command] : []),
+  ]);
 }
 
 /** Returns the options as flags, without the values of environment variables, which may be passwords. */
 function typedOptions({ detach, env = [], user, workdir }: ExecOptions): string[] {
   const valued = [['-u', user], ['-w', workdir], ...env.map((line) => ['-e', line.split('=')[0]])];
-  return [...(detach ? ['-d'] : []), ...valued.flatMap(([flag = '', value]) => (value === undefined ? [] : [flag, value]))];
+  return [
+    ...(detach ? ['-d'] : []),
+    ...valued.flatMap(([flag = '', value]) => (value === undefined ? [] : [flag, value])),
+  ];
 }
 
 /** Connects the client with the command that it requests, until one of them ends. */
 async function converse(channel: WebSocket, start: DebugTarget['start']): Promise<void> {
   const over = new AbortController();
   channel.once('close', () => over.abort());
-  const stream = createWebSocketStream(channel, { readableObjectMode: true, readableHighWaterMark: mostWaiting, decodeStrings: false });
+  const stream = createWebSocketStream(channel, {
+    readableObjectMode: true,
+    readableHighWaterMark: mostWaiting,
+    decodeStrings: false,
+  });
   // The loop below ends too.
   stream.on('error', () => undefined);
   const end = (result: DebugEnd): void => {
@@ -120,7 +153,8 @@ async function converse(channel: WebSocket, start: DebugTarget['start']): Promis
     void finish(run, stream).then((code) => end({ exit_code: code }), fail);
   };
   try {
-    for await (const data of stream as AsyncIterable<Buffer | string>) if (!over.signal.aborted) await take(data).catch(fail);
+    for await (const data of stream as AsyncIterable<Buffer | string>)
+      if (!over.signal.aborted) await take(data).catch(fail);
   } catch {
     // The client has disappeared.
   } finally {

@@ -18,7 +18,11 @@ test('ports are read when the health changes and from time to time, without thos
   const clock = new SimulatedClock();
   const open = [{ address: '127.0.0.11', port: 40_000 }];
   const changes: string[] = [];
-  const ports = new ListeningPorts({ clock, prober: { listeners: () => open }, onChange: (name) => changes.push(name) });
+  const ports = new ListeningPorts({
+    clock,
+    prober: { listeners: () => open },
+    onChange: (name) => changes.push(name),
+  });
   const seen = (state: UnitHealth['state']): unknown => ports.observe(workWith(state), new Map())[0]?.memory.listening;
   assert.equal(seen('starting'), undefined);
   open.push({ address, port: 5672 });

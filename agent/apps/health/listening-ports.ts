@@ -1,6 +1,7 @@
 // Observes at which ports the containers of stacks listen.
-// Guarantees: a container is read again when its health changes, so that the report of a ready instance has the ports that are open by then.
-// A later port is found within `slowestMs`. While the engine does not respond, known containers are still read.
+// Guarantees: a container is read again when its health changes, so that the report of a ready instance has the ports
+// that are open by then. A later port is found within `slowestMs`. While the engine does not respond, known containers
+// are still read.
 import { sameJson } from '#model/core/json.ts';
 import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
 import { reachablePorts } from '#plan/apps/health/probing.ts';
@@ -10,7 +11,10 @@ import { contain } from '#platform/exceptions.ts';
 import type { Clock, Prober, Timer } from '#platform/ports.ts';
 import type { Part } from '#agent/core/part.ts';
 
-/** Most ports open soon after the start. Each read walks through the kernel's table of connections, so later ones are rare. */
+/**
+ * Most ports open soon after the start. Each read walks through the kernel's table of connections, so later ones are
+ * rare.
+ */
 const fastestMs = 200;
 const slowestMs = 5000;
 const slowdown = 1.1;

@@ -1,6 +1,6 @@
 // Calls `pre_stop` of apps in the background: a call may take minutes, and no other work waits for it.
-// Guarantees: one call at a time per unit run. The result is saved before the app is stopped, so that a restarted agent does not call
-// again. An interrupted call is repeated. A call that has no connection when its unit ends gets none.
+// Guarantees: one call at a time per unit run. The result is saved before the app is stopped, so that a restarted agent
+// does not call again. An interrupted call is repeated. A call that has no connection when its unit ends gets none.
 import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
 import type { HookCall, HookTarget } from '#plan/core/node/snapshot.ts';
 import { contain } from '#platform/exceptions.ts';
@@ -32,7 +32,11 @@ export class Hooks implements Part {
     const kept = (await files.readAs(path, asJson)) as Record<string, Partial<HookCall> | null> | null | undefined;
     for (const [name, call] of Object.entries(kept ?? {})) {
       if (typeof call?.unit !== 'string') continue;
-      this.#calls.set(name, { unit: call.unit, over: true, ...(typeof call.problem === 'string' && { problem: call.problem }) });
+      this.#calls.set(name, {
+        unit: call.unit,
+        over: true,
+        ...(typeof call.problem === 'string' && { problem: call.problem }),
+      });
     }
   }
 
@@ -70,9 +74,14 @@ export class Hooks implements Part {
     const answer = await prober.call(target, running.ended.signal).finally(() => this.#running.delete(running));
     if (this.#calls.get(name) !== call) return;
     const what = `POST ${target.path} on ${target.addr}:${target.port}`;
-    if (answer.ok) log.info({ instance: name, status: answer.status }, `${what} succeeded; the agent stops the app now`);
+    if (answer.ok)
+      log.info({ instance: name, status: answer.status }, `${what} succeeded; the agent stops the app now`);
     else log.warn({ instance: name, problem: answer.reason }, `${what} failed; the agent stops the app anyway`);
-    const over: HookCall = { unit: call.unit, over: true, ...(!answer.ok && { problem: `POST ${target.path}: ${answer.reason}` }) };
+    const over: HookCall = {
+      unit: call.unit,
+      over: true,
+      ...(!answer.ok && { problem: `POST ${target.path}: ${answer.reason}` }),
+    };
     await this.#keep(new Map([...this.#calls, [name, over]]));
     this.#calls.set(name, over);
     onChange(name);
@@ -80,12 +89,17 @@ export class Hooks implements Part {
 
   async #keep(calls: ReadonlyMap<string, HookCall>): Promise<void> {
     const { files, path, log } = this.#options;
-    const over = [...calls].filter(([, call]) => call.over).map(([name, { unit, problem }]) => [name, { unit, problem }] as const);
+    const over = [...calls]
+      .filter(([, call]) => call.over)
+      .map(([name, { unit, problem }]) => [name, { unit, problem }] as const);
     try {
       await files.write(path, `${JSON.stringify(Object.fromEntries(over))}\n`, 0o600);
     } catch (thrown) {
       // A full disk must not delay the stop. Only an agent that restarts now would call again.
-      log.warn({ err: thrown }, 'could not save the result of pre_stop; if the agent restarts now, it calls pre_stop again');
+      log.warn(
+        { err: thrown },
+        'could not save the result of pre_stop; if the agent restarts now, it calls pre_stop again',
+      );
     }
   }
 }

@@ -34,7 +34,14 @@ test('an exception in a probe skips only that probe', async () => {
   let asked = 0;
   const probe = () => (asked++ === 0 ? Promise.reject(new Error('oops')) : Promise.resolve({ ok: true } as const));
   const prober = { probe, listeners: () => [], call: () => assert.fail('nothing is stopped') };
-  const probes = new Probes({ clock, random: seededRandom(1), log: silentLog, prober, engines: {}, onChange: () => undefined });
+  const probes = new Probes({
+    clock,
+    random: seededRandom(1),
+    log: silentLog,
+    prober,
+    engines: {},
+    onChange: () => undefined,
+  });
   probes.follow({ snapshot, work: [work] });
   await clock.advance(20_000);
   assert.ok(asked > 1);
@@ -47,7 +54,11 @@ test('the end of a unit ends its probe and its pre_stop; an engine that does not
   for (const unit of [{ state: 'exited', startedAt: 0 }, { state: 'running', startedAt: 1 }, undefined]) {
     const signals: (AbortSignal | undefined)[] = [];
     const ask = (_: unknown, ended?: AbortSignal): Promise<never> => new Promise(() => signals.push(ended));
-    const common = { log: silentLog, prober: { probe: ask, call: ask, listeners: () => [] }, onChange: () => undefined };
+    const common = {
+      log: silentLog,
+      prober: { probe: ask, call: ask, listeners: () => [] },
+      onChange: () => undefined,
+    };
     const probes = new Probes({ ...common, clock: new SimulatedClock(), random: seededRandom(1), engines: {} });
     const hooks = new Hooks({ ...common, files: {} as StateFiles, path: '' });
     const endedAfter = (...now: unknown[]): unknown[] => {
@@ -58,9 +69,9 @@ test('the end of a unit ends its probe and its pre_stop; an engine that does not
     hooks.begin(work.name, run, { addr: '127.0.0.1', port: 8080, path: '/bye', timeoutMs: 1000 });
     assert.deepEqual(endedAfter(work), [false, false]);
     assert.deepEqual(endedAfter({ ...work, unit: { known: false } }), [false, false]);
-    assert.deepEqual(endedAfter(...(unit ? [{ ...work, unit: { known: true, value: { id: 'u', labels: {}, ...unit } } }] : [])), [
-      true,
-      true,
-    ]);
+    assert.deepEqual(
+      endedAfter(...(unit ? [{ ...work, unit: { known: true, value: { id: 'u', labels: {}, ...unit } } }] : [])),
+      [true, true],
+    );
   }
 });

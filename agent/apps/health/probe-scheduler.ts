@@ -1,6 +1,6 @@
 // Probes the apps of this node, each on its own timer.
-// Guarantees: one probe at a time per instance. After a restart of the unit, its probe state starts again. Leaving instances are not
-// probed, and their late answers are ignored. An exception skips one probe.
+// Guarantees: one probe at a time per instance. After a restart of the unit, its probe state starts again. Leaving
+// instances are not probed, and their late answers are ignored. An exception skips one probe.
 import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { NodeSnapshot, ProbeState } from '#plan/core/node/snapshot.ts';
 import { healthOf, type ResolvedHealth } from '#model/apps/defaults.ts';
@@ -9,7 +9,13 @@ import { contain } from '#platform/exceptions.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { BasePorts, Prober, ProbeResult, ProbeTarget, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
-import { afterProbe, firstProbeState, probePauseMs, runKey, sharedPauseMs } from '#plan/apps/health/readiness-and-crashes.ts';
+import {
+  afterProbe,
+  firstProbeState,
+  probePauseMs,
+  runKey,
+  sharedPauseMs,
+} from '#plan/apps/health/readiness-and-crashes.ts';
 import { checkProblem } from '#plan/apps/health/container-check.ts';
 import { type CheckTarget, checkTargetOf, type EarlyCheckTarget, probeTargetOf } from '#plan/apps/health/probing.ts';
 import { earlyCheckOf } from '#plan/apps/instances/beside.ts';
@@ -128,7 +134,11 @@ export class Probes implements Part {
     try {
       const failure = await engine.check(target.instance, target.command, target.timeoutMs);
       if (!failure) return { ok: true };
-      return { ok: false, reason: checkProblem(failure), ...(failure.timeoutMs !== undefined && { timeoutMs: failure.timeoutMs }) };
+      return {
+        ok: false,
+        reason: checkProblem(failure),
+        ...(failure.timeoutMs !== undefined && { timeoutMs: failure.timeoutMs }),
+      };
     } catch (error) {
       return { ok: false, reason: checkProblem({ output: asPhotonError(error).message }) };
     }
@@ -139,9 +149,11 @@ export class Probes implements Part {
     const { clock, engines, log } = this.#options;
     const late = new AbortController();
     const timer = clock.after(timeoutMs + besideStartMs, () => late.abort());
-    const result = await engines[driver]?.runBeside?.(spec, AbortSignal.any([ended, late.signal])).catch((error: unknown) => {
-      log.debug({ err: error, service: spec.labels.service }, 'could not run the health check beside the app');
-    });
+    const result = await engines[driver]
+      ?.runBeside?.(spec, AbortSignal.any([ended, late.signal]))
+      .catch((error: unknown) => {
+        log.debug({ err: error, service: spec.labels.service }, 'could not run the health check beside the app');
+      });
     timer.cancel();
     return result?.exitCode === 0 ? { ok: true } : { ok: false, reason: 'the health check has not passed yet' };
   }
@@ -153,11 +165,17 @@ export class Probes implements Part {
     const before = probed.state;
     const now = clock.monotonic();
     probed.state = afterProbe(before, result, probed.health, now);
-    const pauseMs = probed.target.type === 'beside' ? probed.target.pauseMs : probePauseMs(probed.state, probed.health, now);
+    const pauseMs =
+      probed.target.type === 'beside' ? probed.target.pauseMs : probePauseMs(probed.state, probed.health, now);
     this.#beginAfter(probed.state.ready ? sharedPauseMs(pauseMs, now) : jittered(random, pauseMs, 0.1), name, probed);
     if (probed.state.ready && !before.ready)
-      log.debug({ instance: name, probes: probed.state.probes, duration_ms: Math.round(now - before.sinceMs) }, 'the probe succeeds');
-    const counted = probed.state.failures > 0 && (probed.state.reason !== before.reason || before.failures < probed.health.unhealthy_after);
+      log.debug(
+        { instance: name, probes: probed.state.probes, duration_ms: Math.round(now - before.sinceMs) },
+        'the probe succeeds',
+      );
+    const counted =
+      probed.state.failures > 0 &&
+      (probed.state.reason !== before.reason || before.failures < probed.health.unhealthy_after);
     if (probed.state.ready !== before.ready || counted || before.probes === 0) onChange(name);
   }
 }

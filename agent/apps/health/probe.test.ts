@@ -77,11 +77,18 @@ describe('http probe', () => {
     const registered = assignment('web-0', { managed: false, app: { addr: '127.0.0.1', port, container_port: port } });
     const passed = async (health?: Health): Promise<number[]> => {
       // The controller fills in the defaults, and the agent does so again.
-      const resolved = healthOf({ protocol: 'http', health: healthOf({ protocol: 'http', ...(health && { health }) }) });
-      const probe = probeTargetOf({ assignment: registered, unit: { known: true, value: undefined }, memory: {} }, resolved);
+      const resolved = healthOf({
+        protocol: 'http',
+        health: healthOf({ protocol: 'http', ...(health && { health }) }),
+      });
+      const probe = probeTargetOf(
+        { assignment: registered, unit: { known: true, value: undefined }, memory: {} },
+        resolved,
+      );
       assert.ok(probe);
       const found = [];
-      for (status of [200, 401, 404, 499, 500]) if ((await reason({ ...probe, timeoutMs: patienceMs })) === 'ok') found.push(status);
+      for (status of [200, 401, 404, 499, 500])
+        if ((await reason({ ...probe, timeoutMs: patienceMs })) === 'ok') found.push(status);
       return found;
     };
     for (const health of [undefined, { interval_s: 1 }]) assert.deepEqual(await passed(health), [200, 401, 404, 499]);
@@ -130,7 +137,8 @@ describe('tcp probe', () => {
     assert.equal(await reason(target('tcp', port)), 'ok');
     await waitFor('connections to close', () => open() === 0);
     server.close();
-    for (const type of ['tcp', 'http', 'grpc'] as const) assert.equal(await reason(target(type, port)), 'connection refused');
+    for (const type of ['tcp', 'http', 'grpc'] as const)
+      assert.equal(await reason(target(type, port)), 'connection refused');
   });
 });
 
@@ -143,7 +151,8 @@ describe('tcp probe of a container', () => {
     context.mock.timers.reset();
     const { server, open } = counted(createServer((socket) => socket.resume()));
     const app = await listen(server);
-    for (const container of ['published', 'own'] as const) assert.equal(await reason({ ...target('tcp', app), container }), 'ok');
+    for (const container of ['published', 'own'] as const)
+      assert.equal(await reason({ ...target('tcp', app), container }), 'ok');
     await waitFor('connections to close', () => open() === 0);
   });
 });
@@ -168,10 +177,14 @@ describe('grpc probe', () => {
     const server = createHttp2Server();
     server.on('stream', (stream, headers) => {
       stream.on('error', () => undefined);
-      if (headers[':path'] !== '/grpc.health.v1.Health/Check') return stream.respond({ ':status': 404 }, { endStream: true });
+      if (headers[':path'] !== '/grpc.health.v1.Health/Check')
+        return stream.respond({ ':status': 404 }, { endStream: true });
       if (httpStatus !== 200) return stream.respond({ ':status': httpStatus }, { endStream: true });
       if (status === 'trailers-only')
-        return stream.respond({ ':status': 200, 'grpc-status': '12', 'grpc-message': 'no health' }, { endStream: true });
+        return stream.respond(
+          { ':status': 200, 'grpc-status': '12', 'grpc-message': 'no health' },
+          { endStream: true },
+        );
       stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
       stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': status }));
       stream.end(body);
@@ -190,7 +203,10 @@ describe('grpc probe', () => {
     assert.match(await reason(target('grpc', port)), /status 5; set health\.path to a service/);
     const remedy = 'set health: {type: tcp}, or serve grpc.health.v1 in the app';
     status = 'trailers-only';
-    assert.equal(await reason(target('grpc', port)), `the gRPC health check failed with status 12 (no health); ${remedy}`);
+    assert.equal(
+      await reason(target('grpc', port)),
+      `the gRPC health check failed with status 12 (no health); ${remedy}`,
+    );
     httpStatus = 404;
     assert.equal(await reason(target('grpc', port)), `the gRPC health check answered HTTP 404; ${remedy}`);
     httpStatus = 500;
@@ -220,7 +236,8 @@ describe('after the end of an app', () => {
       ...(['http', 'grpc'] as const).map((type) => prober.probe(target(type, port), early.signal)),
     ];
     early.abort();
-    for (const answer of await Promise.all(answers)) assert.deepEqual(answer, { ok: false, reason: 'the app has exited' });
+    for (const answer of await Promise.all(answers))
+      assert.deepEqual(answer, { ok: false, reason: 'the app has exited' });
     assert.equal(late.signal.aborted, false, 'no request has arrived');
     assert.deepEqual(await prober.call(target('http', port), late.signal), { ok: true, status: 200 });
   });

@@ -10,7 +10,10 @@ import type { ProbeTarget, Prober } from '#platform/ports.ts';
 import { listenersBeside, listenersOf } from '#platform/system/procfs.ts';
 import { misplacedListener, misplacedOnHost, misplacedProcess } from '#plan/apps/health/probing.ts';
 
-/** `isUnreached`: there was no response, maybe because the app listens elsewhere. `timeoutMs`: there was none within this time. */
+/**
+ * `isUnreached`: there was no response, maybe because the app listens elsewhere. `timeoutMs`: there was none within
+ * this time.
+ */
 type Failure = { ok: false; reason: string; isUnreached?: true; timeoutMs?: number };
 type Answer = { ok: true } | Failure;
 
@@ -25,8 +28,13 @@ const longestGrpcAnswer = 1_024;
 const closed = unreached('the connection was closed before a response');
 const reset = unreached('connection reset before a response');
 const unserved = '; set health: {type: tcp}, or serve grpc.health.v1 in the app';
-/** Advice by gRPC status: UNIMPLEMENTED, and NOT_FOUND for a service name that the app's health service does not know. */
-const grpcRemedies: Readonly<Record<string, string>> = { 12: unserved, 5: '; set health.path to a service whose health the app reports' };
+/**
+ * Advice by gRPC status: UNIMPLEMENTED, and NOT_FOUND for a service name that the app's health service does not know.
+ */
+const grpcRemedies: Readonly<Record<string, string>> = {
+  12: unserved,
+  5: '; set health.path to a service whose health the app reports',
+};
 const servingStatus = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'];
 
 export function createProber(): Prober {
@@ -43,7 +51,10 @@ export function createProber(): Prober {
   };
 }
 
-/** Fails a probe if another process has the port: a container on the host network also starts then. Only root sees its sockets. */
+/**
+ * Fails a probe if another process has the port: a container on the host network also starts then. Only root sees its
+ * sockets.
+ */
 function fromApp({ container, pid, port }: ProbeTarget): Answer {
   if (container !== 'host' || pid === undefined || process.getuid?.() !== 0) return pass;
   return listenersOf(pid).some((one) => one.port === port) ? pass : fail(`port ${port} is in use by another process`);
@@ -92,8 +103,15 @@ function timed<Target extends { timeoutMs: number }, Success = Answer>(
   });
 }
 
-/** Connects to an app, and stops trying when it ends: the next program at this address would get the request. An open connection stays. */
-function connectUntil({ addr, port }: Pick<HookTarget, 'addr' | 'port'>, ended: AbortSignal | undefined, onread?: OnReadOpts): Socket {
+/**
+ * Connects to an app, and stops trying when it ends: the next program at this address would get the request. An open
+ * connection stays.
+ */
+function connectUntil(
+  { addr, port }: Pick<HookTarget, 'addr' | 'port'>,
+  ended: AbortSignal | undefined,
+  onread?: OnReadOpts,
+): Socket {
   const socket = connect({ host: addr, port, ...(onread && { onread }) });
   const giveUp = (): void => void (socket.connecting && socket.destroy(new Error('the app has exited')));
   ended?.addEventListener('abort', giveUp);
@@ -105,7 +123,10 @@ type Status = { ok: true; status: number };
 /** Shared by all requests. Also the limit of a head, as in node:http. */
 const readBuffer = Buffer.alloc(16_384);
 
-/** Requests an HTTP status, without following redirects or reading the body. node:http would take most of an idle agent's time. */
+/**
+ * Requests an HTTP status, without following redirects or reading the body. node:http would take most of an idle
+ * agent's time.
+ */
 function requestStatus(
   target: HookTarget,
   method: 'GET' | 'POST',
@@ -130,7 +151,10 @@ function requestStatus(
     socket.on('error', (error) => done(failureOf(error)));
     socket.on('end', () => done(reset));
     const fields = `host: ${addr.includes(':') ? `[${addr}]` : addr}:${port}\r\nuser-agent: ${userAgent}\r\nconnection: close\r\n`;
-    socket.write(`${method} ${path || '/'} HTTP/1.1\r\n${fields}${method === 'POST' ? 'content-length: 0\r\n' : ''}\r\n`, 'latin1');
+    socket.write(
+      `${method} ${path || '/'} HTTP/1.1\r\n${fields}${method === 'POST' ? 'content-length: 0\r\n' : ''}\r\n`,
+      'latin1',
+    );
     return () => socket.destroy();
   });
 }
@@ -140,14 +164,22 @@ const probes: Record<ProbeTarget['type'], (target: ProbeTarget, ended?: AbortSig
   http: async (target, ended) => {
     const answer = await requestStatus(target, 'GET', 'photoncloud-probe', ended);
     if (!answer.ok) return answer;
-    return answer.status >= 200 && answer.status <= (target.maxStatus ?? 399) ? pass : fail(`GET ${target.path} answered ${answer.status}`);
+    return answer.status >= 200 && answer.status <= (target.maxStatus ?? 399)
+      ? pass
+      : fail(`GET ${target.path} answered ${answer.status}`);
   },
   grpc: (target, ended) => timed(target, (_, done) => servesGrpc(target, done, ended)),
 };
 
-function servesGrpc({ addr, port, path }: ProbeTarget, done: (answer: Answer) => void, ended?: AbortSignal): () => void {
+function servesGrpc(
+  { addr, port, path }: ProbeTarget,
+  done: (answer: Answer) => void,
+  ended?: AbortSignal,
+): () => void {
   const socket = connectUntil({ addr, port }, ended);
-  const session = http2Connect(`http://${addr.includes(':') ? `[${addr}]` : addr}:${port}`, { createConnection: () => socket });
+  const session = http2Connect(`http://${addr.includes(':') ? `[${addr}]` : addr}:${port}`, {
+    createConnection: () => socket,
+  });
   session.on('error', (error) => done(failureOf(error)));
   session.on('close', () => done(closed));
   // The default path means the whole server.
@@ -166,7 +198,10 @@ function accepts({ addr, port }: ProbeTarget, done: (answer: Answer) => void): (
 function staysOpen({ addr, port, timeoutMs }: ProbeTarget, done: (answer: Answer) => void): () => void {
   const socket = connect({ host: addr, port });
   let giveUp: (() => void) | undefined;
-  socket.once('connect', () => (giveUp = systemClock.deadline(Math.min(proxyTellsWithinMs, timeoutMs / 2), () => done(pass))));
+  socket.once(
+    'connect',
+    () => (giveUp = systemClock.deadline(Math.min(proxyTellsWithinMs, timeoutMs / 2), () => done(pass))),
+  );
   socket.once('data', () => done(pass));
   socket.once('end', () => done(closed));
   socket.on('error', (error) => done(failureOf(error)));
@@ -205,7 +240,8 @@ function checkHealth(session: ClientHttp2Session, service: string, done: (answer
   };
   const end = (): void => {
     if (httpStatus === 0) done(closed);
-    else if (httpStatus !== 200) done(fail(`the gRPC health check answered HTTP ${httpStatus}${httpStatus === 404 ? unserved : ''}`));
+    else if (httpStatus !== 200)
+      done(fail(`the gRPC health check answered HTTP ${httpStatus}${httpStatus === 404 ? unserved : ''}`));
     else if (grpcStatus !== '0') done(fail(grpcFailure(grpcStatus, grpcMessage)));
     else done(answerOf(Buffer.concat(chunks)));
   };
@@ -235,7 +271,8 @@ function healthRequest(service: string): Buffer {
 
 /** Decodes the gRPC answer. HealthCheckResponse has one field: 1, a varint of ServingStatus with the default 0. */
 function answerOf(body: Buffer): Answer {
-  if (body.length < 5 || body[0] !== 0 || body.readUInt32BE(1) !== body.length - 5) return fail('the response is not one gRPC message');
+  if (body.length < 5 || body[0] !== 0 || body.readUInt32BE(1) !== body.length - 5)
+    return fail('the response is not one gRPC message');
   const message = body.subarray(5);
   const status = message.length === 0 ? 0 : message[0] === 0x08 ? message[1] : undefined;
   if (status === 1) return pass;

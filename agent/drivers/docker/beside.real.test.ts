@@ -40,7 +40,14 @@ before(async () => {
   const network = { appAddr: '127.0.0.1', networkPool: '10.223.0.0/16', networkPrefix: 28 };
   const { clusterId, nodeId } = snapshot;
   engine = new DockerEngine({ ...network, socketPath: handle.agentSocketPath, clusterId, nodeId, filesDirectory });
-  work = { name: 'web/a', assignment: app, origin: 'assigned', unit: { known: true, value: undefined }, memory: {}, outage: 'none' };
+  work = {
+    name: 'web/a',
+    assignment: app,
+    origin: 'assigned',
+    unit: { known: true, value: undefined },
+    memory: {},
+    outage: 'none',
+  };
   const { publish: _port, ...spec } = unitSpecOf(snapshot, work, undefined);
   await engine.start(await engine.create(spec));
   work = { ...work, unit: { known: true, value: (await engine.list())[0] } };
@@ -52,12 +59,18 @@ after(async () => {
 
 function specOf(script: string, more: Partial<NonNullable<Run['post_start']>[number]> = {}): UnitSpec {
   const hook = { command: ['/busybox', 'sh', '-ec', `b=/busybox; ${script}`], ...more };
-  return duePostStart(snapshot, { ...work, assignment: { ...app, run: { ...run, post_start: [hook] } } })?.specs[0] ?? assert.fail();
+  return (
+    duePostStart(snapshot, { ...work, assignment: { ...app, run: { ...run, post_start: [hook] } } })?.specs[0] ??
+    assert.fail()
+  );
 }
 
 test('a command has the user, variables, mounts, network and processes of its app, and its own settings have precedence', async () => {
   const script = 'echo $($b id -u) $A $B $PWD; $b chown 70 /var/lib/data';
-  const first = await engine.runBeside(specOf(script, { user: '0', env: { B: 'hook' }, working_dir: '/new/directory' }), never);
+  const first = await engine.runBeside(
+    specOf(script, { user: '0', env: { B: 'hook' }, working_dir: '/new/directory' }),
+    never,
+  );
   assert.deepEqual([first.output, postStartProblem(0, first)], ['0 app hook /new/directory\n', undefined]);
   const reads = '$b cat /etc/app/settings /proc/1/comm /proc/1/root/var/lib/data/id';
   const waits = 'until $b nc 127.0.0.1 8080 </dev/null 2>/dev/null; do $b sleep 0.1; done';
@@ -66,9 +79,16 @@ test('a command has the user, variables, mounts, network and processes of its ap
 });
 
 test('a command that fails, is missing, or changes a file of its own container is reported', async () => {
-  const problemOf = async (script: string) => postStartProblem(0, await engine.runBeside(specOf(script, { user: '0' }), never));
-  assert.deepEqual(await problemOf('echo a; echo why >&2; exit 3'), { problem: 'post_start[0] exited with code 3', output: 'why' });
-  assert.match((await problemOf('echo >/www/page'))?.problem ?? '', /has changed \/www\/page in a container of its own/);
+  const problemOf = async (script: string) =>
+    postStartProblem(0, await engine.runBeside(specOf(script, { user: '0' }), never));
+  assert.deepEqual(await problemOf('echo a; echo why >&2; exit 3'), {
+    problem: 'post_start[0] exited with code 3',
+    output: 'why',
+  });
+  assert.match(
+    (await problemOf('echo >/www/page'))?.problem ?? '',
+    /has changed \/www\/page in a container of its own/,
+  );
   assert.match((await problemOf('$b chown 70 /www'))?.problem ?? '', /has changed \/www in/);
   await assert.rejects(engine.runBeside(specOf('', { command: ['/missing'] }), never), /\/missing/);
 });

@@ -55,7 +55,9 @@ test('a built image has the settings of its base, keeps that in use, and loads a
     const { sizes } = file;
     await images.remove([await images.localName(id)]);
     assert.deepEqual(await images.listPushed(), []);
-    await images.load(id, (tag) => archiveOf({ id, name: id, sizes }, tag, file.read()[Symbol.asyncIterator]() as AsyncIterator<Buffer>));
+    await images.load(id, (tag) =>
+      archiveOf({ id, name: id, sizes }, tag, file.read()[Symbol.asyncIterator]() as AsyncIterator<Buffer>),
+    );
   });
   assert.deepEqual(await images.listPushed(), [id]);
 });

@@ -1,7 +1,9 @@
-// Runs `docker build` with a rootless daemon of the machine's own Docker, which lives in a container for one build (ADR 38).
-// Guarantees: the daemon, its client and all steps share the limits, the bridge and the filter of system calls of that container. Once they
-// start, none of its processes is a user of the machine. It sees the machine's programs, the cache of one stack and the files of one build.
-// It ends when the agent does. Logins and secrets reach it on its standard input, and stay in its memory.
+// Runs `docker build` with a rootless daemon of the machine's own Docker, which lives in a container for one build (ADR
+// 38).
+// Guarantees: the daemon, its client and all steps share the limits, the bridge and the filter of system calls of that
+// container. Once they start, none of its processes is a user of the machine. It sees the machine's programs, the cache
+// of one stack and the files of one build. It ends when the agent does. Logins and secrets reach it on its standard
+// input, and stay in its memory.
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { PassThrough } from 'node:stream';
@@ -25,16 +27,24 @@ interface BuilderInfo extends EngineInfo {
   HttpProxy?: string;
   HttpsProxy?: string;
   NoProxy?: string;
-  RegistryConfig?: { Mirrors?: string[]; InsecureRegistryCIDRs?: string[]; IndexConfigs?: Record<string, { Secure: boolean }> };
+  RegistryConfig?: {
+    Mirrors?: string[];
+    InsecureRegistryCIDRs?: string[];
+    IndexConfigs?: Record<string, { Secure: boolean }>;
+  };
 }
 
 /** It has no files. */
 const emptyImage = { repo: `${ownRepositories}builder`, tag: 'empty' };
-const settings = ['alternatives', 'docker/certs.d', 'group', 'ld.so.cache', 'passwd', 'pki', 'ssl/certs'].map((name) => `/etc/${name}`);
+const settings = ['alternatives', 'docker/certs.d', 'group', 'ld.so.cache', 'passwd', 'pki', 'ssl/certs'].map(
+  (name) => `/etc/${name}`,
+);
 const ofMachine = ['/usr', '/bin', '/sbin', '/lib', '/lib64', ...settings];
 const inMemory = ['/run', '/tmp', '/var', '/opt', '/etc/docker'];
 const exits = { failed: 3, noProgram: 4, killed: 137 };
-/** Environment variables that would change the client of Docker, which has the logins, or that a shell keeps for itself. */
+/**
+ * Environment variables that would change the client of Docker, which has the logins, or that a shell keeps for itself.
+ */
 const reservedNames = [
   /^(BUILDKIT|BUILDX|DOCKER|EXPERIMENTAL|GRPC|JAEGER|OTEL|SSL|XDG)_|PROXY$|^GO(DEBUG|GC|MAXPROCS|MEMLIMIT|TRACEBACK)$/i,
   /^(GCONV|GLIBC|LD|MALLOC|RES)_|^(HOME|HOSTALIASES|LOCALDOMAIN|LOCPATH|NLSPATH|PATH|TMPDIR)$/,
@@ -42,8 +52,9 @@ const reservedNames = [
 ];
 
 /**
- * Becomes root of a new user namespace, and runs the script in the first line of its input until that input closes. Ubuntu lets only a
- * process with SYS_ADMIN create such a namespace, and may confine what `unshare` starts, so that is only a placeholder.
+ * Becomes root of a new user namespace, and runs the script in the first line of its input until that input closes.
+ * Ubuntu lets only a process with SYS_ADMIN create such a namespace, and may confine what `unshare` starts, so that is
+ * only a placeholder.
  */
 const enter = `unshare --user --mount sleep 60 &
 while [ "$(readlink /proc/$!/ns/user)" = "$(readlink /proc/self/ns/user)" ]; do sleep 0.02; done
@@ -59,8 +70,8 @@ exec nsenter --user=/proc/self/fd/3 --mount=/proc/self/fd/4 sh -ec '
   wait $!'`;
 
 /**
- * A rootless daemon expects RootlessKit, for the ports of containers. It publishes none, so this replaces it: Docker 28 asks its API for a
- * port driver, and older versions look for its proxy.
+ * A rootless daemon expects RootlessKit, for the ports of containers. It publishes none, so this replaces it: Docker 28
+ * asks its API for a port driver, and older versions look for its proxy.
  */
 const withoutRootlessKit = String.raw`ln -s /bin/false $HOME/rootlesskit-docker-proxy
 perl -MIO::Socket::UNIX -e '$SIG{PIPE} = "IGNORE"; $api = IO::Socket::UNIX->new(Local => "$ENV{HOME}/api.sock", Listen => 8) or die $!;
@@ -97,8 +108,11 @@ function write(path: string, content: string | Buffer): string {
 /** Returns the command that builds the image. */
 function buildCommand({ build, secrets, stack }: BuilderTask): string {
   // An argument may be a secret, and all users of the machine see a command line.
-  const isExported = (name: string): boolean => /^[A-Za-z_]\w*$/.test(name) && !reservedNames.some((one) => one.test(name));
-  const exported = build.args.flatMap(([name, value]) => (isExported(name) ? `export ${commandLine([`${name}=${value}`])};` : []));
+  const isExported = (name: string): boolean =>
+    /^[A-Za-z_]\w*$/.test(name) && !reservedNames.some((one) => one.test(name));
+  const exported = build.args.flatMap(([name, value]) =>
+    isExported(name) ? `export ${commandLine([`${name}=${value}`])};` : [],
+  );
   const args = [
     // For the daemon, the host is its container.
     '--network=host',
@@ -123,7 +137,11 @@ function scriptOf(task: BuilderTask, info: BuilderInfo): string {
     serveraddress,
     'username' in login ? { auth: Buffer.from(`${login.username}:${login.password}`).toString('base64') } : login,
   ]);
-  const proxies = [`HTTP_PROXY=${info.HttpProxy ?? ''}`, `HTTPS_PROXY=${info.HttpsProxy ?? ''}`, `NO_PROXY=${info.NoProxy ?? ''}`];
+  const proxies = [
+    `HTTP_PROXY=${info.HttpProxy ?? ''}`,
+    `HTTPS_PROXY=${info.HttpsProxy ?? ''}`,
+    `NO_PROXY=${info.NoProxy ?? ''}`,
+  ];
   return `export HOME=/run/home XDG_RUNTIME_DIR=/run/home DOCKER_HOST=unix:///run/docker.sock DOCKER_BUILDKIT=1
 { command -v dockerd && command -v perl; } >/dev/null && docker build --help 2>/dev/null | grep -q -e --secret || exit ${exits.noProgram}
 ln -s /run /var/run
@@ -200,7 +218,8 @@ export class DockerBuilder implements ImageBuilder {
         next: `Check that a container on ${nodeId} reaches the registry. Its name must be in DNS, or in /etc/hosts with an IPv4 address that is not loopback`,
       });
     if (code === exits.failed) throw new PhotonError('process_failed', last);
-    if (code === exits.killed) throw new PhotonError('process_failed', 'it was killed, as at its limit of memory (builds.memory_mb)');
+    if (code === exits.killed)
+      throw new PhotonError('process_failed', 'it was killed, as at its limit of memory (builds.memory_mb)');
     if (code === exits.noProgram)
       throw new PhotonError('unsupported', `${nodeId} lacks perl, dockerd, the command docker, or its plugin buildx`, {
         next: 'Install them there; on Debian and Ubuntu the plugin is the package docker-buildx',
@@ -222,14 +241,19 @@ export class DockerBuilder implements ImageBuilder {
       command: ['/bin/sh', '-ec', enter],
       args: [],
       env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin' },
-      volumes: [...shown, { source: cache, target: '/cache', readOnly: false }, { source: work, target: '/work', readOnly: false }],
+      volumes: [
+        ...shown,
+        { source: cache, target: '/cache', readOnly: false },
+        { source: work, target: '/work', readOnly: false },
+      ],
       network,
       cpuMillicores: limits.cpuMillicores,
       memoryBytes: limits.memoryBytes,
       sandbox: {
         // Only `enter` has them.
         capAdd: ['SYS_ADMIN', 'SETUID', 'SETGID'],
-        // Steps would inherit it, and could not use sudo. In the user namespace, no setuid program of the machine has an effect.
+        // Steps would inherit it, and could not use sudo. In the user namespace, no setuid program of the machine has
+        // an effect.
         noNewPrivileges: false,
         pidsLimit: limits.processes,
         readOnlyRoot: true,
@@ -260,11 +284,16 @@ export class DockerBuilder implements ImageBuilder {
 }
 
 function bodyOf(spec: UnitSpec, info: BuilderInfo): Docker.ContainerCreateOptions {
-  const body = containerBody(spec, {}, { cpus: info.NCPU, logs: undefined, readsFiles: false, missingLimits: missingLimits(info) });
+  const body = containerBody(
+    spec,
+    {},
+    { cpus: info.NCPU, logs: undefined, readsFiles: false, missingLimits: missingLimits(info) },
+  );
   const host: Docker.HostConfig = {
     ...body.HostConfig,
     SecurityOpt: [...((body.HostConfig?.SecurityOpt ?? []) as string[]), builderCalls],
-    // The kernel lets a user namespace mount a new /proc only if nothing covers a part of the old one. Each step gets the usual covers.
+    // The kernel lets a user namespace mount a new /proc only if nothing covers a part of the old one. Each step gets
+    // the usual covers.
     MaskedPaths: [],
     ReadonlyPaths: [],
     UsernsMode: 'host',

@@ -36,8 +36,15 @@ const requests = {
 };
 
 test('docs/guides/docker-socket-proxy.md lists the families of the Docker API that the agent uses, with their methods', () => {
-  const rows = [...page.matchAll(/^\| ([A-Z]+) \| ([A-Z, ]+) \|/gm)].map(([, family = '', methods = '']) => [family, methods.split(', ')]);
-  assert.deepEqual(Object.fromEntries(rows), usedApi, 'correct the table in docs/guides/docker-socket-proxy.md, or usedApi');
+  const rows = [...page.matchAll(/^\| ([A-Z]+) \| ([A-Z, ]+) \|/gm)].map(([, family = '', methods = '']) => [
+    family,
+    methods.split(', '),
+  ]);
+  assert.deepEqual(
+    Object.fromEntries(rows),
+    usedApi,
+    'correct the table in docs/guides/docker-socket-proxy.md, or usedApi',
+  );
 });
 
 test('the proxy in docs/guides/docker-socket-proxy.md allows these families and no others', () => {
@@ -105,7 +112,9 @@ test('a client uses the newest common version of the API, even after the engine 
     ({ url = '' }, answer) => {
       const [, used = ''] = /^\/v([\d.]+)\/info$/.exec(url) ?? [];
       if (isAtLeast(used, least) && isAtLeast(most, used)) return void answer.end(JSON.stringify({ used }));
-      answer.writeHead(400).end(JSON.stringify({ message: `client version ${used} is too ${isAtLeast(used, least) ? 'new' : 'old'}.` }));
+      answer
+        .writeHead(400)
+        .end(JSON.stringify({ message: `client version ${used} is too ${isAtLeast(used, least) ? 'new' : 'old'}.` }));
     },
     () => ({ Version: '1.2.3', ApiVersion: most, MinAPIVersion: least }),
   ).listen(socketPath);
@@ -122,7 +131,10 @@ test('a client uses the newest common version of the API, even after the engine 
   assert.equal(await usedWith('1.12', '1.41'), '1.41');
   assert.equal(await usedWith('1.44', '1.52'), '1.51');
   assert.equal(await usedWith('1.24', '1.45'), '1.45');
-  await assert.rejects(usedWith('1.60', '1.70'), { message: /Docker 1.2.3 .* 1.60 to 1.70/, next: /upgrade PhotonCloud/ });
+  await assert.rejects(usedWith('1.60', '1.70'), {
+    message: /Docker 1.2.3 .* 1.60 to 1.70/,
+    next: /upgrade PhotonCloud/,
+  });
   await assert.rejects(usedWith('1.12', '1.40'), { code: 'engine_unreachable', next: /install Docker 20.10/ });
   assert.equal(await usedWith('1.44', '1.44'), '1.44');
 });

@@ -1,7 +1,8 @@
 // Creates clients of the Docker engine, and lists the parts of its API that PhotonCloud uses.
-// Guarantees: an error of a client names its request, so that it can tell what a proxy of the Docker socket refuses. No client
-// follows a redirect: the library would do so over TCP, to any address that the path names. All clients of a socket use one version of the
-// API, which they negotiate at the first request, and again if the engine refuses it or the connection fails.
+// Guarantees: an error of a client names its request, so that it can tell what a proxy of the Docker socket refuses. No
+// client follows a redirect: the library would do so over TCP, to any address that the path names. All clients of a
+// socket use one version of the API, which they negotiate at the first request, and again if the engine refuses it or
+// the connection fails.
 import { callbackify, promisify } from 'node:util';
 import Docker from 'dockerode';
 import { type EngineVersion, negotiateApi } from '#plan/apps/instances/engine-api.ts';
@@ -71,14 +72,23 @@ export function forgetApiVersion({ socketPath }: EngineSocket): void {
 /** Chooses the API version from `/version`: a ping would not show the oldest version that the engine accepts. */
 async function negotiate(options: ClientOptions, abortSignal?: AbortSignal): Promise<string> {
   const modem = plainClient(options).modem as object as Modem;
-  const answer = await promisify(modem.dial.bind(modem))({ method: 'GET', path: '/version', statusCodes: { 200: true }, abortSignal });
+  const answer = await promisify(modem.dial.bind(modem))({
+    method: 'GET',
+    path: '/version',
+    statusCodes: { 200: true },
+    abortSignal,
+  });
   const version = negotiateApi(answer as EngineVersion);
   versions.set(options.socketPath, version);
   return version;
 }
 
 function plainClient({ socketPath, timeout }: ClientOptions, version?: string): Docker {
-  const docker = new Docker({ version, ...(socketPath !== undefined && { socketPath }), ...(timeout !== undefined && { timeout }) });
+  const docker = new Docker({
+    version,
+    ...(socketPath !== undefined && { socketPath }),
+    ...(timeout !== undefined && { timeout }),
+  });
   const modem = docker.modem as object as Modem;
   const dial = modem.dial.bind(modem);
   modem.dial = (request, done) =>
@@ -87,10 +97,16 @@ function plainClient({ socketPath, timeout }: ClientOptions, version?: string): 
       done(error && Object.assign(error, { request: { method, path } satisfies EngineRequest }), answer);
     });
   const build = modem.buildRequest.bind(modem);
-  // The client repeats the query in the body. HAProxy upgrades no connection whose request has a body. Only EXEC needs one.
+  // The client repeats the query in the body. HAProxy upgrades no connection whose request has a body. Only EXEC needs
+  // one.
   modem.buildRequest = (request, context, body, done) =>
     context.hijack && context.openStdin
-      ? build({ ...request, maxRedirects: 0, headers: attachHeaders }, { ...context, openStdin: false }, undefined, done)
+      ? build(
+          { ...request, maxRedirects: 0, headers: attachHeaders },
+          { ...context, openStdin: false },
+          undefined,
+          done,
+        )
       : build({ ...request, maxRedirects: 0 }, context, body, done);
   return docker;
 }

@@ -1,6 +1,6 @@
 // The content of `run.files` on this machine, for containers to mount.
-// Guarantees: the files of a container stay as long as the container, over restarts of the agent and of the machine, and nothing changes
-// them. Other users of the machine can't read them.
+// Guarantees: the files of a container stay as long as the container, over restarts of the agent and of the machine,
+// and nothing changes them. Other users of the machine can't read them.
 import { randomUUID } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
 import type { ContainerOptions } from '#model/apps/run.ts';
@@ -17,7 +17,10 @@ export class ConfigFiles {
   }
 
   /** Writes the files into a new subdirectory, and calls `create` with them. */
-  async provide<T>(files: NonNullable<ContainerOptions['files']>, create: (mounts: FileMount[]) => Promise<T>): Promise<T> {
+  async provide<T>(
+    files: NonNullable<ContainerOptions['files']>,
+    create: (mounts: FileMount[]) => Promise<T>,
+  ): Promise<T> {
     const name = randomUUID();
     this.#fresh.add(name);
     try {
@@ -33,7 +36,9 @@ export class ConfigFiles {
     }
   }
 
-  /** Subdirectories whose containers exist, or are gone; none if the disk fails. Call it before you list the containers. */
+  /**
+   * Subdirectories whose containers exist, or are gone; none if the disk fails. Call it before you list the containers.
+   */
   async written(): Promise<string[]> {
     const names = await diskFiles.list(this.#directory).catch(() => []);
     return names.filter((name) => !this.#fresh.has(name));

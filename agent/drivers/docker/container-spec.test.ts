@@ -19,7 +19,8 @@ import {
 } from './container-spec.ts';
 
 const spec = unitSpec();
-const bodyOf = (change: Partial<UnitSpec>) => containerBody(unitSpec(change), {}, { cpus: 1, logs: undefined, readsFiles: true });
+const bodyOf = (change: Partial<UnitSpec>) =>
+  containerBody(unitSpec(change), {}, { cpus: 1, logs: undefined, readsFiles: true });
 
 test("a service's container options become those of Docker, and its labels never replace those of the agent", () => {
   const {
@@ -48,9 +49,15 @@ test("a service's container options become those of Docker, and its labels never
   );
   assert.deepEqual(
     [host?.Devices, host?.DeviceRequests],
-    [[{ PathOnHost: '/dev/a', PathInContainer: '/dev/b', CgroupPermissions: 'rwm' }], [{ DeviceIDs: ['0'], Capabilities: [['gpu']] }]],
+    [
+      [{ PathOnHost: '/dev/a', PathInContainer: '/dev/b', CgroupPermissions: 'rwm' }],
+      [{ DeviceIDs: ['0'], Capabilities: [['gpu']] }],
+    ],
   );
-  assert.deepEqual([host?.Tmpfs, host?.Ulimits], [{ '/a': '', '/b': 'size=4096' }, [{ Name: 'nofile', Soft: 1, Hard: 2 }]]);
+  assert.deepEqual(
+    [host?.Tmpfs, host?.Ulimits],
+    [{ '/a': '', '/b': 'size=4096' }, [{ Name: 'nofile', Soft: 1, Hard: 2 }]],
+  );
 });
 
 test("NVIDIA's runtime gets only the granted GPUs, whatever the variables of image, service and env_file say", () => {
@@ -62,7 +69,13 @@ test("NVIDIA's runtime gets only the granted GPUs, whatever the variables of ima
   assert.deepEqual(containerBody(unitSpec({ env: {} }), wish, circumstances).Env, ['NVIDIA_VISIBLE_DEVICES=void']);
   assert.deepEqual(bodyOf({ env: wish, container: { gpus: ['0', '2'] } }).Env, ['NVIDIA_VISIBLE_DEVICES=0,2']);
   assert.deepEqual(bodyOf({ env: wish, container: { privileged: true } }).Env, ['NVIDIA_VISIBLE_DEVICES=all']);
-  const shell = { clusterId: 'c', nodeId: 'n', image: 'cuda', target: 'app', app: { Config: { User: '' }, HostConfig: {} } };
+  const shell = {
+    clusterId: 'c',
+    nodeId: 'n',
+    image: 'cuda',
+    target: 'app',
+    app: { Config: { User: '' }, HostConfig: {} },
+  };
   assert.deepEqual(debugContainerBody(shell).Env, ['NVIDIA_VISIBLE_DEVICES=void']);
 });
 
@@ -86,7 +99,8 @@ test('a shell beside an app can write neither the resolv.conf of all containers,
 });
 
 test("the volume through which a used one is filled is not the cluster's, so that no service can mount it", () => {
-  const labelsFor = (source: string) => fillContainerBody(spec, { source, target: '/a' }).HostConfig?.Mounts?.[0]?.VolumeOptions?.Labels;
+  const labelsFor = (source: string) =>
+    fillContainerBody(spec, { source, target: '/a' }).HostConfig?.Mounts?.[0]?.VolumeOptions?.Labels;
   assert.deepEqual(labelsFor(''), {});
   assert.equal(labelsFor('data')?.[labelNames.cluster], spec.labels.cluster);
 });
@@ -164,22 +178,39 @@ test('Docker is asked for privileges, GPUs, any device and capability, and names
   assert.deepEqual(asked({ privileged: false }), [undefined, undefined, undefined, [], [], []]);
   const all: Run = { privileged: true, network: 'host', pid: 'host', gpus: ['all'], devices: [{ source: '/dev/sda' }] };
   const gpus = [{ DeviceIDs: ['all'], Capabilities: [['gpu']] }];
-  assert.deepEqual(asked({ ...all, sandbox: { cap_add: ['SYS_ADMIN'] } }), [true, 'host', 'host', gpus, ['/dev/sda'], ['SYS_ADMIN']]);
+  assert.deepEqual(asked({ ...all, sandbox: { cap_add: ['SYS_ADMIN'] } }), [
+    true,
+    'host',
+    'host',
+    gpus,
+    ['/dev/sda'],
+    ['SYS_ADMIN'],
+  ]);
 });
 
 test("a node's policy refuses a shell beside an app whose access it no longer allows", () => {
   const refusedAccessOf = (HostConfig: DebugSpec['app']['HostConfig']) =>
-    policyRefusal({ host_access: [], strict: true }, { run: debugRunOf('busybox', { Config: { User: '' }, HostConfig }) })?.value;
+    policyRefusal(
+      { host_access: [], strict: true },
+      { run: debugRunOf('busybox', { Config: { User: '' }, HostConfig }) },
+    )?.value;
   assert.equal(refusedAccessOf({ NetworkMode: 'bridge', CapAdd: ['CAP_KILL', 'CHOWN'] }), undefined);
   const apps = [{ PidMode: 'host' }, { NetworkMode: 'host' }, { Privileged: true }, { CapAdd: ['SYS_ADMIN'] }];
-  assert.deepEqual([{ IpcMode: 'host' }, { SecurityOpt: ['label=disable'] }].map(refusedAccessOf), ['ipc', 'unconfined:selinux']);
+  assert.deepEqual([{ IpcMode: 'host' }, { SecurityOpt: ['label=disable'] }].map(refusedAccessOf), [
+    'ipc',
+    'unconfined:selinux',
+  ]);
   assert.deepEqual(apps.map(refusedAccessOf), ['pid', 'network', 'privileged', 'capability:SYS_ADMIN']);
 });
 
 test('the mounts below a read-only directory are read-only too, or left out', () => {
   const volumes = [true, false].map((readOnly) => ({ source: '/srv', target: `/${readOnly}`, readOnly }));
   const optionsOf = (protectsSubmounts: boolean) => {
-    const { HostConfig: host } = containerBody({ ...spec, volumes }, {}, { cpus: 1, logs: undefined, readsFiles: true, protectsSubmounts });
+    const { HostConfig: host } = containerBody(
+      { ...spec, volumes },
+      {},
+      { cpus: 1, logs: undefined, readsFiles: true, protectsSubmounts },
+    );
     return host?.Mounts?.map(({ BindOptions }) => BindOptions);
   };
   assert.deepEqual(optionsOf(true), [{ ReadOnlyForceRecursive: true }, undefined]);

@@ -1,6 +1,7 @@
 // Converts a UnitSpec to the body of Docker's create call, and creates names. Pure.
-// Guarantees: a container gets only the capabilities, privileges, processes, memory and swap that its spec names, as far as the machine can
-// limit them. With the `json-file` log driver, its logs have a size limit, so that they do not fill the disk.
+// Guarantees: a container gets only the capabilities, privileges, processes, memory and swap that its spec names, as
+// far as the machine can limit them. With the `json-file` log driver, its logs have a size limit, so that they do not
+// fill the disk.
 import type { UnitLabels, UnitSpec } from '#platform/ports.ts';
 import { shortened } from '#model/apps/unit-names.ts';
 import { type ContainerOptions, dockerCapabilities } from '#model/apps/run.ts';
@@ -33,7 +34,10 @@ export const givenNameLabel = 'photoncloud.name';
 /** The limits that a container was created without. */
 const withoutLimitsLabel = 'photoncloud.without-limits';
 
-/** Has the external networks of a container as JSON. Each start attaches them: before API 1.44, a creation takes only one network. */
+/**
+ * Has the external networks of a container as JSON. Each start attaches them: before API 1.44, a creation takes only
+ * one network.
+ */
 const networksLabel = 'photoncloud.networks';
 
 export const resolvConfTarget = '/etc/resolv.conf';
@@ -43,8 +47,8 @@ const leastMillicores = 10;
 const tmpfsBytes = 67_108_864;
 
 /**
- * Returns a network name with cluster, node and service, so that two agents never share one. Ids have no `_`, so names are unique. It sorts
- * before external networks, because Docker gives a container's default route to the first name.
+ * Returns a network name with cluster, node and service, so that two agents never share one. Ids have no `_`, so names
+ * are unique. It sorts before external networks, because Docker gives a container's default route to the first name.
  */
 export function networkName(cluster: string, node: string, service: string): string {
   return shortened(`0-pc_${cluster}_${node}_${service}`, 120);
@@ -52,7 +56,13 @@ export function networkName(cluster: string, node: string, service: string): str
 
 export function labelsOf(labels: Record<string, string> | undefined): UnitLabels {
   const of = (name: keyof UnitLabels): string => labels?.[labelNames[name]] ?? '';
-  return { cluster: of('cluster'), node: of('node'), service: of('service'), instance: of('instance'), revision: of('revision') };
+  return {
+    cluster: of('cluster'),
+    node: of('node'),
+    service: of('service'),
+    instance: of('instance'),
+    revision: of('revision'),
+  };
 }
 
 /** An external network of a container, with all its names there. */
@@ -63,13 +73,21 @@ export function attachedOf(labels: Record<string, string>): Attached[] {
   return JSON.parse(labels[networksLabel] || '[]') as Attached[];
 }
 
-/** Returns the label for `attachedOf`. Without networks it is empty: otherwise the container would have that of its image. */
+/**
+ * Returns the label for `attachedOf`. Without networks it is empty: otherwise the container would have that of its
+ * image.
+ */
 function networksLabelOf({ external_networks: networks = [], hostname }: ContainerOptions): Record<string, string> {
-  const attached = networks.map((one): Attached => ({ ...one, aliases: [...new Set([one.aliases ?? [], hostname ?? []].flat())] }));
+  const attached = networks.map(
+    (one): Attached => ({ ...one, aliases: [...new Set([one.aliases ?? [], hostname ?? []].flat())] }),
+  );
   return { [networksLabel]: attached.length === 0 ? '' : JSON.stringify(attached) };
 }
 
-/** Returns the sysctls. A container on two networks does not forward: the others there could send through it, as its service. */
+/**
+ * Returns the sysctls. A container on two networks does not forward: the others there could send through it, as its
+ * service.
+ */
 function sysctlsOf({ external_networks: networks, sysctls }: ContainerOptions): [string, string][] {
   return Object.entries({ ...(networks && { 'net.ipv4.ip_forward': '0' }), ...sysctls });
 }
@@ -88,7 +106,10 @@ export function boundTo(directory: string): Record<string, string> {
   return { type: 'none', o: 'bind', device: directory };
 }
 
-/** Returns the mount of a volume; an existing one keeps its labels. `copies`: Docker copies the image's files into it; only for a fill. */
+/**
+ * Returns the mount of a volume; an existing one keeps its labels. `copies`: Docker copies the image's files into it;
+ * only for a fill.
+ */
 function volumeMount(
   { directory, readOnly, source, target }: UnitSpec['volumes'][number] & { directory?: string },
   unit: UnitLabels,
@@ -98,15 +119,21 @@ function volumeMount(
   const bind = mount(source, target, readOnly);
   // By default, mounts below a read-only directory are writable.
   const submounts: object = protectsSubmounts ? { ReadOnlyForceRecursive: true } : { NonRecursive: true };
-  if (source.startsWith('/')) return readOnly ? { ...bind, BindOptions: submounts as NonNullable<MountSettings['BindOptions']> } : bind;
+  if (source.startsWith('/'))
+    return readOnly ? { ...bind, BindOptions: submounts as NonNullable<MountSettings['BindOptions']> } : bind;
   // Without the labels, no service can mount a volume that has no name, even if it learns the one that Docker chooses.
   const labels = source === '' ? {} : volumeLabelsOf(unit);
   const driver = directory === undefined ? { Name: '', Options: {} } : { Name: 'local', Options: boundTo(directory) };
   return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: !copies, Labels: labels, DriverConfig: driver } };
 }
 
-/** Returns the volumes that the image declares or the spec adds to them, and at whose paths the container has no mount. */
-export function imageVolumesOf(spec: UnitSpec, { Volumes: declared }: { Volumes?: object | null }): UnitSpec['volumes'] {
+/**
+ * Returns the volumes that the image declares or the spec adds to them, and at whose paths the container has no mount.
+ */
+export function imageVolumesOf(
+  spec: UnitSpec,
+  { Volumes: declared }: { Volumes?: object | null },
+): UnitSpec['volumes'] {
   const { container: { files = [], tmpfs = [] } = {}, imageVolumes: names, secrets, volumePaths = [], volumes } = spec;
   if (!names) return [];
   const mounted = [
@@ -126,7 +153,14 @@ function nanoCpus(millicores: number, cpus: number): number {
 }
 
 /** Converts the options of a container to Docker's. Docker treats empty values as absent ones. */
-function optionsOf({ devices = [], extra_hosts = {}, gpus = [], group_add = [], init, ...limits }: ContainerOptions): HostConfig {
+function optionsOf({
+  devices = [],
+  extra_hosts = {},
+  gpus = [],
+  group_add = [],
+  init,
+  ...limits
+}: ContainerOptions): HostConfig {
   const { network, pid, privileged, shm_bytes = 0, ulimits = [] } = limits;
   return {
     Devices: devices.map(({ permissions = 'rwm', source, target }) => ({
@@ -160,7 +194,10 @@ function endpointOptionsOf(sysctls: readonly [string, string][]): Record<string,
   return { 'com.docker.network.endpoint.sysctls': settings.join() };
 }
 
-/** Limits the size of `json-file` logs, by default as the process driver does. Other log drivers reject this or have their own limits. */
+/**
+ * Limits the size of `json-file` logs, by default as the process driver does. Other log drivers reject this or have
+ * their own limits.
+ */
 function boundedLogs({ log_file_bytes: size, log_files: files = 2 }: ContainerOptions): HostConfig {
   return { LogConfig: { Type: 'json-file', Config: { 'max-size': String(size ?? '16m'), 'max-file': String(files) } } };
 }
@@ -174,23 +211,46 @@ export function isAttached({ Config: config }: { Config: { StdinOnce: boolean } 
 }
 
 /** The security option that turns each profile off. */
-const withoutProfile = { seccomp: 'seccomp=unconfined', apparmor: 'apparmor=unconfined', selinux: 'label=disable' } as const;
+const withoutProfile = {
+  seccomp: 'seccomp=unconfined',
+  apparmor: 'apparmor=unconfined',
+  selinux: 'label=disable',
+} as const;
 const profiles = Object.keys(withoutProfile) as (keyof typeof withoutProfile)[];
 
-/** Checks whether a container gets our seccomp profile. A granted capability needs Docker's own, which allows the calls for it. */
+/**
+ * Checks whether a container gets our seccomp profile. A granted capability needs Docker's own, which allows the calls
+ * for it.
+ */
 function hasConfinedCalls({ container, sandbox: { capAdd, unconfined } }: UnitSpec): boolean {
-  return !container?.privileged && !unconfined?.includes('seccomp') && capAdd.every((name) => dockerCapabilities.includes(name));
+  return (
+    !container?.privileged &&
+    !unconfined?.includes('seccomp') &&
+    capAdd.every((name) => dockerCapabilities.includes(name))
+  );
 }
 
-/** If NVIDIA's runtime is Docker's default, it gives a container the GPUs that this variable names, even if the image sets it. */
+/**
+ * If NVIDIA's runtime is Docker's default, it gives a container the GPUs that this variable names, even if the image
+ * sets it.
+ */
 const gpusVariable = 'NVIDIA_VISIBLE_DEVICES';
 
-function envOf(env: Record<string, string>, { gpus = [], privileged, unset_env: unset = [] }: ContainerOptions): string[] {
+function envOf(
+  env: Record<string, string>,
+  { gpus = [], privileged, unset_env: unset = [] }: ContainerOptions,
+): string[] {
   // A name without a value removes the variable of the image.
-  const lines = [...unset.filter((key) => !Object.hasOwn(env, key)), ...Object.entries(env).map(([key, value]) => `${key}=${value}`)];
+  const lines = [
+    ...unset.filter((key) => !Object.hasOwn(env, key)),
+    ...Object.entries(env).map(([key, value]) => `${key}=${value}`),
+  ];
   // It has every device anyway.
   if (privileged) return lines;
-  return [...lines.filter((line) => line.split('=', 1)[0] !== gpusVariable), `${gpusVariable}=${gpus.join(',') || 'void'}`];
+  return [
+    ...lines.filter((line) => line.split('=', 1)[0] !== gpusVariable),
+    `${gpusVariable}=${gpus.join(',') || 'void'}`,
+  ];
 }
 
 /** Directories in memory. A read-only container gets a writable /tmp, unless it mounts its own. */
@@ -199,7 +259,8 @@ function tmpfsOf({ container = {}, sandbox, volumes }: UnitSpec): Record<string,
     path,
     [...options, ...(size === undefined ? [] : [`size=${size}`])].join(),
   ]);
-  const hasTmp = volumes.some(({ target }) => target === '/tmp') || container.files?.some(({ path }) => path === '/tmp');
+  const hasTmp =
+    volumes.some(({ target }) => target === '/tmp') || container.files?.some(({ path }) => path === '/tmp');
   const standard = sandbox.readOnlyRoot && !hasTmp ? { '/tmp': `rw,nosuid,nodev,size=${tmpfsBytes},mode=1777` } : {};
   return { ...standard, ...(Object.fromEntries(own) as Record<string, string>) };
 }
@@ -210,10 +271,20 @@ function exposedPortsOf(spec: UnitSpec): Pick<ContainerCreateOptions, 'ExposedPo
   return ports.length > 0 ? { ExposedPorts: Object.fromEntries(ports.map((port) => [port, {}])) } : {};
 }
 
-/** Returns the ports of the machine for each port of the container. Docker takes an empty text for all addresses, or for any port. */
-function bindingsOf({ publications = [], publish, publishExtra = [] }: UnitSpec): [string, { HostIp: string; HostPort: string }[]][] {
+/**
+ * Returns the ports of the machine for each port of the container. Docker takes an empty text for all addresses, or for
+ * any port.
+ */
+function bindingsOf({
+  publications = [],
+  publish,
+  publishExtra = [],
+}: UnitSpec): [string, { HostIp: string; HostPort: string }[]][] {
   const called = [publish ?? [], publishExtra].flat();
-  const all = [...called.map((one): Publication => ({ address: one.addr, host_port: one.port, port: one.containerPort })), ...publications];
+  const all = [
+    ...called.map((one): Publication => ({ address: one.addr, host_port: one.port, port: one.containerPort })),
+    ...publications,
+  ];
   return [...Map.groupBy(all, ({ port, protocol = 'tcp' }) => `${port}/${protocol}`)].map(([target, places]) => [
     target,
     places.map(({ address = '', host_port: port = '' }) => ({ HostIp: address, HostPort: String(port) })),
@@ -223,10 +294,14 @@ function bindingsOf({ publications = [], publish, publishExtra = [] }: UnitSpec)
 const nanosPerMs = 1_000_000;
 
 /**
- * Returns the health check of a container; undefined if neither the service nor the image has one. `hasStartInterval`: the engine can check
- * more often until the first pass.
+ * Returns the health check of a container; undefined if neither the service nor the image has one. `hasStartInterval`:
+ * the engine can check more often until the first pass.
  */
-export function healthcheckOf(check: UnitCheck, ofImage: HealthConfig | undefined, hasStartInterval: boolean): HealthConfig | undefined {
+export function healthcheckOf(
+  check: UnitCheck,
+  ofImage: HealthConfig | undefined,
+  hasStartInterval: boolean,
+): HealthConfig | undefined {
   const { command, retries } = check;
   const nanos = (ms: number): number => Math.round(ms * nanosPerMs);
   const start = {
@@ -234,7 +309,13 @@ export function healthcheckOf(check: UnitCheck, ofImage: HealthConfig | undefine
     ...(hasStartInterval && { StartInterval: ofImage?.StartInterval || nanos(check.startIntervalMs) }),
   };
   if (command)
-    return { Test: ['CMD', ...command], Interval: nanos(check.intervalMs), Timeout: nanos(check.timeoutMs), Retries: retries, ...start };
+    return {
+      Test: ['CMD', ...command],
+      Interval: nanos(check.intervalMs),
+      Timeout: nanos(check.timeoutMs),
+      Retries: retries,
+      ...start,
+    };
   // The engine takes all other fields from the image.
   return ofImage?.Test?.length ? start : undefined;
 }
@@ -250,7 +331,10 @@ interface Circumstances {
   readsFiles: boolean;
   /** Whether the engine can make the mounts below a directory read-only. If not, a read-only mount leaves them out. */
   protectsSubmounts?: boolean;
-  /** Whether the engine takes the sysctls of an interface with its endpoint. From API 1.48 on, it refuses them among the others. */
+  /**
+   * Whether the engine takes the sysctls of an interface with its endpoint. From API 1.48 on, it refuses them among the
+   * others.
+   */
   hasEndpointSysctls?: boolean;
   /** Whether the agent's seccomp profile may replace that of the engine. */
   replacesSeccomp?: boolean;
@@ -262,7 +346,9 @@ interface Circumstances {
 }
 
 function orderLabelsOf({ labels, order }: UnitSpec): Record<string, string> {
-  return order === undefined ? {} : { [labelNames.node]: '', [labelNames.service]: '', [orderLabel]: `${labels.node}/${order}` };
+  return order === undefined
+    ? {}
+    : { [labelNames.node]: '', [labelNames.service]: '', [orderLabel]: `${labels.node}/${order}` };
 }
 
 /** Returns the order that a container runs for; undefined for an app, which may have that label from its image. */
@@ -270,24 +356,45 @@ export function orderOf(labels: Record<string, string>): string | undefined {
   return labels[labelNames.node] === '' ? labels[orderLabel] : undefined;
 }
 
-export function containerBody(spec: UnitSpec, secretEnv: Record<string, string>, circumstances: Circumstances): ContainerCreateOptions {
+export function containerBody(
+  spec: UnitSpec,
+  secretEnv: Record<string, string>,
+  circumstances: Circumstances,
+): ContainerCreateOptions {
   return withoutLimits(requestedBody(spec, secretEnv, circumstances), circumstances.missingLimits ?? []);
 }
 
-function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circumstances: Circumstances): ContainerCreateOptions {
-  const { cgroupDriver, cpus, files = [], healthcheck, logs, protectsSubmounts = false, readsFiles, replacesSeccomp } = circumstances;
+function requestedBody(
+  spec: UnitSpec,
+  secretEnv: Record<string, string>,
+  circumstances: Circumstances,
+): ContainerCreateOptions {
+  const {
+    cgroupDriver,
+    cpus,
+    files = [],
+    healthcheck,
+    logs,
+    protectsSubmounts = false,
+    readsFiles,
+    replacesSeccomp,
+  } = circumstances;
   const { address, container = {}, dns, network, sandbox } = spec;
   const resolvConf = readsFiles ? spec.resolvConf : undefined;
   const servers = [...(dns ?? []), ...(container.dns ?? [])];
   const ports = bindingsOf(spec);
   const sysctls = sysctlsOf(container);
-  const ofInterface = sysctls.filter(([name]) => network && circumstances.hasEndpointSysctls && interfaceSysctl.test(name));
+  const ofInterface = sysctls.filter(
+    ([name]) => network && circumstances.hasEndpointSysctls && interfaceSysctl.test(name),
+  );
   const endpoint = {
     Aliases: [spec.labels.instance],
     ...(address === undefined ? {} : { IPAMConfig: { IPv4Address: address } }),
     ...(ofInterface.length > 0 && { DriverOpts: endpointOptionsOf(ofInterface) }),
   };
-  const labels = Object.fromEntries(Object.entries(labelNames).map(([key, name]) => [name, spec.labels[key as keyof UnitLabels]]));
+  const labels = Object.fromEntries(
+    Object.entries(labelNames).map(([key, name]) => [name, spec.labels[key as keyof UnitLabels]]),
+  );
   return {
     Image: spec.image ?? '',
     ...(container.hostname && { Hostname: container.hostname }),
@@ -312,7 +419,8 @@ function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circum
     // An empty list would remove the image's own arguments.
     ...(spec.args?.length ? { Cmd: spec.args } : {}),
     ...(spec.user ? { User: spec.user } : {}),
-    ...(spec.volumePaths && !spec.imageVolumes && { Volumes: Object.fromEntries(spec.volumePaths.map((path) => [path, {}])) }),
+    ...(spec.volumePaths &&
+      !spec.imageVolumes && { Volumes: Object.fromEntries(spec.volumePaths.map((path) => [path, {}])) }),
     ...(container.working_dir === undefined ? {} : { WorkingDir: container.working_dir }),
     ...exposedPortsOf(spec),
     HostConfig: {
@@ -324,7 +432,9 @@ function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circum
       CapAdd: sandbox.capAdd,
       SecurityOpt: [
         ...(sandbox.noNewPrivileges ? ['no-new-privileges'] : []),
-        ...profiles.filter((profile) => sandbox.unconfined?.includes(profile)).map((profile) => withoutProfile[profile]),
+        ...profiles
+          .filter((profile) => sandbox.unconfined?.includes(profile))
+          .map((profile) => withoutProfile[profile]),
         ...(replacesSeccomp && hasConfinedCalls(spec) ? [confinedCalls] : []),
       ],
       ...(sandbox.pidsLimit === undefined ? {} : { PidsLimit: sandbox.pidsLimit }),
@@ -333,14 +443,17 @@ function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circum
       ...optionsOf(container),
       Sysctls: Object.fromEntries(sysctls.filter((one) => !ofInterface.includes(one))),
       // systemd takes the name of a slice. Without systemd, a relative path would start at the engine's own cgroup.
-      ...(spec.cgroup === undefined ? {} : { CgroupParent: cgroupDriver === 'systemd' ? spec.cgroup : `/${spec.cgroup}` }),
+      ...(spec.cgroup === undefined
+        ? {}
+        : { CgroupParent: cgroupDriver === 'systemd' ? spec.cgroup : `/${spec.cgroup}` }),
       Mounts: [
         ...spec.volumes.map((volume) => volumeMount(volume, spec.labels, protectsSubmounts)),
         ...[...files, ...(spec.secrets?.mounts ?? [])].map((file) => mount(file.source, file.target, true)),
         ...(resolvConf === undefined ? [] : [mount(resolvConf, resolvConfTarget, true)]),
       ],
       ...(spec.cpuMillicores === undefined ? {} : { NanoCpus: nanoCpus(spec.cpuMillicores, cpus) }),
-      // The same limit for memory and for memory plus swap: otherwise a container could use the same amount again as swap.
+      // The same limit for memory and for memory plus swap: otherwise a container could use the same amount again as
+      // swap.
       ...(spec.memoryBytes === undefined ? {} : { Memory: spec.memoryBytes, MemorySwap: spec.memoryBytes }),
       ...(ports.length > 0 ? { PortBindings: Object.fromEntries(ports) } : {}),
       ...(network ? { NetworkMode: network } : {}),
@@ -361,7 +474,10 @@ const limitFields: Readonly<Record<string, readonly string[]>> = {
   cpuset: ['CpusetCpus'],
 };
 
-/** Removes the limits that the machine can't enforce. Docker would ignore some and refuse others, and Podman would fail at the start. */
+/**
+ * Removes the limits that the machine can't enforce. Docker would ignore some and refuse others, and Podman would fail
+ * at the start.
+ */
 export function withoutLimits(body: ContainerCreateOptions, missing: readonly string[]): ContainerCreateOptions {
   const { HostConfig: host = {}, Labels: labels } = body;
   const removed = missing.filter((name) => limitFields[name]?.some((field) => field in host));
@@ -409,23 +525,43 @@ export interface DebugSpec {
 }
 
 /** Few, so that the app does not notice it. */
-const debugLimits = { PidsLimit: 256, Memory: 268_435_456, MemorySwap: 268_435_456, NanoCpus: 500 * nanoCpusPerMillicore };
+const debugLimits = {
+  PidsLimit: 256,
+  Memory: 268_435_456,
+  MemorySwap: 268_435_456,
+  NanoCpus: 500 * nanoCpusPerMillicore,
+};
 /** The app's files are at /proc/1/root: SYS_PTRACE opens that, and DAC_OVERRIDE the files of other users there. */
 const debugCapabilities = ['DAC_OVERRIDE', 'SYS_PTRACE'];
 
-/** Returns the user and capabilities of a shell. Among the machine's processes it has only its app's: SYS_PTRACE would give it root. */
-function debugRightsOf({ Config: config, HostConfig: host }: DebugSpec['app']): { user: string; capabilities: string[] } {
+/**
+ * Returns the user and capabilities of a shell. Among the machine's processes it has only its app's: SYS_PTRACE would
+ * give it root.
+ */
+function debugRightsOf({ Config: config, HostConfig: host }: DebugSpec['app']): {
+  user: string;
+  capabilities: string[];
+} {
   if (host.PidMode !== 'host') return { user: '0:0', capabilities: debugCapabilities };
   return { user: config.User || '0:0', capabilities: (host.CapAdd ?? []) as string[] };
 }
 
-/** Describes a shell for the node's policy: it has the host access that it shares with its app, or gets by taking the app over. */
+/**
+ * Describes a shell for the node's policy: it has the host access that it shares with its app, or gets by taking the
+ * app over.
+ */
 export function debugRunOf(image: string, { HostConfig: host }: DebugSpec['app']): Run {
-  const unconfined = profiles.filter((profile) => ((host.SecurityOpt ?? []) as string[]).includes(withoutProfile[profile]));
+  const unconfined = profiles.filter((profile) =>
+    ((host.SecurityOpt ?? []) as string[]).includes(withoutProfile[profile]),
+  );
   return {
     driver: 'docker',
     image,
-    sandbox: { strict: true, cap_add: ((host.CapAdd ?? []) as string[]).map((name) => name.replace(/^CAP_/, '')), unconfined },
+    sandbox: {
+      strict: true,
+      cap_add: ((host.CapAdd ?? []) as string[]).map((name) => name.replace(/^CAP_/, '')),
+      unconfined,
+    },
     ...(host.NetworkMode === 'host' && { network: 'host' }),
     ...(host.PidMode === 'host' && { pid: 'host' }),
     ...(host.IpcMode === 'host' && { ipc: 'host' }),
@@ -433,7 +569,15 @@ export function debugRunOf(image: string, { HostConfig: host }: DebugSpec['app']
   };
 }
 
-export function debugContainerBody({ app, clusterId, command, image, nodeId, target, term }: DebugSpec): ContainerCreateOptions {
+export function debugContainerBody({
+  app,
+  clusterId,
+  command,
+  image,
+  nodeId,
+  target,
+  term,
+}: DebugSpec): ContainerCreateOptions {
   const place = `container:${target}`;
   const { capabilities, user } = debugRightsOf(app);
   return {
@@ -455,7 +599,9 @@ export function debugContainerBody({ app, clusterId, command, image, nodeId, tar
       PidMode: place,
       // Otherwise Docker would mount them writable, also files of the machine. It skips a pin, which no longer exists.
       Mounts: (app.HostConfig.Mounts ?? [])
-        .filter(({ Source, Target, Type }) => Type === 'bind' && isNetworkFile(Target) && !Source.startsWith(pinsDirectory))
+        .filter(
+          ({ Source, Target, Type }) => Type === 'bind' && isNetworkFile(Target) && !Source.startsWith(pinsDirectory),
+        )
         .map(({ Source, Target }) => mount(Source, Target, true)),
       // Otherwise the firewall would take a shell on the host network for root.
       ...(app.HostConfig.CgroupParent && { CgroupParent: app.HostConfig.CgroupParent }),
@@ -464,7 +610,10 @@ export function debugContainerBody({ app, clusterId, command, image, nodeId, tar
       CapDrop: ['ALL'],
       CapAdd: capabilities,
       // The app can take over programs of the shell, so they get its filter.
-      SecurityOpt: ['no-new-privileges', ...((app.HostConfig.SecurityOpt ?? []) as string[]).filter((one) => one.startsWith('seccomp={'))],
+      SecurityOpt: [
+        'no-new-privileges',
+        ...((app.HostConfig.SecurityOpt ?? []) as string[]).filter((one) => one.startsWith('seccomp={')),
+      ],
       ...debugLimits,
     },
   };

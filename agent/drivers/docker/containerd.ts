@@ -1,4 +1,5 @@
-// Asks containerd where it keeps Docker's images and containers: with its image store, Docker's own API names neither place (ADR 14).
+// Asks containerd where it keeps Docker's images and containers: with its image store, Docker's own API names neither
+// place (ADR 14).
 // Guarantees: only reads. Every call has a timeout, and closes its connection.
 import { existsSync } from 'node:fs';
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
@@ -33,12 +34,20 @@ const messages = protobuf.Root.fromJSON({
 });
 const services = { Mounts: 'snapshots.v1.Snapshots', Plugins: 'introspection.v1.Introspection' };
 
-/** Returns the layers of a container, top first; undefined if no containerd of this machine has an overlay of it. Throws `engine_failed`. */
+/**
+ * Returns the layers of a container, top first; undefined if no containerd of this machine has an overlay of it. Throws
+ * `engine_failed`.
+ */
 export async function snapshotLayers(info: ContainerdInfo, id: string): Promise<string[] | undefined> {
-  const answer = await ask<{ mounts: { type: string; options: string[] }[] }>(info, 'Mounts', { snapshotter: info.Driver, key: id });
+  const answer = await ask<{ mounts: { type: string; options: string[] }[] }>(info, 'Mounts', {
+    snapshotter: info.Driver,
+    key: id,
+  });
   const [mount, ...others] = answer?.mounts ?? [];
   if (mount?.type !== 'overlay' || others.length > 0) return undefined;
-  const [upper, lower] = ['upperdir=', 'lowerdir='].map((name) => mount.options.find((one) => one.startsWith(name))?.slice(name.length));
+  const [upper, lower] = ['upperdir=', 'lowerdir='].map((name) =>
+    mount.options.find((one) => one.startsWith(name))?.slice(name.length),
+  );
   return upper && lower ? [upper, ...lower.split(':')] : undefined;
 }
 
@@ -50,7 +59,11 @@ export async function snapshotDirectory(info: ContainerdInfo): Promise<string | 
 }
 
 /** Sends a request to containerd; undefined if this process sees no socket of it, or it does not have the object. */
-function ask<Answer>({ Containerd: own }: ContainerdInfo, method: keyof typeof services, request: object): Promise<Answer | undefined> {
+function ask<Answer>(
+  { Containerd: own }: ContainerdInfo,
+  method: keyof typeof services,
+  request: object,
+): Promise<Answer | undefined> {
   const socket = (own?.Address ? [own.Address] : usualSockets).find((path) => existsSync(path));
   if (socket === undefined) return Promise.resolve(undefined);
   const client = new Client(`unix:${socket}`, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
@@ -67,7 +80,12 @@ function ask<Answer>({ Containerd: own }: ContainerdInfo, method: keyof typeof s
       (error: ServiceError | null, answer) => {
         if (!error || error.code === status.NOT_FOUND) return resolve(answer);
         const next = 'Check that containerd runs on the node (systemctl status containerd); the agent retries';
-        reject(new PhotonError('engine_failed', `could not ask containerd at ${socket}: ${error.details}`, { cause: error, next }));
+        reject(
+          new PhotonError('engine_failed', `could not ask containerd at ${socket}: ${error.details}`, {
+            cause: error,
+            next,
+          }),
+        );
       },
     );
   }).finally(() => client.close());

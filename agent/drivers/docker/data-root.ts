@@ -1,5 +1,7 @@
-// Checks that Docker runs on its real data directory: without the mount it shows no container, and would create empty volumes.
-// Guarantees: Docker reads the directory only at its start, so a mount that arrives later counts only after Docker's restart.
+// Checks that Docker runs on its real data directory: without the mount it shows no container, and would create empty
+// volumes.
+// Guarantees: Docker reads the directory only at its start, so a mount that arrives later counts only after Docker's
+// restart.
 import { readFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import type Docker from 'dockerode';

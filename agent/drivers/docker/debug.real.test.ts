@@ -64,7 +64,8 @@ before(async () => {
     [labelNames.service]: 'web',
     [labelNames.instance]: 'web-0',
   };
-  const script = 'umask 077; /busybox mkdir /tmp/own; echo secret > /tmp/own/file; exec /busybox httpd -f -p 8080 -h /www';
+  const script =
+    'umask 077; /busybox mkdir /tmp/own; echo secret > /tmp/own/file; exec /busybox httpd -f -p 8080 -h /www';
   const app = await docker.createContainer({
     name: containerName(clusterId, 'web-0'),
     Image: benchImage,
@@ -100,8 +101,12 @@ after(async () => {
 });
 
 async function left(): Promise<number> {
-  return (await docker.listContainers({ all: true, filters: { label: [`${debugLabel}=node-1`, `${labelNames.cluster}=${clusterId}`] } }))
-    .length;
+  return (
+    await docker.listContainers({
+      all: true,
+      filters: { label: [`${debugLabel}=node-1`, `${labelNames.cluster}=${clusterId}`] },
+    })
+  ).length;
 }
 
 async function areRemoved(): Promise<boolean> {
@@ -116,13 +121,20 @@ async function run(command: string[], input = ''): Promise<{ code: number | unde
   stdout.on('data', (bytes: Buffer) => (printed.out += bytes.toString()));
   stderr.on('data', (bytes: Buffer) => (printed.err += bytes.toString()));
   stdin.end(input);
-  const code = await converse(await openChannel({ server, own: anna, path, signal }), { command }, { stdin, stdout, stderr });
+  const code = await converse(
+    await openChannel({ server, own: anna, path, signal }),
+    { command },
+    { stdin, stdout, stderr },
+  );
   return { code, ...printed };
 }
 
 // First, as the sessions of other tests remove containers too.
 test('a container that the engine lists, but does not find yet, is removed later', async (t) => {
-  await docker.createContainer({ Image: benchImage, Labels: { [labelNames.cluster]: clusterId, [debugLabel]: 'node-1' } });
+  await docker.createContainer({
+    Image: benchImage,
+    Labels: { [labelNames.cluster]: clusterId, [debugLabel]: 'node-1' },
+  });
   const missing = Object.assign(new Error('No such container'), { statusCode: 404 });
   t.mock.method(Docker.Container.prototype, 'remove', () => Promise.reject(missing), { times: 1 });
   await containers().clean();
@@ -156,8 +168,13 @@ test('a shell beside the app has a terminal that follows the size of the client,
 });
 
 test('a command reaches the files, processes and ports of the app; its input, output and errors stay apart', async () => {
-  const script = '/busybox cat /proc/1/root/tmp/own/file - && /busybox wget -qO- http://127.0.0.1:8080/healthz && echo error >&2; exit 4';
-  assert.deepEqual(await run(['/busybox', 'sh', '-c', script], 'input\n'), { code: 4, out: 'secret\ninput\nok\n', err: 'error\n' });
+  const script =
+    '/busybox cat /proc/1/root/tmp/own/file - && /busybox wget -qO- http://127.0.0.1:8080/healthz && echo error >&2; exit 4';
+  assert.deepEqual(await run(['/busybox', 'sh', '-c', script], 'input\n'), {
+    code: 4,
+    out: 'secret\ninput\nok\n',
+    err: 'error\n',
+  });
   await assert.rejects(run(['/missing']), /no such file or directory/);
   rules.registries = ['registry.example'];
   await assert.rejects(run(['/busybox', 'true']), /the policy of this node refuses localhost/);

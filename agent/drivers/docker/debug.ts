@@ -1,11 +1,18 @@
 // Containers beside those of apps, for people, and their connections to containers with `run.attached`.
-// Guarantees: changes only containers with this node's debug label. Each is removed after its use, also by the next agent, and as soon as the
-// engine answers. Only `exec` and `cp` use Docker's EXEC.
+// Guarantees: changes only containers with this node's debug label. Each is removed after its use, also by the next
+// agent, and as soon as the engine answers. Only `exec` and `cp` use Docker's EXEC.
 import { randomBytes } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
 import { dockerClient, type EngineSocket } from './client.ts';
-import { type DebugSpec, debugContainerBody, debugLabel, debugRunOf, labelNames, withoutLimits } from './container-spec.ts';
+import {
+  type DebugSpec,
+  debugContainerBody,
+  debugLabel,
+  debugRunOf,
+  labelNames,
+  withoutLimits,
+} from './container-spec.ts';
 import { engineError, failedTo, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { connectedRun, startCopy, startExec } from './exec.ts';
 import type { HeldStarts } from './held-starts.ts';
@@ -20,7 +27,9 @@ import type { ContainerEngine, MayUseImage, NodePorts, Timer, Unit } from '#plat
 import type { DebugRun, DebugTarget } from '#agent/core/driver.ts';
 
 /** The node, and the engine that runs its apps. */
-export interface DebugContainersOptions extends Pick<NodePorts, 'clock' | 'clusterId' | 'log' | 'nodeId'>, EngineSocket {
+export interface DebugContainersOptions
+  extends Pick<NodePorts, 'clock' | 'clusterId' | 'log' | 'nodeId'>,
+    EngineSocket {
   /** If the person names none. */
   image: string;
   engine: ContainerEngine & { held: HeldStarts; images: Pick<DockerImages, 'localName'> };
@@ -32,7 +41,10 @@ export interface DebugContainersOptions extends Pick<NodePorts, 'clock' | 'clust
 const answerMs = 120_000;
 const againMs = 10_000;
 
-/** Starts containers in the namespaces of an app's container. A start throws `policy_refused`, `image_missing` or engine_*. */
+/**
+ * Starts containers in the namespaces of an app's container. A start throws `policy_refused`, `image_missing` or
+ * engine_*.
+ */
 export class DebugContainers {
   readonly #options: DebugContainersOptions;
   readonly #docker: Docker;
@@ -51,8 +63,11 @@ export class DebugContainers {
 
   async find(service: string, instanceId: string): Promise<DebugTarget | undefined> {
     const { engine } = this.#options;
-    const unit = (await engine.list()).find(({ labels }) => labels.service === service && labels.instance === instanceId);
-    if (unit && engine.held.has(unit.id)) return { isHeld: true, start: ({ terminal }) => this.#startHeld(unit, terminal) };
+    const unit = (await engine.list()).find(
+      ({ labels }) => labels.service === service && labels.instance === instanceId,
+    );
+    if (unit && engine.held.has(unit.id))
+      return { isHeld: true, start: ({ terminal }) => this.#startHeld(unit, terminal) };
     return unit?.state === 'running' ? { start: (request, signal) => this.#start(unit, request, signal) } : undefined;
   }
 
@@ -103,13 +118,22 @@ export class DebugContainers {
     if (run) return run;
     // There, /proc/1/root is not the app's root directory.
     if (app.HostConfig.PidMode)
-      throw new PhotonError('unsupported', 'for an app with run.pid or run.join.pid, cp needs EXEC, and sh and tar in its image', {
-        next: `Open a shell beside the app instead: photoncloud-ctl debug ${labels.instance}`,
-      });
+      throw new PhotonError(
+        'unsupported',
+        'for an app with run.pid or run.join.pid, cp needs EXEC, and sh and tar in its image',
+        {
+          next: `Open a shell beside the app instead: photoncloud-ctl debug ${labels.instance}`,
+        },
+      );
     return this.#startBeside(unit, app, { command: copyCommand(copy, '/proc/1/root') }, signal);
   }
 
-  async #startBeside({ id: target, labels }: Unit, app: DebugSpec['app'], request: DebugRequest, signal: AbortSignal): Promise<DebugRun> {
+  async #startBeside(
+    { id: target, labels }: Unit,
+    app: DebugSpec['app'],
+    request: DebugRequest,
+    signal: AbortSignal,
+  ): Promise<DebugRun> {
     const { clusterId, engine, image: usual, mayUse, nodeId, policy } = this.#options;
     const { command, image = usual, terminal } = request;
     const refusal = policyRefusal(policy.rules(), { run: debugRunOf(image, app) });
@@ -118,7 +142,14 @@ export class DebugContainers {
     await policy.admitImage(digest);
     const name = `${containerName(clusterId, labels.instance)}-debug-${randomBytes(4).toString('hex')}`;
     const local = await engine.images.localName(digest);
-    const spec = { clusterId, nodeId, image: local, target, ...(command && { command }), ...(terminal && { term: terminal.type }) };
+    const spec = {
+      clusterId,
+      nodeId,
+      image: local,
+      target,
+      ...(command && { command }),
+      ...(terminal && { term: terminal.type }),
+    };
     this.#used.add(name);
     const remove = (): Promise<void> => {
       this.#used.delete(name);
@@ -126,7 +157,10 @@ export class DebugContainers {
     };
     try {
       const body = withoutLimits(debugContainerBody({ ...spec, app }), (await engine.info()).missingLimits);
-      const { id } = await this.#docker.createContainer({ _query: { name }, _body: body } as Docker.ContainerCreateOptions);
+      const { id } = await this.#docker.createContainer({
+        _query: { name },
+        _body: body,
+      } as Docker.ContainerCreateOptions);
       return { ...(await this.#attach(id, terminal, () => this.#docker.getContainer(id).start())), remove };
     } catch (thrown) {
       await remove();
@@ -134,14 +168,24 @@ export class DebugContainers {
     }
   }
 
-  /** Starts a container that waits for a user, and attaches to it. It is that of a task: the loop stops and removes it. */
+  /**
+   * Starts a container that waits for a user, and attaches to it. It is that of a task: the loop stops and removes it.
+   */
   async #startHeld({ id, labels }: Unit, terminal: TerminalSize | undefined): Promise<DebugRun> {
-    return this.#attach(id, terminal, this.#options.engine.held.take(id)).catch(failedTo(`connect to the container of ${labels.instance}`));
+    return this.#attach(id, terminal, this.#options.engine.held.take(id)).catch(
+      failedTo(`connect to the container of ${labels.instance}`),
+    );
   }
 
   async #attach(id: string, terminal: TerminalSize | undefined, start: () => Promise<unknown>): Promise<DebugRun> {
     const attached = this.#stream.getContainer(id);
-    const socket = (await attached.attach({ stream: true, stdin: true, stdout: true, stderr: true, hijack: true })) as Duplex;
+    const socket = (await attached.attach({
+      stream: true,
+      stdin: true,
+      stdout: true,
+      stderr: true,
+      hijack: true,
+    })) as Duplex;
     const run = connectedRun(socket, this.#docker.getContainer(id), terminal !== undefined);
     await start().catch((thrown: unknown) => {
       socket.destroy();

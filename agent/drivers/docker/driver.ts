@@ -15,14 +15,18 @@ import { DockerOldContainers } from './old-containers.ts';
 import { DockerStats } from './stats.ts';
 import { usageOfContainer } from './usage.ts';
 
-/** Opens the driver; undefined if `docker.enabled` is false. Throws `invalid_config` if the pool of networks is invalid. */
+/**
+ * Opens the driver; undefined if `docker.enabled` is false. Throws `invalid_config` if the pool of networks is invalid.
+ */
 export function openDockerDriver({ clock, config, files, log }: Omit<DriverContext, 'starter'>): Driver | undefined {
   const { cluster, docker, mesh, node } = config;
   if (!docker.enabled) return undefined;
   const socket = engineSocketOf(docker);
   const common = { clusterId: cluster.cluster_id, nodeId: node.node_id, ...socket, clock, log };
   const hasFilter = mesh.enabled && mesh.packet_filter && process.getuid?.() === 0;
-  const pullGuard = hasFilter ? new PullGuard(tableOf(cluster.cluster_id, node.node_id), clock, log, docker.engine) : undefined;
+  const pullGuard = hasFilter
+    ? new PullGuard(tableOf(cluster.cluster_id, node.node_id), clock, log, docker.engine)
+    : undefined;
   pullGuard?.start();
   const engine = new DockerEngine({
     ...common,

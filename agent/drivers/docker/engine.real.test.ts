@@ -112,7 +112,8 @@ describe('docker', () => {
     },
     until: async (what, condition) => void (await waitFor(what, condition)),
     finish: (work) => work,
-    answering: async ({ publish }) => void (await waitFor('the app to answer', () => fetchText(publish?.port ?? 0, '/healthz'))),
+    answering: async ({ publish }) =>
+      void (await waitFor('the app to answer', () => fetchText(publish?.port ?? 0, '/healthz'))),
     crash: async (unit) => void (await docker.getContainer(unit.id).kill({ signal: 'SIGKILL' })),
     deaf: (spec) => ({ ...spec, env: { ...spec.env, IGNORE_SIGTERM: 'true' } }),
     image: demoImages[1],
@@ -125,9 +126,16 @@ describe('docker', () => {
     assert.ok(network);
     // A limit above the number of CPUs has no effect and must not fail.
     const greedy = await engine.create({ ...(await specOf('node-1', 'greedy-1')), cpuMillicores: 1_000_000 });
-    assert.equal((await docker.getContainer(greedy).inspect()).HostConfig.NanoCpus, availableParallelism() * 1_000_000_000);
+    assert.equal(
+      (await docker.getContainer(greedy).inspect()).HostConfig.NanoCpus,
+      availableParallelism() * 1_000_000_000,
+    );
     await engine.remove(greedy);
-    const readOnly = { ...spec, network: network.name, sandbox: { ...spec.sandbox, readOnlyRoot: true, capAdd: ['NET_BIND_SERVICE'] } };
+    const readOnly = {
+      ...spec,
+      network: network.name,
+      sandbox: { ...spec.sandbox, readOnlyRoot: true, capAdd: ['NET_BIND_SERVICE'] },
+    };
     const id = await engine.create(readOnly);
     try {
       await engine.start(id);
@@ -136,7 +144,10 @@ describe('docker', () => {
         [host.CapDrop, host.CapAdd, host.SecurityOpt],
         [['ALL'], ['NET_BIND_SERVICE'], ['no-new-privileges', confinedCalls]],
       );
-      assert.deepEqual([host.PidsLimit, host.Memory, host.MemorySwap, host.NanoCpus], [64, 134_217_728, 134_217_728, 500_000_000]);
+      assert.deepEqual(
+        [host.PidsLimit, host.Memory, host.MemorySwap, host.NanoCpus],
+        [64, 134_217_728, 134_217_728, 500_000_000],
+      );
       assert.deepEqual([host.ReadonlyRootfs, Object.keys(host.Tmpfs ?? {}), host.Privileged], [true, ['/tmp'], false]);
       assert.equal(host.RestartPolicy?.Name, 'no');
       assert.deepEqual(host.LogConfig, { Type: 'json-file', Config: { 'max-file': '2', 'max-size': '16m' } });
@@ -169,7 +180,9 @@ describe('docker', () => {
     try {
       await engine.start(id);
       await waitFor('the app to answer', () => fetchText(spec.publish?.port ?? 0, '/healthz'));
-      const answer = JSON.parse(await fetchText(spec.publish?.port ?? 0, '/call')) as { upstream?: { proxied: string } };
+      const answer = JSON.parse(await fetchText(spec.publish?.port ?? 0, '/call')) as {
+        upstream?: { proxied: string };
+      };
       assert.deepEqual(answer.upstream, { proxied: 'http://other/call' });
       // The sidecar identifies services by the subnet of the peer, so the peer must have the container's own address.
       const own = parseSubnet(network.subnet);
@@ -211,7 +224,11 @@ describe('docker', () => {
           await waitFor(`${instance} by ${type}`, async () => expected.test(await probed(unit)));
           const { address: _, ...unreached } = unit ?? assert.fail('it is listed');
           const published = await probed(unreached);
-          assert.equal(published === 'ok', instance === 'serves', `where only the published port is reached: ${published}`);
+          assert.equal(
+            published === 'ok',
+            instance === 'serves',
+            `where only the published port is reached: ${published}`,
+          );
         }
         await engine.remove(id);
       }
@@ -225,7 +242,8 @@ describe('docker', () => {
       const address = hostAt(network, 9);
       const { publish: _, ...spec } = await specOf('node-1', 'fixed-1');
       const id = await engine.create({ ...spec, network: network.name, address, dns: ['10.211.0.1'] });
-      const seen = async (): Promise<(string | undefined)[]> => (await engine.list()).map((unit) => `${unit.state} ${unit.address}`);
+      const seen = async (): Promise<(string | undefined)[]> =>
+        (await engine.list()).map((unit) => `${unit.state} ${unit.address}`);
       const answers = () => waitFor('the app to answer', () => fetchText(8080, '/healthz', address));
       assert.deepEqual(await seen(), [`created ${address}`]);
       await engine.start(id);
@@ -279,7 +297,9 @@ describe('docker', () => {
     t.after(() => rm(dir, { recursive: true }));
     const resolvConf = join(dir, 'resolv.conf');
     await withNetwork(engine, async ({ gateway, name }) => {
-      const sidecar = await startResolver(gateway, 53, (query) => replyTo(query, [{ type: 'A', name: 'api', data: '10.211.0.7' }]));
+      const sidecar = await startResolver(gateway, 53, (query) =>
+        replyTo(query, [{ type: 'A', name: 'api', data: '10.211.0.7' }]),
+      );
       t.after(() => sidecar.close());
       await writeFile(resolvConf, `nameserver ${gateway}\n`);
       const command = ['/busybox', 'nslookup', '-type=a', 'api.', dockerDns];
@@ -417,7 +437,10 @@ describe('docker', () => {
     await template.commit({ repo: 'localhost/with-volume', tag: '1', changes: 'VOLUME /data' });
     await template.remove();
     await withNetwork(engine, async ({ name: network }) => {
-      const id = await engine.create({ ...(await specOf('node-1', 'with-volume', 'localhost/with-volume:1')), network });
+      const id = await engine.create({
+        ...(await specOf('node-1', 'with-volume', 'localhost/with-volume:1')),
+        network,
+      });
       const [volume] = (await docker.getContainer(id).inspect()).Mounts;
       const file = join(volume?.Source ?? assert.fail('the container has no volume'), 'table');
       await writeFile(file, 'rows');
@@ -435,7 +458,10 @@ describe('docker', () => {
     });
     assert.match((await engine.images.ensure(benchImage, signal)).digest, /^sha256:[0-9a-f]{64}$/);
     const spec = await specOf('node-1', 'command-1');
-    await assert.rejects(engine.create({ ...spec, image: 'none/such:1' }), (error: PhotonError) => error.code === 'image_missing');
+    await assert.rejects(
+      engine.create({ ...spec, image: 'none/such:1' }),
+      (error: PhotonError) => error.code === 'image_missing',
+    );
     const id = await engine.create({ ...spec, command: ['/no/such/program'] });
     try {
       await assert.rejects(engine.start(id), (error: PhotonError) => {
@@ -488,7 +514,8 @@ describe('docker', () => {
     await assert.rejects(first.networks.ensure('two'), /no free subnet of \/29.*two/);
     await first.networks.remove(made[0]?.name ?? '');
     assert.ok(await first.networks.ensure('two'));
-    for (const engine of [first, second]) for (const network of await engine.networks.list()) await engine.networks.remove(network.name);
+    for (const engine of [first, second])
+      for (const network of await engine.networks.list()) await engine.networks.remove(network.name);
   });
 
   it('lists the bridge of a network that was created while the request for the list waited', async (t) => {
@@ -498,7 +525,12 @@ describe('docker', () => {
       await engine.networks.ensure('late');
       return docker.listNetworks(asked);
     });
-    const [network] = await new DockerNetworks(slow, { clusterId, nodeId: 'node-3', networkPool: pool, networkPrefix: 28 }).list();
+    const [network] = await new DockerNetworks(slow, {
+      clusterId,
+      nodeId: 'node-3',
+      networkPool: pool,
+      networkPrefix: 28,
+    }).list();
     await engine.networks.remove(network?.name ?? '');
     assert.match(network?.bridge ?? '', /^br-/);
   });
@@ -514,7 +546,13 @@ describe('docker', () => {
   });
 
   it('calls to an engine that accepts but does not respond time out, and its half-open event stream is detected', async () => {
-    const spec = { ...options, socketPath: handle.agentSocketPath, nodeId: 'node-1', networkPool: pool, networkPrefix: 28 };
+    const spec = {
+      ...options,
+      socketPath: handle.agentSocketPath,
+      nodeId: 'node-1',
+      networkPool: pool,
+      networkPrefix: 28,
+    };
     const clock = new SimulatedClock();
     const engine = new DockerEngine({ ...spec, timeoutMs: 500, clock });
     let everything = 0;
@@ -535,7 +573,10 @@ describe('docker', () => {
       );
       // The next ping is due and fails. The stream reconnects when the engine responds again.
       await clock.advance(10_000);
-      await waitFor('the ping to fail', () => clock.pending > 0 && clock.untilNext() !== undefined && (clock.untilNext() ?? 0) < 1_000);
+      await waitFor(
+        'the ping to fail',
+        () => clock.pending > 0 && clock.untilNext() !== undefined && (clock.untilNext() ?? 0) < 1_000,
+      );
       handle.resume();
       const reported = everything;
       await waitFor('the event stream to be restored', async () => {

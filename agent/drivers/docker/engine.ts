@@ -1,12 +1,17 @@
 // The Docker engine of a node, behind the Engine port.
-// Guarantees: changes only containers and networks with this cluster's and node's labels, apart from `secondWriters`. Never uses exec.
-// Publishes ports only on the requested address. Every call has a timeout.
+// Guarantees: changes only containers and networks with this cluster's and node's labels, apart from `secondWriters`.
+// Never uses exec. Publishes ports only on the requested address. Every call has a timeout.
 // The caller must: cancel its subscriptions, or the process does not exit.
 import { buffer } from 'node:stream/consumers';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/core/errors.ts';
 import { containerName } from '#model/apps/unit-names.ts';
-import { canReadPrivateFiles, type EngineInfo, hasUsualSeccomp, missingLimits } from '#plan/apps/instances/engine-limits.ts';
+import {
+  canReadPrivateFiles,
+  type EngineInfo,
+  hasUsualSeccomp,
+  missingLimits,
+} from '#plan/apps/instances/engine-limits.ts';
 import { isAtLeast } from '#plan/apps/instances/engine-api.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
@@ -42,7 +47,16 @@ import { listKernelDirectory, readKernelFile } from '#agent/processes/kernel-fil
 import { openLogs, withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
 import { defaultStopSignal } from '#model/apps/run.ts';
-import { containerBody, healthcheckOf, imageVolumesOf, isAttached, labelNames, labelsOf, lacksLimits, orderOf } from './container-spec.ts';
+import {
+  containerBody,
+  healthcheckOf,
+  imageVolumesOf,
+  isAttached,
+  labelNames,
+  labelsOf,
+  lacksLimits,
+  orderOf,
+} from './container-spec.ts';
 import { readSecretEnv } from '#agent/grants/env-file.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import type { Ceiling } from '#agent/grants/host-paths.ts';
@@ -122,7 +136,10 @@ interface Observed {
   untilMs: number;
 }
 
-/** Contacts Docker only when a call needs it. The constructor throws `invalid_config` if the pool of networks is invalid. */
+/**
+ * Contacts Docker only when a call needs it. The constructor throws `invalid_config` if the pool of networks is
+ * invalid.
+ */
 export class DockerEngine implements ContainerEngine {
   readonly driver = 'docker';
   readonly title: string;
@@ -157,7 +174,10 @@ export class DockerEngine implements ContainerEngine {
   readonly #remembered = new Map<string, Observed>();
   /** The last known state of each container. */
   readonly #last = new Map<string, Unit>();
-  /** Containers that the engine starts, stops or removes at the moment. Until it is done, it does not respond to an inspection of them. */
+  /**
+   * Containers that the engine starts, stops or removes at the moment. Until it is done, it does not respond to an
+   * inspection of them.
+   */
   readonly #changing = new Set<string>();
   /** Stopped containers about which the engine does not respond, as during a start that never ends. */
   readonly #stuck = new Set<string>();
@@ -192,7 +212,11 @@ export class DockerEngine implements ContainerEngine {
     this.networks = new DockerNetworks(this.#work, options);
     this.externalNetworks = new ExternalNetworks(this.#work, options);
     const forFiles = dockerClient({ ...socket, timeout: filesTimeoutMs });
-    this.volumes = new DockerVolumes(this.#work, { ...options, forFiles, host: async () => (await this.#asked()).Name });
+    this.volumes = new DockerVolumes(this.#work, {
+      ...options,
+      forFiles,
+      host: async () => (await this.#asked()).Name,
+    });
     this.#fills = new VolumeFills(forFiles, this.volumes, options.archives, isPodman);
     this.#names = new GivenNames(this.#work, this.#log);
     this.#dataRoot = new DataRoot(this.#ask);
@@ -220,7 +244,14 @@ export class DockerEngine implements ContainerEngine {
       log: this.#log,
     });
     const [create, start] = [this.create.bind(this), this.#startInTurn.bind(this)];
-    this.oneShots = new DockerOneShots({ ...options, docker: this.#work, stream: this.#stream, images: this.images, create, start });
+    this.oneShots = new DockerOneShots({
+      ...options,
+      docker: this.#work,
+      stream: this.#stream,
+      images: this.images,
+      create,
+      start,
+    });
     this.builder = new DockerBuilder({ ...options, docker: this.#work, oneShots: this.oneShots });
     void holdOpen(options.sharedFiles ?? []);
   }
@@ -262,7 +293,8 @@ export class DockerEngine implements ContainerEngine {
     for (const known of this.#remembered.keys()) if (!alive.has(known)) this.#remembered.delete(known);
     for (const known of this.#oomKills.keys()) if (!alive.has(known)) this.#oomKills.delete(known);
     for (const known of this.#ours) if (!alive.has(known)) this.#ours.delete(known);
-    for (const known of this.#last.keys()) if (!alive.has(known) && !this.#changing.has(known)) this.#last.delete(known);
+    for (const known of this.#last.keys())
+      if (!alive.has(known) && !this.#changing.has(known)) this.#last.delete(known);
     return units.sort((a, b) => (a.labels.instance < b.labels.instance ? -1 : 1));
   }
 
@@ -288,7 +320,10 @@ export class DockerEngine implements ContainerEngine {
     }
   }
 
-  /** Removes a container whose layer a power cut has damaged: Podman does not sync it, and then can't start it or list the others. */
+  /**
+   * Removes a container whose layer a power cut has damaged: Podman does not sync it, and then can't start it or list
+   * the others.
+   */
   async #removeDamaged(id: string): Promise<void> {
     try {
       // Without `force`, a running one stays.
@@ -296,17 +331,25 @@ export class DockerEngine implements ContainerEngine {
     } catch (error) {
       throw engineError(error, `remove container ${id.slice(0, 12)}, whose layer is damaged`);
     }
-    this.#log.warn({ container: id.slice(0, 12) }, 'removed a container whose layer was damaged, as by a power cut; its volumes stay');
+    this.#log.warn(
+      { container: id.slice(0, 12) },
+      'removed a container whose layer was damaged, as by a power cut; its volumes stay',
+    );
   }
 
   async #pruneFiles(written: string[], listed: Docker.ContainerInfo[]): Promise<void> {
     const mounted = listed.flatMap(({ Mounts: mounts }) => mounts.map(({ Source: source }) => source));
     await this.#configFiles
       .prune(written, mounted)
-      .catch((error: unknown) => this.#log.warn({ err: error }, 'could not remove the configuration files of previous containers'));
+      .catch((error: unknown) =>
+        this.#log.warn({ err: error }, 'could not remove the configuration files of previous containers'),
+      );
   }
 
-  /** Observes a container unless its start hangs, which an app can cause by a FIFO. That must not hide the other containers. */
+  /**
+   * Observes a container unless its start hangs, which an app can cause by a FIFO. That must not hide the other
+   * containers.
+   */
   async #observeUnlessStuck(
     { Id: id, Labels: labels, State: state }: Docker.ContainerInfo,
     host: () => Promise<Subnet[]>,
@@ -337,7 +380,8 @@ export class DockerEngine implements ContainerEngine {
     this.#ours.add(id);
     this.#last.set(id, unit);
     // No event announces another note.
-    const keptMs = this.#options.isPodman && unit.health ? podmanHealthMs : unit.health?.note === undefined ? Infinity : 10_000;
+    const keptMs =
+      this.#options.isPodman && unit.health ? podmanHealthMs : unit.health?.note === undefined ? Infinity : 10_000;
     const untilMs = this.#clock.monotonic() + keptMs;
     if (this.#live && before === this.#changes) this.#remembered.set(id, { state: found.State.Status, unit, untilMs });
     return unit;
@@ -355,9 +399,15 @@ export class DockerEngine implements ContainerEngine {
   async create(spec: UnitSpec): Promise<string> {
     const { clusterId, nodeId } = this.#options;
     if (spec.labels.cluster !== clusterId || spec.labels.node !== nodeId) {
-      throw new PhotonError('internal', `unit of ${spec.labels.cluster}/${spec.labels.node} given to the engine of ${clusterId}/${nodeId}`);
+      throw new PhotonError(
+        'internal',
+        `unit of ${spec.labels.cluster}/${spec.labels.node} given to the engine of ${clusterId}/${nodeId}`,
+      );
     }
-    if (!spec.image) throw new PhotonError('image_missing', `instance ${spec.labels.instance} names no image`, { next: 'Set run.image' });
+    if (!spec.image)
+      throw new PhotonError('image_missing', `instance ${spec.labels.instance} names no image`, {
+        next: 'Set run.image',
+      });
     const secretEnv = await readSecretEnv(spec, diskFiles, this.#options.ceiling);
     const ofImage = spec.imageVolumes ? imageVolumesOf(spec, await this.images.configOf(spec.image)) : [];
     const whole = { ...spec, volumes: [...spec.volumes, ...ofImage] };
@@ -379,9 +429,13 @@ export class DockerEngine implements ContainerEngine {
     const { files = [] } = spec.container ?? {};
     if (files.length === 0 && !spec.secrets?.mounts.length) return this.#create(spec, secretEnv);
     if (!canReadPrivateFiles(await this.#asked()))
-      throw new PhotonError('process_failed', "with SELinux or user namespaces, containers can't read run.files or the files of secrets", {
-        next: 'Put run.files into the image and use secrets as environment variables, or run the service on another node',
-      });
+      throw new PhotonError(
+        'process_failed',
+        "with SELinux or user namespaces, containers can't read run.files or the files of secrets",
+        {
+          next: 'Put run.files into the image and use secrets as environment variables, or run the service on another node',
+        },
+      );
     return this.#configFiles.provide(files, (mounts) => this.#create(spec, secretEnv, mounts));
   }
 
@@ -409,7 +463,10 @@ export class DockerEngine implements ContainerEngine {
     for (;;) {
       try {
         // _query and _body keep the environment out of the URL, and so out of logs.
-        const made = await this.#work.createContainer({ _query: { name }, _body: body } as Docker.ContainerCreateOptions);
+        const made = await this.#work.createContainer({
+          _query: { name },
+          _body: body,
+        } as Docker.ContainerCreateOptions);
         this.#ours.add(made.id);
         const { address, joined, labels } = spec;
         this.#last.set(made.id, {
@@ -435,7 +492,10 @@ export class DockerEngine implements ContainerEngine {
     }
   }
 
-  /** Returns the facts of the engine's machine, which may be another one. Asks once for each connection of the event stream. */
+  /**
+   * Returns the facts of the engine's machine, which may be another one. Asks once for each connection of the event
+   * stream.
+   */
   async #asked(): Promise<EngineMachine> {
     try {
       const { isPodman, socketPath, timeoutMs: timeout = questionTimeoutMs } = this.#options;
@@ -455,9 +515,13 @@ export class DockerEngine implements ContainerEngine {
     const found = await this.#inspect(name);
     if (!found || found.State.Status === 'removing' || found.State.Dead) return undefined;
     if (this.#isOurs(found)) return found.Id;
-    throw new PhotonError('engine_failed', `the container name ${name} is in use by a container that this agent does not manage`, {
-      next: `Check it with docker inspect ${name}, then rename or remove it`,
-    });
+    throw new PhotonError(
+      'engine_failed',
+      `the container name ${name} is in use by a container that this agent does not manage`,
+      {
+        next: `Check it with docker inspect ${name}, then rename or remove it`,
+      },
+    );
   }
 
   #isOurs(found: Docker.ContainerInspectInfo): boolean {
@@ -471,21 +535,32 @@ export class DockerEngine implements ContainerEngine {
     const found = await this.#inspect(id);
     if (!found) return false;
     if (!this.#isOurs(found))
-      throw new PhotonError('engine_failed', `could not use container ${id.slice(0, 12)}: this agent does not manage it`);
+      throw new PhotonError(
+        'engine_failed',
+        `could not use container ${id.slice(0, 12)}: this agent does not manage it`,
+      );
     this.#ours.add(found.Id);
     return true;
   }
 
   async start(id: string, usedCopies?: readonly string[]): Promise<void> {
     if (this.#stuck.has(id))
-      throw new PhotonError('process_failed', `Docker does not respond about container ${id.slice(0, 12)}: its last start may hang`, {
-        next: 'On its machine, end the process "runc init" if there is one, or restart Docker',
-      });
+      throw new PhotonError(
+        'process_failed',
+        `Docker does not respond about container ${id.slice(0, 12)}: its last start may hang`,
+        {
+          next: 'On its machine, end the process "runc init" if there is one, or restart Docker',
+        },
+      );
     const found = (await this.#present(id)) ? await this.#inspect(id) : undefined;
-    if (!found) throw new PhotonError('engine_failed', `could not start container ${id.slice(0, 12)}: it no longer exists`);
+    if (!found)
+      throw new PhotonError('engine_failed', `could not start container ${id.slice(0, 12)}: it no longer exists`);
     if (found.State.Running) return;
     if (lacksLimits(found.Config.Labels, missingLimits(await this.#asked())))
-      throw new PhotonError('unit_broken', `could not start container ${id.slice(0, 12)}: it lacks limits that the machine now enforces`);
+      throw new PhotonError(
+        'unit_broken',
+        `could not start container ${id.slice(0, 12)}: it lacks limits that the machine now enforces`,
+      );
     // Not for the containers beside an app, which would take its private files from it.
     const start = (): Promise<void> => this.#startInTurn(id, found, usedCopies, () => this.#mounts.relabel(found));
     await (isAttached(found) ? this.held.hold(id, start) : start());
@@ -527,7 +602,11 @@ export class DockerEngine implements ContainerEngine {
     } catch (error) {
       if (statusOf(error) === 304) return;
       if (messageOf(error).includes(`path does not exist: ${this.#options.filesDirectory}/`))
-        throw new PhotonError('unit_broken', `could not start container ${short}: its configuration files are missing`, { cause: error });
+        throw new PhotonError(
+          'unit_broken',
+          `could not start container ${short}: its configuration files are missing`,
+          { cause: error },
+        );
       const address = isAddressTaken(error) ? fixedAddressOf(found) : undefined;
       throw engineError(error, `start container ${short}`, address === undefined ? {} : { address });
     }
@@ -556,7 +635,10 @@ export class DockerEngine implements ContainerEngine {
       }
       if (!(await this.#kill(id, 'SIGKILL'))) return;
       if (await this.#waitForExit(id, killTimeoutMs)) return;
-      throw new PhotonError('engine_failed', `container ${id.slice(0, 12)} still runs ${killTimeoutMs / 1000} s after SIGKILL`);
+      throw new PhotonError(
+        'engine_failed',
+        `container ${id.slice(0, 12)} still runs ${killTimeoutMs / 1000} s after SIGKILL`,
+      );
     } finally {
       this.#changing.delete(id);
       this.#forget(id);
@@ -575,7 +657,8 @@ export class DockerEngine implements ContainerEngine {
       await this.#work.getContainer(id).kill({ signal });
       return true;
     } catch (error) {
-      if (statusOf(error) === 404 || (statusOf(error) === 409 && /is not running/i.test(messageOf(error)))) return false;
+      if (statusOf(error) === 404 || (statusOf(error) === 409 && /is not running/i.test(messageOf(error))))
+        return false;
       throw engineError(error, `signal container ${id.slice(0, 12)}`);
     }
   }
@@ -591,7 +674,9 @@ export class DockerEngine implements ContainerEngine {
       const abort = new AbortController();
       const timer = this.#clock.after(left, () => abort.abort());
       try {
-        await this.#stream.getContainer(id).wait({ condition: 'not-running', abortSignal: abort.signal } as { condition: 'not-running' });
+        await this.#stream
+          .getContainer(id)
+          .wait({ condition: 'not-running', abortSignal: abort.signal } as { condition: 'not-running' });
       } catch (error) {
         if (!abort.signal.aborted) await this.#clock.sleep(lingerStepMs);
         if (statusOf(error) === 404) return true;

@@ -1,6 +1,7 @@
 // Follows Docker's event stream and reports possible changes of this node's containers.
-// Guarantees: reconnects by itself and continues after the last event. After each connection it reports that everything may have changed,
-// because a broken stream looks like a quiet one. Pings detect half-open connections, and each stream is replaced after five minutes.
+// Guarantees: reconnects by itself and continues after the last event. After each connection it reports that everything
+// may have changed, because a broken stream looks like a quiet one. Pings detect half-open connections, and each stream
+// is replaced after five minutes.
 import type { Readable } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
 import type { NodePorts, Timer } from '#platform/ports.ts';
@@ -28,7 +29,9 @@ const pingEveryMs = 10_000;
 const slowPingMs = 2000;
 const replaceAfterMs = 300_000;
 const backoffMs = { first: 200, longest: 10_000 };
-/** Others, such as exec and attach, do not change the state. A health check is reported only if it changes the health. */
+/**
+ * Others, such as exec and attach, do not change the state. A health check is reported only if it changes the health.
+ */
 const relevant = new Set([
   'health_status',
   'create',

@@ -23,7 +23,11 @@ export interface ExecTarget {
 const exit = { tries: 100, everyMs: 50 };
 
 /** Wraps the connection that the engine has attached to a command. `resizable`: its container or EXEC. */
-export function connectedRun(socket: Duplex, resizable: Pick<Docker.Exec, 'resize'>, isTerminal: boolean): Omit<DebugRun, 'exitCode'> {
+export function connectedRun(
+  socket: Duplex,
+  resizable: Pick<Docker.Exec, 'resize'>,
+  isTerminal: boolean,
+): Omit<DebugRun, 'exitCode'> {
   socket.on('error', () => undefined);
   return {
     input: socket,
@@ -41,19 +45,29 @@ export function connectedRun(socket: Duplex, resizable: Pick<Docker.Exec, 'resiz
   };
 }
 
-/** Starts a command in the app's container. Throws `policy_refused` if a proxy of the Docker socket refuses it, and engine_*. */
+/**
+ * Starts a command in the app's container. Throws `policy_refused` if a proxy of the Docker socket refuses it, and
+ * engine_*.
+ */
 export function startExec(target: ExecTarget, request: DebugRequest): Promise<DebugRun> {
   return attach(target, request).catch((thrown: unknown) => {
     const doing = `run a command in ${target.instance}`;
     if (!socketProxyError(thrown, doing)) throw engineError(thrown, doing);
-    throw new PhotonError('policy_refused', `could not ${doing}: the proxy of the Docker socket on this node denies EXEC`, {
-      next: `Open a shell beside the app instead: photoncloud-ctl debug ${target.instance}`,
-      cause: thrown,
-    });
+    throw new PhotonError(
+      'policy_refused',
+      `could not ${doing}: the proxy of the Docker socket on this node denies EXEC`,
+      {
+        next: `Open a shell beside the app instead: photoncloud-ctl debug ${target.instance}`,
+        cause: thrown,
+      },
+    );
   });
 }
 
-async function attach({ clock, container, signal }: ExecTarget, { command = [], exec = {}, terminal }: DebugRequest): Promise<DebugRun> {
+async function attach(
+  { clock, container, signal }: ExecTarget,
+  { command = [], exec = {}, terminal }: DebugRequest,
+): Promise<DebugRun> {
   const { detach = false, env = [], user = '', workdir = '' } = exec;
   const tty = terminal !== undefined;
   const created = await container.exec({
@@ -73,7 +87,9 @@ async function attach({ clock, container, signal }: ExecTarget, { command = [], 
   if (signal.aborted) socket.destroy();
   signal.addEventListener('abort', () => socket.destroy(), { once: true });
   if (terminal) await run.resize(terminal);
-  return detach ? { ...run, input: discard(), exitCode: () => Promise.resolve(0) } : { ...run, exitCode: () => exitCodeOf(created, clock) };
+  return detach
+    ? { ...run, input: discard(), exitCode: () => Promise.resolve(0) }
+    : { ...run, exitCode: () => exitCodeOf(created, clock) };
 }
 
 function discard(): Writable {
@@ -91,11 +107,20 @@ async function exitCodeOf(exec: Docker.Exec, clock: Clock): Promise<number> {
 }
 
 /** Starts a copy in the app's container; undefined if the image lacks the programs for it, or a proxy denies EXEC. */
-export async function startCopy(target: ExecTarget, copy: CopyRequest, host: Docker.HostConfig): Promise<DebugRun | undefined> {
+export async function startCopy(
+  target: ExecTarget,
+  copy: CopyRequest,
+  host: Docker.HostConfig,
+): Promise<DebugRun | undefined> {
   // Without this capability, the app's own user can use more of its files than root.
-  const isRoot = host.Privileged === true || ((host.CapAdd ?? []) as string[]).some((name) => /(DAC_OVERRIDE|^ALL)$/.test(name));
+  const isRoot =
+    host.Privileged === true || ((host.CapAdd ?? []) as string[]).some((name) => /(DAC_OVERRIDE|^ALL)$/.test(name));
   // The container's values could make root load a file that the app has written.
-  const exec = { ...(isRoot && { user: '0:0' }), workdir: '/', env: ['LD_PRELOAD=', 'LD_LIBRARY_PATH=', 'TAR_OPTIONS='] };
+  const exec = {
+    ...(isRoot && { user: '0:0' }),
+    workdir: '/',
+    env: ['LD_PRELOAD=', 'LD_LIBRARY_PATH=', 'TAR_OPTIONS='],
+  };
   const probe = await startExec(target, { command: copyProbe, exec }).catch((thrown: PhotonError) => {
     if (thrown.code !== 'policy_refused') throw thrown;
   });

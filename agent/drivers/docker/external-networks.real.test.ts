@@ -27,7 +27,8 @@ before(async () => {
   bridge = await engine.networks.ensure('web');
 });
 afterEach(async () => {
-  for (const { Id } of await docker.listContainers({ all: true })) await docker.getContainer(Id).remove({ force: true });
+  for (const { Id } of await docker.listContainers({ all: true }))
+    await docker.getContainer(Id).remove({ force: true });
   for (const { name } of await engine.externalNetworks.list()) await docker.getNetwork(name).remove();
 });
 after(() => handle?.stop());
@@ -49,7 +50,11 @@ async function startNeighbour(): Promise<string> {
     name: 'blog-db-1',
     Image: benchImage,
     Entrypoint: sleep,
-    Labels: { 'com.docker.compose.project': 'blog', 'com.docker.compose.service': 'db', 'com.docker.compose.container-number': '1' },
+    Labels: {
+      'com.docker.compose.project': 'blog',
+      'com.docker.compose.service': 'db',
+      'com.docker.compose.container-number': '1',
+    },
     HostConfig: { NetworkMode: 'caddy' },
     NetworkingConfig: { EndpointsConfig: { caddy: { Aliases: ['db'], IPAMConfig: { IPv4Address: '10.226.0.9' } } } },
   });
@@ -77,19 +82,28 @@ function create(container: ContainerOptions, own = bridge): Promise<string> {
 /** Runs a command of busybox in the network and with the files of a container. */
 async function inside(id: string, command: string): Promise<string> {
   const { Pid: pid } = (await docker.getContainer(id).inspect()).State;
-  return execFileSync('nsenter', [`--target=${pid}`, '--net', '--mount', '/busybox', ...command.split(' ')], { encoding: 'utf8' });
+  return execFileSync('nsenter', [`--target=${pid}`, '--net', '--mount', '/busybox', ...command.split(' ')], {
+    encoding: 'utf8',
+  });
 }
 
 test('a container and its neighbours find each other by name, and the bridge of its service keeps its address and default route', async () => {
   await createNetwork('caddy');
   const neighbour = await startNeighbour();
-  const id = await create({ hostname: 'shop-web-1', external_networks: [{ name: 'caddy', aliases: ['www'], address: '10.226.0.8' }] });
+  const id = await create({
+    hostname: 'shop-web-1',
+    external_networks: [{ name: 'caddy', aliases: ['www'], address: '10.226.0.8' }],
+  });
   for (const _ of ['first start', 'restart']) {
     await engine.start(id);
     assert.match(await inside(id, 'nslookup -type=a db.'), /Address: 10\.226\.0\.9/);
-    for (const name of ['www', 'shop-web-1']) assert.match(await inside(neighbour, `nslookup -type=a ${name}.`), /Address: 10\.226\.0\.8/);
+    for (const name of ['www', 'shop-web-1'])
+      assert.match(await inside(neighbour, `nslookup -type=a ${name}.`), /Address: 10\.226\.0\.8/);
     assert.match(await inside(id, 'ip route'), new RegExp(`^default via ${bridge.gateway} `));
-    assert.equal(await inside(id, 'cat /proc/sys/net/ipv4/conf/eth0/forwarding /proc/sys/net/ipv4/conf/eth1/forwarding'), '0\n0\n');
+    assert.equal(
+      await inside(id, 'cat /proc/sys/net/ipv4/conf/eth0/forwarding /proc/sys/net/ipv4/conf/eth1/forwarding'),
+      '0\n0\n',
+    );
     assert.equal((await engine.list())[0]?.address, ownAddress());
     await engine.stop(id, 'SIGKILL', 0);
   }
@@ -115,7 +129,11 @@ test('a missing network is named, and the container starts on its successor', as
   await engine.start(id);
   await engine.stop(id, 'SIGKILL', 0);
   await docker.getNetwork('caddy').remove();
-  await assert.rejects(engine.start(id), { code: 'process_failed', message: /has no network caddy/, next: /docker network create caddy/ });
+  await assert.rejects(engine.start(id), {
+    code: 'process_failed',
+    message: /has no network caddy/,
+    next: /docker network create caddy/,
+  });
   await createNetwork('caddy');
   await engine.start(id);
   assert.match(await inside(await startNeighbour(), 'nslookup -type=a www.'), /Address: 10\.226\.0\./);
@@ -125,7 +143,10 @@ test('an address in use names its container', async () => {
   await createNetwork('caddy');
   await startNeighbour();
   const id = await create({ external_networks: [{ name: 'caddy', address: '10.226.0.9' }] });
-  await assert.rejects(engine.start(id), { code: 'process_failed', message: /blog-db-1 has the address 10\.226\.0\.9/ });
+  await assert.rejects(engine.start(id), {
+    code: 'process_failed',
+    message: /blog-db-1 has the address 10\.226\.0\.9/,
+  });
 });
 
 test('no container is attached to a network of a cluster or of Docker, even by its id or by a label', async () => {

@@ -1,6 +1,7 @@
 // Lists the networks of other programs, and attaches containers to them before each start.
-// Guarantees: attaches to no network of a cluster, and to none that Docker has built in. The bridge of its service stays a container's
-// default route, and so the way of its published ports and of its calls to services. Creates and removes no network.
+// Guarantees: attaches to no network of a cluster, and to none that Docker has built in. The bridge of its service
+// stays a container's default route, and so the way of its published ports and of its calls to services. Creates and
+// removes no network.
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/core/errors.ts';
 import { builtInNetworks } from '#model/network/defaults.ts';
@@ -39,7 +40,11 @@ export class ExternalNetworks {
       (one) => labelsOf(one.Labels).cluster === '' && (one.State === 'running' || placeInCompose(one).service !== ''),
     );
     return networks
-      .filter((one) => isAttachable(one) && beyondCeiling(ceiling ?? ['docker_network'], [`docker_network:${one.Name}`]) === undefined)
+      .filter(
+        (one) =>
+          isAttachable(one) &&
+          beyondCeiling(ceiling ?? ['docker_network'], [`docker_network:${one.Name}`]) === undefined,
+      )
       .map(({ EnableIPv6, Internal, Name }) => ({
         name: Name,
         has_ipv6: EnableIPv6,
@@ -52,14 +57,17 @@ export class ExternalNetworks {
   }
 
   /**
-   * Attaches a stopped container to its networks, also to one that was created again since its last start. Throws `process_failed`
-   * if a network can't be used, and engine_*.
+   * Attaches a stopped container to its networks, also to one that was created again since its last start. Throws
+   * `process_failed` if a network can't be used, and engine_*.
    */
   async attach(container: Docker.ContainerInspectInfo): Promise<void> {
     const desired = attachedOf(container.Config.Labels);
     if (desired.length === 0) return;
     if (this.#options.isPodman)
-      throw refusal('Podman attaches no container to an external network', 'Choose a node with Docker, or remove run.external_networks');
+      throw refusal(
+        'Podman attaches no container to an external network',
+        'Choose a node with Docker, or remove run.external_networks',
+      );
     const networks = await this.#all();
     const own = networks.find(({ Name }) => Name === container.HostConfig.NetworkMode);
     for (const attached of desired) {
@@ -87,14 +95,22 @@ export class ExternalNetworks {
       .catch(failedTo(`inspect network ${name}`));
     const holder = Object.values(running).find(({ IPv4Address: cidr }) => cidr.startsWith(`${address}/`))?.Name;
     if (holder !== undefined)
-      throw refusal(`the container ${holder} has the address ${address} on the network ${name}`, 'Stop it, or choose another ipv4_address');
+      throw refusal(
+        `the container ${holder} has the address ${address} on the network ${name}`,
+        'Stop it, or choose another ipv4_address',
+      );
   }
 
-  async #connect(container: Docker.ContainerInspectInfo, { Id: id }: Network, { address, aliases, name }: Attached): Promise<void> {
+  async #connect(
+    container: Docker.ContainerInspectInfo,
+    { Id: id }: Network,
+    { address, aliases, name }: Attached,
+  ): Promise<void> {
     const endpoint = container.NetworkSettings.Networks[name];
     if (endpoint?.NetworkID === id) return;
     const failed = failedTo(`attach container ${container.Id.slice(0, 12)} to network ${name}`);
-    if (endpoint) await this.#docker.getNetwork(name).disconnect({ Container: container.Id, Force: true }).catch(failed);
+    if (endpoint)
+      await this.#docker.getNetwork(name).disconnect({ Container: container.Id, Force: true }).catch(failed);
     const config = { Aliases: aliases, ...(address !== undefined && { IPAMConfig: { IPv4Address: address } }) };
     await this.#docker.getNetwork(id).connect({ Container: container.Id, EndpointConfig: config }).catch(failed);
   }
@@ -112,13 +128,21 @@ function checkNetwork(name: string, network: Network | undefined): Network {
       `Start the project that creates it, or run docker network create ${name}. To run without it, deploy the stack again`,
     );
   if (isAttachable(network)) return network;
-  throw refusal(`the network ${name} belongs to Docker itself, or to a cluster`, 'Remove it from run.external_networks');
+  throw refusal(
+    `the network ${name} belongs to Docker itself, or to a cluster`,
+    'Remove it from run.external_networks',
+  );
 }
 
-/** Throws if the network would get the default route. Docker prefers one with IPv6, even against `GwPriority`, and then the first name. */
+/**
+ * Throws if the network would get the default route. Docker prefers one with IPv6, even against `GwPriority`, and then
+ * the first name.
+ */
 function checkDefaultRoute(own: Network, { EnableIPv6: hasIpv6, Internal: isInternal, Name: name }: Network): void {
   if (isInternal || (own.EnableIPv6 === hasIpv6 ? own.Name < name : own.EnableIPv6)) return;
-  const rename = own.Name.startsWith('0') ? 'Give the network a name that begins with a letter' : 'Run stack stop, and then stack start';
+  const rename = own.Name.startsWith('0')
+    ? 'Give the network a name that begins with a letter'
+    : 'Run stack stop, and then stack start';
   const remedy = hasIpv6 && !own.EnableIPv6 ? 'Deploy the stack again, or set run.ipv6' : rename;
   throw refusal(`the network ${name} would take the default route, and calls to services would fail`, remedy);
 }

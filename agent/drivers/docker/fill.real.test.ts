@@ -35,7 +35,10 @@ test('a failed or interrupted fill leaves nothing and is repeated, but never int
     const volumes = [{ source: 'sent', target: '/data', readOnly: false, content, sentFor }];
     await fills.fromArchives(unitSpec({ image: benchImage, volumes }));
   };
-  const left = async () => [await docker.listContainers({ all: true }), (await docker.listVolumes()).Volumes.map(({ Name }) => Name)];
+  const left = async () => [
+    await docker.listContainers({ all: true }),
+    (await docker.listVolumes()).Volumes.map(({ Name }) => Name),
+  ];
   mkdirSync(join(top, 'data'));
   writeFileSync(join(top, 'data/file'), Buffer.alloc(100_000));
   const archive = execFileSync('tar', ['-cC', top, 'data']);
@@ -65,7 +68,10 @@ test('a failed or interrupted fill leaves nothing and is repeated, but never int
   const name = `photoncloud-fill-${sha256Hex('sent').slice(0, 24)}`;
   const file = join((await docker.getVolume('sent').inspect()).Mountpoint, 'file');
   writeFileSync(file, 'of the app');
-  await docker.createContainer({ name, ...fillContainerBody(unitSpec({ image: benchImage }), { source: 'sent', target: '/a/data' }) });
+  await docker.createContainer({
+    name,
+    ...fillContainerBody(unitSpec({ image: benchImage }), { source: 'sent', target: '/a/data' }),
+  });
   await fill(archive);
   assert.deepEqual([await left(), readFileSync(file, 'utf8')], [[[], ['sent']], 'of the app']);
 
@@ -98,6 +104,8 @@ test('a failed or interrupted fill leaves nothing and is repeated, but never int
     writeFileSync(join(used, 'hosts'), 'of the app');
     return create(options);
   });
-  await fills.fromImage(unitSpec({ image: benchImage, volumes: [{ source: 'used', target: '/etc', readOnly: false }] }));
+  await fills.fromImage(
+    unitSpec({ image: benchImage, volumes: [{ source: 'used', target: '/etc', readOnly: false }] }),
+  );
   assert.deepEqual([readdirSync(used), readFileSync(join(used, 'hosts'), 'utf8')], [['hosts'], 'of the app']);
 });

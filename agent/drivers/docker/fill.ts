@@ -1,6 +1,7 @@
 // Fills new volumes from the archives that `stack deploy` has sent, and empty ones from the image.
-// Guarantees: Docker writes nothing to a volume that an app has: it writes as root, also to a device that the app puts in place of a file.
-// No app gets a new volume that is filled only in part, even after a crash of the agent. The image does not decide where an archive goes.
+// Guarantees: Docker writes nothing to a volume that an app has: it writes as root, also to a device that the app puts
+// in place of a file. No app gets a new volume that is filled only in part, even after a crash of the agent. The image
+// does not decide where an archive goes.
 import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { chmod, chown, mkdir, opendir, readdir, rename, rm, stat } from 'node:fs/promises';
@@ -32,7 +33,10 @@ export class VolumeFills {
     this.#isPodman = isPodman;
   }
 
-  /** Fills new volumes from their archives, and ends interrupted fills of them. Throws `process_failed` if an archive is missing. */
+  /**
+   * Fills new volumes from their archives, and ends interrupted fills of them. Throws `process_failed` if an archive is
+   * missing.
+   */
   async fromArchives(spec: UnitSpec): Promise<void> {
     for (const { content: sha256, hidesImage, pool, sentFor, source: volume, target } of spec.volumes) {
       if (volume.startsWith('/')) continue;
@@ -46,7 +50,9 @@ export class VolumeFills {
         }
         const file = await this.#archives?.find({ volume, sha256 });
         if (file === undefined)
-          throw new PhotonError('process_failed', `this node has not received the files for ${target}`, { next: howToSend(sentFor) });
+          throw new PhotonError('process_failed', `this node has not received the files for ${target}`, {
+            next: howToSend(sentFor),
+          });
         // At a known path, a link or a volume of the image would divert the files.
         const directory = `/.photoncloud-fill-${randomUUID()}`;
         const mount = { source: volume, target: `${directory}/${archiveRoot}` };
@@ -65,8 +71,9 @@ export class VolumeFills {
   }
 
   /**
-   * Copies the image's files at the target of each empty volume into it. Docker follows any link that a running container puts there, so it
-   * copies into another volume. To export them as an archive, it would load the image's NSS libraries as root. Call `fromArchives` first.
+   * Copies the image's files at the target of each empty volume into it. Docker follows any link that a running
+   * container puts there, so it copies into another volume. To export them as an archive, it would load the image's NSS
+   * libraries as root. Call `fromArchives` first.
    */
   async fromImage(spec: UnitSpec): Promise<void> {
     for (const { hidesImage, pool, source: volume, target } of spec.volumes) {
@@ -85,7 +92,8 @@ export class VolumeFills {
           return isNew ? void (await marker.remove()) : undefined;
         }
         // A rename does not leave its file system.
-        const beside = directory !== undefined && (await this.#volumes.poolOf(volume)) ? await emptyBeside(directory) : undefined;
+        const beside =
+          directory !== undefined && (await this.#volumes.poolOf(volume)) ? await emptyBeside(directory) : undefined;
         // Without a source, Docker creates a volume that only this container has.
         const mount = {
           source: directory === undefined ? volume : '',
@@ -95,7 +103,8 @@ export class VolumeFills {
         await this.#docker.createContainer({ name: to.id, ...fillContainerBody(spec, mount, true) });
         const filled = (await to.inspect()).Mounts.find(({ Destination }) => Destination === mount.target);
         // A running container may have written to it during the copy.
-        if (directory !== undefined && filled && (await isEmpty(directory))) await moveEntries(beside ?? filled.Source, directory);
+        if (directory !== undefined && filled && (await isEmpty(directory)))
+          await moveEntries(beside ?? filled.Source, directory);
         await removeIfPresent(to);
         if (beside) await rm(beside, { recursive: true });
         if (isNew) await marker.remove();
@@ -104,7 +113,11 @@ export class VolumeFills {
   }
 
   /** Moves the files that `get` has put beside a volume of Podman into it, if it is still empty. */
-  async #throughStaging(spec: UnitSpec, volume: string, get: (fill: Fill) => Promise<string | undefined>): Promise<void> {
+  async #throughStaging(
+    spec: UnitSpec,
+    volume: string,
+    get: (fill: Fill) => Promise<string | undefined>,
+  ): Promise<void> {
     const directory = await this.#volumes.directoryOf(volume);
     if (directory === undefined)
       throw new PhotonError('engine_failed', `could not fill the volume ${volume}: Podman runs on another machine`);
@@ -121,7 +134,10 @@ export class VolumeFills {
     return { to: this.#docker.getContainer(name), marker: this.#docker.getVolume(`${name}.slot-0`) };
   }
 
-  /** Removes the container of a fill, and a volume that is filled only in part. Docker refuses that while it still works on one of them. */
+  /**
+   * Removes the container of a fill, and a volume that is filled only in part. Docker refuses that while it still works
+   * on one of them.
+   */
   async #discard(volume: string): Promise<void> {
     const { marker, to } = this.#partsOf(volume);
     await removeIfPresent(to);
@@ -135,7 +151,8 @@ export class VolumeFills {
     try {
       await work(parts);
     } catch (error) {
-      // Without an answer, or with a name in use, Docker may still create the volume: then only the marker says that it is not filled.
+      // Without an answer, or with a name in use, Docker may still create the volume: then only the marker says that it
+      // is not filled.
       const isOver = ![undefined, 409].includes(statusOf(error));
       await this.#discard(volume)
         .then(() => (isOver ? removeIfPresent(parts.marker) : undefined))
@@ -170,7 +187,9 @@ async function emptyBeside(directory: string): Promise<string> {
   return path;
 }
 
-/** Moves all entries to another directory. A rename opens nothing and follows no link, whatever an app has put there. */
+/**
+ * Moves all entries to another directory. A rename opens nothing and follows no link, whatever an app has put there.
+ */
 async function moveEntries(from: string, to: string): Promise<void> {
   const { gid, mode, uid } = await stat(from);
   const below = (directory: string, name: Buffer): Buffer => Buffer.concat([Buffer.from(`${directory}/`), name]);

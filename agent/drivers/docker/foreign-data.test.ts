@@ -10,9 +10,18 @@ test('once an app has run on a directory, only its predecessor or a database the
   t.after(() => rmSync(path, { recursive: true }));
   const startBeside = (service: string, used: string[]): Promise<void> => {
     const labels = { 'com.docker.compose.container-number': '1', 'com.docker.compose.service': service };
-    const other = { Names: ['/other'], State: 'running', Labels: labels, Mounts: [{ Source: path, Destination: '/data', RW: true }] };
+    const other = {
+      Names: ['/other'],
+      State: 'running',
+      Labels: labels,
+      Mounts: [{ Source: path, Destination: '/data', RW: true }],
+    };
     const docker = { listContainers: async () => [other] } as unknown as Docker;
-    return new ForeignDataFinder(docker, { clusterId: 'demo' }).refuseWriters([{ source: path, path }], 'home-media-player', used);
+    return new ForeignDataFinder(docker, { clusterId: 'demo' }).refuseWriters(
+      [{ source: path, path }],
+      'home-media-player',
+      used,
+    );
   };
   await assert.rejects(startBeside('samba', []), /container other/);
   for (const service of ['samba', '']) await startBeside(service, [path]);
@@ -44,8 +53,13 @@ test("the files of a container are those that exist within the node's policy; if
     getImage: () => inspected,
   } as unknown as Docker;
   const filesWithin = async (ceiling?: string[]): Promise<string[] | undefined> =>
-    (await new ForeignDataFinder(docker, { clusterId: 'demo', ceiling }).containers({ directory: path, projects: [], sources: [] }))[0]
-      ?.files;
+    (
+      await new ForeignDataFinder(docker, { clusterId: 'demo', ceiling }).containers({
+        directory: path,
+        projects: [],
+        sources: [],
+      })
+    )[0]?.files;
   assert.deepEqual(await filesWithin(), [`${path}/compose.yaml`, '/etc/passwd']);
   assert.deepEqual(await filesWithin([`read:${path}`]), [`${path}/compose.yaml`]);
   // As the timeout ends it.

@@ -9,7 +9,13 @@ import { normalizePath } from '#model/core/path.ts';
 import { builtInNetworks } from '#model/network/defaults.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import { isTraefik } from '#plan/stacks/traefik.ts';
-import { type ComposeContainer, type DataQuery, type ForeignData, isSystemPath, sharingLabel } from '#plan/volumes/outside-writers.ts';
+import {
+  type ComposeContainer,
+  type DataQuery,
+  type ForeignData,
+  isSystemPath,
+  sharingLabel,
+} from '#plan/volumes/outside-writers.ts';
 import { refuseStart } from '#plan/volumes/refuse-start.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { labelsOf } from './container-spec.ts';
@@ -46,10 +52,13 @@ export class ForeignDataFinder {
   /** Returns what exists of the selected data. Throws engine_*. */
   async find({ directory, projects, sources }: DataQuery): Promise<ForeignData[]> {
     const [mounts, volumes] = await Promise.all([this.#mounts(true), this.#volumes()]);
-    const used = mounts.filter((one) => one.use.service !== '' && (projects.includes(one.use.project) || one.directory === directory));
+    const used = mounts.filter(
+      (one) => one.use.service !== '' && (projects.includes(one.use.project) || one.directory === directory),
+    );
     const places = [...new Set([...sources, ...used.map(({ source }) => source)])].flatMap((source) => {
       const volume = volumes.find(({ Name }) => Name === source);
-      if (beyondCeiling(this.#ceiling ?? ['read', 'volume'], [`${volume ? 'volume' : 'read'}:${source}`]) !== undefined) return [];
+      if (beyondCeiling(this.#ceiling ?? ['read', 'volume'], [`${volume ? 'volume' : 'read'}:${source}`]) !== undefined)
+        return [];
       return volume || source.startsWith('/') ? { source, volume, path: volume?.Mountpoint ?? source } : [];
     });
     const writersOf = await findWriters(places, mounts);
@@ -78,13 +87,14 @@ export class ForeignDataFinder {
         .inspect()
         .catch(failedTo(`inspect the image of container ${name}`));
       // Docker keeps a binding that it ignores, as on the host network.
-      const bindings = Object.entries<{ HostPort?: string }[] | null>(HostConfig.PortBindings ?? {}).flatMap(([port, some]) =>
-        NetworkSettings.Ports?.[port]?.length ? (some ?? []) : [],
+      const bindings = Object.entries<{ HostPort?: string }[] | null>(HostConfig.PortBindings ?? {}).flatMap(
+        ([port, some]) => (NetworkSettings.Ports?.[port]?.length ? (some ?? []) : []),
       );
       // The default bridge gets a new id at each boot, and is found by its name. Podman reports names as ids.
       const [lost] =
         Object.entries(NetworkSettings.Networks ?? {}).find(
-          ([key, { NetworkID: id }]) => id && !builtInNetworks.includes(key) && !networks.some((one) => one.Id === id || one.Name === id),
+          ([key, { NetworkID: id }]) =>
+            id && !builtInNetworks.includes(key) && !networks.some((one) => one.Id === id || one.Name === id),
         ) ?? [];
       found.push({
         id: Id,
@@ -97,20 +107,28 @@ export class ForeignDataFinder {
         image: Config.Image,
         image_id: image.Id,
         digests: image.RepoDigests ?? [],
-        written: mountsOf(listed).flatMap(({ isWritable, source, use: { target } }) => (isWritable ? { source, target } : [])),
+        written: mountsOf(listed).flatMap(({ isWritable, source, use: { target } }) =>
+          isWritable ? { source, target } : [],
+        ),
         files: filesOf(listed, this.#ceiling),
         ports: [...new Set(bindings.map(({ HostPort }) => Number(HostPort)).filter((port) => port > 0))],
         ...(lost !== undefined && { lacks_network: lost }),
       });
     }
     const inodes = await inodesOf(found.flatMap(({ files }) => files));
-    return found.map((one) => ({ ...one, files: one.files.filter((path) => !inodes || inodes.get(path)?.startsWith('-')) }));
+    return found.map((one) => ({
+      ...one,
+      files: one.files.filter((path) => !inodes || inodes.get(path)?.startsWith('-')),
+    }));
   }
 
   /** Checks whether a project of Docker Compose has a volume, or a container that mounts data. Throws engine_*. */
   async hasProject(name: string): Promise<boolean> {
     const [mounts, volumes] = await Promise.all([this.#mounts(true), this.#volumes()]);
-    return mounts.some(({ use }) => use.project === name) || volumes.some(({ Labels }) => Labels?.[`${compose}.project`] === name);
+    return (
+      mounts.some(({ use }) => use.project === name) ||
+      volumes.some(({ Labels }) => Labels?.[`${compose}.project`] === name)
+    );
   }
 
   /** Returns the networks of the running Traefiks of other programs. Throws engine_*. */
@@ -134,11 +152,18 @@ export class ForeignDataFinder {
     const used = new Set(usedCopies.map((source) => (source.startsWith('/') ? normalizePath(source) : source)));
     for (const place of places.filter((one) => writersOf(one).length > 0)) {
       const mayShare = used.has(place.source) && (await hasDatabaseFiles(place.path)) === false;
-      refuseStart(service, { source: place.source, writers: writersOf(place), uses: mounts.map(({ use }) => use) }, mayShare);
+      refuseStart(
+        service,
+        { source: place.source, writers: writersOf(place), uses: mounts.map(({ use }) => use) },
+        mayShare,
+      );
     }
   }
 
-  /** Returns undefined if it is missing, a socket or a device. What can't be opened, as on a disk that is not mounted, may have data. */
+  /**
+   * Returns undefined if it is missing, a socket or a device. What can't be opened, as on a disk that is not mounted,
+   * may have data.
+   */
   #isEmptyPath(path: string): Promise<boolean | undefined> {
     return withHostPath({ kind: 'read', path, field: 'volumes' }, this.#ceiling, async ({ held, stats }) => {
       if (stats.isDirectory()) return isEmptyDirectory(held);
@@ -169,7 +194,10 @@ export function restartOf({ RestartPolicy: policy }: Docker.HostConfig): string 
   return policy?.MaximumRetryCount ? `${policy.Name}:${policy.MaximumRetryCount}` : policy?.Name || 'no';
 }
 
-/** Returns the name of a container, and its place in Docker Compose. `service` is empty if it has none, or is an app of a cluster. */
+/**
+ * Returns the name of a container, and its place in Docker Compose. `service` is empty if it has none, or is an app of
+ * a cluster.
+ */
 export function placeInCompose({ Id: id, Labels: labels, Names: names }: Docker.ContainerInfo) {
   // Links add further names, as /app/db.
   const container = names.map((name) => name.replace(/^\//, '')).find((name) => !name.includes('/')) ?? id;
@@ -181,14 +209,20 @@ export function placeInCompose({ Id: id, Labels: labels, Names: names }: Docker.
 }
 
 /** Returns the containers that write to one of these places of a running container. */
-export async function writersAmong(listed: readonly Docker.ContainerInfo[], places: readonly DataPlace[]): Promise<Docker.ContainerInfo[]> {
+export async function writersAmong(
+  listed: readonly Docker.ContainerInfo[],
+  places: readonly DataPlace[],
+): Promise<Docker.ContainerInfo[]> {
   // The `path` of a directory is valid only while its container starts.
   const lasting = places.map(({ path, source }) => ({ source, path: source.startsWith('/') ? source : path }));
   const names = lasting.flatMap(await findWriters(lasting, listed.flatMap(mountsOf)));
   return listed.filter((one) => names.includes(placeInCompose(one).container));
 }
 
-/** Returns the files with which Docker Compose has created a container, as far as the node's policy lets a grant read them. */
+/**
+ * Returns the files with which Docker Compose has created a container, as far as the node's policy lets a grant read
+ * them.
+ */
 function filesOf({ Labels: labels }: Docker.ContainerInfo, ceiling: Ceiling): string[] {
   const label = (name: string): string => labels?.[`${compose}.project.${name}`] ?? '';
   const named = [label('config_files'), label('environment_file')].flatMap((list) => list.split(',')).filter(Boolean);
@@ -221,8 +255,14 @@ function mountsOf(listed: Docker.ContainerInfo): ForeignMount[] {
     }));
 }
 
-/** Compares inodes, as a symlink or a mount gives data another path. A directory above or below does not count: file managers mount those. */
-async function findWriters(places: readonly DataPlace[], mounts: readonly ForeignMount[]): Promise<(place: DataPlace) => string[]> {
+/**
+ * Compares inodes, as a symlink or a mount gives data another path. A directory above or below does not count: file
+ * managers mount those.
+ */
+async function findWriters(
+  places: readonly DataPlace[],
+  mounts: readonly ForeignMount[],
+): Promise<(place: DataPlace) => string[]> {
   const written = mounts.filter(({ mayWrite }) => mayWrite);
   if (written.length === 0) return () => [];
   // Without inodes, the names are still compared.
@@ -230,7 +270,9 @@ async function findWriters(places: readonly DataPlace[], mounts: readonly Foreig
   return ({ path, source }) => {
     const inode = inodes?.get(path);
     if (inode !== undefined && !/^[d-]/.test(inode)) return [];
-    const same = written.filter((one) => one.source === source || (inode !== undefined && inodes?.get(one.path) === inode));
+    const same = written.filter(
+      (one) => one.source === source || (inode !== undefined && inodes?.get(one.path) === inode),
+    );
     return [...new Set(same.map(({ use }) => use.container))].sort();
   };
 }

@@ -1,5 +1,7 @@
-// Gives containers the names in `run.container_name`. A container is created under the name of its instance, and renamed when it starts.
-// Guarantees: takes a name only from a container of the same service, which gets it back if its successor is removed first.
+// Gives containers the names in `run.container_name`. A container is created under the name of its instance, and
+// renamed when it starts.
+// Guarantees: takes a name only from a container of the same service, which gets it back if its successor is removed
+// first.
 import type Docker from 'dockerode';
 import { containerName } from '#model/apps/unit-names.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -18,7 +20,10 @@ export class GivenNames {
     this.#log = log;
   }
 
-  /** Renames a container that is about to start. Throws `process_failed` if another program or service has the name, and engine_*. */
+  /**
+   * Renames a container that is about to start. Throws `process_failed` if another program or service has the name, and
+   * engine_*.
+   */
   async give({ Config: { Labels: labels }, Id: id, Name: current }: Docker.ContainerInspectInfo): Promise<void> {
     const name = labels[givenNameLabel];
     if (!name || current === `/${name}`) return;
@@ -27,23 +32,37 @@ export class GivenNames {
     if (holder) {
       const [own, other] = [labelsOf(labels), labelsOf(holder.Labels)];
       if (other.cluster === '')
-        throw new PhotonError('process_failed', `the container name ${name} is in use by a container that is not of the cluster`, {
-          next: `On its machine, run docker rename ${name} ${name}-old; or change container_name`,
-        });
+        throw new PhotonError(
+          'process_failed',
+          `the container name ${name} is in use by a container that is not of the cluster`,
+          {
+            next: `On its machine, run docker rename ${name} ${name}-old; or change container_name`,
+          },
+        );
       // Several agents share a daemon only in development.
       if (own.cluster !== other.cluster || own.node !== other.node)
-        return this.#log.warn({ instance: own.instance, name, holder: other.instance }, 'another node has the name of the container');
+        return this.#log.warn(
+          { instance: own.instance, name, holder: other.instance },
+          'another node has the name of the container',
+        );
       if (own.service !== other.service)
-        throw new PhotonError('process_failed', `the container name ${name} is in use by the service ${other.service}`, {
-          next: 'Delete that service, or change container_name',
-        });
+        throw new PhotonError(
+          'process_failed',
+          `the container name ${name} is in use by the service ${other.service}`,
+          {
+            next: 'Delete that service, or change container_name',
+          },
+        );
       await this.#rename(holder.Id, containerName(other.cluster, other.instance));
       this.#previous.set(id, { id: holder.Id, name });
     }
     await this.#rename(id, name);
   }
 
-  /** Returns the name of a removed container to its predecessor, if that still exists, as after a failed update. Never rejects. */
+  /**
+   * Returns the name of a removed container to its predecessor, if that still exists, as after a failed update. Never
+   * rejects.
+   */
   async release(id: string): Promise<void> {
     const previous = this.#previous.get(id);
     this.#previous.delete(id);

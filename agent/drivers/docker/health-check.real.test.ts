@@ -57,7 +57,8 @@ describe('health checks in containers', () => {
   });
 
   const labels = { cluster: clusterId, node: 'n', service: 'web', instance: 'web-0', revision: 'r1' };
-  const specOf = (image: string): UnitSpec => unitSpec({ labels, image, volumes: [{ source: dir, target: '/state', readOnly: true }] });
+  const specOf = (image: string): UnitSpec =>
+    unitSpec({ labels, image, volumes: [{ source: dir, target: '/state', readOnly: true }] });
 
   async function start(image: string, check: UnitCheck | undefined): Promise<string> {
     const id = await engine.create({ ...specOf(image), ...(check && { check }) });
@@ -69,15 +70,27 @@ describe('health checks in containers', () => {
   const reaches = (state: UnitHealth['state']): Promise<unknown> =>
     waitFor(`the container to be ${state}`, async () => (await health())?.state === state);
 
-  /** Waits for a pass long before the first interval has ended: by the engine, or else as the agent gets it, beside the app. */
+  /**
+   * Waits for a pass long before the first interval has ended: by the engine, or else as the agent gets it, beside the
+   * app.
+   */
   async function passesEarly(id: string): Promise<void> {
     const { late } = (await health()) ?? {};
     const { Config } = await docker.getContainer(id).inspect();
     if (Config.Healthcheck?.StartInterval) return void (await reaches('healthy'));
     assert.deepEqual(late?.command, readsFile);
     const container = { join: { service: 'web', network: true, pid: true }, attached: true };
-    const beside = { labels: { ...labels, instance: 'beside' }, order: 'beside', joined: id, command: late.command, container };
-    assert.equal((await engine.runBeside?.({ ...specOf(Config.Image), ...beside }, AbortSignal.timeout(patienceMs)))?.exitCode, 0);
+    const beside = {
+      labels: { ...labels, instance: 'beside' },
+      order: 'beside',
+      joined: id,
+      command: late.command,
+      container,
+    };
+    assert.equal(
+      (await engine.runBeside?.({ ...specOf(Config.Image), ...beside }, AbortSignal.timeout(patienceMs)))?.exitCode,
+      0,
+    );
   }
 
   it('a command fails, passes and fails again; each change is an event, and the last output is kept', async () => {
@@ -85,7 +98,12 @@ describe('health checks in containers', () => {
     const subscription = engine.subscribe((instance) => events.push(instance));
     try {
       // No check ends before the test has seen the start, however busy the machine is.
-      const command = ['/busybox', 'sh', '-c', `until [ -e /state/seen ]; do /busybox sleep 0.1; done; ${readsFile.join(' ')}`];
+      const command = [
+        '/busybox',
+        'sh',
+        '-c',
+        `until [ -e /state/seen ]; do /busybox sleep 0.1; done; ${readsFile.join(' ')}`,
+      ];
       const id = await start(benchImage, { command, ...times });
       assert.deepEqual(await health(), { state: 'starting', failures: 0 });
       const changesTo = async (state: UnitHealth['state'], change: () => Promise<void>): Promise<void> => {
@@ -105,7 +123,11 @@ describe('health checks in containers', () => {
       assert.equal(await health(), undefined);
       await rm(join(dir, 'seen'));
       await engine.start(id);
-      assert.deepEqual(await health(), { state: 'starting', failures: 0 }, 'results of the previous start do not count');
+      assert.deepEqual(
+        await health(),
+        { state: 'starting', failures: 0 },
+        'results of the previous start do not count',
+      );
     } finally {
       subscription.cancel();
     }
@@ -137,7 +159,12 @@ describe('health checks in containers', () => {
 
   it('with a check every hour, a started app passes without that wait, and the engine keeps that interval', async () => {
     await writeFile(join(dir, 'ok'), '');
-    const id = await start(benchImage, { command: readsFile, ...times, intervalMs: 3_600_000, startPeriodMs: patienceMs });
+    const id = await start(benchImage, {
+      command: readsFile,
+      ...times,
+      intervalMs: 3_600_000,
+      startPeriodMs: patienceMs,
+    });
     await passesEarly(id);
     const { Interval, Retries } = (await docker.getContainer(id).inspect()).Config.Healthcheck ?? {};
     assert.deepEqual([Interval, Retries], [3600e9, times.retries]);

@@ -1,6 +1,6 @@
 // Containers with `run.attached`, whose start waits for a person.
-// Guarantees: such a container never starts without a person, so none of its output is lost. A person starts only what the planner has
-// decided to start, with all checks of the engine.
+// Guarantees: such a container never starts without a person, so none of its output is lost. A person starts only what
+// the planner has decided to start, with all checks of the engine.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Clock } from '#platform/ports.ts';
 
@@ -24,7 +24,12 @@ export class HeldStarts {
       return started;
     });
     const timer = this.#clock.after(patienceMs, () =>
-      reject(new PhotonError('process_failed', `no operator connected within ${patienceMs / 1000} s, which run.attached requires`)),
+      reject(
+        new PhotonError(
+          'process_failed',
+          `no operator connected within ${patienceMs / 1000} s, which run.attached requires`,
+        ),
+      ),
     );
     try {
       await started;
@@ -43,6 +48,8 @@ export class HeldStarts {
     const start = this.#waiting.get(id);
     this.#waiting.delete(id);
     if (start) return start;
-    throw new PhotonError('conflict', 'the container no longer waits for a connection', { next: 'Run the command again' });
+    throw new PhotonError('conflict', 'the container no longer waits for a connection', {
+      next: 'Run the command again',
+    });
   }
 }

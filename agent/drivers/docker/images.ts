@@ -1,6 +1,7 @@
-// Finds, pulls, loads and removes images. A local image is used if its caller may; any other is pulled once for all with the same login.
-// Guarantees: removes nothing that is in use, and only the given names of an image. No error quotes the answer of a registry. A login of
-// the cluster is only in memory, until its pull ends.
+// Finds, pulls, loads and removes images. A local image is used if its caller may; any other is pulled once for all
+// with the same login.
+// Guarantees: removes nothing that is in use, and only the given names of an image. No error quotes the answer of a
+// registry. A login of the cluster is only in memory, until its pull ends.
 import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -12,9 +13,23 @@ import type { StoredImage } from '#plan/core/node/images-view.ts';
 import { isLoopbackRegistry, loopbackPortOf } from '#plan/images/registry-addresses.ts';
 import type { PullGuard } from '#agent/network/firewall/pull-guard.ts';
 import type { PushStore } from '#agent/core/driver.ts';
-import { fullReference, isImageId, isTagged, referenceOf, registryHostOf, repositoryOf } from '#plan/images/reference.ts';
+import {
+  fullReference,
+  isImageId,
+  isTagged,
+  referenceOf,
+  registryHostOf,
+  repositoryOf,
+} from '#plan/images/reference.ts';
 import { labelNames } from './container-spec.ts';
-import { engineError, failedTo, pullAdvice, pullProblem, statusOf, messageOf } from '#agent/drivers/docker/api/errors.ts';
+import {
+  engineError,
+  failedTo,
+  pullAdvice,
+  pullProblem,
+  statusOf,
+  messageOf,
+} from '#agent/drivers/docker/api/errors.ts';
 import { findLogin } from '#registry/logins.ts';
 import { imageReference } from '#model/apps/startable.ts';
 
@@ -98,7 +113,8 @@ export class DockerImages implements ImageStore, PushStore {
       );
     }
     const ofCluster = askLogin ? await untilAborted(askLogin(registry), signal) : {};
-    if ((local !== undefined || isBeingPulled) && !isTagged(image)) await untilAborted(this.#checkAccess(image, ofCluster), signal);
+    if ((local !== undefined || isBeingPulled) && !isTagged(image))
+      await untilAborted(this.#checkAccess(image, ofCluster), signal);
     const key = JSON.stringify([image, ofCluster]);
     const running = this.#pulls.get(key) ?? this.#begin(key, image, ofCluster);
     running.waiting++;
@@ -110,11 +126,18 @@ export class DockerImages implements ImageStore, PushStore {
     }
   }
 
-  /** Asks the registry for access. Docker does not ask it for a digest that it has pulled before, so such a pull proves nothing. */
+  /**
+   * Asks the registry for access. Docker does not ask it for a digest that it has pulled before, so such a pull proves
+   * nothing.
+   */
   async #checkAccess(image: string, ofCluster: ClusterLogin): Promise<void> {
     await this.#registries.digestOf(image, ofCluster).catch((thrown: unknown) => {
       const { facts, message, next = 'Check the registry; the agent retries the pull' } = asPhotonError(thrown);
-      throw new PhotonError('image_missing', `could not pull ${image}: ${message}`, { cause: thrown, facts: { ...facts, image }, next });
+      throw new PhotonError('image_missing', `could not pull ${image}: ${message}`, {
+        cause: thrown,
+        facts: { ...facts, image },
+        next,
+      });
     });
   }
 
@@ -123,7 +146,12 @@ export class DockerImages implements ImageStore, PushStore {
     const done = this.#pull(image, ofCluster, abort).finally(() => this.#pulls.delete(key));
     // If all callers have left, no caller handles this error.
     done.catch(() => undefined);
-    const pull = { done, abort, waiting: 0, privateRepository: ofCluster.login && ofCluster.stack ? repositoryOf(image) : undefined };
+    const pull = {
+      done,
+      abort,
+      waiting: 0,
+      privateRepository: ofCluster.login && ofCluster.stack ? repositoryOf(image) : undefined,
+    };
     this.#pulls.set(key, pull);
     return pull;
   }
@@ -137,8 +165,13 @@ export class DockerImages implements ImageStore, PushStore {
       // The agent would forget an image that it has built on, and with it which stacks may run that.
       const built = images.filter(({ RepoTags: tags }) => tags?.some((tag) => tag.startsWith(ownRepositories)));
       const parents = new Set(images.flatMap((image) => (built.includes(image) ? [] : image.ParentId)));
-      const used = new Set([...containers.map(({ ImageID: id }) => id), ...built.map(({ ParentId: parent }) => parent)]);
-      const foreign = new Set(containers.filter(({ Labels }) => Labels[labelNames.cluster] !== clusterId).map(({ ImageID: id }) => id));
+      const used = new Set([
+        ...containers.map(({ ImageID: id }) => id),
+        ...built.map(({ ParentId: parent }) => parent),
+      ]);
+      const foreign = new Set(
+        containers.filter(({ Labels }) => Labels[labelNames.cluster] !== clusterId).map(({ ImageID: id }) => id),
+      );
       return images.map(({ Id: id, RepoDigests: digests, RepoTags: tags, Size: sizeBytes }) => ({
         id,
         // The API returns null in place of an empty list.
@@ -152,7 +185,9 @@ export class DockerImages implements ImageStore, PushStore {
     }
   }
 
-  /** Returns the tag of a pushed image, its only name. The cluster is part of it, because several may use one engine. */
+  /**
+   * Returns the tag of a pushed image, its only name. The cluster is part of it, because several may use one engine.
+   */
   #tagOf(id: string): string {
     return id.replace('sha256', this.#pushRepository());
   }
@@ -205,7 +240,10 @@ export class DockerImages implements ImageStore, PushStore {
     if (failure !== undefined) throw new PhotonError('engine_failed', `Docker could not load the image: ${failure}`);
   }
 
-  /** Returns the name by which the engine knows an image. If it keeps images in containerd, it gives a pushed one another id. */
+  /**
+   * Returns the name by which the engine knows an image. If it keeps images in containerd, it gives a pushed one
+   * another id.
+   */
   async localName(image: string): Promise<string> {
     return isImageId(image) && (await this.#inspectAs(this.#tagOf(image))) ? this.#tagOf(image) : image;
   }
@@ -274,10 +312,14 @@ export class DockerImages implements ImageStore, PushStore {
     const { configDirectory } = this.#options;
     const registry = registryHostOf(image);
     if (ofCluster.login && (await this.#registries.exposes(registry, ofCluster.login)))
-      throw new PhotonError('image_missing', `could not pull ${image}: its registry would send the login to a token service without TLS`, {
-        facts: { image },
-        next: 'Give the token service an https address in the configuration of the registry; the agent retries the pull',
-      });
+      throw new PhotonError(
+        'image_missing',
+        `could not pull ${image}: its registry would send the login to a token service without TLS`,
+        {
+          facts: { image },
+          next: 'Give the token service an https address in the configuration of the registry; the agent retries the pull',
+        },
+      );
     const found = await findLogin(registry, ofCluster, configDirectory, abort.signal);
     try {
       return await this.#guarded(image, () => this.#pullWith(found.login, image, abort));
@@ -294,8 +336,12 @@ export class DockerImages implements ImageStore, PushStore {
   async #guarded(image: string, pull: () => Promise<Found>): Promise<Found> {
     const { guard, unary } = this.#options;
     if (!guard) return pull();
-    const info = (await unary.info().catch((error: unknown) => Promise.reject(engineError(error, `pull ${image}`)))) as PullHelpers;
-    const helpers = [info.HttpProxy, info.HttpsProxy, ...(info.RegistryConfig?.Mirrors ?? [])].flatMap((one) => one || []);
+    const info = (await unary
+      .info()
+      .catch((error: unknown) => Promise.reject(engineError(error, `pull ${image}`)))) as PullHelpers;
+    const helpers = [info.HttpProxy, info.HttpsProxy, ...(info.RegistryConfig?.Mirrors ?? [])].flatMap(
+      (one) => one || [],
+    );
     return guard.during(registryHostOf(image), helpers, pull);
   }
 
@@ -320,7 +366,9 @@ export class DockerImages implements ImageStore, PushStore {
       });
     } catch (error) {
       if (silent)
-        throw new PhotonError('engine_failed', `could not pull ${image}: no progress for ${silenceMs / 1000} s`, { cause: error });
+        throw new PhotonError('engine_failed', `could not pull ${image}: no progress for ${silenceMs / 1000} s`, {
+          cause: error,
+        });
       if (abort.signal.aborted) throw new PhotonError('aborted', `pulling ${image} was stopped`, { cause: error });
       throw pullError(error, image);
     } finally {
@@ -345,14 +393,22 @@ function missing(image: string, words: string): PhotonError {
   });
 }
 
-/** Converts the error of a pull. The engine reports an unreachable registry with status 500; for the caller the image is missing. */
+/**
+ * Converts the error of a pull. The engine reports an unreachable registry with status 500; for the caller the image is
+ * missing.
+ */
 function pullError(thrown: unknown, image: string): PhotonError {
   const error = engineError(thrown, `pull ${image}`);
-  return statusOf(thrown) === undefined || error.code === 'engine_unreachable' ? error : missing(image, messageOf(thrown));
+  return statusOf(thrown) === undefined || error.code === 'engine_unreachable'
+    ? error
+    : missing(image, messageOf(thrown));
 }
 
 /** Reads the stream and returns its first error: a failed pull also has status 200. */
-async function readProgress(stream: AsyncIterable<Buffer | string>, onProgress: () => void): Promise<string | undefined> {
+async function readProgress(
+  stream: AsyncIterable<Buffer | string>,
+  onProgress: () => void,
+): Promise<string | undefined> {
   let rest = '';
   let failure: string | undefined;
   const take = (line: string): void => {
@@ -378,7 +434,8 @@ async function readProgress(stream: AsyncIterable<Buffer | string>, onProgress: 
 
 function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
-    const stop = (): void => reject(new PhotonError('aborted', 'stopped while waiting for an image', { cause: signal.reason }));
+    const stop = (): void =>
+      reject(new PhotonError('aborted', 'stopped while waiting for an image', { cause: signal.reason }));
     if (signal.aborted) {
       stop();
       return;

@@ -1,4 +1,5 @@
-// Tests a container name that stays in use after the container's removal, with a fake engine, because a real one does this only at random.
+// Tests a container name that stays in use after the container's removal, with a fake engine, because a real one does
+// this only at random.
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -14,7 +15,9 @@ import { DockerEngine } from './engine.ts';
 const name = /\/containers\/create\?name=pc-c-web-0/;
 
 /** Calls create while the name is in use for some time. Returns the result and the number of requests. */
-async function createWhileTaken(takenMs: number): Promise<{ id: string | undefined; error: PhotonError | undefined; asked: number }> {
+async function createWhileTaken(
+  takenMs: number,
+): Promise<{ id: string | undefined; error: PhotonError | undefined; asked: number }> {
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-linger-'));
   const clock = new SimulatedClock();
   let asked = 0;

@@ -134,7 +134,8 @@ test('if the engine has deleted the line after which a reader continues, the rea
   await one.wait();
   const [first] = await collect('gap-0', {});
   assert.ok(first && 'at' in first);
-  const kinds = async (after: string) => (await collect('gap-0', { after })).map((item) => ('text' in item ? item.text : item));
+  const kinds = async (after: string) =>
+    (await collect('gap-0', { after })).map((item) => ('text' in item ? item.text : item));
   assert.deepEqual(await kinds(first.at), ['two']);
   assert.deepEqual(await kinds('1000000000.000000000'), [{ dropped: true }, 'one', 'two']);
   await one.remove({ force: true });
@@ -150,8 +151,10 @@ test('after null bytes in the file, as a power cut leaves them, a reader gets a 
   appendFileSync((await one.inspect()).LogPath, Buffer.alloc(16));
   await one.start();
   await one.wait();
-  const shown = (items: readonly LogItem[]): string => items.map((item) => ('text' in item ? item.text : Object.keys(item))).join(' ');
-  // The first line after the null bytes begins with them. At its error, Docker discards the lines that it has read but not yet sent.
+  const shown = (items: readonly LogItem[]): string =>
+    items.map((item) => ('text' in item ? item.text : Object.keys(item))).join(' ');
+  // The first line after the null bytes begins with them. At its error, Docker discards the lines that it has read but
+  // not yet sent.
   assert.match(shown(await collect('cut-0', {})), /^(1 (2 )?)?dropped 4 5$/);
   assert.match(shown(await collect('cut-0', { tail: 4 })), /^(2 )?dropped 4 5$/);
   assert.equal(shown(await collect('cut-0', { tail: 2 })), '4 5');

@@ -1,6 +1,7 @@
 // The output of this node's containers, from the engine's own logs.
-// Guarantees: a reader that is slow affects neither the container nor other readers. After a lost connection, and when the container starts
-// again, a follower continues after the last line. If the engine stops at a damaged part of its file, the reader gets a mark and the rest.
+// Guarantees: a reader that is slow affects neither the container nor other readers. After a lost connection, and when
+// the container starts again, a follower continues after the last line. If the engine stops at a damaged part of its
+// file, the reader gets a mark and the rest.
 import type Docker from 'dockerode';
 import type { NodePorts } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -35,13 +36,19 @@ export class DockerLogs {
   }
 
   /**
-   * Returns the output of an instance; undefined if this node has no container of the instance. Without `follow`, the output ends after the
-   * current lines. It throws `not_found` if the removal of the container interrupts it.
+   * Returns the output of an instance; undefined if this node has no container of the instance. Without `follow`, the
+   * output ends after the current lines. It throws `not_found` if the removal of the container interrupts it.
    */
   async read(instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const { clusterId, nodeId } = this.#options;
-    const label = [`${labelNames.cluster}=${clusterId}`, `${labelNames.node}=${nodeId}`, `${labelNames.instance}=${instanceId}`];
-    const [found] = await this.#docker.listContainers({ all: true, filters: { label } }).catch(failedTo('list the containers'));
+    const label = [
+      `${labelNames.cluster}=${clusterId}`,
+      `${labelNames.node}=${nodeId}`,
+      `${labelNames.instance}=${instanceId}`,
+    ];
+    const [found] = await this.#docker
+      .listContainers({ all: true, filters: { label } })
+      .catch(failedTo('list the containers'));
     const container = found && this.#docker.getContainer(found.Id);
     return container && (await this.#hasLogs(container)) ? this.#items(container, query, signal) : undefined;
   }
@@ -55,24 +62,35 @@ export class DockerLogs {
     let readable: number | undefined;
     for (let isFirst = true; !signal.aborted; ) {
       const last = await this.#lastPosition(container, start, 1, signal);
-      if (readable !== undefined && last !== undefined) readable = await this.#readableLines(container, last, readable, signal);
+      if (readable !== undefined && last !== undefined)
+        readable = await this.#readableLines(container, last, readable, signal);
       // Only once for each position: an exited container is asked twice a second.
       const since = at === undefined ? start : at === atBefore ? at : sinceFor(at);
       const count = readable ?? (isFirst ? tail : undefined);
       atBefore = at;
       let hasLines = false;
-      for await (const lines of this.#lines(container, { since, follow: !isFirst, ...(count !== undefined && { tail: count }) }, signal)) {
+      for await (const lines of this.#lines(
+        container,
+        { since, follow: !isFirst, ...(count !== undefined && { tail: count }) },
+        signal,
+      )) {
         // Even the known line is missing: the engine has deleted its file.
-        if (!hasLines && isFirst && at !== undefined && count === undefined && (lines[0]?.at ?? at) > at) yield [{ dropped: true }];
+        if (!hasLines && isFirst && at !== undefined && count === undefined && (lines[0]?.at ?? at) > at)
+          yield [{ dropped: true }];
         hasLines ||= lines.length > 0;
         // The engine returns the last known lines again.
         const fresh = lines.filter((line) => at === undefined || line.at > at);
         at = fresh.at(-1)?.at ?? at;
         if (fresh.length > 0) yield fresh;
       }
-      // After a power cut the file can have null bytes. The engine stops there or skips to the end, mostly without an error.
+      // After a power cut the file can have null bytes. The engine stops there or skips to the end, mostly without an
+      // error.
       const isShort = (at ?? '') < (last ?? '');
-      if (readable === undefined && (isShort || (isFirst && follow)) && (await this.#isDamaged(container, last, signal))) {
+      if (
+        readable === undefined &&
+        (isShort || (isFirst && follow)) &&
+        (await this.#isDamaged(container, last, signal))
+      ) {
         readable = 1;
         // Otherwise the damage precedes the requested lines.
         if (isShort && (hasLines || since === undefined)) yield [{ dropped: true }];
@@ -87,8 +105,15 @@ export class DockerLogs {
   }
 
   /** Returns the position after all present lines. */
-  async #endOf(container: Docker.Container, since: string | undefined, signal: AbortSignal): Promise<string | undefined> {
-    const ends = [await this.#lastPosition(container, since, lastLines, signal), await this.#lastPosition(container, since, 1, signal)];
+  async #endOf(
+    container: Docker.Container,
+    since: string | undefined,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    const ends = [
+      await this.#lastPosition(container, since, lastLines, signal),
+      await this.#lastPosition(container, since, 1, signal),
+    ];
     return ends
       .filter((one) => one !== undefined)
       .sort()
@@ -102,16 +127,28 @@ export class DockerLogs {
     signal: AbortSignal,
   ): Promise<string | undefined> {
     let at: string | undefined;
-    for await (const lines of this.#lines(container, { since, follow: false, tail }, signal)) at = lines.at(-1)?.at ?? at;
+    for await (const lines of this.#lines(container, { since, follow: false, tail }, signal))
+      at = lines.at(-1)?.at ?? at;
     return at;
   }
 
-  /** Whether the engine gets from the start of the last `tail` lines to the line at `last`. It skips earlier lines without reading them. */
-  async #reaches(container: Docker.Container, last: string | undefined, tail: number, signal: AbortSignal): Promise<boolean> {
+  /**
+   * Whether the engine gets from the start of the last `tail` lines to the line at `last`. It skips earlier lines
+   * without reading them.
+   */
+  async #reaches(
+    container: Docker.Container,
+    last: string | undefined,
+    tail: number,
+    signal: AbortSignal,
+  ): Promise<boolean> {
     return (await this.#lastPosition(container, last, tail, signal)) !== undefined;
   }
 
-  /** Checks whether the log file is damaged before `last`. A follower also misses lines after a lost connection or a removal. */
+  /**
+   * Checks whether the log file is damaged before `last`. A follower also misses lines after a lost connection or a
+   * removal.
+   */
   async #isDamaged(container: Docker.Container, last: string | undefined, signal: AbortSignal): Promise<boolean> {
     return !(await this.#reaches(container, last, mostLines, signal)) && this.#reaches(container, last, 1, signal);
   }
@@ -131,7 +168,11 @@ export class DockerLogs {
   ): AsyncGenerator<ReturnType<DockerFrames['push']>> {
     const frames = new DockerFrames();
     try {
-      const stream = await openLogs(container, { ...options, ...(since !== undefined && { since }), timestamps: true }, signal);
+      const stream = await openLogs(
+        container,
+        { ...options, ...(since !== undefined && { since }), timestamps: true },
+        signal,
+      );
       for await (const chunk of stream) yield frames.push(chunk as Buffer);
     } catch (error) {
       if (signal.aborted) return;

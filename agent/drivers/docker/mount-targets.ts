@@ -1,8 +1,8 @@
-// Keeps an old runc from mounting anything of an app over /dev, /proc or /sys of its container (ADR 14), and Docker from opening a device
-// or a FIFO as its /etc/passwd.
-// Guarantees: an agent that is root checks each start, with the files that the container has by then; if it can't read them, an old
-// runc starts only a container with a grant for that. No other container with one of its volumes is created or started between the check
-// and the end of the start.
+// Keeps an old runc from mounting anything of an app over /dev, /proc or /sys of its container (ADR 14), and Docker
+// from opening a device or a FIFO as its /etc/passwd.
+// Guarantees: an agent that is root checks each start, with the files that the container has by then; if it can't read
+// them, an old runc starts only a container with a grant for that. No other container with one of its volumes is
+// created or started between the check and the end of the start.
 import { existsSync } from 'node:fs';
 import { lstat, mkdir, readlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -58,14 +58,18 @@ export class MountTargets {
     this.#options = options;
   }
 
-  /** Calls `start` if Docker and runc can start this container safely. Its pins must exist. Throws `process_failed` and `unit_broken`. */
+  /**
+   * Calls `start` if Docker and runc can start this container safely. Its pins must exist. Throws `process_failed` and
+   * `unit_broken`.
+   */
   async forStart(found: Docker.ContainerInspectInfo, start: () => Promise<void>): Promise<void> {
     const mounts = this.#mountsOf(found);
     const volumes = mounts.flatMap(({ volume }) => volume ?? []);
     const hasOwn = volumes.length > 0 || mounts.some(({ target }) => !networkFiles.includes(target));
     // Only root can read Docker's directories.
     if (process.getuid?.() !== 0) return start();
-    // A hook has only the volumes of its app, and what the app has passed to it ends with it: it must not make them shared for good.
+    // A hook has only the volumes of its app, and what the app has passed to it ends with it: it must not make them
+    // shared for good.
     if (orderOf(found.Config.Labels) !== undefined && joinedId(found) !== undefined)
       return this.#inTurn(volumes, async () => {
         const shared = mounts.map((mount) => ({ ...mount, isShared: mount.volume !== undefined }));
@@ -73,7 +77,8 @@ export class MountTargets {
         await start();
       });
     await this.#noteJoined(found, volumes);
-    // Without mounts, only a container with a common namespace can have changed its /dev. Podman also keeps the image's links there.
+    // Without mounts, only a container with a common namespace can have changed its /dev. Podman also keeps the image's
+    // links there.
     const hasTargets = this.#options.isPodman || hasOwn || existsSync(join(sharedDirectory, found.Id));
     return this.#inTurn(volumes, async () => {
       await this.#noteShared(found.Id, volumes);
@@ -82,7 +87,10 @@ export class MountTargets {
     });
   }
 
-  /** Calls `create` while no container with one of these volumes starts: an empty one gets files of the image, also links. */
+  /**
+   * Calls `create` while no container with one of these volumes starts: an empty one gets files of the image, also
+   * links.
+   */
   forCreate<T>({ volumes }: UnitSpec, create: () => Promise<T>): Promise<T> {
     const names = volumes.map(({ source }) => source).filter((source) => !source.startsWith('/'));
     return this.#inTurn(names, create);
@@ -102,10 +110,19 @@ export class MountTargets {
     const own = [
       ...mounts.map(({ Destination: target, Name: volume, Source: source }) => {
         const isOfApp =
-          [`${this.#options.filesDirectory}/`, ...memoryPrefixes].some((one) => source.startsWith(one)) || isFileOfVolume(source);
-        return { target, isGranted: !volume && !isOfApp && !harmlessFiles.includes(source), source, volume: volume || undefined };
+          [`${this.#options.filesDirectory}/`, ...memoryPrefixes].some((one) => source.startsWith(one)) ||
+          isFileOfVolume(source);
+        return {
+          target,
+          isGranted: !volume && !isOfApp && !harmlessFiles.includes(source),
+          source,
+          volume: volume || undefined,
+        };
       }),
-      ...[...Object.keys(host.Tmpfs ?? {}), ...(host.Init ? [initFile] : [])].map((target) => ({ target, isGranted: false })),
+      ...[...Object.keys(host.Tmpfs ?? {}), ...(host.Init ? [initFile] : [])].map((target) => ({
+        target,
+        isGranted: false,
+      })),
     ];
     const others = networkFiles.filter((path) => !own.some(({ target }) => target === path));
     return [...own, ...others.map((target) => ({ target, isGranted: false }))];
@@ -144,7 +161,8 @@ export class MountTargets {
         oldRunc,
         'If the app may become root on the node, add mounts to run.sandbox.unconfined, which needs a grant',
       );
-    if (!this.#hasWarned) log.warn({ cause }, 'could not check /etc/passwd, /etc/group and the mounts of containers before their start');
+    if (!this.#hasWarned)
+      log.warn({ cause }, 'could not check /etc/passwd, /etc/group and the mounts of containers before their start');
     this.#hasWarned = true;
   }
 
@@ -163,7 +181,8 @@ export class MountTargets {
       if (oldRunc === undefined) return undefined;
       // Docker mounts the directory in a pool at its own one only during the start.
       for (const mount of mounts) {
-        const directory = mount.volume === undefined ? undefined : await this.#options.volumes.directoryOf(mount.volume);
+        const directory =
+          mount.volume === undefined ? undefined : await this.#options.volumes.directoryOf(mount.volume);
         if (directory !== undefined) mount.source = directory;
       }
       const ofTargets = await targetProblem(mounts, {
@@ -171,15 +190,17 @@ export class MountTargets {
           const directory = mount ? mount.source : root;
           return directory ? linkAt(`${directory}/${path}`) : undefined;
         },
-        isShared: ({ isShared, volume }) => isShared === true || (volume !== undefined && existsSync(join(sharedDirectory, volume))),
+        isShared: ({ isShared, volume }) =>
+          isShared === true || (volume !== undefined && existsSync(join(sharedDirectory, volume))),
       });
       return ofTargets === undefined ? undefined : unsafe(ofTargets, oldRunc);
     });
   }
 
   /**
-   * Marks the volumes as shared if another running container has one of them. Two containers with a common volume can pass each other open
-   * directories of all their volumes, and from there to any third one. So a volume stays shared until the machine boots again.
+   * Marks the volumes as shared if another running container has one of them. Two containers with a common volume can
+   * pass each other open directories of all their volumes, and from there to any third one. So a volume stays shared
+   * until the machine boots again.
    */
   async #noteShared(id: string, volumes: readonly string[]): Promise<void> {
     if (volumes.length === 0) return;
@@ -191,11 +212,17 @@ export class MountTargets {
     await markShared([...volumes, ...others.flatMap(volumesOf)]);
   }
 
-  /** Marks the volumes of containers with a common namespace as shared. Waits for a start that has checked one of them already. */
+  /**
+   * Marks the volumes of containers with a common namespace as shared. Waits for a start that has checked one of them
+   * already.
+   */
   async #noteJoined(found: Docker.ContainerInspectInfo, volumes: readonly string[]): Promise<void> {
     const id = joinedId(found);
     if (id === undefined) return;
-    const target = await this.#options.docker.getContainer(id).inspect().catch(failedTo('inspect the container to join'));
+    const target = await this.#options.docker
+      .getContainer(id)
+      .inspect()
+      .catch(failedTo('inspect the container to join'));
     const all = [...volumes, ...volumesOf(target)];
     await this.#inTurn(all, () => markShared([...all, found.Id, target.Id]));
   }
@@ -206,9 +233,13 @@ function unsafe(problem: string, oldRunc: string | undefined, remedy = 'Change t
     return new PhotonError('process_failed', `could not start the container safely: ${problem}`, {
       next: 'Correct the image. If the app has changed the file, replace its container with photoncloud-ctl rollout restart',
     });
-  return new PhotonError('process_failed', `could not start the container safely with ${runtimeName(oldRunc)}: ${problem}`, {
-    next: `${remedy}, or ${adviceOn('runc_old', {}, { version: oldRunc })}`,
-  });
+  return new PhotonError(
+    'process_failed',
+    `could not start the container safely with ${runtimeName(oldRunc)}: ${problem}`,
+    {
+      next: `${remedy}, or ${adviceOn('runc_old', {}, { version: oldRunc })}`,
+    },
+  );
 }
 
 async function isHarmless(path: string): Promise<boolean> {

@@ -1,7 +1,17 @@
-// What a container of a real engine gets if a path changes while it starts. e2e/machines/attacks/paths.real.test.ts has whole attacks.
+// What a container of a real engine gets if a path changes while it starts. e2e/machines/attacks/paths.real.test.ts has
+// whole attacks.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { existsSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -44,12 +54,20 @@ function engineOf(ceiling?: string[], log = silentLog): ContainerEngine {
   return new DockerEngine({ ...network, ...node, log, socketPath: handle.agentSocketPath });
 }
 
-function create(engine: ContainerEngine, instance: string, source: string, script: string, readOnly = false): Promise<string> {
+function create(
+  engine: ContainerEngine,
+  instance: string,
+  source: string,
+  script: string,
+  readOnly = false,
+): Promise<string> {
   const labels = { ...unitSpec().labels, instance };
   const volumes = [{ source, target: '/data', readOnly }];
   // Without a network of its own, a container starts faster.
   const container = { network: 'host' } as const;
-  return engine.create(unitSpec({ labels, image: benchImage, command: ['/busybox', 'sh', '-c', script], container, volumes }));
+  return engine.create(
+    unitSpec({ labels, image: benchImage, command: ['/busybox', 'sh', '-c', script], container, volumes }),
+  );
 }
 
 const readOwner = '/busybox cat /data/owner';
@@ -123,7 +141,13 @@ test('no mount below a read-only directory is writable, also not below /', async
   const { Version: version } = await docker.version();
   for (const source of [join(top, 'media'), '/']) {
     const inside = join('/data', relative(source, disk));
-    const id = await create(engine, 'media-0', source, `/busybox touch ${inside}/new 2>&-; /busybox ls ${inside} 2>&-`, true);
+    const id = await create(
+      engine,
+      'media-0',
+      source,
+      `/busybox touch ${inside}/new 2>&-; /busybox ls ${inside} 2>&-`,
+      true,
+    );
     await engine.start(id);
     await docker.getContainer(id).wait();
     assert.equal((await engine.output(id)).text, Number.parseInt(version) >= 25 ? 'film\n' : '');
@@ -137,6 +161,9 @@ test('no mount below a read-only directory is writable, also not below /', async
 test('an agent that is not root mounts only paths that no workload can replace', async (t) => {
   t.mock.method(process as { getuid: () => number }, 'getuid', () => 1000);
   const engine = engineOf();
-  await assert.rejects(create(engine, 'user-0', join(top, 'host'), readOwner), /could not mount \S+ safely: the agent is not root/);
+  await assert.rejects(
+    create(engine, 'user-0', join(top, 'host'), readOwner),
+    /could not mount \S+ safely: the agent is not root/,
+  );
   await engine.remove(await create(engine, 'user-0', '/tmp', readOwner));
 });

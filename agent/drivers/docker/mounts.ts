@@ -1,10 +1,17 @@
 // What a container gets of its machine: paths, devices and named volumes.
-// Guarantees: checks each of them when the container is created, and again at each start, and Docker mounts what was checked. The list is a
-// label of the container, so it survives restarts of the agent, of Docker and of the machine.
+// Guarantees: checks each of them when the container is created, and again at each start, and Docker mounts what was
+// checked. The list is a label of the container, so it survives restarts of the agent, of Docker and of the machine.
 import { readdir, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
-import { type Ceiling, isRealDevice, type OpenPath, type PathUse, withHostPath, withRegularFile } from '#agent/grants/host-paths.ts';
+import {
+  type Ceiling,
+  isRealDevice,
+  type OpenPath,
+  type PathUse,
+  withHostPath,
+  withRegularFile,
+} from '#agent/grants/host-paths.ts';
 import { relabelPath } from '#agent/grants/relabel.ts';
 import { singleFile } from '#api/agent-protocol.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -46,17 +53,24 @@ function mountedOf(labels: Record<string, string>): Mounted {
   return JSON.parse(labels[mountsLabel] ?? '{"sources":[],"given":[]}') as Mounted;
 }
 
-/** Checks whether a container with these labels has a grant to start with an old runc, even if the agent can't check its mounts. */
+/**
+ * Checks whether a container with these labels has a grant to start with an old runc, even if the agent can't check its
+ * mounts.
+ */
 export function mayStartUnchecked(labels: Record<string, string>): boolean {
   return mountedOf(labels).isUnconfined === true;
 }
 
-/** Returns the volumes and paths of its service to which a container can write. Their `path` is valid during its start. */
+/**
+ * Returns the volumes and paths of its service to which a container can write. Their `path` is valid during its start.
+ */
 export function writtenBy({ Config: config, Mounts: mounts }: Docker.ContainerInspectInfo): DataPlace[] {
   const { given, sources } = mountedOf(config.Labels);
   return sources.flatMap((source, at) => {
     const mount = mounts.find(({ Name, RW, Source }) => RW && (Name || Source) === given[at]);
-    return mount ? { source: source.kind === 'volume' ? source.name : normalizePath(source.path), path: mount.Source } : [];
+    return mount
+      ? { source: source.kind === 'volume' ? source.name : normalizePath(source.path), path: mount.Source }
+      : [];
   });
 }
 
@@ -91,7 +105,13 @@ export class ContainerMounts {
     const sources = [
       ...volumes.map(({ isExternal = false, isFile, mustExist, readOnly, relabel, source }): Source => {
         if (!source.startsWith('/')) return { kind: 'volume', name: source, isExternal, ...(isFile && { isFile }) };
-        return { kind: readOnly ? 'read' : 'write', path: source, field: 'volumes', creates: !mustExist, ...(relabel && { relabel }) };
+        return {
+          kind: readOnly ? 'read' : 'write',
+          path: source,
+          field: 'volumes',
+          creates: !mustExist,
+          ...(relabel && { relabel }),
+        };
       }),
       ...devices.map(({ source }): Source => ({ kind: 'device', path: source, field: 'devices' })),
     ];
@@ -101,8 +121,15 @@ export class ContainerMounts {
       const replaced = <Mount>(mounts: Mount[]): Mount[] => mounts.map((mount) => ({ ...mount, source: rest.shift() }));
       const isUnconfined = spec.sandbox.unconfined?.includes('mounts');
       // Also an empty list: otherwise the container would have the label of its image.
-      const labels = { ...container.labels, [mountsLabel]: JSON.stringify({ sources, given, isUnconfined, scratch } satisfies Mounted) };
-      return create({ ...spec, volumes: replaced(volumes), container: { ...container, devices: replaced(devices), labels } });
+      const labels = {
+        ...container.labels,
+        [mountsLabel]: JSON.stringify({ sources, given, isUnconfined, scratch } satisfies Mounted),
+      };
+      return create({
+        ...spec,
+        volumes: replaced(volumes),
+        container: { ...container, devices: replaced(devices), labels },
+      });
     });
   }
 
@@ -118,7 +145,9 @@ export class ContainerMounts {
     }
   }
 
-  /** Labels the paths of a container that ask for it. Without SELinux, it has no `MountLabel`. Throws as `relabelPath`. */
+  /**
+   * Labels the paths of a container that ask for it. Without SELinux, it has no `MountLabel`. Throws as `relabelPath`.
+   */
   async relabel({ Config: config, MountLabel: mountLabel }: Docker.ContainerInspectInfo): Promise<void> {
     if (!mountLabel) return;
     for (const source of mountedOf(config.Labels).sources)
@@ -127,8 +156,8 @@ export class ContainerMounts {
   }
 
   /**
-   * Calls `start` for a container with these labels. `usedCopies`: its volumes and paths with data. Throws as `forCreate`, and `unit_broken`
-   * if only a new container is safe.
+   * Calls `start` for a container with these labels. `usedCopies`: its volumes and paths with data. Throws as
+   * `forCreate`, and `unit_broken` if only a new container is safe.
    */
   async forStart(
     instance: string,
@@ -137,12 +166,21 @@ export class ContainerMounts {
     start: () => Promise<void>,
   ): Promise<void> {
     const { given: before, scratch, sources } = mountedOf(labels);
-    const deleted = scratch && scratch.bootId !== (await readBootId()) ? scratch.paths.filter((path) => !usedCopies.includes(path)) : [];
+    const deleted =
+      scratch && scratch.bootId !== (await readBootId())
+        ? scratch.paths.filter((path) => !usedCopies.includes(path))
+        : [];
     // Any other directory that has vanished may have had data.
-    const existing = sources.map((source) => ({ ...source, creates: source.kind !== 'volume' && deleted.includes(source.path) }));
+    const existing = sources.map((source) => ({
+      ...source,
+      creates: source.kind !== 'volume' && deleted.includes(source.path),
+    }));
     return this.#hold(instance, existing, (given) => {
       if (given.every((one, at) => one === before[at])) return start();
-      throw new PhotonError('unit_broken', `could not start ${instance}: a path that it mounts has moved since its creation`);
+      throw new PhotonError(
+        'unit_broken',
+        `could not start ${instance}: a path that it mounts has moved since its creation`,
+      );
     });
   }
 
@@ -186,7 +224,10 @@ export class ContainerMounts {
   }
 }
 
-/** Finds the directories that the agent may create, and that a boot may delete. A socket or a file must not return as a directory. */
+/**
+ * Finds the directories that the agent may create, and that a boot may delete. A socket or a file must not return as a
+ * directory.
+ */
 async function scratchAmong(sources: readonly Source[]): Promise<Mounted['scratch']> {
   const paths: string[] = [];
   for (const source of sources) {
@@ -198,13 +239,18 @@ async function scratchAmong(sources: readonly Source[]): Promise<Mounted['scratc
   return paths.length === 0 ? undefined : { paths, bootId: await readBootId() };
 }
 
-/** Adds a mount of the whole volume to that of its file. Otherwise Docker takes it for unused, and `docker volume prune` deletes it. */
+/**
+ * Adds a mount of the whole volume to that of its file. Otherwise Docker takes it for unused, and `docker volume prune`
+ * deletes it.
+ */
 function withWholeVolume(volume: UnitSpec['volumes'][number], at: number): UnitSpec['volumes'] {
   const whole = { source: volume.source, target: `/.photoncloud-file-${at}`, readOnly: true, hidesImage: true };
   return volume.isFile ? [volume, whole] : [volume];
 }
 
-/** Pins the file of a volume if it is a regular one: another container with the volume may have replaced it with a link. */
+/**
+ * Pins the file of a volume if it is a regular one: another container with the volume may have replaced it with a link.
+ */
 async function pinFile(pins: Pins, name: string, volume: string, directory: string | undefined): Promise<string> {
   const use = (found: OpenPath): Promise<string> =>
     pin(pins, name, found, { field: 'volumes', path: volume }).then(() => pins.pathOf(name));
@@ -220,7 +266,12 @@ async function mountsBelow(path: string): Promise<string[]> {
   return mountPointsIn(table).filter((point) => point !== directory && point.startsWith(join(directory, '/')));
 }
 
-async function pin(pins: Pins, name: string, found: OpenPath, { field, path }: Pick<PathUse, 'field' | 'path'>): Promise<void> {
+async function pin(
+  pins: Pins,
+  name: string,
+  found: OpenPath,
+  { field, path }: Pick<PathUse, 'field' | 'path'>,
+): Promise<void> {
   const failed = (why: string, cause?: unknown): PhotonError =>
     new PhotonError('process_failed', `${field}: could not mount ${path} safely: ${why}`, {
       next: 'Run the agent as root and with the right to mount, or use a named volume or run.files',
@@ -230,7 +281,10 @@ async function pin(pins: Pins, name: string, found: OpenPath, { field, path }: P
   await pins.add(name, found).catch((error: Error) => Promise.reject(failed(error.message, error)));
 }
 
-/** Pins the real devices of a directory, and returns their number. Docker would also pass on those that a container has created there. */
+/**
+ * Pins the real devices of a directory, and returns their number. Docker would also pass on those that a container has
+ * created there.
+ */
 async function pinDevices(pins: Pins, name: string, directory: OpenPath, source: PathUse): Promise<number> {
   if (!`${directory.real}/`.startsWith('/dev/')) return 0;
   let count = 0;
@@ -262,7 +316,11 @@ function withoutPins(error: unknown, sources: readonly Source[], given: readonly
     return source && source.kind !== 'volume' ? source.path : found;
   });
   if (!/bind source path does not exist|error gathering device information/.test(message))
-    return new PhotonError(error.code, message, { cause: error, facts: error.facts, ...(error.next && { next: error.next }) });
+    return new PhotonError(error.code, message, {
+      cause: error,
+      facts: error.facts,
+      ...(error.next && { next: error.next }),
+    });
   return new PhotonError('process_failed', `Docker does not see the mounts of the agent: ${message}`, {
     next: 'Run the agent on the machine of Docker, outside a container and without PrivateTmp, ProtectSystem or the like; or use a named volume',
     cause: error,

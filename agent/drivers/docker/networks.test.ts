@@ -24,7 +24,13 @@ async function withEngine(
   const socketPath = join(dir, 'docker.sock');
   await new Promise<void>((resolve) => server.listen(socketPath, resolve));
   try {
-    const options = { clusterId: 'c', nodeId: 'n', appAddr: '127.0.0.1', networkPool: '10.1.0.0/16', networkPrefix: 28 };
+    const options = {
+      clusterId: 'c',
+      nodeId: 'n',
+      appAddr: '127.0.0.1',
+      networkPool: '10.1.0.0/16',
+      networkPrefix: 28,
+    };
     await use(new DockerEngine({ socketPath, filesDirectory: join(dir, 'files'), ...options }));
   } finally {
     server.closeAllConnections();
@@ -42,7 +48,8 @@ test('a network is not listed while it is removed, so that no new container uses
     Labels: { 'photoncloud.service': 'web' },
     IPAM: { Config: [{ Subnet: '10.1.0.0/28', Gateway: '10.1.0.1' }] },
   };
-  // A real engine removes the bridge of a network before the network. This one removes neither until the test allows it.
+  // A real engine removes the bridge of a network before the network. This one removes neither until the test allows
+  // it.
   const answerTo = async (method?: string): Promise<Answer> => {
     if (method !== 'DELETE') return [200, [network]];
     begun.resolve();
@@ -62,7 +69,8 @@ test('a network is not listed while it is removed, so that no new container uses
 });
 
 test('if the engine refuses a network with IPv6, the error says what to do', async () => {
-  const message = 'failed to enable IPv6 forwarding: open /proc/sys/net/ipv6/conf/default/forwarding: no such file or directory';
+  const message =
+    'failed to enable IPv6 forwarding: open /proc/sys/net/ipv6/conf/default/forwarding: no such file or directory';
   const answerTo = (method?: string): Answer => (method === 'POST' ? [500, { message }] : [200, []]);
   await withEngine(answerTo, async (engine) => {
     const isExplained = (error: PhotonError): boolean =>

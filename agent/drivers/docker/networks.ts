@@ -1,6 +1,7 @@
 // Manages the bridge of each service on this node.
-// Guarantees: one network per service, cluster and node, and a second one for containers with IPv6. Their subnets are in the node's
-// range or in the pool, and overlapped no subnet of this host or engine at their creation. Only networks with this node's labels are removed.
+// Guarantees: one network per service, cluster and node, and a second one for containers with IPv6. Their subnets are
+// in the node's range or in the pool, and overlapped no subnet of this host or engine at their creation. Only networks
+// with this node's labels are removed.
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/core/errors.ts';
 import { hostSubnets, interfaceNames, isOwnAddress } from '#platform/net/host-subnets.ts';
@@ -35,7 +36,9 @@ function bridgeNameOf({ Id: id, Options: options }: Pick<Listed, 'Id' | 'Options
 }
 
 function subnetsOf(network: Listed): Subnet[] {
-  return (network.IPAM?.Config ?? []).map((config) => parseSubnet(config.Subnet ?? '')).filter((subnet) => subnet !== undefined);
+  return (network.IPAM?.Config ?? [])
+    .map((config) => parseSubnet(config.Subnet ?? ''))
+    .filter((subnet) => subnet !== undefined);
 }
 
 interface Endpoint {
@@ -43,7 +46,9 @@ interface Endpoint {
   IPPrefixLen: number;
 }
 
-/** Returns the container's address that is reachable from this host. The bridges of a rootless or remote engine are not. */
+/**
+ * Returns the container's address that is reachable from this host. The bridges of a rootless or remote engine are not.
+ */
 export function reachableAddress(endpoints: readonly Endpoint[], host: readonly Subnet[]): string | undefined {
   const isHere = ({ IPAddress, IPPrefixLen }: Endpoint): boolean => {
     const subnet = parseSubnet(`${IPAddress}/${IPPrefixLen}`);
@@ -59,7 +64,10 @@ export class DockerNetworks implements NetworkStore {
   readonly #making = new Map<string, Promise<UnitNetwork>>();
   /** Ids. The engine still lists them for a moment without a bridge, like networks of a remote engine. */
   readonly #leaving = new Set<string>();
-  /** The last service of each subnet that was freed, oldest first. A node whose agent is stopped still sends that service's calls there. */
+  /**
+   * The last service of each subnet that was freed, oldest first. A node whose agent is stopped still sends that
+   * service's calls there.
+   */
   readonly #freed = new Map<string, string>();
 
   constructor(docker: Docker, options: NetworkOptions) {
@@ -81,7 +89,8 @@ export class DockerNetworks implements NetworkStore {
 
   async list(): Promise<UnitNetwork[]> {
     const networks = await this.#ours();
-    // Only after the engine's answer: a new network would seem to have no bridge here, and its containers would get no DNS server.
+    // Only after the engine's answer: a new network would seem to have no bridge here, and its containers would get no
+    // DNS server.
     const here = await interfaceNames();
     for (const id of this.#leaving) if (!networks.some((network) => network.Id === id)) this.#leaving.delete(id);
     const staying = networks.filter(({ Id: id }) => !this.#leaving.has(id));
@@ -139,13 +148,23 @@ export class DockerNetworks implements NetworkStore {
     }
     let tried = 0;
     const ofOthers = [...this.#freed].flatMap(([subnet, last]) => (last === service ? [] : subnet));
-    for (const subnet of subnetsForBridge({ range, pool: this.#pool, prefix: networkPrefix, last: ofOthers }, used, name)) {
+    for (const subnet of subnetsForBridge(
+      { range, pool: this.#pool, prefix: networkPrefix, last: ofOthers },
+      used,
+      name,
+    )) {
       // Containers among the virtual addresses of services would be unreachable.
       if (await isOwnAddress(gatewayOf(subnet))) continue;
       if (tried++ === attempts) break;
       // The engine does not say which of the two subnets is in use.
       const ipv6 = hasIpv6 ? { ipv6: ipv6SubnetOf(`${name} ${tried}`) } : {};
-      const made = await this.#create({ name, service, subnet: subnetText(subnet), gateway: gatewayOf(subnet), ...ipv6 });
+      const made = await this.#create({
+        name,
+        service,
+        subnet: subnetText(subnet),
+        gateway: gatewayOf(subnet),
+        ...ipv6,
+      });
       if (made) return made;
     }
     throw new PhotonError('engine_failed', `no free subnet of /${networkPrefix} is left for service ${service}`, {
@@ -165,7 +184,10 @@ export class DockerNetworks implements NetworkStore {
         CheckDuplicate: true,
         Driver: 'bridge',
         ...(ipv6 && { EnableIPv6: true }),
-        IPAM: { Driver: 'default', Config: subnets.map(({ gateway, subnet }) => ({ Subnet: subnet, Gateway: gateway })) },
+        IPAM: {
+          Driver: 'default',
+          Config: subnets.map(({ gateway, subnet }) => ({ Subnet: subnet, Gateway: gateway })),
+        },
         Labels: { [labelNames.cluster]: clusterId, [labelNames.node]: nodeId, [labelNames.service]: service },
       });
       // Podman's bridge is not named after the id.
@@ -187,5 +209,9 @@ export class DockerNetworks implements NetworkStore {
 function withoutIpv6(failure: PhotonError): PhotonError {
   const advice =
     'Check that the kernel of this node has IPv6 (no ipv6.disable=1 in /proc/cmdline), choose another node with placement, or remove run.ipv6';
-  return new PhotonError(failure.code, failure.message, { cause: failure.cause, next: advice, facts: { ...failure.facts, advice } });
+  return new PhotonError(failure.code, failure.message, {
+    cause: failure.cause,
+    next: advice,
+    facts: { ...failure.facts, advice },
+  });
 }

@@ -8,10 +8,18 @@ import type { CheckFailure, UnitHealth } from '#plan/core/unit.ts';
 import { labelsOf, resolvConfTarget } from './container-spec.ts';
 import { reachableAddress } from './networks.ts';
 
-const states: Record<string, UnitState> = { created: 'created', running: 'running', paused: 'running', restarting: 'running' };
+const states: Record<string, UnitState> = {
+  created: 'created',
+  running: 'running',
+  paused: 'running',
+  restarting: 'running',
+};
 
 /** Returns the endpoints of a container without those on external networks. */
-function ownEndpointsOf({ HostConfig: host, NetworkSettings: { Networks: networks } }: Docker.ContainerInspectInfo): Docker.NetworkInfo[] {
+function ownEndpointsOf({
+  HostConfig: host,
+  NetworkSettings: { Networks: networks },
+}: Docker.ContainerInspectInfo): Docker.NetworkInfo[] {
   const own = networks?.[host.NetworkMode ?? ''];
   return own ? [own] : Object.values(networks ?? {});
 }
@@ -56,7 +64,9 @@ function healthOf({ State, Config }: Docker.ContainerInspectInfo): UnitHealth | 
 }
 
 /** Returns the health command of a container whose engine waits a long interval for it, even during the start. */
-function lateCommandOf(config: Docker.ContainerInspectInfo['Config'] & { Shell?: string[] | null }): string[] | undefined {
+function lateCommandOf(
+  config: Docker.ContainerInspectInfo['Config'] & { Shell?: string[] | null },
+): string[] | undefined {
   const { Interval: interval = 0, StartInterval: early, Test: [kind, ...words] = [] } = config.Healthcheck ?? {};
   if (early || (interval / nanosPerMs || defaultMs) <= 1000 * mostStartIntervalS) return undefined;
   if (kind === 'CMD-SHELL') return [...(config.Shell ?? ['/bin/sh', '-c']), ...words];
@@ -70,7 +80,10 @@ function failureOf({ ExitCode, Output, Start, End }: CheckResult, timeoutMs: num
   return { output: Output, ...(Date.parse(End) - Date.parse(Start) >= timeoutMs && { timeoutMs }) };
 }
 
-/** Converts a container to a Unit. `host`: subnets of this machine. `oomKills`: from events, as its description has no count. */
+/**
+ * Converts a container to a Unit. `host`: subnets of this machine. `oomKills`: from events, as its description has no
+ * count.
+ */
 export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet[], oomKills = 0): Unit {
   const state = states[found.State.Status] ?? 'exited';
   // The agent fixes an address only on bridges that this machine has.
@@ -81,7 +94,9 @@ export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet
   const startedAt = Date.parse(found.State.StartedAt);
   const endedAt = Date.parse(found.State.FinishedAt);
   const health = state === 'running' ? healthOf(found) : undefined;
-  const imageVolumes = found.HostConfig.Mounts?.map(({ Source }) => Source).filter((source) => volumePrefixOf(source) !== undefined);
+  const imageVolumes = found.HostConfig.Mounts?.map(({ Source }) => Source).filter(
+    (source) => volumePrefixOf(source) !== undefined,
+  );
   return {
     id: found.Id,
     labels: labelsOf(found.Config.Labels),
@@ -89,7 +104,9 @@ export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet
     // The engine reports "never" as a date in year 1.
     ...(startedAt > 0 ? { startedAt } : {}),
     ...(state === 'exited' && endedAt > 0 ? { endedAt } : {}),
-    ...(state === 'exited' ? { exitCode: found.State.ExitCode, oomKills: Math.max(oomKills, found.State.OOMKilled ? 1 : 0) } : {}),
+    ...(state === 'exited'
+      ? { exitCode: found.State.ExitCode, oomKills: Math.max(oomKills, found.State.OOMKilled ? 1 : 0) }
+      : {}),
     ...(state === 'running' && oomKills > 0 && { oomKills }),
     ...(found.State.Error ? { error: found.State.Error } : {}),
     ...(state === 'running' && found.State.Pid > 0 ? { pid: found.State.Pid } : {}),

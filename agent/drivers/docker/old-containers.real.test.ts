@@ -28,7 +28,11 @@ before(async () => {
 });
 after(() => handle?.stop());
 
-async function run(name: string, Labels: Record<string, string>, RestartPolicy = { Name: 'no', MaximumRetryCount: 0 }): Promise<string> {
+async function run(
+  name: string,
+  Labels: Record<string, string>,
+  RestartPolicy = { Name: 'no', MaximumRetryCount: 0 },
+): Promise<string> {
   const options = { name, Image: benchImage, Entrypoint: ['/busybox', 'sleep', '3600'], StopSignal: 'SIGKILL', Labels };
   const container = await docker.createContainer({ ...options, HostConfig: { NetworkMode: 'none', RestartPolicy } });
   return container.start().then(() => container.id);
@@ -36,15 +40,29 @@ async function run(name: string, Labels: Record<string, string>, RestartPolicy =
 
 const ofCompose = (project: string, service: string): Record<string, string> =>
   Object.fromEntries(
-    Object.entries({ project, service, 'container-number': '1' }).map(([key, value]) => [`com.docker.compose.${key}`, value]),
+    Object.entries({ project, service, 'container-number': '1' }).map(([key, value]) => [
+      `com.docker.compose.${key}`,
+      value,
+    ]),
   );
 
 async function list(project: string): Promise<OldContainer[]> {
-  const found = await new ForeignDataFinder(docker, ids).containers({ projects: [project], directory: '/', sources: [] });
+  const found = await new ForeignDataFinder(docker, ids).containers({
+    projects: [project],
+    directory: '/',
+    sources: [],
+  });
   assert.ok(found.every(isComposeContainer));
   return found
     .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .map(({ id, is_running, name, restart, service }, stage) => ({ id, is_running, name, restart, service: `shop-${service}`, stage }));
+    .map(({ id, is_running, name, restart, service }, stage) => ({
+      id,
+      is_running,
+      name,
+      restart,
+      service: `shop-${service}`,
+      stage,
+    }));
 }
 
 test('containers stop against the order of their stages, and return as they were once their successors are removed', async () => {
@@ -59,7 +77,8 @@ test('containers stop against the order of their stages, and return as they were
     await list('shop'),
     containers.map((one) => ({ ...one, name: `${one.name}.taken-over`, is_running: false, restart: 'no' })),
   );
-  const endOf = async (id: string): Promise<number> => Date.parse((await docker.getContainer(id).inspect()).State.FinishedAt);
+  const endOf = async (id: string): Promise<number> =>
+    Date.parse((await docker.getContainer(id).inspect()).State.FinishedAt);
   assert.ok((await endOf(web)) < (await endOf(db)));
 
   const own = { 'photoncloud.cluster': 'c', 'photoncloud.node': 'n', 'photoncloud.service': 'shop-db' };
@@ -84,6 +103,9 @@ test('if a container is missing or not of Docker Compose, none stops; on the way
   assert.deepEqual(await list('blog'), containers);
   await old.stop(containers, signal);
   await docker.getContainer(second).remove();
-  await assert.rejects(old.start(containers, signal), { code: 'process_failed', message: /second of Docker Compose was removed/ });
+  await assert.rejects(old.start(containers, signal), {
+    code: 'process_failed',
+    message: /second of Docker Compose was removed/,
+  });
   assert.deepEqual(await list('blog'), containers.slice(0, 1));
 });

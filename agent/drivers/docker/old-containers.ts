@@ -1,6 +1,7 @@
 // Stops the containers of Docker Compose that a stack replaces, and starts them again.
-// Guarantees: removes nothing, and changes only containers of Docker Compose. A container has no restart policy from before its stop until
-// its service has no container here: otherwise Docker would start one with `restart: always` after a reboot.
+// Guarantees: removes nothing, and changes only containers of Docker Compose. A container has no restart policy from
+// before its stop until its service has no container here: otherwise Docker would start one with `restart: always`
+// after a reboot.
 import type Docker from 'dockerode';
 import type { OldContainers } from '#agent/core/driver.ts';
 import { failedTo } from '#agent/drivers/docker/api/errors.ts';
@@ -47,7 +48,8 @@ export class DockerOldContainers implements OldContainers {
           const stopped = this.#patient.getContainer(one.id).stop({ abortSignal: signal });
           // It may have exited meanwhile.
           await stopped.catch(
-            async (error: unknown) => (await this.#inspect(one)).State.Running && failedTo(`stop container ${one.name}`)(error),
+            async (error: unknown) =>
+              (await this.#inspect(one)).State.Running && failedTo(`stop container ${one.name}`)(error),
           );
         }),
       );
@@ -122,7 +124,10 @@ export class DockerOldContainers implements OldContainers {
 }
 
 /** Returns the place of a container in Docker Compose. Throws `not_found` if it has none. */
-function requireOfCompose({ id, name }: OldContainer, listed: readonly Docker.ContainerInfo[]): { project: string; service: string } {
+function requireOfCompose(
+  { id, name }: OldContainer,
+  listed: readonly Docker.ContainerInfo[],
+): { project: string; service: string } {
   const [place] = listed.filter(({ Id }) => Id === id).map(placeInCompose);
   if (place && place.service !== '') return place;
   throw new PhotonError('not_found', `container ${name} of Docker Compose was removed or replaced`);

@@ -1,6 +1,6 @@
 // Containers that run once: dumps, loads and hooks of an order, builds, and commands beside an app.
-// Guarantees: except with `runAs`, each passes the checks of an app's container. Docker keeps none of its output. It is removed with its
-// unnamed volumes.
+// Guarantees: except with `runAs`, each passes the checks of an app's container. Docker keeps none of its output. It is
+// removed with its unnamed volumes.
 import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
 import type { OneShots, OneShotStreams } from '#agent/core/driver.ts';
@@ -34,7 +34,9 @@ const keptErrorBytes = 8192;
 async function changedIn(container: Docker.Container): Promise<string[]> {
   const { Config: config, Mounts: mounts } = await container.inspect();
   const changes = ((await container.changes()) as { Path: string }[] | null) ?? [];
-  const own = [config.WorkingDir || '/', ...networkFiles, ...mounts.map(({ Destination: target }) => target)].map(normalizePath);
+  const own = [config.WorkingDir || '/', ...networkFiles, ...mounts.map(({ Destination: target }) => target)].map(
+    normalizePath,
+  );
   return changes.map(({ Path: path }) => path).filter((path) => !own.some((one) => isWithin(one, path)));
 }
 
@@ -119,7 +121,8 @@ export class DockerOneShots implements OneShots {
     this.#beside.add(spec.order);
     try {
       return await this.run(spec, streams, signal, undefined, {
-        create: async () => (await docker.createContainer({ _query: {}, _body: body } as Docker.ContainerCreateOptions)).id,
+        create: async () =>
+          (await docker.createContainer({ _query: {}, _body: body } as Docker.ContainerCreateOptions)).id,
         start: async (id) => void (await docker.getContainer(id).start()),
       });
     } finally {
@@ -170,7 +173,13 @@ export class DockerOneShots implements OneShots {
     this.#starting++;
     try {
       const container = stream.getContainer(await create(spec));
-      const socket = (await container.attach({ stream: true, stdin: true, stdout: true, stderr: true, hijack: true })) as Duplex;
+      const socket = (await container.attach({
+        stream: true,
+        stdin: true,
+        stdout: true,
+        stderr: true,
+        hijack: true,
+      })) as Duplex;
       socket.on('error', () => undefined);
       await start(container.id, await container.inspect());
       return { container, socket };
@@ -187,7 +196,10 @@ export class DockerOneShots implements OneShots {
   async #remove(isSelected: (orderId: string) => boolean): Promise<void> {
     const { clusterId, docker, nodeId } = this.#options;
     try {
-      for (const { Id, Labels } of await docker.listContainers({ all: true, filters: { label: [`${labelNames.cluster}=${clusterId}`] } })) {
+      for (const { Id, Labels } of await docker.listContainers({
+        all: true,
+        filters: { label: [`${labelNames.cluster}=${clusterId}`] },
+      })) {
         const [node, order = ''] = orderOf(Labels)?.split('/') ?? [];
         if (node === nodeId && isSelected(order)) await docker.getContainer(Id).remove({ force: true, v: true });
       }

@@ -1,6 +1,8 @@
-// Gives Docker a name for a file that the agent has opened: a bind mount, in a directory that only root can enter (ADR 14).
-// Guarantees: Docker finds a pin complete or not at all, also from another mount namespace, and so never mounts an empty directory instead
-// of data. Pins exist only while Docker creates or starts a container. Nothing below a pin is ever deleted.
+// Gives Docker a name for a file that the agent has opened: a bind mount, in a directory that only root can enter (ADR
+// 14).
+// Guarantees: Docker finds a pin complete or not at all, also from another mount namespace, and so never mounts an
+// empty directory instead of data. Pins exist only while Docker creates or starts a container. Nothing below a pin is
+// ever deleted.
 import { type FileHandle, mkdir, open, readdir, rename, rmdir, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { OpenPath } from '#agent/grants/host-paths.ts';
@@ -61,8 +63,15 @@ export class Pins {
   }
 }
 
-/** Calls `use` with a directory that shows these layers, top first, as overlayfs joins them. `name`: as for `Pins`. Needs root. */
-export async function withLayers<T>(name: string, layers: readonly string[], use: (root: string) => Promise<T>): Promise<T> {
+/**
+ * Calls `use` with a directory that shows these layers, top first, as overlayfs joins them. `name`: as for `Pins`.
+ * Needs root.
+ */
+export async function withLayers<T>(
+  name: string,
+  layers: readonly string[],
+  use: (root: string) => Promise<T>,
+): Promise<T> {
   const root = join(pinsDirectory, name);
   const handles: FileHandle[] = [];
   try {
@@ -82,12 +91,21 @@ export async function withLayers<T>(name: string, layers: readonly string[], use
 }
 
 /**
- * Checks whether an overlay with this top layer may still exist. One that Docker has unmounted does, while any process keeps a file of it
- * open. With `index=on` the kernel refuses a layer in use, before it refuses the `workdir`. So nothing is mounted. Needs root.
+ * Checks whether an overlay with this top layer may still exist. One that Docker has unmounted does, while any process
+ * keeps a file of it open. With `index=on` the kernel refuses a layer in use, before it refuses the `workdir`. So
+ * nothing is mounted. Needs root.
  */
 export async function isLayerInUse(upper: string, lower: string): Promise<boolean> {
   const options = `index=on,lowerdir=${lower},upperdir=${upper},workdir=/proc`;
-  const { error } = await runTool('mount', ['--no-mtab', '--types', 'overlay', '--options', options, 'photoncloud', lower]);
+  const { error } = await runTool('mount', [
+    '--no-mtab',
+    '--types',
+    'overlay',
+    '--options',
+    options,
+    'photoncloud',
+    lower,
+  ]);
   // Only the refusal of the `workdir` shows that the layer is free.
   return !/wrong fs type|same mount|invalid argument/i.test(error);
 }

@@ -1,5 +1,5 @@
-// Gets the first files of a volume through a container of Podman that never starts. Podman copies an image's files only in a start, and
-// unpacks an archive beside a volume that is mounted below its target.
+// Gets the first files of a volume through a container of Podman that never starts. Podman copies an image's files only
+// in a start, and unpacks an archive beside a volume that is mounted below its target.
 // Guarantees: reads only below the root of the image, and writes only below `staging`, which no app has.
 import { createReadStream } from 'node:fs';
 import { lstat, readlink } from 'node:fs/promises';
@@ -38,8 +38,14 @@ export async function unpackArchive(fill: Fill, file: string, place: string): Pr
 export async function copyFromImage(fill: Fill, target: string): Promise<string | undefined> {
   const ask = (verb: string): Promise<string> =>
     new Promise((resolve, reject) => {
-      const request = { method: 'POST', path: `/libpod/containers/${fill.to.id}/${verb}`, statusCodes: { 200: true, 204: true } as const };
-      (fill.docker.modem as object as Dialer).dial(request, (error, answer) => (error ? reject(error) : resolve(String(answer).trim())));
+      const request = {
+        method: 'POST',
+        path: `/libpod/containers/${fill.to.id}/${verb}`,
+        statusCodes: { 200: true, 204: true } as const,
+      };
+      (fill.docker.modem as object as Dialer).dial(request, (error, answer) =>
+        error ? reject(error) : resolve(String(answer).trim()),
+      );
     });
   await create(fill, '/.photoncloud-fill');
   const root = await ask('mount');

@@ -1,5 +1,6 @@
 // The directories of volumes in the pools of this machine: `POOL/photoncloud/CLUSTER/VOLUME/_data`.
-// Guarantees: creates, finds and deletes nothing in a pool whose mount is missing. Follows no link that an app may have made.
+// Guarantees: creates, finds and deletes nothing in a pool whose mount is missing. Follows no link that an app may have
+// made.
 import { chmod, rename, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { checkMounted, withHostPath } from '#agent/grants/host-paths.ts';
@@ -26,7 +27,9 @@ export class Pools {
     this.#clusterId = clusterId;
   }
 
-  /** Measures all pools. `engineDirectory`: of the default pool; undefined if it is on another machine. Never rejects. */
+  /**
+   * Measures all pools. `engineDirectory`: of the default pool; undefined if it is on another machine. Never rejects.
+   */
   async measure(engineDirectory: string | undefined): Promise<Pool[]> {
     const own = engineDirectory === undefined ? [] : await spaceOf(defaultPool, engineDirectory).catch(() => []);
     const others = [...this.#paths].map(([name, path]) =>
@@ -75,9 +78,13 @@ export async function checkPlace(place: Place, needed = place.directory): Promis
   await checkPool(place.pool, poolPathOf(place));
   return inDirectory(needed, false, () => Promise.resolve(place.directory)).catch((error: PhotonError) => {
     if ((error.cause as NodeJS.ErrnoException | undefined)?.code !== 'ENOENT') throw error;
-    throw new PhotonError('mount_missing', `${field}: the pool ${place.pool} lacks the data of a volume: ${place.directory} is missing`, {
-      next: 'Mount the disk that has it. If the data is lost, restore a backup, or delete the volume',
-    });
+    throw new PhotonError(
+      'mount_missing',
+      `${field}: the pool ${place.pool} lacks the data of a volume: ${place.directory} is missing`,
+      {
+        next: 'Mount the disk that has it. If the data is lost, restore a backup, or delete the volume',
+      },
+    );
   });
 }
 

@@ -33,7 +33,9 @@ let config: string;
 const path = process.env['PATH'];
 
 function configure(content: object | string): void {
-  writeFileSync(join(config, 'config.json'), typeof content === 'string' ? content : JSON.stringify(content), { mode: 0o600 });
+  writeFileSync(join(config, 'config.json'), typeof content === 'string' ? content : JSON.stringify(content), {
+    mode: 0o600,
+  });
 }
 
 /** Creates a credential helper in the PATH of the agent. */
@@ -93,15 +95,24 @@ describe('images of a registry with a login', () => {
   });
 
   it("are pulled with the node's login, from every kind of Docker configuration", async () => {
-    const secret = (name: string, value: string): string => JSON.stringify({ ServerURL: basic, Username: name, Secret: value });
+    const secret = (name: string, value: string): string =>
+      JSON.stringify({ ServerURL: basic, Username: name, Secret: value });
     const knows = helper(`read -r server; [ "$server" = ${basic} ] && echo '${secret(user, password)}'`);
     const token = helper(`echo '${secret('<token>', refreshToken)}'`);
     for (const [what, registry, content] of [
       ['auths', basic, { auths: { [basic]: { auth: encodedLogin(`${user}:${password}`) } } }],
-      ['auths by a whole address', basic, { auths: { [`http://${basic}/v2/`]: { auth: encodedLogin(`${user}:${password}`) } } }],
+      [
+        'auths by a whole address',
+        basic,
+        { auths: { [`http://${basic}/v2/`]: { auth: encodedLogin(`${user}:${password}`) } } },
+      ],
       ['credHelpers', basic, { credHelpers: { [basic]: knows }, credsStore: 'no-such-helper' }],
       ['credsStore', basic, { auths: { [basic]: {} }, credsStore: knows }],
-      ['an identity token', tokens, { auths: { [tokens]: { auth: encodedLogin('ops:'), identitytoken: refreshToken } } }],
+      [
+        'an identity token',
+        tokens,
+        { auths: { [tokens]: { auth: encodedLogin('ops:'), identitytoken: refreshToken } } },
+      ],
       ['an identity token of a helper', tokens, { credHelpers: { [tokens]: token } }],
     ] as const) {
       configure(content);
@@ -132,7 +143,8 @@ describe('images of a registry with a login', () => {
       const said = await pull(basic);
       assert.match(said, /^image_missing: could not pull /);
       assert.match(said, helps);
-      for (const text of [wrong, encodedLogin(wrong), encodedLogin(`${user}:${wrong}`)]) assert.ok(!said.includes(text), said);
+      for (const text of [wrong, encodedLogin(wrong), encodedLogin(`${user}:${wrong}`)])
+        assert.ok(!said.includes(text), said);
     }
     assert.deepEqual(processesNaming(`docker-credential-${silent}`), [], 'a helper that hung is ended');
   });

@@ -1,4 +1,5 @@
-// The SELinux labels of bind mounts. A kernel without SELinux stores them too, but its engine names no label, so the test does.
+// The SELinux labels of bind mounts. A kernel without SELinux stores them too, but its engine names no label, so the
+// test does.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -34,7 +35,11 @@ function machine(): { app: string; host: string } {
 const labelOf = (path: string): string => spawnSync('stat', ['--format=%C', path], { encoding: 'utf8' }).stdout.trim();
 
 /** Creates a container with this mount, and returns what the agent does before its start. */
-async function created(volume: Partial<UnitSpec['volumes'][number]>, MountLabel = own, ceiling?: Ceiling): Promise<() => Promise<void>> {
+async function created(
+  volume: Partial<UnitSpec['volumes'][number]>,
+  MountLabel = own,
+  ceiling?: Ceiling,
+): Promise<() => Promise<void>> {
   const mounts = new ContainerMounts({ owner: top, ceiling, volumes: {} as DockerVolumes, log: silentLog });
   const spec = unitSpec({ volumes: [{ source: '', target: '/data', readOnly: true, ...volume }] });
   const Labels = await mounts.forCreate(spec, ({ container }) => Promise.resolve(container?.labels));
@@ -60,7 +65,9 @@ test('without SELinux, or without relabel, no label changes', async () => {
 test('a system directory, a path that the node may only read, and one that an app has replaced by a symlink are refused', async () => {
   const { app, host } = machine();
   await assert.rejects(await created({ source: '/mnt', relabel: 'shared' }), /the machine needs the labels of \/mnt/);
-  await assert.rejects(await created({ source: app, relabel: 'shared' }, own, [`read:${app}`]), { code: 'policy_refused' });
+  await assert.rejects(await created({ source: app, relabel: 'shared' }, own, [`read:${app}`]), {
+    code: 'policy_refused',
+  });
   const start = await created({ source: join(app, 'below'), relabel: 'shared' });
   rmSync(join(app, 'below'), { recursive: true });
   symlinkSync(host, join(app, 'below'));

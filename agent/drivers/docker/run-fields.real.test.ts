@@ -36,7 +36,13 @@ after(async () => {
 /** A new agent's view of the engine. */
 function engineOf(): ContainerEngine {
   const network = { appAddr: '127.0.0.1', networkPool: '10.223.0.0/16', networkPrefix: 28 };
-  return new DockerEngine({ ...network, socketPath: handle.agentSocketPath, clusterId: 'fields', nodeId: 'node-1', filesDirectory });
+  return new DockerEngine({
+    ...network,
+    socketPath: handle.agentSocketPath,
+    clusterId: 'fields',
+    nodeId: 'node-1',
+    filesDirectory,
+  });
 }
 
 /** Creates a container that runs a shell script. */
@@ -63,7 +69,9 @@ function create(engine: ContainerEngine, script: string, given: Run, own = label
 }
 
 async function untilExit(engine: ContainerEngine, id: string): Promise<string[]> {
-  await waitFor('the script to end', async () => (await engine.list()).some((unit) => unit.id === id && unit.state === 'exited'));
+  await waitFor('the script to end', async () =>
+    (await engine.list()).some((unit) => unit.id === id && unit.state === 'exited'),
+  );
   return (await engine.output(id)).text.trim().split('\n');
 }
 
@@ -83,7 +91,11 @@ test('an app sees the effect of each field', async () => {
   const [ownSeccomp] = /Seccomp:.*/.exec(readFileSync('/proc/self/status', 'utf8')) ?? [];
   const cases: [script: string, run: Run, expected: RegExp][] = [
     ['pwd', { working_dir: '/www' }, /^\/www$/],
-    ['grep " /cache " /proc/mounts', { tmpfs: [{ path: '/cache', size_bytes: 1_048_576 }] }, /^tmpfs \/cache tmpfs rw,.*size=1024k/],
+    [
+      'grep " /cache " /proc/mounts',
+      { tmpfs: [{ path: '/cache', size_bytes: 1_048_576 }] },
+      /^tmpfs \/cache tmpfs rw,.*size=1024k/,
+    ],
     ['grep " /dev/shm " /proc/mounts', { shm_bytes: 134_217_728 }, /size=131072k/],
     ['echo $(ulimit -Sn) $(ulimit -Hn)', { ulimits: [{ name: 'nofile', soft: 2000, hard: 3000 }] }, /^2000 3000$/],
     ['ulimit -c', { ulimits: [{ name: 'core', soft: -1 }] }, /^unlimited$/],
@@ -97,7 +109,11 @@ test('an app sees the effect of each field', async () => {
     ],
     ['/busybox stat -c %t:%T /dev/mine', { devices: [{ source: '/dev/zero', target: '/dev/mine' }] }, /^1:5$/],
     ['grep Groups: /proc/self/status', { group_add: ['44'], user: '1000' }, /\b44\b/],
-    ['echo $(/busybox hostname -f) $(cat /proc/sys/kernel/domainname)', { hostname: 'a', domainname: 'b.c' }, /^a\.b\.c b\.c$/],
+    [
+      'echo $(/busybox hostname -f) $(cat /proc/sys/kernel/domainname)',
+      { hostname: 'a', domainname: 'b.c' },
+      /^a\.b\.c b\.c$/,
+    ],
     ['test -t 1 && echo 1', { tty: true }, /^1$/],
     ['/busybox timeout 1 /busybox cat; echo $?', { stdin_open: true }, /^(143|Terminated)$/],
     [
@@ -107,15 +123,38 @@ test('an app sees the effect of each field', async () => {
     ],
     ['grep " /t " /proc/mounts', { tmpfs: [{ path: '/t', options: ['exec', 'uid=70'] }] }, /^(?!.*noexec).*uid=70/],
     ['grep Cpus_allowed_list /proc/self/status', { cpuset: '0' }, /\t0$/],
-    ['grep Seccomp: /proc/self/status', { sandbox: { unconfined: ['seccomp', 'apparmor', 'selinux'] } }, new RegExp(`^${ownSeccomp}$`)],
-    ['/busybox readlink /proc/self/ns/ipc | /busybox tr -dc 0-9', { ipc: 'host' }, new RegExp(`^${statSync('/proc/self/ns/ipc').ino}$`)],
-    ['(: >/dev/mine) 2>&1', { devices: [{ source: '/dev/fuse', target: '/dev/mine', permissions: 'r' }] }, /not permitted/],
+    [
+      'grep Seccomp: /proc/self/status',
+      { sandbox: { unconfined: ['seccomp', 'apparmor', 'selinux'] } },
+      new RegExp(`^${ownSeccomp}$`),
+    ],
+    [
+      '/busybox readlink /proc/self/ns/ipc | /busybox tr -dc 0-9',
+      { ipc: 'host' },
+      new RegExp(`^${statSync('/proc/self/ns/ipc').ino}$`),
+    ],
+    [
+      '(: >/dev/mine) 2>&1',
+      { devices: [{ source: '/dev/fuse', target: '/dev/mine', permissions: 'r' }] },
+      /not permitted/,
+    ],
     ['/busybox mknod /dev/mine c 10 229; (: >/dev/mine) 2>&1', {}, /not permitted/],
-    ['/busybox mknod /dev/mine c 10 229; (: >/dev/mine) 2>&1 && echo open', { device_cgroup_rules: ['c 10:* rmw'] }, /^open$/],
-    ['echo $(/busybox tr "\\0" " " </proc/1/environ)', { unset_env: ['PATH', 'NVIDIA_VISIBLE_DEVICES'] }, /^(?!.*PATH=).*DEVICES=void/],
+    [
+      '/busybox mknod /dev/mine c 10 229; (: >/dev/mine) 2>&1 && echo open',
+      { device_cgroup_rules: ['c 10:* rmw'] },
+      /^open$/,
+    ],
+    [
+      'echo $(/busybox tr "\\0" " " </proc/1/environ)',
+      { unset_env: ['PATH', 'NVIDIA_VISIBLE_DEVICES'] },
+      /^(?!.*PATH=).*DEVICES=void/,
+    ],
   ];
   for (const [script, run, expected] of cases) {
-    const lines = await printed(`export PATH=/; for c in cat grep tail; do alias $c="/busybox $c"; done\n${script}`, run);
+    const lines = await printed(
+      `export PATH=/; for c in cat grep tail; do alias $c="/busybox $c"; done\n${script}`,
+      run,
+    );
     assert.match(lines[0] ?? '', expected, `${script}: ${lines.join(' | ')}`);
   }
 });
@@ -143,14 +182,22 @@ test('an entrypoint that starts as root prepares its directory and changes its u
     { path: '/etc/group', content: 'root:x:0:\napp:x:70:\n' },
   ];
   assert.deepEqual(await printed(entrypoint, { files }), ['70', 'written', 'CapEff:\t0000000000000000']);
-  assert.match((await printed(entrypoint, { files, sandbox: { strict: true } })).join(), /chown: .*Operation not permitted/);
+  assert.match(
+    (await printed(entrypoint, { files, sandbox: { strict: true } })).join(),
+    /chown: .*Operation not permitted/,
+  );
 });
 
 test('a container has the capabilities and limits that plain Docker gives it, as root and as another user', async () => {
   const script =
     '/busybox grep -E "^(Cap|NoNewPrivs|Seccomp:)" /proc/self/status; /busybox cat /sys/fs/cgroup/pids.max /sys/fs/cgroup/pids/pids.max 2>&-';
   for (const user of ['0', '70']) {
-    const plain = await docker.createContainer({ Image: benchImage, User: user, Tty: true, Cmd: ['/busybox', 'sh', '-c', script] });
+    const plain = await docker.createContainer({
+      Image: benchImage,
+      User: user,
+      Tty: true,
+      Cmd: ['/busybox', 'sh', '-c', script],
+    });
     await plain.start();
     await plain.wait();
     const expected = String(await plain.logs({ stdout: true }))
@@ -160,15 +207,21 @@ test('a container has the capabilities and limits that plain Docker gives it, as
     assert.ok(expected.includes('CapBnd:\t00000000a80425fb'), expected.join());
     assert.deepEqual(await printed(script, { user }), expected);
   }
-  assert.match((await printed(script, { sandbox: { strict: true } })).join(), /CapBnd:\t0{16},.*NoNewPrivs:\t1,.*,512$/);
+  assert.match(
+    (await printed(script, { sandbox: { strict: true } })).join(),
+    /CapBnd:\t0{16},.*NoNewPrivs:\t1,.*,512$/,
+  );
   assert.match((await printed(script, { sandbox: { cap_drop: ['NET_RAW'] } })).join(), /CapBnd:\t00000000a80405fb/);
 });
 
 /** What a script of `programsImage` prints, with its errors. */
 async function ofPrograms(script: string, run: Run = {}): Promise<string> {
-  return (await printed(`export PATH=/usr/bin:/usr/sbin:/bin HOME=/tmp; exec 2>&1\n${script}`, { image: programsImage, ...run })).join(
-    '\n',
-  );
+  return (
+    await printed(`export PATH=/usr/bin:/usr/sbin:/bin HOME=/tmp; exec 2>&1\n${script}`, {
+      image: programsImage,
+      ...run,
+    })
+  ).join('\n');
 }
 
 test('tini passes a signal to its child of another user; without KILL it fails', async () => {
@@ -216,7 +269,8 @@ test('a program starts 700 threads, but not in a strict sandbox', async () => {
 test('configuration files are read-only, stay as long as their container, and are removed with it', async () => {
   const engine = engineOf();
   const files = [{ path: '/etc/app/app.conf', content: 'colour = "blue" # ü\n', mode: '0440' }];
-  const script = 'exec 2>&1; /busybox cat /etc/app/app.conf; /busybox stat -c %a /etc/app/app.conf; echo x > /etc/app/app.conf';
+  const script =
+    'exec 2>&1; /busybox cat /etc/app/app.conf; /busybox stat -c %a /etc/app/app.conf; echo x > /etc/app/app.conf';
   const expected = [/^colour = "blue" # ü$/, /^440$/, /Read-only file system/];
   const id = await create(engine, script, { files });
   for (const agent of [engine, engineOf()]) {

@@ -1,4 +1,5 @@
-// Which containers the agent kills after a takeover, and what it reports. With a fake engine, as a real one does not fail on request.
+// Which containers the agent kills after a takeover, and what it reports. With a fake engine, as a real one does not
+// fail on request.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type Docker from 'dockerode';
@@ -24,7 +25,8 @@ function node() {
   const call = async <T>(id: string, answer: () => T): Promise<T> =>
     refused.has(id) ? Promise.reject(Object.assign(new Error('denied'), { statusCode: refused.get(id) })) : answer();
   const docker = {
-    listContainers: async () => [...running].map(([id, one]) => ({ ...one, Id: id, Names: [`/${id}`], State: 'running' })),
+    listContainers: async () =>
+      [...running].map(([id, one]) => ({ ...one, Id: id, Names: [`/${id}`], State: 'running' })),
     getContainer: (id: string) => ({
       inspect: () => call(id, () => ({ Config: running.get(id), Mounts: running.get(id)?.Mounts })),
       kill: () => call(id, () => running.delete(id)),
@@ -32,7 +34,8 @@ function node() {
   } as unknown as Docker;
   const disk = new Map<string, string>();
   const files = {
-    readAs: async <T>(path: string, parse: (text: string) => T) => (disk.has(path) ? parse(disk.get(path) ?? '') : undefined),
+    readAs: async <T>(path: string, parse: (text: string) => T) =>
+      disk.has(path) ? parse(disk.get(path) ?? '') : undefined,
     write: async (path: string, text: string) => void disk.set(path, text),
   };
   const startAgent = (): SecondWriters =>
@@ -59,7 +62,9 @@ function prefixed(prefix: string, labels: Record<string, string>): Record<string
 }
 
 async function reportOf(writers: SecondWriters): Promise<string[]> {
-  return (await writers.list()).map(({ container, problem = 'ended', service }) => `${container} ${service} ${problem}`).sort();
+  return (await writers.list())
+    .map(({ container, problem = 'ended', service }) => `${container} ${service} ${problem}`)
+    .sort();
 }
 
 test('a failed kill is reported and retried, and keeps no other container alive; the report survives a restart', async () => {

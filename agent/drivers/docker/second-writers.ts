@@ -1,5 +1,7 @@
-// Kills the containers that `docker compose up` starts on the data of the services that have replaced them, and remembers them for the report.
-// Guarantees: kills only containers of a takeover. A failed kill is retried, and delays no other. What it remembers survives a restart.
+// Kills the containers that `docker compose up` starts on the data of the services that have replaced them, and
+// remembers them for the report.
+// Guarantees: kills only containers of a takeover. A failed kill is retried, and delays no other. What it remembers
+// survives a restart.
 import type Docker from 'dockerode';
 import { messageOf, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import type { LastKnown } from '#agent/network/firewall/last-known.ts';
@@ -47,9 +49,15 @@ export class SecondWriters {
   }
 
   /** Notes what the successors of these containers have replaced: nothing after a hand-back. */
-  async noteTakeover(containers: readonly Pick<OldContainer, 'service'>[], replaced: readonly TakenOver[]): Promise<void> {
+  async noteTakeover(
+    containers: readonly Pick<OldContainer, 'service'>[],
+    replaced: readonly TakenOver[],
+  ): Promise<void> {
     await this.#load();
-    this.#takenOver = [...this.#takenOver.filter(({ successor }) => !containers.some(({ service }) => service === successor)), ...replaced];
+    this.#takenOver = [
+      ...this.#takenOver.filter(({ successor }) => !containers.some(({ service }) => service === successor)),
+      ...replaced,
+    ];
     await this.#save();
   }
 
@@ -89,7 +97,10 @@ export class SecondWriters {
     return found.every(({ problem }) => problem === undefined);
   }
 
-  async #killBeside({ Id: id, Labels: labels }: Docker.ContainerInfo, running: readonly Docker.ContainerInfo[]): Promise<SecondWriter[]> {
+  async #killBeside(
+    { Id: id, Labels: labels }: Docker.ContainerInfo,
+    running: readonly Docker.ContainerInfo[],
+  ): Promise<SecondWriter[]> {
     const { clusterId, docker, nodeId } = this.#options;
     const { cluster, node, service } = labelsOf(labels);
     if (cluster !== clusterId || node !== nodeId) return [];
@@ -102,7 +113,11 @@ export class SecondWriters {
   /** An orderly stop would write more. */
   async #kill(listed: Docker.ContainerInfo, service: string): Promise<SecondWriter> {
     const { clock, docker, log } = this.#options;
-    const writer: SecondWriter = { container: placeInCompose(listed).container, service, seen_at: timestamp(clock.now()) };
+    const writer: SecondWriter = {
+      container: placeInCompose(listed).container,
+      service,
+      seen_at: timestamp(clock.now()),
+    };
     try {
       await docker.getContainer(listed.Id).kill();
       log.error(writer, 'killed a container of Docker Compose that was started on the data of a service');
@@ -110,7 +125,10 @@ export class SecondWriters {
       // With these, it has exited meanwhile.
       if (statusOf(error) !== 404 && statusOf(error) !== 409) {
         writer.problem = messageOf(error);
-        log.error(writer, 'could not kill a container of Docker Compose that runs on the data of a service; the agent retries');
+        log.error(
+          writer,
+          'could not kill a container of Docker Compose that runs on the data of a service; the agent retries',
+        );
       }
     }
     this.#note(writer);

@@ -25,14 +25,23 @@ test('containers get a start interval from engines that have it', async () => {
         created.push([pathname, body.Healthcheck?.StartInterval]);
         return { Id: 'c0ffee', Warnings: [] };
       };
-      void answer().then((body) => outgoing.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(body)));
+      void answer().then((body) =>
+        outgoing.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(body)),
+      );
     },
     () => ({ ApiVersion: version }),
   );
   await new Promise<void>((resolve) => server.listen(socketPath, resolve));
   try {
     const spec = unitSpec();
-    const check = { command: ['/check'], intervalMs: 30_000, timeoutMs: 1000, startPeriodMs: 1000, startIntervalMs: 3000, retries: 3 };
+    const check = {
+      command: ['/check'],
+      intervalMs: 30_000,
+      timeoutMs: 1000,
+      startPeriodMs: 1000,
+      startIntervalMs: 3000,
+      retries: 3,
+    };
     for (version of ['1.41', '1.50']) {
       forgetApiVersion({ socketPath });
       const options = {

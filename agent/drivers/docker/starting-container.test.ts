@@ -1,4 +1,5 @@
-// A real engine answers an inspection of a starting container only after the start. The fake one does too, and its start ends on request.
+// A real engine answers an inspection of a starting container only after the start. The fake one does too, and its
+// start ends on request.
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -48,7 +49,13 @@ test('a container that is starting does not delay the list of containers, and a 
   const socketPath = join(dir, 'docker.sock');
   await new Promise<void>((resolve) => server.listen(socketPath, resolve));
   try {
-    const options = { clusterId: 'c', nodeId: 'n', appAddr: '127.0.0.1', networkPool: '10.1.0.0/16', networkPrefix: 28 };
+    const options = {
+      clusterId: 'c',
+      nodeId: 'n',
+      appAddr: '127.0.0.1',
+      networkPool: '10.1.0.0/16',
+      networkPrefix: 28,
+    };
     const engine = new DockerEngine({ socketPath, filesDirectory: join(dir, 'files'), ...options });
     const id = await engine.create(unitSpec({ labels }));
     const start = engine.start(id);

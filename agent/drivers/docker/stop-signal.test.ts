@@ -14,7 +14,8 @@ test("a container stops with its service's signal, and without one with that of 
   const server = createEngineServer(({ url = '' }, answer) => {
     const { pathname, searchParams } = new URL(url, 'http://docker');
     const signal = searchParams.get('signal');
-    if (signal === 'SIGNONE') return void answer.writeHead(400).end(JSON.stringify({ message: 'Invalid signal: SIGNONE' }));
+    if (signal === 'SIGNONE')
+      return void answer.writeHead(400).end(JSON.stringify({ message: 'Invalid signal: SIGNONE' }));
     if (pathname.endsWith('/kill')) sent.push(signal);
     const [StopSignal] = [/postgres/.test(pathname) && 'SIGINT', /broken/.test(pathname) && 'SIGNONE'].filter(Boolean);
     const Config = { Labels, StopSignal };
@@ -25,7 +26,13 @@ test("a container stops with its service's signal, and without one with that of 
   await new Promise<void>((resolve) => server.listen(socketPath, resolve));
   try {
     const network = { appAddr: '127.0.0.1', networkPool: '10.1.0.0/16', networkPrefix: 28 };
-    const engine = new DockerEngine({ socketPath, clusterId: 'c', nodeId: 'n', filesDirectory: join(dir, 'files'), ...network });
+    const engine = new DockerEngine({
+      socketPath,
+      clusterId: 'c',
+      nodeId: 'n',
+      filesDirectory: join(dir, 'files'),
+      ...network,
+    });
     await engine.stop('postgres', undefined, 5);
     await engine.stop('postgres', 'SIGTERM', 5);
     await engine.stop('postgres', 'SIGQUIT', 5);

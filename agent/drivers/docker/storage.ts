@@ -1,5 +1,7 @@
-// Finds where the engine keeps images, volumes and the files of a container, with either image store of Docker, and with Podman.
-// Guarantees: every path comes from an API, none from a known layout on disk. A path that this process does not see counts as unknown.
+// Finds where the engine keeps images, volumes and the files of a container, with either image store of Docker, and
+// with Podman.
+// Guarantees: every path comes from an API, none from a known layout on disk. A path that this process does not see
+// counts as unknown.
 import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import type Docker from 'dockerode';
@@ -26,11 +28,16 @@ export class EngineStorage {
     this.#info = info;
   }
 
-  /** Returns the layers of a container, top first; undefined if they are no overlay, or not on this machine. Throws engine_*. */
+  /**
+   * Returns the layers of a container, top first; undefined if they are no overlay, or not on this machine. Throws
+   * engine_*.
+   */
   async layersOf({ GraphDriver: driver, Id: id }: Docker.ContainerInspectInfo): Promise<string[] | undefined> {
     const info = await this.#info();
     const { LowerDir: lower, UpperDir: upper } = (driver?.Data ?? {}) as { LowerDir?: string; UpperDir?: string };
-    const layers = usesContainerdStore(info) ? await snapshotLayers(info, id) : lower && upper && [upper, ...lower.split(':')];
+    const layers = usesContainerdStore(info)
+      ? await snapshotLayers(info, id)
+      : lower && upper && [upper, ...lower.split(':')];
     return layers && layers.every((layer) => existsSync(layer)) ? layers : undefined;
   }
 
@@ -51,6 +58,9 @@ export class EngineStorage {
     // Stays if containerd does not respond, as to an agent that is not root.
     this.#directories = { ...this.#directories, volumes };
     this.#source = info;
-    this.#directories = { volumes, images: volumes !== undefined && usesContainerdStore(info) ? await snapshotDirectory(info) : volumes };
+    this.#directories = {
+      volumes,
+      images: volumes !== undefined && usesContainerdStore(info) ? await snapshotDirectory(info) : volumes,
+    };
   }
 }

@@ -4,7 +4,10 @@ import type Docker from 'dockerode';
 
 type Dial = (options: object, done: (error: unknown, stream: Readable) => void) => void;
 
-/** Streams a container's output. `container.logs` keeps all of it in memory unless it follows, and parses that of a terminal as JSON. */
+/**
+ * Streams a container's output. `container.logs` keeps all of it in memory unless it follows, and parses that of a
+ * terminal as JSON.
+ */
 export function openLogs(
   container: Docker.Container,
   query: { follow: boolean; since?: string; tail?: number; timestamps?: boolean },
@@ -22,7 +25,8 @@ export function openLogs(
 }
 
 /**
- * Removes the heads from Docker's stream of a container without a terminal. Each piece has a head of 8 bytes; its last four are the length.
+ * Removes the heads from Docker's stream of a container without a terminal. Each piece has a head of 8 bytes; its last
+ * four are the length.
  */
 export function withoutHeads(stream: Buffer): Buffer {
   const pieces: Buffer[] = [];

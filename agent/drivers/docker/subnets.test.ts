@@ -11,10 +11,14 @@ const all = (pool: Subnet, prefix: number, used: Subnet[], seed = 's') => [...fr
 describe('subnets', () => {
   it('assigns each free subnet of the pool once, and none that is in use', () => {
     const pool = parsePool('10.210.0.0/24', 28);
-    const inUse = fc.array(fc.record({ host: fc.nat(255), prefix: fc.integer({ min: 22, max: 32 }) }), { maxLength: 6 });
+    const inUse = fc.array(fc.record({ host: fc.nat(255), prefix: fc.integer({ min: 22, max: 32 }) }), {
+      maxLength: 6,
+    });
     fc.assert(
       fc.property(inUse, fc.string(), (taken, seed) => {
-        const used = taken.map(({ host, prefix }) => parseSubnet(`10.210.0.${host}/${prefix}`)).filter((subnet) => subnet !== undefined);
+        const used = taken
+          .map(({ host, prefix }) => parseSubnet(`10.210.0.${host}/${prefix}`))
+          .filter((subnet) => subnet !== undefined);
         const found = all(pool, 28, used, seed);
         assert.ok(found.every((subnet) => overlaps(subnet, pool) && !used.some((other) => overlaps(other, subnet))));
         assert.equal(new Set(found.map(subnetText)).size, found.length);
@@ -69,7 +73,9 @@ describe('subnets', () => {
   });
 
   it('reaches a container only through a bridge of the same host', () => {
-    const host = ['10.0.0.0/8', '10.210.0.64/26'].map((cidr) => parseSubnet(cidr)).filter((subnet) => subnet !== undefined);
+    const host = ['10.0.0.0/8', '10.210.0.64/26']
+      .map((cidr) => parseSubnet(cidr))
+      .filter((subnet) => subnet !== undefined);
     const at = (IPAddress: string, IPPrefixLen: number) =>
       reachableAddress(
         [

@@ -1,7 +1,14 @@
 // Selects subnets for the bridges of services from the node's range, or from the pool. Pure.
 import { createHash } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
-import { overlaps, parseSubnet, addressCountOf, reservesAddresses, type Subnet, subnetText } from '#plan/core/subnet.ts';
+import {
+  overlaps,
+  parseSubnet,
+  addressCountOf,
+  reservesAddresses,
+  type Subnet,
+  subnetText,
+} from '#plan/core/subnet.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 
 /** Checks the pool and the prefix of its subnets. */
@@ -23,8 +30,8 @@ export function parsePool(pool: string, prefix: number): Subnet {
 }
 
 /**
- * Subnets of the pool that overlap nothing in use. The first one depends on `seed`, so that several agents on one machine rarely try the
- * same one.
+ * Subnets of the pool that overlap nothing in use. The first one depends on `seed`, so that several agents on one
+ * machine rarely try the same one.
  */
 export function* freeSubnets(pool: Subnet, prefix: number, used: readonly Subnet[], seed: string): Generator<Subnet> {
   const count = 2 ** (prefix - pool.prefix);
@@ -36,24 +43,35 @@ export function* freeSubnets(pool: Subnet, prefix: number, used: readonly Subnet
 }
 
 /**
- * Returns the free subnets for a new bridge: first those of the node's range, then those of the pool. `last`: those of the range
- * that come after its others, in this order.
+ * Returns the free subnets for a new bridge: first those of the node's range, then those of the pool. `last`: those of
+ * the range that come after its others, in this order.
  */
 export function* subnetsForBridge(
-  { last = [], pool, prefix, range }: { range: string | undefined; pool: Subnet; prefix: number; last?: readonly string[] },
+  {
+    last = [],
+    pool,
+    prefix,
+    range,
+  }: { range: string | undefined; pool: Subnet; prefix: number; last?: readonly string[] },
   used: readonly Subnet[],
   seed: string,
 ): Generator<Subnet> {
   const own = parseSubnet(range ?? '');
-  // A route that covers the whole range counts: the controller has chosen the range without knowing this machine's networks.
-  const inRange = own && own.prefix <= prefix ? [...freeSubnets(own, prefix, used.filter(reservesAddresses), seed)] : [];
+  // A route that covers the whole range counts: the controller has chosen the range without knowing this machine's
+  // networks.
+  const inRange =
+    own && own.prefix <= prefix ? [...freeSubnets(own, prefix, used.filter(reservesAddresses), seed)] : [];
   yield* inRange.sort((a, b) => last.indexOf(subnetText(a)) - last.indexOf(subnetText(b)));
-  // Ignore routes that cover the whole pool, such as 10.0.0.0/8 of a VPN: no subnet would be left, and they do not use these addresses.
+  // Ignore routes that cover the whole pool, such as 10.0.0.0/8 of a VPN: no subnet would be left, and they do not use
+  // these addresses.
   const taken = used.filter((subnet) => subnet.prefix > pool.prefix || !overlaps(subnet, pool));
   yield* freeSubnets(pool, prefix, taken, seed);
 }
 
-/** Derives a subnet of unique local addresses (RFC 4193). All 56 free bits depend on `seed`, so in practice two seeds never share one. */
+/**
+ * Derives a subnet of unique local addresses (RFC 4193). All 56 free bits depend on `seed`, so in practice two seeds
+ * never share one.
+ */
 export function ipv6SubnetOf(seed: string): NonNullable<UnitNetwork['ipv6']> {
   const bits = createHash('sha256').update(seed).digest('hex');
   // Without leading zeros, as the engine and the kernel write them.

@@ -1,6 +1,8 @@
-// The trial of `doctor`: sends real packets to and from two containers, each on a bridge of its own, as for two services.
-// Guarantees: needs no image but an empty one, with this program's Node.js. Removes all that it has created; after a kill, the running
-// agent removes containers and networks, and the next trial the image. Calls only hosts that the machine's own settings name.
+// The trial of `doctor`: sends real packets to and from two containers, each on a bridge of its own, as for two
+// services.
+// Guarantees: needs no image but an empty one, with this program's Node.js. Removes all that it has created; after a
+// kill, the running agent removes containers and networks, and the next trial the image. Calls only hosts that the
+// machine's own settings name.
 import { lookup } from 'node:dns/promises';
 import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -80,7 +82,9 @@ export async function tryNetwork(config: AgentConfig, signal: AbortSignal): Prom
 
 /** Returns the range in which the agent creates bridges: a firewall may treat the pool differently. */
 async function savedRange({ data_dir: dataDir, docker, node }: AgentConfig): Promise<string | undefined> {
-  const saved = parseJsonObject((await diskFiles.read(pathsOf(dataDir).desired)) ?? '')?.['desired'] as DesiredState | undefined;
+  const saved = parseJsonObject((await diskFiles.read(pathsOf(dataDir).desired)) ?? '')?.['desired'] as
+    | DesiredState
+    | undefined;
   return ownRangeOf(saved?.ranges, node.node_id, docker.network_pool);
 }
 
@@ -98,7 +102,12 @@ class NetworkTrial {
     const socket = engineSocketOf(docker);
     this.#docker = dockerClient({ ...socket, timeout: patienceMs });
     const pool = { networkPool: docker.network_pool ?? defaultNetworkPool, networkPrefix: docker.network_prefix };
-    this.#networks = new DockerNetworks(this.#docker, { clusterId: cluster.cluster_id, nodeId: node.node_id, ...pool, ...socket });
+    this.#networks = new DockerNetworks(this.#docker, {
+      clusterId: cluster.cluster_id,
+      nodeId: node.node_id,
+      ...pool,
+      ...socket,
+    });
   }
 
   async run(): Promise<Trial> {
@@ -142,11 +151,17 @@ class NetworkTrial {
     await caller.start();
     const { StatusCode: code } = (await caller.wait({ abortSignal: this.#signal })) as { StatusCode: number };
     if (code >> 4 !== resultBase >> 4 || !(await server.inspect()).State.Running)
-      throw new PhotonError('process_failed', `${process.execPath} does not run in a container with this machine's libraries`);
+      throw new PhotonError(
+        'process_failed',
+        `${process.execPath} does not run in a container with this machine's libraries`,
+      );
     const bit = (at: number): boolean => (code & (1 << at)) !== 0;
     return {
       hasBridge: ofApp.bridge !== undefined,
-      pool: range !== undefined && isInRange(range, ofCaller.gateway) ? range : (this.#config.docker.network_pool ?? defaultNetworkPool),
+      pool:
+        range !== undefined && isInRange(range, ofCaller.gateway)
+          ? range
+          : (this.#config.docker.network_pool ?? defaultNetworkPool),
       app: { byRoot, byUser, byService: bit(0) },
       ...(hasSidecar && { names: { resolves: bit(1), calls: bit(2) } }),
       outside: { hosts: outside.map((one) => `${one.host}:${one.port}`), isReached: bit(3) },
@@ -160,7 +175,9 @@ class NetworkTrial {
     const [repo, tag] = ['localhost/photoncloud-doctor', String(systemClock.now())];
     this.#removals.push(() => remove(`${repo}:${tag}`));
     const emptyArchive = Readable.from([Buffer.alloc(1024)]);
-    await text(await this.#docker.importImage(emptyArchive, { repo: `${repo}:${tag}`, changes: `LABEL ${imageLabel}=true` }));
+    await text(
+      await this.#docker.importImage(emptyArchive, { repo: `${repo}:${tag}`, changes: `LABEL ${imageLabel}=true` }),
+    );
     return `${repo}:${tag}`;
   }
 
@@ -168,7 +185,11 @@ class NetworkTrial {
     this.#signal.throwIfAborted();
     const { cluster, data_dir: dataDir, node } = this.#config;
     const name = containerName(cluster.cluster_id, service);
-    const mounts = [...libraries.map((path) => [path, path]), [process.execPath, '/node'], [pathsOf(dataDir).resolvConf, resolvConfTarget]];
+    const mounts = [
+      ...libraries.map((path) => [path, path]),
+      [process.execPath, '/node'],
+      [pathsOf(dataDir).resolvConf, resolvConfTarget],
+    ];
     this.#removals.push(() => this.#docker.getContainer(name).remove({ force: true }));
     const body: Docker.ContainerCreateOptions = {
       Image: image,
@@ -194,7 +215,10 @@ class NetworkTrial {
     return this.#docker.createContainer({ _query: { name }, _body: body } as Docker.ContainerCreateOptions);
   }
 
-  /** Waits for the rules of the bridges: the agent starts no container before its bridge has them, unless it can have none. */
+  /**
+   * Waits for the rules of the bridges: the agent starts no container before its bridge has them, unless it can have
+   * none.
+   */
   async #awaitRules(networks: readonly UnitNetwork[]): Promise<void> {
     const { cluster, node } = this.#config;
     const hasRules = async (): Promise<boolean> => {
@@ -208,7 +232,11 @@ class NetworkTrial {
   }
 
   async #until(isDone: () => Promise<boolean>): Promise<boolean> {
-    for (const endMs = systemClock.monotonic() + patienceMs; systemClock.monotonic() < endMs; await systemClock.sleep(100, this.#signal))
+    for (
+      const endMs = systemClock.monotonic() + patienceMs;
+      systemClock.monotonic() < endMs;
+      await systemClock.sleep(100, this.#signal)
+    )
       if (await isDone()) return true;
     return false;
   }
@@ -222,7 +250,10 @@ function connects(target: Target): Promise<boolean> {
   }).finally(() => socket.destroy());
 }
 
-/** Runs `work` as another user: the firewall knows a socket by its creator. Nothing else may run in this process meanwhile. */
+/**
+ * Runs `work` as another user: the firewall knows a socket by its creator. Nothing else may run in this process
+ * meanwhile.
+ */
 async function asOtherUser<T>(work: () => Promise<T>): Promise<T> {
   process.seteuid?.(otherUid);
   try {
@@ -234,14 +265,21 @@ async function asOtherUser<T>(work: () => Promise<T>): Promise<T> {
 
 /** Returns the members of the store and the DNS servers that are on other machines, and that this machine reaches. */
 async function reachableHosts({ cluster, data_dir: dir }: AgentConfig): Promise<Target[]> {
-  const endpoints = savedEndpoints(parseJsonObject((await diskFiles.read(pathsOf(dir).storePlace)) ?? ''), cluster.endpoints);
-  const files = await Promise.all(['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf'].map((path) => diskFiles.read(path)));
+  const endpoints = savedEndpoints(
+    parseJsonObject((await diskFiles.read(pathsOf(dir).storePlace)) ?? ''),
+    cluster.endpoints,
+  );
+  const files = await Promise.all(
+    ['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf'].map((path) => diskFiles.read(path)),
+  );
   const servers = [...files.join('\n').matchAll(/^nameserver\s+([\d.]+)(?:\s|$)/gm)];
   const urls = new Set([...endpoints, ...servers.map(([, host]) => `dns://${host}:53`)]);
   const reached = [...urls].map(async (url): Promise<Target[]> => {
     const { hostname, port } = new URL(url);
     const target = { host: (await lookup(hostname, 4)).address, port: Number(port) };
-    return !target.host.startsWith('127.') && !(await isOwnAddress(target.host)) && (await connects(target)) ? [target] : [];
+    return !target.host.startsWith('127.') && !(await isOwnAddress(target.host)) && (await connects(target))
+      ? [target]
+      : [];
   });
   return (await Promise.all(reached.map((one) => one.catch(() => [])))).flat();
 }

@@ -1,6 +1,15 @@
 // Which volumes count as written, with real directories, and how long a deletion may take.
 import assert from 'node:assert/strict';
-import { appendFileSync, chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -18,7 +27,8 @@ async function filledVolume(t: TestContext) {
   const top = mkdtempSync(join(tmpdir(), 'photoncloud-volumes-'));
   t.after(() => rmSync(top, { recursive: true }));
   const path = join(top, '_data');
-  const listVolumes = () => Promise.resolve({ Volumes: existsSync(path) ? [{ Name: name, Mountpoint: path, Labels: {} }] : [] });
+  const listVolumes = () =>
+    Promise.resolve({ Volumes: existsSync(path) ? [{ Name: name, Mountpoint: path, Labels: {} }] : [] });
   const docker = { listVolumes } as unknown as Docker;
   const volumes = new DockerVolumes(docker, {
     clusterId: 'demo',
@@ -72,6 +82,13 @@ test('the deletion of a volume may take longer than other changes', async (t) =>
     rmSync(directory, { recursive: true });
   });
   const network = { appAddr: '127.0.0.1', networkPool: '10.1.0.0/16', networkPrefix: 28 };
-  const engine = new DockerEngine({ socketPath, timeoutMs, clusterId: 'demo', nodeId: 'a', filesDirectory: directory, ...network });
+  const engine = new DockerEngine({
+    socketPath,
+    timeoutMs,
+    clusterId: 'demo',
+    nodeId: 'a',
+    filesDirectory: directory,
+    ...network,
+  });
   assert.equal(await engine.volumes.remove(name), true);
 });

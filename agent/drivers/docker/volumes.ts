@@ -1,6 +1,7 @@
 // Named volumes of the Docker engine.
-// Guarantees: a container gets another program's volume only as an external one. Deletes only volumes that this node's agent has created,
-// and none that a container uses, running or not. A volume in a pool is one that Docker binds to its directory there.
+// Guarantees: a container gets another program's volume only as an external one. Deletes only volumes that this node's
+// agent has created, and none that a container uses, running or not. A volume in a pool is one that Docker binds to its
+// directory there.
 import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
@@ -48,7 +49,10 @@ export class DockerVolumes implements VolumeStore {
 
   async pools(): Promise<Pool[]> {
     const ask = async (): Promise<string | undefined> => {
-      const { DockerRootDir: root, Name: host } = (await this.#docker.info()) as { DockerRootDir?: string; Name?: string };
+      const { DockerRootDir: root, Name: host } = (await this.#docker.info()) as {
+        DockerRootDir?: string;
+        Name?: string;
+      };
       return root !== undefined && host === hostname() ? join(root, 'volumes') : undefined;
     };
     this.#engineDirectory ??= await ask().catch(() => undefined);
@@ -58,7 +62,8 @@ export class DockerVolumes implements VolumeStore {
   /** Creates an empty volume, unless it exists, in whichever pool. Throws `mount_missing` and `process_failed`. */
   async create(name: string, pool = defaultPool): Promise<void> {
     await this.adopt(name);
-    if (!(await this.#inspect(name))) await this.#register(name, pool === defaultPool ? undefined : await this.#pools.create(name, pool));
+    if (!(await this.#inspect(name)))
+      await this.#register(name, pool === defaultPool ? undefined : await this.#pools.create(name, pool));
   }
 
   /** Gives Docker a volume again whose files are still in a pool, as after `docker volume rm` or a new installation. */
@@ -68,7 +73,10 @@ export class DockerVolumes implements VolumeStore {
     if (place && !found) await this.#register(name, place);
     const known = found && this.#isOwn(found) ? placeOf(found) : undefined;
     // After the disk of a pool was replaced, a restore or an empty start needs the directory.
-    if (known) await checkPool(known.pool, poolPathOf(known)).then(() => replaceIfMissing(known.directory, () => createPlace(known)));
+    if (known)
+      await checkPool(known.pool, poolPathOf(known)).then(() =>
+        replaceIfMissing(known.directory, () => createPlace(known)),
+      );
   }
 
   async identityOf(name: string, identifies: boolean): Promise<string | undefined> {
@@ -76,14 +84,19 @@ export class DockerVolumes implements VolumeStore {
     const place = found ? placeOf(found) : await this.#pools.find(name);
     if (place) return checkPool(place.pool, poolPathOf(place)).then(() => identityBeside(place.directory, identifies));
     if (!found) return undefined;
-    const isVisible = isPlain(found) && (await this.#options.host()) === hostname() && existsSync(join(found.Mountpoint, '../..'));
+    const isVisible =
+      isPlain(found) && (await this.#options.host()) === hostname() && existsSync(join(found.Mountpoint, '../..'));
     return isVisible ? identityBeside(found.Mountpoint, identifies) : anyCopy;
   }
 
   async #register(name: string, place: Place | undefined): Promise<void> {
     const { clusterId: cluster, nodeId: node } = this.#options;
     const labels = { ...volumeLabelsOf({ cluster, node }), ...(place && { [poolLabel]: place.pool }) };
-    await this.#docker.createVolume({ Name: name, Labels: labels, ...(place && { DriverOpts: boundTo(place.directory) }) });
+    await this.#docker.createVolume({
+      Name: name,
+      Labels: labels,
+      ...(place && { DriverOpts: boundTo(place.directory) }),
+    });
   }
 
   /** Returns the pool of a volume; undefined if the volume is missing, or on Docker's own disk. */
@@ -122,7 +135,10 @@ export class DockerVolumes implements VolumeStore {
     return written;
   }
 
-  /** Calls `create`, which creates and fills the missing volumes, and marks those without a name of their own as unwritten. */
+  /**
+   * Calls `create`, which creates and fills the missing volumes, and marks those without a name of their own as
+   * unwritten.
+   */
   async marking<T>(volumes: UnitSpec['volumes'], create: () => Promise<T>): Promise<T> {
     const names = volumes.map(({ source }) => source).filter((source) => volumePrefixOf(source) !== undefined);
     if (names.length === 0) return create();
@@ -156,8 +172,8 @@ export class DockerVolumes implements VolumeStore {
   }
 
   /**
-   * Throws `process_failed` unless a container may mount this volume: an external one must exist, any other must be a plain volume of this
-   * cluster, or missing. Returns the directory of the cluster's volume, if that exists.
+   * Throws `process_failed` unless a container may mount this volume: an external one must exist, any other must be a
+   * plain volume of this cluster, or missing. Returns the directory of the cluster's volume, if that exists.
    */
   async checkUse(name: string, isExternal: boolean): Promise<string | undefined> {
     const found = await this.#inspect(name);
@@ -168,12 +184,17 @@ export class DockerVolumes implements VolumeStore {
     const { device = '', o: options = '' } = found?.Options ?? {};
     const place = placeOf(found);
     if (place && labelsOf(found?.Labels).cluster === this.#options.clusterId) return checkPlace(place);
-    if (isExternal && /\br?bind\b/.test(options) && device.startsWith('/')) await checkMounted({ field: 'volumes', path: device });
+    if (isExternal && /\br?bind\b/.test(options) && device.startsWith('/'))
+      await checkMounted({ field: 'volumes', path: device });
     if (isExternal || !found) return undefined;
     if (isPlain(found) && labelsOf(found.Labels).cluster === this.#options.clusterId) return found.Mountpoint;
-    throw new PhotonError('process_failed', `the volume ${name} exists on this node, but the cluster did not create it`, {
-      next: "To use its data, set external: true and this name for the volume, which needs an operator's grant. To start empty, rename it in the service",
-    });
+    throw new PhotonError(
+      'process_failed',
+      `the volume ${name} exists on this node, but the cluster did not create it`,
+      {
+        next: "To use its data, set external: true and this name for the volume, which needs an operator's grant. To start empty, rename it in the service",
+      },
+    );
   }
 
   /** Checks whether the volume exists, and this node's agent has created it. */
@@ -182,7 +203,10 @@ export class DockerVolumes implements VolumeStore {
     return found !== undefined && this.#isOwn(found);
   }
 
-  /** Returns a volume's directory; undefined if it is missing, has something else mounted, or Docker is remote. Throws `mount_missing`. */
+  /**
+   * Returns a volume's directory; undefined if it is missing, has something else mounted, or Docker is remote. Throws
+   * `mount_missing`.
+   */
   async directoryOf(name: string): Promise<string | undefined> {
     const found = await this.#inspect(name);
     const place = placeOf(found);
@@ -195,7 +219,9 @@ export class DockerVolumes implements VolumeStore {
     return this.#docker
       .getVolume(name)
       .inspect()
-      .catch((error: unknown) => (statusOf(error) === 404 ? undefined : Promise.reject(engineError(error, `inspect the volume ${name}`))));
+      .catch((error: unknown) =>
+        statusOf(error) === 404 ? undefined : Promise.reject(engineError(error, `inspect the volume ${name}`)),
+      );
   }
 
   #isOwn({ Labels: labels }: Docker.VolumeInspectInfo): boolean {
@@ -205,7 +231,10 @@ export class DockerVolumes implements VolumeStore {
   }
 }
 
-/** Returns a volume's pool and directory from Docker's record, not the configuration: the data stays if a pool gets another path. */
+/**
+ * Returns a volume's pool and directory from Docker's record, not the configuration: the data stays if a pool gets
+ * another path.
+ */
 function placeOf(volume: Docker.VolumeInspectInfo | undefined): Place | undefined {
   const [pool, directory] = [volume?.Labels?.[poolLabel], volume?.Options?.['device']];
   return pool !== undefined && directory?.endsWith(`/${volume?.Name}/_data`) ? { pool, directory } : undefined;
@@ -215,17 +244,22 @@ export function isPlain({ Driver: driver, Options: options }: Docker.VolumeInspe
   return driver === 'local' && Object.keys(options ?? {}).length === 0;
 }
 
-/** Returns the path of a volume's "unwritten" mark, beside its directory: no container sees it, and Docker deletes it with the volume. */
+/**
+ * Returns the path of a volume's "unwritten" mark, beside its directory: no container sees it, and Docker deletes it
+ * with the volume.
+ */
 function unwrittenMark(path: string): string {
   return join(path, '../photoncloud-unwritten');
 }
 
 /**
- * Differs after any change of an entry, whatever the clock does; undefined if it can't be read. The directory itself does not count: many
- * entrypoints change its owner.
+ * Differs after any change of an entry, whatever the clock does; undefined if it can't be read. The directory itself
+ * does not count: many entrypoints change its owner.
  */
 async function fingerprintOf(path: string): Promise<string | undefined> {
-  const found = await runTool('find', [path, '-xdev', '-mindepth', '1', '-printf', '%i %C@ %s %P\\0']).catch(() => undefined);
+  const found = await runTool('find', [path, '-xdev', '-mindepth', '1', '-printf', '%i %C@ %s %P\\0']).catch(
+    () => undefined,
+  );
   return found?.status === 0 ? sha256Hex(found.out) : undefined;
 }
 

@@ -72,7 +72,8 @@ for (const [damage, breaks] of Object.entries(damages)) {
       await engine.stop(id, 'SIGKILL', 0);
       // The first run still lives in this test and saves its child's exit.
       await waitFor('its end to be on disk', () => readFileSync(processFile(instance), 'utf8').includes('exitCode'));
-      if (instance === 'unit') await assert.rejects(engine.start(id), ({ code }: PhotonError) => code === 'unit_broken');
+      if (instance === 'unit')
+        await assert.rejects(engine.start(id), ({ code }: PhotonError) => code === 'unit_broken');
       await engine.remove(id);
     }
     assert.deepEqual(await engine.list(), []);

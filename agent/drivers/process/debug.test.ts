@@ -22,7 +22,12 @@ before(async () => {
   mkdirSync(join(dir, 'app'));
   starter = new LocalStarter({ dataDir: dir, files });
   const labels = { service: 'web', instance: 'web-0' };
-  const app = { name: 'app-web-0', command: process.execPath, args: ['-e', 'setInterval(() => undefined, 1000)'], cwd: join(dir, 'app') };
+  const app = {
+    name: 'app-web-0',
+    command: process.execPath,
+    args: ['-e', 'setInterval(() => undefined, 1000)'],
+    cwd: join(dir, 'app'),
+  };
   await starter.start({ ...app, env: { COLOUR: 'blue' }, labels, isApp: true }, { PASSWORD: 'secret' });
 });
 

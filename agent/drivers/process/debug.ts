@@ -1,5 +1,6 @@
 // Commands beside the processes of apps, for people: with the app's user and environment, except `env_file`.
-// Guarantees: has the same limits as the app, but of its own. Everything that a command starts ends with it, or when the next agent starts.
+// Guarantees: has the same limits as the app, but of its own. Everything that a command starts ends with it, or when
+// the next agent starts.
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
@@ -20,24 +21,38 @@ const resizeTimeoutMs = 15_000;
 const shell = ['/bin/sh', '-c', 'command -v bash >/dev/null && exec bash; exec sh'];
 
 /** Finds the running process of an instance; undefined if there is none. */
-export async function findProcess(starter: LocalStarter, service: string, instanceId: string): Promise<DebugTarget | undefined> {
-  const app = (await starter.list()).find(({ name, state }) => name === appProcessPrefix + instanceId && state === 'running');
-  return app?.spec.labels?.['service'] === service ? { start: (request) => startBeside(starter, app, request) } : undefined;
+export async function findProcess(
+  starter: LocalStarter,
+  service: string,
+  instanceId: string,
+): Promise<DebugTarget | undefined> {
+  const app = (await starter.list()).find(
+    ({ name, state }) => name === appProcessPrefix + instanceId && state === 'running',
+  );
+  return app?.spec.labels?.['service'] === service
+    ? { start: (request) => startBeside(starter, app, request) }
+    : undefined;
 }
 
 async function startBeside(starter: LocalStarter, app: ObservedProcess, request: DebugRequest): Promise<DebugRun> {
   const { copy, command = copy ? copyCommand(copy, '') : shell, exec = {}, image, terminal } = request;
   if (exec.detach || exec.env?.length || exec.user !== undefined || exec.workdir !== undefined)
-    throw new PhotonError('invalid_argument', 'the instance runs as a process, and -d, -e, -u and -w are only for containers', {
-      next: 'Leave them out',
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      'the instance runs as a process, and -d, -e, -u and -w are only for containers',
+      {
+        next: 'Leave them out',
+      },
+    );
   if (image !== undefined)
     throw new PhotonError('invalid_argument', 'the instance runs as a process, and an image is only for containers', {
       next: 'Leave out --image',
     });
   const [program = '', ...args] = terminal ? await inTerminal(command, terminal) : command;
   const { keepExit: _exit, labels: _labels, ...spec } = app.spec;
-  const secrets = spec.secretVariables && (await readSecretEnv({ secrets: { variables: spec.secretVariables, mounts: [] } }, diskFiles));
+  const secrets =
+    spec.secretVariables &&
+    (await readSecretEnv({ secrets: { variables: spec.secretVariables, mounts: [] } }, diskFiles));
   const env = { ...spec.env, ...secrets, ...(terminal && { SHELL: '/bin/sh', TERM: terminal.type }) };
   const name = `debug-${randomBytes(4).toString('hex')}`;
   const cwd = `/proc/${app.pid}/cwd`;
@@ -55,7 +70,9 @@ async function startBeside(starter: LocalStarter, app: ObservedProcess, request:
     resize: async (size) => {
       const path = terminal && terminalOf(child.pid ?? 0);
       if (path !== undefined)
-        await starter.check(beside, ['stty', '-F', path, ...sizeArguments(size)], resizeTimeoutMs).catch(() => undefined);
+        await starter
+          .check(beside, ['stty', '-F', path, ...sizeArguments(size)], resizeTimeoutMs)
+          .catch(() => undefined);
     },
     exitCode: () => exited,
     remove: end,
@@ -66,9 +83,13 @@ async function startBeside(starter: LocalStarter, app: ObservedProcess, request:
 async function inTerminal(command: readonly string[], size: TerminalSize): Promise<string[]> {
   const [script, stty] = await Promise.all([findProgram('script'), findProgram('stty')]);
   if (script === undefined || stty === undefined)
-    throw new PhotonError('process_failed', `the node has no program ${script === undefined ? 'script' : 'stty'}, which terminals need`, {
-      next: 'Install it there (Debian has script in bsdutils), or use no terminal: photoncloud-ctl debug INSTANCE -- COMMAND | cat',
-    });
+    throw new PhotonError(
+      'process_failed',
+      `the node has no program ${script === undefined ? 'script' : 'stty'}, which terminals need`,
+      {
+        next: 'Install it there (Debian has script in bsdutils), or use no terminal: photoncloud-ctl debug INSTANCE -- COMMAND | cat',
+      },
+    );
   return [script, '-qefc', `${commandLine([stty, ...sizeArguments(size)])}; exec ${commandLine(command)}`, '/dev/null'];
 }
 

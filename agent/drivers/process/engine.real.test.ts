@@ -37,7 +37,9 @@ test('each service runs as a user of its own, and can read neither files of anot
   t.after(() => rmSync(dataDir, { recursive: true }));
   const files = new StateFiles(diskFiles, new TestLog(), Date.now);
   const path = join(dataDir, 'state/users.json');
-  const assignments = ['one', 'two'].map((service) => assignmentOf(service, { service, run: { driver: 'process', command: ['/app'] } }));
+  const assignments = ['one', 'two'].map((service) =>
+    assignmentOf(service, { service, run: { driver: 'process', command: ['/app'] } }),
+  );
   const choose = () => new ServiceUsers({ config: configOf('node-1'), files, path, uid: 0 }).choose(assignments);
   const users = await choose();
   assert.deepEqual(await choose(), users, 'the next agent chooses the same users');
@@ -57,7 +59,9 @@ test('each service runs as a user of its own, and can read neither files of anot
     const labels = { cluster: 'demo', node: 'node-1', service, instance: service, revision: 'r' };
     const sandbox = { capAdd: [], noNewPrivileges: true, pidsLimit: 64, readOnlyRoot: false };
     const command = ['/bin/sh', '-c', script, service];
-    await engine.start(await engine.create({ labels, command, user, env: {}, volumes: [], stopSignal: 'SIGTERM', sandbox }));
+    await engine.start(
+      await engine.create({ labels, command, user, env: {}, volumes: [], stopSignal: 'SIGTERM', sandbox }),
+    );
     const unit = await waitFor('its end', async () =>
       (await engine.list()).find(({ labels: { instance }, state }) => instance === service && state === 'exited'),
     );
@@ -80,12 +84,19 @@ test('a health check runs as the user of the app and within its limits', async (
   const spec = { name: 'checked', command: '/bin/sleep', args: ['600'], env: {}, ...limits };
   const { pid } = await starter.start(spec);
   try {
-    const result = await starter.check(spec, ['/bin/sh', '-c', 'id -u; id -G; cat /proc/self/cgroup; exit 1'], patienceMs);
+    const result = await starter.check(
+      spec,
+      ['/bin/sh', '-c', 'id -u; id -G; cat /proc/self/cgroup; exit 1'],
+      patienceMs,
+    );
     assert.equal(result?.output, `65534\n65534\n${readFileSync(`/proc/${pid}/cgroup`, 'utf8')}`);
     const free = { ...spec, name: 'free' };
     const { memoryBytes: _limit, ...unlimited } = free;
     await starter.start(unlimited);
-    assert.equal((await starter.check(unlimited, ['/bin/sh', '-c', 'id -u; id -G; exit 1'], patienceMs))?.output, '65534\n65534\n');
+    assert.equal(
+      (await starter.check(unlimited, ['/bin/sh', '-c', 'id -u; id -G; exit 1'], patienceMs))?.output,
+      '65534\n65534\n',
+    );
   } finally {
     for (const name of ['checked', 'free']) {
       await starter.stop(name, 'SIGKILL', 0);
@@ -101,7 +112,8 @@ test('the variables of an app with limits run no code as root', async (t) => {
   const traces = join(dataDir, 'traces');
   mkdirSync(traces);
   chmodSync(traces, 0o777);
-  // The loader of each program with these variables writes a file, as the user of the program. LD_PRELOAD would load any code there.
+  // The loader of each program with these variables writes a file, as the user of the program. LD_PRELOAD would load
+  // any code there.
   const env = { LD_DEBUG: 'files', LD_DEBUG_OUTPUT: join(traces, 'program') };
   const spec = {
     name: 'traced',
@@ -137,7 +149,11 @@ test('an app, a task, a check and a shell gain nothing from a setuid program, an
   const id = join(dataDir, 'id');
   copyFileSync('/usr/bin/id', id);
   chmodSync(id, 0o4755);
-  assert.equal(execFileSync(id, ['-u'], { uid: 65_534, encoding: 'utf8' }), '0\n', 'without the agent, the program gives root');
+  assert.equal(
+    execFileSync(id, ['-u'], { uid: 65_534, encoding: 'utf8' }),
+    '0\n',
+    'without the agent, the program gives root',
+  );
   const script = `${id} -u; id -G; find /proc/$$/fd -type l ! -name 0 ! -lname /dev/null -printf '%f\\n'; echo "$COLOUR"; grep -c 'secre[t]' /proc/$PPID/cmdline`;
   const expected = '65534\n65534\n1\n2\na secret\n0\n';
   const spec = { command: '/bin/sh', env: {}, uid: 65_534, gid: 65_534, isApp: true, memoryBytes: 64 * 2 ** 20 };
@@ -146,7 +162,10 @@ test('an app, a task, a check and a shell gain nothing from a setuid program, an
     const one = { ...spec, name, args: ['-c', `${script}; sleep 600`], keepExit: name === 'task' };
     await starter.start(one, secrets);
     try {
-      await waitFor('its output', async () => (await starter.output(name)).text.split('\n').length >= expected.split('\n').length);
+      await waitFor(
+        'its output',
+        async () => (await starter.output(name)).text.split('\n').length >= expected.split('\n').length,
+      );
       assert.equal((await starter.output(name)).text, expected);
       assert.equal((await starter.check(one, ['/bin/sh', '-c', script], patienceMs, secrets))?.output, expected);
     } finally {

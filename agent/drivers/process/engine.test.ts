@@ -53,7 +53,12 @@ after(async () => {
 
 const files = new StateFiles(diskFiles, new TestLog(), Date.now);
 const starter = () => new LocalStarter({ dataDir, files });
-const shell = (name: string, script: string): ProcessSpec => ({ name, command: '/bin/sh', args: ['-c', script], env: {} });
+const shell = (name: string, script: string): ProcessSpec => ({
+  name,
+  command: '/bin/sh',
+  args: ['-c', script],
+  env: {},
+});
 const engine = (nodeId: string) => new ProcessEngine({ clusterId: 'pt', nodeId, dataDir, starter: starter(), files });
 
 function fetchText(port: number): Promise<string> {
@@ -85,7 +90,9 @@ starterConformance('on this machine', () => ({
   until: async (what, condition) => void (await waitFor(what, condition)),
   finish: (work) => work,
   begin: ({ command, args, env }) =>
-    new Promise((resolve) => void spawn(command, args, { env, detached: true, stdio: 'ignore' }).once('spawn', resolve)),
+    new Promise(
+      (resolve) => void spawn(command, args, { env, detached: true, stdio: 'ignore' }).once('spawn', resolve),
+    ),
   crash: (_name, pid) => void process.kill(pid, 'SIGKILL'),
 }));
 
@@ -121,7 +128,8 @@ describe('processes', () => {
       ['once-stop', script],
     ] as const)
       await first.start({ ...shell(name, line), keepExit: true });
-    const ended = async (name: string) => (await starter().list()).find((one) => one.name === name && one.state === 'exited');
+    const ended = async (name: string) =>
+      (await starter().list()).find((one) => one.name === name && one.state === 'exited');
     await waitFor('the program to have begun', async () => /begun/.test((await starter().output('once-stop')).text));
     // The starter of another agent, which is not the parent of the processes.
     await starter().stop('once-stop', 'SIGTERM', patienceMs / 1000);
@@ -146,10 +154,13 @@ describe('processes', () => {
 
   it("survives the agent that started it, in its own session and without the agent's descriptors", async () => {
     const script = join(dataDir, 'agent.ts');
-    const [module, kept, disk] = ['#agent/processes/supervisor.ts', '#platform/system/state-files.ts', '#platform/system/files.ts'].map(
-      (file) => fileURLToPath(import.meta.resolve(file)),
-    );
-    // The "agent" has a listening socket, an open file and an inherited one while it starts the process, and is then killed.
+    const [module, kept, disk] = [
+      '#agent/processes/supervisor.ts',
+      '#platform/system/state-files.ts',
+      '#platform/system/files.ts',
+    ].map((file) => fileURLToPath(import.meta.resolve(file)));
+    // The "agent" has a listening socket, an open file and an inherited one while it starts the process, and is then
+    // killed.
     writeFileSync(
       script,
       `import { createServer } from 'node:net'; import { openSync } from 'node:fs'; import { LocalStarter } from ${JSON.stringify(module)};
@@ -212,8 +223,13 @@ describe('processes', () => {
     await abandoned(() => undefined);
     assert.equal(await found(), previous.pid);
     let next: ChildProcess | undefined;
-    await abandoned(({ command, args, env }) => (next = spawn(command, args, { env, detached: true, stdio: 'ignore' })));
-    assert.equal(await waitFor('the next one', async () => ((await found()) === previous.pid ? undefined : found())), next?.pid);
+    await abandoned(
+      ({ command, args, env }) => (next = spawn(command, args, { env, detached: true, stdio: 'ignore' })),
+    );
+    assert.equal(
+      await waitFor('the next one', async () => ((await found()) === previous.pid ? undefined : found())),
+      next?.pid,
+    );
     await starter().stop('handed', 'SIGKILL', 0);
     assert.equal(isAlive(previous.pid, previous.startTime), false);
     await starter().remove('handed');
@@ -246,7 +262,9 @@ describe('processes', () => {
   it('ends its own processes whose state files are lost, and no others', async () => {
     const kept = await starter().start(shell('kept', 'sleep 600'));
     const emptied = mkdtempSync(join(tmpdir(), 'photoncloud-emptied-'));
-    const { pid, startTime } = await new LocalStarter({ dataDir: emptied, files }).start(shell('lost', 'sleep 600 & sleep 601'));
+    const { pid, startTime } = await new LocalStarter({ dataDir: emptied, files }).start(
+      shell('lost', 'sleep 600 & sleep 601'),
+    );
     rmSync(join(emptied, 'processes'), { recursive: true });
     assert.deepEqual(await starter().endForgotten(), []);
     assert.ok(isAlive(pid, startTime));
@@ -290,7 +308,9 @@ describe('processes', () => {
   for (const cause of ['a crash', 'a stop'])
     it(`after ${cause}, ends a child that has replaced its environment, and ignores the stop signal`, async () => {
       const one = starter();
-      const { pid } = await one.start(shell('bare', `env -i BARE=${dataDir} /bin/sh -c 'trap "" TERM; /bin/sleep 603; :' & wait`));
+      const { pid } = await one.start(
+        shell('bare', `env -i BARE=${dataDir} /bin/sh -c 'trap "" TERM; /bin/sleep 603; :' & wait`),
+      );
       await waitFor('the children', () => processesWith('BARE', dataDir).length === 2);
       if (cause === 'a crash') process.kill(pid, 'SIGKILL');
       else await one.stop('bare', 'SIGTERM', 60);
@@ -301,7 +321,8 @@ describe('processes', () => {
   it('stops all descendants, also those outside the process group', async () => {
     const one = starter();
     await one.start(shell('family', 'setsid sleep 601 & sleep 602 & trap "" TERM; while :; do sleep 1; done'));
-    const token = (JSON.parse(readFileSync(join(dataDir, 'processes', 'family.json'), 'utf8')) as { token: string }).token;
+    const token = (JSON.parse(readFileSync(join(dataDir, 'processes', 'family.json'), 'utf8')) as { token: string })
+      .token;
     await waitFor('the family', () => processesWith('PHOTONCLOUD_PROCESS', token).length >= 4);
     await one.stop('family', 'SIGTERM', 1);
     assert.deepEqual(processesWith('PHOTONCLOUD_PROCESS', token), []);
@@ -320,7 +341,10 @@ describe('processes', () => {
       const script = `head -c 20000000 /dev/zero; echo; echo one; until [ -e ${shortened} ]; do sleep 0.05; done; echo two; sleep 600`;
       await one.start(shell('chatty', script));
       const size = () => statSync(join(dataDir, 'processes', 'chatty.log')).size;
-      await waitFor('the log to be full', () => size() > 20_000_000 || existsSync(join(dataDir, 'processes', 'chatty.log.1')));
+      await waitFor(
+        'the log to be full',
+        () => size() > 20_000_000 || existsSync(join(dataDir, 'processes', 'chatty.log.1')),
+      );
       await waitFor('the log to be short', () => size() < 100);
       writeFileSync(shortened, '');
       await waitFor('its last word', async () => (await one.output('chatty')).text.endsWith('one\ntwo\n'));
@@ -334,7 +358,8 @@ describe('processes', () => {
 
   it('keeps the last output of the previous run when a process restarts', async () => {
     const one = starter();
-    const ended = async (): Promise<boolean> => (await one.list()).some(({ name, state }) => name === 'failing' && state === 'exited');
+    const ended = async (): Promise<boolean> =>
+      (await one.list()).some(({ name, state }) => name === 'failing' && state === 'exited');
     await one.start(shell('failing', 'echo why; exit 1'));
     await waitFor('it to end', ended);
     await one.start(shell('failing', 'echo again; sleep 600'));
@@ -353,19 +378,25 @@ describe('processes', () => {
   });
 
   it('names a program that does not exist', async () => {
-    await assert.rejects(starter().start({ ...shell('absent', ''), command: 'no-such-program', args: [] }), (error: PhotonError) => {
-      assert.deepEqual([error.code, error.facts], ['process_failed', { command: 'no-such-program' }]);
-      return true;
-    });
+    await assert.rejects(
+      starter().start({ ...shell('absent', ''), command: 'no-such-program', args: [] }),
+      (error: PhotonError) => {
+        assert.deepEqual([error.code, error.facts], ['process_failed', { command: 'no-such-program' }]);
+        return true;
+      },
+    );
   });
 
   it('does not start a process whose limits cannot be set', async () => {
     const without = new LocalStarter({ dataDir, files, cgroupRoot: join(dataDir, 'no-cgroups') });
-    await assert.rejects(without.start({ ...shell('unlimited', 'sleep 1'), memoryBytes: 1_000_000 }), (error: PhotonError) => {
-      assert.equal(error.code, 'process_failed');
-      assert.match(error.explain(), /limits.*lacks the cgroup controller memory.*resources/);
-      return true;
-    });
+    await assert.rejects(
+      without.start({ ...shell('unlimited', 'sleep 1'), memoryBytes: 1_000_000 }),
+      (error: PhotonError) => {
+        assert.equal(error.code, 'process_failed');
+        assert.match(error.explain(), /limits.*lacks the cgroup controller memory.*resources/);
+        return true;
+      },
+    );
     assert.equal(
       (await without.list()).find((process) => process.name === 'unlimited'),
       undefined,
@@ -385,11 +416,18 @@ describe('processes', () => {
       const unit = (await engine('node-1').list()).find(({ labels }) => labels.instance === 'elsewhere-1');
       const app = { addr, port, container_port: port };
       const assignment = { app, managed: true, protocol: 'http', run: { driver: 'process' } } as const;
-      const target = probeTargetOf({ assignment, unit: { known: true, value: unit }, memory: {} }, healthOf({ protocol: 'http' }));
+      const target = probeTargetOf(
+        { assignment, unit: { known: true, value: unit }, memory: {} },
+        healthOf({ protocol: 'http' }),
+      );
       assert.ok(target);
       const remedy = `have it listen on $PORT, or set run.host_port: ${other}`;
-      const expected = { ok: false, reason: `connection refused: it listens on ${other}, not on $PORT (${port}); ${remedy}` };
-      for (const type of ['http', 'tcp', 'grpc'] as const) assert.deepEqual(await createProber().probe({ ...target, type }), expected);
+      const expected = {
+        ok: false,
+        reason: `connection refused: it listens on ${other}, not on $PORT (${port}); ${remedy}`,
+      };
+      for (const type of ['http', 'tcp', 'grpc'] as const)
+        assert.deepEqual(await createProber().probe({ ...target, type }), expected);
     } finally {
       await engine('node-1').remove(id);
     }
@@ -401,7 +439,8 @@ describe('processes', () => {
     writeFileSync(envFile, 'TOKEN=hush', { mode: 0o600 });
     const one = engine('node-1');
     const id = await one.create({ ...spec, env: { MODE: 'demo' }, envFile });
-    const check = (script: string, timeoutMs = patienceMs) => one.check?.('checked-1', ['/bin/sh', '-c', script], timeoutMs);
+    const check = (script: string, timeoutMs = patienceMs) =>
+      one.check?.('checked-1', ['/bin/sh', '-c', script], timeoutMs);
     assert.deepEqual(await check('exit 0'), { output: 'the app does not run' });
     await one.start(id);
     try {
@@ -417,7 +456,10 @@ describe('processes', () => {
       });
       assert.deepEqual(slow, { output: 'no result within 500 ms\nwait\n', timeoutMs: 500 });
       await waitFor('its processes to end', () => processesNaming('PHOTONCLOUD_CHECK').length === 0);
-      await assert.rejects(one.check?.('checked-1', ['no-such-program'], patienceMs) ?? Promise.resolve(), /no-such-program/);
+      await assert.rejects(
+        one.check?.('checked-1', ['no-such-program'], patienceMs) ?? Promise.resolve(),
+        /no-such-program/,
+      );
     } finally {
       await one.remove(id);
     }
@@ -432,7 +474,9 @@ describe('processes', () => {
       [{ volumes: [{ source: '/a', target: '/b', readOnly: true }] }, /same path/],
     ];
     for (const [change, words] of refusals) {
-      await assert.rejects(engine('node-1').create({ ...spec, ...change }), (error: PhotonError) => words.test(error.explain()));
+      await assert.rejects(engine('node-1').create({ ...spec, ...change }), (error: PhotonError) =>
+        words.test(error.explain()),
+      );
     }
     const id = await engine('node-1').create({ ...spec, user: 'no-such-user' });
     await assert.rejects(engine('node-1').start(id), /no-such-user/);

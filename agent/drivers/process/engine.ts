@@ -1,13 +1,22 @@
 // The engine of the driver process: runs units as detached processes, or as transient units of systemd.
-// Guarantees: created units are saved on disk. The next agent finds running ones by pid and start time. If a unit's file is lost, its
-// process is still listed, but only a new unit can start. `HOST` and `PORT` tell the app where to listen. Fields that
-// only containers support are refused, not ignored.
+// Guarantees: created units are saved on disk. The next agent finds running ones by pid and start time. If a unit's
+// file is lost, its process is still listed, but only a new unit can start. `HOST` and `PORT` tell the app where to
+// listen. Fields that only containers support are refused, not ignored.
 import { defaultStopSignal } from '#model/apps/run.ts';
 import { join } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { secretsDirectory } from '#model/secrets/secrets.ts';
 import { appProcessPrefix } from '#model/apps/unit-names.ts';
-import type { Engine, ObservedProcess, Output, ProcessSpec, ProcessStarter, Unit, UnitLabels, UnitSpec } from '#platform/ports.ts';
+import type {
+  Engine,
+  ObservedProcess,
+  Output,
+  ProcessSpec,
+  ProcessStarter,
+  Unit,
+  UnitLabels,
+  UnitSpec,
+} from '#platform/ports.ts';
 import type { CheckFailure } from '#plan/core/unit.ts';
 import { readSecretEnv } from '#agent/grants/env-file.ts';
 import { checkPortFree } from '#agent/network/free-port.ts';
@@ -27,7 +36,10 @@ export interface ProcessEngineOptions {
   ceiling?: Ceiling;
   /** The users that the agent chooses. Their units get the sandbox of systemd. */
   ownUids?: UidRange;
-  /** Checks the volumes before each start, and returns the spec to start. Default: checks that their file systems are mounted. */
+  /**
+   * Checks the volumes before each start, and returns the spec to start. Default: checks that their file systems are
+   * mounted.
+   */
   checkVolumes?: (spec: UnitSpec) => Promise<UnitSpec>;
   /** Default: binds the port. Fails with `port_taken`. */
   checkPort?: (publish: { addr: string; port: number }) => Promise<void>;
@@ -60,7 +72,10 @@ export class ProcessEngine implements Engine {
     this.#files = options.files;
   }
 
-  /** Reports no missing limits: if limits can't be set, processes with limits do not start, and their instances report it. */
+  /**
+   * Reports no missing limits: if limits can't be set, processes with limits do not start, and their instances report
+   * it.
+   */
   info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] }> {
     return Promise.resolve({ version: process.version, liveRestore: true, missingLimits: [] });
   }
@@ -93,7 +108,8 @@ export class ProcessEngine implements Engine {
         throw new PhotonError('unit_broken', 'could not start the process: the file with its command is missing', {
           where: this.#file(instance),
         });
-      for (const port of [spec.publish ?? [], spec.publishExtra ?? []].flat()) await (this.#options.checkPort ?? checkCanListen)(port);
+      for (const port of [spec.publish ?? [], spec.publishExtra ?? []].flat())
+        await (this.#options.checkPort ?? checkCanListen)(port);
       const secretEnv = await readSecretEnv(spec, this.#files, this.#options.ceiling);
       const checked = await (this.#options.checkVolumes ?? checkVolumesMounted)(spec);
       await this.#starter.start(await processSpec(checked, this.#options.ownUids), secretEnv);
@@ -133,7 +149,9 @@ export class ProcessEngine implements Engine {
   async check(instance: string, command: readonly string[], timeoutMs: number): Promise<CheckFailure | undefined> {
     const spec = await this.#files.readAs(this.#file(instance), parseUnit);
     if (!spec)
-      throw new PhotonError('unit_broken', 'the file with the settings of the process is missing', { where: this.#file(instance) });
+      throw new PhotonError('unit_broken', 'the file with the settings of the process is missing', {
+        where: this.#file(instance),
+      });
     const secretEnv = await readSecretEnv(spec, this.#files, this.#options.ceiling);
     return this.#starter.check(await processSpec(spec), command, timeoutMs, secretEnv);
   }
@@ -152,7 +170,9 @@ export class ProcessEngine implements Engine {
     const { clusterId, nodeId, dataDir } = this.#options;
     const processes = new Map((await this.#starter.list()).map((process) => [process.name, process]));
     const found: Stored[] = [];
-    for (const file of (await this.#files.list(join(dataDir, 'units'))).filter((name) => name.endsWith('.json')).sort()) {
+    for (const file of (await this.#files.list(join(dataDir, 'units')))
+      .filter((name) => name.endsWith('.json'))
+      .sort()) {
       const spec = await this.#files.readAs(join(dataDir, 'units', file), parseUnit);
       if (!spec) continue;
       const name = appProcessPrefix + spec.labels.instance;
@@ -168,7 +188,9 @@ export class ProcessEngine implements Engine {
 
   /** Accepts the id from `create`, and the id that the unit has since its start. */
   async #find(id: string): Promise<Stored | undefined> {
-    return (await this.#stored()).find((stored) => idOf(stored) === id || `${createdPrefix}${stored.labels.instance}` === id);
+    return (await this.#stored()).find(
+      (stored) => idOf(stored) === id || `${createdPrefix}${stored.labels.instance}` === id,
+    );
   }
 
   #unit(stored: Stored): Unit {
@@ -222,7 +244,10 @@ function refuseUnsupported(spec: UnitSpec): void {
       refuse(`run.secrets at ${target}`, 'a process finds its secrets in one directory, so a target must be relative');
   for (const { source, target } of spec.volumes) {
     if (source !== target)
-      refuse(`${source} at ${target}`, 'a process uses the files of its node directly, so source and target must be the same path');
+      refuse(
+        `${source} at ${target}`,
+        'a process uses the files of its node directly, so source and target must be the same path',
+      );
   }
 }
 
@@ -240,7 +265,8 @@ async function processSpec(spec: UnitSpec, ownUids?: UidRange): Promise<ProcessS
     command,
     args: [...rest, ...(spec.args ?? [])],
     env: {
-      // Programs that read the credentials of systemd find the files there. A copy by systemd would not get new versions.
+      // Programs that read the credentials of systemd find the files there. A copy by systemd would not get new
+      // versions.
       ...(directory !== undefined && { CREDENTIALS_DIRECTORY: directory }),
       ...spec.env,
       ...(spec.publish ? { PORT: String(spec.publish.port) } : {}),
@@ -261,5 +287,8 @@ async function processSpec(spec: UnitSpec, ownUids?: UidRange): Promise<ProcessS
 /** Binds the port for a moment: an app without its port would report that only in its own log. */
 export async function checkCanListen({ addr, port }: { addr: string; port: number }): Promise<void> {
   const problem = await checkPortFree({ addr, port, protocol: 'tcp' });
-  if (problem) throw new PhotonError('process_failed', `could not listen on ${addr}:${port}: ${problem.message}`, { cause: problem });
+  if (problem)
+    throw new PhotonError('process_failed', `could not listen on ${addr}:${port}: ${problem.message}`, {
+      cause: problem,
+    });
 }

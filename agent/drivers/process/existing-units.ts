@@ -1,6 +1,6 @@
 // Starts and stops units of systemd that the machine already has, for instances with `run.unit`.
-// Guarantees: one instance at a time controls a unit, and only after its start: a unit that runs by then continues. The agent changes no
-// setting of the unit, and gives it no variable.
+// Guarantees: one instance at a time controls a unit, and only after its start: a unit that runs by then continues. The
+// agent changes no setting of the unit, and gives it no variable.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type JournalSource, outputOfJournal } from '#agent/processes/journal.ts';
@@ -44,7 +44,8 @@ const watchMs = 1000;
 const signalled = 128;
 /** `ExecMainCode` of a program that has exited by itself. */
 const exited = '1';
-const shown = 'Id,LoadState,ActiveState,SubState,MainPID,ExecMainCode,ExecMainStatus,InactiveExitTimestamp,Result,TriggeredBy';
+const shown =
+  'Id,LoadState,ActiveState,SubState,MainPID,ExecMainCode,ExecMainStatus,InactiveExitTimestamp,Result,TriggeredBy';
 
 const localSystemd: Systemd = {
   show: (unit) => (hasSystemd() ? propertiesOf(unit) : Promise.resolve({})),
@@ -78,7 +79,8 @@ export class ExistingUnits {
       create: (spec) => (spec.unit === undefined ? processes.create(spec) : this.#create(spec, spec.unit)),
       start: (id) => (isExistingUnit(id) ? this.#start(instanceOf(id)) : processes.start(id)),
       signal: (id, signal) => processes.signal(id, signal),
-      stop: (id, signal, timeoutS) => (isExistingUnit(id) ? this.#stop(instanceOf(id)) : processes.stop(id, signal, timeoutS)),
+      stop: (id, signal, timeoutS) =>
+        isExistingUnit(id) ? this.#stop(instanceOf(id)) : processes.stop(id, signal, timeoutS),
       remove: (id) => (isExistingUnit(id) ? this.#remove(instanceOf(id)) : processes.remove(id)),
       output: async (id) => {
         const source = isExistingUnit(id) && (await this.journalOf(instanceOf(id)));
@@ -95,7 +97,9 @@ export class ExistingUnits {
   /** Returns the journal source of an instance that has started a unit. Earlier entries are not part of its grant. */
   async journalOf(instance: string): Promise<JournalSource | undefined> {
     const { started, unit = '' } = (await this.#claim(instance)) ?? {};
-    return started && { unit, namespace: '*', sinceMs: started.firstMs, isRemoved: () => !existsSync(this.#file(instance)) };
+    return (
+      started && { unit, namespace: '*', sinceMs: started.firstMs, isRemoved: () => !existsSync(this.#file(instance)) }
+    );
   }
 
   /** Returns the service of an instance with an existing unit. */
@@ -128,7 +132,10 @@ export class ExistingUnits {
       const { instance } = claim.labels;
       if (!claim.started) return { id: idPrefix + instance, labels: claim.labels, state: 'created' };
       const known = this.#running.get(instance);
-      const properties = known && isAlive(known.main.pid, known.main.startTime) ? known.properties : await this.#systemd.show(claim.unit);
+      const properties =
+        known && isAlive(known.main.pid, known.main.startTime)
+          ? known.properties
+          : await this.#systemd.show(claim.unit);
       const main = properties['ActiveState'] === 'active' ? kernelProcess(Number(properties['MainPID'])) : undefined;
       if (main) running.set(instance, { main, properties });
       return unitOf(claim.labels, claim.started.lastMs, properties);
@@ -146,18 +153,30 @@ export class ExistingUnits {
 
   async #start(instance: string): Promise<void> {
     const claim = await this.#claim(instance);
-    if (!claim) throw new PhotonError('process_failed', `could not start the unit of ${instance}: the instance no longer exists`);
+    if (!claim)
+      throw new PhotonError('process_failed', `could not start the unit of ${instance}: the instance no longer exists`);
     const { publish = [], publishExtra = [], started, unit } = claim;
     const refuse = (why: string, next: string): PhotonError =>
       new PhotonError('process_failed', `could not start ${unit}: ${why}`, { next });
     await this.#turns.take(unit, async () => {
-      const other = (await this.#claims()).find((one) => one.unit === unit && one.started && one.labels.instance !== instance);
-      if (other) throw refuse(`the instance ${other.labels.instance} controls it on this node`, 'Name the unit in only one service');
+      const other = (await this.#claims()).find(
+        (one) => one.unit === unit && one.started && one.labels.instance !== instance,
+      );
+      if (other)
+        throw refuse(
+          `the instance ${other.labels.instance} controls it on this node`,
+          'Name the unit in only one service',
+        );
       const properties = await this.#systemd.show(unit);
       if ((properties['LoadState'] ?? 'not-found') === 'not-found')
-        throw refuse('this node has no such unit', 'Install it there, or limit the service to other nodes with placement.constraints');
-      // Grants, policies and the journal know a unit only by its own name, and an alias could lead to a unit of the cluster.
-      if (properties['Id'] !== unit) throw refuse(`it is an alias of ${properties['Id']}`, 'Set run.unit to the name of the unit itself');
+        throw refuse(
+          'this node has no such unit',
+          'Install it there, or limit the service to other nodes with placement.constraints',
+        );
+      // Grants, policies and the journal know a unit only by its own name, and an alias could lead to a unit of the
+      // cluster.
+      if (properties['Id'] !== unit)
+        throw refuse(`it is an alias of ${properties['Id']}`, 'Set run.unit to the name of the unit itself');
       if (!isRunning(properties) && !hasSocket(properties))
         for (const port of [publish, publishExtra].flat()) await this.#systemd.checkPort(port);
       const nowMs = this.#options.clock.now();
@@ -196,9 +215,13 @@ function parseClaim(text: string): Claim | undefined {
 }
 
 async function propertiesOf(unit: string): Promise<Properties> {
-  const { error, out, status } = await runTool('systemctl', ['show', '--timestamp=us+utc', `--property=${shown}`, '--', unit]).catch(
-    (thrown: unknown) => ({ error: asPhotonError(thrown).message, out: '', status: 1 }),
-  );
+  const { error, out, status } = await runTool('systemctl', [
+    'show',
+    '--timestamp=us+utc',
+    `--property=${shown}`,
+    '--',
+    unit,
+  ]).catch((thrown: unknown) => ({ error: asPhotonError(thrown).message, out: '', status: 1 }));
   if (status !== 0) throw new PhotonError('engine_failed', `could not read the state of ${unit}: ${error.trim()}`);
   return Object.fromEntries([...out.matchAll(/^(\w+)=(.*)$/gm)].map(([, name = '', value]) => [name, value]));
 }
@@ -214,14 +237,34 @@ function hasSocket({ TriggeredBy: triggers = '' }: Properties): boolean {
 
 function unitOf(labels: Unit['labels'], lastStartMs: number, properties: Properties): Unit {
   const id = idPrefix + labels.instance;
-  const { ExecMainCode: code = '0', ExecMainStatus: status, InactiveExitTimestamp: since = '', MainPID: main, Result: result } = properties;
+  const {
+    ExecMainCode: code = '0',
+    ExecMainStatus: status,
+    InactiveExitTimestamp: since = '',
+    MainPID: main,
+    Result: result,
+  } = properties;
   // systemd forgets the times of a unit that has stopped.
   const startedAt = Date.parse(since.replace(/^\w+ (\S+) (\S+) UTC$/, '$1T$2Z')) || lastStartMs;
   if (!isRunning(properties)) {
     const exitCode = Number(status) + (code === exited ? 0 : signalled);
-    return { id, labels, state: 'exited', startedAt, ...(code !== '0' && { exitCode }), ...(result === 'oom-kill' && { oomKills: 1 }) };
+    return {
+      id,
+      labels,
+      state: 'exited',
+      startedAt,
+      ...(code !== '0' && { exitCode }),
+      ...(result === 'oom-kill' && { oomKills: 1 }),
+    };
   }
   const pid = Number(main);
   const uid = hasSocket(properties) ? undefined : /^Uid:\s+\d+\s+(\d+)/m.exec(readOrEmpty(`/proc/${pid}/status`))?.[1];
-  return { id, labels, state: 'running', startedAt, ...(pid > 0 && { pid }), ...(uid !== undefined && { uid: Number(uid) }) };
+  return {
+    id,
+    labels,
+    state: 'running',
+    startedAt,
+    ...(pid > 0 && { pid }),
+    ...(uid !== undefined && { uid: Number(uid) }),
+  };
 }

@@ -13,7 +13,10 @@ export async function usageOfProcesses(units: readonly Unit[]): Promise<Usage[]>
   return Promise.all(units.map((unit) => usageOfProcess(unit, processes)));
 }
 
-/** Measures a process with its descendants. A detached one has a cgroup only if it has limits; with version 1, only for those limits. */
+/**
+ * Measures a process with its descendants. A detached one has a cgroup only if it has limits; with version 1, only for
+ * those limits.
+ */
 async function usageOfProcess({ id, labels, pid: main }: Unit, processes: readonly KernelProcess[]): Promise<Usage> {
   const isExisting = isExistingUnit(id);
   const leader = processes.find(({ pid, startTime }) => (isExisting ? pid === main : id === `${pid}:${startTime}`));

@@ -76,7 +76,9 @@ async function start(t: TestContext, change: Partial<UnitSpec> = {}) {
 
 async function run(t: TestContext, change: Partial<UnitSpec>): Promise<[code: number | undefined, output: string]> {
   const { engine, id } = await start(t, change);
-  const { exitCode } = await waitFor('its end', async () => (await engine.list()).find(({ state }) => state === 'exited'));
+  const { exitCode } = await waitFor('its end', async () =>
+    (await engine.list()).find(({ state }) => state === 'exited'),
+  );
   const { text } = await engine.output(id);
   await engine.remove(id);
   return [exitCode, text];
@@ -105,12 +107,22 @@ driverConformance('wasi', () => ({
   until: async (what, condition) => void (await waitFor(what, condition)),
   finish: (work) => work,
   answering: async ({ labels }) =>
-    void (await waitFor('its first line', async () => (await engineOf().output(`created:${labels.instance}`)).text === 'begun\n')),
+    void (await waitFor(
+      'its first line',
+      async () => (await engineOf().output(`created:${labels.instance}`)).text === 'begun\n',
+    )),
   crash: ({ pid = 0 }) => Promise.resolve(void process.kill(pid, 'SIGKILL')),
 }));
 
 test('a module gets exactly its arguments and variables, and none of them changes wasmer', async (t) => {
-  const env = { 'A B': 'x="\\n\n\u0001ü', EMPTY: '', FORWARD_HOST_ENV: 'true', LD_PRELOAD: '/none.so', PATH: '/none', RUNTIME: '/bin/sh' };
+  const env = {
+    'A B': 'x="\\n\n\u0001ü',
+    EMPTY: '',
+    FORWARD_HOST_ENV: 'true',
+    LD_PRELOAD: '/none.so',
+    PATH: '/none',
+    RUNTIME: '/bin/sh',
+  };
   const printed = Object.entries(env).map((pair) => `${pair.join('=')}\n`);
   const args = ['v', 'o', '--net', 'o', '', 'o', '$HOME "a"', 'x', '7'];
   assert.deepEqual(await run(t, { env, args }), [7, `${printed.join('')}--net\n\n$HOME "a"\n`]);

@@ -1,6 +1,6 @@
 // The driver wasi: WebAssembly modules, each run by the machine's wasmer in a process.
-// Guarantees: only wasmer separates a module from the machine, so a fault of wasmer gives it all that a process of its user can do. The
-// copies of its files and variables are only in memory, and are removed with its unit.
+// Guarantees: only wasmer separates a module from the machine, so a fault of wasmer gives it all that a process of its
+// user can do. The copies of its files and variables are only in memory, and are removed with its unit.
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathsOf } from '#agent/config/config.ts';
@@ -44,27 +44,41 @@ export function openWasiDriver({ clock, config, files }: DriverContext): Driver 
     engine: moduleEngine(processes, starter),
     readLogs: (instanceId, query, signal) => logs.read(appProcessPrefix + instanceId, query, signal),
     measure: usageOfProcesses,
-    openDebug: () => async (service, instanceId) => (await findProcess(starter, service, instanceId)) && { start: refuseShell },
+    openDebug: () => async (service, instanceId) =>
+      (await findProcess(starter, service, instanceId)) && { start: refuseShell },
   };
 }
 
-/** Checks the path of a volume, which a module may have replaced with a link, and returns its `DEVICE:INODE`. Throws as `withHostPath`. */
+/**
+ * Checks the path of a volume, which a module may have replaced with a link, and returns its `DEVICE:INODE`. Throws as
+ * `withHostPath`.
+ */
 function checkedInodeOf({ readOnly, source }: UnitSpec['volumes'][number], ceiling: Ceiling): Promise<string> {
-  return withHostPath({ kind: readOnly ? 'read' : 'write', path: source, field: 'volumes' }, ceiling, async ({ held, isClosed }) => {
-    // wasmer resolves the real path of a directory again for each file.
-    if (!readOnly && !isClosed)
-      throw new PhotonError('process_failed', `volumes: other users can replace ${source}, which the module may write to`, {
-        next: 'Let only root write to the directories above it, or set read_only in run.volumes',
-      });
-    const { dev, ino } = await stat(held, { bigint: true });
-    return `${dev}:${ino}`;
-  });
+  return withHostPath(
+    { kind: readOnly ? 'read' : 'write', path: source, field: 'volumes' },
+    ceiling,
+    async ({ held, isClosed }) => {
+      // wasmer resolves the real path of a directory again for each file.
+      if (!readOnly && !isClosed)
+        throw new PhotonError(
+          'process_failed',
+          `volumes: other users can replace ${source}, which the module may write to`,
+          {
+            next: 'Let only root write to the directories above it, or set read_only in run.volumes',
+          },
+        );
+      const { dev, ino } = await stat(held, { bigint: true });
+      return `${dev}:${ino}`;
+    },
+  );
 }
 
 /** Refuses a shell: it would run programs of the machine, on a node that may allow only modules. */
 function refuseShell(): Promise<never> {
   const next = 'Read its output with photoncloud-ctl logs';
-  return Promise.reject(new PhotonError('invalid_argument', 'the instance is a WebAssembly module, which has no shell', { next }));
+  return Promise.reject(
+    new PhotonError('invalid_argument', 'the instance is a WebAssembly module, which has no shell', { next }),
+  );
 }
 
 function moduleEngine(processes: Engine, starter: LocalStarter): Engine {
@@ -104,7 +118,10 @@ function withWasmer(starter: LocalStarter): ProcessStarter {
         RUNTIME: await findWasmer(),
         COPIES: `/dev/shm/photoncloud-module-${randomBytes(16).toString('hex')}`,
       };
-      return starter.start({ ...spec, env: { ...forModule({ ...spec.env, ...secrets }), ...own } }, forModule(secretEnv));
+      return starter.start(
+        { ...spec, env: { ...forModule({ ...spec.env, ...secrets }), ...own } },
+        forModule(secretEnv),
+      );
     },
     list: () => starter.list(),
     replace: (spec, handOver) => starter.replace(spec, handOver),
@@ -114,8 +131,10 @@ function withWasmer(starter: LocalStarter): ProcessStarter {
     output: (name) => starter.output(name),
     remove: async (name) => {
       const copies = (await starter.list()).find((one) => one.name === name)?.spec.env['COPIES'];
-      // Unlike Node.js, rm follows no link that the user of the module swaps in. Without root, it needs the permission to write.
-      if (copies !== undefined) await runProgram('sh', ['-c', 'rm -rf "$0" 2>/dev/null || { chmod -R u+w "$0"; rm -rf "$0"; }', copies]);
+      // Unlike Node.js, rm follows no link that the user of the module swaps in. Without root, it needs the permission
+      // to write.
+      if (copies !== undefined)
+        await runProgram('sh', ['-c', 'rm -rf "$0" 2>/dev/null || { chmod -R u+w "$0"; rm -rf "$0"; }', copies]);
       await starter.remove(name);
     },
     subscribe: (onChange) => starter.subscribe(onChange),

@@ -1,6 +1,6 @@
 // Builds the command that runs a module with wasmer, as the user of its job.
-// Guarantees: wasmer runs the bytes whose digest was checked, and never takes them for compiled code or for a package. The module's
-// variables are in no argument list, and none of them takes effect on wasmer, as LD_PRELOAD would.
+// Guarantees: wasmer runs the bytes whose digest was checked, and never takes them for compiled code or for a package.
+// The module's variables are in no argument list, and none of them takes effect on wasmer, as LD_PRELOAD would.
 import { basename } from 'node:path';
 import { moduleFailure } from '#model/core/drivers.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -68,16 +68,38 @@ const launcher = String.raw`
 `;
 
 /**
- * Returns the command for a unit whose own command is a module. It needs `RUNTIME`, in `COPIES` the path of a new directory, and one more
- * argument: the `DEVICE:INODE` of each volume, separated by spaces.
+ * Returns the command for a unit whose own command is a module. It needs `RUNTIME`, in `COPIES` the path of a new
+ * directory, and one more argument: the `DEVICE:INODE` of each volume, separated by spaces.
  */
-export function launcherCommand({ args = [], command: [module = '', ...first] = [], digest = '', secrets, volumes }: UnitSpec): string[] {
+export function launcherCommand({
+  args = [],
+  command: [module = '', ...first] = [],
+  digest = '',
+  secrets,
+  volumes,
+}: UnitSpec): string[] {
   const directories = [
-    ...volumes.map(({ readOnly, source, target }) => [normalizePath(source), normalizePath(target), readOnly ? 'read' : 'write']),
+    ...volumes.map(({ readOnly, source, target }) => [
+      normalizePath(source),
+      normalizePath(target),
+      readOnly ? 'read' : 'write',
+    ]),
     ...(secrets?.mounts ?? []).map(({ source, target }) => [source, target, 'read']),
   ];
   const name = basename(module).replaceAll(/[^\w.-]/g, '_');
-  return ['perl', '-e', launcher, '--', module, name, digest, String(directories.length), ...directories.flat(), ...first, ...args];
+  return [
+    'perl',
+    '-e',
+    launcher,
+    '--',
+    module,
+    name,
+    digest,
+    String(directories.length),
+    ...directories.flat(),
+    ...first,
+    ...args,
+  ];
 }
 
 /** Returns the variables of the launcher that become these variables of the module. */

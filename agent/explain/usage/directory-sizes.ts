@@ -1,6 +1,6 @@
 // The sizes of directories, which may have millions of files.
-// Guarantees: measures only when asked, one directory at a time, with the lowest priority for processor and disk, and the longer a
-// measurement takes, the less often. Never rejects.
+// Guarantees: measures only when asked, one directory at a time, with the lowest priority for processor and disk, and
+// the longer a measurement takes, the less often. Never rejects.
 import { constants } from 'node:fs';
 import { access } from 'node:fs/promises';
 import PQueue from 'p-queue';

@@ -1,6 +1,7 @@
 // The history of this node, in one SQLite file.
-// Guarantees: a minute is one small transaction. If the file is nearly full, the fine resolutions lose their oldest steps first. A wrong
-// clock deletes only a few steps for each one that it writes, and measures no minute twice. A reader lets other work run after every few steps.
+// Guarantees: a minute is one small transaction. If the file is nearly full, the fine resolutions lose their oldest
+// steps first. A wrong clock deletes only a few steps for each one that it writes, and measures no minute twice. A
+// reader lets other work run after every few steps.
 import type { DatabaseSync } from 'node:sqlite';
 import { setImmediate } from 'node:timers/promises';
 import {
@@ -55,7 +56,8 @@ export class HistoryFile {
       for (const { stack, service, route, sums } of series) {
         const added: Sums = isMeasured ? amountsIn(sums, countNames) : sums;
         const values = sumNames.map((name) => added[name] ?? null);
-        for (const { stepMs } of resolutions) statement.run(stepMs, floorTo(atMs, stepMs), stack, service, route, ...values);
+        for (const { stepMs } of resolutions)
+          statement.run(stepMs, floorTo(atMs, stepMs), stack, service, route, ...values);
       }
     });
   }
@@ -64,7 +66,9 @@ export class HistoryFile {
   async read(query: HistoryQuery, signal?: AbortSignal): Promise<NodeHistory> {
     const names = (['stack', 'service', 'route'] as const).filter((name) => query[name] !== undefined);
     const values = names.map((name) => query[name] ?? '');
-    const selected = [...names.map((name) => `${name} = ?`), query.service === '' ? 'TRUE' : "service != ''"].join(' AND ');
+    const selected = [...names.map((name) => `${name} = ?`), query.service === '' ? 'TRUE' : "service != ''"].join(
+      ' AND ',
+    );
     const range = 'FROM history WHERE step = ? AND at >= ? AND at < ?';
     const selectMeasured = `SELECT at, minutes ${range} AND stack = '' AND service = ''`;
     // The services of a stack run at the same time.
@@ -101,9 +105,11 @@ export class HistoryFile {
       return atMs + stepMs <= nowMs - keptMs && deletion.run(stepMs, atMs).changes > 0;
     };
     // Two for each new step: this catches up after downtime.
-    for (const { keptMs, stepMs } of resolutions) if (nowMs % stepMs === 0 && evict(stepMs, keptMs)) evict(stepMs, keptMs);
+    for (const { keptMs, stepMs } of resolutions)
+      if (nowMs % stepMs === 0 && evict(stepMs, keptMs)) evict(stepMs, keptMs);
     for (let count = 0; count < mostEvictions && this.#file.fullness() > fullest; count++)
-      if (!resolutions.some(({ stepMs }) => evict(stepMs, 60 * stepMs))) for (const { stepMs } of resolutions) evict(stepMs, -Infinity);
+      if (!resolutions.some(({ stepMs }) => evict(stepMs, 60 * stepMs)))
+        for (const { stepMs } of resolutions) evict(stepMs, -Infinity);
   }
 }
 
@@ -117,7 +123,10 @@ function measuredMinutes(database: DatabaseSync, stepMs: number, atMs: number): 
   return Number(database.prepare(selectMinutes).get(stepMs, atMs)?.['minutes'] ?? 0);
 }
 
-/** Returns the requested step, or a longer one if that resolution has lost a part of the range that the hours still have. */
+/**
+ * Returns the requested step, or a longer one if that resolution has lost a part of the range that the hours still
+ * have.
+ */
 function stepOf(database: DatabaseSync, { sinceMs, untilMs, ...query }: HistoryQuery): number {
   const anyHour = database.prepare('SELECT 1 FROM history WHERE step = ? AND at >= ? AND at < ? LIMIT 1');
   const isComplete = (stepMs: number): boolean => {
@@ -127,7 +136,9 @@ function stepOf(database: DatabaseSync, { sinceMs, untilMs, ...query }: HistoryQ
     if (anyHour.get(hourMs, floorTo(sinceMs, hourMs), Math.min(untilMs, edgeMs))) return false;
     if (untilMs <= edgeMs) return true;
     // The hour of the oldest step has lost its first steps, unless the node began to measure then.
-    const kept = Array.from({ length: hourMs / stepMs }, (_, at) => measuredMinutes(database, stepMs, edgeMs + at * stepMs));
+    const kept = Array.from({ length: hourMs / stepMs }, (_, at) =>
+      measuredMinutes(database, stepMs, edgeMs + at * stepMs),
+    );
     return kept.reduce((sum, minutes) => sum + minutes) >= measuredMinutes(database, hourMs, edgeMs);
   };
   return resolutions.find(({ stepMs }) => stepMs >= query.stepMs && isComplete(stepMs))?.stepMs ?? hourMs;

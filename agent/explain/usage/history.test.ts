@@ -7,7 +7,14 @@ import { assignmentOf } from '#agent/testing/testbed.ts';
 import { dayMs } from '#model/core/time.ts';
 import fc from '#model/testing/fast-check.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
-import { floorTo, type HistoryQuery, hourMs, minuteMs, type SeriesSums, type Sums } from '#plan/explain/usage/history.ts';
+import {
+  floorTo,
+  type HistoryQuery,
+  hourMs,
+  minuteMs,
+  type SeriesSums,
+  type Sums,
+} from '#plan/explain/usage/history.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { HistoryFile } from './history-file.ts';
@@ -23,14 +30,19 @@ async function fileOf(t: TestContext, mostBytes?: number) {
   const path = join(directory, 'history.db');
   const file = new HistoryFile(path, silentLog, mostBytes);
   t.after(() => file.close().then(() => rm(directory, { recursive: true })));
-  const read = (query: Partial<HistoryQuery>) => file.read({ sinceMs: startMs, untilMs: startMs + hourMs, stepMs: minuteMs, ...query });
+  const read = (query: Partial<HistoryQuery>) =>
+    file.read({ sinceMs: startMs, untilMs: startMs + hourMs, stepMs: minuteMs, ...query });
   return { file, path, read };
 }
 
 test('each resolution has the sums of its minutes, even after a restart, and a query gets only what it selects', async (t) => {
   const { file, read } = await fileOf(t);
   for (const minute of [0, 1, 10])
-    await file.add(startMs + minute * minuteMs, [node, of('shop-web', { memory_bytes: 5 }), of('blog-web', { requests: 7 })]);
+    await file.add(startMs + minute * minuteMs, [
+      node,
+      of('shop-web', { memory_bytes: 5 }),
+      of('blog-web', { requests: 7 }),
+    ]);
   await file.close();
   const sumsOf = async (query: Partial<HistoryQuery>) => (await read(query)).points.map(({ sums }) => sums);
   assert.deepEqual(await sumsOf({ stack: 'shop', stepMs: 10 * minuteMs }), [
@@ -53,8 +65,12 @@ test('each resolution has the sums of its minutes, even after a restart, and a q
 
 test('a long range has each step once and the whole sums, even of a large disk, and its reader can stop', async (t) => {
   const { file, read } = await fileOf(t);
-  const [web, db] = [of('shop-web', { running_minutes: 1, memory_bytes: 5 }), of('shop-db', { running_minutes: 1, memory_bytes: 2 })];
-  for (let at = 5; at < 30; at++) await file.add(startMs + at * minuteMs, [of('', { minutes: 1, disk_used_bytes: 2 ** 52 }), web, db]);
+  const [web, db] = [
+    of('shop-web', { running_minutes: 1, memory_bytes: 5 }),
+    of('shop-db', { running_minutes: 1, memory_bytes: 2 }),
+  ];
+  for (let at = 5; at < 30; at++)
+    await file.add(startMs + at * minuteMs, [of('', { minutes: 1, disk_used_bytes: 2 ** 52 }), web, db]);
   const { points, series } = await read({ stack: 'shop', untilMs: startMs + 29 * minuteMs });
   assert.deepEqual([points.length, points[0]?.sums], [24, { minutes: 1, running_minutes: 1, memory_bytes: 7 }]);
   const span = { first_ms: startMs + 5 * minuteMs, last_ms: startMs + 28 * minuteMs };
@@ -71,7 +87,9 @@ test('a clock that goes back measures no minute twice, and one that is a year ah
   const minute = [node, of('shop-web', { memory_bytes: 5, restarts: 1 })];
   for (let at = 0; at < 10; at++) await file.add(startMs + at * hourMs, minute);
   await file.add(startMs, minute);
-  assert.deepEqual((await read({ stack: 'shop' })).points, [{ atMs: startMs, sums: { minutes: 1, memory_bytes: 5, restarts: 2 } }]);
+  assert.deepEqual((await read({ stack: 'shop' })).points, [
+    { atMs: startMs, sums: { minutes: 1, memory_bytes: 5, restarts: 2 } },
+  ]);
   await file.add(startMs + 365 * dayMs, minute);
   assert.equal((await read({ untilMs: startMs + dayMs, stepMs: hourMs })).points.length, 8);
 });
@@ -92,8 +110,14 @@ test('a file that is too small for all services keeps its size and the newest mi
   const { file, path, read } = await fileOf(t, mostBytes);
   const minute = [node, ...Array.from({ length: 40 }, (_, at) => of(`shop-${at}`, { memory_bytes: 5 }))];
   for (let at = 0; at < 200; at++) await file.add(startMs + at * minuteMs, minute);
-  const [first, last] = [await read({ stack: 'shop' }), await read({ sinceMs: startMs + 3 * hourMs, untilMs: startMs + 4 * hourMs })];
-  assert.deepEqual([first.stepMs, first.points.length, last.stepMs, last.points.length], [10 * minuteMs, 6, minuteMs, 20]);
+  const [first, last] = [
+    await read({ stack: 'shop' }),
+    await read({ sinceMs: startMs + 3 * hourMs, untilMs: startMs + 4 * hourMs }),
+  ];
+  assert.deepEqual(
+    [first.stepMs, first.points.length, last.stepMs, last.points.length],
+    [10 * minuteMs, 6, minuteMs, 20],
+  );
   await file.close();
   assert.ok((await stat(path)).size <= mostBytes);
 });
@@ -106,7 +130,10 @@ test('a range of any age has each minute that was recorded in its steps, also at
   const ranges = fc.record({ first: fc.integer({ min: -20, max: 200 }), length: fc.integer({ min: 1, max: 90 }) });
   const steps = new Set<number>();
   const check = async ({ first, length }: { first: number; length: number }): Promise<void> => {
-    const { points, stepMs } = await read({ sinceMs: startMs + first * minuteMs, untilMs: startMs + (first + length) * minuteMs });
+    const { points, stepMs } = await read({
+      sinceMs: startMs + first * minuteMs,
+      untilMs: startMs + (first + length) * minuteMs,
+    });
     const step = stepMs / minuteMs;
     const expected = recorded.filter((at) => at >= floorTo(first, step) && floorTo(at, step) < first + length);
     assert.equal(
@@ -139,9 +166,14 @@ function instance(startedAt: number, revision = 'r'): LocalInstance {
 function recorderOf(add: HistoryFile['add'], log = silentLog) {
   const clock = new SimulatedClock(startMs + 20_000);
   const now = () => ({ cpuS: clock.monotonic() / 2000, memoryBytes: 5000 });
-  const measure = { units: async (units: readonly unknown[]) => units.map(now), machine: async () => ({ usage: now(), disks: [] }) };
+  const measure = {
+    units: async (units: readonly unknown[]) => units.map(now),
+    machine: async () => ({ usage: now(), disks: [] }),
+  };
   const usage = new UsageMeter({ clock, measure, resources: {} });
-  const sidecars = async () => [{ takeRequests: async () => [{ stack: 'shop', service: 'web', route: '', sums: { requests: 2 } }] }];
+  const sidecars = async () => [
+    { takeRequests: async () => [{ stack: 'shop', service: 'web', route: '', sums: { requests: 2 } }] },
+  ];
   const recorder = new HistoryRecorder({ clock, log, file: { add, close: async () => undefined }, usage, sidecars });
   const follow = (...work: LocalInstance[]): void => {
     for (const part of [usage, recorder]) part.follow({ work, snapshot: { caddy: { table: undefined } } });
@@ -151,7 +183,9 @@ function recorderOf(add: HistoryFile['add'], log = silentLog) {
 
 test('the agent writes once at the end of each minute, counts restarts but no rollout, and keeps the last ones when it stops', async () => {
   const written: unknown[] = [];
-  const { clock, follow, recorder } = recorderOf(async (atMs, series) => void written.push([atMs - startMs, series.at(-1)]));
+  const { clock, follow, recorder } = recorderOf(
+    async (atMs, series) => void written.push([atMs - startMs, series.at(-1)]),
+  );
   for (const startedAt of [1, 1, 2, 3]) follow(instance(startedAt));
   await clock.advance(40_000);
   follow(instance(3, 'next'));

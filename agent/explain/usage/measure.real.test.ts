@@ -1,4 +1,5 @@
-// The usage of a real container and a real process, from the kernel, and from the engine as if it were on another machine.
+// The usage of a real container and a real process, from the kernel, and from the engine as if it were on another
+// machine.
 import assert from 'node:assert/strict';
 import type { DriverName } from '#model/core/generated.ts';
 import { randomBytes } from 'node:crypto';
@@ -56,7 +57,14 @@ async function untilUsed(driver: DriverName, unit: Unit, change: Partial<Unit> =
   const value = { ...unit, ...change };
   meter.follow({
     work: [
-      { name: `web/${unit.labels.instance}`, assignment, origin: 'assigned', unit: { known: true, value }, memory: {}, outage: 'none' },
+      {
+        name: `web/${unit.labels.instance}`,
+        assignment,
+        origin: 'assigned',
+        unit: { known: true, value },
+        memory: {},
+        outage: 'none',
+      },
     ],
   });
   return waitFor('a tenth of a processor and 50 MB', async () => {
@@ -77,7 +85,10 @@ test('a container that uses a tenth of a processor and 50 MB is measured as such
   const engine = enginesOf(drivers).docker ?? assert.fail();
   const script = '/busybox head -c 50000000 /dev/zero >/dev/shm/data; while :; do :; done';
   const command = ['/busybox', 'sh', '-c', script];
-  const unit = await started(engine, specOf('web-0', { image: benchImage, command, cpuMillicores: 100, memoryBytes: 100_000_000 }));
+  const unit = await started(
+    engine,
+    specOf('web-0', { image: benchImage, command, cpuMillicores: 100, memoryBytes: 100_000_000 }),
+  );
   try {
     const { network_received_bytes_per_s: received, disk_read_bytes_per_s: read } = await untilUsed('docker', unit);
     assert.ok(received !== undefined && read !== undefined, 'its network and disks are known');

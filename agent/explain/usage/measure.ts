@@ -43,8 +43,14 @@ export function createMeasure(dataDir: string, drivers: readonly Driver[]): Meas
   };
 }
 
-/** Returns the disk with the node's images, or with its volumes; undefined if it is on another machine, or not known yet. */
-export async function engineDiskOf(drivers: readonly Driver[], content: keyof StorageDirectories): Promise<DiskSpace | undefined> {
+/**
+ * Returns the disk with the node's images, or with its volumes; undefined if it is on another machine, or not known
+ * yet.
+ */
+export async function engineDiskOf(
+  drivers: readonly Driver[],
+  content: keyof StorageDirectories,
+): Promise<DiskSpace | undefined> {
   return (await spaceOf(drivers.flatMap((driver) => driver.storageDirectories?.()[content] ?? [])))[0];
 }
 
@@ -53,7 +59,8 @@ export async function unusableDisksOf(dataDir: string, drivers: readonly Driver[
   const found: UnusableDisk[] = [];
   for (const path of [dataDir, ...storageOf(drivers)]) {
     // The agent's unit may make a directory read-only for the agent alone.
-    if ((await writeError(path)) === 'EROFS' && (await writeError(`/proc/1/root${path}`))) found.push({ path, problem: 'read_only' });
+    if ((await writeError(path)) === 'EROFS' && (await writeError(`/proc/1/root${path}`)))
+      found.push({ path, problem: 'read_only' });
     else if (await statfs(path).then(isFull, () => false)) found.push({ path, problem: 'full' });
   }
   return found;

@@ -28,7 +28,10 @@ function simulated() {
 function instance(id: string, unit?: Partial<LocalInstance>): LocalInstance {
   const assignment = assignmentOf(id, { service: 'web', resources: { cpu_millicores: 1500, memory_bytes: 8_000_000 } });
   const labels = { cluster: 'demo', node: 'node-1', service: 'web', instance: id, revision: 'r' };
-  const running = { known: true as const, value: { id: `unit of ${id}`, labels, state: 'running' as const, startedAt: 1 } };
+  const running = {
+    known: true as const,
+    value: { id: `unit of ${id}`, labels, state: 'running' as const, startedAt: 1 },
+  };
   return { name: `web/${id}`, assignment, origin: 'assigned', unit: running, memory: {}, outage: 'none', ...unit };
 }
 

@@ -3,7 +3,13 @@
 import type { Resources } from '#model/core/generated.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
-import { continueReading, type InstanceReading, type NodeLoad, nodeLoadBetween, type Sample } from '#plan/explain/usage/usage.ts';
+import {
+  continueReading,
+  type InstanceReading,
+  type NodeLoad,
+  nodeLoadBetween,
+  type Sample,
+} from '#plan/explain/usage/usage.ts';
 import type { Clock } from '#platform/ports.ts';
 import type { Measure, RunningUnit } from './measure.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
@@ -52,7 +58,8 @@ export class UsageMeter implements Part {
     for (;;) {
       const last = await this.sample();
       const previous = this.#previous;
-      if (previous && last.atMs - previous.atMs <= longestMs) return nodeLoadBetween(previous, last, this.#options.resources);
+      if (previous && last.atMs - previous.atMs <= longestMs)
+        return nodeLoadBetween(previous, last, this.#options.resources);
       await this.#options.clock.sleep(everyMs);
     }
   }
@@ -66,10 +73,18 @@ export class UsageMeter implements Part {
     const instances = running.map(([name, { instanceId, resources, service, unit }], at) => {
       const reading = continueReading(last?.instances.get(name), `${unit.id} ${unit.startedAt}`, usages[at] ?? {});
       const age = unit.startedAt === undefined ? {} : { ageMs: nowMs - unit.startedAt };
-      return [name, { service, instanceId, resources, ...reading, ...age, sharesNetwork: unit.joined !== undefined }] as const;
+      return [
+        name,
+        { service, instanceId, resources, ...reading, ...age, sharesNetwork: unit.joined !== undefined },
+      ] as const;
     });
     this.#previous = last;
-    this.#last = { atMs, node: continueReading(last?.node, 'node', machine.usage), disks: machine.disks, instances: new Map(instances) };
+    this.#last = {
+      atMs,
+      node: continueReading(last?.node, 'node', machine.usage),
+      disks: machine.disks,
+      instances: new Map(instances),
+    };
     return this.#last;
   }
 }

@@ -1,5 +1,6 @@
 // Prometheus metrics: the usage of instances and of the node's disks.
-// Guarantees: a scrape gets a measurement of the last seconds. Series of instances that are gone disappear, and unknown values have none.
+// Guarantees: a scrape gets a measurement of the last seconds. Series of instances that are gone disappear, and unknown
+// values have none.
 import { Counter, Gauge, type Registry } from 'prom-client';
 import type { InstanceReading, Sample } from '#plan/explain/usage/usage.ts';
 import type { DiskSpace } from '#plan/core/node/snapshot.ts';
@@ -12,7 +13,12 @@ interface Metric {
 
 type Series = readonly [labels: Record<string, string>, value: number | undefined];
 
-function metric(sample: () => Promise<Sample>, [name, help]: [string, string], labelNames: string[], seriesOf: (all: Sample) => Series[]) {
+function metric(
+  sample: () => Promise<Sample>,
+  [name, help]: [string, string],
+  labelNames: string[],
+  seriesOf: (all: Sample) => Series[],
+) {
   return {
     name,
     help,
@@ -38,10 +44,26 @@ export function createUsageMetrics(registry: Registry, sample: () => Promise<Sam
     );
   const counters = [
     ofInstances('cpu_seconds_total', 'Seconds of processor time that an instance has used.', ({ usage }) => usage.cpuS),
-    ofInstances('network_received_bytes_total', 'Number of bytes that a container has received.', ({ usage }) => usage.receivedBytes),
-    ofInstances('network_sent_bytes_total', 'Number of bytes that a container has sent.', ({ usage }) => usage.sentBytes),
-    ofInstances('disk_read_bytes_total', 'Number of bytes that an instance has read from disks.', ({ usage }) => usage.readBytes),
-    ofInstances('disk_written_bytes_total', 'Number of bytes that an instance has written to disks.', ({ usage }) => usage.writtenBytes),
+    ofInstances(
+      'network_received_bytes_total',
+      'Number of bytes that a container has received.',
+      ({ usage }) => usage.receivedBytes,
+    ),
+    ofInstances(
+      'network_sent_bytes_total',
+      'Number of bytes that a container has sent.',
+      ({ usage }) => usage.sentBytes,
+    ),
+    ofInstances(
+      'disk_read_bytes_total',
+      'Number of bytes that an instance has read from disks.',
+      ({ usage }) => usage.readBytes,
+    ),
+    ofInstances(
+      'disk_written_bytes_total',
+      'Number of bytes that an instance has written to disks.',
+      ({ usage }) => usage.writtenBytes,
+    ),
   ];
   const gauges = [
     ofInstances('cpu_limit_cores', 'Number of processor cores that an instance may use.', ({ resources }) =>
@@ -52,7 +74,11 @@ export function createUsageMetrics(registry: Registry, sample: () => Promise<Sam
       'Memory of an instance, in bytes, without cache that the kernel can drop.',
       ({ usage }) => usage.memoryBytes,
     ),
-    ofInstances('memory_limit_bytes', 'Memory that an instance may use, in bytes.', ({ resources }) => resources.memory_bytes),
+    ofInstances(
+      'memory_limit_bytes',
+      'Memory that an instance may use, in bytes.',
+      ({ resources }) => resources.memory_bytes,
+    ),
     ofDisks('used_bytes', 'Space in use, in bytes, where the agent or Docker keeps data.', (one) => one.used_bytes),
     ofDisks('free_bytes', 'Free space, in bytes, where the agent or Docker keeps data.', (one) => one.free_bytes),
   ];

@@ -1,5 +1,6 @@
 // Records the usage, restarts and requests of this node at the end of each minute.
-// Guarantees: one measurement and one write a minute, in the background. If one fails, the history has a gap, and nothing else happens.
+// Guarantees: one measurement and one write a minute, in the background. If one fails, the history has a gap, and
+// nothing else happens.
 import type { Part, PassResult } from '#agent/core/part.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import { floorTo, loadOfMinute, type Minute, minuteMs, seriesOfMinute } from '#plan/explain/usage/history.ts';
@@ -33,7 +34,10 @@ export class HistoryRecorder implements Part {
     this.#options = options;
   }
 
-  follow({ snapshot, work }: Pick<PassResult, 'work'> & { snapshot: { caddy: { table: IngressTable | undefined } } }): void {
+  follow({
+    snapshot,
+    work,
+  }: Pick<PassResult, 'work'> & { snapshot: { caddy: { table: IngressTable | undefined } } }): void {
     const starts = new Map<string, number | undefined>();
     for (const { assignment, name, unit } of work) {
       const { revision, service, stack = '' } = assignment;

@@ -33,7 +33,9 @@ async function node() {
   host.docker.volumes.set('private', undefined);
   await engine.images.ensure('app:1', new AbortController().signal);
   const sources = ['data', 'by-hand'];
-  const id = await engine.create(unitSpec({ volumes: sources.map((source) => ({ source, target: `/${source}`, readOnly: false })) }));
+  const id = await engine.create(
+    unitSpec({ volumes: sources.map((source) => ({ source, target: `/${source}`, readOnly: false })) }),
+  );
   const measured: string[] = [];
   const sizes = new DirectorySizes(clock, async (path) => {
     measured.push(path);
@@ -41,8 +43,16 @@ async function node() {
     return path.length;
   });
   const reports: string[] = [];
-  const report = ({ user, volume }: { user: string; volume: string }) => Promise.resolve(void reports.push(`${user}: ${volume}`));
-  return { clock, engine, id, measured, reports, volumes: new NodeVolumes({ clock, named: engine.volumes, sizes, report }) };
+  const report = ({ user, volume }: { user: string; volume: string }) =>
+    Promise.resolve(void reports.push(`${user}: ${volume}`));
+  return {
+    clock,
+    engine,
+    id,
+    measured,
+    reports,
+    volumes: new NodeVolumes({ clock, named: engine.volumes, sizes, report }),
+  };
 }
 
 test('an agent reports its own volumes and those that instances use, and no others', async () => {
@@ -62,7 +72,12 @@ test('a volume is reported as empty until it has a file', async (t) => {
   const path = await mkdtemp(join(tmpdir(), 'photoncloud-volume-'));
   t.after(() => rm(path, { recursive: true }));
   const named = { ...engine.volumes, list: async () => [{ name: 'data', isOwn: true, path }] };
-  const volumes = new NodeVolumes({ clock, named, sizes: new DirectorySizes(clock, async () => 4096), report: async () => undefined });
+  const volumes = new NodeVolumes({
+    clock,
+    named,
+    sizes: new DirectorySizes(clock, async () => 4096),
+    report: async () => undefined,
+  });
   assert.equal((await volumes.list())[0]?.is_empty, true);
   await writeFile(join(path, 'row'), '');
   assert.equal((await volumes.list())[0]?.is_empty, undefined);
@@ -110,8 +125,14 @@ test('an agent deletes only its own unused volumes, after the audit log has the 
   assert.equal(await volumes.remove('anna', 'data'), true);
   assert.deepEqual(reports, ['anna: data', 'anna: data']);
   assert.deepEqual(await volumes.list(), []);
-  const silent = { clock: systemClock, sizes: new DirectorySizes(systemClock), report: () => Promise.reject(new Error('no controller')) };
-  await engine.remove(await engine.create(unitSpec({ volumes: [{ source: 'more', target: '/more', readOnly: false }] })));
+  const silent = {
+    clock: systemClock,
+    sizes: new DirectorySizes(systemClock),
+    report: () => Promise.reject(new Error('no controller')),
+  };
+  await engine.remove(
+    await engine.create(unitSpec({ volumes: [{ source: 'more', target: '/more', readOnly: false }] })),
+  );
   await assert.rejects(new NodeVolumes({ ...silent, named: engine.volumes }).remove('anna', 'more'), /no controller/);
   assert.equal((await engine.volumes.list(new Set()))?.length, 1, 'without an audit record nothing is deleted');
 });
@@ -120,7 +141,10 @@ test('an agent keeps the volume of an instance whose container does not exist ye
   const { engine, id, reports, volumes } = await node();
   await engine.remove(id);
   volumes.follow({ work: [instance(['data'], false)] });
-  await assert.rejects(volumes.remove('anna', 'data'), { code: 'conflict', message: /^instance web-0 uses the volume data$/ });
+  await assert.rejects(volumes.remove('anna', 'data'), {
+    code: 'conflict',
+    message: /^instance web-0 uses the volume data$/,
+  });
   assert.deepEqual(reports, []);
   volumes.follow({ work: [] });
   assert.equal(await volumes.remove('anna', 'data'), true);

@@ -44,13 +44,18 @@ export class NodeVolumes implements Part {
     this.#orders = orders;
   }
 
-  /** Notes the volumes in use. Instances without a container or process do not count: the node's policy may refuse their paths. */
+  /**
+   * Notes the volumes in use. Instances without a container or process do not count: the node's policy may refuse their
+   * paths.
+   */
   follow({ work }: Pick<PassResult, 'work'>): void {
     const running = work.filter(({ unit }) => !unit.known || unit.value !== undefined);
     this.#used = new Set(running.flatMap(({ assignment }) => shareableVolumes(assignment.run)).slice(0, mostVolumes));
     const expected = work.map(({ assignment }) => assignment).filter(({ desired }) => desired === 'running');
     this.#expected = new Map(
-      expected.flatMap(({ instance_id: id, run, slot }) => mountedVolumes(runOfSlot(run, slot)).map((source) => [source, id] as const)),
+      expected.flatMap(({ instance_id: id, run, slot }) =>
+        mountedVolumes(runOfSlot(run, slot)).map((source) => [source, id] as const),
+      ),
     );
   }
 
@@ -59,13 +64,20 @@ export class NodeVolumes implements Part {
     const marks = this.#orders?.marks;
     const marked = marks?.list().map(({ source }) => source) ?? [];
     const sources = new Set([...this.#used, ...marked]);
-    const directories = [...sources].filter((source) => source.startsWith('/')).map((path) => ({ name: path, isOwn: false, path }));
+    const directories = [...sources]
+      .filter((source) => source.startsWith('/'))
+      .map((path) => ({ name: path, isOwn: false, path }));
     const present: EngineVolume[] = [...((await named?.list(sources)) ?? []), ...directories];
     // The mark of a missing copy holds too, until a person deletes it.
-    const missing = marked.filter((name) => !present.some((one) => one.name === name)).map((name) => ({ name, isOwn: true }));
+    const missing = marked
+      .filter((name) => !present.some((one) => one.name === name))
+      .map((name) => ({ name, isOwn: true }));
     // A scratch volume is listed only if its order has left it behind.
-    const isTemporary = (name: string): boolean => isScratchName(name) && this.#orders !== undefined && isInTransit(this.#orders, name);
-    const found: EngineVolume[] = [...present, ...missing].filter(({ name }) => !isTemporary(name)).slice(0, mostVolumes);
+    const isTemporary = (name: string): boolean =>
+      isScratchName(name) && this.#orders !== undefined && isInTransit(this.#orders, name);
+    const found: EngineVolume[] = [...present, ...missing]
+      .filter(({ name }) => !isTemporary(name))
+      .slice(0, mostVolumes);
     const paths = found.flatMap(({ path }) => path ?? []);
     const known = await sizes.read(paths, patienceMs);
     // A size does not show this: it may be old, and a directory takes space itself.
@@ -73,7 +85,10 @@ export class NodeVolumes implements Part {
     for (const { isOwn, name, path } of found) if (isOwn && path && (await isEmptyDirectory(path))) empty.add(name);
     return found.map(({ isOwn, name, path = '', pool }) => {
       const { atMs, bytes } = known.get(path) ?? { atMs: 0, bytes: undefined };
-      const size = bytes !== undefined && { size_bytes: bytes, measured_at: timestamp(clock.now() + atMs - clock.monotonic()) };
+      const size = bytes !== undefined && {
+        size_bytes: bytes,
+        measured_at: timestamp(clock.now() + atMs - clock.monotonic()),
+      };
       const mark = marks?.get(name)?.is_diverged ? 'diverged' : marks?.get(name)?.state;
       return {
         source: name,
@@ -90,13 +105,17 @@ export class NodeVolumes implements Part {
     return ((await this.#options.named?.list(new Set([name]))) ?? []).some((volume) => volume.name === name);
   }
 
-  /** Removes a volume as `VolumeStore.remove` does, and its mark. Of a directory it removes only the mark, once the directory is gone. */
+  /**
+   * Removes a volume as `VolumeStore.remove` does, and its mark. Of a directory it removes only the mark, once the
+   * directory is gone.
+   */
   async remove(user: string, name: string): Promise<boolean> {
     const { named, report } = this.#options;
     const instance = this.#expected.get(name);
     if (instance !== undefined) throw new PhotonError('conflict', `instance ${instance} uses the volume ${name}`);
     const orders = this.#orders;
-    if (orders && isInTransit(orders, name)) throw new PhotonError('conflict', `a move or a restore uses the volume ${name}`);
+    if (orders && isInTransit(orders, name))
+      throw new PhotonError('conflict', `a move or a restore uses the volume ${name}`);
     const isMarked = orders?.marks.get(name) !== undefined;
     if (name.startsWith('/') && isMarked) await checkGone(name);
     const store = name.startsWith('/') ? undefined : named;

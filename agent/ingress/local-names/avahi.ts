@@ -18,13 +18,22 @@ const groupStates = ['pending', 'pending', 'announced', 'conflict'] as const;
 
 export function openAvahi({ address }: Lan, interfaceIndex: number): Responder {
   const stream = connect('/run/dbus/system_bus_socket');
-  const bus = (dbus as unknown as { createClient(options: object): Bus }).createClient({ stream, authMethods: ['EXTERNAL'] });
+  const bus = (dbus as unknown as { createClient(options: object): Bus }).createClient({
+    stream,
+    authMethods: ['EXTERNAL'],
+  });
   let failure: Error | undefined;
   bus.connection.on('error', (error) => (failure = error));
   const call = (path: string, member: string, args: object = {}): Promise<unknown> =>
     new Promise((resolve, reject) => {
-      const timer = setTimeout(() => reject(new Error(`could not reach Avahi: ${failure?.message ?? 'timed out'}`)), timeoutMs).unref();
-      const to = { destination: 'org.freedesktop.Avahi', interface: `org.freedesktop.Avahi.${path === '/' ? 'Server' : 'EntryGroup'}` };
+      const timer = setTimeout(
+        () => reject(new Error(`could not reach Avahi: ${failure?.message ?? 'timed out'}`)),
+        timeoutMs,
+      ).unref();
+      const to = {
+        destination: 'org.freedesktop.Avahi',
+        interface: `org.freedesktop.Avahi.${path === '/' ? 'Server' : 'EntryGroup'}`,
+      };
       // The flag keeps D-Bus from starting an Avahi that the operator has stopped.
       bus.invoke({ ...to, path, member, flags: 2, ...args }, (error, result) => {
         clearTimeout(timer);
@@ -46,7 +55,8 @@ export function openAvahi({ address }: Lan, interfaceIndex: number): Responder {
     }
     await call(group, 'Commit');
     const state: Announcement['state'] = async () =>
-      groupStates[Number(await call(group, 'GetState'))] ?? Promise.reject(new Error(`Avahi could not register ${host}`));
+      groupStates[Number(await call(group, 'GetState'))] ??
+      Promise.reject(new Error(`Avahi could not register ${host}`));
     return { state, withdraw };
   };
   return { announce, close: () => Promise.resolve(void stream.destroy()) };

@@ -22,7 +22,8 @@ export function openCiao({ address, name, subnet }: Lan): Responder {
   const { server } = responder as unknown as { server: Server };
   const [handle, bind] = [server.handleMessage.bind(server), server.bindInterface.bind(server)];
   const guard = packetGuard(subnet);
-  server.handleMessage = (at, packet, sender, family) => guard(packet, sender, () => handle(at, packet, sender, family));
+  server.handleMessage = (at, packet, sender, family) =>
+    guard(packet, sender, () => handle(at, packet, sender, family));
   // Its second socket, for loopback, would receive and drop the queries to the node's address.
   server.bindInterface = (one, family) => (one === name ? bind(one, family) : Promise.resolve());
   const answer = responder.handleQuery.bind(responder);
@@ -52,9 +53,16 @@ export function openCiao({ address, name, subnet }: Lan): Responder {
     });
     service.advertise().then(() => {
       if (state === 'pending') state = 'announced';
-      if (![...server.getBoundInterfaceNames()].includes(name)) fail(new Error(`could not listen at UDP port 5353 of ${name}`));
+      if (![...server.getBoundInterfaceNames()].includes(name))
+        fail(new Error(`could not listen at UDP port 5353 of ${name}`));
     }, fail);
-    return { state: () => (failure ? Promise.reject(failure) : Promise.resolve(state)), withdraw: () => service.destroy() };
+    return {
+      state: () => (failure ? Promise.reject(failure) : Promise.resolve(state)),
+      withdraw: () => service.destroy(),
+    };
   };
-  return { announce: (host) => Promise.resolve(announce(host)), close: () => responder.shutdown().catch(() => undefined) };
+  return {
+    announce: (host) => Promise.resolve(announce(host)),
+    close: () => responder.shutdown().catch(() => undefined),
+  };
 }

@@ -1,5 +1,6 @@
 // Announces the `.local` names of routes while the node's table says so, and observes the result.
-// Guarantees: does nothing on a node without such routes. A name in conflict, and a responder that has failed, are tried again.
+// Guarantees: does nothing on a node without such routes. A name in conflict, and a responder that has failed, are
+// tried again.
 import type { NodeReport } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { isLocalName } from '#model/ingress/local-names.ts';
@@ -51,7 +52,10 @@ export class LocalNames implements Part {
     this.#options = options;
   }
 
-  /** Returns the report. `before`, from the node's record, stays until the first observation, so that a restart moves no name. */
+  /**
+   * Returns the report. `before`, from the node's record, stays until the first observation, so that a restart moves no
+   * name.
+   */
   report(before: Report | undefined): Report | undefined {
     return this.#desired.isUsed ? (this.#report ?? before) : undefined;
   }
@@ -62,7 +66,11 @@ export class LocalNames implements Part {
     if (routed.size === 0 && !this.#desired.isUsed) return;
     const listen = table && caddy.mode !== 'off' && !isShuttingDown ? caddyAddressesOf(table, caddy) : [];
     // The list also has names whose route has got no port on this node.
-    const desired = { isUsed: routed.size > 0, hosts: (table?.announces ?? []).filter((host) => routed.has(host)), listen };
+    const desired = {
+      isUsed: routed.size > 0,
+      hosts: (table?.announces ?? []).filter((host) => routed.has(host)),
+      listen,
+    };
     if (reading.node) this.#nodeIp = reading.node.ip;
     if (sameJson(desired, this.#desired)) return;
     this.#desired = desired;
@@ -85,7 +93,9 @@ export class LocalNames implements Part {
       .catch((err: unknown) => log.warn({ err }, 'could not read the network interfaces; the agent retries'))
       .finally(() => {
         this.#round = undefined;
-        const isSettled = desired.hosts.every((host) => this.#report?.hosts?.[host] === 'announced' || !this.#report?.lan);
+        const isSettled = desired.hosts.every(
+          (host) => this.#report?.hosts?.[host] === 'announced' || !this.#report?.lan,
+        );
         if (desired !== this.#desired) this.#run();
         else if (desired.isUsed && !this.#isClosed)
           this.#timer = clock.after(everyMs[isSettled ? 'settled' : 'unsettled'], () => this.#run());

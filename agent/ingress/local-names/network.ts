@@ -19,7 +19,8 @@ async function interfaces(): Promise<MachineInterface[]> {
   for (const [name, addresses = []] of Object.entries(networkInterfaces())) {
     const cidrs = addresses.flatMap(({ cidr, family }) => (family === 'IPv4' && cidr) || []);
     if (cidrs.length === 0 || ((await exists(`/sys/class/net/${name}/bridge`)) && !bridges.includes(name))) continue;
-    const hasMulticast = (await numberIn(name, 'type')) === ethernet && ((await numberIn(name, 'flags')) & multicastFlag) !== 0;
+    const hasMulticast =
+      (await numberIn(name, 'type')) === ethernet && ((await numberIn(name, 'flags')) & multicastFlag) !== 0;
     const isEthernet = hasMulticast && !(await exists(`/sys/class/net/${name}/tun_flags`));
     found.push({ name, cidrs, isEthernet, hasCard: await isCard(name), hasDefaultRoute: await hasDefaultRoute(name) });
   }

@@ -1,5 +1,7 @@
-// Decides which packets of multicast DNS the agent reads. Its socket listens at all addresses, and any neighbour can send to it.
-// Guarantees: admits only senders in the subnet of the local network. Reading takes at most a tenth of the agent's time.
+// Decides which packets of multicast DNS the agent reads. Its socket listens at all addresses, and any neighbour can
+// send to it.
+// Guarantees: admits only senders in the subnet of the local network. Reading takes at most a tenth of the agent's
+// time.
 import type { RemoteInfo } from 'node:dgram';
 import { isInSubnet } from '#plan/ingress/node/local-names-interface.ts';
 import { processorMs } from '#platform/time/clock.ts';

@@ -1,4 +1,5 @@
-// Tests the rules for calls between containers with real packets: two machines with bridges, and a cable in the place of WireGuard.
+// Tests the rules for calls between containers with real packets: two machines with bridges, and a cable in the place
+// of WireGuard.
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, test } from 'node:test';
 import { createNet, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
@@ -42,7 +43,15 @@ const routeTo = (address: string, containers: string[]) => ({
 
 function write(root: Peer, bridges: FirewallRules['bridges'], some: Partial<LocalCallRules>): Promise<unknown> {
   const localCalls = { bridges: {}, otherRanges: [], routes: [], redirects: [], fixedSources: [], ...some };
-  const rules = { agentUid: 0, processUids: { from: 1, to: 2 }, range, ports: [], callers: [], extraPorts: [], localCalls };
+  const rules = {
+    agentUid: 0,
+    processUids: { from: 1, to: 2 },
+    range,
+    ports: [],
+    callers: [],
+    extraPorts: [],
+    localCalls,
+  };
   return root.ask({ do: 'write', rules: { ...rules, bridges: bridges.map((one) => ({ ...one, namesPort })) }, range });
 }
 
@@ -75,7 +84,8 @@ before(async () => {
       iptables -t nat -A POSTROUTING -s ${ranges[at]} -j MASQUERADE`;
     await inNet(netns, 'sh', '-ec', lines);
   }
-  const hostOf = (machine: HostNet, name: string, last: number, at: typeof web) => contain(net, machine, { name, last, ...at });
+  const hostOf = (machine: HostNet, name: string, last: number, at: typeof web) =>
+    contain(net, machine, { name, last, ...at });
   [webHost, otherHost] = [await hostOf(near, 'web', 21, web), await hostOf(near, 'other', 23, other)];
   const peerAt = ({ netns }: HostNet): Peer => new Peer(netns);
   peers = {
@@ -109,7 +119,10 @@ test('an allowed caller is seen with its own address, here and on another machin
         assert.equal(await peers.web.dial(host, 53, { udp: true }), `0.0.0.0 < ${web.container}`);
       }
   }
-  assert.deepEqual(await peers.remote.ask({ do: 'noted' }), { passed: [{ caller: web.container, target: far.container }], refused: [] });
+  assert.deepEqual(await peers.remote.ask({ do: 'noted' }), {
+    passed: [{ caller: web.container, target: far.container }],
+    refused: [],
+  });
   assert.equal(((await peers.near.ask({ do: 'view', range })) as { table: string }).table, 'current');
 });
 
@@ -123,7 +136,8 @@ test('any other call is refused at once, and noted', async () => {
 
 test('no container takes the address of an allowed caller, and no node gets a call past the other one', async () => {
   await inNet(otherHost.netns, 'ip', 'addr', 'add', `${web.container}/32`, 'dev', 'eth0');
-  for (const host of [db.container, far.container]) assert.equal(await peers.other.knock(host, 5000, { from: web.container }), 'silent');
+  for (const host of [db.container, far.container])
+    assert.equal(await peers.other.knock(host, 5000, { from: web.container }), 'silent');
   await inNet(otherHost.netns, 'ip', 'addr', 'del', `${web.container}/32`, 'dev', 'eth0');
   await writeNear({ bridges: { [other.bridge]: calls({ remoteTargets: [far.container] }) } });
   assert.equal(await peers.other.knock(far.container, 5000), 'silent');
@@ -132,7 +146,9 @@ test('no container takes the address of an allowed caller, and no node gets a ca
 
 test('a port for HTTP is refused in the kernel, and a redirect leads it to the sidecar', async () => {
   for (const host of [db.container, far.container]) assert.equal(await peers.web.dial(host, 8080), 'refused');
-  await writeNear({ redirects: [{ addresses: [db.container], callers: [web.bridge], ports: [{ port: 8080, to: virtual.http }] }] });
+  await writeNear({
+    redirects: [{ addresses: [db.container], callers: [web.bridge], ports: [{ port: 8080, to: virtual.http }] }],
+  });
   assert.equal(await peers.web.dial(db.container, 8080), `${virtual.http} < ${web.container}`);
   assert.equal(await peers.web.knock(web.gateway, namesPort), 'silent');
 });
@@ -152,7 +168,9 @@ test('a name without a container is refused', async () => {
 });
 
 test('a fixed address leads to its service, in the kernel or through the sidecar, and is the source of its calls', async () => {
-  const redirects = [{ addresses: [fixed.db], callers: [web.bridge], ports: [{ port: 5000, to: virtual.http }], refusedAt: virtual.db }];
+  const redirects = [
+    { addresses: [fixed.db], callers: [web.bridge], ports: [{ port: 5000, to: virtual.http }], refusedAt: virtual.db },
+  ];
   const fixedSources = [{ address: fixed.web, sources: [web.subnet], targets: [db.bridge] }];
   await writeNear({ routes: [routeTo(fixed.db, [db.container])], redirects, fixedSources });
   assert.equal(await peers.web.dial(fixed.db, 5000), `${db.container} < ${fixed.web}`);
@@ -172,7 +190,8 @@ test("an open call between machines survives new rules, and ends if the target's
 });
 
 test('a call that has begun without the rules is checked once they are back, also at a port for HTTP', async () => {
-  const open = 'flush ruleset; table inet own { chain in { type filter hook input priority 0; ct state established accept; }; }';
+  const open =
+    'flush ruleset; table inet own { chain in { type filter hook input priority 0; ct state established accept; }; }';
   for (const [peer, port, answer] of [
     [peers.web, 5000, 'secret'],
     [peers.web, 8080, 'closed'],
@@ -187,7 +206,10 @@ test('a call that has begun without the rules is checked once they are back, als
 
 test("a test packet counts if a container answers it, and not if another machine's firewall does", async () => {
   const probe = (address: string): Promise<unknown> => peers.near.ask({ do: 'probe', pid: peers.web.pid, address });
-  assert.deepEqual([await probe(db.container), await probe(far.container), await probe(other.container)], [true, true, false]);
+  assert.deepEqual(
+    [await probe(db.container), await probe(far.container), await probe(other.container)],
+    [true, true, false],
+  );
   const reject =
     'add table ip own; add chain ip own out { type filter hook forward priority 0; }; add rule ip own out ip protocol tcp reject with tcp reset';
   await inNet(`/proc/${peers.remote.pid}/ns/net`, 'nft', reject);

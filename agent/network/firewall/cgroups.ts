@@ -1,6 +1,7 @@
 // The cgroups by which the firewall knows containers on the host network. They are in the hierarchy of
 // version 2, which machines with controllers of version 1 have too.
-// Guarantees: no cgroup is removed, because rules that name a missing one can't be written again. They end with the machine's next boot.
+// Guarantees: no cgroup is removed, because rules that name a missing one can't be written again. They end with the
+// machine's next boot.
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,9 +16,13 @@ const mounts = '/sys/fs/cgroup';
 const unsupported = (why: string): PhotonError =>
   new PhotonError('filter_failed', `could not tell apps on the host network from its own programs: ${why}`);
 
-const findHierarchy = (): string | undefined => ['', 'unified'].find((one) => existsSync(join(mounts, one, 'cgroup.controllers')));
+const findHierarchy = (): string | undefined =>
+  ['', 'unified'].find((one) => existsSync(join(mounts, one, 'cgroup.controllers')));
 
-/** Returns the path of a cgroup as rules name it; undefined if it does not exist. `name`: below the root of the hierarchy. */
+/**
+ * Returns the path of a cgroup as rules name it; undefined if it does not exist. `name`: below the root of the
+ * hierarchy.
+ */
 export function cgroupPathOf(name: string): string | undefined {
   const hierarchy = findHierarchy();
   return hierarchy !== undefined && existsSync(join(mounts, hierarchy, name)) ? join(hierarchy, name) : undefined;
@@ -59,7 +64,8 @@ export class FilterCgroups {
     if (this.#isSupported) return;
     const script = `table inet ${this.#prefix} { chain check { type filter hook output priority 0; ${inCgroup({ path })} accept; }; }\n`;
     const { status, error } = await runTool('nft', ['--check', '-f', '-'], script);
-    if (status !== 0) throw unsupported(`that needs Linux 5.13 and nftables 0.9.9, and nft answered: ${error.trim().split('\n')[0]}`);
+    if (status !== 0)
+      throw unsupported(`that needs Linux 5.13 and nftables 0.9.9, and nft answered: ${error.trim().split('\n')[0]}`);
     this.#isSupported = true;
   }
 }

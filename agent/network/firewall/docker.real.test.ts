@@ -82,7 +82,12 @@ test('a restart of dockerd changes nothing', async () => {
 test('a container with IPv6 listens there and on ::1, and the network does not reach it', async () => {
   const owner = { clusterId: 'test', nodeId: 'node-1' };
   const pool = { appAddr: '127.0.0.1', networkPool: '10.212.0.0/16', networkPrefix: 28 };
-  const agent = new DockerEngine({ ...owner, ...pool, filesDirectory: scratch.dir, socketPath: engine.agentSocketPath });
+  const agent = new DockerEngine({
+    ...owner,
+    ...pool,
+    filesDirectory: scratch.dir,
+    socketPath: engine.agentSocketPath,
+  });
   const first = await agent.networks.ensure('six');
   const network = (await agent.networks.ensure('six', true)) ?? assert.fail('it has a network');
   assert.deepEqual(await agent.networks.ensure('six', true), network);
@@ -102,16 +107,24 @@ test('a container with IPv6 listens there and on ::1, and the network does not r
   });
   await agent.start(id);
   const inspect = async (...args: string[]): Promise<string> => (await docker(engine, ...args)).trim();
-  const address = await inspect('inspect', '-f', '{{range .NetworkSettings.Networks}}{{.GlobalIPv6Address}}{{end}}', id);
+  const address = await inspect(
+    'inspect',
+    '-f',
+    '{{range .NetworkSettings.Networks}}{{.GlobalIPv6Address}}{{end}}',
+    id,
+  );
   assert.equal(address.slice(0, 5), network.ipv6?.subnet.slice(0, 5));
   const url = `http://[${address}]:8080`;
   await waitFor('the app', () => reaches(machine, url));
   assert.equal(await inspect('exec', id, '/busybox', 'wget', '-qO-', 'http://[::1]:8080/healthz'), 'ok');
 
-  const add = (host: HostNet, own: string) => inNet(host.netns, 'ip', 'addr', 'add', `${own}/64`, 'dev', 'eth0', 'nodad');
+  const add = (host: HostNet, own: string) =>
+    inNet(host.netns, 'ip', 'addr', 'add', `${own}/64`, 'dev', 'eth0', 'nodad');
   await Promise.all([add(machine, 'fd02::11'), add(neighbour, 'fd02::12')]);
   await inNet(neighbour.netns, 'ip', 'route', 'add', network.ipv6?.subnet ?? '', 'via', 'fd02::11');
-  writeRules([{ ...network, bridge: `br-${(await inspect('network', 'inspect', '-f', '{{.Id}}', network.name)).slice(0, 12)}` }]);
+  writeRules([
+    { ...network, bridge: `br-${(await inspect('network', 'inspect', '-f', '{{.Id}}', network.name)).slice(0, 12)}` },
+  ]);
   await inNet(machine.netns, 'nft', '-f', join(scratch.dir, 'rules'));
   assert.ok(await reaches(machine, url));
   assert.ok(!(await reaches(neighbour, url)));

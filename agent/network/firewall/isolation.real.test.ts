@@ -1,4 +1,5 @@
-// Tests the rules with real packets: a machine with two services, another user, a neighbour on its network, and rules of other programs.
+// Tests the rules with real packets: a machine with two services, another user, a neighbour on its network, and rules
+// of other programs.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
@@ -30,19 +31,35 @@ const db = {
 /** A service of processes with its own user, and a user of the machine who has no service. */
 const worker = { uid: 4001, address: '10.211.0.77' };
 const stranger = 4002;
-const ports = { names: 15_001, control: 20_010, app: 20_001, ownControl: 20_011, wide: 20_002, fixed: 8000, ofMachine: 2222 };
+const ports = {
+  names: 15_001,
+  control: 20_010,
+  app: 20_001,
+  ownControl: 20_011,
+  wide: 20_002,
+  fixed: 8000,
+  ofMachine: 2222,
+};
 
 const facts: FirewallRules = {
   agentUid: 0,
   processUids: { from: worker.uid, to: worker.uid },
   range,
-  bridges: [web, db].map(({ bridge, subnet, gateway, ipv6 }) => ({ bridge, subnet, gateway, ipv6, namesPort: ports.names })),
+  bridges: [web, db].map(({ bridge, subnet, gateway, ipv6 }) => ({
+    bridge,
+    subnet,
+    gateway,
+    ipv6,
+    namesPort: ports.names,
+  })),
   ports: [
     { address: '127.0.0.1', port: ports.app, listener: 'app', isPrivate: true, callerUid: worker.uid },
     { address: '::1', port: ports.app, listener: 'app', isPrivate: true, callerUid: worker.uid },
     { address: '127.0.0.1', port: ports.ownControl, listener: 'sidecar', isPrivate: true, callerUid: worker.uid },
     { address: '127.0.0.1', port: ports.wide, listener: 'app', isPrivate: true },
-    ...[web, db].map(({ gateway }): PortRule => ({ address: gateway, port: ports.control, listener: 'sidecar', isPrivate: false })),
+    ...[web, db].map(
+      ({ gateway }): PortRule => ({ address: gateway, port: ports.control, listener: 'sidecar', isPrivate: false }),
+    ),
     { address: '127.0.0.1', port: ports.fixed, listener: 'app', isPrivate: false, listenerUid: worker.uid },
   ],
   callers: [{ ...worker, namesPort: ports.names }],
@@ -69,7 +86,8 @@ async function attackLoopback({ netns }: HostNet, gateway: string): Promise<void
 
 /** Connects the machine by IPv6: to the network, and to the containers. */
 async function addIpv6(): Promise<void> {
-  const add = (netns: string, address: string, device: string) => inNet(netns, 'ip', 'addr', 'add', address, 'dev', device, 'nodad');
+  const add = (netns: string, address: string, device: string) =>
+    inNet(netns, 'ip', 'addr', 'add', address, 'dev', device, 'nodad');
   await add(machine.netns, 'fd02::11/64', 'eth0');
   await add(neighbour.netns, 'fd02::12/64', 'eth0');
   for (const [{ netns }, { bridge, container6, ipv6 }] of [[webHost, web] as const, [dbHost, db] as const]) {
@@ -104,7 +122,8 @@ before(async () => {
     await contain(net, machine, { name: 'db', last: 14, ...db }),
   ];
   // The neighbour knows the way to everything behind the machine.
-  for (const subnet of ['10.210.0.0/16', range]) await inNet(neighbour.netns, 'ip', 'route', 'add', subnet, 'via', machine.ip);
+  for (const subnet of ['10.210.0.0/16', range])
+    await inNet(neighbour.netns, 'ip', 'route', 'add', subnet, 'via', machine.ip);
   // Rules like those of Docker and of an operator.
   await inNet(
     machine.netns,
@@ -173,8 +192,11 @@ test('before the rules, everything is open', async () => {
   assert.match(String(await peers.stranger.dial(db.container, 80)), /10\.210\.0\.66 </);
   assert.match(String(await peers.web.dial(db.container, 80)), /10\.210\.0\.66 </);
   // The machine forwards IPv6 only after the kernel has checked its link-local addresses, which takes a second or two.
-  await waitFor('the container to answer over IPv6', async () => /fd01::2 </.test(String(await peers.neighbour.knock('fd01::2', 80))));
-  for (const peer of ['web', 'stranger'] as const) assert.match(String(await peers[peer].dial(db.container6, 80)), /fd01::2 </);
+  await waitFor('the container to answer over IPv6', async () =>
+    /fd01::2 </.test(String(await peers.neighbour.knock('fd01::2', 80))),
+  );
+  for (const peer of ['web', 'stranger'] as const)
+    assert.match(String(await peers[peer].dial(db.container6, 80)), /fd01::2 </);
   for (const peer of ['web', 'neighbour'] as const)
     assert.match(String(await peers[peer].dial(db.ipv6.gateway, ports.ofMachine)), /fd01::1 </);
   assert.match(String(await peers.neighbour.dial('127.0.0.1', 8081)), /10\.210\.0\.66 </);
@@ -185,7 +207,8 @@ test('a user who takes the port of a sidecar or app that is not running, or a vi
   const impostor = new Peer(machine.netns, stranger);
   await write();
   await impostor.ask({ do: 'listen', host: '0.0.0.0', port: ports.names });
-  for (const host of ['10.211.0.1', web.gateway]) await impostor.ask({ do: 'listen', host, port: ports.names, udp: true });
+  for (const host of ['10.211.0.1', web.gateway])
+    await impostor.ask({ do: 'listen', host, port: ports.names, udp: true });
   await impostor.ask({ do: 'listen', host: web.gateway, port: ports.control });
   await impostor.ask({ do: 'listen', host: '10.211.0.5', port: 5432 });
   await impostor.ask({ do: 'listen', host: '::1', port: ports.app });
@@ -234,7 +257,9 @@ test('at the fixed port of a process, no other program accepts connections, not 
   await program.ask({ do: 'listen', host: '127.0.0.1', port: ports.fixed });
   assert.equal(await peers.root.knock('127.0.0.1', ports.fixed), 'silent');
   program.kill();
-  await waitFor('the port to be free', () => app.ask({ do: 'listen', host: '127.0.0.1', port: ports.fixed }).catch(() => undefined));
+  await waitFor('the port to be free', () =>
+    app.ask({ do: 'listen', host: '127.0.0.1', port: ports.fixed }).catch(() => undefined),
+  );
   assert.equal(await peers.stranger.dial('127.0.0.1', ports.fixed), '127.0.0.1 < 127.0.0.1');
   app.kill();
 });
@@ -270,7 +295,11 @@ test('an answer with a SYN cookie passes for no app and no control port, but oth
 });
 
 test('an extra port of a virtual address leads to its own address', async () => {
-  for (const [peer, source] of [['web', web.container] as const, ['worker', worker.address] as const, ['stranger', '127.0.0.1'] as const]) {
+  for (const [peer, source] of [
+    ['web', web.container] as const,
+    ['worker', worker.address] as const,
+    ['stranger', '127.0.0.1'] as const,
+  ]) {
     assert.equal(await peers[peer].dial('10.211.0.9', 9443), `10.211.0.10 < ${source}`);
     assert.equal(await peers[peer].dial('10.211.0.9', 9444), `10.211.0.9 < ${source}`);
   }
@@ -280,8 +309,14 @@ test('a process is known by its user, whatever address it takes', async () => {
   assert.equal(await peers.worker.dial('10.211.0.5', 5432), `10.211.0.5 < ${worker.address}`);
   assert.equal(await peers.worker.dial('10.211.0.5', 5432, { from: '10.211.0.9' }), `10.211.0.5 < ${worker.address}`);
   for (const from of [undefined, worker.address, web.gateway])
-    assert.equal(await peers.stranger.dial('10.211.0.5', 5432, from === undefined ? {} : { from }), '10.211.0.5 < 127.0.0.1');
-  assert.equal(await peers.stranger.dial('10.211.0.5', ports.names, { from: worker.address }), '10.211.0.5 < 127.0.0.1');
+    assert.equal(
+      await peers.stranger.dial('10.211.0.5', 5432, from === undefined ? {} : { from }),
+      '10.211.0.5 < 127.0.0.1',
+    );
+  assert.equal(
+    await peers.stranger.dial('10.211.0.5', ports.names, { from: worker.address }),
+    '10.211.0.5 < 127.0.0.1',
+  );
   assert.equal(await peers.stranger.dial('10.211.0.1', 53, { udp: true, from: web.gateway }), '10.211.0.1 < 127.0.0.1');
 });
 
@@ -328,7 +363,8 @@ test('DNS queries reach the socket of their caller, and no caller reaches that o
   assert.equal(await peers.worker.dial('10.211.0.1', 53), `127.211.0.77 < ${worker.address}`);
   assert.equal(await peers.stranger.knock('127.211.0.77', ports.names), 'silent');
   for (const peer of ['web', 'stranger'] as const)
-    for (const host of ['10.211.0.1', worker.address]) assert.equal(await peers[peer].knock(host, ports.names, { udp: true }), 'silent');
+    for (const host of ['10.211.0.1', worker.address])
+      assert.equal(await peers[peer].knock(host, ports.names, { udp: true }), 'silent');
   assert.equal(await peers.web.knock(db.gateway, ports.names, { udp: true }), 'silent');
 });
 
@@ -353,7 +389,10 @@ test('with IPv6, a container calls hosts outside, and is isolated as with IPv4',
     assert.match(String(await peers.web.knock('fd02::11', port)), /silent|refused/);
   await inNet(webHost.netns, 'ip', 'addr', 'add', 'fd01::9/128', 'dev', 'eth0', 'nodad');
   assert.equal(await peers.web.knock('fd02::11', ports.ofMachine, { from: 'fd01::9' }), 'silent');
-  assert.equal(await peers.web.dial('fd02::11', ports.ofMachine, { from: web.container6 }), `fd02::11 < ${web.container6}`);
+  assert.equal(
+    await peers.web.dial('fd02::11', ports.ofMachine, { from: web.container6 }),
+    `fd02::11 < ${web.container6}`,
+  );
 });
 
 test('containers on the second bridge of a service reach the sidecar on the first', async () => {

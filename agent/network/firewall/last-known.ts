@@ -1,4 +1,5 @@
-// Remembers a list that the rules depend on, for times when its source does not respond: the bridges, and the virtual addresses.
+// Remembers a list that the rules depend on, for times when its source does not respond: the bridges, and the virtual
+// addresses.
 // Guarantees: it survives a restart of the agent and of the machine. A full disk changes nothing else.
 import type { StateFiles } from '#platform/system/state-files.ts';
 

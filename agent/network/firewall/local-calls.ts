@@ -1,8 +1,15 @@
-// Observes the calls that stay in the kernel, for drains, suggested policies and `why`, and resets those that the rules refuse.
+// Observes the calls that stay in the kernel, for drains, suggested policies and `why`, and resets those that the rules
+// refuse.
 // Guarantees: a call is remembered for a day, however short it was. A failure here never delays a change of the rules.
 import type { CallView } from '#model/network/sidecar-view.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
-import { localInbound, mayHaveLocalCalls, refusedConnections, endsCalls, stillRefused } from '#plan/network/firewall/local-calls.ts';
+import {
+  localInbound,
+  mayHaveLocalCalls,
+  refusedConnections,
+  endsCalls,
+  stillRefused,
+} from '#plan/network/firewall/local-calls.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
 import { dayMs, latestCalls, mostCalls, type RefusedCall } from '#plan/network/policies/seen-calls.ts';
@@ -39,7 +46,10 @@ export class LocalCalls implements Part {
     this.#observed = observed.view.known && observed.view.value.forwarding !== undefined ? observed : undefined;
   }
 
-  /** Counts the connections of draining instances, with at most one look at the kernel. The count is undefined if that fails. */
+  /**
+   * Counts the connections of draining instances, with at most one look at the kernel. The count is undefined if that
+   * fails.
+   */
   counter(snapshot: NodeSnapshot): (work: LocalInstance) => Promise<number | undefined> {
     let listed: Promise<LocalConnection[] | undefined> | undefined;
     return async (work) => {
@@ -52,7 +62,9 @@ export class LocalCalls implements Part {
   /** Saves the calls that the kernel has noted: a new table has none. */
   async collect(): Promise<void> {
     const { clock, packetFilter } = this.#options;
-    const noted = this.#observed?.lastNetworks?.length ? await packetFilter?.notedCalls().catch(() => undefined) : undefined;
+    const noted = this.#observed?.lastNetworks?.length
+      ? await packetFilter?.notedCalls().catch(() => undefined)
+      : undefined;
     this.#remember(noted?.passed ?? []);
     const atMs = clock.monotonic();
     const all = [...this.#refused, ...(noted?.refused ?? []).map((one) => ({ ...one, atMs }))];
@@ -94,10 +106,14 @@ export class LocalCalls implements Part {
     const views = [this.#earlier, this.#observed];
     const networks = views.flatMap((one) => one?.lastNetworks ?? []);
     const services = views.flatMap((one) => [...(one?.local?.services ?? [])]);
-    const elsewhere = new Map(services.flatMap(([service, { instances }]) => instances.map(({ address }) => [address, service])));
+    const elsewhere = new Map(
+      services.flatMap(([service, { instances }]) => instances.map(({ address }) => [address, service])),
+    );
     const calls = pairs.flatMap((pair) => {
       // As with sidecars, the node of the target reports a call.
-      const [source = elsewhere.get(pair.caller), target] = [pair.caller, pair.target].map((one) => networkAt(networks, one)?.service);
+      const [source = elsewhere.get(pair.caller), target] = [pair.caller, pair.target].map(
+        (one) => networkAt(networks, one)?.service,
+      );
       return source === undefined || target === undefined ? [] : [{ source, target, last_seen: now }];
     });
     this.#seen = latestCalls([...this.#seen, ...calls]).filter((one) => now - one.last_seen < dayMs);

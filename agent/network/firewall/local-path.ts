@@ -1,6 +1,13 @@
 // Sends test packets on the kernel path to the containers of each node, and keeps what they have shown.
-// Guarantees: no pass waits for a packet. Nothing is sent while no call could take that path. A restarted agent continues with its results.
-import { type LocalProbe, localProbesOf, pathAfter, type PathState, probePauseMs } from '#plan/network/firewall/local-path.ts';
+// Guarantees: no pass waits for a packet. Nothing is sent while no call could take that path. A restarted agent
+// continues with its results.
+import {
+  type LocalProbe,
+  localProbesOf,
+  pathAfter,
+  type PathState,
+  probePauseMs,
+} from '#plan/network/firewall/local-path.ts';
 import type { Clock, Log, PacketFilter, Timer } from '#platform/ports.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 import type { LastKnown } from './last-known.ts';
@@ -37,7 +44,8 @@ export class LocalPath implements Part {
   /** Returns the nodes to which test packets do not get through, in order. */
   async observe(): Promise<string[]> {
     const { saved } = this.#options;
-    if (!this.#blocked) for (const { node } of (await saved.after(undefined)) ?? []) this.#paths.set(node, newPath(true));
+    if (!this.#blocked)
+      for (const { node } of (await saved.after(undefined)) ?? []) this.#paths.set(node, newPath(true));
     const blocked = [...this.#paths].flatMap(([node, { state }]) => (state.isBlocked ? [node] : [])).sort();
     if (this.#blocked && this.#blocked.join() !== blocked.join()) await saved.after(blocked.map((node) => ({ node })));
     return (this.#blocked = blocked);
@@ -46,7 +54,8 @@ export class LocalPath implements Part {
   follow({ snapshot, work }: PassResult): void {
     const probes = localProbesOf(snapshot, work, (node) => this.#paths.get(node)?.state.failures ?? 0);
     // Without test packets, the last result may be outdated. Without Docker, no container is known.
-    for (const node of this.#paths.keys()) if (probes?.has(node) === false && snapshot.networks.known) this.#forget(node);
+    for (const node of this.#paths.keys())
+      if (probes?.has(node) === false && snapshot.networks.known) this.#forget(node);
     for (const [node, probe] of probes ?? []) {
       const path = this.#paths.get(node) ?? newPath(false);
       this.#paths.set(node, path);
@@ -82,8 +91,13 @@ export class LocalPath implements Part {
     if (hasPassed === undefined || path.state.doubts > 0) path.timer = clock.after(pauseMs, onChange);
     if (path.state.isBlocked === isBlocked) return;
     const fields = { source: probe.source, target: probe.target, target_node: node };
-    if (hasPassed) log.info(fields, 'test packets get through again: calls to the containers of this node stay in the kernel');
-    else log.warn({ ...fields, err }, 'test packets did not get through: calls to the containers of this node pass the sidecars');
+    if (hasPassed)
+      log.info(fields, 'test packets get through again: calls to the containers of this node stay in the kernel');
+    else
+      log.warn(
+        { ...fields, err },
+        'test packets did not get through: calls to the containers of this node pass the sidecars',
+      );
     onChange();
   }
 }

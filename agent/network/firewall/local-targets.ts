@@ -1,11 +1,16 @@
 // Follows in the store which services may call each other in the kernel, and where their containers are.
-// Guarantees: only a trusted store changes the result. Nothing is watched on a machine that cannot forward such calls, and without
-// WireGuard only the instances of the services on this node.
+// Guarantees: only a trusted store changes the result. Nothing is watched on a machine that cannot forward such calls,
+// and without WireGuard only the instances of the services on this node.
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { CallTarget, ServiceInstance } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { prefixOf } from '#model/core/keys.ts';
-import { bridgedServices, calledServiceOf, callersAfter, type CallRules } from '#plan/network/firewall/local-targets.ts';
+import {
+  bridgedServices,
+  calledServiceOf,
+  callersAfter,
+  type CallRules,
+} from '#plan/network/firewall/local-targets.ts';
 import type { ByTarget, CalledService, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { NodePorts } from '#platform/ports.ts';
@@ -56,7 +61,11 @@ export class LocalTargets implements Part {
       const here = bridgedServices([...desired.assignments, ...desired.leaving]);
       // Without WireGuard, the callers decide what to watch. With it, the instances decide who may call.
       if (!ranges?.hasWireguard) this.#decide(rules, here);
-      this.#watch(ranges?.hasWireguard ? [all] : here.filter((service) => this.#callers.get(service)?.some((one) => one !== service)));
+      this.#watch(
+        ranges?.hasWireguard
+          ? [all]
+          : here.filter((service) => this.#callers.get(service)?.some((one) => one !== service)),
+      );
       if (!this.#hasListed) await this.#awaitLists();
       const watches = [...this.#watches.values()];
       const listed = watches.flatMap(({ services }) => [...services]);
@@ -95,8 +104,14 @@ export class LocalTargets implements Part {
   #open(service: string): Watch {
     const { clusterId, onChange, store } = this.#options;
     const prefixes =
-      service === all ? [prefixOf(clusterId, 'instance'), prefixOf(clusterId, 'call-target')] : [prefixOf(clusterId, 'instance', service)];
-    const watch: Watch = { mirror: openMirror(store, prefixes, this.#options), records: new Map(), services: new Map() };
+      service === all
+        ? [prefixOf(clusterId, 'instance'), prefixOf(clusterId, 'call-target')]
+        : [prefixOf(clusterId, 'instance', service)];
+    const watch: Watch = {
+      mirror: openMirror(store, prefixes, this.#options),
+      records: new Map(),
+      services: new Map(),
+    };
     watch.mirror.onChange(({ changes, relisted }) =>
       retryOnce('record', () => {
         const touched = new Set(changes.flatMap((change) => this.#note(watch, change) ?? []));
@@ -116,7 +131,8 @@ export class LocalTargets implements Part {
       ids: { service = '' },
     } = parsed.ok ? { kind: parsed.kind, ids: parsed.entry.record as { service?: string } } : parsed.invalid;
     const own: Records = records.get(service) ?? { instances: new Map() };
-    if (kind === 'call-target') own.target = after && parsed.ok && parsed.kind === kind ? parsed.entry.record : undefined;
+    if (kind === 'call-target')
+      own.target = after && parsed.ok && parsed.kind === kind ? parsed.entry.record : undefined;
     else if (!after) own.instances.delete(key);
     else own.instances.set(key, parsed.ok && parsed.kind === 'instance' ? parsed.entry.record : undefined);
     if (own.target || own.instances.size > 0) records.set(service, own);
@@ -127,7 +143,10 @@ export class LocalTargets implements Part {
   /** Updates what the firewall needs of a service, and returns whether that has changed. */
   #derive({ records, services }: Watch, service: string): boolean {
     const { instances, target } = records.get(service) ?? {};
-    const [previous, next] = [services.get(service), calledServiceOf(this.#options.nodeId, [...(instances?.values() ?? [])], target)];
+    const [previous, next] = [
+      services.get(service),
+      calledServiceOf(this.#options.nodeId, [...(instances?.values() ?? [])], target),
+    ];
     if (next) services.set(service, next);
     else services.delete(service);
     return !sameJson(previous, next);
@@ -136,7 +155,10 @@ export class LocalTargets implements Part {
   async #awaitLists(): Promise<void> {
     const late = Promise.withResolvers<void>();
     const timer = this.#options.clock.after(firstListMs, late.resolve);
-    await Promise.race([late.promise, Promise.allSettled([...this.#watches.values()].map(({ mirror }) => mirror.ready))]);
+    await Promise.race([
+      late.promise,
+      Promise.allSettled([...this.#watches.values()].map(({ mirror }) => mirror.ready)),
+    ]);
     timer.cancel();
   }
 }

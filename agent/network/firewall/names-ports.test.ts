@@ -44,13 +44,18 @@ test('a restarted agent that may not read the firewall at first keeps the sideca
     assert.equal(bed.host.processes.running('mesh-agent')?.pid, pid);
   }));
 
-/** An agent with a full disk, whose search always begins at the first port. Returns its choice for a sidecar in a given state. */
+/**
+ * An agent with a full disk, whose search always begins at the first port. Returns its choice for a sidecar in a given
+ * state.
+ */
 function chooser(used: ReadonlySet<number>, lockPort: PacketFilter['lockPort']) {
   const files = { readAs: () => Promise.resolve(undefined), write: () => Promise.reject(new Error('disk full')) };
   const ports = new NamesPorts(files, '', { next: () => 0, hex: () => '' });
   return async (state: Partial<SidecarState>): Promise<number | undefined> => {
     const sidecar = { process: 'mesh-agent', running: undefined, isTaken: false, isActive: true, ...state };
-    return (await ports.choose([sidecar], { isFree: (port) => Promise.resolve(!used.has(port)), lockPort })).get('mesh-agent');
+    return (await ports.choose([sidecar], { isFree: (port) => Promise.resolve(!used.has(port)), lockPort })).get(
+      'mesh-agent',
+    );
   };
 }
 

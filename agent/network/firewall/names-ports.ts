@@ -1,11 +1,13 @@
 // Chooses the port where each sidecar process accepts connections to virtual addresses.
-// Guarantees: a port stays the same as long as no other process uses it, even after a restart of the agent. A full disk changes nothing else.
-// Two agents of a machine never choose the same port: their sidecars have the same user, and would share it without an error.
+// Guarantees: a port stays the same as long as no other process uses it, even after a restart of the agent. A full disk
+// changes nothing else. Two agents of a machine never choose the same port: their sidecars have the same user, and
+// would share it without an error.
 import type { PacketFilter, Random } from '#platform/ports.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 
 /**
- * Once the agent has chosen one of these ports, its firewall drops other connections to it, even while no sidecar listens there.
+ * Once the agent has chosen one of these ports, its firewall drops other connections to it, even while no sidecar
+ * listens there.
  * No app gets them, so they end below popular ones, such as 15672 of RabbitMQ.
  */
 export const namesPortRange = { first: 15_001, count: 299 };
@@ -42,7 +44,10 @@ export class NamesPorts {
     for (const { process, running, isTaken, isActive } of sidecars) {
       const known = before.get(process);
       const own = isTaken ? (known === running ? undefined : known) : (running ?? known);
-      const used = new Set([...ports.values(), ...[...before].filter(([name]) => name !== process).map(([, port]) => port)]);
+      const used = new Set([
+        ...ports.values(),
+        ...[...before].filter(([name]) => name !== process).map(([, port]) => port),
+      ]);
       ports.set(process, isActive && own !== undefined ? own : await this.#freePort(own, used, machine));
     }
     const chosen = new Set(ports.values());

@@ -36,7 +36,9 @@ const rules: FirewallRules = {
         callerUid: 4000 + at,
       }),
     ),
-    ...many.map((at): PortRule => ({ address: `10.210.${at}.1`, port: 21_000 + at, listener: 'sidecar', isPrivate: false })),
+    ...many.map(
+      (at): PortRule => ({ address: `10.210.${at}.1`, port: 21_000 + at, listener: 'sidecar', isPrivate: false }),
+    ),
     { address: '127.0.0.1', port: 8000, listener: 'app', isPrivate: false, listenerUid: 4001 },
   ],
   callers: many.map((at) => ({ uid: 4000 + at, address: `10.211.0.${at}`, namesPort: 15_001 })),
@@ -48,7 +50,8 @@ const rules: FirewallRules = {
 async function afterWrite(t: TestContext, tools: Record<string, string> = {}): Promise<FilterView['table']> {
   const scratch = await createScratch('nft');
   t.after(() => scratch.close());
-  for (const [name, script] of Object.entries(tools)) writeFileSync(join(scratch.dir, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  for (const [name, script] of Object.entries(tools))
+    writeFileSync(join(scratch.dir, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
   const requests: Request[] = [
     { do: 'write', rules },
     { do: 'view', range },
@@ -68,7 +71,10 @@ test('a table that no other program has changed is current', async (t) => {
 });
 
 test('without the permission to create a namespace, an unchanged table is current too', async (t) => {
-  assert.equal(await afterWrite(t, { unshare: 'echo "unshare failed: Operation not permitted" >&2; exit 1' }), 'current');
+  assert.equal(
+    await afterWrite(t, { unshare: 'echo "unshare failed: Operation not permitted" >&2; exit 1' }),
+    'current',
+  );
 });
 
 for (const change of [
@@ -108,6 +114,9 @@ test('with Podman, a flush is noticed even if the agent writes its table before 
       const view = await filter.view('${range}');
       console.log(view.table, view.isDockerFlushed === true);
     }`;
-  const seen = execFileSync('unshare', ['--net', process.execPath, '--eval', program], { input: JSON.stringify(rules), encoding: 'utf8' });
+  const seen = execFileSync('unshare', ['--net', process.execPath, '--eval', program], {
+    input: JSON.stringify(rules),
+    encoding: 'utf8',
+  });
   assert.equal(seen, 'current false\ncurrent false\ncurrent true\n');
 });

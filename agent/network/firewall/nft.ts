@@ -1,6 +1,7 @@
 // The agent's table in the firewall, and the route that makes virtual addresses local.
-// Guarantees: changes only the table of this agent, in one transaction, so that open connections continue, and its two rules among
-// Docker's, and restores Docker's chains. A network of this machine is never taken over as virtual addresses.
+// Guarantees: changes only the table of this agent, in one transaction, so that open connections continue, and its two
+// rules among Docker's, and restores Docker's chains. A network of this machine is never taken over as virtual
+// addresses.
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
@@ -60,7 +61,10 @@ class NftTable implements PacketFilter {
   #isHalfRestored = false;
   /** The last write. It replaces the table, and with it what the kernel has noted. */
   #applying: Promise<unknown> | undefined;
-  /** With Podman, which has no chain that lasts: a program that has removed this table has probably removed Podman's rules too. */
+  /**
+   * With Podman, which has no chain that lasts: a program that has removed this table has probably removed Podman's
+   * rules too.
+   */
   #hasTable = false;
   #isPodmanFlushed = false;
   /** The table as the last write has left it. No write waits for it, because containers start after the write. */
@@ -77,7 +81,8 @@ class NftTable implements PacketFilter {
     const [listing, isLocal] = await Promise.all([listTable(this.#table), isLocalRange(range)]);
     const chain = await readDockerChain(this.#dockerChain);
     this.#dockerChain = chain ?? this.#dockerChain;
-    if (this.#isPodman && this.#hasTable && listing === undefined) [this.#hasTable, this.#isPodmanFlushed] = [false, true];
+    if (this.#isPodman && this.#hasTable && listing === undefined)
+      [this.#hasTable, this.#isPodmanFlushed] = [false, true];
     // Without a chain for the agent's rule, only test packets decide.
     const forwarding = chain ?? (this.#isPodman || (await hasDockerRules()) ? 'open' : undefined);
     const conflict = isLocal ? undefined : await conflictWith(range);
@@ -99,7 +104,8 @@ class NftTable implements PacketFilter {
     await (this.#applying = this.#apply(script));
     this.#hasTable = true;
     if (range !== undefined && !(await isLocalRange(range))) await addLocalRange(range);
-    // The machine's own table may already have another program's change. It serves only if the agent may not create a namespace.
+    // The machine's own table may already have another program's change. It serves only if the agent may not create a
+    // namespace.
     this.#listing = expectedTable(this.#table, script)
       .catch(() => listTable(this.#table))
       .catch(() => undefined);
@@ -107,7 +113,9 @@ class NftTable implements PacketFilter {
     if (previous !== undefined && previous !== range) await removeLocalRange(previous, this.#table);
   }
 
-  /** Applies the rules, and notes a flush under Podman: a write between a flush and the next `view` must not hide it. */
+  /**
+   * Applies the rules, and notes a flush under Podman: a write between a flush and the next `view` must not hide it.
+   */
   async #apply(script: string): Promise<void> {
     if (!this.#isPodman || !this.#hasTable) return applyRules(script);
     if (!(await replaceTable(this.#table, script))) this.#isPodmanFlushed = true;
@@ -174,7 +182,10 @@ class NftTable implements PacketFilter {
     return (await listenProblem(address, port))?.code !== 'EADDRINUSE';
   }
 
-  /** Reserves a port number by an abstract socket, which belongs to a network namespace, like the port, and ends with its process. */
+  /**
+   * Reserves a port number by an abstract socket, which belongs to a network namespace, like the port, and ends with
+   * its process.
+   */
   lockPort(port: number): Promise<{ cancel(): void } | undefined> {
     const server = createServer((socket) => socket.destroy()).unref();
     return startListening(server, { path: `\0photoncloud-port-${port}` }, {}).then(
@@ -185,8 +196,8 @@ class NftTable implements PacketFilter {
 }
 
 /**
- * Keeps the file itself, because it may be a mount or have labels. On a full disk it keeps its content too: a copy is written first, and the
- * file is never empty. Readers never see a rest of the previous text.
+ * Keeps the file itself, because it may be a mount or have labels. On a full disk it keeps its content too: a copy is
+ * written first, and the file is never empty. Readers never see a rest of the previous text.
  */
 export async function overwrite(path: string, text: string): Promise<void> {
   const copy = `${path}.photoncloud`;

@@ -1,5 +1,6 @@
 // Observes what the rules of the firewall depend on: the table itself, the users of processes, and the ports for names.
-// Guarantees: once the firewall has answered, a later failure to read it changes nothing, and no pass waits for it again.
+// Guarantees: once the firewall has answered, a later failure to read it changes nothing, and no pass waits for it
+// again.
 import { calledName } from '#model/core/address.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { fixedAddressesIn } from '#plan/network/firewall/fixed-addresses.ts';
@@ -35,7 +36,10 @@ export interface FilterQuestion {
 }
 
 export interface FilterObserverOptions {
-  interfaces: Pick<AgentInterfaces, 'clock' | 'files' | 'findCaddyUid' | 'packetFilter' | 'random' | 'sidecarUser' | 'uid'>;
+  interfaces: Pick<
+    AgentInterfaces,
+    'clock' | 'files' | 'findCaddyUid' | 'packetFilter' | 'random' | 'sidecarUser' | 'uid'
+  >;
   config: AgentConfig;
   paths: AgentPaths;
   /** Called if a program has removed rules. */
@@ -95,10 +99,14 @@ export class FilterObserver implements Part {
     const caddyUid = await this.#interfaces.findCaddyUid?.();
     // A table that this agent creates while the engine does not respond has no bridges.
     const isBlank = this.#view.known && this.#view.value.table === 'absent';
-    const lastNetworks = (await this.#networks.after(networks)) ?? (isBlank ? await this.#networks.after([]) : undefined);
+    const lastNetworks =
+      (await this.#networks.after(networks)) ?? (isBlank ? await this.#networks.after([]) : undefined);
     const addresses = (await this.#lastAddresses.after(question.addresses)) ?? [];
     return {
-      view: hasNftablesBackend && this.#view.known ? { known: true, value: withoutDockerChains(this.#view.value) } : this.#view,
+      view:
+        hasNftablesBackend && this.#view.known
+          ? { known: true, value: withoutDockerChains(this.#view.value) }
+          : this.#view,
       hasNftablesBackend,
       range,
       agentUid: uid,
@@ -136,7 +144,10 @@ export class FilterObserver implements Part {
     return this.#changeDocker((filter) => filter.restoreDockerChains(), { isDockerFlushed: false });
   }
 
-  /** Looks again afterwards: a restart of nftables.service flushes twice, and the second flush may come during this change. */
+  /**
+   * Looks again afterwards: a restart of nftables.service flushes twice, and the second flush may come during this
+   * change.
+   */
   async #changeDocker(change: (filter: PacketFilter) => Promise<void>, after: Partial<FilterView>): Promise<void> {
     await this.#change(change, after);
     this.#changes++;
@@ -196,7 +207,9 @@ export class FilterObserver implements Part {
   }
 }
 
-/** Returns the address of each service and extra port (`back:9443`). If one has two, all programs choose the same one. */
+/**
+ * Returns the address of each service and extra port (`back:9443`). If one has two, all programs choose the same one.
+ */
 function addressesByName(records: readonly ServiceAddress[]): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
   for (const record of records) {
@@ -208,7 +221,10 @@ function addressesByName(records: readonly ServiceAddress[]): ReadonlyMap<string
   return found;
 }
 
-async function cgroupsOf(filter: PacketFilter, names: readonly string[]): Promise<NonNullable<PacketFilterSnapshot['cgroups']>> {
+async function cgroupsOf(
+  filter: PacketFilter,
+  names: readonly string[],
+): Promise<NonNullable<PacketFilterSnapshot['cgroups']>> {
   try {
     return { known: true, value: await filter.ensureCgroups(names) };
   } catch (thrown) {

@@ -1,6 +1,8 @@
-// Keeps Docker from loopback and link-local addresses while it pulls: a registry can lead it anywhere, by DNS, redirects and realms.
-// Guarantees: the rules exist before a pull begins. Docker continues the requests of a pull that failed or was stopped, so the rules then
-// stay until its connections have ended. The next agent removes those of a killed one in the same way.
+// Keeps Docker from loopback and link-local addresses while it pulls: a registry can lead it anywhere, by DNS,
+// redirects and realms.
+// Guarantees: the rules exist before a pull begins. Docker continues the requests of a pull that failed or was stopped,
+// so the rules then stay until its connections have ended. The next agent removes those of a killed one in the same
+// way.
 import { lookup } from 'node:dns/promises';
 import { isUnspecified, normalizedIp } from '#model/core/address.ts';
 import { type ContainerEngineName, containerEngines } from '#model/nodes/container-engines.ts';
@@ -52,7 +54,10 @@ export class PullGuard {
     });
   }
 
-  /** Runs a pull from a registry. `helpers`: the URLs of Docker's mirrors and proxies. Rejects with `filter_failed` instead of pulling. */
+  /**
+   * Runs a pull from a registry. `helpers`: the URLs of Docker's mirrors and proxies. Rejects with `filter_failed`
+   * instead of pulling.
+   */
   async during<T>(registry: string, helpers: readonly string[], pull: () => Promise<T>): Promise<T> {
     if (!(await this.#applies())) return pull();
     this.#helpers = (await Promise.all(helpers.map(localPortsAt))).flat();
@@ -78,13 +83,17 @@ export class PullGuard {
     const cgroup = this.#cgroup();
     if (cgroup === undefined) return false;
     if (this.#isSupported) return true;
-    const checked = await runTool('nft', ['--check', '-f', '-'], pullRules(this.#table, cgroup, [])).catch((thrown: Error) =>
-      // A timeout does not show that the machine lacks anything.
-      (thrown.cause as NodeJS.ErrnoException).code === 'ENOENT' ? { status: 1, error: thrown.message } : Promise.reject(thrown),
+    const checked = await runTool('nft', ['--check', '-f', '-'], pullRules(this.#table, cgroup, [])).catch(
+      (thrown: Error) =>
+        // A timeout does not show that the machine lacks anything.
+        (thrown.cause as NodeJS.ErrnoException).code === 'ENOENT'
+          ? { status: 1, error: thrown.message }
+          : Promise.reject(thrown),
     );
     this.#isSupported = checked.status === 0;
     const problem = checked.error.trim().split('\n')[0];
-    if (!this.#isSupported) this.#log.warn({ problem }, 'could not keep Docker from loopback: that needs Linux 5.13 and nftables 0.9.9');
+    if (!this.#isSupported)
+      this.#log.warn({ problem }, 'could not keep Docker from loopback: that needs Linux 5.13 and nftables 0.9.9');
     return this.#isSupported;
   }
 
@@ -93,7 +102,11 @@ export class PullGuard {
     const isNeeded = cgroup !== undefined && (this.#pulls.size > 0 || this.#looksLeft > 0);
     const restore = (): void => void this.#restore();
     // `nft monitor` does not say when it has begun to listen, and misses a flush before that.
-    if (isNeeded) this.#watches ??= [watchTable(this.#clock, this.#table, restore), repeat(this.#clock, lookEveryMs, 'pulls', restore)];
+    if (isNeeded)
+      this.#watches ??= [
+        watchTable(this.#clock, this.#table, restore),
+        repeat(this.#clock, lookEveryMs, 'pulls', restore),
+      ];
     else {
       for (const watch of this.#watches ?? []) watch.cancel();
       this.#watches = undefined;

@@ -9,7 +9,11 @@ test('running containers follow a change of service_range and of the search doma
   withBed(async (bed) => {
     const { docker, packetFilter, starts } = bed.host;
     const becomes = (text: string): Promise<void> =>
-      bed.clock.until(() => packetFilter.resolvConf.get(path) === text, 60_000, `${path} to be ${JSON.stringify(text)}`);
+      bed.clock.until(
+        () => packetFilter.resolvConf.get(path) === text,
+        60_000,
+        `${path} to be ${JSON.stringify(text)}`,
+      );
     await bed.cluster('node-1');
     const { life } = bed.run();
     await bed.assign('web-0');

@@ -1,6 +1,7 @@
-// Keeps the rules of ufw that admit the cluster's nodes, this node's containers and the operators' networks. src/plan/install/ufw.ts decides.
-// Guarantees: does nothing while ufw is off. The rules stay while the agent is stopped, and through a reboot. Starts `ufw` only after a
-// change of its files or of the records, or to retry.
+// Keeps the rules of ufw that admit the cluster's nodes, this node's containers and the operators' networks.
+// src/plan/install/ufw.ts decides.
+// Guarantees: does nothing while ufw is off. The rules stay while the agent is stopped, and through a reboot. Starts
+// `ufw` only after a change of its files or of the records, or to retry.
 import { existsSync } from 'node:fs';
 import type { AgentConfig } from '#agent/config/config.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
@@ -22,7 +23,10 @@ import { type Mirror, openMirror } from '#store/mirror.ts';
 const everyMs = 2000;
 const retryMs = 30_000;
 
-type Options = Pick<AgentInterfaces, 'clock' | 'log' | 'random' | 'store'> & { config: AgentConfig; apiPort: number | undefined };
+type Options = Pick<AgentInterfaces, 'clock' | 'log' | 'random' | 'store'> & {
+  config: AgentConfig;
+  apiPort: number | undefined;
+};
 
 export class Ufw implements Part {
   readonly #options: Options;
@@ -56,7 +60,9 @@ export class Ufw implements Part {
   }
 
   conditions(): ConditionView[] {
-    return this.#problem === undefined ? [] : [{ type: 'firewall_failed', ...explain('firewall_failed', { problem: this.#problem }) }];
+    return this.#problem === undefined
+      ? []
+      : [{ type: 'firewall_failed', ...explain('firewall_failed', { problem: this.#problem }) }];
   }
 
   async close(): Promise<void> {
@@ -79,7 +85,11 @@ export class Ufw implements Part {
 
   async #update(): Promise<void> {
     const { clock } = this.#options;
-    if (this.#isClosed || !/^ENABLED=["']?yes/im.test((await diskFiles.read('/etc/ufw/ufw.conf')) ?? '') || !existsSync('/usr/sbin/ufw')) {
+    if (
+      this.#isClosed ||
+      !/^ENABLED=["']?yes/im.test((await diskFiles.read('/etc/ufw/ufw.conf')) ?? '') ||
+      !existsSync('/usr/sbin/ufw')
+    ) {
       [this.#last, this.#problem] = [undefined, undefined];
       return;
     }
@@ -93,7 +103,10 @@ export class Ufw implements Part {
     [this.#last.retryAtMs, this.#problem] = [Number.POSITIVE_INFINITY, undefined];
   }
 
-  /** Runs all calls, then throws the first error: a rule that ufw refuses, such as one for IPv6, must not keep other nodes out. */
+  /**
+   * Runs all calls, then throws the first error: a rule that ufw refuses, such as one for IPv6, must not keep other
+   * nodes out.
+   */
   async #apply(calls: readonly string[][]): Promise<void> {
     const failures: unknown[] = [];
     for (const args of calls) {
@@ -106,7 +119,10 @@ export class Ufw implements Part {
     if (failures.length > 0) throw failures[0];
   }
 
-  /** Reads the facts from a mirror; undefined while one is unknown. In a restored cluster, which nodes must reach, a pass has none. */
+  /**
+   * Reads the facts from a mirror; undefined while one is unknown. In a restored cluster, which nodes must reach, a
+   * pass has none.
+   */
   #readFacts(): UfwFacts | undefined {
     const { apiPort, config, store } = this.#options;
     const clusterId = config.cluster.cluster_id;
@@ -128,7 +144,9 @@ export class Ufw implements Part {
       node: range ? { port_range: range } : {},
       controllers: controllers.flatMap((one) => (one?.ok && one.kind === 'controller' ? [one.entry.record] : [])),
       apiPort,
-      hasStore: (['photoncloud-chainfire', 'photoncloud-etcd'] as const).some((program) => existsSync(unitPrograms[program].settings)),
+      hasStore: (['photoncloud-chainfire', 'photoncloud-etcd'] as const).some((program) =>
+        existsSync(unitPrograms[program].settings),
+      ),
       isTrusted: this.#isTrusted,
       range: this.#range,
       vrrpPeers: this.#vrrpPeers,

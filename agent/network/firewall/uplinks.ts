@@ -14,7 +14,8 @@ export async function uplinkBridges(): Promise<string[]> {
   const found: string[] = [];
   for (const name of Object.keys(networkInterfaces()).filter((one) => candidate.test(one))) {
     const ports = await entriesOf(`${name}/brif`);
-    if (ports.length > 0 && ((await hasDefaultRoute(name)) || (await Promise.all(ports.map(isCard))).includes(true))) found.push(name);
+    if (ports.length > 0 && ((await hasDefaultRoute(name)) || (await Promise.all(ports.map(isCard))).includes(true)))
+      found.push(name);
   }
   return found;
 }

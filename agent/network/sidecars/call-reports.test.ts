@@ -14,7 +14,10 @@ test('a new caller is reported within minutes, an unchanged report is not writte
       const { kv } = await bed.hand.get(key);
       const parsed = kv && parseEntry('demo', kv);
       if (!parsed?.ok) return undefined;
-      return { revision: kv?.modRevision ?? 0, calls: (parsed.entry.record as SeenCalls).calls.map(({ source }) => source) };
+      return {
+        revision: kv?.modRevision ?? 0,
+        calls: (parsed.entry.record as SeenCalls).calls.map(({ source }) => source),
+      };
     };
     const run = bed.run();
     await bed.untilState('web-0', 'ready');

@@ -1,6 +1,6 @@
 // Reports which services call those of this node, for suggested policies.
-// Guarantees: writes only what nextReport decides, which is rarely anything, and only with the own session. While a sidecar does not
-// answer, nothing is reported, as its callers are unknown; sidecars remember them for a day.
+// Guarantees: writes only what nextReport decides, which is rarely anything, and only with the own session. While a
+// sidecar does not respond, nothing is reported, as its callers are unknown; sidecars remember them for a day.
 import type { BasePorts, SidecarAdmin, Timer } from '#platform/ports.ts';
 import { repeatSpread } from '#platform/time/periodic.ts';
 import type { CallView } from '#model/network/sidecar-view.ts';

@@ -1,6 +1,7 @@
 // Reports handshakes that the sidecars of this node refused to the controllers, as counts for the audit log.
-// Guarantees: reports only new refusals, at most every few minutes. A repeated refusal is reported less and less often, but at least once a
-// day, so that one failing client does not fill the audit log. If a report fails, its counts are kept for the next one, up to a limit.
+// Guarantees: reports only new refusals, at most every few minutes. A repeated refusal is reported less and less often,
+// but at least once a day, so that one failing client does not fill the audit log. If a report fails, its counts are
+// kept for the next one, up to a limit.
 import type { BasePorts, SidecarAdmin, Signer, Timer } from '#platform/ports.ts';
 import { repeatSpread } from '#platform/time/periodic.ts';
 import { type Refusal, Refusals } from '#plan/network/policies/refusal-counts.ts';

@@ -3,7 +3,10 @@ import { stat } from 'node:fs/promises';
 import { isAbsolute } from 'node:path';
 import { findProgram } from '#platform/system/exec.ts';
 
-/** Returns a different text after the program, or a script among its arguments, was replaced. Scripts need an absolute path. */
+/**
+ * Returns a different text after the program, or a script among its arguments, was replaced. Scripts need an absolute
+ * path.
+ */
 export async function installedProgram([program = '', ...args]: readonly string[]): Promise<string> {
   const files = [isAbsolute(program) ? program : await findProgram(program), ...args.filter((one) => isAbsolute(one))];
   const stamps = files.map(async (file) => {

@@ -105,7 +105,10 @@ test('an error or a missing socket gives an unknown result', () =>
         assert.deepEqual(await admin.takeRefusals(), []);
         assert.equal(await admin.seenCalls(), undefined);
         assert.equal(await admin.inboundConnections('web', 'web-0'), undefined);
-        await assert.rejects(admin.reload(), (thrown) => thrown instanceof PhotonError && thrown.code === 'process_failed');
+        await assert.rejects(
+          admin.reload(),
+          (thrown) => thrown instanceof PhotonError && thrown.code === 'process_failed',
+        );
       }
     },
   ));
@@ -122,7 +125,14 @@ test('an answer of another shape gives an unknown result', () =>
 
 test('an answer with a value of another type gives an unknown result', async () => {
   const service = { service: 'web', config_digest: 'd', fingerprint_sha256: null, problems: [] };
-  for (const wrong of [{ service: 1 }, { config_digest: {} }, { instances: 7 }, { trusts: [null] }, { taken: [5] }, { problems: [null] }])
+  for (const wrong of [
+    { service: 1 },
+    { config_digest: {} },
+    { instances: 7 },
+    { trusts: [null] },
+    { taken: [5] },
+    { problems: [null] },
+  ])
     await withSocket(
       () => [200, JSON.stringify([{ ...service, ...wrong }])],
       async (path) => {

@@ -58,7 +58,12 @@ export class MeshStore {
   /** Returns the files on disk. Reads them again if `fresh`. */
   async view(fresh: boolean): Promise<MeshFiles> {
     if (fresh || !this.#isScanned) await this.#scan();
-    const view: MeshFiles = { files: new Map(this.#configs), certificates: new Map(), previous: new Map(), kept: new Set(this.#kept) };
+    const view: MeshFiles = {
+      files: new Map(this.#configs),
+      certificates: new Map(),
+      previous: new Map(),
+      kept: new Set(this.#kept),
+    };
     for (const [service, certificates] of this.#certificates) {
       const [current, previous] = [certificates.current(), certificates.previous()];
       if (current) view.certificates.set(service, current);
@@ -84,7 +89,10 @@ export class MeshStore {
     for (const directory of [paths.mesh, paths.meshConfig]) await files.write(`${directory}/README`, note, 0o644);
   }
 
-  /** Saves the configuration, then renders it: after a crash between the two, the file counts as changed, and is written again. */
+  /**
+   * Saves the configuration, then renders it: after a crash between the two, the file counts as changed, and is written
+   * again.
+   */
   async writeConfig(service: string, config: SidecarConfig): Promise<void> {
     const { files, stateFiles } = this.#options;
     const text = `${stringify(config)}\n`;
@@ -184,7 +192,9 @@ const [portFlag, rangeFlag] = ['--names-port', '--service-range'];
 
 /** Returns where a process accepts calls to virtual addresses, by its arguments. */
 export function namesFlagsOf({ args }: Pick<ProcessSpec, 'args'>): { port: number; range: string } | undefined {
-  const [port, range] = [portFlag, rangeFlag].map((flag) => (args.includes(flag) ? args[args.indexOf(flag) + 1] : undefined));
+  const [port, range] = [portFlag, rangeFlag].map((flag) =>
+    args.includes(flag) ? args[args.indexOf(flag) + 1] : undefined,
+  );
   return port === undefined || range === undefined ? undefined : { port: Number(port), range };
 }
 
@@ -193,7 +203,11 @@ export function sidecarProcess(
   config: AgentConfig,
   paths: AgentPaths,
   service: string | undefined,
-  { environment: env, sidecarProgram, sidecarUser }: Pick<AgentInterfaces, 'environment' | 'sidecarProgram' | 'sidecarUser'>,
+  {
+    environment: env,
+    sidecarProgram,
+    sidecarUser,
+  }: Pick<AgentInterfaces, 'environment' | 'sidecarProgram' | 'sidecarUser'>,
   names: SidecarNames = new Map(),
 ): ProcessSpec {
   const { access_log, command, default_mode, health_listen, isolation, workers } = config.mesh;
@@ -241,7 +255,13 @@ const largestAnswer = 16 * 1024 * 1024;
 /** The sidecar answers when its replacement serves, or has failed. */
 const handOverTimeoutMs = 90_000;
 
-async function ask(socketPath: string, method: 'GET' | 'POST', path: string, deadlineMs = timeoutMs, body?: string): Promise<unknown> {
+async function ask(
+  socketPath: string,
+  method: 'GET' | 'POST',
+  path: string,
+  deadlineMs = timeoutMs,
+  body?: string,
+): Promise<unknown> {
   const { status, text } = await exchange(
     { socketPath, method, path, headers: { host: 'sidecar' } },
     { timeoutMs: deadlineMs, largestAnswer },
@@ -302,9 +322,13 @@ const servedBy = ({
   fingerprintSha256: text(fingerprint_sha256),
   trusts: texts(trusts),
   taken: texts(taken),
-  ...(closed_streams && { closedStreams: Object.fromEntries(Object.entries(closed_streams).map(([name, code]) => [name, text(code)])) }),
+  ...(closed_streams && {
+    closedStreams: Object.fromEntries(Object.entries(closed_streams).map(([name, code]) => [name, text(code)])),
+  }),
   ...(subsets && { subsets: subsets.map(([id, name]): [string, string] => [text(id), text(name)]) }),
-  problems: problems.map((problem) => text(typeof problem === 'string' ? problem : (problem.message ?? JSON.stringify(problem)))),
+  problems: problems.map((problem) =>
+    text(typeof problem === 'string' ? problem : (problem.message ?? JSON.stringify(problem))),
+  ),
 });
 
 const checkedRefusal = ({ service, peer, reason, count }: Refusal): Refusal => ({
@@ -325,7 +349,10 @@ const checkedCall = ({ source, target, last_seen, denied }: CallView): CallView 
 export function createSidecarAdmin(socketPath: string): SidecarAdmin {
   const countsOf = async (service: string, instance: string): Promise<Record<string, unknown>> => {
     const query = new URLSearchParams({ service, instance });
-    return ((await ask(socketPath, 'GET', `/connections?${query.toString()}`).catch(() => undefined)) ?? {}) as Record<string, unknown>;
+    return ((await ask(socketPath, 'GET', `/connections?${query.toString()}`).catch(() => undefined)) ?? {}) as Record<
+      string,
+      unknown
+    >;
   };
   /** Returns the checked rows of an answer; undefined if there is none, or `check` throws. */
   const listOf = <R>(method: 'GET' | 'POST', path: string, check: (row: never) => R): Promise<R[] | undefined> =>
@@ -341,17 +368,22 @@ export function createSidecarAdmin(socketPath: string): SidecarAdmin {
     countedCalls: async (service, instanceId) => parseCallCount(await countsOf(service, instanceId)),
     services: () => listOf('GET', '/services', servedBy),
     takeRefusals: async () => (await listOf('POST', '/refusals', checkedRefusal)) ?? [],
-    takeRequests: async () => ((await listOf('POST', '/requests', parseRequests)) ?? []).filter((one) => one !== undefined),
+    takeRequests: async () =>
+      ((await listOf('POST', '/requests', parseRequests)) ?? []).filter((one) => one !== undefined),
     seenCalls: () => listOf('GET', '/calls', checkedCall),
     async handOver(launch) {
       try {
         await ask(socketPath, 'POST', '/successor', handOverTimeoutMs, JSON.stringify(launch));
       } catch (cause) {
-        throw new PhotonError('process_failed', `could not replace the sidecar, which continues: ${asPhotonError(cause).message}`, {
-          where: socketPath,
-          next: 'Read its log. If it keeps failing, stop it: calls fail until the agent has started the new one',
-          cause,
-        });
+        throw new PhotonError(
+          'process_failed',
+          `could not replace the sidecar, which continues: ${asPhotonError(cause).message}`,
+          {
+            where: socketPath,
+            next: 'Read its log. If it keeps failing, stop it: calls fail until the agent has started the new one',
+            cause,
+          },
+        );
       }
     },
     async reload() {

@@ -1,4 +1,5 @@
-// Needs root, to try programs as another user. e2e/scenarios/security/sidecar-user.real.test.ts tests the sidecar itself.
+// Needs root, to try programs as another user. e2e/scenarios/security/sidecar-user.real.test.ts tests the sidecar
+// itself.
 import assert from 'node:assert/strict';
 import { chmodSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,9 +20,15 @@ test('the sidecar runs as the agent if its user can not run the program or read 
   writeFileSync(key, '', { mode: 0o600 });
   const usual = configOf('node-1', { data_dir: directory });
   const { cluster, mesh } = usual;
-  const found = async (change: Partial<AgentConfig>): Promise<[uid: number | undefined, warning: string | undefined]> => {
+  const found = async (
+    change: Partial<AgentConfig>,
+  ): Promise<[uid: number | undefined, warning: string | undefined]> => {
     const log = new TestLog();
-    const user = await findSidecarUser({ ...usual, mesh: { ...mesh, command: ['/bin/true'], packet_filter: false }, ...change }, [], log);
+    const user = await findSidecarUser(
+      { ...usual, mesh: { ...mesh, command: ['/bin/true'], packet_filter: false }, ...change },
+      [],
+      log,
+    );
     return [user?.uid, log.lines[0]?.message.slice(0, 24)];
   };
   const asRoot = [undefined, 'the sidecar runs as root'];

@@ -1,6 +1,6 @@
 // Gives the sidecars a user of their own, if the agent runs as root: they read requests from the network.
-// Guarantees: this user can read the configuration and the certificates of sidecars, and change only their state and sockets. If it can't run
-// the program, the sidecars run as the agent's user.
+// Guarantees: this user can read the configuration and the certificates of sidecars, and change only their state and
+// sockets. If it can't run the program, the sidecars run as the agent's user.
 import { chmod, chown, lchown, lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asPhotonError } from '#model/core/errors.ts';
@@ -19,7 +19,10 @@ const check = `cd "$1" || exit; shift
 while [ "$1" != -- ]; do [ -r "$1" ] || { echo "it can't read $1" >&2; exit 1; }; shift; done
 shift; exec "$@" --version`;
 
-/** Returns the user for sidecars; undefined if they run as the agent's user. `processes`: those that the previous agent has left. */
+/**
+ * Returns the user for sidecars; undefined if they run as the agent's user. `processes`: those that the previous agent
+ * has left.
+ */
 export async function findSidecarUser(
   config: AgentConfig,
   processes: readonly ObservedProcess[],
@@ -32,11 +35,22 @@ export async function findSidecarUser(
     if (user.uid === 0) return undefined;
     await letOthersEnter(dataDir);
     const isProven = processes.some(
-      ({ spec, state }) => state === 'running' && spec.uid === user.uid && spec.labels?.['role'] === sidecarLabels['role'],
+      ({ spec, state }) =>
+        state === 'running' && spec.uid === user.uid && spec.labels?.['role'] === sidecarLabels['role'],
     );
     const files = [ca_file, cert_file, key_file, password_file].filter((file) => file !== undefined);
     if (!isProven) {
-      await runChecked('setpriv', [...asUser(user), '/bin/sh', '-c', check, 'sh', dataDir, ...files, '--', ...mesh.command]);
+      await runChecked('setpriv', [
+        ...asUser(user),
+        '/bin/sh',
+        '-c',
+        check,
+        'sh',
+        dataDir,
+        ...files,
+        '--',
+        ...mesh.command,
+      ]);
       await prepare(config, user);
     }
     return { ...user, shared: (files) => sharedWith(files, user.gid), prepare: () => prepare(config, user) };

@@ -1,4 +1,5 @@
-// Tests the rules for containers with real packets. A cable replaces the tunnel, and the other node has no rules, as a hostile one.
+// Tests the rules for containers with real packets. A cable replaces the tunnel, and the other node has no rules, as a
+// hostile one.
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -45,12 +46,29 @@ const client = `const { bytes, waitMs, ...to } = JSON.parse(process.argv[1]);
   require('net').connect(to).on('data', end).on('error', ({ code }) => end(code)).end(Buffer.alloc(bytes));`;
 
 function call(from: HostNet, host: string, port: number, more: object = {}): Promise<string> {
-  return inNet(from.netns, process.execPath, '-e', client, JSON.stringify({ host, port, bytes: 0, waitMs: patienceMs, ...more }));
+  return inNet(
+    from.netns,
+    process.execPath,
+    '-e',
+    client,
+    JSON.stringify({ host, port, bytes: 0, waitMs: patienceMs, ...more }),
+  );
 }
 
-/** Checks whether a first packet reaches a host. A caller's silence would not show that: only the answer may be dropped. */
-async function arrives(at: HostNet, from: HostNet, host: string, port: number, localAddress?: string): Promise<boolean> {
-  await sh(at, `nft 'table ip counted { chain in { type filter hook input priority 0; tcp dport ${port} counter; }; }'`);
+/**
+ * Checks whether a first packet reaches a host. A caller's silence would not show that: only the answer may be dropped.
+ */
+async function arrives(
+  at: HostNet,
+  from: HostNet,
+  host: string,
+  port: number,
+  localAddress?: string,
+): Promise<boolean> {
+  await sh(
+    at,
+    `nft 'table ip counted { chain in { type filter hook input priority 0; tcp dport ${port} counter; }; }'`,
+  );
   await call(from, host, port, { localAddress, waitMs: 500 });
   return !(await sh(at, 'nft list table ip counted; nft delete table ip counted')).includes('packets 0 ');
 }
@@ -75,7 +93,10 @@ before(async () => {
   const connect = (address: string, range: string): string =>
     `ip address add ${address}/16 dev photoncloud0; ip link set photoncloud0 up; ip route add ${range} via ${address === own.address ? other.address : own.address}`;
   await sh(far, `${connect(other.address, '10.208.0.0/18')}; ip address add ${device}/32 dev lo`);
-  await sh(node, `${connect(own.address, '10.208.64.0/18')}; for one in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 >$one; done`);
+  await sh(
+    node,
+    `${connect(own.address, '10.208.64.0/18')}; for one in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 >$one; done`,
+  );
   await sh(hosts.neighbour, `ip address add 10.208.64.9/32 dev lo; ip route add 10.208.0.0/18 via ${node.ip}`);
   await sh(
     node,
@@ -112,15 +133,21 @@ test('the refusal of a call reaches the caller on either node', async () => {
 test("another node's container reaches no address of the machine, not even at a port for devices", async () => {
   const { far, farApp, node } = hosts;
   await sh(far, `ip route add ${node.ip} via ${own.address}`);
-  for (const address of [own.gateway, own.address, node.ip]) assert.equal(await arrives(node, farApp, address, allowed), false, address);
+  for (const address of [own.gateway, own.address, node.ip])
+    assert.equal(await arrives(node, farApp, address, allowed), false, address);
   await sh(far, `ip route delete ${node.ip}`);
 });
 
 test('a node, a device, and a neighbour with the address of a container reach no container', async () => {
   const { app, far, neighbour } = hosts;
-  for (const source of [other.address, device]) assert.equal(await arrives(app, far, own.container, allowed, source), false, source);
+  for (const source of [other.address, device])
+    assert.equal(await arrives(app, far, own.container, allowed, source), false, source);
   assert.equal(await arrives(app, neighbour, own.container, allowed, '10.208.64.9'), false);
-  assert.equal(await arrives(app, neighbour, own.container, allowed), true, "the agent's table decides about other sources");
+  assert.equal(
+    await arrives(app, neighbour, own.container, allowed),
+    true,
+    "the agent's table decides about other sources",
+  );
 });
 
 test('both containers learn of a narrow path behind the other node', async () => {

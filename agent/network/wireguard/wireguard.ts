@@ -1,5 +1,7 @@
-// Keeps this node in the WireGuard mesh, and enters one that is turned on later. Watches nothing in a cluster without a mesh.
-// Guarantees: the mesh needs no store, and its paths stay while the agent is stopped. Only a trusted store that lists this node changes its peers.
+// Keeps this node in the WireGuard mesh, and enters one that is turned on later. Watches nothing in a cluster without a
+// mesh.
+// Guarantees: the mesh needs no store, and its paths stay while the agent is stopped. Only a trusted store that lists
+// this node changes its peers.
 import type { AgentConfig } from '#agent/config/config.ts';
 import type { AgentInterfaces, WireguardPart } from '#agent/core/interfaces.ts';
 import type { PassResult } from '#agent/core/part.ts';
@@ -18,7 +20,14 @@ import { explain } from '#model/explain/reasons.ts';
 import { listeningStreams } from '#plan/network/sidecars/streams.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
 import { hostsOfUrls, type Peers, peersIn } from '#plan/network/wireguard/addresses.ts';
-import { connectedNodes, routedRanges, seenEndpoints, type WireguardState, withPeers, withRanges } from '#plan/network/wireguard/peers.ts';
+import {
+  connectedNodes,
+  routedRanges,
+  seenEndpoints,
+  type WireguardState,
+  withPeers,
+  withRanges,
+} from '#plan/network/wireguard/peers.ts';
 import { openPorts } from '#plan/network/wireguard/device-ports.ts';
 import { wireguardTable } from '#plan/network/nftables/wireguard.ts';
 import { diskFiles } from '#platform/system/files.ts';
@@ -57,7 +66,10 @@ async function readSaved(paths: AgentPaths): Promise<Saved | undefined> {
   if (!state) return undefined;
   const key = await readOwnKey(diskFiles, paths);
   if (key === undefined)
-    throw new PhotonError('invalid_config', 'the key is missing or damaged', { where: paths.wireguardKey, next: repairMesh });
+    throw new PhotonError('invalid_config', 'the key is missing or damaged', {
+      where: paths.wireguardKey,
+      next: repairMesh,
+    });
   const publicKey = publicKeyOf(key);
   return { state, publicKey, link: new WireguardInterface(paths, publicKey) };
 }
@@ -141,7 +153,9 @@ export class Wireguard implements WireguardPart {
   }
 
   conditions(): ConditionView[] {
-    return this.#problem === undefined ? [] : [{ type: 'wireguard_failed', ...explain('wireguard_failed', { problem: this.#problem }) }];
+    return this.#problem === undefined
+      ? []
+      : [{ type: 'wireguard_failed', ...explain('wireguard_failed', { problem: this.#problem }) }];
   }
 
   async close(): Promise<void> {
@@ -164,7 +178,8 @@ export class Wireguard implements WireguardPart {
       .then(() => void (this.#problem = undefined))
       .catch((err: unknown) => {
         const problem = asPhotonError(err).describe();
-        if (problem !== this.#problem) this.#options.log.error({ err }, 'could not update the WireGuard interface; retrying');
+        if (problem !== this.#problem)
+          this.#options.log.error({ err }, 'could not update the WireGuard interface; retrying');
         this.#problem = problem;
         // The tunnel may still work, so the last known connections stay.
         this.#fullAtMs = 0;
@@ -190,13 +205,17 @@ export class Wireguard implements WireguardPart {
     const found = await link.apply(desired, clock.now(), full);
     const state = { ...desired, seen: seenEndpoints(desired, found, clock.now()) };
     this.#connected = connectedNodes(state, found, clock.now());
-    if ((text !== undefined && sameJson(state, before)) || (await diskFiles.read(this.#paths.wireguard)) !== text) return;
+    if ((text !== undefined && sameJson(state, before)) || (await diskFiles.read(this.#paths.wireguard)) !== text)
+      return;
     await writeWireguardState(diskFiles, this.#paths, state);
     this.#saved = { ...this.#saved, state };
     this.#text = await diskFiles.read(this.#paths.wireguard);
   }
 
-  /** Creates the key for a mesh that is turned on later, and its file once the controller has accepted the key. Leaves one that is off. */
+  /**
+   * Creates the key for a mesh that is turned on later, and its file once the controller has accepted the key. Leaves
+   * one that is off.
+   */
   async #followContainerMesh(): Promise<void> {
     const [meta, peers] = [this.#pass?.reading.meta?.record, this.#trustedPeers()];
     if (!meta || !peers) return;
@@ -244,7 +263,9 @@ export class Wireguard implements WireguardPart {
   #trustedPeers(): Peers | undefined {
     const clusterId = this.#options.config.cluster.cluster_id;
     if (this.#pass?.reading.trustLevel !== 'trusted' || this.#mirror?.state() !== 'live') return undefined;
-    return (this.#peers ??= peersIn([...this.#mirror.entries(prefixOf(clusterId, 'peer'))].map((kv) => parseEntry(clusterId, kv))));
+    return (this.#peers ??= peersIn(
+      [...this.#mirror.entries(prefixOf(clusterId, 'peer'))].map((kv) => parseEntry(clusterId, kv)),
+    ));
   }
 
   #desired({ publicKey, state: saved }: Saved): WireguardState {
@@ -263,7 +284,11 @@ export class Wireguard implements WireguardPart {
       streams: listeningStreams(snapshot, (route) => state.open[route.protocol].includes(route.listen)),
       apis: controllers?.apis() ?? [],
     };
-    const own = { ...state, relays: hostsOfUrls(storeEndpoints()), open: openPorts({ ...served, address: state.address }) };
+    const own = {
+      ...state,
+      relays: hostsOfUrls(storeEndpoints()),
+      open: openPorts({ ...served, address: state.address }),
+    };
     return withPeers(own, peers, known.unreadable, publicKey);
   }
 }

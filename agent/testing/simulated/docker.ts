@@ -2,7 +2,16 @@
 import { createHash } from 'node:crypto';
 import { addressOfNumber } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { AskLogin, ContainerEngine, EngineVolume, MayUseImage, Timer, Unit, UnitNetwork, UnitSpec } from '#platform/ports.ts';
+import type {
+  AskLogin,
+  ContainerEngine,
+  EngineVolume,
+  MayUseImage,
+  Timer,
+  Unit,
+  UnitNetwork,
+  UnitSpec,
+} from '#platform/ports.ts';
 import type { StoredImage } from '#plan/core/node/images-view.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 import type { PublishedPort } from '#plan/core/unit.ts';
@@ -91,9 +100,15 @@ export class SimulatedDocker {
     return {
       driver: 'docker',
       title: 'the Docker engine',
-      info: () => pass('info', () => ({ version: 'simulated', liveRestore: this.liveRestore, missingLimits: this.missingLimits })),
+      info: () =>
+        pass('info', () => ({
+          version: 'simulated',
+          liveRestore: this.liveRestore,
+          missingLimits: this.missingLimits,
+        })),
       list: () => pass('list', () => this.#list(identity)),
-      alive: () => Promise.resolve(new Set(this.#list(identity).flatMap(({ id, state }) => (state === 'running' ? id : [])))),
+      alive: () =>
+        Promise.resolve(new Set(this.#list(identity).flatMap(({ id, state }) => (state === 'running' ? id : [])))),
       images: {
         ensure: (...asked) => pass('ensureImage', () => this.#ensureImage(...asked)),
         list: () => pass('images.list', () => this.#listImages(clusterId)),
@@ -115,7 +130,8 @@ export class SimulatedDocker {
       output: (id) => pass('output', () => ({ text: this.#mine(id, identity)?.output ?? '', cut: false })),
       remove: (id) => pass('remove', () => this.#remove(this.#mine(id, identity))),
       networks: {
-        ensure: (service, hasIpv6, range) => pass('ensureNetwork', () => this.#ensureNetwork(service, identity, hasIpv6, range)),
+        ensure: (service, hasIpv6, range) =>
+          pass('ensureNetwork', () => this.#ensureNetwork(service, identity, hasIpv6, range)),
         list: () => pass('networks', () => this.#networksOf(identity)),
         remove: (name) => pass('removeNetwork', () => this.#removeNetwork(name, identity)),
       },
@@ -132,7 +148,10 @@ export class SimulatedDocker {
     };
   }
 
-  /** Units of all agents. Later changes of a container replace the fields of its unit, so they do not show in these copies. */
+  /**
+   * Units of all agents. Later changes of a container replace the fields of its unit, so they do not show in these
+   * copies.
+   */
   units(): Unit[] {
     return [...this.#containers.values()].map(({ unit }) => ({ ...unit }));
   }
@@ -162,7 +181,8 @@ export class SimulatedDocker {
 
   /** Stops all containers, like a reboot. */
   stopAll(): void {
-    for (const container of this.#containers.values()) if (container.unit.state === 'running') this.#exited(container, killedExitCode);
+    for (const container of this.#containers.values())
+      if (container.unit.state === 'running') this.#exited(container, killedExitCode);
   }
 
   /** Removes a container without the agent, like an operator. */
@@ -177,7 +197,9 @@ export class SimulatedDocker {
   }
 
   #isUsed(network: string): boolean {
-    return [...this.#containers.values()].some(({ spec, unit }) => spec.network === network && unit.state === 'running');
+    return [...this.#containers.values()].some(
+      ({ spec, unit }) => spec.network === network && unit.state === 'running',
+    );
   }
 
   #byInstance(instance: string): Container | undefined {
@@ -191,7 +213,10 @@ export class SimulatedDocker {
   }
 
   #listImages(clusterId: string): StoredImage[] {
-    const users = [...this.#containers.values()].map(({ spec }) => ({ image: spec.image, isOurs: spec.labels.cluster === clusterId }));
+    const users = [...this.#containers.values()].map(({ spec }) => ({
+      image: spec.image,
+      isOurs: spec.labels.cluster === clusterId,
+    }));
     return [...this.images].map((image) => {
       const digest = digestOf(image);
       const own = users.filter((one) => one.image === image || one.image === digest);
@@ -218,7 +243,8 @@ export class SimulatedDocker {
         throw new PhotonError('image_missing', `could not pull ${image}: it requires a login`);
       if (this.pullMs > 0) await this.#host.clock.sleep(this.pullMs, signal);
       if (this.diskFull) throw new PhotonError('disk_full', `could not pull ${image}: no space left on device`);
-      if (this.missingImages.has(image)) throw new PhotonError('image_missing', `could not pull ${image}: manifest unknown`);
+      if (this.missingImages.has(image))
+        throw new PhotonError('image_missing', `could not pull ${image}: manifest unknown`);
       this.images.add(image);
     }
     return { digest: digestOf(image), ...(!isLocal && { pulled: idOf(image) }) };
@@ -226,7 +252,10 @@ export class SimulatedDocker {
 
   #create(spec: UnitSpec, { clusterId, nodeId }: Identity): string {
     if (spec.labels.cluster !== clusterId || spec.labels.node !== nodeId) {
-      throw new PhotonError('internal', `unit of ${spec.labels.cluster}/${spec.labels.node} given to the engine of ${clusterId}/${nodeId}`);
+      throw new PhotonError(
+        'internal',
+        `unit of ${spec.labels.cluster}/${spec.labels.node} given to the engine of ${clusterId}/${nodeId}`,
+      );
     }
     const existing = this.#byInstance(spec.labels.instance);
     if (existing) {
@@ -239,18 +268,34 @@ export class SimulatedDocker {
         );
     }
     // An image is found by its name and by its digest.
-    const known = [...this.images].some((image) => image === spec.image || spec.image?.startsWith(`${image.replace(/:[^/:]*$/, '')}@`));
+    const known = [...this.images].some(
+      (image) => image === spec.image || spec.image?.startsWith(`${image.replace(/:[^/:]*$/, '')}@`),
+    );
     if (!spec.image || !known)
-      throw new PhotonError('image_missing', `could not create ${spec.labels.instance}: no such image ${spec.image ?? ''}`);
-    if (this.diskFull) throw new PhotonError('disk_full', `could not create ${spec.labels.instance}: no space left on device`);
+      throw new PhotonError(
+        'image_missing',
+        `could not create ${spec.labels.instance}: no such image ${spec.image ?? ''}`,
+      );
+    if (this.diskFull)
+      throw new PhotonError('disk_full', `could not create ${spec.labels.instance}: no space left on device`);
     for (const { source } of spec.volumes)
       if (!source.startsWith('/') && !this.volumes.has(source)) this.volumes.set(source, { clusterId, nodeId });
     const id = this.#host.random.hex(32);
     const { address, dns, labels, resolvConf } = spec;
-    const kept = { ...(address !== undefined && { address }), ...(resolvConf !== undefined ? { resolvConf } : dns && { dns }) };
+    const kept = {
+      ...(address !== undefined && { address }),
+      ...(resolvConf !== undefined ? { resolvConf } : dns && { dns }),
+    };
     const unit: Unit = { id, labels: { ...labels }, state: 'created', ...kept };
     const network = this.#networks.get(spec.network ?? '');
-    this.#containers.set(id, { spec: structuredClone(spec), unit, network, ignoresSignals: false, healthyAt: 0, output: '' });
+    this.#containers.set(id, {
+      spec: structuredClone(spec),
+      unit,
+      network,
+      ignoresSignals: false,
+      healthyAt: 0,
+      output: '',
+    });
     this.#changed(unit);
     return id;
   }
@@ -264,11 +309,15 @@ export class SimulatedDocker {
   }
 
   #start(container: Container | undefined, id: string): void {
-    if (!container) throw new PhotonError('engine_failed', `could not start container ${id.slice(0, 12)}: it no longer exists`);
+    if (!container)
+      throw new PhotonError('engine_failed', `could not start container ${id.slice(0, 12)}: it no longer exists`);
     const { unit, spec } = container;
     if (unit.state === 'running') return;
     if (container.network !== this.#networks.get(spec.network ?? ''))
-      throw new PhotonError('unit_broken', `could not start container ${id.slice(0, 12)}: network ${spec.network} not found`);
+      throw new PhotonError(
+        'unit_broken',
+        `could not start container ${id.slice(0, 12)}: network ${spec.network} not found`,
+      );
     const taken = publishedBy(spec).find(({ addr, port }) => this.#host.holderOf(addr, port));
     if (taken) {
       unit.error = `Bind for ${taken.addr}:${taken.port} failed: port is already allocated`;
@@ -304,7 +353,11 @@ export class SimulatedDocker {
   #checkAfter(container: Container, pauseMs: number): void {
     const { unit, spec, healthyAt } = container;
     const { instance } = unit.labels;
-    const { intervalMs, retries, startPeriodMs } = spec.check ?? { intervalMs: defaultIntervalMs, retries: 3, startPeriodMs: 0 };
+    const { intervalMs, retries, startPeriodMs } = spec.check ?? {
+      intervalMs: defaultIntervalMs,
+      retries: 3,
+      startPeriodMs: 0,
+    };
     container.check = this.#host.clock.after(pauseMs, () => {
       const before = unit.health ?? { state: 'starting', failures: 0 };
       const now = this.#host.clock.now();
@@ -312,7 +365,11 @@ export class SimulatedDocker {
       const counts = before.state !== 'starting' || now - (unit.startedAt ?? 0) >= startPeriodMs;
       const failures = passes ? 0 : before.failures + (counts ? 1 : 0);
       const state = passes ? 'healthy' : failures >= retries ? 'unhealthy' : before.state;
-      unit.health = { state, failures, ...(!passes && { failure: { exitCode: 1, output: `${instance} is not healthy\n` } }) };
+      unit.health = {
+        state,
+        failures,
+        ...(!passes && { failure: { exitCode: 1, output: `${instance} is not healthy\n` } }),
+      };
       if (state !== before.state) this.#changed(unit);
       this.#checkAfter(container, state === 'starting' ? intervalMs / 10 : intervalMs);
     });
@@ -325,7 +382,11 @@ export class SimulatedDocker {
     const taken = new Set([network.gateway, ...this.foreignAddresses, ...others.map((one) => one.unit.address)]);
     if (spec.address !== undefined && taken.has(spec.address)) {
       const facts = { address: spec.address };
-      throw new PhotonError('unit_broken', `could not start container ${unit.id.slice(0, 12)}: Address already in use`, { facts });
+      throw new PhotonError(
+        'unit_broken',
+        `could not start container ${unit.id.slice(0, 12)}: Address already in use`,
+        { facts },
+      );
     }
     const { base, prefix } = parseSubnet(network.subnet) ?? { base: 0, prefix: 32 };
     const hosts = Array.from({ length: addressCountOf(prefix) - 2 }, (_, at) => addressOfNumber(base + 1 + at));
@@ -363,14 +424,19 @@ export class SimulatedDocker {
   }
 
   #volumesOf(names: ReadonlySet<string>, identity: Identity): EngineVolume[] {
-    const all = [...this.volumes].map(([name, owner]) => ({ name, isOwn: isSame(owner, identity), path: `/volumes/${name}` }));
+    const all = [...this.volumes].map(([name, owner]) => ({
+      name,
+      isOwn: isSame(owner, identity),
+      path: `/volumes/${name}`,
+    }));
     return all.filter(({ isOwn, name }) => isOwn || names.has(name));
   }
 
   #removeVolume(name: string, identity: Identity): boolean {
     if (!this.volumes.has(name)) return false;
     if (!isSame(this.volumes.get(name), identity)) throw notOwn(name);
-    if ([...this.#containers.values()].some(({ spec }) => spec.volumes.some(({ source }) => source === name))) throw inUse(name);
+    if ([...this.#containers.values()].some(({ spec }) => spec.volumes.some(({ source }) => source === name)))
+      throw inUse(name);
     return this.volumes.delete(name);
   }
 
@@ -381,30 +447,46 @@ export class SimulatedDocker {
     const used = [...this.#networks.values()]
       .map((network) => parseSubnet(network.subnet))
       .filter((subnet): subnet is Subnet => subnet !== undefined);
-    const [subnet] = subnetsForBridge({ range, pool: parsePool(this.#pool, this.#prefix), prefix: this.#prefix }, used, name);
-    if (!subnet) throw new PhotonError('engine_failed', `no free subnet of /${this.#prefix} is left for service ${service}`);
+    const [subnet] = subnetsForBridge(
+      { range, pool: parsePool(this.#pool, this.#prefix), prefix: this.#prefix },
+      used,
+      name,
+    );
+    if (!subnet)
+      throw new PhotonError('engine_failed', `no free subnet of /${this.#prefix} is left for service ${service}`);
     const bridge = `br-${createHash('sha256').update(name).digest('hex').slice(0, 12)}`;
     const ipv6 = hasIpv6 ? { ipv6: ipv6SubnetOf(name) } : {};
-    const network = { name, service, subnet: subnetText(subnet), gateway: gatewayOf(subnet), ...ipv6, ...(this.hasBridges && { bridge }) };
+    const network = {
+      name,
+      service,
+      subnet: subnetText(subnet),
+      gateway: gatewayOf(subnet),
+      ...ipv6,
+      ...(this.hasBridges && { bridge }),
+    };
     this.#networks.set(name, { ...network, ...identity });
     return network;
   }
 
   #networksOf({ clusterId, nodeId }: Identity): UnitNetwork[] {
-    return [...this.#networks.values()].filter((network) => network.clusterId === clusterId && network.nodeId === nodeId).map(described);
+    return [...this.#networks.values()]
+      .filter((network) => network.clusterId === clusterId && network.nodeId === nodeId)
+      .map(described);
   }
 
   #removeNetwork(name: string, { clusterId, nodeId }: Identity): void {
     const network = this.#networks.get(name);
     if (network?.clusterId !== clusterId || network.nodeId !== nodeId) return;
-    if (this.#isUsed(name)) throw new PhotonError('engine_failed', `could not remove network ${name}: network has active endpoints`);
+    if (this.#isUsed(name))
+      throw new PhotonError('engine_failed', `could not remove network ${name}: network has active endpoints`);
     this.#networks.delete(name);
   }
 
   #changed({ labels }: Unit): void {
     for (const subscriber of this.#subscribers) {
       const { life, clusterId, nodeId, tell } = subscriber;
-      if (this.up && !this.muted && life.alive && labels.cluster === clusterId && labels.node === nodeId) tell(labels.instance);
+      if (this.up && !this.muted && life.alive && labels.cluster === clusterId && labels.node === nodeId)
+        tell(labels.instance);
     }
   }
 }
@@ -413,7 +495,9 @@ const hashOf = (text: string): string => createHash('sha256').update(text).diges
 const idOf = (image: string): string => `sha256:${hashOf(`id ${image}`)}`;
 
 function digestOf(image: string): string {
-  return image.includes('@') || image.startsWith('sha256:') ? image : `${image.replace(/:[^/:]*$/, '')}@sha256:${hashOf(image)}`;
+  return image.includes('@') || image.startsWith('sha256:')
+    ? image
+    : `${image.replace(/:[^/:]*$/, '')}@sha256:${hashOf(image)}`;
 }
 
 function described({ name, service, subnet, gateway, bridge, ipv6 }: UnitNetwork): UnitNetwork {

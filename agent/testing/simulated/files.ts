@@ -41,7 +41,8 @@ export class SimulatedFiles {
   }
 
   #write(path: string, content: string, mode: number): void {
-    if (this.#unreadable.get(path) === 'EISDIR') throw fileError(path, Object.assign(new Error('EISDIR'), { code: 'EISDIR' }));
+    if (this.#unreadable.get(path) === 'EISDIR')
+      throw fileError(path, Object.assign(new Error('EISDIR'), { code: 'EISDIR' }));
     this.#unreadable.delete(path);
     this.#files.set(path, { content, mode });
   }
@@ -69,7 +70,8 @@ export class SimulatedFiles {
   list(path: string): string[] {
     const names = new Set<string>();
     const prefix = `${path}/`;
-    for (const known of this.#files.keys()) if (known.startsWith(prefix)) names.add(known.slice(prefix.length).split('/', 1)[0] ?? '');
+    for (const known of this.#files.keys())
+      if (known.startsWith(prefix)) names.add(known.slice(prefix.length).split('/', 1)[0] ?? '');
     return [...names].sort();
   }
 }

@@ -1,6 +1,6 @@
 // Injects faults: every call of an agent to its simulated machine passes through here.
-// Guarantees: the same seed and the same calls give the same faults. A crashed agent gets no more answers and has no more effects; its
-// earlier effects stay.
+// Guarantees: the same seed and the same calls give the same faults. A crashed agent gets no more answers and has no
+// more effects; its earlier effects stay.
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import type { Clock, Random } from '#platform/ports.ts';
 
@@ -70,7 +70,10 @@ export class Gate {
     this.#planned.push({ call, fault, left: times });
   }
 
-  /** Crashes the agent just before or after the effect of its call of that name. `skip`: number of such calls to let pass first. */
+  /**
+   * Crashes the agent just before or after the effect of its call of that name. `skip`: number of such calls to let
+   * pass first.
+   */
   crashAt(call: string, when: 'before' | 'after', skip = 0): void {
     this.#crash = { call, when, skip };
   }
@@ -101,7 +104,8 @@ export class Gate {
 
   async #delay(fault: Fault | undefined): Promise<void> {
     const { from, to } = this.latencyMs;
-    const delayMs = (to > 0 ? from + this.#random.next() * (to - from) : 0) + (fault?.kind === 'slow' ? fault.delayMs : 0);
+    const delayMs =
+      (to > 0 ? from + this.#random.next() * (to - from) : 0) + (fault?.kind === 'slow' ? fault.delayMs : 0);
     if (delayMs > 0) await this.#clock.sleep(delayMs);
   }
 

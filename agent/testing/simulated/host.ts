@@ -1,6 +1,6 @@
 // A simulated machine: its programs, listeners and files. It continues to exist when agents end.
-// Guarantees: deterministic for a given clock and random source. `ports()` returns everything that one run of an agent uses. Several agents
-// can share a machine, like two agents on one Docker engine.
+// Guarantees: deterministic for a given clock and random source. `ports()` returns everything that one run of an agent
+// uses. Several agents can share a machine, like two agents on one Docker engine.
 import { PhotonError } from '#model/core/errors.ts';
 import type { CallView } from '#model/network/sidecar-view.ts';
 import { StateFiles } from '#platform/system/state-files.ts';
@@ -84,8 +84,8 @@ export class SimulatedHost implements SimulatedMachine {
   /** How an app answers a `pre_stop` call. */
   hook: (instance: string) => { status: number; afterMs: number } = () => ({ status: 200, afterMs: 0 });
   /**
-   * Sidecars that do not notice changed files and ignore some reload requests. `misses`: how many; `serves`: what each still serves, by
-   * process.
+   * Sidecars that do not notice changed files and ignore some reload requests. `misses`: how many; `serves`: what each
+   * still serves, by process.
    */
   deaf: { misses: number; serves: Map<string, Served> } | undefined;
   /** Whether sidecars have not received the policies yet: they have their configuration, but accept no calls. */
@@ -114,9 +114,20 @@ export class SimulatedHost implements SimulatedMachine {
     const files = new StateFiles(this.files.port(this.gate, life), { warn: () => undefined }, () => this.clock.now());
     const checkPort = (publish: { addr: string; port: number }): Promise<void> => this.#checkPort(publish);
     const ofProcesses = new ProcessEngine({ ...identity, starter: processes, files, checkPort });
-    const existing = new ExistingUnits({ ...identity, files, clock: this.clock, systemd: this.systemd.port(life, checkPort) });
+    const existing = new ExistingUnits({
+      ...identity,
+      files,
+      clock: this.clock,
+      systemd: this.systemd.port(life, checkPort),
+    });
     const ofModules =
-      this.modules && new ProcessEngine({ ...identity, dataDir: `${identity.dataDir}/wasi`, starter: this.modules.starter(life), files });
+      this.modules &&
+      new ProcessEngine({
+        ...identity,
+        dataDir: `${identity.dataDir}/wasi`,
+        starter: this.modules.starter(life),
+        files,
+      });
     return {
       life,
       engines: {
@@ -177,6 +188,8 @@ export class SimulatedHost implements SimulatedMachine {
 
   #checkPort({ addr, port }: { addr: string; port: number }): Promise<void> {
     if (!this.holderOf(addr, port)) return Promise.resolve();
-    return Promise.reject(new PhotonError('port_taken', `${addr}:${port} is in use by another process`, { facts: { port } }));
+    return Promise.reject(
+      new PhotonError('port_taken', `${addr}:${port} is in use by another process`, { facts: { port } }),
+    );
   }
 }

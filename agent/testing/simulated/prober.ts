@@ -37,8 +37,11 @@ export function createSimulatedProber(host: SimulatedMachine, life: Life): Probe
         if (answer.afterMs > 0) await host.clock.sleep(Math.min(answer.afterMs, target.timeoutMs));
         // An agent that has ended gets no response.
         if (!life.alive) return await new Promise(() => undefined);
-        if (answer.afterMs > target.timeoutMs) return { ok: false, reason: `no response within ${target.timeoutMs} ms` };
-        return answer.status < 400 ? { ok: true, status: answer.status } : { ok: false, reason: `it answered ${answer.status}` };
+        if (answer.afterMs > target.timeoutMs)
+          return { ok: false, reason: `no response within ${target.timeoutMs} ms` };
+        return answer.status < 400
+          ? { ok: true, status: answer.status }
+          : { ok: false, reason: `it answered ${answer.status}` };
       } catch (error) {
         return { ok: false, reason: (error as Error).message };
       }

@@ -1,4 +1,5 @@
-// Simulated detached processes. They continue without the agent that started them, but only that agent gets their exit code.
+// Simulated detached processes. They continue without the agent that started them, but only that agent gets their exit
+// code.
 import { PhotonError } from '#model/core/errors.ts';
 import type { ObservedProcess, ProcessSpec, ProcessStarter, Timer } from '#platform/ports.ts';
 import type { Life } from './gate.ts';
@@ -32,7 +33,8 @@ export class SimulatedProcesses {
     const pass = <T>(call: string, effect: () => T | Promise<T>): Promise<T> =>
       this.#host.gate.pass(life, `process.${call}`, 'process_failed', effect);
     return {
-      list: () => pass('list', () => [...this.#processes.values()].map((process) => this.#seenBy(process, life)).sort(byName)),
+      list: () =>
+        pass('list', () => [...this.#processes.values()].map((process) => this.#seenBy(process, life)).sort(byName)),
       start: (spec) => pass('start', () => this.#start(spec, life)),
       replace: async (spec, handOver) => {
         await handOver(spec);
@@ -169,7 +171,8 @@ export class SimulatedProcesses {
 
   #remove(name: string): void {
     const process = this.#processes.get(name);
-    if (process?.observed.state === 'running') throw new PhotonError('process_failed', `could not remove process ${name}: it is running`);
+    if (process?.observed.state === 'running')
+      throw new PhotonError('process_failed', `could not remove process ${name}: it is running`);
     if (this.#processes.delete(name)) this.#changed(name);
   }
 

@@ -1,5 +1,5 @@
-// A simulated sidecar: while its process runs, it serves its configuration directory. If it is `deaf`, it serves its previous
-// configuration.
+// A simulated sidecar: while its process runs, it serves its configuration directory. If it is `deaf`, it serves its
+// previous configuration.
 import { createHash } from 'node:crypto';
 import type { ObservedProcess, SidecarAdmin } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -8,7 +8,8 @@ import type { Life } from './gate.ts';
 import type { Served, SimulatedMachine } from './machine.ts';
 
 export function createSimulatedSidecarAdmin(host: SimulatedMachine, life: Life, socketPath: string): SidecarAdmin {
-  const process = (): ObservedProcess | undefined => host.processes.all().find(({ spec }) => spec.args.includes(`unix:${socketPath}`));
+  const process = (): ObservedProcess | undefined =>
+    host.processes.all().find(({ spec }) => spec.args.includes(`unix:${socketPath}`));
   const ask = async <T>(effect: (running: ObservedProcess) => T): Promise<T | undefined> => {
     try {
       return await host.gate.pass(life, 'sidecar', 'timeout', () => {
@@ -21,7 +22,9 @@ export function createSimulatedSidecarAdmin(host: SimulatedMachine, life: Life, 
   };
   return {
     inboundConnections: (service, instanceId) =>
-      ask((running) => Math.max(Number(isAccepting(host, running, instanceId)), host.connections.get(`${service}/${instanceId}`) ?? 0)),
+      ask((running) =>
+        Math.max(Number(isAccepting(host, running, instanceId)), host.connections.get(`${service}/${instanceId}`) ?? 0),
+      ),
     services: () => ask((running) => (host.deaf ? (host.deaf.serves.get(running.name) ?? []) : served(host, running))),
     reload: async () => {
       await ask((running) => {
@@ -29,7 +32,8 @@ export function createSimulatedSidecarAdmin(host: SimulatedMachine, life: Life, 
       });
     },
     handOver: async () => {
-      if (!(await ask(() => true))) throw new PhotonError('process_failed', 'could not replace the sidecar, which continues');
+      if (!(await ask(() => true)))
+        throw new PhotonError('process_failed', 'could not replace the sidecar, which continues');
     },
     takeRefusals: async () => (await ask(() => host.refusals.splice(0))) ?? [],
     countedCalls: () => ask(() => ({ calls: 0, failed: 0 })),

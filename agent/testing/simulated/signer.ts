@@ -61,14 +61,21 @@ export class SimulatedAuthority {
       reportRefusals: (refusals) =>
         host.gate.pass(life, 'signer.reportRefusals', 'api_unreachable', () => void this.reported.push(...refusals)),
       secrets: () => host.gate.pass(life, 'signer.secrets', 'api_unreachable', () => [...this.secrets]),
-      routeSecret: ({ version }) => host.gate.pass(life, 'signer.routeSecret', 'api_unreachable', () => Buffer.from(version)),
+      routeSecret: ({ version }) =>
+        host.gate.pass(life, 'signer.routeSecret', 'api_unreachable', () => Buffer.from(version)),
       routeCertificate: (name, csrPem) =>
         host.gate.pass(life, 'signer.routeCertificate', 'api_unreachable', () => {
           const now = host.clock.now();
-          return issueForRoute(readRouteCa(createRouteCa(clusterId, now)), { host: name, publicKey: readCsr(csrPem).publicKey, now });
+          return issueForRoute(readRouteCa(createRouteCa(clusterId, now)), {
+            host: name,
+            publicKey: readCsr(csrPem).publicKey,
+            now,
+          });
         }),
       neededImages: (images) =>
-        host.gate.pass(life, 'signer.neededImages', 'api_unreachable', () => images.filter((image) => this.neededImages.has(image))),
+        host.gate.pass(life, 'signer.neededImages', 'api_unreachable', () =>
+          images.filter((image) => this.neededImages.has(image)),
+        ),
     };
   }
 }

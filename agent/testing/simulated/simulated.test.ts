@@ -18,7 +18,11 @@ const dataDir = '/data';
 function machine(seed = 1): { clock: SimulatedClock; host: SimulatedHost; ports: (nodeId?: string) => SimulatedPorts } {
   const clock = new SimulatedClock();
   const host = new SimulatedHost({ clock, random: seededRandom(seed) });
-  return { clock, host, ports: (nodeId = 'node-1') => host.ports({ clusterId: 'sim', nodeId, dataDir: `${dataDir}/${nodeId}` }) };
+  return {
+    clock,
+    host,
+    ports: (nodeId = 'node-1') => host.ports({ clusterId: 'sim', nodeId, dataDir: `${dataDir}/${nodeId}` }),
+  };
 }
 
 function specOf(nodeId: string, instance: string, port = 20_000): UnitSpec {
@@ -211,7 +215,10 @@ describe('simulated machine', () => {
     const [served] = (await admin.services()) ?? [];
     assert.deepEqual([served?.service, served?.fingerprintSha256, served?.configDigest.length], ['iam', 'abc', 64]);
     host.connections.set('iam/iam-0', 2);
-    assert.deepEqual([await admin.inboundConnections('iam', 'iam-0'), await admin.inboundConnections('iam', 'iam-1')], [2, 0]);
+    assert.deepEqual(
+      [await admin.inboundConnections('iam', 'iam-0'), await admin.inboundConnections('iam', 'iam-1')],
+      [2, 0],
+    );
     host.processes.crash('mesh', 1);
     assert.equal(await admin.inboundConnections('iam', 'iam-0'), undefined);
     life.end();
@@ -247,7 +254,10 @@ describe('simulated machine', () => {
     const signer = new SimulatedAuthority('sim', clock.now()).signer(host, life, 'node-1');
     const csrPem = createCsr(generateKey().privateKey);
     host.gate.plan('signer.sign', { kind: 'fail' });
-    await assert.rejects(signer.sign({ service: 'iam', csrPem }), (error: PhotonError) => error.code === 'api_unreachable');
+    await assert.rejects(
+      signer.sign({ service: 'iam', csrPem }),
+      (error: PhotonError) => error.code === 'api_unreachable',
+    );
     const signed = await signer.sign({ service: 'iam', csrPem });
     assert.match(fingerprintSha256(signed.certPem), /^[0-9a-f]{64}$/);
     assert.match(signed.bundlePem, /BEGIN CERTIFICATE/);

@@ -1,4 +1,5 @@
-// The units of systemd that a simulated machine already has. Each listens at one port while it runs, and has no main process.
+// The units of systemd that a simulated machine already has. Each listens at one port while it runs, and has no main
+// process.
 import type { Systemd } from '#agent/drivers/process/existing-units.ts';
 import type { Life } from './gate.ts';
 import type { SimulatedMachine } from './machine.ts';
@@ -24,7 +25,12 @@ export class SimulatedSystemd {
       show: (name) =>
         gate.pass(life, 'systemd.show', 'engine_failed', () => {
           const unit = this.units.get(name);
-          return { Id: name, LoadState: unit ? 'loaded' : 'not-found', ActiveState: unit?.isActive ? 'active' : 'inactive', MainPID: '0' };
+          return {
+            Id: name,
+            LoadState: unit ? 'loaded' : 'not-found',
+            ActiveState: unit?.isActive ? 'active' : 'inactive',
+            MainPID: '0',
+          };
         }),
       control: (verb, name) =>
         gate.pass(life, `systemd.${verb}`, 'process_failed', () => {

@@ -1,6 +1,6 @@
 // This node's copies of volumes, for the handlers of orders: named volumes, and directories of the machine.
-// Guarantees: a path, or a volume that this agent did not create, needs the grant of its service and must be within the node's policy.
-// Setting a copy aside is a rename. Only named volumes of this agent are deleted.
+// Guarantees: a path, or a volume that this agent did not create, needs the grant of its service and must be within the
+// node's policy. Setting a copy aside is a rename. Only named volumes of this agent are deleted.
 import { constants } from 'node:fs';
 import { lstat, mkdir, open, readdir, rename, stat } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
@@ -45,7 +45,10 @@ export class Copies {
     this.#options = options;
   }
 
-  /** Calls `use` with the directory of a copy; resolves with undefined if there is none. Throws `policy_refused` and `mount_missing`. */
+  /**
+   * Calls `use` with the directory of a copy; resolves with undefined if there is none. Throws `policy_refused` and
+   * `mount_missing`.
+   */
   async withDirectory<T>(volume: OrderVolume, use: (copy: OpenCopy) => Promise<T>): Promise<T | undefined> {
     const { source } = volume;
     if (!this.#options.isRoot) throw unusable(source, 'the agent is not root');
@@ -80,15 +83,21 @@ export class Copies {
     await this.checkOwn(volume);
   }
 
-  /** Throws `conflict` if the name belongs to a volume that this agent did not create, such as that of another agent of this machine. */
+  /**
+   * Throws `conflict` if the name belongs to a volume that this agent did not create, such as that of another agent of
+   * this machine.
+   */
   async checkOwn({ source }: Pick<OrderVolume, 'source'>): Promise<void> {
     if (source.startsWith('/') || (await this.#find(source))?.isOwn !== false) return;
-    throw new PhotonError('conflict', `the machine has a volume ${source} that this agent did not create`, { next: 'Choose another node' });
+    throw new PhotonError('conflict', `the machine has a volume ${source} that this agent did not create`, {
+      next: 'Choose another node',
+    });
   }
 
   /**
-   * Makes the files of a copy a volume or directory of its own, `NAME.outdated-TIME`, and leaves the copy empty or missing. The caller must
-   * have marked the copy, and waited for `unused`. `order` may delete those files later, unless an earlier order has outdated them.
+   * Makes the files of a copy a volume or directory of its own, `NAME.outdated-TIME`, and leaves the copy empty or
+   * missing. The caller must have marked the copy, and waited for `unused`. `order` may delete those files later,
+   * unless an earlier order has outdated them.
    */
   async setAside(volume: OrderVolume, order: string): Promise<void> {
     const { clock, marks } = this.#options;
@@ -105,12 +114,16 @@ export class Copies {
     if (source.startsWith('/'))
       return this.#renamePath(normalizePath(source), aside).catch(async (error: NodeJS.ErrnoException) => {
         await marks.remove(aside);
-        throw unusable(source, `it can't be renamed to ${aside}: ${error.code === 'EBUSY' ? 'it is a mount point' : error.message}`);
+        throw unusable(
+          source,
+          `it can't be renamed to ${aside}: ${error.code === 'EBUSY' ? 'it is a mount point' : error.message}`,
+        );
       });
     const named = this.#named(source);
     await named.create(aside, (await this.#find(source))?.pool);
     const [from, to] = await Promise.all([named.directoryOf(source), named.directoryOf(aside)]);
-    if (from === undefined || to === undefined) throw unusable(source, 'it is no directory on the machine of the agent');
+    if (from === undefined || to === undefined)
+      throw unusable(source, 'it is no directory on the machine of the agent');
     await rename(from, to);
     await mkdir(from, { mode: 0o755 });
   }
@@ -122,8 +135,8 @@ export class Copies {
   }
 
   /**
-   * Waits until no instance, container or process uses the copies. Mark them first, so that no app starts. Throws `conflict` if a program
-   * that the cluster does not run keeps one in use.
+   * Waits until no instance, container or process uses the copies. Mark them first, so that no app starts. Throws
+   * `conflict` if a program that the cluster does not run keeps one in use.
    */
   async unused(run: OrderRun, volumes: readonly OrderVolume[]): Promise<void> {
     const { clock, usersOf } = this.#options;
@@ -138,7 +151,8 @@ export class Copies {
         const user = await this.withDirectory(volume, processUsing);
         if (user === undefined) break;
         const problem = `${user} uses ${volume.source} on ${run.order.node_id}`;
-        if (clock.monotonic() - sinceMs > foreignPatienceMs) throw new PhotonError('conflict', problem, { next: 'Stop it, and try again' });
+        if (clock.monotonic() - sinceMs > foreignPatienceMs)
+          throw new PhotonError('conflict', problem, { next: 'Stop it, and try again' });
         run.report({ problem });
       }
   }
@@ -157,20 +171,30 @@ export class Copies {
     const { ceiling, grantOf } = this.#options;
     const grant = grantOf(service);
     const granted = [grant, ...(grant?.previous ?? [])].flatMap((terms) => terms?.access ?? []);
-    if (accessBeyond(granted, [access]).length > 0) throw new PhotonError('policy_refused', `${service} has no grant for ${access}`);
+    if (accessBeyond(granted, [access]).length > 0)
+      throw new PhotonError('policy_refused', `${service} has no grant for ${access}`);
     const value = ceiling && beyondCeiling(ceiling, [access]);
     if (value !== undefined) throw refused({ rule: 'host_access', value });
   }
 
-  async #withPath<T>(volume: OrderVolume, creates: boolean, use: (copy: OpenCopy) => Promise<T>): Promise<T | undefined> {
+  async #withPath<T>(
+    volume: OrderVolume,
+    creates: boolean,
+    use: (copy: OpenCopy) => Promise<T>,
+  ): Promise<T | undefined> {
     const path = normalizePath(volume.source);
     this.#requireGrant(volume, `write:${path}`);
     let isOpen = false;
-    return withHostPath({ kind: 'write', path, field: 'volumes', creates }, this.#options.ceiling, ({ held, real, stats }) => {
-      isOpen = true;
-      if (!stats.isDirectory() || real === '/' || isRuntimePath(real)) throw unusable(path, 'it is no directory with data');
-      return use({ held, real });
-    }).catch((error: Error) => {
+    return withHostPath(
+      { kind: 'write', path, field: 'volumes', creates },
+      this.#options.ceiling,
+      ({ held, real, stats }) => {
+        isOpen = true;
+        if (!stats.isDirectory() || real === '/' || isRuntimePath(real))
+          throw unusable(path, 'it is no directory with data');
+        return use({ held, real });
+      },
+    ).catch((error: Error) => {
       if (isOpen || creates || (error.cause as NodeJS.ErrnoException | undefined)?.code !== 'ENOENT') throw error;
       return undefined;
     });
@@ -188,7 +212,10 @@ export function unusable(source: string, why: string): PhotonError {
   return new PhotonError('process_failed', `could not use ${source}: ${why}`);
 }
 
-/** Identifies a directory. Two nodes get the same result only if they see the same one, on one machine or a network file system. */
+/**
+ * Identifies a directory. Two nodes get the same result only if they see the same one, on one machine or a network file
+ * system.
+ */
 export async function identityOf({ held }: OpenCopy): Promise<string> {
   const { birthtimeNs, ino } = await stat(held, { bigint: true });
   return `${ino} ${birthtimeNs}`;

@@ -13,9 +13,12 @@ interface Mount {
 }
 
 async function mountsOf(pid: number | string): Promise<Mount[]> {
-  const plain = (text = ''): string => text.replaceAll(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8)));
+  const plain = (text = ''): string =>
+    text.replaceAll(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8)));
   const lines = (await readFile(`/proc/${pid}/mountinfo`, 'utf8').catch(() => '')).split('\n').filter(Boolean);
-  return lines.map((line) => line.split(' ')).map(([, , device = '', root, point]) => ({ device, root: plain(root), point: plain(point) }));
+  return lines
+    .map((line) => line.split(' '))
+    .map(([, , device = '', root, point]) => ({ device, root: plain(root), point: plain(point) }));
 }
 
 /** Returns a mount point below a directory; undefined if it has none. */
@@ -41,7 +44,9 @@ async function withMount(pids: readonly string[], real: string): Promise<string 
   const root = join(home.root, relative(home.point, real));
   const isOfDirectory = (mount: Mount): boolean => mount.device === home.device && isWithin(mount.root, root);
   const ofMachine = own.filter(isOfDirectory);
-  const spaces = await Promise.all(pids.map(async (pid) => [await readlink(`/proc/${pid}/ns/mnt`).catch(() => ''), pid] as const));
+  const spaces = await Promise.all(
+    pids.map(async (pid) => [await readlink(`/proc/${pid}/ns/mnt`).catch(() => ''), pid] as const),
+  );
   for (const pid of new Map(spaces).values()) {
     const found = (await mountsOf(pid)).filter(isOfDirectory);
     // Services of systemd have a copy of each mount of the machine, and monitors have them below another root.
@@ -56,6 +61,7 @@ async function withOpenFile(pids: readonly string[], real: string): Promise<stri
   const { out } = await runTool('find', [...directories, '-maxdepth', '1', '-lname', pattern]);
   const { dev } = await stat(real);
   // In a container, the same path may lead to its own files.
-  for (const link of out.split('\n').filter(Boolean)) if ((await stat(link).catch(() => undefined))?.dev === dev) return link.split('/')[2];
+  for (const link of out.split('\n').filter(Boolean))
+    if ((await stat(link).catch(() => undefined))?.dev === dev) return link.split('/')[2];
   return undefined;
 }

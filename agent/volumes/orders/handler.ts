@@ -12,7 +12,10 @@ export type Progress = Omit<OrderStatus, 'state' | 'step'>;
 /** One attempt at the current step of an order. */
 export interface OrderRun {
   order: VolumeOrder;
-  /** Fires when the order changes or is deleted, and when the agent stops. The next step begins after the handler has ended. */
+  /**
+   * Fires when the order changes or is deleted, and when the agent stops. The next step begins after the handler has
+   * ended.
+   */
   signal: AbortSignal;
   /** Replaces the progress. It may be called often: the agent writes it every two seconds. */
   report(progress: Progress): void;
@@ -20,11 +23,15 @@ export interface OrderRun {
 
 export interface OrderHandler {
   /**
-   * Does the step, and resolves with the result. It runs again after a crash at any point. An error fails the step, unless it passes by
-   * itself (`api_unreachable`, `engine_unreachable`, `store_…`), or the step is `commit`, `abort` or `mark`: then the agent retries.
+   * Does the step, and resolves with the result. It runs again after a crash at any point. An error fails the step,
+   * unless it passes by itself (`api_unreachable`, `engine_unreachable`, `store_…`), or the step is `commit`, `abort`
+   * or `mark`: then the agent retries.
    */
   run(run: OrderRun): Promise<Progress | undefined>;
-  /** Removes what is left of other orders than these. Called after the first read of the store, and after an order was deleted. */
+  /**
+   * Removes what is left of other orders than these. Called after the first read of the store, and after an order was
+   * deleted.
+   */
   sweep?(orderIds: ReadonlySet<string>): Promise<void>;
 }
 

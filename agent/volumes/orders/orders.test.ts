@@ -30,7 +30,15 @@ async function begin(bed: Bed) {
     opened,
     order: (id: string, change: Partial<VolumeOrder> = {}) => {
       const volumes = [{ source: 'data', service: 'web' }];
-      return bed.put(keyOfOrder(id), { node_id: 'node-1', order_id: id, owner: 'move/x', task: 'send', step: 'copy', volumes, ...change });
+      return bed.put(keyOfOrder(id), {
+        node_id: 'node-1',
+        order_id: id,
+        owner: 'move/x',
+        task: 'send',
+        step: 'copy',
+        volumes,
+        ...change,
+      });
     },
     call: async (number: number): Promise<Call> => {
       await bed.clock.until(() => calls.length >= number, 60_000, `call ${number}`);

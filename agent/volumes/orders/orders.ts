@@ -1,6 +1,7 @@
 // Follows this node's orders, runs the handler of each, and reports how far it is.
-// Guarantees: one handler runs for an order at a time, and orders with a common volume run in the order of their creation. A step that
-// is reported as done or failed never runs again. While the store is not trusted, running handlers continue, and no other begins.
+// Guarantees: one handler runs for an order at a time, and orders with a common volume run in the order of their
+// creation. A step that is reported as done or failed never runs again. While the store is not trusted, running
+// handlers continue, and no other begins.
 import type { Entry } from '#model/store/entry.ts';
 import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
@@ -43,7 +44,12 @@ interface Work {
 const reportEveryMs = 2000;
 const retryMs = { first: 500, most: 5000 };
 const longestProblem = 1000;
-const passing: ReadonlySet<ErrorCode> = new Set(['api_unreachable', 'engine_unreachable', 'store_unreachable', 'store_timeout']);
+const passing: ReadonlySet<ErrorCode> = new Set([
+  'api_unreachable',
+  'engine_unreachable',
+  'store_unreachable',
+  'store_timeout',
+]);
 /** After these steps the planner has no way back. */
 const mustSucceed: ReadonlySet<VolumeOrder['step']> = new Set(['commit', 'abort', 'mark']);
 
@@ -92,7 +98,10 @@ export class Orders implements Part {
     this.#handlers = openHandlers?.(tools) ?? {};
   }
 
-  /** Returns the marks, with those that orders are about to set: a node that returns must start no app before it has marked its copies. */
+  /**
+   * Returns the marks, with those that orders are about to set: a node that returns must start no app before it has
+   * marked its copies.
+   */
   marks(): MarkViews {
     const due = this.#read().valid.filter(({ record }) => record.step === 'mark' && !this.#isOver(record));
     const sources = due.flatMap(({ record }) => record.volumes.map(({ source }) => source));
@@ -102,7 +111,10 @@ export class Orders implements Part {
 
   /** Checks whether a build is ordered, or its container may still run. */
   hasBuilds(): boolean {
-    const orders = [...this.#read().valid.map(({ record }) => record), ...[...this.#work.values()].map(({ order }) => order)];
+    const orders = [
+      ...this.#read().valid.map(({ record }) => record),
+      ...[...this.#work.values()].map(({ order }) => order),
+    ];
     return this.#holders > 0 || orders.some(({ task }) => task === 'build');
   }
 
@@ -161,7 +173,9 @@ export class Orders implements Part {
   #sweep(ids: ReadonlySet<string>): void {
     this.#needsSweep = false;
     for (const handler of Object.values(this.#handlers))
-      handler.sweep?.(ids).catch((err: unknown) => this.#options.log.warn({ err }, 'could not remove the files of a deleted order'));
+      handler
+        .sweep?.(ids)
+        .catch((err: unknown) => this.#options.log.warn({ err }, 'could not remove the files of a deleted order'));
   }
 
   #begin(order: VolumeOrder): void {
@@ -184,16 +198,21 @@ export class Orders implements Part {
     let status: OrderStatus = { ...(step && { step }), state: 'running' };
     /** Resolves with the status in the store, or with undefined if that is unknown. */
     const write = async (): Promise<OrderStatus | undefined> => {
-      const isKept = (stored: OrderStatus): boolean => stored.step === step && (isFinal(stored) || sameJson(stored, status));
+      const isKept = (stored: OrderStatus): boolean =>
+        stored.step === step && (isFinal(stored) || sameJson(stored, status));
       const next = { node_id: nodeId, order_id: id, status };
-      const stored = await report.update(async (before) => (before && isKept(before.status) ? undefined : next)).catch(() => undefined);
+      const stored = await report
+        .update(async (before) => (before && isKept(before.status) ? undefined : next))
+        .catch(() => undefined);
       return stored?.status.step === step ? stored?.status : undefined;
     };
     let stored = await write();
     for (; !stored; stored = await write()) await clock.sleep(retryMs.first, signal);
     if (!isFinal(stored)) {
       const ended = new AbortController();
-      const attempts = this.#attempts(work, (next) => (status = { ...(step && { step }), ...next })).finally(() => ended.abort());
+      const attempts = this.#attempts(work, (next) => (status = { ...(step && { step }), ...next })).finally(() =>
+        ended.abort(),
+      );
       attempts.catch(() => undefined);
       while (await succeeds(clock.sleep(reportEveryMs, ended.signal))) await write();
       await attempts;
@@ -211,7 +230,11 @@ export class Orders implements Part {
     let progress: Progress = {};
     const note = (state: OrderStatus['state'], next: Progress): void => {
       progress = next;
-      set({ state, ...next, ...(next.problem !== undefined && { problem: next.problem.slice(0, longestProblem).toWellFormed() }) });
+      set({
+        state,
+        ...next,
+        ...(next.problem !== undefined && { problem: next.problem.slice(0, longestProblem).toWellFormed() }),
+      });
     };
     for (let pauseMs = retryMs.first; ; pauseMs = Math.min(2 * pauseMs, retryMs.most)) {
       try {

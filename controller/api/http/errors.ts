@@ -34,7 +34,13 @@ export function apiErrorOf(thrown: unknown, { id }: Pick<FastifyRequest, 'id'>, 
   const error = asPhotonError(fromFastify(thrown));
   const { code, expected, next, where } = error;
   const status = error instanceof HttpError ? error.status : (statusByCode[code] ?? statusByClass[error.class]);
-  const fields = { type: `urn:photoncloud:error:${code}`, title: STATUS_CODES[status] ?? '', status, code, request_id: id };
+  const fields = {
+    type: `urn:photoncloud:error:${code}`,
+    title: STATUS_CODES[status] ?? '',
+    status,
+    code,
+    request_id: id,
+  };
   if (code === 'internal') {
     log.error({ request_id: id, err: error }, 'could not respond to a request');
     return { ...fields, detail: 'the controller failed', advice: `See the controller's log, request ${id}` };
@@ -51,7 +57,12 @@ export function apiErrorOf(thrown: unknown, { id }: Pick<FastifyRequest, 'id'>, 
 
 /** Converts fastify's own refusals of a body that is too large, no JSON, or of another type. */
 export function fromFastify(thrown: unknown): unknown {
-  if (!(thrown instanceof Error) || !('statusCode' in thrown) || typeof thrown.statusCode !== 'number' || thrown.statusCode >= 500)
+  if (
+    !(thrown instanceof Error) ||
+    !('statusCode' in thrown) ||
+    typeof thrown.statusCode !== 'number' ||
+    thrown.statusCode >= 500
+  )
     return thrown;
   return new HttpError(thrown.statusCode, thrown.statusCode === 413 ? 'too_large' : 'invalid_argument', thrown.message);
 }

@@ -55,7 +55,8 @@ const joinFields: Record<keyof JoinRequest, Check> = {
   hostname: text(253),
   ip: (value) => typeof value === 'string' && isIp(value),
   capacity: (value) =>
-    isObject(value) && Object.entries(value).every(([field, found]) => capacityFields.has(field) && amount(2 ** 53 - 1)(found)),
+    isObject(value) &&
+    Object.entries(value).every(([field, found]) => capacityFields.has(field) && amount(2 ** 53 - 1)(found)),
   wireguard_key: isWireguardKey,
   csr_pem: pem,
 };
@@ -69,7 +70,12 @@ export function readCertificateRequest(body: unknown): CertificateRequest {
   return check(body, { service: name, csr_pem: pem, in_use_sha256: text(64, /^[0-9a-f]{64}$/) }, ['csr_pem']);
 }
 
-const debugFields: Record<keyof DebugReport, Check> = { user: text(256), service: name, instance_id: name, command: text(512) };
+const debugFields: Record<keyof DebugReport, Check> = {
+  user: text(256),
+  service: name,
+  instance_id: name,
+  command: text(512),
+};
 
 export function readDebugReport(body: unknown): DebugReport {
   return check(body, debugFields);
@@ -81,13 +87,20 @@ export function readImages(body: unknown): string[] {
   return check(body, { images: isGood })['images'] as string[];
 }
 
-const volumeFields: Record<keyof VolumeReport, Check> = { user: text(256), volume: text(255, /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/) };
+const volumeFields: Record<keyof VolumeReport, Check> = {
+  user: text(256),
+  volume: text(255, /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/),
+};
 
 export function readVolumeReport(body: unknown): VolumeReport {
   return check(body, volumeFields);
 }
 
-const pushFields: Record<keyof PushReport, Check> = { user: text(256), image: text(71, /^sha256:[0-9a-f]{64}$/), name: text(256) };
+const pushFields: Record<keyof PushReport, Check> = {
+  user: text(256),
+  image: text(71, /^sha256:[0-9a-f]{64}$/),
+  name: text(256),
+};
 
 export function readPushReport(body: unknown): PushReport {
   return check(body, pushFields);
@@ -95,9 +108,11 @@ export function readPushReport(body: unknown): PushReport {
 
 const logLabels = new Set(['stack', 'service', 'instance', 'program']);
 const [isLabel, isNanoseconds] = [text(100, /^[\w.-]+$/), text(19, /^\d+$/)];
-const isLogLine: Check = (value) => Array.isArray(value) && value.length === 2 && isNanoseconds(value[0]) && typeof value[1] === 'string';
+const isLogLine: Check = (value) =>
+  Array.isArray(value) && value.length === 2 && isNanoseconds(value[0]) && typeof value[1] === 'string';
 const streamFields: Record<keyof LogStream, Check> = {
-  stream: (value) => isObject(value) && Object.entries(value).every(([label, one]) => logLabels.has(label) && isLabel(one)),
+  stream: (value) =>
+    isObject(value) && Object.entries(value).every(([label, one]) => logLabels.has(label) && isLabel(one)),
   values: (value) => Array.isArray(value) && value.every(isLogLine),
 };
 
@@ -192,9 +207,15 @@ export function parseBody(body: Buffer): unknown {
   }
 }
 
-/** Returns the body as the type that `checks` describe. By default all fields are required. Throws `invalid_argument`. */
+/**
+ * Returns the body as the type that `checks` describe. By default all fields are required. Throws `invalid_argument`.
+ */
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- The one cast of a checked body is here, not in each caller.
-function check<T = Fields>(fields: unknown, checks: Readonly<Record<string, Check>>, required = Object.keys(checks)): T {
+function check<T = Fields>(
+  fields: unknown,
+  checks: Readonly<Record<string, Check>>,
+  required = Object.keys(checks),
+): T {
   if (!isObject(fields)) throw new PhotonError('invalid_argument', 'the body is not a JSON object');
   const known = Object.keys(checks);
   if (!Object.keys(fields).every((field) => known.includes(field)))

@@ -1,6 +1,6 @@
 // The listener of the API, and its certificate.
-// Guarantees: presents its whole chain with the root, which a joining machine needs to check the root's fingerprint; creates its key at
-// each start and never stores it.
+// Guarantees: presents its whole chain with the root, which a joining machine needs to check the root's fingerprint;
+// creates its key at each start and never stores it.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
@@ -49,7 +49,17 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   const { listen, log, nodeOf: clientOf, onDropped, onRequest, requestTimeoutMs: timeoutMs } = options;
   const { context, renewAt } = credentialsOf(options);
   const next = 'Free the port, or configure another address for the API';
-  const listener = await openHttpsListener({ listen, context, timeoutMs, most, offersHttp2: true, onRequest, clientOf, onDropped, next });
+  const listener = await openHttpsListener({
+    listen,
+    context,
+    timeoutMs,
+    most,
+    offersHttp2: true,
+    onRequest,
+    clientOf,
+    onDropped,
+    next,
+  });
   const renewal = renewCredentials(options, listener, renewAt);
   const floating = followFloatingAddress(options, listener, renewal.renew);
   const { host: address, port } = listener.address;
@@ -65,8 +75,15 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   };
 }
 
-/** Keeps the floating address in the certificate, and listens there once this machine has held it. That socket outlives a move. */
-function followFloatingAddress({ clock, floating }: ListenerOptions, listener: HttpsListener, renew: () => void): { cancel(): void } {
+/**
+ * Keeps the floating address in the certificate, and listens there once this machine has held it. That socket outlives
+ * a move.
+ */
+function followFloatingAddress(
+  { clock, floating }: ListenerOptions,
+  listener: HttpsListener,
+  renew: () => void,
+): { cancel(): void } {
   let current: { address: string | undefined; stop?: () => void } | undefined = { address: undefined };
   const listen = async (own: NonNullable<typeof current>, address: string): Promise<void> => {
     const stop = await listener.listenAlso(address).catch(() => undefined);
@@ -81,7 +98,8 @@ function followFloatingAddress({ clock, floating }: ListenerOptions, listener: H
     current = { address };
     renew();
     // A listener for all addresses has it too, and one on loopback is not for other machines.
-    if (address !== undefined && isIP(address) !== 0 && addressKindOf(listener.address.host) === 'unicast') void listen(current, address);
+    if (address !== undefined && isIP(address) !== 0 && addressKindOf(listener.address.host) === 'unicast')
+      void listen(current, address);
   };
   floating.onChange(follow);
   follow();
@@ -93,14 +111,21 @@ function followFloatingAddress({ clock, floating }: ListenerOptions, listener: H
   };
 }
 
-/** Returns the URLs of a listener for others: from the configured names, or else the addresses that stay with this machine. */
+/**
+ * Returns the URLs of a listener for others: from the configured names, or else the addresses that stay with this
+ * machine.
+ */
 export function advertised(listen: string, names: readonly string[], port: number, floating?: string): string[] {
-  return advertisedHosts(listen, names, floating).map((name) => `https://${isIP(name) === 6 ? `[${name}]` : name}:${port}`);
+  return advertisedHosts(listen, names, floating).map(
+    (name) => `https://${isIP(name) === 6 ? `[${name}]` : name}:${port}`,
+  );
 }
 
 function advertisedHosts(listen: string, names: readonly string[], floating: string | undefined): string[] {
   const { host } = parseListen(listen);
-  const own = isUnspecified(host) ? addressesOf().filter((address) => !isLoopback(address) && address !== floating) : [host];
+  const own = isUnspecified(host)
+    ? addressesOf().filter((address) => !isLoopback(address) && address !== floating)
+    : [host];
   return [...new Set(names.length > 0 ? names : own.length > 0 ? own : ['127.0.0.1'])];
 }
 
@@ -110,9 +135,12 @@ function credentialsOf({ authorities, clock, floating, listen, names, random }: 
 } {
   const { privateKey, privateKeyPem } = generateKey();
   const issuer = issuerOf(authorities, clock.now());
-  // A single name that an external CA may not certify makes its clients refuse the certificate. The cluster needs the advertised ones.
+  // A single name that an external CA may not certify makes its clients refuse the certificate. The cluster needs the
+  // advertised ones.
   const optional = ownNames(parseListen(listen).host).filter((name) => mayCertify(issuer, name));
-  const all = [...new Set([...optional, ...advertisedHosts(listen, names, floating.current()), floating.current() ?? []].flat())];
+  const all = [
+    ...new Set([...optional, ...advertisedHosts(listen, names, floating.current()), floating.current() ?? []].flat()),
+  ];
   const issued = issueServerCertificate(issuer, {
     dns: all.filter((name) => isIP(name) === 0),
     ips: all.filter((name) => isIP(name) !== 0),
@@ -153,7 +181,11 @@ export function addressesOf(): string[] {
 }
 
 /** Replaces the certificate in time, and after each change of the authorities. */
-function renewCredentials(options: ListenerOptions, listener: HttpsListener, firstAt: number): { renew: () => void; cancel(): void } {
+function renewCredentials(
+  options: ListenerOptions,
+  listener: HttpsListener,
+  firstAt: number,
+): { renew: () => void; cancel(): void } {
   const { authorities, clock, log } = options;
   let timer: Timer | undefined;
   const arm = (at: number): void => {

@@ -28,11 +28,16 @@ test('a foreign validator accepts the document, and resolves its references', as
 
 test('the document has exactly the routes for people, each with an id of its own', () => {
   const routes = Object.entries(document.paths).flatMap(([path, methods]) =>
-    Object.entries(methods).map(([method, { operationId }]) => ({ operationId, line: `${method.toUpperCase()} ${path}` })),
+    Object.entries(methods).map(([method, { operationId }]) => ({
+      operationId,
+      line: `${method.toUpperCase()} ${path}`,
+    })),
   );
   assert.equal(new Set(routes.map(({ operationId }) => operationId)).size, routes.length);
   // One route for each method passes all requests on to agents.
-  const described = new Set(routes.map(({ line }) => line.replace(/\{node\}.*/, ':node/*').replace(/\{(\w+)\}/, ':$1')));
+  const described = new Set(
+    routes.map(({ line }) => line.replace(/\{node\}.*/, ':node/*').replace(/\{(\w+)\}/, ':$1')),
+  );
   const served = api.apis[0]?.routes.filter((line) => line.includes(' /v1/')) ?? [];
   assert.deepEqual(described, new Set(served));
 });
@@ -70,7 +75,10 @@ test('input that does not fit its schema is refused with its path, and without i
     assert.match(error['detail'] ?? '', detail);
   }
   const deep = `{"kind":"service","id":"web","source":{"file":"a","text":""},"base":${'{"a":'.repeat(50_000)}1${'}'.repeat(50_001)}`;
-  const { body } = await api.call('writeEdit', deep, { certificate, headers: { 'idempotency-key': crypto.randomUUID() } });
+  const { body } = await api.call('writeEdit', deep, {
+    certificate,
+    headers: { 'idempotency-key': crypto.randomUUID() },
+  });
   assert.match(JSON.stringify(body), /"status":400.*nested too deeply/);
   assert.equal((await api.call('scaleServices', '{"replicas":{"__proto__":1}}', { certificate })).status, 400);
 });
@@ -90,14 +98,20 @@ test('a client that a foreign tool generates from the document deploys a stack',
     'fetch',
     async (path: string, { body, headers, method }: { body: string; headers: Headers; method: string }) => {
       const response = await api.send(path, { body, method, headers: { ...Object.fromEntries(headers), ...token } });
-      return new Response(await text(response), { status: response.statusCode ?? 0, headers: response.headers as Record<string, string> });
+      return new Response(await text(response), {
+        status: response.statusCode ?? 0,
+        headers: response.headers as Record<string, string>,
+      });
     },
   );
 
   const files = { '/shop/compose.yaml': { kind: 'file', text: 'services: { web: { image: "web:1" } }' } };
   const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files };
   const stacks = client.StacksService;
-  const [written] = await stacks.deployStack({ requestBody: { stack: 'shop', bundle }, idempotencyKey: crypto.randomUUID() });
+  const [written] = await stacks.deployStack({
+    requestBody: { stack: 'shop', bundle },
+    idempotencyKey: crypto.randomUUID(),
+  });
   assert.deepEqual([written.id, written.action], ['shop-web', 'created']);
   assert.ok((await api.store.get(keyOf('demo', 'service', 'shop-web'))).kv);
   assert.equal((await stacks.listStacks({ requestBody: {}, limit: 1 }))[0].stack, 'shop');

@@ -50,11 +50,20 @@ const page = [
   query('cursor', `The header \`${nextCursorHeader}\` of the previous page. All pages show the store at one revision.`),
 ];
 
-function routeOf(name: string, { description = '', properties: { progress, result }, title }: Described, rule: OperationRule): Route {
+function routeOf(
+  name: string,
+  { description = '', properties: { progress, result }, title }: Described,
+  rule: OperationRule,
+): Route {
   const hasPages = !rule.changes && result.type === 'array';
   const part = (suffix: string): ApiSchema => ref(pascal(name) + suffix);
-  const content = { [json]: { schema: part('Result') }, ...(progress && { [mediaTypes.lines]: { schema: part('Line') } }) };
-  const headers = { [nextCursorHeader]: { description: 'The `cursor` of the next page; absent on the last one.', schema: text } };
+  const content = {
+    [json]: { schema: part('Result') },
+    ...(progress && { [mediaTypes.lines]: { schema: part('Line') } }),
+  };
+  const headers = {
+    [nextCursorHeader]: { description: 'The `cursor` of the next page; absent on the last one.', schema: text },
+  };
   const scope = rule.forStacks ? 'the cluster or the stack' : 'the cluster';
   return {
     operationId: name,
@@ -71,7 +80,11 @@ function schemasOf(name: string, { properties: { input, progress, result } }: De
   const own = pascal(name);
   const lines = { progress: `${own}Progress`, result: `${own}Result`, error: 'ApiError' };
   const anyOf = Object.entries(lines).map(([field, schema]) => objectOf({ [field]: ref(schema) }));
-  return { [`${own}Input`]: input, [lines.result]: result, ...(progress && { [lines.progress]: progress, [`${own}Line`]: { anyOf } }) };
+  return {
+    [`${own}Input`]: input,
+    [lines.result]: result,
+    ...(progress && { [lines.progress]: progress, [`${own}Line`]: { anyOf } }),
+  };
 }
 
 function components(): Record<string, ApiSchema> {
@@ -104,12 +117,17 @@ export function openApi() {
     tags.add(route.tags[0]);
   }
   const securitySchemes = {
-    token: { type: 'http', scheme: 'bearer', description: 'An API token of `photoncloud-ctl token create`, or a session.' },
+    token: {
+      type: 'http',
+      scheme: 'bearer',
+      description: 'An API token of `photoncloud-ctl token create`, or a session.',
+    },
     session: {
       type: 'apiKey',
       in: 'cookie',
       name: '__Host-session-CLUSTER',
-      description: 'The cookie of a session, which counts only with its key. CLUSTER in its name is the id of the cluster.',
+      description:
+        'The cookie of a session, which counts only with its key. CLUSTER in its name is the id of the cluster.',
     },
     sessionKey: {
       type: 'apiKey',

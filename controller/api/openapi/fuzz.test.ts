@@ -1,4 +1,5 @@
-// Calls each route of the OpenAPI document as an admin, with input that its schemas generate. `SEED` and `RUNS` vary it.
+// Calls each route of the OpenAPI document as an admin, with input that its schemas generate. `SEED` and `RUNS` vary
+// it.
 import assert from 'node:assert/strict';
 import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:https';
@@ -19,10 +20,14 @@ import { openApi } from './document.ts';
 import { type ApiSchema, json, type Route } from './routes.ts';
 
 const runs = Number(process.env['RUNS'] ?? 25);
-/** Turns of the event loop, so that a busy machine gets as far. Then the test leaves a stream; the log still has a later error. */
+/**
+ * Turns of the event loop, so that a busy machine gets as far. Then the test leaves a stream; the log still has a later
+ * error.
+ */
 const followTurns = 25;
 
-const compose = (service: string): string => `services: { web: { image: "web:1", cpus: 0.1, mem_limit: 64m, ${service} } }`;
+const compose = (service: string): string =>
+  `services: { web: { image: "web:1", cpus: 0.1, mem_limit: 64m, ${service} } }`;
 const bundleOf = (text: string) => ({
   names: ['compose.yaml'],
   directory: '/shop',
@@ -34,7 +39,22 @@ const bundleOf = (text: string) => ({
 const examples = allKinds.flatMap((kind) =>
   (schemaOf(kind).examples ?? []).map((one) => ({ kind, record: one as Record<string, unknown> })),
 );
-const hostile = ['', '/', 'a/', 'a/b/c/d', '..', '__proto__', 'constructor', '(a+)+$[', '%', '\0', '\ud800', 'é', '-1', 'x'.repeat(300)];
+const hostile = [
+  '',
+  '/',
+  'a/',
+  'a/b/c/d',
+  '..',
+  '__proto__',
+  'constructor',
+  '(a+)+$[',
+  '%',
+  '\0',
+  '\ud800',
+  'é',
+  '-1',
+  'x'.repeat(300),
+];
 
 /** Values with which operations get further, by `OPERATION.FIELD` or `FIELD`. */
 const likely: Record<string, readonly unknown[]> = {
@@ -44,7 +64,10 @@ const likely: Record<string, readonly unknown[]> = {
     ['putRecord', 'writeEdit'].flatMap((name) => [
       [`${name}.kind`, ['service']],
       [`${name}.id`, ['shop-web']],
-      [`${name}.text`, ['{ name: shop-web, run: { image: "web:2" }, resources: { cpu_millicores: 1, memory_bytes: 9999999 } }']],
+      [
+        `${name}.text`,
+        ['{ name: shop-web, run: { image: "web:2" }, resources: { cpu_millicores: 1, memory_bytes: 9999999 } }'],
+      ],
     ]),
   ),
   id: ['shop-web', 'a1'],
@@ -54,9 +77,13 @@ const likely: Record<string, readonly unknown[]> = {
   ca_id: ['ab'.repeat(8), 'cd'.repeat(8)],
   not_after: ['2099-01-01T00:00:00Z', '0000-00-00T00:00:00Z'],
   name: ['shop-web', 'pin'],
-  bundle: ['', 'volumes: ["./data:/data"]', 'env_file: [/etc/passwd]', 'privileged: true', 'build: .'].map(compose).map(bundleOf),
+  bundle: ['', 'volumes: ["./data:/data"]', 'env_file: [/etc/passwd]', 'privileged: true', 'build: .']
+    .map(compose)
+    .map(bundleOf),
   text: [
-    ...examples.filter(({ kind }) => kinds[kind].operator).map(({ kind, record }) => JSON.stringify({ ...record, kind })),
+    ...examples
+      .filter(({ kind }) => kinds[kind].operator)
+      .map(({ kind, record }) => JSON.stringify({ ...record, kind })),
     '{',
     'null',
     '[[]]',
@@ -115,23 +142,35 @@ function shapeOf(schema: ApiSchema, field: string, names: Names): fc.Arbitrary<u
   const existing = ['service', 'node', 'instance', 'job-run'].flatMap(
     (kind) => names.byKind.get(kind)?.flatMap((id) => [id, `${kind}/${id}`]) ?? [],
   );
-  const name = fc.oneof({ weight: 2, arbitrary: fc.constantFrom(...existing) }, { weight: 1, arbitrary: fc.constantFrom(...hostile) });
+  const name = fc.oneof(
+    { weight: 2, arbitrary: fc.constantFrom(...existing) },
+    { weight: 1, arbitrary: fc.constantFrom(...hostile) },
+  );
   if ($ref) return shapeOf(document.components.schemas[$ref.split('/').at(-1) ?? ''] ?? {}, field, names);
   if (anyOf) return fc.oneof(...anyOf.map((one) => inner(one)));
   if (choices) return fc.constantFrom(...choices);
   if (items) return fc.array(inner(items), { maxLength: 2 });
   if (type === 'boolean') return fc.boolean();
   if (type === 'string') return name;
-  if (type === 'number' || type === 'integer') return fc.constantFrom(minimum, 1, 1, 2, 80, 60_000, 0.5, -1, maximum, maximum + 2);
+  if (type === 'number' || type === 'integer')
+    return fc.constantFrom(minimum, 1, 1, 2, 80, 60_000, 0.5, -1, maximum, maximum + 2);
   if (typeof values === 'object') return fc.dictionary(name, inner(values), { maxKeys: 2 });
   if (!properties)
-    return fc.oneof(fc.constantFrom(...examples.map(({ record }) => record)), fc.dictionary(name, fc.jsonValue({ maxDepth: 1 })));
-  return fc.record(Object.fromEntries(Object.entries(properties).map(([key, one]) => [key, inner(one, key)])), { requiredKeys: required });
+    return fc.oneof(
+      fc.constantFrom(...examples.map(({ record }) => record)),
+      fc.dictionary(name, fc.jsonValue({ maxDepth: 1 })),
+    );
+  return fc.record(Object.fromEntries(Object.entries(properties).map(([key, one]) => [key, inner(one, key)])), {
+    requiredKeys: required,
+  });
 }
 
 const document = openApi();
 
-/** Adds the example of each kind that the cluster lacks. Returns the ids of all records, and a function that restores them. */
+/**
+ * Adds the example of each kind that the cluster lacks. Returns the ids of all records, and a function that restores
+ * them.
+ */
 async function fill(api: TestApi): Promise<Pick<Names, 'byKind'> & { restore: () => Promise<void> }> {
   const certificate = await api.certificate('admin', 'setup');
   const stored = async () => (await api.store.list('')).kvs.map((kv) => ({ ...kv, ...parseKey('demo', kv.key) }));
@@ -145,15 +184,18 @@ async function fill(api: TestApi): Promise<Pick<Names, 'byKind'> & { restore: ()
   const deployed = await api.call('deployStack', { stack: 'shop', bundle: bundleOf(compose('')) }, { certificate });
   const secret = await api.call('setSecret', { stack: 'shop', name: 'pin', value: '4711' }, { certificate });
   assert.deepEqual([deployed.status, secret.status], [200, 200], JSON.stringify([deployed.body, secret.body]));
-  const own = async () => (await stored()).filter(({ kind, lease }) => lease === '0' && !(kind ?? 'audit').startsWith('audit'));
+  const own = async () =>
+    (await stored()).filter(({ kind, lease }) => lease === '0' && !(kind ?? 'audit').startsWith('audit'));
   const first = await own();
   const groups = Map.groupBy(first, ({ kind = '' }) => kind);
   return {
     byKind: new Map([...groups].map(([kind, all]) => [kind, all.map(({ ids = {} }) => Object.values(ids).join('/'))])),
     async restore() {
       const now = new Map((await own()).map(({ key, value }) => [key, value]));
-      for (const { key, value } of first) if (now.get(key) !== value) await api.store.transact([], [{ type: 'put', key, value }]);
-      for (const key of now.keys()) if (!first.some((one) => one.key === key)) await api.store.transact([], [{ type: 'delete', key }]);
+      for (const { key, value } of first)
+        if (now.get(key) !== value) await api.store.transact([], [{ type: 'put', key, value }]);
+      for (const key of now.keys())
+        if (!first.some((one) => one.key === key)) await api.store.transact([], [{ type: 'delete', key }]);
     },
   };
 }
@@ -167,7 +209,9 @@ interface Input {
 function send(url: string, method: string, route: Route, { body, parameters }: Input, agent: Agent) {
   const encoded = (name: string): string => encodeURIComponent(JSON.stringify(parameters[name]).replaceAll('"', ''));
   const given = (place: string): [string, string][] =>
-    (route.parameters ?? []).filter((one) => one.in === place && one.name in parameters).map(({ name }) => [name, encoded(name)]);
+    (route.parameters ?? [])
+      .filter((one) => one.in === place && one.name in parameters)
+      .map(({ name }) => [name, encoded(name)]);
   const search = given('query').map((pair) => pair.join('='));
   const type = body === undefined ? {} : { 'content-type': json };
   const headers = {
@@ -201,7 +245,11 @@ function send(url: string, method: string, route: Route, { body, parameters }: I
 
 test('no input makes the controller fail, and each answer fits the document', async (t) => {
   const failures: unknown[] = [];
-  const log = { ...silentLog, child: () => log, error: (fields: { err?: Error }) => void failures.push(fields.err?.cause ?? fields) };
+  const log = {
+    ...silentLog,
+    child: () => log,
+    error: (fields: { err?: Error }) => void failures.push(fields.err?.cause ?? fields),
+  };
   const api = await startTestApi(1, log);
   const { certPem: cert, keyPem: key } = await api.certificate('admin');
   const agent = new Agent({ ca: api.authorities.root.certPem, cert, key, keepAlive: true });
@@ -210,14 +258,24 @@ test('no input makes the controller fail, and each answer fits the document', as
     return api.close();
   });
   const { byKind, restore } = await fill(api);
-  const ajv = new Ajv2020({ formats, strict: false, inlineRefs: false, validateSchema: false, code: { optimize: false } });
+  const ajv = new Ajv2020({
+    formats,
+    strict: false,
+    inlineRefs: false,
+    validateSchema: false,
+    code: { optimize: false },
+  });
   ajv.addSchema(document, 'api');
-  const fits = ({ $ref }: ApiSchema, value: unknown): boolean => $ref === undefined || ajv.validate(`api${$ref}`, value);
+  const fits = ({ $ref }: ApiSchema, value: unknown): boolean =>
+    $ref === undefined || ajv.validate(`api${$ref}`, value);
   const succeeded = new Set<string>();
 
-  // A rotation continues in the background and deletes the previous key from disk, which restoring the records does not undo.
+  // A rotation continues in the background and deletes the previous key from disk, which restoring the records does not
+  // undo.
   const isFinal = (path: string): boolean => path === operationPath('rotateKey');
-  const paths = Object.entries(document.paths).toSorted(([one], [other]) => Number(isFinal(one)) - Number(isFinal(other)));
+  const paths = Object.entries(document.paths).toSorted(
+    ([one], [other]) => Number(isFinal(one)) - Number(isFinal(other)),
+  );
   assert.ok(isFinal(paths.at(-1)?.[0] ?? ''));
 
   for (const [path, methods] of paths)
@@ -225,7 +283,9 @@ test('no input makes the controller fail, and each answer fits the document', as
       await t.test(route.operationId, async () => {
         const names = { byKind, operation: route.operationId };
         const schema = route.requestBody?.content[json]?.schema;
-        const each = (route.parameters ?? []).map(({ name, schema: one }) => [name, arbitraryOf(one, name, names)] as const);
+        const each = (route.parameters ?? []).map(
+          ({ name, schema: one }) => [name, arbitraryOf(one, name, names)] as const,
+        );
         const requiredKeys = (route.parameters ?? []).filter((one) => one.required).map(({ name }) => name);
         const parameters = fc.record(Object.fromEntries(each), { requiredKeys });
         const inputs = fc.record({
@@ -251,8 +311,13 @@ test('no input makes the controller fail, and each answer fits the document', as
           for (const line of answer.text.split('\n').filter(Boolean))
             assert.ok(fits(content[type].schema, JSON.parse(line)), `${ajv.errorsText()}: ${line}`);
         };
-        const hasInput = Object.keys(document.components.schemas[schema?.$ref?.split('/').at(-1) ?? '']?.properties ?? [0]).length > 0;
-        await fc.assert(fc.asyncProperty(inputs, check), { numRuns: hasInput ? runs : 3, endOnFailure: true, unbiased: true });
+        const hasInput =
+          Object.keys(document.components.schemas[schema?.$ref?.split('/').at(-1) ?? '']?.properties ?? [0]).length > 0;
+        await fc.assert(fc.asyncProperty(inputs, check), {
+          numRuns: hasInput ? runs : 3,
+          endOnFailure: true,
+          unbiased: true,
+        });
       });
   assert.ok(succeeded.size >= 40, `only ${succeeded.size} operations got input that works`);
 });

@@ -33,14 +33,27 @@ const nameIn = (reference: string): string => reference.slice(reference.lastInde
 
 /** Renders a type in words, and below it the fields of its objects. */
 function typeOf(schema: ApiSchema, note = ''): string {
-  const { $ref, additionalProperties: values, anyOf, enum: choices, items, maximum, minimum, properties = {}, required = [] } = schema;
+  const {
+    $ref,
+    additionalProperties: values,
+    anyOf,
+    enum: choices,
+    items,
+    maximum,
+    minimum,
+    properties = {},
+    required = [],
+  } = schema;
   if ($ref) return `<a href="#type-${nameIn($ref)}">${nameIn($ref)}</a>${note}`;
   if (anyOf) return `one of${note}${list(anyOf, (one) => typeOf(one))}`;
   if (items) return `list of ${typeOf(items, note)}`;
   if (typeof values === 'object' && !schema.properties) return `map of ${typeOf(values, note)}`;
   if (choices) return choices.map((one) => `<code>${escape(JSON.stringify(one))}</code>`).join(' | ') + note;
-  const range = maximum === undefined || maximum === Number.MAX_SAFE_INTEGER ? '' : ` from ${minimum ?? 0} to ${maximum}`;
-  const fields = list(Object.entries(properties), ([name, one]) => fieldOf(name, one, required.includes(name), one.description));
+  const range =
+    maximum === undefined || maximum === Number.MAX_SAFE_INTEGER ? '' : ` from ${minimum ?? 0} to ${maximum}`;
+  const fields = list(Object.entries(properties), ([name, one]) =>
+    fieldOf(name, one, required.includes(name), one.description),
+  );
   return `${schema.type ?? 'any value'}${range}${note}${fields}`;
 }
 
@@ -53,7 +66,9 @@ function routeOf(line: string, route: Route, resolve: (schema: ApiSchema) => Api
   const { description, operationId: id, parameters = [], requestBody, responses, security } = route;
   const content = (types: Record<string, { schema: ApiSchema }> = {}): string =>
     list(Object.entries(types), ([type, { schema }]) => `<code>${type}</code>: ${typeOf(resolve(schema))}`);
-  const given = list(parameters, (one) => fieldOf(one.name, one.schema, one.required === true, `In the ${one.in}. ${one.description}`));
+  const given = list(parameters, (one) =>
+    fieldOf(one.name, one.schema, one.required === true, `In the ${one.in}. ${one.description}`),
+  );
   const answers = each(
     Object.entries(responses),
     ([status, one]) =>
@@ -76,7 +91,8 @@ export function renderPage({ components: { schemas, securitySchemes }, info, pat
       ({ line, route }) =>
         routeOf(line, route, (schema) => {
           const own = nameIn(schema.$ref ?? '');
-          if (!['input', 'result'].some((part) => own.toLowerCase() === route.operationId.toLowerCase() + part)) return schema;
+          if (!['input', 'result'].some((part) => own.toLowerCase() === route.operationId.toLowerCase() + part))
+            return schema;
           if (!schemas[own.replace(/Result$/, 'Line')] || own.endsWith('Input')) inlined.add(own);
           return schemas[own] ?? schema;
         }),

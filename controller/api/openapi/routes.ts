@@ -61,7 +61,9 @@ const answer = (description: string, schema: ApiSchema, type = json): Route['res
 });
 const done = (description: string): Route['responses'] => ({ 204: { description } });
 const redirect = (description: string): Route['responses'] => ({ 303: { description } });
-const socket = (description: string): Route['responses'] => ({ 101: { description: `A WebSocket, over HTTP/1.1. ${description}` } });
+const socket = (description: string): Route['responses'] => ({
+  101: { description: `A WebSocket, over HTTP/1.1. ${description}` },
+});
 const object = { type: 'object' };
 const session = answer('The key of a new session, whose cookie is set.', objectOf({ key: text }));
 const webAuthn = answer('The options for the authenticator, as WebAuthn defines them.', object);
@@ -105,8 +107,20 @@ const logins: Row[] = [
     'What works at this address, besides links and passwords.',
     answer('The methods.', ref('LoginMethods')),
   ],
-  ['POST /v1/login/link', 'logInByLink', 'Logs in once with the fragment of a login link.', session, body(objectOf({ token: text }))],
-  ['POST /v1/login/password', 'logInByPassword', 'Logs a browser in with a password, and the code for TOTP.', session, passwordLogin],
+  [
+    'POST /v1/login/link',
+    'logInByLink',
+    'Logs in once with the fragment of a login link.',
+    session,
+    body(objectOf({ token: text })),
+  ],
+  [
+    'POST /v1/login/password',
+    'logInByPassword',
+    'Logs a browser in with a password, and the code for TOTP.',
+    session,
+    passwordLogin,
+  ],
   [
     'POST /v1/login/password/token',
     'logInByPasswordForToken',
@@ -120,7 +134,12 @@ const logins: Row[] = [
     'Begins the login of a browser at the OIDC provider.',
     answer('The page keeps `flow`, and opens `url`.', objectOf({ url: text, flow: text })),
   ],
-  ['GET /v1/login/oidc/callback', 'returnFromOidc', 'The provider redirects here.', redirect('To `/login`, with the same query.')],
+  [
+    'GET /v1/login/oidc/callback',
+    'returnFromOidc',
+    'The provider redirects here.',
+    redirect('To `/login`, with the same query.'),
+  ],
   [
     'POST /v1/login/oidc/session',
     'finishOidcLogin',
@@ -128,7 +147,12 @@ const logins: Row[] = [
     session,
     body(objectOf({ flow: text, query: text })),
   ],
-  ['POST /v1/login/device', 'beginDeviceLogin', "Begins the OIDC provider's device flow.", answer('The codes.', ref('DeviceLogin'))],
+  [
+    'POST /v1/login/device',
+    'beginDeviceLogin',
+    "Begins the OIDC provider's device flow.",
+    answer('The codes.', ref('DeviceLogin')),
+  ],
   [
     'POST /v1/login/device/session',
     'pollDeviceLogin',
@@ -155,7 +179,12 @@ const account: Row[] = [
     'setPassword',
     "Sets the user's password, or its TOTP: `seed` and its `code`, or false. Needs an invitation, or a session from the last 10 minutes.",
     changed,
-    body(objectOf({ password: text, totp: { anyOf: [objectOf({ seed: text, code: text }), { type: 'boolean' }] }, device }, [])),
+    body(
+      objectOf(
+        { password: text, totp: { anyOf: [objectOf({ seed: text, code: text }), { type: 'boolean' }] }, device },
+        [],
+      ),
+    ),
   ],
   ['POST /v1/account/passkeys/options', 'beginNewPasskey', 'Begins to add a passkey.', webAuthn],
   [
@@ -169,7 +198,8 @@ const account: Row[] = [
 
 const node = '/v1/nodes/{node}';
 const instance = '{service}/{instance}';
-const lines = (description: string): Route['responses'] => answer(`${description} on each line.`, object, mediaTypes.lines);
+const lines = (description: string): Route['responses'] =>
+  answer(`${description} on each line.`, object, mediaTypes.lines);
 
 /** The controller passes these on to the agent of a node. */
 const agents: Row[] = [
@@ -196,7 +226,11 @@ const agents: Row[] = [
     'relayGoneInstances',
     'Deleted instances whose output the node keeps.',
     lines('One instance'),
-    { parameters: [{ ...query('name', 'Of instances or services, or `stack/NAME`, with commas between them.'), required: true }] },
+    {
+      parameters: [
+        { ...query('name', 'Of instances or services, or `stack/NAME`, with commas between them.'), required: true },
+      ],
+    },
   ],
   [`GET ${node}/usage`, 'relayUsage', 'The usage of a node and its instances.', answer('The usage.', object)],
   [
@@ -216,7 +250,12 @@ const agents: Row[] = [
     },
   ],
   [`GET ${node}/volumes`, 'relayVolumes', 'The volumes of a node.', lines('One volume')],
-  [`DELETE ${node}/volumes/{volume}`, 'relayVolumeDeletion', 'Deletes a volume with its data.', { 200: { description: 'It is deleted.' } }],
+  [
+    `DELETE ${node}/volumes/{volume}`,
+    'relayVolumeDeletion',
+    'Deletes a volume with its data.',
+    { 200: { description: 'It is deleted.' } },
+  ],
   [
     `GET ${node}/volumes/{volume}/{sha256}`,
     'relayVolumeFiles',
@@ -229,20 +268,30 @@ const agents: Row[] = [
     'relayImage',
     'Sends an image: its configuration, then its uncompressed layers. Without parameters, asks whether the node has it.',
     { ...transfer, 200: { description: 'The node has the image.' } },
-    { parameters: [query('name', 'The name of the image.'), query('sizes', 'The size of each part, separated by commas.')] },
+    {
+      parameters: [
+        query('name', 'The name of the image.'),
+        query('sizes', 'The size of each part, separated by commas.'),
+      ],
+    },
   ],
   [
     `GET ${node}/tunnel/${instance}`,
     'relayTunnel',
     'One TCP connection to an app.',
-    { ...socket('Binary messages carry the bytes.'), 200: { description: 'Without a request for a WebSocket: the tunnel is allowed.' } },
+    {
+      ...socket('Binary messages carry the bytes.'),
+      200: { description: 'Without a request for a WebSocket: the tunnel is allowed.' },
+    },
     { parameters: [query('port', 'Default: that of the service.', count)] },
   ],
   [
     `GET ${node}/debug/${instance}`,
     'relayTerminal',
     'A terminal beside an app, or a command in its container.',
-    socket('The client sends its request as JSON, then input as binary messages. The agent sends the output, and finally the exit code.'),
+    socket(
+      'The client sends its request as JSON, then input as binary messages. The agent sends the output, and finally the exit code.',
+    ),
   ],
 ];
 
@@ -251,7 +300,10 @@ const clients: Row[] = [
     `GET ${controllersPath}`,
     'listControllers',
     'The controllers at which a client can continue, and the CAs of their certificates.',
-    answer('The cluster.', objectOf({ cluster_id: text, controllers: { type: 'array', items: text }, roots_pem: text })),
+    answer(
+      'The cluster.',
+      objectOf({ cluster_id: text, controllers: { type: 'array', items: text }, roots_pem: text }),
+    ),
   ],
   [
     `POST ${answerPath('{id}')}`,
@@ -266,7 +318,10 @@ const webhook: Row = [
   `POST ${webhookPath('{stack}')}`,
   'receiveWebhook',
   'Makes the controller poll the repository of a stack. Needs the header `X-Hub-Signature-256`, `X-Gitea-Signature` or `X-Gitlab-Token`, with the secret of `stackWebhook`. The body has at most 25 MiB.',
-  { ...done('The controller polls.'), 202: { description: 'Too many large bodies: this one was not read. The next poll finds the push.' } },
+  {
+    ...done('The controller polls.'),
+    202: { description: 'Too many large bodies: this one was not read. The next poll finds the push.' },
+  },
 ];
 
 function routesOf(tag: string, rows: readonly Row[], common: Partial<Route> = {}): [string, Route][] {
@@ -277,7 +332,15 @@ function routesOf(tag: string, rows: readonly Row[], common: Partial<Route> = {}
     const parameters = [...inPath, ...(more?.parameters ?? [])];
     return [
       route,
-      { operationId, tags: [tag], description, ...common, ...more, parameters, responses: { ...responses, default: failure } },
+      {
+        operationId,
+        tags: [tag],
+        description,
+        ...common,
+        ...more,
+        parameters,
+        responses: { ...responses, default: failure },
+      },
     ];
   });
 }

@@ -1,9 +1,12 @@
-// Serves the OpenAPI document and its page. They are public, and built at the first request: most controllers never get one.
+// Serves the OpenAPI document and its page. They are public, and built at the first request: most controllers never get
+// one.
 import type { FastifyInstance } from 'fastify';
 
 export function addDocumentRoutes(app: FastifyInstance): void {
   let built: ReturnType<typeof build> | undefined;
-  app.get('/v1/openapi.json', async (_request, reply) => reply.type('application/json').send((await (built ??= build())).json));
+  app.get('/v1/openapi.json', async (_request, reply) =>
+    reply.type('application/json').send((await (built ??= build())).json),
+  );
   app.get('/v1/docs', async (_request, reply) => {
     const { page, policy } = await (built ??= build());
     return reply.type('text/html; charset=utf-8').header('content-security-policy', policy).send(page);

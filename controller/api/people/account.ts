@@ -1,5 +1,6 @@
 // Finds the user whose login a request reads or changes: that of an invitation, or of a session.
-// Guarantees: an invitation sets one passkey or password, and is used up only by that. Without one, a change needs a fresh login.
+// Guarantees: an invitation sets one passkey or password, and is used up only by that. Without one, a change needs a
+// fresh login.
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { type Account, accountPaths } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -27,7 +28,12 @@ export function addAccountRoute(app: FastifyInstance, options: LoginOptions): vo
   app.get(accountPaths.account, accountHooks(options), async (request, reply) => {
     const { holder, loginId, mayChange } = await findOwner(options, request);
     const password = (await options.credentials.find('password', loginId))?.record.password;
-    const account: Account = { name: holder.user, has_password: !!password, has_totp: !!password?.totp, may_change: mayChange };
+    const account: Account = {
+      name: holder.user,
+      has_password: !!password,
+      has_totp: !!password?.totp,
+      may_change: mayChange,
+    };
     await reply.send(account);
   });
 }
@@ -47,7 +53,10 @@ export async function ownerOf(options: LoginOptions, request: FastifyRequest): P
   return owner;
 }
 
-/** Gives a user a passkey or a password, and responds. After an invitation, that can log the user in. Throws as `Credentials.create`. */
+/**
+ * Gives a user a passkey or a password, and responds. After an invitation, that can log the user in. Throws as
+ * `Credentials.create`.
+ */
 export async function addToAccount(
   options: LoginOptions,
   reply: FastifyReply,
@@ -73,10 +82,22 @@ async function findOwner({ callers, clock, credentials }: LoginOptions, request:
     const backer = invitation && inviterOf(invitation.record);
     if (!invitation || !backer) {
       const next = 'If you have accepted it, log in. Otherwise, ask an admin for a new one';
-      throw callers.refusal(request, 'invitation', 'this invitation was used already, has expired or was revoked, or is incomplete', next);
+      throw callers.refusal(
+        request,
+        'invitation',
+        'this invitation was used already, has expired or was revoked, or is incomplete',
+        next,
+      );
     }
     const { id, roles, sources, user } = invitation.record;
-    return { holder: { user, roles, sources }, loginId: id, proof: id, mayChange: true, spent: deletionOf(invitation), backer };
+    return {
+      holder: { user, roles, sources },
+      loginId: id,
+      proof: id,
+      mayChange: true,
+      spent: deletionOf(invitation),
+      backer,
+    };
   }
   const { holder } = callers.of(request);
   const loginId = sourceIdOf(holder, 'user');

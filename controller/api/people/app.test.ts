@@ -42,7 +42,11 @@ test('an operation runs for a person, and the audit log has the name', async () 
   const applied = await api.call('applyDocuments', { sources: sourcesOf('web') }, { certificate });
   assert.deepEqual([applied.status, idsIn(applied.body)], [200, ['web']]);
   const { body } = await api.call('listAudit', {}, { certificate, controller: 1 });
-  assert.ok((body as { actor: string; subject: string }[]).some(({ actor, subject }) => actor === 'anna' && subject === 'service/web'));
+  assert.ok(
+    (body as { actor: string; subject: string }[]).some(
+      ({ actor, subject }) => actor === 'anna' && subject === 'service/web',
+    ),
+  );
 });
 
 test('errors have the form of RFC 9457, with code, path and advice', async () => {
@@ -53,11 +57,18 @@ test('errors have the form of RFC 9457, with code, path and advice', async () =>
     [await api.call('cordonNode', { node: 'a' }, { certificate }), 404, 'not_found'],
     [await api.call('noSuchOperation', {}, { certificate }), 404, 'not_found'],
     [await api.call('listStacks', '{', { certificate }), 400, 'invalid_argument'],
-    [await api.call('listStacks', '{}', { certificate, headers: { 'content-type': 'text/plain' } }), 415, 'invalid_argument'],
+    [
+      await api.call('listStacks', '{}', { certificate, headers: { 'content-type': 'text/plain' } }),
+      415,
+      'invalid_argument',
+    ],
   ] as const;
   for (const [{ body, headers, status }, expected, code] of cases) {
     const error = body as ApiError;
-    assert.deepEqual([status, error.status, error.code, error.type], [expected, expected, code, `urn:photoncloud:error:${code}`]);
+    assert.deepEqual(
+      [status, error.status, error.code, error.type],
+      [expected, expected, code, `urn:photoncloud:error:${code}`],
+    );
     assert.ok(headers['content-type']?.startsWith(mediaTypes.error));
   }
   assert.match((cases[0][0].body as ApiError).advice ?? '', /login/);
@@ -66,7 +77,10 @@ test('errors have the form of RFC 9457, with code, path and advice', async () =>
 test('a token reaches secrets only through operations', async () => {
   const ask = async (request: object) =>
     (await api.send(paths.secrets, { method: 'POST', body: { action: 'public-key' }, ...request })).resume().statusCode;
-  assert.deepEqual([await ask({ certificate }), await ask({ headers: await api.token([{ role: 'operator' }]) })], [200, 401]);
+  assert.deepEqual(
+    [await ask({ certificate }), await ask({ headers: await api.token([{ role: 'operator' }]) })],
+    [200, 401],
+  );
 });
 
 test('all pages of a list show one revision, from any controller', async () => {
@@ -110,9 +124,15 @@ test('a failed request may be repeated with its key, and a secret result is not 
 test('progress arrives in lines, and a revoked certificate ends them', async () => {
   const own = await api.certificate('operator', 'ben');
   const request = { method: 'POST', certificate: own, headers: { accept: mediaTypes.lines } };
-  assert.match(await text(await api.send(operationPath('listStacks'), { ...request, body: {} })), /^\{"result":\[\]\}\n$/);
+  assert.match(
+    await text(await api.send(operationPath('listStacks'), { ...request, body: {} })),
+    /^\{"result":\[\]\}\n$/,
+  );
   await putService('watched');
-  const response = await api.send(operationPath('watchRecords'), { ...request, body: { kind: 'service', ids: ['watched'] } });
+  const response = await api.send(operationPath('watchRecords'), {
+    ...request,
+    body: { kind: 'service', ids: ['watched'] },
+  });
   assert.match(String((await once(response, 'data'))[0]), /^\{"progress":\{"type":"present"/);
   await own.close();
   await assert.rejects(once(response, 'close'), /aborted/);
@@ -128,7 +148,11 @@ test('the stream of changes resumes at another controller, and starts with a res
   const first = await open(0);
   assert.equal((await first())['event'], 'reset');
   const { revision } = await putService('seen');
-  assert.deepEqual(await first(), { event: 'changes', id: String(revision), data: '[{"type":"changed","kind":"service","id":"seen"}]' });
+  assert.deepEqual(await first(), {
+    event: 'changes',
+    id: String(revision),
+    data: '[{"type":"changed","kind":"service","id":"seen"}]',
+  });
   await putService('missed');
   // The first controller still has the event, and the second one asks the store.
   for (const controller of [0, 1]) {

@@ -1,5 +1,7 @@
-// The controller's application: the API for people, which src/api/people-protocol.ts defines, and the routes for machines.
-// Guarantees: every error for people has the form of RFC 9457. No cache keeps an answer, and no browser shows one as a page.
+// The controller's application: the API for people, which src/api/people-protocol.ts defines, and the routes for
+// machines.
+// Guarantees: every error for people has the form of RFC 9457. No cache keeps an answer, and no browser shows one as a
+// page.
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import cookies from '@fastify/cookie';
 import { addDashboardRoute } from '#controller/dashboard/route.ts';
@@ -41,7 +43,9 @@ export interface PeopleApi {
   /** Those that are not in src/api/protocol.ts, each as `METHOD PATH`. */
   routes: readonly string[];
   handle(request: IncomingMessage, response: ServerResponse): void;
-  /** Returns the context for the controller's own work in the name of a user. The caller must abort `signal` at the end. */
+  /**
+   * Returns the context for the controller's own work in the name of a user. The caller must abort `signal` at the end.
+   */
   contextOf: (person: Person, signal: AbortSignal) => PersonContext;
   /** Ends the streams. */
   close(): void;
@@ -87,7 +91,9 @@ export async function createPeopleApi(given: AppOptions): Promise<PeopleApi> {
   app.removeContentTypeParser('text/plain');
   app.setErrorHandler(refuse);
   app.setNotFoundHandler(({ method }) => {
-    throw new PhotonError('not_found', `the API has no such path for ${method}`, { next: 'See its documentation: /v1/docs' });
+    throw new PhotonError('not_found', `the API has no such path for ${method}`, {
+      next: 'See its documentation: /v1/docs',
+    });
   });
   addOperationRoutes(app, options);
   addControllersRoute(app, options);

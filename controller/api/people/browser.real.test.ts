@@ -30,7 +30,9 @@ after(async () => {
 const isLive = (page: Page) => page.getByText('Live', { exact: true }).waitFor();
 
 test('an app on another port gets the cookie but no session, and reloads and new tabs keep theirs', async (t) => {
-  const page = await browser.open(`${api.url()}/login#${await linkOf(api, { certificate: await api.certificate('operator') })}`);
+  const page = await browser.open(
+    `${api.url()}/login#${await linkOf(api, { certificate: await api.certificate('operator') })}`,
+  );
   const { privateKey, privateKeyPem: key } = generateKey();
   const { certPem: cert } = selfSigned('app', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
   const app = createServer({ cert, key }, ({ headers }, response) => response.end(headers.cookie));
@@ -39,7 +41,10 @@ test('an app on another port gets the cookie but no session, and reloads and new
   const tab = await page.context().newPage();
   const cookie = (await (await tab.goto(`https://127.0.0.1:${(app.address() as AddressInfo).port}`))?.text()) ?? '';
   assert.match(cookie, /^__Host-session-/);
-  assert.deepEqual([await sessionOf(api, { headers: { cookie } }), await tab.evaluate('localStorage.length')], [401, 0]);
+  assert.deepEqual(
+    [await sessionOf(api, { headers: { cookie } }), await tab.evaluate('localStorage.length')],
+    [401, 0],
+  );
   await Promise.all([page.reload(), tab.goto(`${api.url()}/nodes`)]);
   await Promise.all([isLive(page), isLive(tab)]);
   await tab.getByRole('button', { name: 'Log out' }).click();

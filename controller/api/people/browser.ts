@@ -8,7 +8,10 @@ import { remoteOf } from '#platform/net/https-listener.ts';
 
 const throughCaddy = new WeakSet<FastifyRequest>();
 
-/** Returns a hook for `onRequest` that recognizes the requests of the Caddy on this machine. `readKey`: returns that Caddy's key. */
+/**
+ * Returns a hook for `onRequest` that recognizes the requests of the Caddy on this machine. `readKey`: returns that
+ * Caddy's key.
+ */
 export function recognizeCaddy(readKey: () => Promise<Buffer>): (request: FastifyRequest) => Promise<void> {
   let key: Buffer | undefined;
   const isKey = (given: Buffer): boolean => given.length === key?.length && timingSafeEqual(given, key);
@@ -22,9 +25,14 @@ export function recognizeCaddy(readKey: () => Promise<Buffer>): (request: Fastif
   };
 }
 
-/** Returns the client's address, for limits and the audit log. Only the Caddy on this machine can state another than its own. */
+/**
+ * Returns the client's address, for limits and the audit log. Only the Caddy on this machine can state another than its
+ * own.
+ */
 export function addressOf(request: FastifyRequest): string {
-  const stated = throughCaddy.has(request) ? request.headers['x-forwarded-for']?.toString().split(',').at(-1)?.trim() : undefined;
+  const stated = throughCaddy.has(request)
+    ? request.headers['x-forwarded-for']?.toString().split(',').at(-1)?.trim()
+    : undefined;
   return stated !== undefined && /^[0-9a-f.:]{2,45}$/.test(stated) ? stated : remoteOf(request.raw.socket);
 }
 
@@ -37,8 +45,8 @@ export function originOf({ host }: FastifyRequest): string {
 const keyLength = 32;
 
 /**
- * The session of a browser, in two halves. No script reads the cookie, but an app on another port of the host receives it and can replace
- * it. Only the dashboard's origin has the key.
+ * The session of a browser, in two halves. No script reads the cookie, but an app on another port of the host receives
+ * it and can replace it. Only the dashboard's origin has the key.
  */
 export class SessionHalves {
   readonly #name: string;
@@ -51,7 +59,10 @@ export class SessionHalves {
   /** Returns the secret of the session; undefined unless the request has both halves. */
   read({ cookies, headers }: FastifyRequest): string | undefined {
     const offered = headers['sec-websocket-protocol']?.split(/, */).find((one) => one.startsWith(sessionKeyProtocol));
-    const [cookie, key] = [cookies[this.#name], headers[sessionKeyHeader]?.toString() ?? offered?.slice(sessionKeyProtocol.length)];
+    const [cookie, key] = [
+      cookies[this.#name],
+      headers[sessionKeyHeader]?.toString() ?? offered?.slice(sessionKeyProtocol.length),
+    ];
     return cookie && key?.length === keyLength ? cookie + key : undefined;
   }
 
@@ -66,7 +77,13 @@ export class SessionHalves {
   }
 
   #setCookie(reply: FastifyReply, value: string, lifetimeMs: number): void {
-    const attributes = { httpOnly: true, secure: true, path: '/', sameSite: 'strict', maxAge: Math.ceil(lifetimeMs / 1000) } as const;
+    const attributes = {
+      httpOnly: true,
+      secure: true,
+      path: '/',
+      sameSite: 'strict',
+      maxAge: Math.ceil(lifetimeMs / 1000),
+    } as const;
     void reply.setCookie(this.#name, value, attributes);
   }
 }

@@ -46,18 +46,34 @@ test("behind Caddy, a client counts with its own address and the dashboard's ori
   const key = atob((await secrets.ofRoute('n', action.secret)).value);
   const routes = dashboardRoutes(table, { rootsPem: root.certPem, secrets: new Map([[secretKey(action.id), key]]) });
   // An agent that has started again does not have it yet.
-  assert.deepEqual(dashboardRoutes(table, { rootsPem: root.certPem, running: { known: true, value: { routes } } }), routes);
+  assert.deepEqual(
+    dashboardRoutes(table, { rootsPem: root.certPem, running: { known: true, value: { routes } } }),
+    routes,
+  );
 
   const { privateKey, privateKeyPem } = generateKey();
   const { certPem } = issueServerCertificate(issuing, { dns: [host], ips: [], publicKey: privateKey, now: Date.now() });
-  const server = { listen: [`127.0.0.1:${port}`], automatic_https: { disable: true }, tls_connection_policies: [{}], routes };
+  const server = {
+    listen: [`127.0.0.1:${port}`],
+    automatic_https: { disable: true },
+    tls_connection_policies: [{}],
+    routes,
+  };
   const tls = { certificates: { load_pem: [{ certificate: certPem + issuing.certPem, key: privateKeyPem }] } };
   const config = JSON.stringify({ http: { servers: { server } }, tls });
   const headers = { 'content-type': 'application/json', origin: caddy.admin };
   const loaded = await fetch(`${caddy.admin}/config/apps`, { method: 'PUT', headers, body: config });
   assert.equal(loaded.status, 200, await loaded.text());
   async function post(path: string, sent: OutgoingHttpHeaders) {
-    const target = { host: '127.0.0.1', port, path, method: 'POST', servername: host, ca: root.certPem, localAddress: '127.0.0.9' };
+    const target = {
+      host: '127.0.0.1',
+      port,
+      path,
+      method: 'POST',
+      servername: host,
+      ca: root.certPem,
+      localAddress: '127.0.0.9',
+    };
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       request({ ...target, agent: false, headers: { host, 'content-type': 'application/json', ...sent } }, resolve)
         .on('error', reject)
@@ -67,7 +83,9 @@ test("behind Caddy, a client counts with its own address and the dashboard's ori
   }
 
   const admin = await api.token([{ role: 'admin' }]);
-  const link = await waitFor('Caddy', () => post(operationPath('createLoginLink'), { ...admin, 'x-forwarded-host': 'evil.example' }));
+  const link = await waitFor('Caddy', () =>
+    post(operationPath('createLoginLink'), { ...admin, 'x-forwarded-host': 'evil.example' }),
+  );
   assert.match(link.body, /"url":"https:\/\/cloud\.example\/login#/);
   const noted = t.mock.method(Refusals.prototype, 'note', () => undefined);
   const attacks = [
@@ -80,7 +98,8 @@ test("behind Caddy, a client counts with its own address and the dashboard's ori
     noted.mock.calls.map(({ arguments: [refused] }) => refused?.subject),
     attacks.map(() => '127.0.0.9'),
   );
-  const logOut = async (origin: string) => (await post(loginPaths.logout, { origin, 'x-forwarded-host': 'evil.example' })).status;
+  const logOut = async (origin: string) =>
+    (await post(loginPaths.logout, { origin, 'x-forwarded-host': 'evil.example' })).status;
   assert.deepEqual([await logOut(`https://${host}`), await logOut('https://evil.example')], [204, 403]);
   assert.equal((await post(paths.join, { connection: 'x-forwarded-host' })).status, 404);
 });

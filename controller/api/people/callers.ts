@@ -1,7 +1,7 @@
 // Finds out which person a request is from.
-// Guarantees: ends open requests within seconds if their credential is no longer accepted, or its roles have changed. Each credential has
-// a budget of open requests, and each address one of failures and attempts to log in. A cookie or a certificate counts for no foreign page.
-// The caller must: call `close`.
+// Guarantees: ends open requests within seconds if their credential is no longer accepted, or its roles have changed.
+// Each credential has a budget of open requests, and each address one of failures and attempts to log in. A cookie or a
+// certificate counts for no foreign page. The caller must: call `close`.
 import type { TLSSocket } from 'node:tls';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type ClientsOptions, ListedClients } from '#api/clients/listed.ts';
@@ -90,7 +90,8 @@ export class Callers {
     if (!credential || !holder) throw this.#unknown(request, credential);
     if (ended.signal.aborted) throw new PhotonError('aborted', 'the connection has closed');
     const open = this.#open.get(credential.id) ?? { credential, responses: new Map() };
-    if (open.responses.size >= mostOpen) throw new HttpError(429, 'api_denied', `you have ${mostOpen} open requests already`);
+    if (open.responses.size >= mostOpen)
+      throw new HttpError(429, 'api_denied', `you have ${mostOpen} open requests already`);
     this.#open.set(credential.id, open);
     open.responses.set(response, holder);
     ended.signal.addEventListener('abort', () => {
@@ -99,10 +100,18 @@ export class Callers {
     });
     this.#options.know(request.raw.socket, credential.id);
     const person = { name: holder.user, roles: holder.roles };
-    this.#admitted.set(request, { person, holder, origin: originOf(request), credential: credential.id, signal: ended.signal });
+    this.#admitted.set(request, {
+      person,
+      holder,
+      origin: originOf(request),
+      credential: credential.id,
+      signal: ended.signal,
+    });
   };
 
-  /** A hook for `preHandler`: a caller can hold back the end of its body until it has lost a role. Throws `api_denied`. */
+  /**
+   * A hook for `preHandler`: a caller can hold back the end of its body until it has lost a role. Throws `api_denied`.
+   */
   readonly confirm = async (request: FastifyRequest): Promise<void> => {
     if (!sameJson(await this.#credentialOf(request)?.holder(), this.of(request).holder)) throw changedLogin();
   };
@@ -110,7 +119,10 @@ export class Callers {
   /** As `admit`, for the routes that need no login. A foreign page could log a browser in as another person. */
   readonly admitStranger = async (request: FastifyRequest): Promise<void> => refuseCrossSite(request);
 
-  /** Counts a stranger's request that costs a signature or a call to the OIDC provider. Throws `api_denied` after too many. */
+  /**
+   * Counts a stranger's request that costs a signature or a call to the OIDC provider. Throws `api_denied` after too
+   * many.
+   */
   countAttempt(request: FastifyRequest): void {
     if (this.#attempts.fail(senderOf(addressOf(request))) === 'limited') throw tooMany();
   }
@@ -142,7 +154,8 @@ export class Callers {
   /** Stops the checks and ends the streams, so that their clients continue at another controller. */
   close(): void {
     this.#checks.cancel();
-    for (const { responses } of this.#open.values()) for (const response of responses.keys()) if (response.headersSent) response.destroy();
+    for (const { responses } of this.#open.values())
+      for (const response of responses.keys()) if (response.headersSent) response.destroy();
   }
 
   #credentialOf(request: FastifyRequest): Credential | undefined {
@@ -150,7 +163,10 @@ export class Callers {
     if (secret !== undefined) {
       const type = bearerOf(request) === undefined ? 'cookie' : 'bearer';
       const holder = async (): Promise<Holder | undefined> => {
-        const entry = await this.#options.credentials.verify(secret, type === 'cookie' ? ['session'] : ['session', 'token']);
+        const entry = await this.#options.credentials.verify(
+          secret,
+          type === 'cookie' ? ['session'] : ['session', 'token'],
+        );
         return entry && holderOfCredential(entry.record);
       };
       const named = parseSecret(secret);
@@ -168,11 +184,15 @@ export class Callers {
   }
 
   #unknown(request: FastifyRequest, credential: Credential | undefined): HttpError {
-    const next = 'Log in: photoncloud-ctl login URL. For a pipeline, check PHOTONCLOUD_TOKEN, or ask an operator for a new token';
+    const next =
+      'Log in: photoncloud-ctl login URL. For a pipeline, check PHOTONCLOUD_TOKEN, or ask an operator for a new token';
     const what = credential?.type === 'certificate' ? 'certificate' : 'token or session';
-    const error = credential && this.refusal(request, credential.type, `your ${what} is unknown, expired or revoked`, next);
+    const error =
+      credential && this.refusal(request, credential.type, `your ${what} is unknown, expired or revoked`, next);
     // A browser needs the status 401 to show the login page.
-    return error && credential.type !== 'cookie' ? error : new HttpError(401, 'api_denied', 'you are not logged in', { next });
+    return error && credential.type !== 'cookie'
+      ? error
+      : new HttpError(401, 'api_denied', 'you are not logged in', { next });
   }
 
   async #check(): Promise<void> {

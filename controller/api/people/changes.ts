@@ -1,6 +1,6 @@
 // The stream of changes, as server-sent events.
-// Guarantees: after an event with the id N, a client has seen every change up to the revision N, or a `reset`. It names only records that
-// the person may read. The stream of a client that is more than `largestBacklogBytes` behind ends.
+// Guarantees: after an event with the id N, a client has seen every change up to the revision N, or a `reset`. It names
+// only records that the person may read. The stream of a client that is more than `largestBacklogBytes` behind ends.
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { type ChangeNotice, changesPath } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -31,7 +31,10 @@ export function addChangesRoute(app: FastifyInstance, options: OperationsOptions
     if (signal.aborted) return;
     const stream = new ResponseStream(reply, { type: 'text/event-stream', keepAlive: ':\n\n' }, clock);
     const send = (event: 'changes' | 'reset', revision: number, data: ChangeNotice[]): void => {
-      if (stream.write(`event: ${event}\nid: ${revision}\ndata: ${JSON.stringify(data)}\n\n`) || stream.backlog <= largestBacklogBytes)
+      if (
+        stream.write(`event: ${event}\nid: ${revision}\ndata: ${JSON.stringify(data)}\n\n`) ||
+        stream.backlog <= largestBacklogBytes
+      )
         return;
       // The client must get what was written: it would otherwise resume before the same large events, for ever.
       stream.end();
@@ -59,14 +62,23 @@ export function addChangesRoute(app: FastifyInstance, options: OperationsOptions
 
 function describe(clusterId: string, { key, type }: WatchEvent): ChangeNotice | undefined {
   const parsed = parseKey(clusterId, key);
-  return parsed && { type: type === 'put' ? 'changed' : 'deleted', kind: parsed.kind, id: Object.values(parsed.ids).join('/') };
+  return (
+    parsed && {
+      type: type === 'put' ? 'changed' : 'deleted',
+      kind: parsed.kind,
+      id: Object.values(parsed.ids).join('/'),
+    }
+  );
 }
 
 function readQuery({ headers, query }: FastifyRequest): { kinds: Set<string> | undefined; seen: number | undefined } {
   const { after, kinds } = query as { after?: unknown; kinds?: unknown };
   const seen = headers['last-event-id'] ?? after;
   if (seen !== undefined && (typeof seen !== 'string' || !/^\d{1,15}$/.test(seen)))
-    throw new PhotonError('invalid_argument', 'is not valid', { where: 'Last-Event-ID', expected: 'the id of an event' });
+    throw new PhotonError('invalid_argument', 'is not valid', {
+      where: 'Last-Event-ID',
+      expected: 'the id of an event',
+    });
   const names = [kinds].flat().flatMap((one) => (typeof one === 'string' ? one.split(',') : []));
   return {
     kinds: kinds === undefined ? undefined : new Set(names.map((name) => kindOf(name, 'kinds'))),

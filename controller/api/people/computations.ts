@@ -1,6 +1,7 @@
-// Runs the steps of operations whose duration a person's input decides: parsing and converting in a worker, and previewing here.
-// Guarantees: a step ends after a few seconds of processor time. A person's steps run one at a time, with a pause after a long one, so
-// the controller keeps its leases and answers others.
+// Runs the steps of operations whose duration a person's input decides: parsing and converting in a worker, and
+// previewing here.
+// Guarantees: a step ends after a few seconds of processor time. A person's steps run one at a time, with a pause after
+// a long one, so the controller keeps its leases and answers others.
 // Callers must: call `close`.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -26,7 +27,10 @@ export class Computations {
     this.#worker = new ParserWorker(clock);
   }
 
-  /** Runs pure `work`, which may be ended anywhere and repeated. Throws `too_large`, and `aborted` if the user left during a long wait. */
+  /**
+   * Runs pure `work`, which may be ended anywhere and repeated. Throws `too_large`, and `aborted` if the user left
+   * during a long wait.
+   */
   run<T>(person: string, signal: AbortSignal, work: () => T): Promise<T> {
     return this.#inTurn(`run ${person}`, signal, async () => runWithin(this.#longestMs, work));
   }
@@ -36,7 +40,10 @@ export class Computations {
     return this.#inTurn(`run ${person}`, signal, () => this.#worker.run({ name, input, mostMs: this.#longestMs }));
   }
 
-  /** Runs a step that holds much memory. It may call `run`, so these steps have their own turns. Throws as `work`, and `aborted` as `run`. */
+  /**
+   * Runs a step that holds much memory. It may call `run`, so these steps have their own turns. Throws as `work`, and
+   * `aborted` as `run`.
+   */
   hold<T>(person: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     return this.#inTurn(`hold ${person}`, signal, work);
   }

@@ -38,7 +38,12 @@ export interface ContextParts extends AgentAccess, Pick<OpContext, 'eventLog' | 
 export const { giveWay } = new Turns();
 
 /** Fits every operation. */
-export type PersonContext = StackContext & ImagesContext & KeysContext & CredentialsContext & AgentsContext<WebSocket> & DnsContext;
+export type PersonContext = StackContext &
+  ImagesContext &
+  KeysContext &
+  CredentialsContext &
+  AgentsContext<WebSocket> &
+  DnsContext;
 
 export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
   const { holder, origin, person, signal } = caller;
@@ -62,7 +67,10 @@ export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
     operatorSince: () => parts.credentials.namedSince(holder),
     ...inspectorFor(parts, person),
     openAgents: () => Promise.resolve(agentsOf(parts, { person, signal })),
-    openSecrets: () => Promise.resolve(ClusterSecrets.inController((request) => secrets.answer(person, readSecretsRequest(request), true))),
+    openSecrets: () =>
+      Promise.resolve(
+        ClusterSecrets.inController((request) => secrets.answer(person, readSecretsRequest(request), true)),
+      ),
     async asDeployerOfServer(name, stack) {
       const server = await readRecord(parts, 'service', [name]);
       if (!hasRole(person, 'deployer', stack) || !allowedStacksOf(server).includes(stack)) return undefined;
@@ -71,13 +79,25 @@ export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
     },
     resolveHost,
     askAboutKey: (request) => keys.answer(person, readKeyRequest(request)),
-    logins: { credentials: parts.credentials.actingFor(holder), holder, urls: async () => [origin, ...(await controllerApis(parts))] },
+    logins: {
+      credentials: parts.credentials.actingFor(holder),
+      holder,
+      urls: async () => [origin, ...(await controllerApis(parts))],
+    },
     findImage: (name) => refuse(`the image ${name}`),
-    directories: { measure: refuse, read: refuse, isMissing: () => Promise.resolve(false), writers: () => Promise.resolve([]) },
+    directories: {
+      measure: refuse,
+      read: refuse,
+      isMissing: () => Promise.resolve(false),
+      writers: () => Promise.resolve([]),
+    },
   };
 }
 
-/** Returns the user's inspector. Like the store, it names all users only to an admin. A user who is limited to stacks gets none. */
+/**
+ * Returns the user's inspector. Like the store, it names all users only to an admin. A user who is limited to stacks
+ * gets none.
+ */
 function inspectorFor({ inspector }: ContextParts, person: Person): Pick<OpContext, 'inspector'> {
   if (!inspector || !hasRole(person, 'viewer')) return {};
   return { inspector: { ...inspector, ...(!hasRole(person, 'admin') && { people: () => Promise.resolve([]) }) } };

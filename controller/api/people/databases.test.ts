@@ -7,7 +7,9 @@ import { jobNameOf, mostDatabasesOfStack } from '#plan/databases/records.ts';
 import { startTestApi } from './testing/api.ts';
 
 const documentsOf = (...records: object[]) => ({
-  sources: [{ file: 'a.json', text: records.map((one) => JSON.stringify({ kind: 'Service', ...one })).join('\n---\n') }],
+  sources: [
+    { file: 'a.json', text: records.map((one) => JSON.stringify({ kind: 'Service', ...one })).join('\n---\n') },
+  ],
 });
 
 /** A cluster with the server `main`, or `STACK-main`, which allows the stack `shop`. */
@@ -59,13 +61,20 @@ for (const stack of [undefined, 'data'])
     assert.ok(job);
     assert.equal(job.stack, stack);
     assert.equal((await api.store.list(prefixOf('demo', 'job-run', job.name))).kvs.length, 1);
-    const ofServer = (name: string) => ({ name: `${stack === undefined ? '' : `${stack}/`}database.${server}.${name}` });
-    const read = async (name: { name: string }) => Buffer.from(JSON.parse((await operator('showSecret', name)).text).value, 'base64');
+    const ofServer = (name: string) => ({
+      name: `${stack === undefined ? '' : `${stack}/`}database.${server}.${name}`,
+    });
+    const read = async (name: { name: string }) =>
+      Buffer.from(JSON.parse((await operator('showSecret', name)).text).value, 'base64');
     const login = String(await read(ofServer('app_shop_web.logins')))
       .trim()
       .replace(' ', ':');
-    assert.equal(String(await read({ name: `shop/database.${server}.web.url` })), `postgresql://${login}@${server}:5432/app_shop_web`);
-    for (const name of ['admin', 'app_shop_web.logins']) assert.equal((await pipeline('showSecret', ofServer(name))).status, 403);
+    assert.equal(
+      String(await read({ name: `shop/database.${server}.web.url` })),
+      `postgresql://${login}@${server}:5432/app_shop_web`,
+    );
+    for (const name of ['admin', 'app_shop_web.logins'])
+      assert.equal((await pipeline('showSecret', ofServer(name))).status, 403);
     assert.doesNotMatch((await pipeline('listDatabases', {})).text, /main/);
   });
 
@@ -88,14 +97,18 @@ test('a deployer who does not see the server purges no variables while the datab
   await pipeline('setStackVariables', { stack: 'shop', setVariables: { KEY: 'kept' } });
   assert.equal((await pipeline('applyDocuments', documentsOf(app('web')))).status, 200);
   await pipeline('deleteStack', { stack: 'shop', confirm: true });
-  assert.match((await pipeline('deleteStack', { stack: 'shop', confirm: true, purge: true })).text, /may have a database on main/);
+  assert.match(
+    (await pipeline('deleteStack', { stack: 'shop', confirm: true, purge: true })).text,
+    /may have a database on main/,
+  );
   assert.match((await pipeline('readStackVariables', { stack: 'shop' })).text, /kept/);
 });
 
 test("a document that poses as the server does not get the administrator's password", async (t) => {
   const { app, jobOf, pipeline } = await start(t);
   const forged = { name: 'main', metadata: { 'photoncloud.database': 'server' }, run: { image: 'evil/postgres:17' } };
-  for (const one of [forged, { ...forged, stack: 'shop' }]) await pipeline('applyDocuments', documentsOf(one, app('web')));
+  for (const one of [forged, { ...forged, stack: 'shop' }])
+    await pipeline('applyDocuments', documentsOf(one, app('web')));
   assert.equal(await jobOf('web'), undefined);
 });
 
@@ -109,7 +122,13 @@ test('an allowed stack gets a limited number of databases', async (t) => {
 test("a stack's deployer cannot write a restore, or a change that names another stack or the server of one", async (t) => {
   const { operator, pipelineOf } = await start(t, 'data');
   const write = (caller: typeof operator, fields: object) => {
-    const record = { kind: 'DatabaseChange', service: 'data-main', request_id: 'abcdef', since: '2026-12-01T00:00:00Z', ...fields };
+    const record = {
+      kind: 'DatabaseChange',
+      service: 'data-main',
+      request_id: 'abcdef',
+      since: '2026-12-01T00:00:00Z',
+      ...fields,
+    };
     return caller('putRecord', { kind: 'database-change', force: true, ...documentsOf(record) });
   };
   const [shop, data] = [await pipelineOf('shop'), await pipelineOf('data')];
@@ -133,8 +152,16 @@ test("a stack's deployer rotates a password of its stack, unless an app has a gr
   const { app, operator, pipeline, server } = await start(t, 'shop');
   assert.equal((await pipeline('applyDocuments', documentsOf(app('web'), app('agent')))).status, 200);
   const agent = documentsOf({ ...app('agent'), run: { image: 'app:1', network: 'host' } });
-  const { requests } = JSON.parse((await operator('applyDocuments', agent)).text).grant_needed as { requests: { id: string }[] };
+  const { requests } = JSON.parse((await operator('applyDocuments', agent)).text).grant_needed as {
+    requests: { id: string }[];
+  };
   assert.equal((await operator('applyDocuments', { ...agent, confirmed: requests.map(({ id }) => id) })).status, 200);
-  assert.match((await pipeline('startDatabaseRotation', { server })).text, /shop-agent is not granted .* only an operator/);
-  assert.match((await pipeline('startDatabaseRotation', { server, database: 'app_shop_web' })).text, /"under_way":false/);
+  assert.match(
+    (await pipeline('startDatabaseRotation', { server })).text,
+    /shop-agent is not granted .* only an operator/,
+  );
+  assert.match(
+    (await pipeline('startDatabaseRotation', { server, database: 'app_shop_web' })).text,
+    /"under_way":false/,
+  );
 });

@@ -1,5 +1,6 @@
 // Runs a request with an `Idempotency-Key` only once, whichever controllers get it.
-// Guarantees: the store keeps neither the key nor a secret result, and only a bounded number of requests of each person.
+// Guarantees: the store keeps neither the key nor a secret result, and only a bounded number of requests of each
+// person.
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
@@ -25,13 +26,21 @@ const mostPerPerson = 128;
 const largestResultBytes = 16_384;
 
 /**
- * Returns the result of `run`, or of its earlier run. A run that has failed may be repeated. Throws `invalid_argument` if the key is
- * malformed or was used for another request, and `conflict` if the earlier result is unknown.
+ * Returns the result of `run`, or of its earlier run. A run that has failed may be repeated. Throws `invalid_argument`
+ * if the key is malformed or was used for another request, and `conflict` if the earlier result is unknown.
  */
-export async function runOnlyOnce(store: Store, clusterId: string, request: KeyedRequest, run: () => Promise<unknown>): Promise<unknown> {
+export async function runOnlyOnce(
+  store: Store,
+  clusterId: string,
+  request: KeyedRequest,
+  run: () => Promise<unknown>,
+): Promise<unknown> {
   const { input, isSecret, key: given, operation, person } = request;
   if (typeof given !== 'string' || !/^[!-~]{16,200}$/.test(given))
-    throw new PhotonError('invalid_argument', 'is not valid', { where, expected: '16 to 200 random characters, such as a UUID' });
+    throw new PhotonError('invalid_argument', 'is not valid', {
+      where,
+      expected: '16 to 200 random characters, such as a UUID',
+    });
   const record: ApiRequest = {
     // With the roles, so that a result is never shown to a person with fewer.
     person_sha256: sha256Hex(canonicalJson(person)),
@@ -40,11 +49,13 @@ export async function runOnlyOnce(store: Store, clusterId: string, request: Keye
     state: 'running',
   };
   const key = keyOf(clusterId, 'api-request', record.person_sha256, record.key_sha256);
-  const claimed = await claim(store, key, prefixOf(clusterId, 'api-request', record.person_sha256), record).catch((thrown: unknown) => {
-    // The request may be the deletion that makes room.
-    if (asPhotonError(thrown).code !== 'store_full') throw thrown;
-    return undefined;
-  });
+  const claimed = await claim(store, key, prefixOf(clusterId, 'api-request', record.person_sha256), record).catch(
+    (thrown: unknown) => {
+      // The request may be the deletion that makes room.
+      if (asPhotonError(thrown).code !== 'store_full') throw thrown;
+      return undefined;
+    },
+  );
   if (!claimed) return run();
   if ('earlier' in claimed) return earlierResult(clusterId, claimed.earlier, record);
   const { lease, revision } = claimed;
@@ -79,8 +90,17 @@ async function claim(
 function earlierResult(clusterId: string, kv: KeyValue | undefined, asked: ApiRequest): unknown {
   const earlier = parseRecord(clusterId, 'api-request', kv);
   if (earlier && earlier.request_sha256 !== asked.request_sha256)
-    throw new PhotonError('invalid_argument', 'was used for another request', { where, next: 'Use a new key for each request' });
+    throw new PhotonError('invalid_argument', 'was used for another request', {
+      where,
+      next: 'Use a new key for each request',
+    });
   if (earlier?.result !== undefined) return JSON.parse(earlier.result);
-  const state = earlier?.state === 'done' ? 'has succeeded, but its result was not kept' : 'still runs, or its controller has stopped';
-  throw new PhotonError('conflict', `the earlier request with this key ${state}`, { where, next: 'See: photoncloud-ctl audit list' });
+  const state =
+    earlier?.state === 'done'
+      ? 'has succeeded, but its result was not kept'
+      : 'still runs, or its controller has stopped';
+  throw new PhotonError('conflict', `the earlier request with this key ${state}`, {
+    where,
+    next: 'See: photoncloud-ctl audit list',
+  });
 }

@@ -11,7 +11,11 @@ const validators: Readonly<Record<OperationName, ValidateFunction>> = byOperatio
 
 /** Checks how deep a value is nested: a schema can't limit that for a record, and operations walk it recursively. */
 function isDeeperThan(levels: number, value: unknown): boolean {
-  return typeof value === 'object' && value !== null && (levels === 0 || Object.values(value).some((one) => isDeeperThan(levels - 1, one)));
+  return (
+    typeof value === 'object' &&
+    value !== null &&
+    (levels === 0 || Object.values(value).some((one) => isDeeperThan(levels - 1, one)))
+  );
 }
 
 /** Checks the input of an operation. Throws `invalid_argument` for the first fault. */
@@ -25,7 +29,9 @@ export function checkInput(name: OperationName, input: unknown): void {
   const isUnknown = error?.keyword === 'additionalProperties';
   const problem =
     error &&
-    (isUnknown ? unknownFieldProblem(unknownFieldOf(error, input, {}), 'the input') : schemaProblemOf(error, input, { hidesValue: true }));
+    (isUnknown
+      ? unknownFieldProblem(unknownFieldOf(error, input, {}), 'the input')
+      : schemaProblemOf(error, input, { hidesValue: true }));
   throw new PhotonError('invalid_argument', problem?.message ?? 'is invalid', {
     where: problem?.path.slice(0, 500) ?? '$',
     next: `See the input of ${name}: /v1/docs`,

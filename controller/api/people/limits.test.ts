@@ -53,7 +53,11 @@ describe('a viewer of a stack', () => {
   test('is refused a file with thousands of records, and aliases of a large text', async () => {
     const headers = await api.token(ofShop, 'many');
     const quotas = Array.from({ length: 5001 }, (_, at) => ({ kind: 'Quota', stack: `a${at}` }));
-    const many = await api.call('diffDocuments', { sources: [{ file: 'a.json', text: JSON.stringify(quotas) }] }, { headers });
+    const many = await api.call(
+      'diffDocuments',
+      { sources: [{ file: 'a.json', text: JSON.stringify(quotas) }] },
+      { headers },
+    );
     assert.match(JSON.stringify(many.body), /5001 records/);
     const text = `x-a: &a ${'a'.repeat(100_000)}\nx-b: [${'*a,'.repeat(1000)}]\nservices: {a: {image: a}}`;
     assert.equal((await api.call('convertBundle', stackOf(text), { headers })).status, 400);
@@ -98,8 +102,8 @@ test('an input that keeps the worker busy does not block the controller, and the
     computations.parse(person, signal, 'documents', [[{ file: 'a', text }], { clusterId: 'demo' }]);
   const order: unknown[] = [];
   // The parser compares each key of a map with all earlier ones.
-  const slow = parse('eve', Array.from({ length: 100_000 }, (_, at) => `a${at}: 0`).join('\n')).catch(({ code }: PhotonError) =>
-    order.push(code),
+  const slow = parse('eve', Array.from({ length: 100_000 }, (_, at) => `a${at}: 0`).join('\n')).catch(
+    ({ code }: PhotonError) => order.push(code),
   );
   const next = parse('anna', '[').catch(({ code }: PhotonError) => order.push(code));
   await computations.run('ben', signal, () => order.push('controller'));
@@ -113,12 +117,18 @@ test('a compose file with variables that double exhausts only the worker, and th
   t.after(() => computations.close());
   const convert = (bundle: object) => computations.parse('eve', signal, 'compose', [bundle, {}]);
   await assert.rejects(convert(doublingBundle), { code: 'too_large', message: /within its limit of memory/ });
-  assert.partialDeepStrictEqual(await convert(stackOf('services: {a: {image: a}}').bundle), { services: [{ name: 'a' }] });
+  assert.partialDeepStrictEqual(await convert(stackOf('services: {a: {image: a}}').bundle), {
+    services: [{ name: 'a' }],
+  });
 });
 
 test('the worker parses all documents and compose files, and each pass of a preview is a limited step', async () => {
   const root = opContext();
-  await putAs(root, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'test', created_at: '2026-12-01T00:00:00Z' });
+  await putAs(root, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'test',
+    created_at: '2026-12-01T00:00:00Z',
+  });
   const refuse = () => Promise.reject(new PhotonError('too_large', 'takes too long'));
   const allowing = (steps: number) => ({
     ...root,
@@ -138,7 +148,11 @@ test('the worker parses all documents and compose files, and each pass of a prev
 
 test('previews and summaries of one person read the whole cluster one at a time, and let others run between its records', async () => {
   const root = opContext();
-  await putAs(root, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'test', created_at: '2026-12-01T00:00:00Z' });
+  await putAs(root, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'test',
+    created_at: '2026-12-01T00:00:00Z',
+  });
   const computations = new Computations(root.clock);
   const seen = { open: 0, most: 0, pauses: 0 };
   const list: Store['list'] = async (prefix, options) => {
@@ -155,7 +169,13 @@ test('previews and summaries of one person read the whole cluster one at a time,
     holdCluster: (work) => computations.hold('eve', root.signal, work),
   };
   const preview = () => ops.diffDocuments(context, { sources: [source] });
-  await Promise.all([preview(), preview(), ops.listProblems(context), ops.listProblems(context), readSnapshot(context)]);
+  await Promise.all([
+    preview(),
+    preview(),
+    ops.listProblems(context),
+    ops.listProblems(context),
+    readSnapshot(context),
+  ]);
   assert.equal(seen.most, 1);
   seen.pauses = 0;
   await previewChanges(context, []);

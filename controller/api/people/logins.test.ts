@@ -2,7 +2,14 @@ import assert from 'node:assert/strict';
 import { Agent } from 'node:https';
 import { finished } from 'node:stream/promises';
 import { after, before, describe, test } from 'node:test';
-import { accountPaths, changesPath, loginPaths, operationPath, sessionKeyHeader, sessionKeyProtocol } from '#api/people-protocol.ts';
+import {
+  accountPaths,
+  changesPath,
+  loginPaths,
+  operationPath,
+  sessionKeyHeader,
+  sessionKeyProtocol,
+} from '#api/people-protocol.ts';
 import { sweep } from '#controller/access/expired-tokens.ts';
 import { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -28,11 +35,16 @@ describe('tokens, links and sessions', () => {
 
   const statusOf = async (caller: TestRequest) => (await api.call('listSessions', {}, caller)).status;
   /** As through the Caddy of this machine, so that tests do not share the limits of one address. */
-  const from = (address: string, headers = {}): TestRequest => ({ agent, headers: { ...headers, ...caddy, 'x-forwarded-for': address } });
+  const from = (address: string, headers = {}): TestRequest => ({
+    agent,
+    headers: { ...headers, ...caddy, 'x-forwarded-for': address },
+  });
   const change = async (key: string, fields: object) =>
     api.put(key, { ...(JSON.parse((await api.store.get(key)).kv?.value ?? '') as object), ...fields });
   async function createToken(role = 'viewer') {
-    const created = (await api.call('createApiToken', { role, ttlMs: 3_600_000 }, admin)).body as CredentialSummary & { token: string };
+    const created = (await api.call('createApiToken', { role, ttlMs: 3_600_000 }, admin)).body as CredentialSummary & {
+      token: string;
+    };
     const { id, name, token } = created;
     return { id, name, token, headers: { authorization: `Bearer ${token}` } };
   }
@@ -54,12 +66,17 @@ describe('tokens, links and sessions', () => {
   test("without Caddy's key, a process on the controller's machine states neither an address nor a host", async (t) => {
     const noted = t.mock.method(Refusals.prototype, 'note', () => undefined);
     const forged = { authorization: 'Bearer wrong', 'x-forwarded-for': '192.0.2.9' };
-    for (const proof of [{}, { 'proxy-authorization': '0'.repeat(64) }, caddy]) await statusOf({ headers: { ...forged, ...proof } });
+    for (const proof of [{}, { 'proxy-authorization': '0'.repeat(64) }, caddy])
+      await statusOf({ headers: { ...forged, ...proof } });
     assert.deepEqual(
       noted.mock.calls.map(({ arguments: [refused] }) => refused?.subject),
       ['127.0.0.1', '127.0.0.1', '192.0.2.9'],
     );
-    const { body } = await api.call('createLoginLink', {}, { ...admin, headers: { 'x-forwarded-host': 'evil.example' } });
+    const { body } = await api.call(
+      'createLoginLink',
+      {},
+      { ...admin, headers: { 'x-forwarded-host': 'evil.example' } },
+    );
     assert.equal(new URL((body as { url: string }).url).origin, api.url());
   });
 
@@ -75,20 +92,24 @@ describe('tokens, links and sessions', () => {
   });
 
   test("an operator's session creates a token up to its role, and that token creates no other", async () => {
-    const create = (role: string, caller: TestRequest) => api.call('createApiToken', { role, ttlMs: 3_600_000 }, caller);
+    const create = (role: string, caller: TestRequest) =>
+      api.call('createApiToken', { role, ttlMs: 3_600_000 }, caller);
     const browser = await browserOf(api, { certificate: await api.certificate('operator', 'first') });
     assert.equal((await create('admin', browser)).status, 403);
     const { body, status } = await create('operator', browser);
     assert.equal(status, 200);
     const pipeline = { headers: { authorization: `Bearer ${(body as { token: string }).token}` } };
-    for (const caller of [pipeline, await browserOf(api, pipeline)]) assert.equal((await create('viewer', caller)).status, 403);
+    for (const caller of [pipeline, await browserOf(api, pipeline)])
+      assert.equal((await create('viewer', caller)).status, 403);
     assert.equal((await create('viewer', await createToken('admin'))).status, 200);
   });
 
   test('a link logs in once, also at two controllers at the same time, and is no bearer token', async () => {
     const token = await linkOf(api, { headers: await api.token([{ role: 'viewer' }], 'anna') });
     assert.equal(await statusOf({ headers: { authorization: `Bearer ${token}` } }), 401);
-    const answers = await Promise.all([0, 1].map((controller) => post(api, loginPaths.link, { token }, { controller })));
+    const answers = await Promise.all(
+      [0, 1].map((controller) => post(api, loginPaths.link, { token }, { controller })),
+    );
     const [first, ...others] = answers.filter(({ status }) => status === 200);
     assert.ok(first && others.length === 0);
     assert.match(first.headers['set-cookie']?.[0] ?? '', /^__Host-.*Path=\/; HttpOnly; Secure; SameSite=Strict$/);
@@ -116,14 +137,19 @@ describe('tokens, links and sessions', () => {
     for (const sent of forged) assert.equal(await statusOf(from('192.0.2.3', sent)), 401, JSON.stringify(sent));
     await post(api, loginPaths.logout, {}, { headers: { cookie } });
     assert.equal(await statusOf({ headers }), 200);
-    assert.equal(await statusOf({ headers: { cookie, 'sec-websocket-protocol': `a, ${sessionKeyProtocol}${key}` } }), 200);
+    assert.equal(
+      await statusOf({ headers: { cookie, 'sec-websocket-protocol': `a, ${sessionKeyProtocol}${key}` } }),
+      200,
+    );
   });
 
   test('a revoked token ends its streams, its links, and the sessions and streams that came from it', async () => {
     const { headers, id } = await createToken();
     const browser = await browserOf(api, { headers });
     const [second, token] = [await browserOf(api, browser), await linkOf(api, { headers })];
-    const streams = await Promise.all([{ headers }, browser].map((caller) => api.send(changesPath, { ...caller, controller: 1 })));
+    const streams = await Promise.all(
+      [{ headers }, browser].map((caller) => api.send(changesPath, { ...caller, controller: 1 })),
+    );
     const ended = streams.map((stream) => assert.rejects(finished(stream.resume())));
     assert.deepEqual([streams.map(({ statusCode }) => statusCode), await statusOf(second)], [[200, 200], 200]);
     assert.equal((await api.call('revokeApiToken', { id }, admin)).status, 200);
@@ -144,7 +170,8 @@ describe('tokens, links and sessions', () => {
     const ends = [
       (fingerprint: string) => change(keyOf('demo', 'client-certificate', fingerprint), { role: 'operator' }),
       (fingerprint: string) => api.put(keyOf('demo', 'revoked-certificate', fingerprint), 'unreadable'),
-      (fingerprint: string) => api.store.transact([], [{ type: 'delete', key: keyOf('demo', 'client-certificate', fingerprint) }]),
+      (fingerprint: string) =>
+        api.store.transact([], [{ type: 'delete', key: keyOf('demo', 'client-certificate', fingerprint) }]),
     ];
     for (const end of ends) {
       const certificate = await api.certificate('admin');
@@ -189,12 +216,27 @@ describe('tokens, links and sessions', () => {
     ];
     const token = await linkOf(api, admin);
     for (const caller of [await browserOf(api, admin), admin]) {
-      const having = (headers: object): TestRequest => ({ ...caller, agent, headers: { ...caller.headers, ...headers } });
+      const having = (headers: object): TestRequest => ({
+        ...caller,
+        agent,
+        headers: { ...caller.headers, ...headers },
+      });
       for (const headers of foreign) {
-        for (const path of [operationPath('listSessions'), loginPaths.link, loginPaths.logout, loginPaths.password, accountPaths.password])
-          assert.equal((await post(api, path, { token }, having(headers))).status, 403, `${path} ${JSON.stringify(headers)}`);
+        for (const path of [
+          operationPath('listSessions'),
+          loginPaths.link,
+          loginPaths.logout,
+          loginPaths.password,
+          accountPaths.password,
+        ])
+          assert.equal(
+            (await post(api, path, { token }, having(headers))).status,
+            403,
+            `${path} ${JSON.stringify(headers)}`,
+          );
         const upgrade = { ...headers, connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-version': '13' };
-        for (const all of [headers, upgrade]) assert.equal((await api.send(changesPath, having(all))).resume().statusCode, 403);
+        for (const all of [headers, upgrade])
+          assert.equal((await api.send(changesPath, having(all))).resume().statusCode, 403);
       }
       // The forms of an old browser have none of these headers.
       for (const type of ['text/plain', 'application/x-www-form-urlencoded', 'multipart/form-data'])

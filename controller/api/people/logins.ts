@@ -25,14 +25,24 @@ export function addLoginRoutes(app: FastifyInstance, options: LoginOptions): voi
   const { callers, clusterId, credentials } = options;
   const open = { onRequest: callers.admitStranger };
   app.get(loginPaths.methods, open, async (request, reply) => {
-    const methods: LoginMethods = { oidc: (await credentials.oidc()) !== undefined, passkey: hostNameOf(originOf(request)) !== undefined };
+    const methods: LoginMethods = {
+      oidc: (await credentials.oidc()) !== undefined,
+      passkey: hostNameOf(originOf(request)) !== undefined,
+    };
     await reply.send(methods);
   });
   app.post(loginPaths.link, open, async (request, reply) => {
     const link = await credentials.verify(textIn(request, 'token'), ['link']);
     if (!link)
-      throw callers.refusal(request, 'link', 'this link was used already, or has expired', 'Print a new one: photoncloud-ctl dashboard');
-    await reply.send(await startSession(options, reply, { ...holderOfCredential(link.record), name: 'link' }, deletionOf(link)));
+      throw callers.refusal(
+        request,
+        'link',
+        'this link was used already, or has expired',
+        'Print a new one: photoncloud-ctl dashboard',
+      );
+    await reply.send(
+      await startSession(options, reply, { ...holderOfCredential(link.record), name: 'link' }, deletionOf(link)),
+    );
   });
   app.post(loginPaths.logout, open, async (request, reply) => {
     const session = await credentials.verify(callers.secretOf(request) ?? '', ['session']);
@@ -42,7 +52,10 @@ export function addLoginRoutes(app: FastifyInstance, options: LoginOptions): voi
   });
 }
 
-/** Sets the cookie of a new session, and returns its key. `name`: how the person has logged in. Throws as `Credentials.create`. */
+/**
+ * Sets the cookie of a new session, and returns its key. `name`: how the person has logged in. Throws as
+ * `Credentials.create`.
+ */
 export async function startSession(
   { clusterId, credentials }: LoginOptions,
   reply: FastifyReply,

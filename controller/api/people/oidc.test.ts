@@ -48,7 +48,10 @@ describe('logins at an OIDC provider', () => {
   }
   /** At the other controller, which has the same address behind a proxy. */
   async function finish(begun: { flow: string; query: string }) {
-    const response = await post(api, loginPaths.oidcSession, begun, { controller: 1, headers: { host: new URL(api.url()).host } });
+    const response = await post(api, loginPaths.oidcSession, begun, {
+      controller: 1,
+      headers: { host: new URL(api.url()).host },
+    });
     return { error: response.body['detail'] ?? null, headers: halvesOf(response) };
   }
 
@@ -69,7 +72,11 @@ describe('logins at an OIDC provider', () => {
       ['_cluster', /\$\.stack/],
     ] as const) {
       const sources = [{ file: 'thief', text: JSON.stringify({ kind: 'Service', name: 'thief', stack, run }) }];
-      const { body } = await api.call('applyDocuments', { sources }, { headers: await api.token([{ role: 'deployer' }]) });
+      const { body } = await api.call(
+        'applyDocuments',
+        { sources },
+        { headers: await api.token([{ role: 'deployer' }]) },
+      );
       assert.match(JSON.stringify(body), problem);
     }
   });
@@ -82,13 +89,18 @@ describe('logins at an OIDC provider', () => {
     assert.deepEqual(session.roles, [{ role: 'viewer' }, { role: 'deployer', stack: 'shop' }]);
     assert.match((await finish(begun)).error ?? '', /invalid_grant/);
     const named = { headers: { ...headers, host: 'cloud.example' } };
-    assert.match((await post(api, accountPaths.passkeyOptions, {}, named)).body['detail'] ?? '', /only an invited user has/);
+    assert.match(
+      (await post(api, accountPaths.passkeyOptions, {}, named)).body['detail'] ?? '',
+      /only an invited user has/,
+    );
   });
 
   test("a name at the provider is neither that of a user nor another's verified address, and reaches none of their logins", async () => {
     const admin = { headers: await api.token([{ role: 'admin' }]) };
     const invitation = await invite(api, admin, { name: 'bert', roles: [{ role: 'admin' }] });
-    const user = { headers: halvesOf(await post(api, accountPaths.password, { password: 'correct horse battery' }, invitation)) };
+    const user = {
+      headers: halvesOf(await post(api, accountPaths.password, { password: 'correct horse battery' }, invitation)),
+    };
     const verified = await finish(await begin('anna'));
     for (const [account, name, victim] of [
       ['bert', 'oidc/bert', user],
@@ -110,7 +122,10 @@ describe('logins at an OIDC provider', () => {
 
   test('a refusal names the missing claim, or the groups without a role', async () => {
     assert.match((await finish(await begin('cleo'))).error ?? '', /the claim "groups" is missing .* sub/);
-    assert.match((await finish(await begin('dave'))).error ?? '', /no group in the claim "groups" has a role in this cluster: other/);
+    assert.match(
+      (await finish(await begin('dave'))).error ?? '',
+      /no group in the claim "groups" has a role in this cluster: other/,
+    );
     await audited(api, { actor: 'oidc/cleo', action: 'login_refused', reason: 'missing_claim' });
   });
 
@@ -128,8 +143,14 @@ describe('logins at an OIDC provider', () => {
     const home = await ownDirectory('run', 'login');
     t.after(() => rm(home, { recursive: true }));
     const env = { HOME: home, PHOTONCLOUD_TIMEOUT: '300s' };
-    const { ended, printed } = runHere(['login', api.url(), '--ca-fingerprint', fingerprintSha256(api.authorities.root.certPem)], { env });
-    await provider.logIn(await waitFor('the address of the provider', () => /^Open (\S+)/m.exec(printed.err)?.[1]), 'anna');
+    const { ended, printed } = runHere(
+      ['login', api.url(), '--ca-fingerprint', fingerprintSha256(api.authorities.root.certPem)],
+      { env },
+    );
+    await provider.logIn(
+      await waitFor('the address of the provider', () => /^Open (\S+)/m.exec(printed.err)?.[1]),
+      'anna',
+    );
     assert.equal(await ended, 0, printed.err);
     const listed = runHere(['session', 'list', '-o', 'json'], { env });
     assert.equal(await listed.ended, 0, listed.printed.err);

@@ -1,8 +1,15 @@
-// Logs people in at the cluster's OpenID Connect provider: browsers by the code flow with PKCE, the CLI by the device flow.
+// Logs people in at the cluster's OpenID Connect provider: browsers by the code flow with PKCE, the CLI by the device
+// flow.
 // Guarantees: each step may reach another controller. The provider's tokens are read once and never stored.
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type * as Library from 'openid-client';
-import { type BrowserSession, type DeviceLogin, type DeviceSession, loginPaths, type OidcLogin } from '#api/people-protocol.ts';
+import {
+  type BrowserSession,
+  type DeviceLogin,
+  type DeviceSession,
+  loginPaths,
+  type OidcLogin,
+} from '#api/people-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OidcSettings } from '#model/core/generated.ts';
 import { oidcSecret } from '#model/secrets/secrets.ts';
@@ -29,10 +36,20 @@ export function addOidcRoutes(app: FastifyInstance, options: LoginOptions): void
   const open = { onRequest: options.callers.admitStranger };
   app.post(loginPaths.oidc, open, async (request, reply) => void (await reply.send(await oidc.begin(request))));
   // The page finishes the login: only it has the flow, and only it can keep the key of the session.
-  app.get(loginPaths.oidcCallback, ({ url }, reply) => reply.redirect(`/login${new URL(url, 'https://invalid').search}`, 303));
-  app.post(loginPaths.oidcSession, open, async (request, reply) => void (await reply.send(await oidc.finish(request, reply))));
+  app.get(loginPaths.oidcCallback, ({ url }, reply) =>
+    reply.redirect(`/login${new URL(url, 'https://invalid').search}`, 303),
+  );
+  app.post(
+    loginPaths.oidcSession,
+    open,
+    async (request, reply) => void (await reply.send(await oidc.finish(request, reply))),
+  );
   app.post(loginPaths.device, open, async (request, reply) => void (await reply.send(await oidc.beginDevice(request))));
-  app.post(loginPaths.deviceSession, open, async (request, reply) => void (await reply.send(await oidc.pollDevice(request))));
+  app.post(
+    loginPaths.deviceSession,
+    open,
+    async (request, reply) => void (await reply.send(await oidc.pollDevice(request))),
+  );
 }
 
 class OidcLogins {
@@ -43,12 +60,18 @@ class OidcLogins {
     this.#options = options;
   }
 
-  /** Begins a login. Only this page gets verifier and state, so no other can finish it, or be made to. A cookie would reach other ports. */
+  /**
+   * Begins a login. Only this page gets verifier and state, so no other can finish it, or be made to. A cookie would
+   * reach other ports.
+   */
   async begin(request: FastifyRequest): Promise<OidcLogin> {
     this.#options.callers.countAttempt(request);
     const { config, library, scope } = await this.#provider();
     const [verifier, state, nonce] = [library.randomPKCECodeVerifier(), library.randomState(), library.randomNonce()];
-    const challenge = { code_challenge: await library.calculatePKCECodeChallenge(verifier), code_challenge_method: 'S256' };
+    const challenge = {
+      code_challenge: await library.calculatePKCECodeChallenge(verifier),
+      code_challenge_method: 'S256',
+    };
     const parameters = { redirect_uri: originOf(request) + loginPaths.oidcCallback, scope, state, nonce, ...challenge };
     const url = await this.#ask(request, async () => library.buildAuthorizationUrl(config, parameters).href);
     return { url, flow: [verifier, state, nonce].join('.') };
@@ -59,7 +82,12 @@ class OidcLogins {
     callers.countAttempt(request);
     const [pkceCodeVerifier, expectedState, expectedNonce] = textIn(request, 'flow').split('.');
     if (!pkceCodeVerifier || !expectedState || !expectedNonce)
-      throw callers.refusal(request, 'oidc', 'this login was used already, or began in another browser', 'Log in again');
+      throw callers.refusal(
+        request,
+        'oidc',
+        'this login was used already, or began in another browser',
+        'Log in again',
+      );
     const provider = await this.#provider();
     const url = new URL(loginPaths.oidcCallback, originOf(request));
     url.search = textIn(request, 'query');
@@ -73,9 +101,18 @@ class OidcLogins {
     this.#options.callers.countAttempt(request);
     const { config, library, scope } = await this.#provider();
     if (config.serverMetadata().device_authorization_endpoint === undefined)
-      throw new PhotonError('unsupported', 'the OIDC provider has no device flow', { next: 'Switch it on there, or use an API token' });
+      throw new PhotonError('unsupported', 'the OIDC provider has no device flow', {
+        next: 'Switch it on there, or use an API token',
+      });
     const begun = await this.#ask(request, () => library.initiateDeviceAuthorization(config, { scope }));
-    const { device_code, expires_in, interval = 5, user_code, verification_uri, verification_uri_complete: url = verification_uri } = begun;
+    const {
+      device_code,
+      expires_in,
+      interval = 5,
+      user_code,
+      verification_uri,
+      verification_uri_complete: url = verification_uri,
+    } = begun;
     return { device_code, user_code, url, interval_s: interval, expires_in_s: expires_in };
   }
 
@@ -85,15 +122,21 @@ class OidcLogins {
     const provider = await this.#provider();
     const { config, library } = provider;
     const tokens = await this.#ask(request, () =>
-      library.genericGrantRequest(config, 'urn:ietf:params:oauth:grant-type:device_code', parameters).catch((thrown: unknown) => {
-        const code = thrown instanceof library.ResponseBodyError ? thrown.error : undefined;
-        if (code === 'authorization_pending' || code === 'slow_down') return code;
-        throw thrown;
-      }),
+      library
+        .genericGrantRequest(config, 'urn:ietf:params:oauth:grant-type:device_code', parameters)
+        .catch((thrown: unknown) => {
+          const code = thrown instanceof library.ResponseBodyError ? thrown.error : undefined;
+          if (code === 'authorization_pending' || code === 'slow_down') return code;
+          throw thrown;
+        }),
     );
     if (typeof tokens === 'string') return { waiting: tokens };
     const holder = await this.#holder(request, provider, tokens);
-    const { record, secret } = await this.#options.credentials.create({ type: 'session', ...holder, name: 'oidc, for the CLI' });
+    const { record, secret } = await this.#options.credentials.create({
+      type: 'session',
+      ...holder,
+      name: 'oidc, for the CLI',
+    });
     return { token: secret, expires_at: record.expires_at ?? '' };
   }
 
@@ -101,23 +144,34 @@ class OidcLogins {
   async #holder(request: FastifyRequest, { config, library, settings }: Provider, tokens: Tokens): Promise<Holder> {
     const { callers } = this.#options;
     const signed = tokens.claims();
-    if (!signed) throw callers.refusal(request, 'oidc', 'the OIDC provider sent no ID token', 'Allow the scope openid there');
+    if (!signed)
+      throw callers.refusal(request, 'oidc', 'the OIDC provider sent no ID token', 'Allow the scope openid there');
     const isComplete = groupsClaimOf(settings) in signed && 'email' in signed;
     const asks = !isComplete && config.serverMetadata().userinfo_endpoint !== undefined;
-    const info = asks ? await this.#ask(request, () => library.fetchUserInfo(config, tokens.access_token, signed.sub)) : {};
+    const info = asks
+      ? await this.#ask(request, () => library.fetchUserInfo(config, tokens.access_token, signed.sub))
+      : {};
     const admitted = admitClaims(settings, signed, info);
-    if ('refusal' in admitted) throw callers.refusal(request, admitted.reason, admitted.refusal, admitted.next, admitted.user);
+    if ('refusal' in admitted)
+      throw callers.refusal(request, admitted.reason, admitted.refusal, admitted.next, admitted.user);
     return admitted;
   }
 
-  /** Calls the provider. Throws `api_unreachable`, and `api_denied` if the provider refuses, or its response is invalid. */
+  /**
+   * Calls the provider. Throws `api_unreachable`, and `api_denied` if the provider refuses, or its response is invalid.
+   */
   async #ask<T>(request: FastifyRequest, call: () => Promise<T>): Promise<T> {
     try {
       return await call();
     } catch (thrown) {
       if (!String((thrown as { code?: unknown }).code).startsWith('OAUTH_')) throw unreachable(thrown);
       const message = `the login at the OIDC provider failed: ${reasonOf(thrown)}`;
-      throw this.#options.callers.refusal(request, 'oidc', message, 'Log in again, or ask an operator to check: photoncloud-ctl get oidc');
+      throw this.#options.callers.refusal(
+        request,
+        'oidc',
+        message,
+        'Log in again, or ask an operator to check: photoncloud-ctl get oidc',
+      );
     }
   }
 
@@ -125,10 +179,13 @@ class OidcLogins {
     const { clock, credentials, vault } = this.#options;
     const settings = await credentials.oidc();
     if (!settings)
-      throw new PhotonError('not_found', 'this cluster has no OIDC provider', { next: 'Log in with an API token, or with a link' });
+      throw new PhotonError('not_found', 'this cluster has no OIDC provider', {
+        next: 'Log in with an API token, or with a link',
+      });
     const version = await vault.current(oidcSecret);
     // A public client has none.
-    const secret = version === undefined ? undefined : (await vault.value({ ...oidcSecret, version })).toString().trim();
+    const secret =
+      version === undefined ? undefined : (await vault.value({ ...oidcSecret, version })).toString().trim();
     const of = JSON.stringify([settings, version]);
     if (this.#known?.of === of && clock.monotonic() < this.#known.untilMs) return this.#known.provider;
     const provider = discover(settings, secret);
@@ -145,7 +202,10 @@ async function discover(settings: OidcSettings, secret: string | undefined): Pro
   const execute = issuer.startsWith('http:') ? [library.allowInsecureRequests] : [];
   const authentication = secret === undefined ? library.None() : library.ClientSecretBasic(secret);
   try {
-    const config = await library.discovery(new URL(issuer), client, undefined, authentication, { execute, timeout: timeoutS });
+    const config = await library.discovery(new URL(issuer), client, undefined, authentication, {
+      execute,
+      timeout: timeoutS,
+    });
     return { library, config, settings, scope: ['openid', ...scopes].join(' ') };
   } catch (thrown) {
     throw unreachable(thrown);

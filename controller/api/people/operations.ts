@@ -1,6 +1,7 @@
 // One route for each operation.
-// Guarantees: an operation runs only for a person with its role, and refusals are audited. It continues to its end if the client
-// disconnects; only waits, streams and queued computations end then. Progress is produced no faster than the client reads it.
+// Guarantees: an operation runs only for a person with its role, and refusals are audited. It continues to its end if
+// the client disconnects; only waits, streams and queued computations end then. Progress is produced no faster than the
+// client reads it.
 import { Transform } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest, preParsingHookHandler } from 'fastify';
 import { mediaTypes, nextCursorHeader, type OperationLine, operationPath, portsHeader } from '#api/people-protocol.ts';
@@ -50,10 +51,13 @@ export function addOperationRoutes(app: FastifyInstance, options: OperationsOpti
       throw new PhotonError('api_denied', refusal, { next: seeRoles });
     };
     const preHandler = operationRules[name].changes ? [callers.confirm] : [];
-    app.post(operationPath(name), { onRequest: authorize, preParsing, preHandler, bodyLimit: largestBodyBytes }, (request, reply) =>
-      request.headers.accept?.includes(mediaTypes.lines)
-        ? sendLines(name, request, reply, { ...options, questions })
-        : sendResult(name, request, reply, options),
+    app.post(
+      operationPath(name),
+      { onRequest: authorize, preParsing, preHandler, bodyLimit: largestBodyBytes },
+      (request, reply) =>
+        request.headers.accept?.includes(mediaTypes.lines)
+          ? sendLines(name, request, reply, { ...options, questions })
+          : sendResult(name, request, reply, options),
     );
   }
 }
@@ -85,7 +89,11 @@ function limitBodies(callers: Callers): preParsingHookHandler {
         if (signal.aborted) return next();
         bytes += chunk.length;
         if (add(person.name, chunk.length) <= 4 * largestBodyBytes) return next(null, chunk);
-        next(Object.assign(new Error('your open requests have too much input; wait until one has ended'), { statusCode: 429 }));
+        next(
+          Object.assign(new Error('your open requests have too much input; wait until one has ended'), {
+            statusCode: 429,
+          }),
+        );
       },
     });
     signal.addEventListener('abort', () => {
@@ -98,7 +106,12 @@ function limitBodies(callers: Callers): preParsingHookHandler {
   };
 }
 
-async function sendResult(name: OperationName, request: FastifyRequest, reply: FastifyReply, options: OperationsOptions): Promise<void> {
+async function sendResult(
+  name: OperationName,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  options: OperationsOptions,
+): Promise<void> {
   const result = await answer(name, request, reply, options, { onProgress: () => Promise.resolve() });
   await reply.type('application/json').send(JSON.stringify(result));
 }
@@ -115,7 +128,9 @@ async function sendLines(
   };
   const ports = options.questions.portsOf(request.headers[portsHeader], options.callers.of(request), send);
   try {
-    await send({ result: await answer(name, request, reply, options, { ports, onProgress: (progress) => send({ progress }) }) });
+    await send({
+      result: await answer(name, request, reply, options, { ports, onProgress: (progress) => send({ progress }) }),
+    });
   } catch (thrown) {
     if (!stream.hasBegun) throw thrown;
     await send({ error: apiErrorOf(thrown, request, options.log) });
@@ -160,7 +175,8 @@ async function answer(
   };
   const query = request.query as PageQuery;
   if (query.limit !== undefined || query.cursor !== undefined) {
-    if (changes) throw new PhotonError('invalid_argument', 'an operation that changes something has no pages', { where: 'limit' });
+    if (changes)
+      throw new PhotonError('invalid_argument', 'an operation that changes something has no pages', { where: 'limit' });
     const { items, nextCursor } = await readPage(context, query, run);
     if (nextCursor !== undefined) reply.header(nextCursorHeader, nextCursor);
     return items;

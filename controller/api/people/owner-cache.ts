@@ -1,4 +1,5 @@
-// The facts for decisions about people with a role for stacks. All their requests share one copy, which the first one opens.
+// The facts for decisions about people with a role for stacks. All their requests share one copy, which the first one
+// opens.
 // Guarantees: no decision takes a service for absent that the store had at the revision of the request.
 // The caller must: call `close`.
 import { parseEntry } from '#model/validation/parse-entry.ts';
@@ -25,7 +26,11 @@ export class OwnerCache {
   }
 
   /** Makes a decision about records up to this revision, or by default about the present. Throws `store_*`. */
-  async decide<T>(person: Person, decision: (facts: AccessFacts) => T, revision = Number.POSITIVE_INFINITY): Promise<T> {
+  async decide<T>(
+    person: Person,
+    decision: (facts: AccessFacts) => T,
+    revision = Number.POSITIVE_INFINITY,
+  ): Promise<T> {
     if (person.roles.every(({ stack }) => stack === undefined)) return decision(this.facts);
     if (this.#mirror?.state() !== 'live') await this.#open();
     const { guesses } = this.facts.owners;

@@ -12,7 +12,10 @@ export interface PageQuery {
   cursor?: unknown;
 }
 
-/** Reads one page. Throws `invalid_argument` for a malformed query or a result that is no list, and `conflict` if the revision is gone. */
+/**
+ * Reads one page. Throws `invalid_argument` for a malformed query or a result that is no list, and `conflict` if the
+ * revision is gone.
+ */
 export async function readPage<C extends OpContext>(
   context: C,
   query: PageQuery,
@@ -21,13 +24,19 @@ export async function readPage<C extends OpContext>(
   const [limit = 0] = numbersIn(query.limit, /^([1-9]\d{0,5})$/, 'limit', 'a whole number from 1');
   const { revision: newest } = await context.store.get(keyOf(context.clusterId, 'cluster'));
   const [revision = newest, offset = 0] =
-    query.cursor === undefined ? [] : numbersIn(query.cursor, /^([1-9]\d{0,14})-(\d{1,9})$/, 'cursor', 'the cursor of the previous page');
-  const expired = new PhotonError('conflict', 'the cursor has expired', { where: 'cursor', next: 'Start again at the first page' });
+    query.cursor === undefined
+      ? []
+      : numbersIn(query.cursor, /^([1-9]\d{0,14})-(\d{1,9})$/, 'cursor', 'the cursor of the previous page');
+  const expired = new PhotonError('conflict', 'the cursor has expired', {
+    where: 'cursor',
+    next: 'Start again at the first page',
+  });
   if (revision > newest) throw expired;
   const all = await list({ ...context, store: atRevision(context.store, revision) }).catch((thrown: unknown) => {
     throw thrown instanceof PhotonError && thrown.code === 'store_compacted' ? expired : thrown;
   });
-  if (!Array.isArray(all)) throw new PhotonError('invalid_argument', 'this operation returns no list', { where: 'limit' });
+  if (!Array.isArray(all))
+    throw new PhotonError('invalid_argument', 'this operation returns no list', { where: 'limit' });
   const end = offset + limit;
   return { items: all.slice(offset, end), nextCursor: end < all.length ? `${revision}-${end}` : undefined };
 }

@@ -21,7 +21,11 @@ before(async () => {
   startsRealPart('Chromium');
   api = await startTestApi(2);
   admin = { headers: await api.token([{ role: 'admin' }]) };
-  browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--disable-gpu'], timeout: patienceMs });
+  browser = await chromium.launch({
+    executablePath: '/usr/bin/chromium',
+    args: ['--disable-gpu'],
+    timeout: patienceMs,
+  });
   page = await browser.newPage();
   page.setDefaultTimeout(patienceMs);
   await page.route('**', (route) => route.fulfill({ contentType: 'text/html', body: '' }));
@@ -54,7 +58,10 @@ function askAuthenticator(verb: 'create' | 'get', options: object): Promise<obje
 }
 
 async function addPasskey(owner: TestRequest) {
-  const response = await askAuthenticator('create', (await post(api, accountPaths.passkeyOptions, {}, at(0, owner))).body);
+  const response = await askAuthenticator(
+    'create',
+    (await post(api, accountPaths.passkeyOptions, {}, at(0, owner))).body,
+  );
   const stranger = await invite(api, admin, { name: `stranger-${api.random.hex(4)}`, roles: [{ role: 'viewer' }] });
   assert.equal((await post(api, accountPaths.passkey, { response }, at(1, stranger))).status, 400);
   const added = await post(api, accountPaths.passkey, { response, name: 'laptop' }, at(1, owner));
@@ -62,14 +69,19 @@ async function addPasskey(owner: TestRequest) {
   return added;
 }
 
-const answer = async (more = {}) => askAuthenticator('get', { ...(await post(api, loginPaths.passkeyOptions, {}, at(0))).body, ...more });
+const answer = async (more = {}) =>
+  askAuthenticator('get', { ...(await post(api, loginPaths.passkeyOptions, {}, at(0))).body, ...more });
 const logIn = (body: object, host?: string) => post(api, loginPaths.passkey, body, at(1, {}, host));
 
 test("a passkey uses up its invitation, has its user's present roles, and ends with a new invitation", async () => {
   const invitation = await invite(api, admin, { name: 'anna', roles: [{ role: 'operator' }] });
   const first = { headers: halvesOf(await addPasskey(invitation)) };
-  const optionsFor = async (caller: TestRequest) => (await post(api, accountPaths.passkeyOptions, {}, at(0, caller))).status;
-  assert.deepEqual([await optionsFor(invitation), await optionsFor(await browserOf(api, first)), await optionsFor(admin)], [401, 403, 404]);
+  const optionsFor = async (caller: TestRequest) =>
+    (await post(api, accountPaths.passkeyOptions, {}, at(0, caller))).status;
+  assert.deepEqual(
+    [await optionsFor(invitation), await optionsFor(await browserOf(api, first)), await optionsFor(admin)],
+    [401, 403, 404],
+  );
   await post(api, loginPaths.logout, {}, first);
   await api.call('setUserRoles', { name: 'anna', roles: [{ role: 'viewer' }] }, admin);
   const second = { headers: halvesOf(await logIn(await answer())) };
@@ -101,14 +113,20 @@ test('a passkey logs in only its own user, at one of two controllers, and not af
     ['cleo', 'viewer'],
   ] as const)
     await addPasskey(await invite(api, admin, { name, roles: [{ role }] }));
-  const stored = (await api.store.list(prefixOf('demo', 'credential', 'passkey'))).kvs.map(({ value }) => JSON.parse(value) as Credential);
-  const [berts, cleos] = ['bert', 'cleo'].map((name) => stored.find(({ user }) => user === name)?.passkey?.credential_id);
+  const stored = (await api.store.list(prefixOf('demo', 'credential', 'passkey'))).kvs.map(
+    ({ value }) => JSON.parse(value) as Credential,
+  );
+  const [berts, cleos] = ['bert', 'cleo'].map(
+    (name) => stored.find(({ user }) => user === name)?.passkey?.credential_id,
+  );
   const signed = (id = cleos) =>
     answer({ allowCredentials: [{ type: 'public-key', id }] }) as Promise<{ response: { userHandle: string } }>;
   const [own, { response: foreign }] = [await signed(), await signed(berts)];
   assert.equal((await logIn({ ...own, id: berts, rawId: berts })).status, 401);
   const posing = { ...own, response: { ...own.response, userHandle: foreign.userHandle } };
-  const responses = await Promise.all([0, 1].map((controller) => post(api, loginPaths.passkey, posing, at(controller))));
+  const responses = await Promise.all(
+    [0, 1].map((controller) => post(api, loginPaths.passkey, posing, at(controller))),
+  );
   const [first, ...others] = responses.filter(({ status }) => status === 200);
   assert.ok(first && others.length === 0);
   const session = { headers: halvesOf(first) };

@@ -1,6 +1,6 @@
 // Adds passkeys to users, and logs users in with them.
-// Guarantees: each step may reach another controller, and a stranger's request writes nothing: a challenge has its time and a signature.
-// A challenge logs in at most once. A passkey works only at the origin at which it was added.
+// Guarantees: each step may reach another controller, and a stranger's request writes nothing: a challenge has its time
+// and a signature. A challenge logs in at most once. A passkey works only at the origin at which it was added.
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { AuthenticationResponseJSON, RegistrationResponseJSON } from '@simplewebauthn/server';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
@@ -38,7 +38,8 @@ export function addPasskeyRoutes(app: FastifyInstance, options: LoginOptions): v
     const own = (await credentials.list('passkey')).filter(({ record }) => record.user === user);
     const excludeCredentials = [];
     for (const { record } of own)
-      if (record.passkey && (await credentials.current(record))) excludeCredentials.push({ id: record.passkey.credential_id });
+      if (record.passkey && (await credentials.current(record)))
+        excludeCredentials.push({ id: record.passkey.credential_id });
     const registration = await (await library()).generateRegistrationOptions({
       rpName: `PhotonCloud ${clusterId}`,
       rpID,
@@ -59,14 +60,24 @@ async function add(options: LoginOptions, request: FastifyRequest, reply: Fastif
   const body = isObject(request.body) ? request.body : {};
   const response = body['response'] as RegistrationResponseJSON;
   const timeOf = await challengeReader(options, `add ${owner.proof}`);
-  const [{ verifyRegistrationResponse }, helpers] = await Promise.all([library(), import('@simplewebauthn/server/helpers')]);
+  const [{ verifyRegistrationResponse }, helpers] = await Promise.all([
+    library(),
+    import('@simplewebauthn/server/helpers'),
+  ]);
   const verify = async () => {
-    const attestation = helpers.decodeAttestationObject(helpers.isoBase64URL.toBuffer(response.response.attestationObject));
+    const attestation = helpers.decodeAttestationObject(
+      helpers.isoBase64URL.toBuffer(response.response.attestationObject),
+    );
     // To check a certificate, the library would fetch the addresses in it.
     if (!['none', 'packed'].includes(attestation.get('fmt')) || attestation.get('attStmt').get('x5c'))
       throw new Error('it has an attestation, which was not requested');
     const expectedChallenge = (challenge: string): boolean => timeOf(challenge) !== undefined;
-    const { registrationInfo } = await verifyRegistrationResponse({ response, expectedChallenge, expectedOrigin: origin, expectedRPID });
+    const { registrationInfo } = await verifyRegistrationResponse({
+      response,
+      expectedChallenge,
+      expectedOrigin: origin,
+      expectedRPID,
+    });
     if (!registrationInfo) throw new Error('its signature is wrong');
     return registrationInfo.credential;
   };
@@ -77,16 +88,19 @@ async function add(options: LoginOptions, request: FastifyRequest, reply: Fastif
   });
   const passkey = { credential_id: id, public_key: Buffer.from(publicKey).toString('base64url'), origin, counter };
   const name = body['name'] ? { name: textIn(request, 'name') } : {};
-  if (await options.credentials.find('passkey', idOf(id))) throw new PhotonError('already_exists', 'this passkey was added already');
+  if (await options.credentials.find('passkey', idOf(id)))
+    throw new PhotonError('already_exists', 'this passkey was added already');
   await addToAccount(options, reply, owner, { type: 'passkey', id: idOf(id), passkey, ...name });
 }
 
 async function logIn(options: LoginOptions, request: FastifyRequest, reply: FastifyReply): Promise<BrowserSession> {
   const { callers, credentials } = options;
-  const refusal = (why: string) => callers.refusal(request, 'passkey', why, 'Try again, or ask an admin for a new invitation');
+  const refusal = (why: string) =>
+    callers.refusal(request, 'passkey', why, 'Try again, or ask an admin for a new invitation');
   const entry = await credentials.find('passkey', idOf(textIn(request, 'id')));
   const [passkey, current] = [entry?.record.passkey, entry && (await credentials.current(entry.record))];
-  if (!entry || !passkey || !current) throw refusal('this passkey was deleted, or its user was disabled or invited again');
+  if (!entry || !passkey || !current)
+    throw refusal('this passkey was deleted, or its user was disabled or invited again');
   const timeOf = await challengeReader(options, 'login');
   const lastMs = parseTimestamp(passkey.used_at ?? '') ?? 0;
   let usedMs = 0;
@@ -104,8 +118,12 @@ async function logIn(options: LoginOptions, request: FastifyRequest, reply: Fast
       },
     })
     .catch(() => undefined);
-  if (!result?.verified) throw refusal(`this passkey's answer is invalid or too old. It logs in only at ${passkey.origin}`);
-  const used = { ...entry.record, passkey: { ...passkey, counter: result.authenticationInfo.newCounter, used_at: timestamp(usedMs) } };
+  if (!result?.verified)
+    throw refusal(`this passkey's answer is invalid or too old. It logs in only at ${passkey.origin}`);
+  const used = {
+    ...entry.record,
+    passkey: { ...passkey, counter: result.authenticationInfo.newCounter, used_at: timestamp(usedMs) },
+  };
   const spent = { key: entry.key, expect: entry.modRevision, value: encodeRecord(used) };
   return startSession(options, reply, { ...holderOfCredential(current), name: 'passkey' }, spent);
 }
@@ -129,8 +147,13 @@ async function newChallenge(options: LoginOptions, purpose: string): Promise<Uin
   return new Uint8Array(Buffer.concat([signed, (await signer(options, purpose))(signed)]));
 }
 
-/** Returns a function that gives the time of a challenge; undefined if it is forged, too old, or for another purpose. */
-async function challengeReader(options: LoginOptions, purpose: string): Promise<(challenge: string) => number | undefined> {
+/**
+ * Returns a function that gives the time of a challenge; undefined if it is forged, too old, or for another purpose.
+ */
+async function challengeReader(
+  options: LoginOptions,
+  purpose: string,
+): Promise<(challenge: string) => number | undefined> {
   const sign = await signer(options, purpose);
   return (challenge) => {
     const bytes = Buffer.from(challenge, 'base64url');

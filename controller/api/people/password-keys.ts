@@ -1,5 +1,6 @@
 // Hashes passwords, and checks codes for TOTP, with the cluster's key for logins.
-// Guarantees: a copy of the store allows no guess of a password, and has no seed. Hashes run one at a time, outside the event loop.
+// Guarantees: a copy of the store allows no guess of a password, and has no seed. Hashes run one at a time, outside the
+// event loop.
 import { argon2, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import PQueue from 'p-queue';
@@ -33,16 +34,34 @@ export class PasswordKeys {
   }
 
   attemptHashes(name: string, sender: string, device: string | undefined): AttemptHashes {
-    const hash = (...parts: string[]): string => createHmac('sha256', this.#key).update(JSON.stringify(parts)).digest('hex').slice(0, 32);
-    return { source: hash('source', sender), account: hash('account', name), ...(device && { known: hash('known', name, device) }) };
+    const hash = (...parts: string[]): string =>
+      createHmac('sha256', this.#key).update(JSON.stringify(parts)).digest('hex').slice(0, 32);
+    return {
+      source: hash('source', sender),
+      account: hash('account', name),
+      ...(device && { known: hash('known', name, device) }),
+    };
   }
 
-  /** Hashes a password. Throws `too_many_requests` if too many hashes wait; one for a known device goes first instead. */
-  async hash(password: string, isKnown = false, salt = randomBytes(16).toString('base64')): Promise<Pick<Password, 'salt' | 'argon2id'>> {
+  /**
+   * Hashes a password. Throws `too_many_requests` if too many hashes wait; one for a known device goes first instead.
+   */
+  async hash(
+    password: string,
+    isKnown = false,
+    salt = randomBytes(16).toString('base64'),
+  ): Promise<Pick<Password, 'salt' | 'argon2id'>> {
     if (!isKnown && hashes.size >= mostWaiting)
-      throw new PhotonError('too_many_requests', 'the controller is checking too many passwords', { next: 'Try again in a moment' });
+      throw new PhotonError('too_many_requests', 'the controller is checking too many passwords', {
+        next: 'Try again in a moment',
+      });
     // Keyboards encode the same letter in different ways.
-    const input = { ...cost, message: password.normalize('NFKC'), nonce: Buffer.from(salt, 'base64'), secret: this.#key };
+    const input = {
+      ...cost,
+      message: password.normalize('NFKC'),
+      nonce: Buffer.from(salt, 'base64'),
+      secret: this.#key,
+    };
     const hash = await hashes.add(() => promisify(argon2)('argon2id', input), { priority: isKnown ? 1 : 0 });
     return { salt, argon2id: hash.toString('base64') };
   }
@@ -61,7 +80,10 @@ export class PasswordKeys {
     return encrypt(...this.#placeOf(loginId), Buffer.from(seed)).ciphertext;
   }
 
-  /** Returns the time step of a code, which may be one step off; undefined if the code is wrong. `totp`: from `encryptSeed`. */
+  /**
+   * Returns the time step of a code, which may be one step off; undefined if the code is wrong. `totp`: from
+   * `encryptSeed`.
+   */
   async stepOf(loginId: string, totp: string, code: string): Promise<number | undefined> {
     const { Secret, TOTP } = await import('otpauth');
     const secret = Secret.fromBase32(decrypt(...this.#placeOf(loginId), totp).toString());
@@ -71,6 +93,10 @@ export class PasswordKeys {
   }
 
   #placeOf(loginId: string) {
-    return [{ id: 'login-key', key: this.#key }, this.#options.clusterId, { scope: clusterScope, name: 'totp', version: loginId }] as const;
+    return [
+      { id: 'login-key', key: this.#key },
+      this.#options.clusterId,
+      { scope: clusterScope, name: 'totp', version: loginId },
+    ] as const;
   }
 }

@@ -1,6 +1,6 @@
 // Sets the passwords of users, and logs users in with them.
-// Guarantees: an attempt is counted for all controllers before it is checked. Neither a refusal, nor its audit record, nor the store's
-// revision says whether the password or the code was wrong. A code logs in at most once.
+// Guarantees: an attempt is counted for all controllers before it is checked. Neither a refusal, nor its audit record,
+// nor the store's revision says whether the password or the code was wrong. A code logs in at most once.
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { accountPaths, loginPaths, type NewPassword, passwordLength } from '#api/people-protocol.ts';
 import { senderOf } from '#model/core/address.ts';
@@ -13,7 +13,14 @@ import type { Entry } from '#model/store/entry.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { type Holder, holderOfCredential } from '#plan/access/credentials.ts';
-import { type AttemptHashes, type Budget, budgetsOf, codeBudget, spend, withDevice } from '#plan/access/login-budgets.ts';
+import {
+  type AttemptHashes,
+  type Budget,
+  budgetsOf,
+  codeBudget,
+  spend,
+  withDevice,
+} from '#plan/access/login-budgets.ts';
 import { commitOne, type Write } from '#store/commit.ts';
 import { accountHooks, addToAccount, ownerOf } from './account.ts';
 import { addressOf } from './browser.ts';
@@ -30,13 +37,19 @@ export function addPasswordRoutes(app: FastifyInstance, options: LoginOptions): 
   });
   app.post(loginPaths.passwordToken, open, async (request, reply) => {
     const { holder, spent } = await check(options, request);
-    const { secret } = await options.credentials.create({ type: 'session', ...holder, name: 'password, for the CLI' }, spent);
+    const { secret } = await options.credentials.create(
+      { type: 'session', ...holder, name: 'password, for the CLI' },
+      spent,
+    );
     await reply.send({ token: secret });
   });
   app.post(accountPaths.password, accountHooks(options), (request, reply) => setPassword(options, request, reply));
 }
 
-/** Checks a login. `spent` uses up its code, and fails if the password has changed meanwhile. Throws `api_denied`, `too_many_requests`. */
+/**
+ * Checks a login. `spent` uses up its code, and fails if the password has changed meanwhile. Throws `api_denied`,
+ * `too_many_requests`.
+ */
 async function check(options: LoginOptions, request: FastifyRequest): Promise<{ holder: Holder; spent: Write }> {
   const { callers, credentials } = options;
   callers.countAttempt(request);
@@ -53,7 +66,8 @@ async function check(options: LoginOptions, request: FastifyRequest): Promise<{ 
   const current = entry && isRight && (await credentials.current(entry.record));
   const refusal = async (hasCountedCode = false): Promise<Error> => {
     if (!hasCountedCode) await writeDecoy(options);
-    const next = 'Try again; each code works only once, and ten wrong ones block the login for hours. Or ask an admin for a new invitation';
+    const next =
+      'Try again; each code works only once, and ten wrong ones block the login for hours. Or ask an admin for a new invitation';
     // An unknown name may be a password in the wrong field, so it is not audited.
     return callers.refusal(request, 'password', 'the name, the password or the code is wrong', next, user?.name);
   };
@@ -64,24 +78,41 @@ async function check(options: LoginOptions, request: FastifyRequest): Promise<{ 
   const step = await keys.stepOf(current.id, stored.totp, code);
   if (modRevision === undefined || step === undefined || step <= (stored.totp_step ?? 0)) {
     // Not in the audit log: it would confirm a guessed password to each viewer.
-    options.log.warn({ user: current.user, remote: addressOf(request) }, 'refused a login with the right password and a wrong code');
+    options.log.warn(
+      { user: current.user, remote: addressOf(request) },
+      'refused a login with the right password and a wrong code',
+    );
     throw await refusal(modRevision !== undefined);
   }
   // This also reverts the count of the right code.
-  return { holder: holderOfCredential(current), spent: writeOf({ ...entry, modRevision }, { ...used, totp_step: step }) };
+  return {
+    holder: holderOfCredential(current),
+    spent: writeOf({ ...entry, modRevision }, { ...used, totp_step: step }),
+  };
 }
 
 function hashesOf(keys: PasswordKeys, request: FastifyRequest, name: string): AttemptHashes {
   const device = isObject(request.body) ? request.body['device'] : undefined;
-  return keys.attemptHashes(name, senderOf(addressOf(request)), typeof device === 'string' && device.length >= 16 ? device : undefined);
+  return keys.attemptHashes(
+    name,
+    senderOf(addressOf(request)),
+    typeof device === 'string' && device.length >= 16 ? device : undefined,
+  );
 }
 
 function writeOf({ key, modRevision, record }: Entry<Credential>, password: Password): Write {
   return { key, expect: modRevision, value: encodeRecord({ ...record, password }) };
 }
 
-/** Counts a code as wrong. Returns the new revision of the password; undefined if no attempt is left, or another one was first. */
-async function countCode({ clock, store }: LoginOptions, entry: Entry<Credential>, stored: Password): Promise<number | undefined> {
+/**
+ * Counts a code as wrong. Returns the new revision of the password; undefined if no attempt is left, or another one was
+ * first.
+ */
+async function countCode(
+  { clock, store }: LoginOptions,
+  entry: Entry<Credential>,
+  stored: Password,
+): Promise<number | undefined> {
   const fullAt = spend(codeBudget, stored.codes_full_at, clock.now());
   if (typeof fullAt === 'number') return undefined;
   const outcome = await commitOne(store, { writes: [writeOf(entry, { ...stored, codes_full_at: fullAt })] });
@@ -90,8 +121,8 @@ async function countCode({ clock, store }: LoginOptions, entry: Entry<Credential
 }
 
 /**
- * Raises the store's revision, which viewers see, as the count of a wrong code does after the right password. The write has no guard: a
- * parallel attempt could make that fail.
+ * Raises the store's revision, which viewers see, as the count of a wrong code does after the right password. The write
+ * has no guard: a parallel attempt could make that fail.
  */
 async function writeDecoy({ clock, clusterId, store }: LoginOptions): Promise<void> {
   const value = encodeRecord({ budget: 'decoy', full_at: timestamp(clock.now()) });
@@ -162,7 +193,11 @@ function readNewPassword({ body }: FastifyRequest): NewPassword {
   if (password !== undefined && (typeof password !== 'string' || password.length < min || password.length > max))
     throw new PhotonError('invalid_argument', `a password must have from ${min} to ${max} characters`);
   const { code, seed } = isObject(totp) ? totp : {};
-  if (totp !== undefined && totp !== false && (typeof code !== 'string' || typeof seed !== 'string' || !/^[A-Z2-7]{32}$/.test(seed)))
+  if (
+    totp !== undefined &&
+    totp !== false &&
+    (typeof code !== 'string' || typeof seed !== 'string' || !/^[A-Z2-7]{32}$/.test(seed))
+  )
     throw new PhotonError('invalid_argument', 'is not valid', {
       where: '$.totp',
       expected: 'a seed of 32 characters in base32 and a code, or false',

@@ -1,6 +1,6 @@
 // The agents, as one person may ask them: through an operation, or through the relay.
-// Guarantees: both ways decide on the path that the agent gets, with the agent's own parsers. An answer about all stacks loses what the
-// person may not see.
+// Guarantees: both ways decide on the path that the agent gets, with the agent's own parsers. An answer about all
+// stacks loses what the person may not see.
 import type { FastifyInstance } from 'fastify';
 import type { WebSocket } from 'ws';
 import {
@@ -43,7 +43,9 @@ export interface AgentAccess extends RootAccess, Pick<OpContext, 'clock'> {
 
 type Asker = Pick<Caller, 'person' | 'signal'>;
 
-/** Returns the call of an agent's path; undefined if agents have no such path. `isFiltered`: the caller filters lists. */
+/**
+ * Returns the call of an agent's path; undefined if agents have no such path. `isFiltered`: the caller filters lists.
+ */
 function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   if (path === usagePath) return { function: 'usage', isFiltered };
   if (path === systemPath || parseNetworkPath(path)) return { function: 'usage' };
@@ -61,7 +63,10 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   const archive = parseArchivePath(path);
   if (archive) return { function: 'archives', volume: archive.volume };
   const volumes = parseVolumesPath(path);
-  if (volumes) return volumes.name === undefined ? { function: 'usage', isFiltered } : { function: 'volumes', volume: volumes.name };
+  if (volumes)
+    return volumes.name === undefined
+      ? { function: 'usage', isFiltered }
+      : { function: 'volumes', volume: volumes.name };
   // The id of an image is the hash of its content.
   const image = parseImagePath(path);
   if (image) return { function: 'push', stack: image.stack, isFiltered: true };
@@ -69,7 +74,10 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   if (builtFor !== undefined) return { function: 'builds', stack: builtFor };
   const git = parseGitPath(path);
   // Only an operation has checked that the URL is that of a catalog.
-  if (git) return git.stack === undefined && isFiltered ? { function: 'catalog', isFiltered } : { function: 'git', stack: git.stack };
+  if (git)
+    return git.stack === undefined && isFiltered
+      ? { function: 'catalog', isFiltered }
+      : { function: 'git', stack: git.stack };
   const tunnel = parseTunnelPath(path);
   const beside = tunnel ?? parseDebugPath(path);
   if (beside) return { function: tunnel ? 'tunnel' : 'debug', service: beside.service };
@@ -81,14 +89,25 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   return gone === undefined ? undefined : { function: 'logs', isFiltered };
 }
 
-/** Returns the certificate with which the controller makes this one request for the person. Throws `api_denied` and `not_found`. */
-async function identityFor(access: AgentAccess, { person, signal }: Asker, path: string, isFiltered = false): Promise<ClientIdentity> {
+/**
+ * Returns the certificate with which the controller makes this one request for the person. Throws `api_denied` and
+ * `not_found`.
+ */
+async function identityFor(
+  access: AgentAccess,
+  { person, signal }: Asker,
+  path: string,
+  isFiltered = false,
+): Promise<ClientIdentity> {
   const { clusterId, owners, refusals, relay, store } = access;
   const call = callOf(path, isFiltered);
   if (!call) throw new PhotonError('not_found', 'agents answer no such request');
   const { function: asked, service = '' } = call;
-  const hasGrant = (asked === 'debug' || asked === 'tunnel') && (await store.get(keyOf(clusterId, 'grant', service))).kv !== undefined;
-  const refusal = await owners.decide(person, (facts) => whyForbidden(person, { type: 'agent', ...call, hasGrant }, facts));
+  const hasGrant =
+    (asked === 'debug' || asked === 'tunnel') && (await store.get(keyOf(clusterId, 'grant', service))).kv !== undefined;
+  const refusal = await owners.decide(person, (facts) =>
+    whyForbidden(person, { type: 'agent', ...call, hasGrant }, facts),
+  );
   // Agents know no roles: they check only their node's policy.
   if (refusal === undefined) return relay.identityOf(person.name, signal);
   // The refusal of an operation is audited under its name.
@@ -122,8 +141,10 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
       all.filter((one) => whyForbidden(person, { type: 'agent', ...about(one) }, facts) === undefined),
     );
   return {
-    goneInstances: async (...given) => shown(await agents.goneInstances(...given), ({ stack }) => ({ function: 'logs', stack })),
-    volumes: async (...given) => shown(await agents.volumes(...given), ({ source }) => ({ function: 'usage', volume: source })),
+    goneInstances: async (...given) =>
+      shown(await agents.goneInstances(...given), ({ stack }) => ({ function: 'logs', stack })),
+    volumes: async (...given) =>
+      shown(await agents.volumes(...given), ({ source }) => ({ function: 'usage', volume: source })),
     usage: async (...given) => {
       const load = await agents.usage(...given);
       return { ...load, instances: await shown(load.instances, ({ service }) => ({ function: 'usage', service })) };
@@ -146,7 +167,9 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
     system: (...given) => agents.system(...given),
     tryPaths: (...given) => agents.tryPaths(...given),
     async *logs(instance, query, signal) {
-      const stack = query.stack ?? (await access.owners.decide(person, (facts) => limitingStackOf(person, instance.service, facts)));
+      const stack =
+        query.stack ??
+        (await access.owners.decide(person, (facts) => limitingStackOf(person, instance.service, facts)));
       yield* agents.logs(instance, { ...query, ...(stack !== undefined && { stack }) }, signal);
     },
     deleteVolume: (...given) => agents.deleteVolume(...given),

@@ -22,7 +22,8 @@ import { limitOfActs, storeAccessOf } from './person-store.ts';
 const key = (kind: Kind, ...ids: string[]): string => keyOf('demo', kind, ...ids);
 const ofShop = (role: PersonRole): RoleBinding => ({ role, stack: 'shop' });
 const mounting = (source: string, more = {}) => ({ image: 'app:1', volumes: [{ source, target: '/data', ...more }] });
-const shop = (name: string, more: Partial<Service> = {}): Service => serviceOf(`shop-${name}`, { stack: 'shop', ...more });
+const shop = (name: string, more: Partial<Service> = {}): Service =>
+  serviceOf(`shop-${name}`, { stack: 'shop', ...more });
 const policy = (source: string, target: string, more: Partial<MTLSPolicy> = {}): MTLSPolicy => ({
   policy_id: `${source}-to-${target}`,
   environment: 'test',
@@ -36,7 +37,11 @@ const tcp = { protocol: 'tcp', ports: { tcp: 80 } } as const;
 
 /** Everything of other stacks has `hidden` in its name. */
 const services = [
-  shop('web', { networks: ['shop_default', 'proxy'], routes: [{ host: 'shop.example' }], run: mounting('common', { read_only: true }) }),
+  shop('web', {
+    networks: ['shop_default', 'proxy'],
+    routes: [{ host: 'shop.example' }],
+    run: mounting('common', { read_only: true }),
+  }),
   serviceOf('hidden-web', {
     stack: 'hidden',
     networks: ['hidden_default', 'proxy'],
@@ -44,7 +49,10 @@ const services = [
     routes: [{ host: 'a.hidden.example' }, { host: '*.all-hidden.example' }],
   }),
   serviceOf('hidden-tcp', { stack: 'hidden', protocol: 'tcp', ports: { tcp: 5432 }, routes: [{ listen: 5432 }] }),
-  serviceOf('hidden-db', { stack: 'hidden', run: { ...mounting('hidden_data'), publish: [{ host_port: 8080, port: 80 }] } }),
+  serviceOf('hidden-db', {
+    stack: 'hidden',
+    run: { ...mounting('hidden_data'), publish: [{ host_port: 8080, port: 80 }] },
+  }),
   serviceOf('shop-eu-hidden', { stack: 'shop-eu' }),
   serviceOf('shop-hidden', { run: mounting('shop_hidden') }),
 ];
@@ -81,7 +89,13 @@ async function start(t: TestContext, wrap = (store: Store): Store => store) {
       writers: () => Promise.resolve([]),
     };
     const ports = { directories, openAgents: () => assert.fail() };
-    return { ...root, ...storeAccessOf({ ...root, store, owners, acts }, person), ...ports, person, operator: 'a forged name' };
+    return {
+      ...root,
+      ...storeAccessOf({ ...root, store, owners, acts }, person),
+      ...ports,
+      person,
+      operator: 'a forged name',
+    };
   };
   /** The message of the refusal; undefined if it was written. */
   const write = async (roles: RoleBinding[], path: string, record?: object): Promise<string | undefined> => {
@@ -105,7 +119,10 @@ const documentOf = (service: Service): object => ({ kind: 'Service', ...service 
 
 function stackOf(text: string) {
   const files = { '/shop/compose.yaml': { kind: 'file' as const, text } };
-  return { stack: 'shop', bundle: { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files } };
+  return {
+    stack: 'shop',
+    bundle: { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files },
+  };
 }
 
 /** The lowest role for the cluster that reads a kind, if not `viewer`, and that writes it, if not `operator`. */
@@ -146,7 +163,8 @@ test('a role for the cluster reads and writes exactly its kinds', async (t) => {
     if (!(await root.store.get(path)).kv) await putAs(root, path, {});
     for (const role of personRoles) {
       const { store } = as({ role });
-      const isAtLeast = (lowest: PersonRole | 'none') => lowest !== 'none' && personRoles.indexOf(role) >= personRoles.indexOf(lowest);
+      const isAtLeast = (lowest: PersonRole | 'none') =>
+        lowest !== 'none' && personRoles.indexOf(role) >= personRoles.indexOf(lowest);
       const reads = await succeeds(store.get(path).then(({ kv }) => kv));
       assert.equal(reads, isAtLeast(readers[kind] ?? 'viewer'), `${role} reads ${kind}`);
       const writes = await succeeds(testWrite(store, [path]).then(() => true));
@@ -188,15 +206,32 @@ test('a role for a stack shows nothing of other stacks: not in a list, a watch, 
   const at = '2026-12-01T00:00:00Z';
   const calls = ['shop-web', 'hidden-db'].map((target) => ({ source: 'ingress', target, last_seen: at }));
   await putAs(root, key('calls', 'a'), { node_id: 'a', since: at, updated_at: at, calls });
-  await putAs(root, key('tls-report', 'a'), { node_id: 'a', hosts: [{ host: 'a.hidden.example' }, { host: 'shop.example' }] });
-  await putAs(root, key('node', 'b'), { node_id: 'b', ip: '10.0.0.9', volumes: ['hidden_data', 'shop_hidden', 'shop_own'] });
+  await putAs(root, key('tls-report', 'a'), {
+    node_id: 'a',
+    hosts: [{ host: 'a.hidden.example' }, { host: 'shop.example' }],
+  });
+  await putAs(root, key('node', 'b'), {
+    node_id: 'b',
+    ip: '10.0.0.9',
+    volumes: ['hidden_data', 'shop_hidden', 'shop_own'],
+  });
   for (const name of ['hidden-web', 'shop-hidden', 'shop-web']) await ops.restartService(root, { service: name });
   for (const scope of ['hidden', 'shop', '_'])
     await ops.setSecret(root, { name: `${scope}/${scope === '_' ? 'hidden' : 'key'}`, value: 'eA==' });
   for (const kind of Object.keys(kinds) as Kind[])
     if (
       idFields(kind).length > 0 &&
-      !['node', 'liveness', 'controller', 'node-certificate', 'ingress', 'calls', 'tls-report', 'backup-target', 'catalog'].includes(kind)
+      ![
+        'node',
+        'liveness',
+        'controller',
+        'node-certificate',
+        'ingress',
+        'calls',
+        'tls-report',
+        'backup-target',
+        'catalog',
+      ].includes(kind)
     )
       await putAs(root, key(kind, ...idFields(kind).map(() => 'hidden-web2')), { service: 'hidden-web2' });
   const context = as(ofShop('admin'));
@@ -288,7 +323,8 @@ test('a deployer of a stack claims nothing of another, and keeps what an operato
     [{ ...shop('x'), name: 'hidden-web' }, /outside the stacks/],
     [{ ...shop('x'), replicas: -1 }, /it is invalid/],
   ];
-  for (const [service, expected] of attacks) assert.match((await put(service)) ?? 'written', expected, JSON.stringify(service));
+  for (const [service, expected] of attacks)
+    assert.match((await put(service)) ?? 'written', expected, JSON.stringify(service));
   assert.match((await write([ofShop('deployer')], key('service', 'hidden-web'))) ?? '', /outside the stacks/);
   const both = [ofShop('deployer'), { role: 'deployer', stack: 'shop-eu' } as const];
   assert.match((await write(both, key('service', 'shop-eu-hidden'), shop('eu-hidden'))) ?? '', /would move/);
@@ -334,7 +370,10 @@ test('the stack of the target decides about a policy, even if both are on one ne
     assert.equal(await put(own), undefined);
     assert.equal(await write([ofShop('deployer')], key('policy', own.policy_id)), undefined);
   }
-  for (const given of [policy('shop-web', 'hidden-db', { access: 'deny' }), policy('*', 'shop-web', { policy_id: 'strict' })]) {
+  for (const given of [
+    policy('shop-web', 'hidden-db', { access: 'deny' }),
+    policy('*', 'shop-web', { policy_id: 'strict' }),
+  ]) {
     await putAs(root, key('policy', given.policy_id), given);
     assert.match((await write([ofShop('admin')], key('policy', given.policy_id))) ?? '', /belongs to the cluster/);
   }
@@ -345,18 +384,33 @@ test('no role for a stack writes a grant, a quota, an instance, a certificate or
   const roles = [ofShop('admin')];
   for (const kind of Object.keys(kinds) as Kind[]) {
     if (['service', 'policy', 'job-run', 'volume', 'instance'].includes(kind)) continue;
-    for (const id of ['shop', 'shop-web']) assert.ok(await write(roles, key(kind, ...idFields(kind).map(() => id)), {}), kind);
+    for (const id of ['shop', 'shop-web'])
+      assert.ok(await write(roles, key(kind, ...idFields(kind).map(() => id)), {}), kind);
   }
   const instance = { service: 'shop-web', instance_id: 'x', node_id: 'a', ip: '127.0.0.1', port: 2379, state: 'ready' };
   assert.match((await write(roles, key('instance', 'shop-web', 'x'), instance)) ?? '', /names an address/);
-  const volume = { service: 'shop-web', slot: '1', node_id: 'a', sources: ['hidden_data'], created_at: '2026-12-01T00:00:00Z' };
+  const volume = {
+    service: 'shop-web',
+    slot: '1',
+    node_id: 'a',
+    sources: ['hidden_data'],
+    created_at: '2026-12-01T00:00:00Z',
+  };
   assert.match((await write(roles, key('volume', 'shop-web', '1'), volume)) ?? '', /hidden_data is outside/);
   assert.equal(await write(roles, key('volume', 'shop-web', '1'), { ...volume, sources: ['shop_data'] }), undefined);
   assert.match((await write([ofShop('deployer')], key('volume', 'shop-web', '1'))) ?? '', /needs the role operator/);
   await putAs(root, key('job-run', 'hidden-db', 'x'), {});
   assert.match((await write(roles, key('job-run', 'hidden-db', 'x'))) ?? '', /outside the stacks/);
-  const certificate = { fingerprint_sha256: 'a'.repeat(64), user: 'eve', role: 'admin', expires_at: '2099-01-01T00:00:00Z' };
-  assert.match((await write([{ role: 'operator' }], key('client-certificate', 'a'.repeat(64)), certificate)) ?? '', /needs the role admin/);
+  const certificate = {
+    fingerprint_sha256: 'a'.repeat(64),
+    user: 'eve',
+    role: 'admin',
+    expires_at: '2099-01-01T00:00:00Z',
+  };
+  assert.match(
+    (await write([{ role: 'operator' }], key('client-certificate', 'a'.repeat(64)), certificate)) ?? '',
+    /needs the role admin/,
+  );
 });
 
 test('guards and failed transactions reveal nothing, and a write cannot be aimed at a later revision', async (t) => {
@@ -405,7 +459,8 @@ test('a deployer of a stack deploys it on a common network, and the audit log ha
     ['shop-web updated'],
   );
   await putAs(root, key('cluster'), { ...(await readValid(root, 'cluster', [])).record, mesh_access: 'deny' });
-  const ruleOf = async (source: string, target: string) => (await ops.explainPolicy(context, { source, target })).access_rule;
+  const ruleOf = async (source: string, target: string) =>
+    (await ops.explainPolicy(context, { source, target })).access_rule;
   assert.equal(await ruleOf('hidden-web', 'shop-web'), 'the network proxy');
   assert.match(await ruleOf('hidden-web', 'hidden-db'), /^mesh_access/);
   // The vault of this test has its own user.
@@ -417,7 +472,10 @@ test('a deployer of a stack deploys it on a common network, and the audit log ha
   const { revision } = await root.store.get(key('cluster'));
   const attack = stackOf(`${web}  evil: {image: "app:1", ports: ["8080:80"]}\n${rest}`);
   for (const operation of [ops.diffStack, ops.deployStack])
-    await assert.rejects(collect<unknown, unknown>(operation(context, attack)), /you may not write service\/shop-evil: the port 8080/);
+    await assert.rejects(
+      collect<unknown, unknown>(operation(context, attack)),
+      /you may not write service\/shop-evil: the port 8080/,
+    );
   assert.equal((await root.store.get(key('cluster'))).revision, revision);
   const { result: deleted } = await collect(ops.deleteStack(context, { stack: 'shop', confirm: true }));
   assert.deepEqual(
@@ -429,19 +487,27 @@ test('a deployer of a stack deploys it on a common network, and the audit log ha
 test('no warning or preview of a deployer of a stack takes a service that it cannot see for absent', async (t) => {
   const { as, root } = await start(t);
   const context = as(ofShop('deployer'));
-  await ops.createDatabaseServer(root, { image: 'postgres:17', name: 'main', resources: { cpu_millicores: 500, memory_bytes: 2 ** 29 } });
+  await ops.createDatabaseServer(root, {
+    image: 'postgres:17',
+    name: 'main',
+    resources: { cpu_millicores: 500, memory_bytes: 2 ** 29 },
+  });
   await putAs(root, key('cluster'), { ...(await readValid(root, 'cluster', [])).record, mesh_access: 'deny' });
   await putAs(root, key('policy', 'to-hidden'), policy('*', 'hidden-tcp', { policy_id: 'to-hidden' }));
   const fields = 'databases: [{server: main, env: URL}], upstreams: [{service: hidden-tcp}]';
   const release = (tag: number) =>
-    stackOf(`services: {web: {image: "app:${tag}", networks: [proxy], x-photoncloud: {${fields}}}}\nnetworks: {proxy: {external: true}}`);
+    stackOf(
+      `services: {web: {image: "app:${tag}", networks: [proxy], x-photoncloud: {${fields}}}}\nnetworks: {proxy: {external: true}}`,
+    );
   await collect(ops.deployStack(as({ role: 'deployer' }), release(1)));
   await ops.deleteRecords(root, { kind: 'policy', ids: ['shop-web-to-main'] });
   const { result: preview } = await collect(ops.diffStack(context, release(2)));
   assert.doesNotMatch(JSON.stringify(preview.blocked), /no such service/);
   const { result } = await collect(ops.deployStack(context, release(2)));
   assert.deepEqual(
-    result.filter(({ action }) => action !== 'unchanged').map(({ action, id, notes = [] }) => [`${id} ${action}`, ...notes]),
+    result
+      .filter(({ action }) => action !== 'unchanged')
+      .map(({ action, id, notes = [] }) => [`${id} ${action}`, ...notes]),
     [['shop-web-to-main created'], ['shop-web updated']],
   );
   const blocked = [
@@ -465,12 +531,16 @@ test('apply, deploy and scale refuse what exceeds a quota', async (t) => {
   const quota = sourcesOf({ kind: 'Quota', stack: 'shop', memory_bytes: 2 ** 30 });
   await assert.rejects(ops.applyDocuments(context, quota), /needs the role operator for the cluster/);
   await ops.applyDocuments(root, quota);
-  const sized = (replicas: number) => sourcesOf(documentOf(shop('a', { replicas, resources: { memory_bytes: 2 ** 29 } })));
+  const sized = (replicas: number) =>
+    sourcesOf(documentOf(shop('a', { replicas, resources: { memory_bytes: 2 ** 29 } })));
   const exceeded = /the stack shop would need 1.5 GiB of memory, and its quota is 1 GiB; nothing was written/;
   await assert.rejects(ops.applyDocuments(context, sized(3)), exceeded);
   await ops.applyDocuments(context, sized(2));
   await assert.rejects(ops.scaleServices(context, { replicas: { 'shop-a': 3 } }), exceeded);
-  await assert.rejects(collect(ops.deployStack(context, stackOf('services: {b: {image: "app:1"}}'))), /shop-b needs a memory limit/);
+  await assert.rejects(
+    collect(ops.deployStack(context, stackOf('services: {b: {image: "app:1"}}'))),
+    /shop-b needs a memory limit/,
+  );
 });
 
 test('an almost full store refuses what a deployer adds, but no deletion and no operator', async (t) => {
@@ -478,15 +548,24 @@ test('an almost full store refuses what a deployer adds, but no deletion and no 
   const owners = new OwnerCache({ ...root, log: silentLog });
   t.after(() => owners.close());
   const state = { isOn: true, isFull: false, isAlmostFull: true, version: '3.5.0', peerUrls: [] };
-  const inspector = { state: () => Promise.resolve(state), people: () => Promise.resolve([]), voters: () => Promise.resolve([]) };
+  const inspector = {
+    state: () => Promise.resolve(state),
+    people: () => Promise.resolve([]),
+    voters: () => Promise.resolve([]),
+  };
   const as = (role: PersonRole) => ({
     ...root,
     ...storeAccessOf({ ...root, owners, inspector, acts: limitOfActs(root.clock) }, { name: 'eve', roles: [{ role }] }),
   });
   await putAs(root, key('service', 'web'), serviceOf('web'));
-  await assert.rejects(ops.restartService(as('deployer'), { service: 'web' }), { code: 'store_full', message: /almost full/ });
+  await assert.rejects(ops.restartService(as('deployer'), { service: 'web' }), {
+    code: 'store_full',
+    message: /almost full/,
+  });
   assert.equal((await ops.restartService(as('operator'), { service: 'web' })).changed, true);
-  assert.partialDeepStrictEqual(await ops.deleteRecords(as('deployer'), { kind: 'service', ids: ['web'] }), [{ action: 'deleted' }]);
+  assert.partialDeepStrictEqual(await ops.deleteRecords(as('deployer'), { kind: 'service', ids: ['web'] }), [
+    { action: 'deleted' },
+  ]);
 });
 
 test('a deployer that has used up its audit records changes nothing until time has passed, and an operator does', async (t) => {
@@ -522,13 +601,19 @@ test("a stack's deployer uses the databases that its stack has on another server
   await ops.applyDocuments(root, sourcesOf(app('shop-eu-blog', 'shop-eu')));
   await ops.deleteRecords(root, { kind: 'service', ids: ['shop-eu-blog'] });
   for (const roles of [[ofShop('deployer')], [ofShop('deployer'), { role: 'viewer' } as const]])
-    await assert.rejects(ops.applyDocuments(as(...roles), sourcesOf(app('shop-blog', 'shop', 'eu-blog'))), /no database on main yet/);
+    await assert.rejects(
+      ops.applyDocuments(as(...roles), sourcesOf(app('shop-blog', 'shop', 'eu-blog'))),
+      /no database on main yet/,
+    );
   const eve = as(ofShop('deployer'));
   // Neither a secret nor a job of its own stack passes for a database.
   await ops.setSecret(eve, { name: 'shop/database.main.blog.url', value: 'AA==' });
   const forged = { ...shop('job'), metadata: { 'photoncloud.database': 'main/shop/blog' } };
   await ops.applyDocuments(eve, sourcesOf(documentOf(forged)));
-  await assert.rejects(ops.applyDocuments(eve, sourcesOf(app('shop-blog', 'shop'))), /its target main is outside your stacks/);
+  await assert.rejects(
+    ops.applyDocuments(eve, sourcesOf(app('shop-blog', 'shop'))),
+    /its target main is outside your stacks/,
+  );
 
   await ops.applyDocuments(root, sourcesOf(app('shop-blog', 'shop')));
   await ops.deleteRecords(eve, { kind: 'policy', ids: ['shop-blog-to-main'] });

@@ -1,6 +1,8 @@
-// The store and the audit log, as one person may use them. The controller is root in the store, so these are all that an operation gets.
-// Guarantees: a record that the person may not read is absent, also in watches and in the result of a failed transaction, and no guard can
-// test it. A write is decided on the very revision that it replaces. Each act has the person as its actor.
+// The store and the audit log, as one person may use them. The controller is root in the store, so these are all that
+// an operation gets.
+// Guarantees: a record that the person may not read is absent, also in watches and in the result of a failed
+// transaction, and no guard can test it. A write is decided on the very revision that it replaces. Each act has the
+// person as its actor.
 import { keepReserve } from '#controller/store/reserve.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseKey } from '#model/core/keys.ts';
@@ -10,7 +12,16 @@ import { nameOf } from '#ops/store/kinds.ts';
 import { type AccessFacts, isOfViewers, redactionOf, whyForbidden, stackScopeOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person, roleIn, stacksWith } from '#plan/access/person.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
-import type { Clock, Guard, KeyValue, Operation, Store, TransactionResult, WatchEvent, WatchHandlers } from '#platform/ports.ts';
+import type {
+  Clock,
+  Guard,
+  KeyValue,
+  Operation,
+  Store,
+  TransactionResult,
+  WatchEvent,
+  WatchHandlers,
+} from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { guardOf, holds, operationOf } from '#store/commit.ts';
 import type { OwnerCache } from './owner-cache.ts';
@@ -22,7 +33,10 @@ export interface RootAccess extends Pick<OpContext, 'audit' | 'clusterId' | 'ins
   acts: FailureLimit;
 }
 
-/** Limits the acts of each user below operator. All share the controller's chain of 100,000 records, and none may push others out. */
+/**
+ * Limits the acts of each user below operator. All share the controller's chain of 100,000 records, and none may push
+ * others out.
+ */
 export function limitOfActs(clock: Clock): FailureLimit {
   return new FailureLimit({ clock, burst: 20_000, refillMs: 2000, maxAddresses: 4096 });
 }
@@ -34,9 +48,13 @@ export const seeRoles = 'To see your roles: photoncloud-ctl auth whoami';
 
 type Current = TransactionResult['current'];
 
-export function storeAccessOf(root: RootAccess, person: Person): Pick<OpContext, 'audit' | 'stackView' | 'stacks' | 'store'> {
+export function storeAccessOf(
+  root: RootAccess,
+  person: Person,
+): Pick<OpContext, 'audit' | 'stackView' | 'stacks' | 'store'> {
   const access = new PersonStore(root, person);
-  const refuse = (): Promise<never> => Promise.reject(new PhotonError('store_denied', 'only the controller manages its store'));
+  const refuse = (): Promise<never> =>
+    Promise.reject(new PhotonError('store_denied', 'only the controller manages its store'));
   const store: Store = {
     get: (key) => access.get(key),
     list: (prefix, options) => access.list(prefix, options),
@@ -75,10 +93,16 @@ class PersonStore implements StackView {
     return { kv: kv && !isWhole ? (await this.#shown([kv]))[0] : kv, revision };
   }
 
-  async list(prefix: string, { keysOnly = false, revision }: Parameters<Store['list']>[1] = {}): ReturnType<Store['list']> {
+  async list(
+    prefix: string,
+    { keysOnly = false, revision }: Parameters<Store['list']>[1] = {},
+  ): ReturnType<Store['list']> {
     const isWhole = this.#readsAll(prefix);
     // The value can decide.
-    const found = await this.#root.store.list(prefix, { keysOnly: keysOnly && isWhole, ...(revision !== undefined && { revision }) });
+    const found = await this.#root.store.list(prefix, {
+      keysOnly: keysOnly && isWhole,
+      ...(revision !== undefined && { revision }),
+    });
     if (isWhole) return found;
     const kvs = await this.#shown(found.kvs);
     return { kvs: keysOnly ? kvs.map((kv) => ({ ...kv, value: '' })) : kvs, revision: found.revision };
@@ -103,12 +127,18 @@ class PersonStore implements StackView {
       handlers.onEnd(why);
     };
     const inTurn = (deliver: () => Promise<void> | void): void => {
-      queue = queue.then(deliver).catch((thrown: unknown) => end({ reason: 'lost', message: asPhotonError(thrown).message }));
+      queue = queue
+        .then(deliver)
+        .catch((thrown: unknown) => end({ reason: 'lost', message: asPhotonError(thrown).message }));
     };
     const watch = this.#root.store.watch(prefix, fromRevision, {
       onEvents: (events, revision) =>
         inTurn(async () => {
-          const shown = await this.#root.owners.decide(this.#person, (facts) => this.#shownEvents(events, facts), revision);
+          const shown = await this.#root.owners.decide(
+            this.#person,
+            (facts) => this.#shownEvents(events, facts),
+            revision,
+          );
           if (isOpen) handlers.onEvents(shown, revision);
         }),
       onEnd: (why) => inTurn(() => end(why)),
@@ -119,14 +149,21 @@ class PersonStore implements StackView {
   async transact(guards: readonly Guard[], operations: readonly Operation[]): Promise<TransactionResult> {
     const { current, revision } = await this.#authorize(guards, operations);
     // An empty value only tests the permission, and was not checked.
-    if (operations.some((one) => one.type === 'put' && one.value === '')) return { succeeded: false, revision, current: new Map() };
+    if (operations.some((one) => one.type === 'put' && one.value === ''))
+      return { succeeded: false, revision, current: new Map() };
     const guarded = new Set(guards.map(({ key }) => key));
     if (!guards.every((guard) => !current.has(guard.key) || holds(guard, current.get(guard.key))))
       return { succeeded: false, revision, current: await this.#shownOf(current) };
     // Holds as the guards of these keys do now.
     const decided = [...current].map(([key, kv]) => ({ key, modRevision: kv?.modRevision ?? 0 }));
-    const result = await this.#root.store.transact([...guards.filter(({ key }) => !current.has(key)), ...decided], operations);
-    return { ...result, current: await this.#shownOf(new Map([...result.current].filter(([key]) => guarded.has(key)))) };
+    const result = await this.#root.store.transact(
+      [...guards.filter(({ key }) => !current.has(key)), ...decided],
+      operations,
+    );
+    return {
+      ...result,
+      current: await this.#shownOf(new Map([...result.current].filter(([key]) => guarded.has(key)))),
+    };
   }
 
   readonly commit: AuditChain['commit'] = async (group, acts) => {
@@ -162,18 +199,25 @@ class PersonStore implements StackView {
   }
 
   networksSharedWith(service: string): Promise<string[]> {
-    return this.#root.owners.decide(this.#person, (facts) => stackScopeOf(this.#person, 'viewer', facts).networksSharedWith(service));
+    return this.#root.owners.decide(this.#person, (facts) =>
+      stackScopeOf(this.#person, 'viewer', facts).networksSharedWith(service),
+    );
   }
 
   traefikNetworks(): Promise<string[]> {
-    return this.#root.owners.decide(this.#person, (facts) => stackScopeOf(this.#person, 'viewer', facts).traefikNetworks());
+    return this.#root.owners.decide(this.#person, (facts) =>
+      stackScopeOf(this.#person, 'viewer', facts).traefikNetworks(),
+    );
   }
 
   nodesWithImage(id: string): Promise<string[]> {
     return nodesWithImage(this.#root, id);
   }
 
-  /** Checks whether no record below the prefix is hidden. Throws `store_denied` if all are, so that unknown is not taken for absent. */
+  /**
+   * Checks whether no record below the prefix is hidden. Throws `store_denied` if all are, so that unknown is not taken
+   * for absent.
+   */
   #readsAll(prefix: string): boolean {
     const { clusterId, owners } = this.#root;
     if (isOfViewers(clusterId, prefix)) return roleIn(this.#person) !== undefined;
@@ -198,7 +242,11 @@ class PersonStore implements StackView {
 
   #shown(kvs: readonly KeyValue[]): Promise<KeyValue[]> {
     const revision = kvs.reduce((newest, { modRevision }) => Math.max(newest, modRevision), 0);
-    return this.#root.owners.decide(this.#person, (facts) => kvs.flatMap((kv) => this.#view(kv, facts) ?? []), revision);
+    return this.#root.owners.decide(
+      this.#person,
+      (facts) => kvs.flatMap((kv) => this.#view(kv, facts) ?? []),
+      revision,
+    );
   }
 
   #shownEvents(events: readonly WatchEvent[], facts: AccessFacts): WatchEvent[] {
@@ -214,7 +262,10 @@ class PersonStore implements StackView {
   }
 
   /** Returns the records on which it decided; none if the role for the cluster was enough. Throws `store_denied`. */
-  async #authorize(guards: readonly Guard[], operations: readonly Operation[]): Promise<{ current: Current; revision: number }> {
+  async #authorize(
+    guards: readonly Guard[],
+    operations: readonly Operation[],
+  ): Promise<{ current: Current; revision: number }> {
     const { owners, store } = this.#root;
     const person = this.#person;
     const current: Current = new Map();
@@ -232,9 +283,12 @@ class PersonStore implements StackView {
         if (why !== undefined) return denied('write', key, why);
       }
       for (const { key, ...condition } of guards) {
-        if ('value' in condition && redactionOf(who, key, facts)) return denied('compare', key, 'you see only a part of it');
+        if ('value' in condition && redactionOf(who, key, facts))
+          return denied('compare', key, 'you see only a part of it');
         const isWritten = operations.some((one) => one.key === key);
-        const why = isWritten ? undefined : whyForbidden(who, { type: 'read', key, value: current.get(key)?.value }, facts);
+        const why = isWritten
+          ? undefined
+          : whyForbidden(who, { type: 'read', key, value: current.get(key)?.value }, facts);
         if (why !== undefined) return denied('compare', key, why);
       }
       return undefined;
@@ -251,7 +305,8 @@ class PersonStore implements StackView {
       refusal = await owners.decide(person, (facts) => firstRefusal(person, facts));
     }
     if (refusal) throw refusal;
-    if (operations.some(({ type }) => type === 'put')) await (this.#reserve ??= keepReserve(this.#root.inspector, person));
+    if (operations.some(({ type }) => type === 'put'))
+      await (this.#reserve ??= keepReserve(this.#root.inspector, person));
     return { current, revision };
   }
 

@@ -30,8 +30,20 @@ after(async () => {
 /** Its output ends with the version and the status. */
 async function curl(t: TestContext, { certPem, keyPem }: ClientIdentity, path: string, more: string[]) {
   await writeFile(join(dir, 'own'), certPem + keyPem);
-  const common = ['-qsN', '--noproxy', '*', '--cacert', 'root', '--cert', 'own', '-H', 'content-type: application/json'];
-  const child = spawn('curl', [...common, '-w', '\n%{http_version} %{http_code}', ...more, api.url() + path], { cwd: dir });
+  const common = [
+    '-qsN',
+    '--noproxy',
+    '*',
+    '--cacert',
+    'root',
+    '--cert',
+    'own',
+    '-H',
+    'content-type: application/json',
+  ];
+  const child = spawn('curl', [...common, '-w', '\n%{http_version} %{http_code}', ...more, api.url() + path], {
+    cwd: dir,
+  });
   t.after(() => child.kill());
   let output = '';
   child.stdout.on('data', (chunk) => (output += String(chunk)));
@@ -44,7 +56,8 @@ for (const version of ['1.1', '2']) {
 
   test(`HTTP/${version}: a certificate names the person, and an invalid body is refused`, async (t) => {
     const own = await api.certificate('operator', 'anna');
-    const answer = async (body: string) => (await (await curl(t, own, operationPath('listStacks'), [flag, '-d', body])).ended).output;
+    const answer = async (body: string) =>
+      (await (await curl(t, own, operationPath('listStacks'), [flag, '-d', body])).ended).output;
     assert.equal(await answer('{}'), `[]\n${version} 200`);
     assert.ok((await answer('{')).endsWith(`${version} 400`));
     assert.deepEqual(warnings, []);
@@ -64,7 +77,12 @@ for (const version of ['1.1', '2']) {
   test(`HTTP/${version}: progress that is larger than all buffers arrives whole`, async (t) => {
     const labels = { text: 'a'.repeat(200) };
     for (let at = 0; at < 500; at++)
-      await api.put(keyOf('demo', 'service', `s-${at}`), { name: `s-${at}`, labels, protocol: 'http', ports: { http: 80 } });
+      await api.put(keyOf('demo', 'service', `s-${at}`), {
+        name: `s-${at}`,
+        labels,
+        protocol: 'http',
+        ports: { http: 80 },
+      });
     const more = [flag, '-H', `accept: ${mediaTypes.lines}`, '-d', '{"kind":"service"}'];
     const { prints } = await curl(t, await api.certificate('operator'), operationPath('watchRecords'), more);
     await prints('s-99');
@@ -75,7 +93,10 @@ for (const version of ['1.1', '2']) {
     await prints('event: reset');
     const prefix = keyOf('demo', 'service', 'a'.repeat(55));
     for (let at = 0; at < 30; at++) {
-      const writes = Array.from({ length: 100 }, (_, of) => ({ type: 'put', key: `${prefix}${at}-${of}`, value: '{}' }) as const);
+      const writes = Array.from(
+        { length: 100 },
+        (_, of) => ({ type: 'put', key: `${prefix}${at}-${of}`, value: '{}' }) as const,
+      );
       void api.store.transact([], writes);
     }
     const { code, output } = await ended;
@@ -87,5 +108,7 @@ test("the handshake names only the cluster's root, so that a browser offers no o
   const asked = promisify(execFile)('openssl', ['s_client', '-alpn', 'h2', '-connect', new URL(api.url()).host]);
   asked.child.stdin?.end();
   const names = /Acceptable client certificate CA names\n(.*?)\nRequested/s.exec((await asked).stdout)?.[1] ?? '';
-  assert.deepEqual(names.replaceAll(' = ', '=').split('\n'), [api.authorities.root.certificate.subject.replaceAll('\n', ', ')]);
+  assert.deepEqual(names.replaceAll(' = ', '=').split('\n'), [
+    api.authorities.root.certificate.subject.replaceAll('\n', ', '),
+  ]);
 });

@@ -1,5 +1,7 @@
-// Asks the client of an operation about its machine: the question is a line of the response, and the answer a request of its own.
-// Guarantees: only the credential of the operation can answer. Each answer is checked, and no more than one chunk of a stream is in memory.
+// Asks the client of an operation about its machine: the question is a line of the response, and the answer a request
+// of its own.
+// Guarantees: only the credential of the operation can answer. Each answer is checked, and no more than one chunk of a
+// stream is in memory.
 import type { FastifyInstance } from 'fastify';
 import { type Answer, answerPath, largestChunk, type OperationLine, type Question } from '#api/people-protocol.ts';
 import { errorCodes, PhotonError } from '#model/core/errors.ts';
@@ -21,16 +23,25 @@ export class Questions {
 
   constructor(app: FastifyInstance, { callers, random }: { callers: Callers; random: Random }) {
     this.#random = random;
-    app.post<{ Params: { id: string } }>(answerPath(':id'), { onRequest: callers.admit, bodyLimit: 2 * largestChunk }, (request, reply) => {
-      const take = this.#open.get(`${callers.of(request).credential} ${request.params.id}`);
-      if (!take) throw new PhotonError('not_found', 'this controller has no such question', { next: 'Run the command again' });
-      take(request.body);
-      return reply.code(204).send();
-    });
+    app.post<{ Params: { id: string } }>(
+      answerPath(':id'),
+      { onRequest: callers.admit, bodyLimit: 2 * largestChunk },
+      (request, reply) => {
+        const take = this.#open.get(`${callers.of(request).credential} ${request.params.id}`);
+        if (!take)
+          throw new PhotonError('not_found', 'this controller has no such question', { next: 'Run the command again' });
+        take(request.body);
+        return reply.code(204).send();
+      },
+    );
   }
 
   /** Returns the ports that a client offers in its header. */
-  portsOf(offered: unknown, { credential, signal }: Caller, send: (line: OperationLine) => Promise<void>): CallerPorts<unknown> {
+  portsOf(
+    offered: unknown,
+    { credential, signal }: Caller,
+    send: (line: OperationLine) => Promise<void>,
+  ): CallerPorts<unknown> {
     const ask: Ask = async (question, isValid) => {
       const id = this.#random.hex(8);
       const { promise, resolve } = Promise.withResolvers<unknown>();
@@ -43,7 +54,9 @@ export class Questions {
       if (signal.aborted) throw new PhotonError('aborted', 'the client has left');
       const { error, value }: Partial<Record<string, unknown>> = isObject(answer) ? answer : {};
       if (isValid(value)) return value;
-      throw isObject(error) ? errorOf(error) : new PhotonError('invalid_argument', `the client's answer to ${question.what} is not valid`);
+      throw isObject(error)
+        ? errorOf(error)
+        : new PhotonError('invalid_argument', `the client's answer to ${question.what} is not valid`);
     };
     const names = String(offered).split(',');
     const { attach, ...ports } = askingPorts(ask);
@@ -54,9 +67,17 @@ export class Questions {
   }
 }
 
-function errorOf({ advice, code, detail }: Partial<Record<keyof Extract<Answer, { error: unknown }>['error'], unknown>>): PhotonError {
+function errorOf({
+  advice,
+  code,
+  detail,
+}: Partial<Record<keyof Extract<Answer, { error: unknown }>['error'], unknown>>): PhotonError {
   const known = errorCodes.find((one) => one === code && one !== 'internal') ?? 'process_failed';
-  return new PhotonError(known, isText(detail) ? detail : 'the client has failed', isText(advice) ? { next: advice } : {});
+  return new PhotonError(
+    known,
+    isText(detail) ? detail : 'the client has failed',
+    isText(advice) ? { next: advice } : {},
+  );
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string';
@@ -74,7 +95,9 @@ function orNull<T>(isValid: (one: unknown) => one is T) {
 }
 
 function isArchive(value: unknown): value is { sha256: string; bytes: number } {
-  return isObject(value) && isText(value['sha256']) && /^[0-9a-f]{64}$/.test(value['sha256']) && isCount(value['bytes']);
+  return (
+    isObject(value) && isText(value['sha256']) && /^[0-9a-f]{64}$/.test(value['sha256']) && isCount(value['bytes'])
+  );
 }
 
 function isRouteAnswer(value: unknown): value is RouteAnswer {
@@ -85,9 +108,12 @@ function isRouteAnswer(value: unknown): value is RouteAnswer {
 
 function askingPorts(ask: Ask): Required<Omit<CallerPorts<unknown>, 'local'>> {
   let streams = 0;
-  async function* read(question: { what: 'read_path'; path: string } | { what: 'read_image'; image: string }): AsyncGenerator<Uint8Array> {
+  async function* read(
+    question: { what: 'read_path'; path: string } | { what: 'read_image'; image: string },
+  ): AsyncGenerator<Uint8Array> {
     const next = { ...question, stream: streams++ };
-    for (let text = await ask(next, orNull(isText)); text; text = await ask(next, orNull(isText))) yield Buffer.from(text, 'base64');
+    for (let text = await ask(next, orNull(isText)); text; text = await ask(next, orNull(isText)))
+      yield Buffer.from(text, 'base64');
   }
   return {
     directories: {

@@ -1,6 +1,6 @@
 // Passes requests of people on to the agents of nodes, for those who can't reach the nodes themselves.
-// Guarantees: an agent gets only what `identityFor` has allowed, and sees the user's name. Reads no faster than the user. A node chooses
-// only the text of its answer: a browser shows it as data, never as a page.
+// Guarantees: an agent gets only what `identityFor` has allowed, and sees the user's name. Reads no faster than the
+// user. A node chooses only the text of its answer: a browser shows it as data, never as a page.
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -44,13 +44,20 @@ export class AgentRelay {
     identityFor: (path: string) => Promise<ClientIdentity>,
   ): Promise<void> {
     const asked = method === 'GET' || method === 'DELETE' ? parseRelayPath(url) : undefined;
-    if (!asked) throw new PhotonError('not_found', 'known: GET and DELETE /v1/nodes/ID/… with a request that agents answer');
+    if (!asked)
+      throw new PhotonError('not_found', 'known: GET and DELETE /v1/nodes/ID/… with a request that agents answer');
     const gone = new AbortController();
     response.once('close', () => gone.abort());
     const own = await identityFor(asked.path);
     const server = await findAgent(this.#options, asked.nodeId, this.#options.clock.now());
     const { response: answer, socket } = await requestUpgrade(
-      { server, own, path: asked.path, signal: gone.signal, ...(method === 'DELETE' && { method, answerMs: deletionMs }) },
+      {
+        server,
+        own,
+        path: asked.path,
+        signal: gone.signal,
+        ...(method === 'DELETE' && { method, answerMs: deletionMs }),
+      },
       upgradeOf(headers),
     );
     if (socket) return connectBoth(response, answer, socket);
@@ -65,9 +72,15 @@ export class AgentRelay {
     await pipeline(answer, response).catch(() => response.destroy());
   }
 
-  /** Returns the certificate with which this controller asks agents for a user. It stays listed until minutes after the last `signal`. */
+  /**
+   * Returns the certificate with which this controller asks agents for a user. It stays listed until minutes after the
+   * last `signal`.
+   */
   identityOf(name: string, signal: AbortSignal): Promise<ClientIdentity> {
-    const identity = this.#identities.get(name) ?? { made: registerClient({ ...this.#options, user: name }), uses: new Set() };
+    const identity = this.#identities.get(name) ?? {
+      made: registerClient({ ...this.#options, user: name }),
+      uses: new Set(),
+    };
     if (!this.#identities.has(name)) identity.made.catch(() => this.#end(name));
     this.#identities.set(name, identity);
     identity.idle?.cancel();
@@ -92,7 +105,10 @@ export class AgentRelay {
   }
 }
 
-/** Returns the headers with which a client requests another protocol, and a server grants it. No node gets the key of a session. */
+/**
+ * Returns the headers with which a client requests another protocol, and a server grants it. No node gets the key of a
+ * session.
+ */
 function upgradeOf(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
   if (headers.upgrade === undefined) return {};
   const ofWebSocket = Object.entries(headers).filter(([name]) => name.startsWith('sec-websocket-'));
@@ -103,7 +119,11 @@ function upgradeOf(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
 }
 
 /** Connects the person with the agent, which has granted the change of the protocol. */
-async function connectBoth({ socket: person }: ServerResponse, { headers }: IncomingMessage, agent: Duplex): Promise<void> {
+async function connectBoth(
+  { socket: person }: ServerResponse,
+  { headers }: IncomingMessage,
+  agent: Duplex,
+): Promise<void> {
   if (!person) return void agent.destroy();
   // The pipeline adds several, as it begins and ends here.
   person.setMaxListeners(20);

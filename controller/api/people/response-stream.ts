@@ -1,5 +1,6 @@
 // A response that is written in parts.
-// Guarantees: closes the connection of a client that stops reading. Is never silent for so long that a proxy would close it.
+// Guarantees: closes the connection of a client that stops reading. Is never silent for so long that a proxy would
+// close it.
 import type { FastifyReply } from 'fastify';
 import type { Clock, Timer } from '#platform/ports.ts';
 
@@ -12,7 +13,9 @@ export interface StreamFormat {
   keepAlive: string;
 }
 
-/** Sends the status 200 with its first text, so that an early error keeps its own status. The caller must call `end`. */
+/**
+ * Sends the status 200 with its first text, so that an early error keeps its own status. The caller must call `end`.
+ */
 export class ResponseStream {
   readonly #reply: FastifyReply;
   readonly #format: StreamFormat;

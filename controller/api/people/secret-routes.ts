@@ -11,16 +11,23 @@ export function addSecretRoutes(app: FastifyInstance, { callers, keys, log, secr
   const options = {
     bodyLimit: secretMessageBytes,
     onRequest: async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
-      if (callers.secretOf(request) !== undefined) throw new HttpError(401, 'api_denied', 'this path needs a certificate');
+      if (callers.secretOf(request) !== undefined)
+        throw new HttpError(401, 'api_denied', 'this path needs a certificate');
       await callers.admit(request, reply);
     },
     errorHandler: (thrown: Error, request: FastifyRequest, reply: FastifyReply): void => {
       const { advice: next, code, detail, status } = apiErrorOf(thrown, request, log);
-      void reply
-        .code(status)
-        .send({ code, message: thrown instanceof PhotonError && code !== 'internal' ? thrown.describe() : detail, next });
+      void reply.code(status).send({
+        code,
+        message: thrown instanceof PhotonError && code !== 'internal' ? thrown.describe() : detail,
+        next,
+      });
     },
   };
-  app.post(paths.secrets, options, (request) => secrets.answer(callers.of(request).person, readSecretsRequest(request.body)));
-  app.post(paths.masterKey, options, (request) => keys.answer(callers.of(request).person, readKeyRequest(request.body)));
+  app.post(paths.secrets, options, (request) =>
+    secrets.answer(callers.of(request).person, readSecretsRequest(request.body)),
+  );
+  app.post(paths.masterKey, options, (request) =>
+    keys.answer(callers.of(request).person, readKeyRequest(request.body)),
+  );
 }

@@ -1,4 +1,5 @@
-// The dashboard's forms for databases, settings and new nodes, in Chromium. e2e/machines/database-pages.real.test.ts has real data.
+// The dashboard's forms for databases, settings and new nodes, in Chromium. e2e/machines/database-pages.real.test.ts
+// has real data.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
@@ -24,7 +25,10 @@ before(async () => {
   scratch = await createScratch('settings');
   page = await logIn({ role: 'operator' });
   const files = {
-    '/shop/compose.yaml': { kind: 'file', text: 'services: { web: { image: "web:1", environment: { DATABASE_URL: none } } }' },
+    '/shop/compose.yaml': {
+      kind: 'file',
+      text: 'services: { web: { image: "web:1", environment: { DATABASE_URL: none } } }',
+    },
   };
   const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files };
   const { body, status } = await api.call(
@@ -83,7 +87,12 @@ test('an alert channel shows its host, but never its URL', async () => {
 
 test('a crowd of machines hides no other one, and an approval needs the comparison of the key', async () => {
   for (const id of [...Array.from({ length: 12 }, (_, number) => `a${number}`), 'z']) {
-    const machine = { machine_id: id, hostname: `rack-${id}`, ip: id === 'z' ? '10.0.0.7' : '10.6.6.6', key_sha256: 'd'.repeat(64) };
+    const machine = {
+      machine_id: id,
+      hostname: `rack-${id}`,
+      ip: id === 'z' ? '10.0.0.7' : '10.6.6.6',
+      key_sha256: 'd'.repeat(64),
+    };
     await api.put(keyOf('demo', 'waiting-machine', id), { ...machine, announced_at: at });
   }
   await visit('/nodes');
@@ -116,14 +125,35 @@ test('a service of a stack gets a database on a new server, and a restore gets t
   await dialog().getByText('policy/shop-web-to-main').waitFor();
   await submit(page, 'Create a database');
   await act(page, 'Show connection string', {}, /^postgresql:\/\/app_shop_web\.a:\w+@main:5432\/app_shop_web$/);
-  const bases = [{ id: '4bba301e', target: 'far', image: 'postgres:17', at, wal: [{ id: '14fc713d', until: '2026-12-01T09:00:00.000Z' }] }];
-  await api.put(keyOf('demo', 'archive', 'main', '0'), { service: 'main', slot: '0', repository: 'demo/_/main/0-wal', bases });
+  const bases = [
+    {
+      id: '4bba301e',
+      target: 'far',
+      image: 'postgres:17',
+      at,
+      wal: [{ id: '14fc713d', until: '2026-12-01T09:00:00.000Z' }],
+    },
+  ];
+  await api.put(keyOf('demo', 'archive', 'main', '0'), {
+    service: 'main',
+    slot: '0',
+    repository: 'demo/_/main/0-wal',
+    bases,
+  });
   await (await page.context().newCDPSession(page)).send('Emulation.setTimezoneOverride', { timezoneId: 'Asia/Tokyo' });
-  await fillIn(page, 'Restore to a time', { Time: '2026-12-01T16:30:15', 'What to restore': 'Only the database app_shop_web' });
+  await fillIn(page, 'Restore to a time', {
+    Time: '2026-12-01T16:30:15',
+    'What to restore': 'Only the database app_shop_web',
+  });
   await dialog().getByText('This time is in no restore window').waitFor();
   assert.doesNotMatch(await dialog().innerText(), /data as of/);
   await page.keyboard.press('Escape');
-  await act(page, 'Restore to a time', { Time: '2026-12-01T17:30:15', 'What to restore': 'Only the database app_shop_web' }, /has started/);
+  await act(
+    page,
+    'Restore to a time',
+    { Time: '2026-12-01T17:30:15', 'What to restore': 'Only the database app_shop_web' },
+    /has started/,
+  );
   assert.deepEqual((await getRecord(api, 'database-change', 'main'))?.restore, {
     at: '2026-12-01T08:30:15.000Z',
     database: 'app_shop_web',
@@ -139,8 +169,18 @@ test('a service of a stack gets a database on a new server, and a restore gets t
   await dialog().getByRole('button', { name: 'Add replicas' }).click();
   await dialog().getByText('each member needs a node of its own, and the cluster has').waitFor();
   await page.keyboard.press('Escape');
-  const backup = { service: 'main', slot: '0', node_id: 'n1', sources: ['main-data'], repository: 'demo/_/main/0', created_at: at };
-  await api.put(keyOf('demo', 'backup', 'main', '0'), { ...backup, snapshots: [{ id: '4bba301e', target: 'far', at }] });
+  const backup = {
+    service: 'main',
+    slot: '0',
+    node_id: 'n1',
+    sources: ['main-data'],
+    repository: 'demo/_/main/0',
+    created_at: at,
+  };
+  await api.put(keyOf('demo', 'backup', 'main', '0'), {
+    ...backup,
+    snapshots: [{ id: '4bba301e', target: 'far', at }],
+  });
   await page.setViewportSize({ width: 375, height: 700 });
   const isWhole = `[...document.querySelectorAll('.scroll')].every((one) => one.scrollWidth <= one.clientWidth)`;
   await button('Restore').waitFor();
@@ -155,7 +195,10 @@ test("a viewer is offered no change and no connection string, and a stack's depl
   // A button appears only after the response of `canI`.
   const answers: Promise<unknown>[] = [];
   viewer.on('request', (request) => request.url().endsWith(operationPath('canI')) && answers.push(request.response()));
-  for (const [path, shown] of Object.entries({ '/databases/main': 'Restore window', '/settings/backups': '/var/backups' })) {
+  for (const [path, shown] of Object.entries({
+    '/databases/main': 'Restore window',
+    '/settings/backups': '/var/backups',
+  })) {
     await visit(path, viewer);
     await viewer.getByText(shown, { exact: true }).waitFor();
     await viewer.waitForFunction(`!document.querySelector('.loading')`);

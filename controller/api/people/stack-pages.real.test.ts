@@ -1,4 +1,5 @@
-// The dashboard's pages for stacks and services, in Chromium against the API. No controller or agent acts, and the builder is simulated.
+// The dashboard's pages for stacks and services, in Chromium against the API. No controller or agent acts, and the
+// builder is simulated.
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import dns from 'node:dns/promises';
@@ -30,10 +31,23 @@ const publicIp = '203.0.113.7';
 const addresses: Record<string, string> = { 'shop.example.org': '10.0.0.1', 'www.example.org': publicIp };
 
 before(async () => {
-  await api.put(keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1', api_port: 9102, roles: [builderRole, 'ingress'] });
+  await api.put(keyOf('demo', 'node', 'n1'), {
+    node_id: 'n1',
+    ip: '10.0.0.1',
+    api_port: 9102,
+    roles: [builderRole, 'ingress'],
+  });
   await putAlive({ ...opContext(), store: api.store }, 'n1');
   const agents = await new MemoryAgents({ n1: { git, buildLog: ['STEP 1/1'] } }).openAgents();
-  for (const name of ['git', 'builds', 'findData', 'findContainers', 'hasProject', 'sendArchive', 'externalNetworks'] as const)
+  for (const name of [
+    'git',
+    'builds',
+    'findData',
+    'findContainers',
+    'hasProject',
+    'sendArchive',
+    'externalNetworks',
+  ] as const)
     mock.method(ClusterAgents.prototype, name, agents[name].bind(agents));
   nameServer.on('message', (message, { address, port }) => {
     const { id, questions = [] } = packet.decode(message);
@@ -41,7 +55,11 @@ before(async () => {
       const data = addresses[name];
       return type === 'A' && data ? [{ type, name, data }] : [];
     });
-    nameServer.send(packet.encode({ type: 'response', id, flags: packet.RECURSION_AVAILABLE, questions, answers }), port, address);
+    nameServer.send(
+      packet.encode({ type: 'response', id, flags: packet.RECURSION_AVAILABLE, questions, answers }),
+      port,
+      address,
+    );
   });
   await once(nameServer.bind(0, '127.0.0.1'), 'listening');
   dns.setServers([`127.0.0.1:${nameServer.address().port}`]);
@@ -112,7 +130,9 @@ test('a changed variable is undone by a rollback', async () => {
   await field('Set it to an empty text').waitFor();
   assert.ok(await dialog().getByRole('button', { name: 'Change' }).isDisabled());
   await field('Value').fill('broken');
-  await dialog().locator('div:has(> dt:text-is("environment variable MODE")) del:text-is("demo") + ins:text-is("broken")').waitFor();
+  await dialog()
+    .locator('div:has(> dt:text-is("environment variable MODE")) del:text-is("demo") + ins:text-is("broken")')
+    .waitFor();
   assert.doesNotMatch(await dialog().innerText(), /[0-9a-f]{16}/);
   await checkAccessible(page);
   await confirm('Change');
@@ -177,7 +197,10 @@ test('a viewer is offered no change and gets no file, and a deployer of another 
   await viewer.getByRole('row', { name: 'MODE hidden' }).waitFor();
   assert.equal(await viewer.getByRole('main').getByRole('button').count(), 0);
   const headers = await api.token([{ role: 'deployer', stack: 'other' }]);
-  assert.equal((await api.call('changeService', { service: 'shop-web', variables: { MODE: 'x' } }, { headers })).status, 404);
+  assert.equal(
+    (await api.call('changeService', { service: 'shop-web', variables: { MODE: 'x' } }, { headers })).status,
+    404,
+  );
 });
 
 test('Apply takes all chosen files', async () => {
@@ -195,7 +218,10 @@ test('Apply takes all chosen files', async () => {
 test('the advice to export a stack leads to its files in a zip file', async () => {
   await visit('/advice?command=photoncloud-ctl stack export shop');
   await button('Export').click();
-  const [saved] = await Promise.all([page.waitForEvent('download'), dialog().getByRole('button', { name: 'Export' }).click()]);
+  const [saved] = await Promise.all([
+    page.waitForEvent('download'),
+    dialog().getByRole('button', { name: 'Export' }).click(),
+  ]);
   const files = unzipSync(await readFile(await saved.path()));
   assert.match(Buffer.from(files['shop/compose.yaml'] ?? []).toString(), /image: localhost\/web:/);
 });
@@ -243,7 +269,13 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   await page.getByRole('link', { name: 'Follow the deployment' }).click();
   const { source, variables } = await stored<Stack>('stack', 'blog');
   assert.deepEqual(variables?.names, ['TOKEN']);
-  const attempt = { commit, request: source?.git?.request, since: '2026-12-01T00:00:00Z', state: 'building', has_build_log: true };
+  const attempt = {
+    commit,
+    request: source?.git?.request,
+    since: '2026-12-01T00:00:00Z',
+    state: 'building',
+    has_build_log: true,
+  };
   await api.put(keyOf('demo', 'stack-status', 'blog'), { stack: 'blog', attempt });
   await page.getByRole('group', { name: 'Build log' }).getByText('STEP 1/1').waitFor();
   await checkAccessible(page);

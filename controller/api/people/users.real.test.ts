@@ -13,7 +13,8 @@ const { api, browser } = await startDashboard({ host, address: '127.0.0.1' });
 let admin: Page;
 
 const click = (within: Page | Locator, name: string) => within.getByRole('button', { name, exact: true }).click();
-const fill = (within: Page | Locator, label: string, text: string) => within.getByLabel(label, { exact: true }).fill(text);
+const fill = (within: Page | Locator, label: string, text: string) =>
+  within.getByLabel(label, { exact: true }).fill(text);
 const textOf = async (page: Page, name: string) =>
   (await page.getByRole('group', { name, exact: true }).locator('code').textContent()) ?? '';
 
@@ -67,7 +68,9 @@ test("an invited user sets a passkey and creates a token, and the open page foll
   const devtools = await page.context().newCDPSession(page);
   await devtools.send('WebAuthn.enable');
   const device = { hasResidentKey: true, hasUserVerification: true, isUserVerified: true };
-  await devtools.send('WebAuthn.addVirtualAuthenticator', { options: { protocol: 'ctap2', transport: 'internal', ...device } });
+  await devtools.send('WebAuthn.addVirtualAuthenticator', {
+    options: { protocol: 'ctap2', transport: 'internal', ...device },
+  });
   await page.goto(link.replace('127.0.0.1', host));
   await click(page, 'Add a passkey');
   await click(page, 'Log out');
@@ -76,7 +79,10 @@ test("an invited user sets a passkey and creates a token, and the open page foll
   await click(page, 'Create a token');
   await click(page.getByRole('dialog'), 'Create a token');
   const headers = { authorization: `Bearer ${await textOf(page, 'Token')}` };
-  assert.deepEqual((await api.call('whoAmI', {}, { headers })).body, { name: 'bert', roles: [{ role: 'viewer', stack: 'shop' }] });
+  assert.deepEqual((await api.call('whoAmI', {}, { headers })).body, {
+    name: 'bert',
+    roles: [{ role: 'viewer', stack: 'shop' }],
+  });
   await click(page, 'Close');
   await checkAccessible(page);
   assert.equal(await page.getByRole('link', { name: 'Users', exact: true }).count(), 0);
@@ -107,7 +113,11 @@ test('the browser logs in although a stranger has used up the attempts, and a re
   await fill(admin, 'Name', 'ada');
   await fill(admin, 'Password', password);
   await click(admin, 'Log in');
-  await invite(api, { headers: await api.token([{ role: 'admin' }], 'leaked') }, { name: 'planted', roles: [{ role: 'admin' }] });
+  await invite(
+    api,
+    { headers: await api.token([{ role: 'admin' }], 'leaked') },
+    { name: 'planted', roles: [{ role: 'admin' }] },
+  );
   await admin.getByRole('link', { name: 'Users', exact: true }).click();
   await click(admin.getByRole('table', { name: 'tokens' }).getByRole('row', { name: 'leaked' }), 'Revoke');
   await click(admin.getByRole('dialog'), 'Revoke');

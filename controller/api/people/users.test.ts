@@ -53,18 +53,28 @@ describe('users', () => {
   });
   const logIn = (name: string, fields = {}, caller = from('192.0.2.1')) =>
     post(api, loginPaths.password, { name, password, device, ...fields }, caller);
-  const statusOf = async (name: string, input: object, caller: TestRequest) => (await api.call(name, input, caller)).status;
+  const statusOf = async (name: string, input: object, caller: TestRequest) =>
+    (await api.call(name, input, caller)).status;
   const rolesOf = async (caller: TestRequest) => {
     const { body, status } = await api.call('whoAmI', {}, { ...caller, controller: 1 });
     return status === 200 ? (body as { roles: RoleBinding[] }).roles : status;
   };
   async function accept(invitation: TestRequest, fields = {}): Promise<TestRequest> {
-    const accepted = await post(api, accountPaths.password, { password, device, ...fields }, from('192.0.2.1', invitation.headers));
+    const accepted = await post(
+      api,
+      accountPaths.password,
+      { password, device, ...fields },
+      from('192.0.2.1', invitation.headers),
+    );
     assert.equal(accepted.status, 200, JSON.stringify(accepted.body));
     return { agent, headers: halvesOf(accepted) };
   }
   const addUser = async (name: string, ...roles: RoleBinding[]) => accept(await invite(api, root, { name, roles }));
-  async function tokenOf(operation: string, input: object, caller: TestRequest): Promise<TestRequest & { id: string; endsWith: unknown }> {
+  async function tokenOf(
+    operation: string,
+    input: object,
+    caller: TestRequest,
+  ): Promise<TestRequest & { id: string; endsWith: unknown }> {
     const { body, status } = await api.call(operation, { ttlMs: 3_600_000, ...input }, caller);
     assert.equal(status, 200, JSON.stringify(body));
     const { ends_with: endsWith, id, token } = body as { id: string; token: string; ends_with?: string };
@@ -140,7 +150,9 @@ describe('users', () => {
       new Set(refusals.map(({ body, status }) => `${status} ${body['detail']}`)),
       new Set(['401 the name, the password or the code is wrong']),
     );
-    const answers = await Promise.all([0, 1].map((controller) => logIn('dora', { code }, from('192.0.2.1', {}, controller))));
+    const answers = await Promise.all(
+      [0, 1].map((controller) => logIn('dora', { code }, from('192.0.2.1', {}, controller))),
+    );
     assert.equal(answers.filter(({ status }) => status === 200).length, 1);
     assert.equal((await logIn('dora', { code })).status, 401);
     const stored = JSON.stringify(await api.store.list(''));
@@ -154,8 +166,11 @@ describe('users', () => {
     for (const name of ['not-a-user', 'emil']) {
       // These names may share a budget.
       pass(1_800_000);
-      const guess = (count: number) => logIn(name, { ...stranger, password: 'guess' }, from(`198.51.100.${count}`, {}, count % 2));
-      const statuses = (await Promise.all(Array.from({ length: 14 }, (_, count) => guess(count)))).map(({ status }) => status);
+      const guess = (count: number) =>
+        logIn(name, { ...stranger, password: 'guess' }, from(`198.51.100.${count}`, {}, count % 2));
+      const statuses = (await Promise.all(Array.from({ length: 14 }, (_, count) => guess(count)))).map(
+        ({ status }) => status,
+      );
       // An attempt that loses too many races is refused, and not counted.
       while (statuses.push((await guess(14)).status) < 30 && statuses.at(-1) === 401);
       assert.equal(statuses.filter((status) => status !== 429).length, 10, name);
@@ -175,9 +190,11 @@ describe('users', () => {
     await addUser('rita', { role: 'viewer' });
     assert.equal((await logIn('rita', {}, from('203.0.113.1'))).status, 200);
     pass(1_800_000);
-    const guess = async (name: string) => (await logIn(name, { device: undefined, password: 'guess' }, from('203.0.113.1'))).body['detail'];
+    const guess = async (name: string) =>
+      (await logIn(name, { device: undefined, password: 'guess' }, from('203.0.113.1'))).body['detail'];
     for (let count = 0; count < 30; count++) await guess(`guessed-${count}`);
-    for (const name of ['rita', 'not-a-user']) assert.match((await guess(name)) ?? '', /too many attempts to log in with this name/);
+    for (const name of ['rita', 'not-a-user'])
+      assert.match((await guess(name)) ?? '', /too many attempts to log in with this name/);
   });
 
   test("a stranger's refusals do not delay the audit record of a user's refused login", async (t) => {
@@ -191,19 +208,26 @@ describe('users', () => {
   test('a change of the password needs a fresh login, and ends the other sessions', async (t) => {
     const pass = stopTime(t);
     const old = await addUser('finn', { role: 'viewer' });
-    const change = async (caller: TestRequest) => (await post(api, accountPaths.password, { password: `${password}!` }, caller)).status;
+    const change = async (caller: TestRequest) =>
+      (await post(api, accountPaths.password, { password: `${password}!` }, caller)).status;
     const token = await tokenOf('createPersonalToken', {}, old);
-    for (const caller of [token, await browserOf(api, token), await browserOf(api, old)]) assert.equal(await change(caller), 403);
+    for (const caller of [token, await browserOf(api, token), await browserOf(api, old)])
+      assert.equal(await change(caller), 403);
     pass(601_000);
     assert.equal(await change(old), 403);
     const fresh = {
-      headers: { authorization: `Bearer ${(await post(api, loginPaths.passwordToken, { name: 'finn', password })).body['token']}` },
+      headers: {
+        authorization: `Bearer ${(await post(api, loginPaths.passwordToken, { name: 'finn', password })).body['token']}`,
+      },
     };
     assert.equal(await change(fresh), 204);
     const { kvs } = await api.store.list(prefixOf('demo', 'credential', 'password'));
     assert.match(kvs.find(({ value }) => value.includes('"finn"'))?.value ?? '', /"known_devices": ?\[\]/);
     assert.deepEqual([await rolesOf(old), await rolesOf(fresh)], [401, [{ role: 'viewer' }]]);
-    assert.deepEqual([(await logIn('finn')).status, (await logIn('finn', { password: `${password}!` })).status], [401, 200]);
+    assert.deepEqual(
+      [(await logIn('finn')).status, (await logIn('finn', { password: `${password}!` })).status],
+      [401, 200],
+    );
   });
 
   test("sessions follow a user's roles at once, and a personal token never exceeds them or its own", async () => {
@@ -212,7 +236,8 @@ describe('users', () => {
     const token = await tokenOf('createPersonalToken', {}, session);
     const callers = [session, token, await browserOf(api, token)];
     assert.equal(await statusOf('createPersonalToken', { role: 'deployer', ttlMs: 60_000 }, session), 403);
-    for (const caller of callers.slice(1)) assert.equal(await statusOf('createPersonalToken', { ttlMs: 60_000 }, caller), 403);
+    for (const caller of callers.slice(1))
+      assert.equal(await statusOf('createPersonalToken', { ttlMs: 60_000 }, caller), 403);
     const ended = assert.rejects(finished((await api.send(changesPath, { ...session, agent: undefined })).resume()));
     const steps: [RoleBinding, RoleBinding[] | number][] = [
       [{ role: 'operator' }, [shop]],
@@ -248,7 +273,12 @@ describe('users', () => {
       [certificate, tokens.map(({ user }) => user).sort()],
       ['hugo', ['pipeline/child', 'pipeline/direct', 'pipeline/parent']],
     );
-    const statuses = async () => [await rolesOf(session), await rolesOf(personal), (await logIn('hugo')).status, await rolesOf(child)];
+    const statuses = async () => [
+      await rolesOf(session),
+      await rolesOf(personal),
+      (await logIn('hugo')).status,
+      await rolesOf(child),
+    ];
     assert.deepEqual(await statuses(), [401, 401, 401, [{ role: 'viewer' }]]);
     await invite(api, root, { name: 'hugo', reset: true });
     assert.deepEqual(await statuses(), [401, 401, 401, [{ role: 'viewer' }]]);
@@ -257,14 +287,23 @@ describe('users', () => {
   test('a request that holds back its body changes nothing once its user has lost the role', async (t) => {
     const { headers = {} } = await addUser('eve', { role: 'admin' });
     const admitted = t.mock.method(Callers.prototype, 'of');
-    const options = { ca: api.authorities.root.certPem, method: 'POST', headers: { ...headers, 'content-type': 'application/json' } };
+    const options = {
+      ca: api.authorities.root.certPem,
+      method: 'POST',
+      headers: { ...headers, 'content-type': 'application/json' },
+    };
     const held = request(api.url() + operationPath('applyDocuments'), options);
     // The periodic check may close the connection first.
     const status = once(held, 'response').then(
       ([response]) => (response as IncomingMessage).resume().statusCode,
       () => 403,
     );
-    held.write(JSON.stringify({ sources: [{ file: 'a.yaml', text: 'kind: Quota\nstack: held\ncpu_millicores: 1' }] }).slice(0, -1));
+    held.write(
+      JSON.stringify({ sources: [{ file: 'a.yaml', text: 'kind: Quota\nstack: held\ncpu_millicores: 1' }] }).slice(
+        0,
+        -1,
+      ),
+    );
     await waitFor('the admission', () => admitted.mock.callCount() > 0);
     assert.equal(await statusOf('setUserRoles', { name: 'eve', roles: [{ role: 'viewer' }] }, root), 200);
     held.end('}');
@@ -276,21 +315,29 @@ describe('users', () => {
     const session = await addUser('fay', { role: 'admin' });
     const [key, transact] = [keyOf('demo', 'user', 'fay'), api.store.transact.bind(api.store)];
     const record = JSON.parse((await api.store.get(key)).kv?.value ?? '') as object;
-    // The periodic check would close the connection if it ran after the demotion. The transaction must refuse without it.
+    // The periodic check would close the connection if it ran after the demotion. The transaction must refuse without
+    // it.
     t.mock.method(ServerResponse.prototype, 'destroy', () => undefined);
     for (const [operation, input, written] of [
       ['setUserRoles', { name: 'fay', roles: admin }, key],
       ['createApiToken', { role: 'admin', ttlMs: 60_000 }, prefixOf('demo', 'credential', 'token')],
     ] as const) {
       await api.put(key, record);
-      const racing = t.mock.method(api.store, 'transact', async (...[guards, operations]: Parameters<typeof transact>) => {
-        if (operations.some((one) => one.key.startsWith(written))) {
-          racing.mock.restore();
-          await api.put(key, { ...record, roles: [{ role: 'viewer' }] });
-        }
-        return transact(guards, operations);
-      });
-      assert.deepEqual([await statusOf(operation, input, session), await rolesOf(session)], [403, [{ role: 'viewer' }]]);
+      const racing = t.mock.method(
+        api.store,
+        'transact',
+        async (...[guards, operations]: Parameters<typeof transact>) => {
+          if (operations.some((one) => one.key.startsWith(written))) {
+            racing.mock.restore();
+            await api.put(key, { ...record, roles: [{ role: 'viewer' }] });
+          }
+          return transact(guards, operations);
+        },
+      );
+      assert.deepEqual(
+        [await statusOf(operation, input, session), await rolesOf(session)],
+        [403, [{ role: 'viewer' }]],
+      );
     }
   });
 
@@ -307,7 +354,9 @@ describe('users', () => {
       await accept(await invite(api, session, { name: `${name}-a`, reset: true }));
       const open = await invite(api, session, { name: `${name}-b`, roles: viewer });
       await invite(api, pipeline, { name: `${name}-c`, roles: viewer });
-      const body = (await api.call(operation, { name, ...input }, root)).body as RemainingAccess & { remaining?: RemainingAccess };
+      const body = (await api.call(operation, { name, ...input }, root)).body as RemainingAccess & {
+        remaining?: RemainingAccess;
+      };
       const { ended_invitations: ended, tokens, users } = body.remaining ?? body;
       assert.deepEqual(
         [users, ended, tokens.map(({ roles }) => String(roles[0]?.role)).sort()],
@@ -321,7 +370,8 @@ describe('users', () => {
     const session = await addUser('ida', { role: 'admin' });
     const key = keyOf('demo', 'user', 'ida');
     const record = JSON.parse((await api.store.get(key)).kv?.value ?? '') as object;
-    const setRole = async (role: string) => assert.equal(await statusOf('setUserRoles', { name: 'ida', roles: [{ role }] }, root), 200);
+    const setRole = async (role: string) =>
+      assert.equal(await statusOf('setUserRoles', { name: 'ida', roles: [{ role }] }, root), 200);
     const putRole = (role: string) => api.put(key, { ...record, roles: [{ role }] });
     const other = await invite(api, root, { name: 'ida-other', roles: viewer });
     for (const [at, [demote, promote]] of (
@@ -348,9 +398,15 @@ describe('users', () => {
     const certificate = await api.certificate('admin');
     const ends: [TestRequest, () => unknown][] = [
       [personal, async () => assert.deepEqual((await revoke(personal)).ended_invitations, ['planted-0'])],
-      [await browserOf(api, pipeline), async () => assert.deepEqual((await revoke(pipeline)).ended_invitations, ['planted-1'])],
+      [
+        await browserOf(api, pipeline),
+        async () => assert.deepEqual((await revoke(pipeline)).ended_invitations, ['planted-1']),
+      ],
       [brief, () => pass(60_000)],
-      [{ certificate }, () => api.put(keyOf('demo', 'revoked-certificate', fingerprintSha256(certificate.certPem)), 'unreadable')],
+      [
+        { certificate },
+        () => api.put(keyOf('demo', 'revoked-certificate', fingerprintSha256(certificate.certPem)), 'unreadable'),
+      ],
     ];
     const own = await invite(api, session, { name: 'hired', roles: viewer });
     for (const [at, [creator, end]] of ends.entries()) {
@@ -360,7 +416,10 @@ describe('users', () => {
       assert.equal(await opens(planted), false, `planted-${at}`);
     }
     const users = (await api.call('listUsers', {}, root)).body as UserSummary[];
-    assert.deepEqual(new Set(users.filter(({ name }) => name.startsWith('planted-')).map(({ state }) => state)), new Set(['expired']));
+    assert.deepEqual(
+      new Set(users.filter(({ name }) => name.startsWith('planted-')).map(({ state }) => state)),
+      new Set(['expired']),
+    );
     await post(api, loginPaths.logout, {}, session);
     await accept(own);
   });
@@ -369,20 +428,28 @@ describe('users', () => {
     const pipeline = await tokenOf('createApiToken', { role: 'admin' }, root);
     const planted = await invite(api, pipeline, { name: 'quick', roles: viewer });
     const transact = api.store.transact.bind(api.store);
-    const racing = t.mock.method(api.store, 'transact', async (...[guards, operations]: Parameters<typeof transact>) => {
-      if (operations.some(({ key }) => key.startsWith(prefixOf('demo', 'credential', 'password')))) {
-        racing.mock.restore();
-        await transact([], [{ type: 'delete', key: keyOf('demo', 'credential', 'token', pipeline.id) }]);
-      }
-      return transact(guards, operations);
-    });
+    const racing = t.mock.method(
+      api.store,
+      'transact',
+      async (...[guards, operations]: Parameters<typeof transact>) => {
+        if (operations.some(({ key }) => key.startsWith(prefixOf('demo', 'credential', 'password')))) {
+          racing.mock.restore();
+          await transact([], [{ type: 'delete', key: keyOf('demo', 'credential', 'token', pipeline.id) }]);
+        }
+        return transact(guards, operations);
+      },
+    );
     assert.equal((await post(api, accountPaths.password, { password }, planted)).status, 403);
   });
 
   test("the tokens from a pipeline's token end with it, and a revocation names the tokens and users that stay", async () => {
     const personal = await tokenOf('createPersonalToken', {}, await addUser('vic', { role: 'admin' }));
     const first = await tokenOf('createApiToken', { role: 'admin', name: 'first' }, personal);
-    const second = await tokenOf('createApiToken', { role: 'admin', name: 'second', ttlMs: 86_400_000 }, await browserOf(api, first));
+    const second = await tokenOf(
+      'createApiToken',
+      { role: 'admin', name: 'second', ttlMs: 86_400_000 },
+      await browserOf(api, first),
+    );
     const third = await tokenOf('createApiToken', { role: 'viewer', name: 'third' }, second);
     assert.deepEqual([first.endsWith, second.endsWith, third.endsWith], [undefined, first.id, second.id]);
     await accept(await invite(api, second, { name: 'mole', roles: viewer }));
@@ -404,10 +471,16 @@ describe('users', () => {
   test("root on a controller's machine revokes an admin's token with an operator's certificate, and no other operator does", async () => {
     const { id } = await tokenOf('createApiToken', { role: 'admin' }, root);
     const certificate = { fingerprint_sha256: 'a'.repeat(64), expires_at: '2999-01-01T00:00:00Z' };
-    const credentials = new Credentials({ ...api, audit: openAuditChain({ ...api, name: 'test', key: await auditKey(undefined) }) });
+    const credentials = new Credentials({
+      ...api,
+      audit: openAuditChain({ ...api, name: 'test', key: await auditKey(undefined) }),
+    });
     const contextOf = (hasCaKeys: boolean) => {
       const holder = holderOfDirectAccess({ user: 'operator@demo', certificate, hasPassword: false, hasCaKeys });
-      return { ...api, logins: { credentials, holder, urls: async () => [api.url()] } } as unknown as CredentialsContext;
+      return {
+        ...api,
+        logins: { credentials, holder, urls: async () => [api.url()] },
+      } as unknown as CredentialsContext;
     };
     await assert.rejects(revokeApiToken(contextOf(false), { id }), { code: 'api_denied' });
     await revokeApiToken(contextOf(true), { id });
@@ -422,17 +495,22 @@ describe('users', () => {
     await audited(api, { action: 'api_token_created', subject: 'api-token/ann/strong' });
     assert.deepEqual((await api.call('listSessions', {}, weak)).body, []);
     assert.equal(await statusOf('revokeApiToken', { id: strong.id }, weak), 404);
-    for (let count = 0; count < 33; count++) await post(api, loginPaths.link, { token: await linkOf(api, weak) }, { agent });
+    for (let count = 0; count < 33; count++)
+      await post(api, loginPaths.link, { token: await linkOf(api, weak) }, { agent });
     const nowMs = api.clock.monotonic();
     t.mock.method(api.clock, 'monotonic', () => nowMs);
     while ((await statusOf('createLoginLink', {}, weak)) !== 429);
-    assert.deepEqual([await rolesOf(session), (await logIn('ann', {}, from('192.0.2.8'))).status], [[{ role: 'admin' }], 200]);
+    assert.deepEqual(
+      [await rolesOf(session), (await logIn('ann', {}, from('192.0.2.8'))).status],
+      [[{ role: 'admin' }], 200],
+    );
     assert.equal(await statusOf('revokeApiToken', { id: weak.id }, weak), 200);
   });
 
   test('a user reads no audit records of the previous user with its name', async () => {
     await tokenOf('createApiToken', { role: 'viewer', name: 'of-mal' }, await addUser('mal', { role: 'admin' }));
-    for (const operation of ['disableUser', 'deleteUser']) assert.equal(await statusOf(operation, { name: 'mal' }, root), 200);
+    for (const operation of ['disableUser', 'deleteUser'])
+      assert.equal(await statusOf(operation, { name: 'mal' }, root), 200);
     const session = await addUser('mal', { role: 'viewer', stack: 'blog' });
     const { body, status } = await api.call('listRecords', { kind: 'audit-record' }, session);
     assert.deepEqual([status, JSON.stringify(body).includes('of-mal')], [200, false]);
@@ -440,24 +518,33 @@ describe('users', () => {
 
   test('after the right password, ten wrong codes a day are tried, and the audit log does not confirm the password', async (t) => {
     const pass = stopTime(t);
-    await accept(await invite(api, root, { name: 'otto', roles: [{ role: 'viewer' }] }), { totp: { seed, code: codeOf(seed, pass(0)) } });
+    await accept(await invite(api, root, { name: 'otto', roles: [{ role: 'viewer' }] }), {
+      totp: { seed, code: codeOf(seed, pass(0)) },
+    });
     const statusAfter = async (ms: number, isRight: boolean) =>
       (await logIn('otto', { code: codeOf(seed, pass(ms) + (isRight ? 0 : 90_000)) }, from('192.0.2.9'))).status;
     for (let count = 0; count < 11; count++) assert.equal(await statusAfter(180_000, true), 200);
     for (let count = 0; count < 10; count++) assert.equal(await statusAfter(180_000, false), 401);
     assert.deepEqual([await statusAfter(180_000, true), await statusAfter(8_640_000, true)], [401, 200]);
     await audited(api, { actor: 'otto', action: 'login_refused', reason: 'password' });
-    assert.doesNotMatch(JSON.stringify((await api.call('listRecords', { kind: 'audit-record' }, root)).body), /"reason":"code"/);
+    assert.doesNotMatch(
+      JSON.stringify((await api.call('listRecords', { kind: 'audit-record' }, root)).body),
+      /"reason":"code"/,
+    );
   });
 
   test("a refusal raises the store's revision alike for a right and a wrong password", async (t) => {
     const pass = stopTime(t);
-    await accept(await invite(api, root, { name: 'olga', roles: [{ role: 'viewer' }] }), { totp: { seed, code: codeOf(seed, pass(0)) } });
+    await accept(await invite(api, root, { name: 'olga', roles: [{ role: 'viewer' }] }), {
+      totp: { seed, code: codeOf(seed, pass(0)) },
+    });
     const transact = t.mock.method(api.store, 'transact');
     const writesFor = async (name: string, fields: object): Promise<number> => {
       transact.mock.resetCalls();
       assert.equal((await logIn(name, fields, from('192.0.2.19'))).status, 401);
-      return transact.mock.calls.filter((call) => call.arguments[1].some(({ key }) => /\/(login-budgets|credentials)\//.test(key))).length;
+      return transact.mock.calls.filter((call) =>
+        call.arguments[1].some(({ key }) => /\/(login-budgets|credentials)\//.test(key)),
+      ).length;
     };
     const code = codeOf(seed, pass(0) + 90_000);
     const wrong = { code, password: 'another long password' };
@@ -471,8 +558,13 @@ describe('users', () => {
   });
 
   test('a user keeps its only passkey until it has a password, and the first password ends the other sessions', async () => {
-    const [session, other] = [await addUser('pia', { role: 'viewer' }), { headers: halvesOf(await logIn('pia', {}, from('192.0.2.10'))) }];
-    const stored = (await api.store.list(prefixOf('demo', 'credential', 'password'))).kvs.find(({ value }) => value.includes('"pia"'));
+    const [session, other] = [
+      await addUser('pia', { role: 'viewer' }),
+      { headers: halvesOf(await logIn('pia', {}, from('192.0.2.10'))) },
+    ];
+    const stored = (await api.store.list(prefixOf('demo', 'credential', 'password'))).kvs.find(({ value }) =>
+      value.includes('"pia"'),
+    );
     const { password: _password, ...record } = JSON.parse(stored?.value ?? '') as Record<string, unknown>;
     const id = '0'.repeat(16);
     await api.put(keyOf('demo', 'credential', 'passkey', id), { ...record, type: 'passkey', id });
@@ -494,13 +586,27 @@ describe('users', () => {
       return transact(guards, operations);
     });
     const input = { role: 'viewer', name: 'race', ttlMs: 60_000 };
-    const statuses = await Promise.all([0, 1].map((controller) => statusOf('createApiToken', input, { ...root, controller })));
+    const statuses = await Promise.all(
+      [0, 1].map((controller) => statusOf('createApiToken', input, { ...root, controller })),
+    );
     const tokens = (await api.call('listApiTokens', {}, root)).body as CredentialSummary[];
-    assert.deepEqual([new Set(statuses), tokens.filter(({ name }) => name === 'race').length], [new Set([200, 409]), 1]);
+    assert.deepEqual(
+      [new Set(statuses), tokens.filter(({ name }) => name === 'race').length],
+      [new Set([200, 409]), 1],
+    );
   });
 
   test('no user or token gets the name of another actor, and only the operations for admins write a user', async () => {
-    for (const name of ['controller', 'anonymous', 'oidc/anna', 'pipeline/other', 'git/shop', 'operator@demo', 'Ada', 'аda'])
+    for (const name of [
+      'controller',
+      'anonymous',
+      'oidc/anna',
+      'pipeline/other',
+      'git/shop',
+      'operator@demo',
+      'Ada',
+      'аda',
+    ])
       assert.equal(await statusOf('inviteUser', { name, roles: [{ role: 'viewer' }] }, root), 400, name);
     assert.equal(await statusOf('inviteUser', { name: 'ada', roles: [{ role: 'admin' }] }, root), 409);
     await tokenOf('createApiToken', { role: 'viewer', name: 'twin' }, root);
@@ -509,6 +615,9 @@ describe('users', () => {
     assert.equal(await statusOf('setUserRoles', { name: 'ines', roles: [{ role: 'admin' }] }, operator), 403);
     assert.equal(await statusOf('inviteUser', { name: 'ada', reset: true }, operator), 403);
     assert.equal(await statusOf('listRecords', { kind: 'user' }, operator), 200);
-    assert.doesNotMatch(JSON.stringify((await api.call('listRecords', { kind: 'credential' }, operator)).body), /argon2id/);
+    assert.doesNotMatch(
+      JSON.stringify((await api.call('listRecords', { kind: 'credential' }, operator)).body),
+      /argon2id/,
+    );
   });
 });

@@ -1,6 +1,6 @@
 // The route for the webhooks of GitHub, GitLab and Gitea.
-// Guarantees: a webhook only makes the leading controller poll; its body is neither parsed nor kept. A stranger does not learn whether a stack
-// exists. Requests are limited for each address, and writes for each stack.
+// Guarantees: a webhook only makes the leading controller poll; its body is neither parsed nor kept. A stranger does
+// not learn whether a stack exists. Requests are limited for each address, and writes for each stack.
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { FastifyPluginAsync } from 'fastify';
@@ -21,7 +21,9 @@ const bodyLimits = { usual: 1024 ** 2, large: 25 * 1024 ** 2 };
 
 const digestOf = (text: string | Buffer): Buffer => createHash('sha256').update(text).digest();
 
-/** Reads a request, and checks in constant time whether it has the signature of GitHub or Gitea, or the token of GitLab. */
+/**
+ * Reads a request, and checks in constant time whether it has the signature of GitHub or Gitea, or the token of GitLab.
+ */
 export async function isSigned(
   headers: IncomingHttpHeaders,
   body: AsyncIterable<Buffer>,
@@ -35,7 +37,11 @@ export async function isSigned(
     hmac.update(chunk);
   }
   const signature = hmac.digest('hex');
-  const expected = { 'x-hub-signature-256': `sha256=${signature}`, 'x-gitea-signature': signature, 'x-gitlab-token': secret };
+  const expected = {
+    'x-hub-signature-256': `sha256=${signature}`,
+    'x-gitea-signature': signature,
+    'x-gitlab-token': secret,
+  };
   return Object.entries(expected).some(
     ([name, value]) => typeof headers[name] === 'string' && timingSafeEqual(digestOf(headers[name]), digestOf(value)),
   );

@@ -19,10 +19,26 @@ export async function orderedRepository(api: TestApi, storage: BackupStorage, ke
   await vault.put({ ...targetSecret(id), value: Buffer.from(JSON.stringify(keys)) }, 'operator', false);
   await Promise.all([api.put(keyOf(clusterId, 'node', id), {}), order('backup')]);
   const { privateKey: publicKey, privateKeyPem: keyPem } = generateKey();
-  const { certPem } = issueLeaf(authorities.issuing, { identity: { clusterId, kind: 'node', name: id }, publicKey, now: clock.now() });
-  const credentials = async () => ({ certPem: certPem + authorities.issuing.certPem, keyPem, bundlePem: authorities.root.certPem });
+  const { certPem } = issueLeaf(authorities.issuing, {
+    identity: { clusterId, kind: 'node', name: id },
+    publicKey,
+    now: clock.now(),
+  });
+  const credentials = async () => ({
+    certPem: certPem + authorities.issuing.certPem,
+    keyPem,
+    bundlePem: authorities.root.certPem,
+  });
   const signer = { api: api.apis.map((_, at) => api.url(at)), credentials, clock, clusterId, nodeId: id };
   const reach = (orderId: string) => reachRepository(signer, orderId, new AbortController().signal);
   const endOrder = () => api.store.transact([], [{ type: 'delete', key }]);
-  return { id, repository, password: await vault.repositoryPassword(repository.path), server: reach(id), reach, order, endOrder };
+  return {
+    id,
+    repository,
+    password: await vault.repositoryPassword(repository.path),
+    server: reach(id),
+    reach,
+    order,
+    endOrder,
+  };
 }

@@ -42,7 +42,11 @@ function composeFile(size: number): string {
     ...(at % 5 === 2 && { volumes: [`data-${at}:/data`] }),
   });
   const services = Object.fromEntries(numbers(size).map((at) => [`app-${at}`, serviceOf(at)]));
-  return JSON.stringify({ services, volumes: Object.fromEntries(numbers(size).map((at) => [`data-${at}`, {}])) }, undefined, 2);
+  return JSON.stringify(
+    { services, volumes: Object.fromEntries(numbers(size).map((at) => [`data-${at}`, {}])) },
+    undefined,
+    2,
+  );
 }
 
 function recordOf(stack: string, at: number): Service {
@@ -57,7 +61,10 @@ function recordOf(stack: string, at: number): Service {
   };
 }
 
-/** Has the stack `shop`, its failing service `shop-app-7`, the job `report`, the database server `main` and the node `node-1`. */
+/**
+ * Has the stack `shop`, its failing service `shop-app-7`, the job `report`, the database server `main` and the node
+ * `node-1`.
+ */
 export async function fillCluster(api: TestApi): Promise<void> {
   const context = { ...opContext(), store: api.store, clock: api.clock };
   const git = new MemoryGit();
@@ -69,7 +76,13 @@ export async function fillCluster(api: TestApi): Promise<void> {
   await api.put(leaderKey('demo'), 'controller');
   for (const [at, id] of nodeIds.entries()) {
     const roles = at === 0 ? [builderRole, 'ingress'] : [];
-    await api.put(keyOf('demo', 'node', id), { node_id: id, ip: `10.0.0.${at + 1}`, machine_id: id, api_port: 9102, roles });
+    await api.put(keyOf('demo', 'node', id), {
+      node_id: id,
+      ip: `10.0.0.${at + 1}`,
+      machine_id: id,
+      api_port: 9102,
+      roles,
+    });
     await putAlive(context, id);
   }
   await configure(api, git);
@@ -79,7 +92,8 @@ export async function fillCluster(api: TestApi): Promise<void> {
   await putArchive({ ...opContext(), store: api.store }, 'main');
   await settle(api, context);
   const instances = await readRecords(context, 'instance');
-  for (const [id, own] of Map.groupBy(instances, ({ node_id: node }) => node)) Object.assign(nodes[id] ?? {}, agentOf(own));
+  for (const [id, own] of Map.groupBy(instances, ({ node_id: node }) => node))
+    Object.assign(nodes[id] ?? {}, agentOf(own));
   await recordPast(api, instances);
 }
 
@@ -91,7 +105,14 @@ async function configure(api: TestApi, git: MemoryGit): Promise<void> {
   };
   await call('createDatabaseServer', { image: 'postgres:17', name: 'main', resources: {} });
   const files = { '/app/compose.yaml': { kind: 'file', text: composeFile(deployed) } };
-  const bundle = { names: ['compose.yaml'], directory: '/app', env_files: [], profiles: [], variables: { MODE: 'demo' }, files };
+  const bundle = {
+    names: ['compose.yaml'],
+    directory: '/app',
+    env_files: [],
+    profiles: [],
+    variables: { MODE: 'demo' },
+    files,
+  };
   await call('deployStack', { stack: 'shop', bundle, keepImages: true });
   await call('changeService', {
     service: 'shop-app-7',
@@ -103,7 +124,8 @@ async function configure(api: TestApi, git: MemoryGit): Promise<void> {
   await call('runJob', { job: 'report' });
   await call('setSecret', { name: 'password', stack: 'shop', value: btoa('secret') });
   await call('createApiToken', { role: 'deployer', stacks: ['shop'], ttlMs: 86_400_000, name: 'pipeline' });
-  for (const at of numbers(60)) await call('inviteUser', { name: `colleague-${at}`, roles: [{ role: 'deployer', stack: 'shop' }] });
+  for (const at of numbers(60))
+    await call('inviteUser', { name: `colleague-${at}`, roles: [{ role: 'deployer', stack: 'shop' }] });
   git.push('https://git.example.org/apps', catalogFiles({ image: 'notes:1' }));
   await call('addCatalog', { url: 'https://git.example.org/apps' });
 }
@@ -115,7 +137,9 @@ async function settle(api: TestApi, context: Parameters<typeof readSnapshot>[0])
     const writes = actions.map((action) => [...(action.specs ?? []), ...action.writes]);
     await commit(
       api.store,
-      writes.map((all) => ({ writes: all.map(({ record, ...write }) => ({ ...write, ...(record && { value: encodeRecord(record) }) })) })),
+      writes.map((all) => ({
+        writes: all.map(({ record, ...write }) => ({ ...write, ...(record && { value: encodeRecord(record) }) })),
+      })),
     );
     const starting = (await readRecords(context, 'instance')).filter(({ state }) => state === 'starting');
     for (const one of starting)
@@ -131,7 +155,9 @@ const crash = { exit_code: 1, output: hostileOutput };
 
 function observed({ job, service }: ServiceInstance): Partial<ServiceInstance> {
   if (job) return { state: 'gone', exit_code: 0, ended_at: timestamp(Date.now()) };
-  return isFailing(service) ? { state: 'unhealthy', restarts: 14, ...reasonFields(reasonOf('exited', crash)) } : { state: 'ready' };
+  return isFailing(service)
+    ? { state: 'unhealthy', restarts: 14, ...reasonFields(reasonOf('exited', crash)) }
+    : { state: 'ready' };
 }
 
 async function* outputOf(service: string, { follow }: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
@@ -144,7 +170,9 @@ async function* outputOf(service: string, { follow }: LogQuery, signal: AbortSig
 function agentOf(instances: readonly ServiceInstance[]): MemoryNode {
   const load = { cpu_millicores: 12, memory_bytes: 2 ** 26, resources: {} };
   return {
-    logs: Object.fromEntries(instances.map(({ instance_id: id, service }) => [id, (query, signal) => outputOf(service, query, signal)])),
+    logs: Object.fromEntries(
+      instances.map(({ instance_id: id, service }) => [id, (query, signal) => outputOf(service, query, signal)]),
+    ),
     load: {
       cpu_millicores: 1200,
       memory_bytes: 2 ** 33,
@@ -162,22 +190,47 @@ function agentOf(instances: readonly ServiceInstance[]): MemoryNode {
 /** Records crashes, past problems and backups. */
 async function recordPast(api: TestApi, instances: readonly ServiceInstance[]): Promise<void> {
   const failing = instances.filter(({ service }) => isFailing(service));
-  const about = ({ service }: ServiceInstance) => ({ stack: service.replace(/-app-\d+$/, ''), ...explain('exited', crash) });
+  const about = ({ service }: ServiceInstance) => ({
+    stack: service.replace(/-app-\d+$/, ''),
+    ...explain('exited', crash),
+  });
   const at = timestamp(Date.now() - 600_000);
   await api.eventLog.add(
     numbers(15).flatMap((hours) =>
       failing.map((one) => {
         const then = timestamp(Date.parse(at) - hours * 3_600_000);
-        const event = { kind: 'instance', id: one.instance_id, service: one.service, mark: 'crash', ...about(one) } as const;
+        const event = {
+          kind: 'instance',
+          id: one.instance_id,
+          service: one.service,
+          mark: 'crash',
+          ...about(one),
+        } as const;
         return { key: `${one.instance_id} ${hours}`, event: { ...event, count: 3, first_at: then, last_at: then } };
       }),
     ),
   );
   await api.eventLog.setProblems(
-    failing.map((one) => ({ subject: `service/${one.service}`, severity: 'critical', since: at, advice: '', ...about(one) })),
+    failing.map((one) => ({
+      subject: `service/${one.service}`,
+      severity: 'critical',
+      since: at,
+      advice: '',
+      ...about(one),
+    })),
   );
   for (const { node_id, service } of [...failing, ...instances.filter((one) => one.service === 'main')]) {
-    const backup = { service, slot: '0', node_id, sources: ['data'], repository: `demo/_/${service}/0`, created_at: at };
-    await api.put(keyOf('demo', 'backup', service, '0'), { ...backup, snapshots: [{ id: '4bba301e', target: 'far', at }] });
+    const backup = {
+      service,
+      slot: '0',
+      node_id,
+      sources: ['data'],
+      repository: `demo/_/${service}/0`,
+      created_at: at,
+    };
+    await api.put(keyOf('demo', 'backup', service, '0'), {
+      ...backup,
+      snapshots: [{ id: '4bba301e', target: 'far', at }],
+    });
   }
 }

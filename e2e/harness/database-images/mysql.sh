@@ -1,5 +1,6 @@
 #!/bin/sh
-# Behaves like the entrypoint of MySQL's official image. Unlike MariaDB's, that one passes MYSQL_PWD on to its first login.
+# Behaves like the entrypoint of MySQL's official image. Unlike MariaDB's, that one passes MYSQL_PWD on to its first
+# login.
 set -e
 . /usr/local/lib/entrypoint.sh
 case $1 in -*) set -- mysqld "$@" ;; esac

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# NAME: prints an archive with the root file system of a database's image, from this machine's programs and their libraries.
+# NAME: prints an archive with the root file system of a database's image, from this machine's programs and their
+# libraries.
 set -euo pipefail
 here=$(dirname "$(realpath "$0")")
 root=$(mktemp -d)

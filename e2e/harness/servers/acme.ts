@@ -21,11 +21,21 @@ export interface AcmeServer {
 }
 
 /** The server validates names on port 80 of `address`, again for each order. Its directory is at `listen`. */
-export async function startAcme(scratch: Scratch, address: string, lifetimeS = 90 * 86_400, listen = '127.0.0.1'): Promise<AcmeServer> {
+export async function startAcme(
+  scratch: Scratch,
+  address: string,
+  lifetimeS = 90 * 86_400,
+  listen = '127.0.0.1',
+): Promise<AcmeServer> {
   const openssl = new OpensslWorkshop();
   scratch.onClose(() => openssl.close());
   const own = openssl.certificate(undefined, { extensions: [`subjectAltName = IP:${listen}`] });
-  const [api, management, dns, dnsManagement] = [await freePort(), await freePort(), await freePort(), await freePort()];
+  const [api, management, dns, dnsManagement] = [
+    await freePort(),
+    await freePort(),
+    await freePort(),
+    await freePort(),
+  ];
   const config = join(scratch.dir, 'pebble.json');
   const pebble = {
     listenAddress: `${listen}:${api}`,
@@ -70,7 +80,8 @@ export async function startAcme(scratch: Scratch, address: string, lifetimeS = 9
     root,
     dns: { address: names.dns01, api: `http://${names.management}` },
     program: server,
-    ordered: () => [...server.log().matchAll(/Identifier\{Type:"dns", Value:"([^"]+)"\}/g)].map(([, name = '']) => name),
+    ordered: () =>
+      [...server.log().matchAll(/Identifier\{Type:"dns", Value:"([^"]+)"\}/g)].map(([, name = '']) => name),
   };
 }
 

@@ -31,7 +31,11 @@ export async function startCaddy(command = 'caddy'): Promise<RunningCaddy> {
       name: 'caddy',
       command,
       args: ['run', '--config', config],
-      env: { HOME: scratch.dir, XDG_DATA_HOME: join(scratch.dir, 'data'), XDG_CONFIG_HOME: join(scratch.dir, 'config') },
+      env: {
+        HOME: scratch.dir,
+        XDG_DATA_HOME: join(scratch.dir, 'data'),
+        XDG_CONFIG_HOME: join(scratch.dir, 'config'),
+      },
       logFile: join(scratch.dir, 'caddy.log'),
     });
     await waitFor('Caddy to answer', () => {

@@ -1,8 +1,8 @@
 // An etcd cluster of three members, each in a container with its own address on the test network.
-// The address belongs to a second container, which only sleeps. If the member is killed, the address remains and resets connections, like a
-// machine whose etcd has ended.
-// Guarantees: when startMembers() resolves, all three are healthy and one leads. A killed and restarted member keeps its data and its
-// address.
+// The address belongs to a second container, which only sleeps. If the member is killed, the address remains and resets
+// connections, like a machine whose etcd has ended.
+// Guarantees: when startMembers() resolves, all three are healthy and one leads. A killed and restarted member keeps
+// its data and its address.
 // Callers must: call `stop` before they remove the network.
 import { run } from '#e2e/harness/cluster.ts';
 import { noteContainers } from '#e2e/harness/containers.ts';
@@ -29,7 +29,8 @@ export interface EtcdMembers {
 }
 
 /** The endpoints of members with TLS, before they start. */
-export const securedEndpoints = (net: Net): string[] => members.map((member) => `https://${net.address(byteOf(member))}:${clientPort}`);
+export const securedEndpoints = (net: Net): string[] =>
+  members.map((member) => `https://${net.address(byteOf(member))}:${clientPort}`);
 
 /** `files`: the members use TLS, with the files in its subdirectories, which have the names of their addresses. */
 export async function startMembers(engine: { socketPath: string }, net: Net, files?: string): Promise<EtcdMembers> {
@@ -82,11 +83,31 @@ class Members implements EtcdMembers {
     for (const member of members) {
       const [name, machine] = [this.#name(member), this.#machine(member)];
       const flags = ['run', '-d', '--label', this.label];
-      await this.#docker(...flags, '--network', 'none', '--name', machine, '--entrypoint', '/busybox', etcdImage, 'sleep', '86400');
+      await this.#docker(
+        ...flags,
+        '--network',
+        'none',
+        '--name',
+        machine,
+        '--entrypoint',
+        '/busybox',
+        etcdImage,
+        'sleep',
+        '86400',
+      );
       const pid = Number(await this.#docker('inspect', '--format', '{{.State.Pid}}', machine));
       await this.#net.plug(pid, byteOf(member));
       const tls = this.#files === undefined ? [] : ['-v', `${this.#files}/${this.#address(member)}:/tls:ro`];
-      await this.#docker(...flags, ...tls, '--network', `container:${machine}`, '--name', name, etcdImage, ...this.#arguments(member));
+      await this.#docker(
+        ...flags,
+        ...tls,
+        '--network',
+        `container:${machine}`,
+        '--name',
+        name,
+        etcdImage,
+        ...this.#arguments(member),
+      );
     }
     await waitFor('three healthy etcd members and a leader', async () => {
       for (const member of members) await this.#healthy(member);
@@ -158,7 +179,9 @@ class Members implements EtcdMembers {
   }
 
   async #healthy(member: number): Promise<boolean> {
-    const answer = await fetch(`http://${this.#address(member)}:${metricsPort}/health`, { signal: AbortSignal.timeout(2_000) });
+    const answer = await fetch(`http://${this.#address(member)}:${metricsPort}/health`, {
+      signal: AbortSignal.timeout(2_000),
+    });
     const text = await answer.text();
     if (!text.includes('"true"')) throw new Error(`etcd member ${member}: ${text}`);
     return true;
@@ -167,7 +190,9 @@ class Members implements EtcdMembers {
   /** Number of the leader; undefined if no reachable member leads. */
   async #leader(): Promise<number | undefined> {
     const statuses = await Promise.all(members.map((member) => this.#status(member)));
-    const leads = statuses.findIndex((status) => status !== undefined && status.Status.leader === status.Status.header.member_id);
+    const leads = statuses.findIndex(
+      (status) => status !== undefined && status.Status.leader === status.Status.header.member_id,
+    );
     return leads < 0 ? undefined : leads + 1;
   }
 
@@ -175,9 +200,13 @@ class Members implements EtcdMembers {
     const own = `${this.#files}/${this.#address(member)}`;
     const tls = ['--cacert', `${own}/client-ca.crt`, '--cert', `${own}/server.crt`, '--key', `${own}/server.key`];
     const limits = ['--command-timeout=1s', '--dial-timeout=1s', ...(this.#files === undefined ? [] : tls)];
-    const out = await run('etcdctl', ['--endpoints', this.#client(member), ...limits, 'endpoint', 'status', '-w', 'json'], {
-      env: { ETCDCTL_API: '3' },
-    });
+    const out = await run(
+      'etcdctl',
+      ['--endpoints', this.#client(member), ...limits, 'endpoint', 'status', '-w', 'json'],
+      {
+        env: { ETCDCTL_API: '3' },
+      },
+    );
     return out.code === 0 ? (JSON.parse(out.stdout) as Status[])[0] : undefined;
   }
 }

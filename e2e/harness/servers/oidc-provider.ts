@@ -44,12 +44,15 @@ async function fillForms(first: string, issuer: string, account: string): Promis
     if (!url.startsWith(`${issuer}/`)) return url;
     const headers = { cookie: [...cookies.values()].join('; '), connection: 'close' };
     const response: Response = await fetch(url, { method: body ? 'POST' : 'GET', body, headers, redirect: 'manual' });
-    for (const [pair = ''] of response.headers.getSetCookie().map((one) => one.split(';'))) cookies.set(pair.split('=')[0] ?? '', pair);
+    for (const [pair = ''] of response.headers.getSetCookie().map((one) => one.split(';')))
+      cookies.set(pair.split('=')[0] ?? '', pair);
     const [page, location] = [await response.text(), response.headers.get('location')];
     if (response.status >= 400) throw new Error(page);
     const next = location ?? /<form[^>]* action="([^"]+)"/.exec(page)?.[1];
     if (next === undefined) return url;
-    const hidden = [...page.matchAll(/type="hidden" name="(\w+)" value="([^"]*)"/g)].map(([, name = '', value = '']) => [name, value]);
+    const hidden = [...page.matchAll(/type="hidden" name="(\w+)" value="([^"]*)"/g)].map(
+      ([, name = '', value = '']) => [name, value],
+    );
     url = new URL(next, url).href;
     body = location ? null : new URLSearchParams({ ...Object.fromEntries(hidden), login: account, password: 'any' });
   }

@@ -25,7 +25,10 @@ export function startPasswordRegistry(scratch: Scratch): Promise<string> {
   return startRegistry(scratch, 'passwords', { htpasswd: { realm: 'tests', path } });
 }
 
-/** Its token service lets callers with `registryLogin` or `refreshToken` pull. `realm`: what the registry names instead of it. */
+/**
+ * Its token service lets callers with `registryLogin` or `refreshToken` pull. `realm`: what the registry names instead
+ * of it.
+ */
 export async function startTokenRegistry(scratch: Scratch, realm?: string): Promise<string> {
   const openssl = new OpensslWorkshop();
   scratch.onClose(() => openssl.close());
@@ -35,7 +38,16 @@ export async function startTokenRegistry(scratch: Scratch, realm?: string): Prom
   const tokenFor = (name: string | undefined): string => {
     const now = Math.floor(Date.now() / 1000);
     const access = name === undefined ? [] : [{ type: 'repository', name, actions: ['pull'] }];
-    const claims = { iss: 'tests', sub: 'ops', aud: 'images', exp: now + 3600, nbf: now - 60, iat: now, jti: 'one', access };
+    const claims = {
+      iss: 'tests',
+      sub: 'ops',
+      aud: 'images',
+      exp: now + 3600,
+      nbf: now - 60,
+      iat: now,
+      jti: 'one',
+      access,
+    };
     const body = `${encoded(header)}.${encoded(claims)}`;
     return `${body}.${sign('sha256', Buffer.from(body), { key: keyPem, dsaEncoding: 'ieee-p1363' }).toString('base64url')}`;
   };
@@ -48,22 +60,33 @@ export async function startTokenRegistry(scratch: Scratch, realm?: string): Prom
       const isAnonymous = request.method === 'GET' && request.headers.authorization === undefined;
       const token = tokenFor(isKnown ? form.get('scope')?.split(':')[1] : undefined);
       response.writeHead(isKnown || isAnonymous ? 200 : 401, { 'content-type': 'application/json' });
-      response.end(JSON.stringify(isKnown || isAnonymous ? { access_token: token, expires_in: 3600 } : { details: 'no' }));
+      response.end(
+        JSON.stringify(isKnown || isAnonymous ? { access_token: token, expires_in: 3600 } : { details: 'no' }),
+      );
     });
   });
   // A registry on loopback may lead only to its own port.
   const port = await freePort();
   await once(server.listen(port, '127.0.0.2'), 'listening');
   scratch.onClose(() => void server.close());
-  const token = { realm: realm ?? `http://127.0.0.2:${port}/token`, rootcertbundle: certFile, service: 'images', issuer: 'tests' };
+  const token = {
+    realm: realm ?? `http://127.0.0.2:${port}/token`,
+    rootcertbundle: certFile,
+    service: 'images',
+    issuer: 'tests',
+  };
   return startRegistry(scratch, `tokens-${port}`, { token }, port);
 }
 
 /**
- * Pushes `benchImage` as `REPOSITORY:1` to a registry of `startPasswordRegistry`. The engine then lacks that name. Returns its digest.
- * With a `variant`, it is an image with an id of its own.
+ * Pushes `benchImage` as `REPOSITORY:1` to a registry of `startPasswordRegistry`. The engine then lacks that name.
+ * Returns its digest. With a `variant`, it is an image with an id of its own.
  */
-export async function pushPrivate({ socketPath }: DockerEngineHandle, repository: string, variant?: string): Promise<string> {
+export async function pushPrivate(
+  { socketPath }: DockerEngineHandle,
+  repository: string,
+  variant?: string,
+): Promise<string> {
   const docker = dockerClient({ socketPath });
   if (variant === undefined) await docker.getImage(benchImage).tag({ repo: repository, tag: '1' });
   else {
@@ -72,7 +95,9 @@ export async function pushPrivate({ socketPath }: DockerEngineHandle, repository
     await container.remove();
   }
   const image = docker.getImage(`${repository}:1`);
-  const said = await text(await image.push({ authconfig: { ...registryLogin, serveraddress: repository.split('/')[0] ?? '' } }));
+  const said = await text(
+    await image.push({ authconfig: { ...registryLogin, serveraddress: repository.split('/')[0] ?? '' } }),
+  );
   await image.remove();
   return /digest: (sha256:[0-9a-f]{64})/.exec(said)?.[1] ?? assert.fail(said);
 }

@@ -12,7 +12,13 @@ import { freePort, type Scratch, startProgram, waitFor } from '#e2e/harness/scra
 const manifestType = 'application/vnd.docker.distribution.manifest.v2+json';
 
 /** Starts Debian's registry. Returns its `HOST:PORT`. All registries of a scratch directory have the same images. */
-export async function startRegistry(scratch: Scratch, name: string, auth?: object, port?: number, host = '127.0.0.1'): Promise<string> {
+export async function startRegistry(
+  scratch: Scratch,
+  name: string,
+  auth?: object,
+  port?: number,
+  host = '127.0.0.1',
+): Promise<string> {
   const address = `${host}:${port ?? (await freePort(host))}`;
   const settings = {
     version: '0.1',
@@ -23,8 +29,17 @@ export async function startRegistry(scratch: Scratch, name: string, auth?: objec
   const file = join(scratch.dir, `${name}.yml`);
   writeFileSync(file, JSON.stringify(settings));
   const logFile = join(scratch.dir, `${name}.log`);
-  startProgram(scratch, { name, command: 'docker-registry', args: ['serve', file], logFile, env: { OTEL_TRACES_EXPORTER: 'none' } });
-  await waitFor(`the registry ${name}`, async () => (await fetch(`http://${address}/v2/`)).status === (auth ? 401 : 200));
+  startProgram(scratch, {
+    name,
+    command: 'docker-registry',
+    args: ['serve', file],
+    logFile,
+    env: { OTEL_TRACES_EXPORTER: 'none' },
+  });
+  await waitFor(
+    `the registry ${name}`,
+    async () => (await fetch(`http://${address}/v2/`)).status === (auth ? 401 : 200),
+  );
   return address;
 }
 
@@ -43,10 +58,15 @@ export async function serveImage(scratch: Scratch, engine: DockerEngineHandle, i
   const archive = join(dir, 'image.tar');
   await command('docker', '-H', `unix://${engine.socketPath}`, 'save', '-o', archive, image);
   await command('tar', '-C', dir, '-xf', archive);
-  const [saved] = JSON.parse(readFileSync(join(dir, 'manifest.json'), 'utf8')) as { Config: string; Layers: string[] }[];
+  const [saved] = JSON.parse(readFileSync(join(dir, 'manifest.json'), 'utf8')) as {
+    Config: string;
+    Layers: string[];
+  }[];
   if (!saved) throw new Error(`docker save ${image}: the archive names no image`);
   const config = blobOf(join(dir, saved.Config), 'application/vnd.docker.container.image.v1+json');
-  const layers = saved.Layers.map((layer) => blobOf(join(dir, layer), 'application/vnd.docker.image.rootfs.diff.tar.gzip'));
+  const layers = saved.Layers.map((layer) =>
+    blobOf(join(dir, layer), 'application/vnd.docker.image.rootfs.diff.tar.gzip'),
+  );
   const described = ({ mediaType, size, digest }: Blob) => ({ mediaType, size, digest });
   const manifest = JSON.stringify({
     schemaVersion: 2,

@@ -13,7 +13,9 @@ export const s3Keys = { access_key_id: 'test-key-id', secret_access_key: 'test-s
 export interface RunningS3 {
   /** `http://ADDRESS:PORT/BUCKET` */
   readonly location: string;
-  /** A request for a path below the bucket, with more arguments of curl. Returns the body, and rejects after an error. */
+  /**
+   * A request for a path below the bucket, with more arguments of curl. Returns the body, and rejects after an error.
+   */
   request(path: string, ...args: string[]): Promise<string>;
   stop(): Promise<void>;
 }
@@ -24,7 +26,10 @@ export async function startS3(address = '127.0.0.1'): Promise<RunningS3> {
   const scratch = await createScratch('s3');
   const { access_key_id: accessKey, secret_access_key: secretKey } = s3Keys;
   const config = join(scratch.dir, 's3.json');
-  writeFileSync(config, JSON.stringify({ identities: [{ name: 'test', credentials: [{ accessKey, secretKey }], actions: ['Admin'] }] }));
+  writeFileSync(
+    config,
+    JSON.stringify({ identities: [{ name: 'test', credentials: [{ accessKey, secretKey }], actions: ['Admin'] }] }),
+  );
   const port = await freePort(address);
   const args = [
     'server',
@@ -45,12 +50,33 @@ export async function startS3(address = '127.0.0.1'): Promise<RunningS3> {
     's3.port.grpc',
   ])
     args.push(`-${flag}=${await freePort(address)}`);
-  args.push('-s3.port.iceberg=0', '-master.volumeSizeLimitMB=512', '-volume.max=32', '-volume.preStopSeconds=0', '-master.telemetry=false');
+  args.push(
+    '-s3.port.iceberg=0',
+    '-master.volumeSizeLimitMB=512',
+    '-volume.max=32',
+    '-volume.preStopSeconds=0',
+    '-master.telemetry=false',
+  );
   const program = startProgram(scratch, { name: 's3', command, args, logFile: join(scratch.dir, 's3.log') });
   const location = `http://${address}:${port}/backups`;
-  const signed = ['-fsS', '--noproxy', '*', '--aws-sigv4', 'aws:amz:us-east-1:s3', '--user', `${accessKey}:${secretKey}`];
+  const signed = [
+    '-fsS',
+    '--noproxy',
+    '*',
+    '--aws-sigv4',
+    'aws:amz:us-east-1:s3',
+    '--user',
+    `${accessKey}:${secretKey}`,
+  ];
   const request: RunningS3['request'] = async (path, ...more) =>
-    (await promisify(execFile)('curl', [...signed, '-Hx-amz-content-sha256: UNSIGNED-PAYLOAD', ...more, location + path])).stdout;
+    (
+      await promisify(execFile)('curl', [
+        ...signed,
+        '-Hx-amz-content-sha256: UNSIGNED-PAYLOAD',
+        ...more,
+        location + path,
+      ])
+    ).stdout;
   try {
     await waitFor('the bucket', async () => !program.running() || (await request('', '-XPUT')) === '');
     if (!program.running()) throw new Error(`SeaweedFS ended: ${program.log().slice(-2000)}`);

@@ -1,5 +1,5 @@
-// node run.ts SOCKET IMAGE [host]: a test run that starts one process or container of each kind, prints them as JSON, and runs until it is
-// ended.
+// node run.ts SOCKET IMAGE [host]: a test run that starts one process or container of each kind, prints them as JSON,
+// and runs until it is ended.
 // host: also starts a network, a private Docker engine, and a booted machine with a container.
 import { execFileSync, spawn } from 'node:child_process';
 import { basename, join } from 'node:path';
@@ -26,7 +26,10 @@ const app = spawn('sleep', ['600'], {
   env: { PATH: process.env['PATH'], PHOTONCLOUD_PROCESS: `${scratch.dir}/node-1/processes/app-web.json#0` },
 });
 // Ignores signals, and does not have the directory in its environment, like some load generators.
-const deaf = spawn('sh', ['-c', 'trap "" INT TERM HUP; while :; do sleep 1; done'], { detached: true, stdio: 'ignore' });
+const deaf = spawn('sh', ['-c', 'trap "" INT TERM HUP; while :; do sleep 1; done'], {
+  detached: true,
+  stdio: 'ignore',
+});
 const etcd = await startEtcd();
 const paths = [scratch.dir, etcd.dataDir];
 if (host !== undefined) {

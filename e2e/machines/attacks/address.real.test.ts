@@ -1,4 +1,5 @@
-// Nodes state addresses that are not theirs. An attacker has root on node-2, and an account on node-1, which runs the controller and Caddy.
+// Nodes state addresses that are not theirs. An attacker has root on node-2, and an account on node-1, which runs the
+// controller and Caddy.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { key, readRecord } from '#e2e/harness/records.ts';
@@ -21,8 +22,10 @@ let lost: Machine;
 let asNode: Store;
 let report: NodeReport;
 
-const nodeOf = async (id: string): Promise<Node> => (await readRecord<Node>(cluster, `nodes/${id}`)) ?? assert.fail(`${id} has no record`);
-const routed = async (): Promise<string> => (await call({ host: cluster.first.ip, port: 80 }, 'web.example', '/healthz')).body;
+const nodeOf = async (id: string): Promise<Node> =>
+  (await readRecord<Node>(cluster, `nodes/${id}`)) ?? assert.fail(`${id} has no record`);
+const routed = async (): Promise<string> =>
+  (await call({ host: cluster.first.ip, port: 80 }, 'web.example', '/healthz')).body;
 
 /** Starts a server in Node.js, and waits until it accepts connections on loopback. */
 async function serve(machine: Machine, user: string, server: string, port: number, host = '::'): Promise<void> {
@@ -31,7 +34,10 @@ async function serve(machine: Machine, user: string, server: string, port: numbe
 }
 
 before(async () => {
-  cluster = await installCluster({ name: 'address', machines: [{ roles: 'ingress' }, { labels: 'zone=b' }, { joins: false }] });
+  cluster = await installCluster({
+    name: 'address',
+    machines: [{ roles: 'ingress' }, { labels: 'zone=b' }, { joins: false }],
+  });
   lost = cluster.machine(2);
   const fields = { mesh_mode: 'none', routes: [{ host: 'web.example' }], placement: { constraints: ['zone==b'] } };
   // With mTLS, the ingress would notice the wrong server itself.
@@ -62,7 +68,10 @@ async function takeOver(): Promise<void> {
   const { kv } = await asNode.get(liveness);
   await lost.must('kill -STOP "$(systemctl show --property=MainPID --value photoncloud-agent)"');
   report = (await readRecord<NodeReport>(cluster, 'reports/node-2/node')) ?? assert.fail();
-  await asNode.transact([], [{ type: 'put', key: liveness, value: kv?.value ?? '', lease: await asNode.leaseGrant(3600) }]);
+  await asNode.transact(
+    [],
+    [{ type: 'put', key: liveness, value: kv?.value ?? '', lease: await asNode.leaseGrant(3600) }],
+  );
   const keys = `{ cert: fs.readFileSync('${own}cert.pem'), key: fs.readFileSync('${own}key.pem') }`;
   await serve(lost, 'root', `tls.createServer(${keys}, (socket) => socket.on('error', () => {}))`, relayPort);
   const relay = `net.createServer((socket) => stream.pipeline(socket, net.connect(${relayPort}, '${lost.ip}'), socket, () => {}))`;
@@ -71,7 +80,11 @@ async function takeOver(): Promise<void> {
     console.log(socket.getPeerCertificate().subjectaltname);
     socket.destroy();
   })`;
-  assert.match(await cluster.first.must(`node -e ${quote(ask)}`), /node\/node-2/, 'a connection alone would accept the relay');
+  assert.match(
+    await cluster.first.must(`node -e ${quote(ask)}`),
+    /node\/node-2/,
+    'a connection alone would accept the relay',
+  );
 }
 
 async function reportMove(to: string, port: number): Promise<void> {
@@ -83,11 +96,13 @@ async function reportMove(to: string, port: number): Promise<void> {
 function waitForRefusalCause(id: string, address: string): Promise<unknown> {
   return waitFor(`the refusal of ${address}`, async () => {
     const { conditions = [] } = await nodeOf(id);
-    return conditions.find(({ type, details }) => type === 'address_refused' && details?.['address'] === address)?.details?.['cause'];
+    return conditions.find(({ type, details }) => type === 'address_refused' && details?.['address'] === address)
+      ?.details?.['cause'];
   });
 }
 
-const moves = async (): Promise<string> => (await cluster.admin.ctl(['audit', 'list', '--action', 'node_moved', '-o', 'wide'])).stdout;
+const moves = async (): Promise<string> =>
+  (await cluster.admin.ctl(['audit', 'list', '--action', 'node_moved', '-o', 'wide'])).stdout;
 
 test('a node cannot move to loopback or to the address of another machine, in any spelling, even with a relay there', async () => {
   const { first } = cluster;
@@ -105,10 +120,16 @@ test('a node cannot move to loopback or to the address of another machine, in an
     await reportMove(to, relayPort);
     assert.equal(await waitForRefusalCause('node-2', address), cause);
   }
-  assert.deepEqual([(await nodeOf('node-2')).ip, ...(await instances(cluster, 'web')).map(({ ip }) => ip)], [lost.ip, lost.ip]);
+  assert.deepEqual(
+    [(await nodeOf('node-2')).ip, ...(await instances(cluster, 'web')).map(({ ip }) => ip)],
+    [lost.ip, lost.ip],
+  );
   assert.equal(await routed(), 'ok\n');
   const { stdout } = await cluster.admin.ctl(['why', 'node/node-2']);
-  assert.match(stdout.replaceAll(/\s+/g, ' '), worded(/a controller or the store has it.*photoncloud-ctl edit node node-2/));
+  assert.match(
+    stdout.replaceAll(/\s+/g, ' '),
+    worded(/a controller or the store has it.*photoncloud-ctl edit node node-2/),
+  );
 });
 
 test('a machine cannot join at loopback, and gets no instance at the address of another machine until it moves to its own', async () => {
@@ -119,7 +140,9 @@ test('a machine cannot join at loopback, and gets no instance at the address of 
   await machine.must(`${join} ${gateway}; echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind`);
   await startAgent(machine);
   assert.equal(await waitForRefusalCause('node-3', gateway), 'not_there');
-  await cluster.admin.tryApply([serviceOf('late', { placement: { constraints: ['zone==c'] } }, { image: busyboxImage })]);
+  await cluster.admin.tryApply([
+    serviceOf('late', { placement: { constraints: ['zone==c'] } }, { image: busyboxImage }),
+  ]);
   await waitFor('the status', () => readRecord(cluster, 'status/services/late'));
   assert.deepEqual(await instances(cluster, 'late'), []);
 

@@ -1,4 +1,5 @@
-// Root on a node attacks the backups at an S3 and an SFTP target, with the node's certificate and all that its order gives it.
+// Root on a node attacks the backups at an S3 and an SFTP target, with the node's certificate and all that its order
+// gives it.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { readRecord } from '#e2e/harness/records.ts';
@@ -61,7 +62,9 @@ const connect = (machine: Machine, order: string) =>
 async function attack(name: string): Promise<string> {
   const stolen = await waitFor('the order', () => hostile.read(`/root/stolen-${name}`));
   const order = (await backupsOf(name, ({ running }) => running)).running?.order_id ?? '';
-  const { keys } = JSON.parse(await asNode(hostile, 'backup-keys', `--json '{"order_id":"${order}"}'`)) as { keys: object };
+  const { keys } = JSON.parse(await asNode(hostile, 'backup-keys', `--json '{"order_id":"${order}"}'`)) as {
+    keys: object;
+  };
   assert.deepEqual(Object.keys(keys), ['password']);
   assert.doesNotMatch(stolen, /AWS_\w*KEY|SSH/);
   assert.match(await connect(cluster.first, order), /has no order/);
@@ -88,7 +91,8 @@ async function outlive(name: string): Promise<void> {
     await hostile.must(`echo ${text} >/var/lib/docker/volumes/${name}/_data/rows`);
     return /saved (\w{8})/.exec(await on.ctl(['backup', 'run', name]))?.[1] ?? assert.fail();
   };
-  const idle = () => backupsOf(name, ({ prune, running, snapshots }) => !prune && !running && snapshots[0]?.readable_at);
+  const idle = () =>
+    backupsOf(name, ({ prune, running, snapshots }) => !prune && !running && snapshots[0]?.readable_at);
   const good = await save('good');
   const { repository } = await idle();
   await hostile.write(`/root/hold-${name}`, await on.ctl(['backup', 'access', name]));
@@ -124,6 +128,11 @@ test('doctor advises versioning, reports a directory as no protection, and names
   assert.doesNotMatch(report, /no protection|lacks rclone/);
   assert.match(await on.ctl(['backup', 'target', 'add', 'near', '/srv']), /no protection/);
   await cluster.first.must('rm /usr/bin/rclone; systemctl restart photoncloud-controller');
-  await waitFor('both warnings', async () => /near is a directory, which is no protection.*lacks rclone/s.test(await doctor()));
-  assert.match(await on.fails(['backup', 'run', 'bucket']), /the controller on node-1 lacks rclone.*apt install rclone/);
+  await waitFor('both warnings', async () =>
+    /near is a directory, which is no protection.*lacks rclone/s.test(await doctor()),
+  );
+  assert.match(
+    await on.fails(['backup', 'run', 'bucket']),
+    /the controller on node-1 lacks rclone.*apt install rclone/,
+  );
 });

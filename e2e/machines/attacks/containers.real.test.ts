@@ -1,4 +1,5 @@
-// What Docker's default capabilities give to a deployer's container, and what the host network and processes give to a granted one.
+// What Docker's default capabilities give to a deployer's container, and what the host network and processes give to a
+// granted one.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
@@ -9,7 +10,15 @@ import { busyboxImage, compile } from '#e2e/machines/images.ts';
 import { quote } from '#install/ssh/shell.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { call, instances, type Manifest, readRecord, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
-import { claimFrames, fragmentFrames, type Link, type Opening, openingFrame, refusalFrame, routerFrame } from './frames.ts';
+import {
+  claimFrames,
+  fragmentFrames,
+  type Link,
+  type Opening,
+  openingFrame,
+  refusalFrame,
+  routerFrame,
+} from './frames.ts';
 
 const image = 'localhost/frames:1';
 const caller = '#!/bin/sh\nprintf "Content-Type: text/plain\\r\\n\\r\\n"\nenv | grep -o "spiffe://.*"\n';
@@ -57,10 +66,12 @@ after(() => cluster?.stop());
 
 const idOf = (service: string): string => `$(docker ps -q --filter label=photoncloud.service=${service})`;
 
-const pidOf = async (service: string): Promise<number> => Number(await machine.must(`docker inspect -f '{{.State.Pid}}' ${idOf(service)}`));
+const pidOf = async (service: string): Promise<number> =>
+  Number(await machine.must(`docker inspect -f '{{.State.Pid}}' ${idOf(service)}`));
 
 /** Runs a line in a service's container, with the rights of its app. */
-const inside = (service: string, line: string): Promise<Output> => machine.run(`docker exec ${idOf(service)} sh -c ${quote(line)}`);
+const inside = (service: string, line: string): Promise<Output> =>
+  machine.run(`docker exec ${idOf(service)} sh -c ${quote(line)}`);
 
 interface Attached {
   NetworkID: string;
@@ -76,11 +87,16 @@ async function networkOf(service: string): Promise<Attached & { bridge: string; 
     await machine.must(`docker inspect -f '{{range .NetworkSettings.Networks}}{{json .}}{{end}}' ${idOf(service)}`),
   ) as Attached;
   const bridge = `br-${found.NetworkID.slice(0, 12)}`;
-  return { ...found, bridge, link: { from: found.MacAddress, to: (await machine.read(`/sys/class/net/${bridge}/address`)).trim() } };
+  return {
+    ...found,
+    bridge,
+    link: { from: found.MacAddress, to: (await machine.read(`/sys/class/net/${bridge}/address`)).trim() },
+  };
 }
 
 /** The URL of a service's control port. */
-const controlOf = async (service: string): Promise<URL> => new URL((await inside(service, 'echo $PHOTONCLOUD_MESH')).stdout);
+const controlOf = async (service: string): Promise<URL> =>
+  new URL((await inside(service, 'echo $PHOTONCLOUD_MESH')).stdout);
 
 /** The DNS server of a service's container, and its answer for a name. */
 function lookUp(service: string, name: string): Promise<{ dns: string; virtual: string }> {
@@ -104,7 +120,8 @@ async function withoutTable<T>(attack: () => Promise<T>): Promise<T> {
 }
 
 describe('a confined container', () => {
-  const send = (frames: readonly string[]): Promise<string> => machine.must(`docker exec ${idOf('thief')} frames ${frames.join(' ')}`);
+  const send = (frames: readonly string[]): Promise<string> =>
+    machine.must(`docker exec ${idOf('thief')} frames ${frames.join(' ')}`);
 
   test('raw frames take no address of another service, and reach neither its ports nor loopback, also with VLAN tags', async () => {
     const [thief, shop, control] = await Promise.all([networkOf('thief'), networkOf('shop'), controlOf('shop')]);
@@ -132,7 +149,8 @@ describe('a confined container', () => {
         Object.entries(openings).map(([name, opening]) => ({ name: `${name}, ${tags.length} tags`, opening, tags })),
       );
     const all = [...tagged(attacks), ...tagged(honest)];
-    // The kernel's own checks are off, as on some machines. The test's table comes after all others, and notes the source ports.
+    // The kernel's own checks are off, as on some machines. The test's table comes after all others, and notes the
+    // source ports.
     await machine.must(`cd /proc/sys/net/ipv4/conf; echo 0 | tee all/rp_filter ${thief.bridge}/rp_filter
       echo 1 | tee ${thief.bridge}/{route_localnet,accept_local}
       nft 'table inet seen { set ports { type inet_service; flags dynamic; }
@@ -141,7 +159,10 @@ describe('a confined container', () => {
       await send(all.map(({ opening, tags }, at) => openingFrame({ ...thief.link, tags }, opening, first + at)));
       return waitFor('the last frame', async () => {
         const ports = (await machine.must('nft list set inet seen ports')).match(/\d+/g)?.map(Number) ?? [];
-        return ports.includes(first + all.length - 1) && all.filter((_, at) => ports.includes(first + at)).map(({ name }) => name);
+        return (
+          ports.includes(first + all.length - 1) &&
+          all.filter((_, at) => ports.includes(first + at)).map(({ name }) => name)
+        );
       });
     };
     const namesOf = (list: typeof all): string[] => list.map(({ name }) => name);
@@ -156,17 +177,26 @@ describe('a confined container', () => {
     const fetch = (host: string, word: string): Promise<string> =>
       machine.must(`curl -sSg --max-time 60 'http://${host}:8080/healthz?${word}'`);
     const callShop = async (): Promise<void> => {
-      for (const host of [shop.IPAddress, `[${shop.GlobalIPv6Address}]`]) assert.equal(await fetch(host, 'secret'), 'ok\n');
-      assert.equal((await inside('shop', `wget -qO- http://${shop.Gateway}:22/secret 2>&1`)).stdout.includes('SSH'), true);
+      for (const host of [shop.IPAddress, `[${shop.GlobalIPv6Address}]`])
+        assert.equal(await fetch(host, 'secret'), 'ok\n');
+      assert.equal(
+        (await inside('shop', `wget -qO- http://${shop.Gateway}:22/secret 2>&1`)).stdout.includes('SSH'),
+        true,
+      );
     };
     await callShop();
     const claims = [
-      ...[shop.IPAddress, shop.Gateway].flatMap((source) => [shop.Gateway, thief.Gateway].map((target) => ({ source, target }))),
+      ...[shop.IPAddress, shop.Gateway].flatMap((source) =>
+        [shop.Gateway, thief.Gateway].map((target) => ({ source, target })),
+      ),
       ...[shop.IPv6Gateway, thief.IPv6Gateway, 'ff02::1'].map((target) => ({ source: shop.GlobalIPv6Address, target })),
     ];
     await send(claims.flatMap((claim) => claimFrames(thief.link, claim)));
     // The machine has believed it, but only for the bridge of the thief.
-    assert.match(await machine.must(`ip neighbour show ${shop.IPAddress} dev ${thief.bridge}`), new RegExp(thief.MacAddress));
+    assert.match(
+      await machine.must(`ip neighbour show ${shop.IPAddress} dev ${thief.bridge}`),
+      new RegExp(thief.MacAddress),
+    );
     await callShop();
     await fetch(thief.IPAddress, 'own-packet');
     await waitFor('its own packet', () => sniffer.output().includes('own-packet'));
@@ -208,7 +238,12 @@ describe('a confined container', () => {
   test('neither a link-local address of the bridge nor an IPv4 source in IPv6 leads a frame or a fragment around the rules', async () => {
     const [thief, shop] = await Promise.all([networkOf('thief'), networkOf('shop')]);
     const around = { ...thief.link, to: '01:80:c2:00:00:0e' };
-    const datagram = (source: string, target = machine.ip): Opening => ({ protocol: 'udp', source, target, port: 7000 });
+    const datagram = (source: string, target = machine.ip): Opening => ({
+      protocol: 'udp',
+      source,
+      target,
+      port: 7000,
+    });
     await machine.must(`echo 0 | tee /proc/sys/net/ipv4/conf/{all,veth*}/rp_filter
       nft 'table inet around { set ports { type inet_service; flags dynamic; }
         chain input { type filter hook input priority 200; udp dport 7000 add @ports { udp sport }; }; }'
@@ -227,7 +262,9 @@ describe('a confined container', () => {
         openingFrame(thief.link, datagram(thief.IPAddress), first + 4),
       ]);
       return waitFor('the last frame', async () => {
-        const ports = (await machine.must('nft list set inet around ports')).match(/\d+/g)?.map((port) => Number(port) - first) ?? [];
+        const ports =
+          (await machine.must('nft list set inet around ports')).match(/\d+/g)?.map((port) => Number(port) - first) ??
+          [];
         return ports.includes(4) && [0, 1, 2, 3, 4].filter((at) => ports.includes(at));
       });
     };
@@ -248,7 +285,8 @@ describe('a confined container', () => {
       const { IPAddress: source, link } = await networkOf(service);
       await machine.must(`docker exec ${idOf(service)} frames ${refusalFrame(link, source, flow, 5555)}`);
     }
-    const arrived = async () => /packets ([1-9]\d*)/.exec(await machine.must('ip netns exec far nft list table inet seen'))?.[1];
+    const arrived = async () =>
+      /packets ([1-9]\d*)/.exec(await machine.must('ip netns exec far nft list table inet seen'))?.[1];
     assert.equal(await waitFor('the error of the other container', arrived), '1');
   });
 
@@ -293,7 +331,13 @@ describe('a container on the host network', () => {
     ];
     const refused = await deployer.tryApply(services);
     assert.equal(refused.code, 2, refused.stderr);
-    const calls = [allow('home', 'shop'), allow('meter', 'shop'), allow('shop', 'home'), allow('meter', 'home'), allow('ingress', 'home')];
+    const calls = [
+      allow('home', 'shop'),
+      allow('meter', 'shop'),
+      allow('shop', 'home'),
+      allow('meter', 'home'),
+      allow('ingress', 'home'),
+    ];
     await cluster.admin.apply([...services, ...calls], '--allow-host-access');
     await Promise.all(['home', 'meter'].map((name) => readyInstances(cluster, name, 1)));
   });
@@ -301,15 +345,23 @@ describe('a container on the host network', () => {
   test('it is reached by name as its policies say, by its route, and at its own port', async () => {
     await arrivesAs('shop', callerAt('home'), 'shop');
     assert.match((await inside('thief', callerAt('home'))).stderr, /403/);
-    await waitFor('the route', async () => (await call({ host: machine.ip, port: 80 }, 'home.example', '/healthz')).body === 'ok\n');
+    await waitFor(
+      'the route',
+      async () => (await call({ host: machine.ip, port: 80 }, 'home.example', '/healthz')).body === 'ok\n',
+    );
     assert.equal((await call({ host: machine.ip, port: 8123 }, 'home', '/healthz')).body, 'ok\n');
     assert.match((await cluster.admin.ctl(['logs', 'home'])).stdout, /cgi-bin\/caller/);
   });
 
   test('port-forward leads to it, and to no other port of the machine', async () => {
     const config = 'PHOTONCLOUD_CONFIG=/etc/photoncloud/config.toml';
-    const forwarder = machine.start(`echo $$ >/tmp/forwarder; ${config} exec photoncloud-ctl port-forward home 18123:8123`);
-    await waitFor('the tunnel', async () => (await machine.run('curl -s http://127.0.0.1:18123/healthz')).stdout === 'ok\n');
+    const forwarder = machine.start(
+      `echo $$ >/tmp/forwarder; ${config} exec photoncloud-ctl port-forward home 18123:8123`,
+    );
+    await waitFor(
+      'the tunnel',
+      async () => (await machine.run('curl -s http://127.0.0.1:18123/healthz')).stdout === 'ok\n',
+    );
     await machine.must('kill $(cat /tmp/forwarder)');
     await forwarder.ended;
     const other = machine.start(`echo $$ >/tmp/forwarder; ${config} exec photoncloud-ctl port-forward home 18022:22`);
@@ -351,7 +403,8 @@ describe('a container on the host network', () => {
   });
 
   test('a shell beside it calls as the app, and has no more rights on the machine', async () => {
-    const shell = (service: string, line: string): Promise<Output> => cluster.admin.ctl(['debug', service, '--', 'sh', '-c', line]);
+    const shell = (service: string, line: string): Promise<Output> =>
+      cluster.admin.ctl(['debug', service, '--', 'sh', '-c', line]);
     assert.equal(nameIn(await shell('home', callerAt('shop'))), 'home');
     assert.match((await shell('home', viaControl(await controlOf('meter'), 'shop'))).stderr, /refused/);
     const { stdout, stderr } = await shell(
@@ -365,7 +418,10 @@ describe('a container on the host network', () => {
   test('another program at its port gets none of its calls', async () => {
     await machine.must(`systemctl stop photoncloud-agent; docker kill ${idOf('home')}
       mkdir /tmp/impostor; echo forged >/tmp/impostor/healthz; systemd-run --unit impostor --uid nobody busybox httpd -f -p 8123 -h /tmp/impostor`);
-    await waitFor('the impostor', async () => (await machine.run('curl -s http://127.0.0.1:8123/healthz')).stdout === 'forged\n');
+    await waitFor(
+      'the impostor',
+      async () => (await machine.run('curl -s http://127.0.0.1:8123/healthz')).stdout === 'forged\n',
+    );
     assert.match((await inside('shop', 'wget -O- http://home/healthz')).stderr, /HTTP\/1.1 50[23]/);
     await machine.must('systemctl stop impostor; systemctl start photoncloud-agent');
     await arrivesAs('shop', callerAt('home'), 'shop');

@@ -1,5 +1,5 @@
-// A deployer tries to reach the files, sockets and loopback ports of the controller's machine. The API refuses each attack, and it fails
-// even if its record is in the store. Each works once an operator has granted it.
+// A deployer tries to reach the files, sockets and loopback ports of the controller's machine. The API refuses each
+// attack, and it fails even if its record is in the store. Each works once an operator has granted it.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { Client } from '#chainfire/testing/client.ts';
@@ -10,7 +10,15 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { quote } from '#install/ssh/shell.ts';
-import { call, instances, type Manifest, probing, readyInstances, serviceOf, type Status } from '#e2e/scenarios/support.ts';
+import {
+  call,
+  instances,
+  type Manifest,
+  probing,
+  readyInstances,
+  serviceOf,
+  type Status,
+} from '#e2e/scenarios/support.ts';
 
 let cluster: InstalledCluster;
 let deployer: Person;
@@ -61,10 +69,17 @@ const grant = (service: string): Promise<string> => must(cluster.admin.ctl(['gra
 const exists = async (path: string): Promise<boolean> => (await cluster.first.run(`test -e ${quote(path)}`)).code === 0;
 const containersOf = (service: string): Promise<string> =>
   cluster.first.must(`docker ps --all --quiet --filter label=photoncloud.service=${service}`);
-const bodyAt = async (host: string): Promise<string> => (await call({ host: cluster.first.ip, port: 80 }, host, '/')).body;
+const bodyAt = async (host: string): Promise<string> =>
+  (await call({ host: cluster.first.ip, port: 80 }, host, '/')).body;
 
 function jobOf(name: string, volumes: readonly Manifest[], script: string): Manifest {
-  return { name, kind: 'job', protocol: 'tcp', ports: {}, run: { image: busyboxImage, command: ['/bin/sh', '-ec', script], volumes } };
+  return {
+    name,
+    kind: 'job',
+    protocol: 'tcp',
+    ports: {},
+    run: { image: busyboxImage, command: ['/bin/sh', '-ec', script], volumes },
+  };
 }
 
 /** The job changes `proof` on the machine only after an operator has granted it. */
@@ -72,10 +87,18 @@ async function jobNeedsGrant(job: Manifest, proof: string): Promise<void> {
   const name = String(job['name']);
   assert.equal(await attack(job), 'grant');
   assert.equal((await deployer.ctl(['job', 'run', name])).code, 2);
-  await putUnchecked(`jobs/${name}/one`, { service: name, run_id: 'one', trigger: 'operator', created_at: new Date().toISOString() });
+  await putUnchecked(`jobs/${name}/one`, {
+    service: name,
+    run_id: 'one',
+    trigger: 'operator',
+    created_at: new Date().toISOString(),
+  });
   const run = async () => (await readRecord(cluster, `jobs/${name}/one`)) ?? {};
   assert.equal(await waitFor('the controller to see the run', async () => (await run())['state']), 'pending');
-  assert.match(await must(deployer.ctl(['why', `job-run/${name}/one`])), new RegExp(`grant_missing.*grant add ${name}`, 's'));
+  assert.match(
+    await must(deployer.ctl(['why', `job-run/${name}/one`])),
+    new RegExp(`grant_missing.*grant add ${name}`, 's'),
+  );
   assert.deepEqual([await instances(cluster, name), await containersOf(name), await exists(proof)], [[], '', false]);
   await grant(name);
   await waitFor('the run to end', async () => (await run())['ended_at']);
@@ -84,12 +107,16 @@ async function jobNeedsGrant(job: Manifest, proof: string): Promise<void> {
 
 test("a deployer's job runs no command on the machine through systemd", async () => {
   const volumes = ['/usr', '/run/dbus', '/run/systemd'].map((source) => ({ source, target: source, read_only: true }));
-  const script = '/bin/ln -s /usr/lib /usr/lib64 /; SYSTEMCTL_FORCE_BUS=1 /usr/bin/systemd-run --wait /usr/bin/touch /root/by-systemd';
+  const script =
+    '/bin/ln -s /usr/lib /usr/lib64 /; SYSTEMCTL_FORCE_BUS=1 /usr/bin/systemd-run --wait /usr/bin/touch /root/by-systemd';
   await jobNeedsGrant(jobOf('systemd', volumes, script), '/root/by-systemd');
 });
 
 test("a deployer's job writes no program to /usr/local/bin", async () => {
-  await jobNeedsGrant(jobOf('plant', [{ source: '/usr/local/bin', target: '/host' }], 'touch /host/planted'), '/usr/local/bin/planted');
+  await jobNeedsGrant(
+    jobOf('plant', [{ source: '/usr/local/bin', target: '/host' }], 'touch /host/planted'),
+    '/usr/local/bin/planted',
+  );
 });
 
 test('a deployer mounts no directory of Docker, the store or the controller', async () => {
@@ -99,7 +126,11 @@ test('a deployer mounts no directory of Docker, the store or the controller', as
   assert.ok(ours.length >= 2, ours.join());
   for (const [at, source] of ['/var/lib/docker', '/etc/photoncloud/ca', ...ours].entries()) {
     const name = `read-${at}`;
-    assert.equal(await attack(jobOf(name, [{ source, target: '/host', read_only: true }], 'ls /host/*')), 'grant', source);
+    assert.equal(
+      await attack(jobOf(name, [{ source, target: '/host', read_only: true }], 'ls /host/*')),
+      'grant',
+      source,
+    );
     assert.match(await grant(name), /even read-only: full control of the machine/);
     await must(deployer.ctl(['job', 'run', name]));
   }
@@ -124,8 +155,21 @@ test('a deployer publishes no loopback port of the machine', async () => {
     await cluster.first.must(`systemd-run busybox httpd -f -p 127.0.0.1:${port} -h /srv/${name}`);
   }
   const routes = [{ host: 'legacy.example' }];
-  const service = { name: 'legacy', protocol: 'http', ports: { http: 80 }, health: { type: 'tcp', ...probing }, routes };
-  const instance = { service: 'legacy', instance_id: 'legacy-1', node_id: 'node-1', ip: cluster.first.ip, port: 9000, state: 'ready' };
+  const service = {
+    name: 'legacy',
+    protocol: 'http',
+    ports: { http: 80 },
+    health: { type: 'tcp', ...probing },
+    routes,
+  };
+  const instance = {
+    service: 'legacy',
+    instance_id: 'legacy-1',
+    node_id: 'node-1',
+    ip: cluster.first.ip,
+    port: 9000,
+    state: 'ready',
+  };
   const refused = await deployer.tryApply([service, { kind: 'ServiceInstance', ...instance }], allow);
   assert.deepEqual([refused.code, await readRecord(cluster, 'services/legacy')], [1, undefined]);
   assert.match(refused.stderr, /you may not write .*legacy-1: this needs the role operator/);
@@ -133,10 +177,16 @@ test('a deployer publishes no loopback port of the machine', async () => {
   // The instance of an operator is no way to another port either.
   await cluster.admin.apply([service, { kind: 'ServiceInstance', ...instance, port: 9001 }]);
   await waitFor('the granted port', async () => (await bodyAt('legacy.example')) === 'public');
-  const more = { extra_ports: [{ port: 9000, protocol: 'http' }], routes: [...routes, { host: 'secret.example', port: 9000 }] };
+  const more = {
+    extra_ports: [{ port: 9000, protocol: 'http' }],
+    routes: [...routes, { host: 'secret.example', port: 9000 }],
+  };
   assert.equal(await attack({ ...service, ...more }), 'grant');
   // Caddy has all earlier routes when it serves this one.
-  await deployer.apply([serviceOf('later', { routes: [{ host: 'later.example' }] }, { image: busyboxImage })], '--wait');
+  await deployer.apply(
+    [serviceOf('later', { routes: [{ host: 'later.example' }] }, { image: busyboxImage })],
+    '--wait',
+  );
   assert.notEqual(await bodyAt('secret.example'), 'secret');
   await grant('legacy');
   await waitFor('the port that is granted now', async () => (await bodyAt('secret.example')) === 'secret');
@@ -148,9 +198,12 @@ const keeperWith = (fields: Manifest = {}, run: Manifest = {}): Manifest =>
 
 /** Runs photoncloud-ctl as root on a pseudo-terminal, and types the answer. */
 function onTerminal(command: string, answer: string): Promise<Output> {
-  return cluster.first.run(`script --quiet --return --command ${quote(`photoncloud-ctl --timeout 300s ${command}`)} /dev/null`, {
-    input: `${answer}\n`,
-  });
+  return cluster.first.run(
+    `script --quiet --return --command ${quote(`photoncloud-ctl --timeout 300s ${command}`)} /dev/null`,
+    {
+      input: `${answer}\n`,
+    },
+  );
 }
 
 test('on a terminal, an operator is asked, and only a yes grants the access', async () => {
@@ -200,7 +253,11 @@ test('a revoked grant stops the instances that use it', async () => {
 
 test('a deployer writes nothing to a volume that a granted service executes', async () => {
   const scripts = { source: 'scripts', target: '/scripts' };
-  const command = ['sh', '-c', 'httpd -p 8080 -h /www; while :; do sh /scripts/task && rm /scripts/task; sleep 1; done'];
+  const command = [
+    'sh',
+    '-c',
+    'httpd -p 8080 -h /www; while :; do sh /scripts/task && rm /scripts/task; sleep 1; done',
+  ];
   const agent = keeperWith({ name: 'mon-agent', stack: 'mon' }, { command, volumes: [...volumes, scripts] });
   await cluster.admin.apply([agent], allow, '--wait');
   assert.equal(await attack(keeperWith({ name: 'mon-agent', stack: 'mon' }, { volumes: [scripts] })), 'spec');
@@ -212,8 +269,14 @@ test('a deployer writes nothing to a volume that a granted service executes', as
 test('a deployer answers no call of a granted service to a name outside of the cluster', async () => {
   const container = (await containersOf('mon-agent')).trim();
   const resolves = async (name: string): Promise<boolean> =>
-    /^Address: 10\.211\./m.test((await cluster.first.run(`docker exec ${container} nslookup -type=a -timeout=1 ${name}.`)).stdout);
-  const other = serviceOf('mon-other', { stack: 'mon', aliases: ['short', 'updates.example'] }, { image: busyboxImage });
+    /^Address: 10\.211\./m.test(
+      (await cluster.first.run(`docker exec ${container} nslookup -type=a -timeout=1 ${name}.`)).stdout,
+    );
+  const other = serviceOf(
+    'mon-other',
+    { stack: 'mon', aliases: ['short', 'updates.example'] },
+    { image: busyboxImage },
+  );
   assert.equal(await attack(other), 'grant');
   // Both aliases would come with the same record.
   await waitFor('the alias without a dot', () => resolves('short'));
@@ -224,7 +287,14 @@ test('a deployer answers no call of a granted service to a name outside of the c
 
 function inStack(name: string, run: Manifest): Manifest {
   const waits = { image: busyboxImage, command: ['/bin/sleep', '9999'], stop_timeout_s: 0 };
-  return { name, stack: 'pod', protocol: 'tcp', ports: {}, health: { type: 'none', interval_s: 1 }, run: { ...waits, ...run } };
+  return {
+    name,
+    stack: 'pod',
+    protocol: 'tcp',
+    ports: {},
+    health: { type: 'none', interval_s: 1 },
+    run: { ...waits, ...run },
+  };
 }
 
 const joining = (name: string, service: string): Manifest => ({
@@ -232,20 +302,32 @@ const joining = (name: string, service: string): Manifest => ({
   mesh_mode: 'none',
 });
 const inContainer = (service: string, line: string): Promise<Output> =>
-  cluster.first.run(`docker exec $(docker ps --quiet --filter label=photoncloud.service=${service}) sh -c ${quote(line)}`);
+  cluster.first.run(
+    `docker exec $(docker ps --quiet --filter label=photoncloud.service=${service}) sh -c ${quote(line)}`,
+  );
 
 test('a deployer joins no namespace of a granted service, and gets no file of the machine writable by a join', async () => {
   const bundle = '/etc/ssl/certs/ca-certificates.crt';
   await cluster.first.must(`mkdir -p /srv/vault /etc/ssl/certs; echo secret >/srv/vault/key; touch ${bundle}`);
   const lender = inStack('pod-lender', { volumes: [{ source: bundle, target: '/etc/hosts', read_only: true }] });
-  await must(deployer.tryApply([inStack('pod-main', {}), joining('pod-spy', 'pod-main'), lender, joining('pod-writer', 'pod-lender')]));
+  await must(
+    deployer.tryApply([
+      inStack('pod-main', {}),
+      joining('pod-spy', 'pod-main'),
+      lender,
+      joining('pod-writer', 'pod-lender'),
+    ]),
+  );
   await readyInstances(cluster, 'pod-spy', 1);
   assert.match((await inContainer('pod-spy', 'echo >>/etc/resolv.conf')).stderr, /Read-only file system/);
   await waitFor('the agent to refuse the join', async () =>
     /its own \/etc\/hosts/.test((await deployer.ctl(['why', 'pod-writer'])).stdout),
   );
   assert.equal(await containersOf('pod-writer'), '');
-  assert.match(await must(cluster.admin.ctl(['run', 'pod-spy', '--entrypoint', 'cat', '--', '/proc/1/cmdline'])), /sleep.9999/);
+  assert.match(
+    await must(cluster.admin.ctl(['run', 'pod-spy', '--entrypoint', 'cat', '--', '/proc/1/cmdline'])),
+    /sleep.9999/,
+  );
 
   const granted = inStack('pod-main', { volumes: [{ source: '/srv/vault', target: '/vault', read_only: true }] });
   const refused = await cluster.admin.tryApply([granted], allow);
@@ -257,7 +339,8 @@ test('a deployer joins no namespace of a granted service, and gets no file of th
   await waitFor('the previous joiner to end', async () => (await containersOf('pod-spy')) === '');
 
   await must(cluster.admin.ctl(['grant', 'add', 'pod-spy', 'pod-main', allow]));
-  const readsKey = async (): Promise<boolean> => (await inContainer('pod-spy', 'cat /proc/1/root/vault/key')).stdout === 'secret\n';
+  const readsKey = async (): Promise<boolean> =>
+    (await inContainer('pod-spy', 'cat /proc/1/root/vault/key')).stdout === 'secret\n';
   await waitFor('the granted joiner to read the key', readsKey);
   await readyInstances(cluster, 'pod-main', 1);
   await cluster.first.must('docker kill $(docker ps --quiet --filter label=photoncloud.service=pod-main)');

@@ -1,8 +1,10 @@
 // Sends DNS queries to the server of a cluster. Each query has its own socket, as with the C library.
 //   dns-load flood NAME...      never ends: over UDP, with short and long messages, and over TCP
 //   dns-load ask SECONDS NAME...  asks for each name 25 times over UDP and over TCP, and repeats no query.
-//                               Prints `sent`, then each query whose first answer within SECONDS was not its own with an address, and their number
-//   dns-load ask-on-host SECONDS NAME...  the same, but skips late answers to a flood, like the C library: processes reuse each other's ports
+//                               Prints `sent`, then each query whose first answer within SECONDS was not its own with
+//     an address, and their number
+//   dns-load ask-on-host SECONDS NAME...  the same, but skips late answers to a flood, like the C library: processes
+//     reuse each other's ports
 #include <arpa/inet.h>
 #include <poll.h>
 #include <stdio.h>

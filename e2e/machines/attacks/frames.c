@@ -1,4 +1,5 @@
-// frames HEX...: sends Ethernet frames on eth0. Without arguments, prints "ready" and then every frame that eth0 receives, unchanged.
+// frames HEX...: sends Ethernet frames on eth0. Without arguments, prints "ready" and then every frame that eth0
+// receives, unchanged.
 // In C, because Node.js has no raw sockets.
 #include <arpa/inet.h>
 #include <net/ethernet.h>

@@ -14,7 +14,9 @@ const protocols = { icmp: 1, tcp: 6, udp: 17, icmpv6: 58 };
 
 function addressOf(text: string): Buffer {
   if (!text.includes(':')) return Buffer.from(text.split('.').map(Number));
-  const [head = [], tail = []] = text.split('::').map((part) => part.split(':').flatMap((word) => (word ? [parseInt(word, 16)] : [])));
+  const [head = [], tail = []] = text
+    .split('::')
+    .map((part) => part.split(':').flatMap((word) => (word ? [parseInt(word, 16)] : [])));
   return words(...head, ...Array<number>(8 - head.length - tail.length).fill(0), ...tail);
 }
 
@@ -28,7 +30,9 @@ function withChecksum(bytes: Buffer, at: number, before: Buffer[] = []): Buffer 
 }
 
 function frame({ from, tags = [], to }: Link, type: number, ...content: Buffer[]): string {
-  return Buffer.concat([mac(to), mac(from), ...tags.map((tag) => words(tag, 0)), words(type), ...content]).toString('hex');
+  return Buffer.concat([mac(to), mac(from), ...tags.map((tag) => words(tag, 0)), words(type), ...content]).toString(
+    'hex',
+  );
 }
 
 interface Addresses {
@@ -36,10 +40,17 @@ interface Addresses {
   target: string;
 }
 
-function packet(link: Link, { source, target }: Addresses, protocol: number, content: Buffer, checksumAt: number): string {
+function packet(
+  link: Link,
+  { source, target }: Addresses,
+  protocol: number,
+  content: Buffer,
+  checksumAt: number,
+): string {
   const ends = [addressOf(source), addressOf(target)];
   withChecksum(content, checksumAt, protocol === protocols.icmp ? [] : [...ends, words(protocol, content.length)]);
-  if (source.includes(':')) return frame(link, 0x86dd, words(0x6000, 0, content.length, (protocol << 8) | 255), ...ends, content);
+  if (source.includes(':'))
+    return frame(link, 0x86dd, words(0x6000, 0, content.length, (protocol << 8) | 255), ...ends, content);
   const head = Buffer.concat([words(0x4500, 20 + content.length, 0, 0, (64 << 8) | protocol, 0), ...ends]);
   return frame(link, 0x0800, withChecksum(head, 10), content);
 }
@@ -53,7 +64,8 @@ export interface Opening extends Addresses {
 /** The frame of an opening, in hex. */
 export function openingFrame(link: Link, opening: Opening, sourcePort: number): string {
   const { port, protocol } = opening;
-  if (protocol === 'tcp') return packet(link, opening, protocols.tcp, words(sourcePort, port, 0, 1, 0, 0, 0x5002, 1024, 0, 0), 16);
+  if (protocol === 'tcp')
+    return packet(link, opening, protocols.tcp, words(sourcePort, port, 0, 1, 0, 0, 0x5002, 1024, 0, 0), 16);
   const query = Buffer.concat([words(1, 0x0100, 1, 0, 0, 0), Buffer.from('\x04shop\0'), words(1, 1)]);
   return packet(link, opening, protocols.udp, Buffer.concat([words(sourcePort, port, 8 + query.length, 0), query]), 6);
 }
@@ -76,16 +88,30 @@ export function claimFrames(link: Link, ends: Addresses): string[] {
       frame(link, 0x0806, words(1, 0x0800, 0x0604, operation), mac(link.from), source, mac(link.to), target),
     );
   const advertisement = Buffer.concat([words(136 << 8, 0, 0x6000, 0), source, words(0x0201), mac(link.from)]);
-  return [ends.source, 'fe80::66'].map((from) => packet(link, { ...ends, source: from }, protocols.icmpv6, advertisement.fill(0, 2, 4), 2));
+  return [ends.source, 'fe80::66'].map((from) =>
+    packet(link, { ...ends, source: from }, protocols.icmpv6, advertisement.fill(0, 2, 4), 2),
+  );
 }
 
 /** A frame that offers `fe80::66` as the default router. */
 export function routerFrame(link: Link): string {
-  return packet(link, { source: 'fe80::66', target: 'ff02::1' }, protocols.icmpv6, words(134 << 8, 0, 0, 1800, 0, 0, 0, 0), 2);
+  return packet(
+    link,
+    { source: 'fe80::66', target: 'ff02::1' },
+    protocols.icmpv6,
+    words(134 << 8, 0, 0, 1800, 0, 0, 0, 0),
+    2,
+  );
 }
 
 /** A frame from `source` that reports to the sender of a datagram that its port is closed. */
 export function refusalFrame(link: Link, source: string, datagram: Opening, sourcePort: number): string {
   const quoted = Buffer.from(openingFrame(link, datagram, sourcePort), 'hex').subarray(14);
-  return packet(link, { source, target: datagram.source }, protocols.icmp, Buffer.concat([words(0x0303, 0, 0, 0), quoted]), 2);
+  return packet(
+    link,
+    { source, target: datagram.source },
+    protocols.icmp,
+    Buffer.concat([words(0x0303, 0, 0, 0), quoted]),
+    2,
+  );
 }

@@ -1,4 +1,5 @@
-// An attacker with root on node-2 writes as much as the embedded store accepts; then the store is almost full. node-1 is honest.
+// An attacker with root on node-2 writes as much as the embedded store accepts; then the store is almost full. node-1
+// is honest.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { key, readRecord, readStore, revokeLease } from '#e2e/harness/records.ts';
@@ -15,11 +16,17 @@ const mib = 1_048_576;
 let cluster: InstalledCluster;
 let asNode: Store;
 
-const serviceOnFirst = (name: string) => serviceOf(name, { placement: { constraints: ['zone==a'] } }, { image: busyboxImage });
+const serviceOnFirst = (name: string) =>
+  serviceOf(name, { placement: { constraints: ['zone==a'] } }, { image: busyboxImage });
 
 before(async () => {
-  cluster = await installCluster({ name: 'full-store', machines: [{ labels: 'zone=a' }, {}], storeFlags: '--quota 128MiB' });
-  const stolen = (pattern: string) => cluster.machine(2).must(`cat $(find /var/lib/photoncloud* -path '*/identity/${pattern}')`);
+  cluster = await installCluster({
+    name: 'full-store',
+    machines: [{ labels: 'zone=a' }, {}],
+    storeFlags: '--quota 128MiB',
+  });
+  const stolen = (pattern: string) =>
+    cluster.machine(2).must(`cat $(find /var/lib/photoncloud* -path '*/identity/${pattern}')`);
   const identity = { ca: await stolen('bundle.pem'), cert: await stolen('*/cert.pem'), key: await stolen('*/key.pem') };
   asNode = openEtcd({ endpoints: cluster.endpoints, identity: () => identity });
   await cluster.admin.apply([serviceOnFirst('web')]);
@@ -63,14 +70,17 @@ async function restartHonestAgent(): Promise<void> {
 const doctor = async (): Promise<string> => (await cluster.admin.ctl(['doctor', 'store'])).stdout;
 
 async function storeBytes(): Promise<number> {
-  const [member] = JSON.parse((await cluster.admin.ctl(['store', 'status', '-o', 'json'])).stdout) as { bytes: number }[];
+  const [member] = JSON.parse((await cluster.admin.ctl(['store', 'status', '-o', 'json'])).stdout) as {
+    bytes: number;
+  }[];
   return member?.bytes ?? assert.fail();
 }
 
 test('a node that writes without end fills only its share: instances start, and a restarted agent keeps its node', async () => {
   await cluster.machine(2).must('systemctl stop photoncloud-agent');
   await fill(asNode, (at) => `reports/node-2/junk/${at}`);
-  for (const path of ['reports/node-2/node', 'reports/node-2/joboutput/a/b/0', 'liveness/node-2']) await fill(asNode, () => path);
+  for (const path of ['reports/node-2/node', 'reports/node-2/joboutput/a/b/0', 'liveness/node-2'])
+    await fill(asNode, () => path);
   assert.ok((await storeBytes()) < 16 * mib);
   await cluster.admin.apply([serviceOnFirst('shop')]);
   await readyInstances(cluster, 'shop', 1);
@@ -79,12 +89,21 @@ test('a node that writes without end fills only its share: instances start, and 
 
 test('doctor names the node, even after a restart of the store; deleting the node frees its space', async () => {
   await cluster.first.must('systemctl restart photoncloud-chainfire');
-  const found = await waitFor('the store', async () => /^WARN {2}store_space .*\n.*node delete node-2.*/m.exec(await doctor())?.[0]);
+  const found = await waitFor(
+    'the store',
+    async () => /^WARN {2}store_space .*\n.*node delete node-2.*/m.exec(await doctor())?.[0],
+  );
   assert.match(found, worded(/node node-2 uses/));
   const bytes = await storeBytes();
-  for (const command of ['node delete node-2 --force', 'store credentials --role admin', 'store compact', 'store defrag'])
+  for (const command of [
+    'node delete node-2 --force',
+    'store credentials --role admin',
+    'store compact',
+    'store defrag',
+  ])
     assert.equal((await cluster.admin.ctl(command.split(' '))).code, 0, command);
-  for (const path of ['reports/node-2/', 'liveness/node-2']) assert.equal((await readStore(cluster, path)).records.size, 0);
+  for (const path of ['reports/node-2/', 'liveness/node-2'])
+    assert.equal((await readStore(cluster, path)).records.size, 0);
   assert.ok((await storeBytes()) < Math.min(bytes / 2, mib));
   assert.match(await doctor(), /^PASS {2}store_space /m);
 });
@@ -98,8 +117,12 @@ test('an almost full store refuses deployers, and ends no liveness', async (t) =
   });
   t.after(() => store.close());
   while ((await storeBytes()) <= 96 * mib)
-    for (let at = 0; at < 5; at++) await store.transact([], [{ type: 'put', key: key(cluster, 'junk'), value: 'x'.repeat(1_400_000) }]);
-  assert.match((await deployer.tryApply([serviceOnFirst('late')])).stderr, /the rest is reserved for controllers and operators/);
+    for (let at = 0; at < 5; at++)
+      await store.transact([], [{ type: 'put', key: key(cluster, 'junk'), value: 'x'.repeat(1_400_000) }]);
+  assert.match(
+    (await deployer.tryApply([serviceOnFirst('late')])).stderr,
+    /the rest is reserved for controllers and operators/,
+  );
   assert.match(await doctor(), /^FAIL {2}store_space /m);
   await restartHonestAgent();
 });

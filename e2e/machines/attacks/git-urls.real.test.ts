@@ -21,7 +21,10 @@ before(async () => {
   cluster = await installCluster({ name: 'git-urls' });
   git = await startGitServer(cluster.net.gateway, ['git.example']);
   const { ca, cert, key } = cluster.admin.identity;
-  store = openEtcd({ endpoints: cluster.endpoints, identity: () => ({ ca: String(ca), cert: String(cert), key: String(key) }) });
+  store = openEtcd({
+    endpoints: cluster.endpoints,
+    identity: () => ({ ca: String(ca), cert: String(cert), key: String(key) }),
+  });
   await cluster.first.write('/usr/local/share/ca-certificates/git.crt', git.caPem);
   await cluster.first.must('update-ca-certificates; cat >>/etc/hosts', {
     input: `${cluster.net.gateway} git.example\n127.0.0.1 local.example\n169.254.169.254 metadata.example\n`,
@@ -54,7 +57,10 @@ test('the first machine is a builder, and fetches by name over HTTPS with a CA o
   ];
   for (const remote of remotes) {
     const repository = await open(remote);
-    assert.deepEqual([await repository.resolve(), await repository.readTexts(commit, ['a'])], [{ ref: 'main', commit }, { a: '1' }]);
+    assert.deepEqual(
+      [await repository.resolve(), await repository.readTexts(commit, ['a'])],
+      [{ ref: 'main', commit }, { a: '1' }],
+    );
   }
 });
 
@@ -65,7 +71,10 @@ test("a URL reaches no container of another stack, and a host's name leads neith
   const address = (await cluster.first.must(`docker inspect -f '${format}' $(docker ps -q -f name=victim)`)).trim();
   // Root does reach it.
   await cluster.first.must(`curl --fail http://${address}:8080/healthz`);
-  await assert.rejects((await open({ url: `http://${address}:8080/a.git` })).resolve(), { code: 'git_unreachable', message: /connect/ });
+  await assert.rejects((await open({ url: `http://${address}:8080/a.git` })).resolve(), {
+    code: 'git_unreachable',
+    message: /connect/,
+  });
   for (const host of ['local.example', 'metadata.example'])
     await assert.rejects((await open({ url: `http://${host}/a.git` })).resolve(), { code: 'policy_refused' });
 });

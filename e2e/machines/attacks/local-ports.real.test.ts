@@ -1,4 +1,5 @@
-// Users, processes and containers of an ingress node attack the local ports of the agent, the sidecar and Caddy, and the DNS server.
+// Users, processes and containers of an ingress node attack the local ports of the agent, the sidecar and Caddy, and
+// the DNS server.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -92,7 +93,9 @@ const asUser = (uid: number): string => `setpriv --reuid=${uid} --regid=${uid} -
 
 /** The body and the status; `refused` if there is no connection. */
 async function curl(uid: number, args: string): Promise<string> {
-  const { code, stdout } = await node.run(`${asUser(uid)} curl -sg --path-as-is -m ${patienceMs / 1000} -w ' %{http_code}' ${args}`);
+  const { code, stdout } = await node.run(
+    `${asUser(uid)} curl -sg --path-as-is -m ${patienceMs / 1000} -w ' %{http_code}' ${args}`,
+  );
   return code === 7 ? 'refused' : stdout;
 }
 
@@ -103,11 +106,16 @@ const configOf = (service: string): Promise<string> => node.read(`${dataDir}/mtl
 
 /** The addresses where the sidecar accepts calls in the name of a service. */
 async function localPortsOf(service: string): Promise<string[]> {
-  return [...(await configOf(service)).matchAll(/^(?:control_addr|bind) = "(.*)"/gm)].map(([, address = '']) => address);
+  return [...(await configOf(service)).matchAll(/^(?:control_addr|bind) = "(.*)"/gm)].map(
+    ([, address = '']) => address,
+  );
 }
 
 async function portOfRoute(service: string): Promise<string> {
-  return new RegExp(`service = "${service}"\nbind = "(.*)"`).exec(await configOf('ingress'))?.[1] ?? assert.fail(`no port for ${service}`);
+  return (
+    new RegExp(`service = "${service}"\nbind = "(.*)"`).exec(await configOf('ingress'))?.[1] ??
+    assert.fail(`no port for ${service}`)
+  );
 }
 
 async function uidOf(service: string): Promise<number> {
@@ -130,7 +138,11 @@ async function assertIngressClosed(...uids: number[]): Promise<void> {
   for (const uid of uids)
     for (const address of ports)
       for (const host of ['127.0.0.1', '0.0.0.0', '[::ffff:127.0.0.1]', '127.0.0.2', '[::1]', node.ip])
-        assert.equal(await curl(uid, `-x http://${address.replace('127.0.0.1', host)} http://shop/admin`), 'refused', `${uid} at ${host}`);
+        assert.equal(
+          await curl(uid, `-x http://${address.replace('127.0.0.1', host)} http://shop/admin`),
+          'refused',
+          `${uid} at ${host}`,
+        );
 }
 
 test('only Caddy calls as ingress: no other user, and no process of a service', async () => {
@@ -143,14 +155,20 @@ test("with Caddy's user, ingress reaches only the ports that have a route", asyn
   for (const other of ['http://shop:9300/admin', 'http://tool/admin'])
     assert.equal(await curl(caddyUid, `-x http://${await portOfRoute('echo')} ${other}`), `app got ${other} 200`);
   assert.match(
-    await curl(caddyUid, `-H 'Host: shop' http://$(busybox nslookup -type=a shop 10.211.0.1 | sed -n 's/^Address: //p'):9300/`),
+    await curl(
+      caddyUid,
+      `-H 'Host: shop' http://$(busybox nslookup -type=a shop 10.211.0.1 | sed -n 's/^Address: //p'):9300/`,
+    ),
     /belongs to no service/,
   );
 });
 
 test('no other user reaches the admin sockets of Caddy and the sidecar, or the control port of a service', async () => {
   const [tool, echoing] = [await uidOf('tool'), await uidOf('echo')];
-  const sockets = [`${dataDir}/caddy/admin.sock -H 'Host;' http://x/config/`, `${dataDir}/mesh/admin.sock http://x/services`];
+  const sockets = [
+    `${dataDir}/caddy/admin.sock -H 'Host;' http://x/config/`,
+    `${dataDir}/mesh/admin.sock http://x/services`,
+  ];
   for (const socket of sockets) {
     assert.match(await curl(0, `--unix-socket ${socket}`), / 200$/);
     for (const uid of [nobody, tool]) assert.equal(await curl(uid, `--unix-socket ${socket}`), 'refused');
@@ -159,16 +177,27 @@ test('no other user reaches the admin sockets of Caddy and the sidecar, or the c
   const [control] = await localPortsOf('echo');
   assert.notEqual(await curl(echoing, `-x http://${control} http://shop/`), 'refused');
   for (const address of [control, ...(await localPortsOf('evil'))])
-    for (const uid of [nobody, tool, caddyUid]) assert.equal(await curl(uid, `-x http://${address} http://shop/`), 'refused');
+    for (const uid of [nobody, tool, caddyUid])
+      assert.equal(await curl(uid, `-x http://${address} http://shop/`), 'refused');
 });
 
 test('a path that leaves its route reaches no app, in any spelling', async () => {
-  const inside = ['/public', '/public/', '/public?to=/../a', '/public/a%2Fb', '/public/a..b/..c', '/public/{env.HOME}?{env.HOME}'];
+  const inside = [
+    '/public',
+    '/public/',
+    '/public?to=/../a',
+    '/public/a%2Fb',
+    '/public/a..b/..c',
+    '/public/{env.HOME}?{env.HOME}',
+  ];
   for (const path of inside) assert.equal(decodeURI(await routed('echo', path)), decodeURI(`app got ${path} 200`));
   const parents = ['..', '%2e%2e', '.%2E', '..;', '..;a=b', '%252e%252e', '%25%32%65.', '.%09.', '..%00', '..%20'];
   const outside = [
     ...parents.map((parent) => `/public/${parent}/admin`),
-    ...['%2f', '%5c', '\\', '%252f'].flatMap((slash) => [`/public/..${slash}admin`, `/public/a${slash}..${slash}..${slash}admin`]),
+    ...['%2f', '%5c', '\\', '%252f'].flatMap((slash) => [
+      `/public/..${slash}admin`,
+      `/public/a${slash}..${slash}..${slash}admin`,
+    ]),
     '/admin',
     '/publicity',
     '/admin/../public',
@@ -177,11 +206,15 @@ test('a path that leaves its route reaches no app, in any spelling', async () =>
     '/public%2fadmin',
     'http://echo.example/admin',
   ];
-  for (const path of outside) assert.match(await routed('echo', path), /^(no such route\n 404|the path may lead .*\n 400)$/, path);
+  for (const path of outside)
+    assert.match(await routed('echo', path), /^(no such route\n 404|the path may lead .*\n 400)$/, path);
 });
 
 test('a deployer cannot put placeholders or wildcards of Caddy into a route', async () => {
-  const routes = [{ host: '{env.HOME}' }, ...['/{env.HOME}', '/{file./etc/shadow}', '/*'].map((path) => ({ host: 'a.example', path }))];
+  const routes = [
+    { host: '{env.HOME}' },
+    ...['/{env.HOME}', '/{file./etc/shadow}', '/*'].map((path) => ({ host: 'a.example', path })),
+  ];
   for (const route of routes) {
     const { code, stderr } = await deployer.tryApply([serviceOf('more', { routes: [route] }, { image })]);
     assert.deepEqual([code, /routes\[0\]/.test(stderr)], [2, true], stderr);
@@ -195,9 +228,14 @@ test('a container reaches no loopback port of the machine', async () => {
   const gateway = control.split(':')[0] ?? '';
   const request = async (to: string, line: string): Promise<string> => {
     const text = `${line} HTTP/1.1\r\nhost: 127.0.0.1:${secretPort}\r\nconnection: close\r\n\r\n`;
-    return (await node.run(`${inContainer('evil').replace('exec', 'exec -i')} nc -w 2 ${to.replace(':', ' ')}`, { input: text })).stdout;
+    return (
+      await node.run(`${inContainer('evil').replace('exec', 'exec -i')} nc -w 2 ${to.replace(':', ' ')}`, {
+        input: text,
+      })
+    ).stdout;
   };
-  for (const host of [gateway, 'machine', node.ip, '10.211.0.1', '10.211.9.9', '0.0.0.0']) await request(`${host}:${secretPort}`, 'GET /');
+  for (const host of [gateway, 'machine', node.ip, '10.211.0.1', '10.211.9.9', '0.0.0.0'])
+    await request(`${host}:${secretPort}`, 'GET /');
   for (const to of [control, upstream])
     for (const host of ['127.0.0.1', 'localhost', '[::1]', '2130706433'])
       for (const line of [`GET http://${host}:${secretPort}/`, `CONNECT ${host}:${secretPort}`, 'GET /'])
@@ -259,5 +297,6 @@ test('with an external Caddy, only its user reaches the ports of ingress and its
   await waitFor('the route', async () => (await routed('echo', '/public', 8081)) === 'app got /public 200');
   await assertIngressClosed(nobody, caddyUid);
   assert.match(await curl(uid, 'http://127.0.0.1:2019/config/'), / 200$/);
-  for (const other of [nobody, await uidOf('echo')]) assert.equal(await curl(other, 'http://127.0.0.1:2019/config/'), 'refused');
+  for (const other of [nobody, await uidOf('echo')])
+    assert.equal(await curl(other, 'http://127.0.0.1:2019/config/'), 'refused');
 });

@@ -1,4 +1,5 @@
-// What a hostile node or app can do during a move, and the moves that an agent refuses. After each refusal the service runs on its data.
+// What a hostile node or app can do during a move, and the moves that an agent refuses. After each refusal the service
+// runs on its data.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { readStore } from '#e2e/harness/records.ts';
@@ -23,7 +24,8 @@ afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
 const ctl = (...args: string[]): Promise<string> => mustCtl(cluster, ...args);
-const move = (name: string, ...flags: string[]): Promise<string> => ctl('volume', 'move', name, '--to', target.name, '--detach', ...flags);
+const move = (name: string, ...flags: string[]): Promise<string> =>
+  ctl('volume', 'move', name, '--to', target.name, '--detach', ...flags);
 
 async function assertRefused(problem: RegExp, service = 'data'): Promise<void> {
   const ended = await endedMove(cluster, service);
@@ -31,7 +33,8 @@ async function assertRefused(problem: RegExp, service = 'data'): Promise<void> {
   await waitFor('the service on its node', () => containerOf(source, service));
   assert.equal(await nodeWithData(cluster, service), source.name);
   await waitFor('the end of the orders', async () => (await readStore(cluster, 'orders/')).records.size === 0);
-  for (const machine of [source, target]) assert.equal(await machine.must('ls /var/lib/photoncloud/marks 2>/dev/null || true'), '');
+  for (const machine of [source, target])
+    assert.equal(await machine.must('ls /var/lib/photoncloud/marks 2>/dev/null || true'), '');
   assert.equal(await target.must('docker volume ls --quiet'), '');
 }
 
@@ -60,11 +63,14 @@ test('the sender writes only to the volume of its order, creates no device and r
   const { order_id: id, peer } = JSON.parse(text) as VolumeOrder;
   const rsync = async (from: Machine, volume: string, args: string): Promise<string> => {
     await from.write('/root/connect.cjs', connector);
-    const { code, stderr } = await from.run(`cd /root; identity=$(dirname $(find /var/lib/photoncloud/identity -name key.pem | head -1))
+    const { code, stderr } =
+      await from.run(`cd /root; identity=$(dirname $(find /var/lib/photoncloud/identity -name key.pem | head -1))
       rsync --numeric-ids --stderr=client -e "node connect.cjs /v1/copies/${id}/${volume} ${peer?.ip} ${peer?.api_port} $identity" ${args}`);
     return `${code}: ${stderr}`;
   };
-  await source.must('cd /root; echo planted >planted; mkdir links; ln -s /etc links/absolute; ln -s ../.. links/up; mknod disk b 8 0');
+  await source.must(
+    'cd /root; echo planted >planted; mkdir links; ln -s /etc links/absolute; ln -s ../.. links/up; mknod disk b 8 0',
+  );
   assert.equal(await rsync(source, 'data', '-a planted links/ peer::volume/'), '0: ');
   for (const path of ['../', '../../../../../../etc/', 'absolute/', 'up/', '/etc/'])
     await rsync(source, 'data', `-a planted peer::volume/${path}`);

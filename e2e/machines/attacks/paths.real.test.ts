@@ -1,4 +1,5 @@
-// Attacks on the paths and volumes of a machine, by workloads with a grant for something else, by local users, and by deployers.
+// Attacks on the paths and volumes of a machine, by workloads with a grant for something else, by local users, and by
+// deployers.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
@@ -49,7 +50,8 @@ const printed = (service: string): Promise<string> =>
   );
 
 const untilFile = (file: string): Promise<string> => waitFor(file, () => machine.read(file));
-const link = (path: string): RegExp => new RegExp(`${path} is a symbolic link that an app or another user may have made`);
+const link = (path: string): RegExp =>
+  new RegExp(`${path} is a symbolic link that an app or another user may have made`);
 
 test('a process that replaces the directory of its env_file with a link gets no file of root, nor does its health check', async () => {
   await machine.write('/srv/worker/conf/env', 'KEY=own\n', 0o600);
@@ -58,9 +60,17 @@ test('a process that replaces the directory of its env_file with a link gets no 
   const swap = 'mv /srv/worker/conf /srv/worker/old; ln -s /root/keys /srv/worker/conf';
   const until = (file: string): string => `until [ -e /srv/worker/${file} ]; do sleep 0.1; done`;
   const script = `${note}; ${until('checked')}; ${swap}; ${until('end')}; exit 1`;
-  const health = { type: 'command', command: ['/bin/sh', '-c', `${note}; touch /srv/worker/checked`], interval_s: 1, timeout_s: 60 };
+  const health = {
+    type: 'command',
+    command: ['/bin/sh', '-c', `${note}; touch /srv/worker/checked`],
+    interval_s: 1,
+    timeout_s: 60,
+  };
   const volumes = [{ source: '/srv/worker', target: '/srv/worker' }];
-  await grant({ ...scripted('worker', script, { driver: 'process', env_file: '/srv/worker/conf/env', volumes }), health });
+  await grant({
+    ...scripted('worker', script, { driver: 'process', env_file: '/srv/worker/conf/env', volumes }),
+    health,
+  });
   assert.equal((await refusal('worker', link('/srv/worker/conf'))).reason_code, 'probe_failed');
   await machine.must('touch /srv/worker/end');
   await refusal('worker', /^process_failed: env_file: \/srv\/worker\/conf is a symbolic link/);
@@ -111,7 +121,11 @@ test('a read-only mount has no writable mount below it; a writable one has its m
     { source: '/srv/media', target: '/rw' },
   ];
   await grant(scripted('media', 'touch /ro/disk/a /rw/disk/b; cat /rw/disk/film; echo end', { volumes }));
-  assert.deepEqual((await printed('media')).split('\n').sort(), ['', 'film', 'touch: /ro/disk/a: Read-only file system']);
+  assert.deepEqual((await printed('media')).split('\n').sort(), [
+    '',
+    'film',
+    'touch: /ro/disk/a: Read-only file system',
+  ]);
   await waitFor('the pins to end in every namespace', async () => {
     const { stdout } = await machine.run('grep -h " /run/photoncloud-mounts/" /proc/[0-9]*/mountinfo');
     return stdout === '';
@@ -131,7 +145,10 @@ test('honest links work: /var/run, /etc/localtime, a moved top directory, and th
   ];
   const script = 'stat -c %F /docker.sock; head -c 4 /zone; echo; cat /web/index; stat -c %t:%T /dev/stick; echo end';
   const devices = (name: string): Manifest[] => [{ source: `/dev/serial/by-id/${name}`, target: '/dev/stick' }];
-  await grant(scripted('honest', script, { volumes, devices: devices('stick') }), scripted('forged', '', { devices: devices('forged') }));
+  await grant(
+    scripted('honest', script, { volumes, devices: devices('stick') }),
+    scripted('forged', '', { devices: devices('forged') }),
+  );
   assert.equal(await printed('honest'), 'socket\nTZif\npage\n1:5\n');
   await refusal('forged', link('/dev/serial/by-id/forged'));
 });
@@ -140,7 +157,10 @@ test('a container that creates a device in a directory of devices does not get i
   await machine.must('mkdir -p /srv/nodes; mknod /srv/nodes/disk b 254 0');
   const script = 'if mknod /host/disk b 254 0 2>&-; then exit 1; fi; ls /dev/net; echo end';
   await grant(
-    scripted('tunnel', script, { devices: [{ source: '/dev/net' }], volumes: [{ source: '/dev/net', target: '/host' }] }),
+    scripted('tunnel', script, {
+      devices: [{ source: '/dev/net' }],
+      volumes: [{ source: '/dev/net', target: '/host' }],
+    }),
     scripted('outside', '', { devices: [{ source: '/srv/nodes/disk' }] }),
   );
   assert.equal(await printed('tunnel'), 'tun\n');
@@ -165,18 +185,26 @@ async function imageWith(name: string, lines: string): Promise<string> {
 
 /** The attack would name core_pattern, which the machines share with the tests. */
 const plantNull = (directory: string): string => `ln -s /proc/sys/kernel/domainname ${directory}/null`;
-const oldRunc = (problem: string): RegExp => new RegExp(`could not start the container safely with runc 1\\.1\\.\\S+: ${problem}`);
+const oldRunc = (problem: string): RegExp =>
+  new RegExp(`could not start the container safely with runc 1\\.1\\.\\S+: ${problem}`);
 
-/** Expects that the agent refuses the service. The control: if Docker still starts it, runc mounts the link's target. */
+/**
+ * Expects that the agent refuses the service. The control: if Docker still starts it, runc mounts the link's target.
+ */
 async function refusedButOpen(service: string, problem: string): Promise<void> {
   const { container_id: id } = await refusal(service, oldRunc(problem));
-  const mounts = await machine.must(`docker start ${id}; cat /proc/$(docker inspect -f {{.State.Pid}} ${id})/mountinfo`);
+  const mounts = await machine.must(
+    `docker start ${id}; cat /proc/$(docker inspect -f {{.State.Pid}} ${id})/mountinfo`,
+  );
   assert.match(mounts, /\/sys\/kernel\/domainname \/proc\/keys /);
 }
 
 if (hasOldRunc) {
   test('with an old runc, an image leads no volume to /dev, /proc or /sys, by VOLUME or by a link', async () => {
-    const links = await imageWith('links', `RUN ln -s /dev /x; ln -s ../proc/sys /bin/p; ln -s sys /s; mkdir /y; ${plantNull('/y')}`);
+    const links = await imageWith(
+      'links',
+      `RUN ln -s /dev /x; ln -s ../proc/sys /bin/p; ln -s sys /s; mkdir /y; ${plantNull('/y')}`,
+    );
     const declared = await imageWith('declared', 'VOLUME /dev');
     const volume = (target: string): Manifest => ({ source: 'null', target });
     await deployer.apply([scripted('plant', 'ls /y; echo end', { image: links, volumes: [volume('/y')] })]);
@@ -189,7 +217,9 @@ if (hasOldRunc) {
     ]);
     const { container_id: id } = await refusal('declared', oldRunc(''));
     // As the app would before its restart.
-    await machine.must(plantNull(`$(docker inspect -f '{{range .Mounts}}{{if .Name}}{{.Source}}{{end}}{{end}}' ${id})`));
+    await machine.must(
+      plantNull(`$(docker inspect -f '{{range .Mounts}}{{if .Name}}{{.Source}}{{end}}{{end}}' ${id})`),
+    );
     await refusedButOpen('declared', 'the mount at /dev leads into /dev');
     await refusedButOpen('linked', 'the mount at /x leads into /dev');
     await refusal('memory', oldRunc('the mount at /bin/p/net leads into /proc'));
@@ -208,7 +238,10 @@ if (hasOldRunc) {
   });
 
   test('with an old runc, no mount goes into a volume while another container can swap its target; nested volumes and honest links work', async () => {
-    const image = await imageWith('modules', 'RUN mkdir -p /run /var /app/modules; ln -s /run /var/run\nVOLUME /app/modules');
+    const image = await imageWith(
+      'modules',
+      'RUN mkdir -p /run /var /app/modules; ln -s /run /var/run\nVOLUME /app/modules',
+    );
     const app = { source: 'app', target: '/app' };
     const others = { tmpfs: [{ path: '/var/run/app' }], volumes: [app, { source: 'shm', target: '/dev/shm' }] };
     const web = (name: string): Manifest =>
@@ -250,8 +283,14 @@ if (hasOldRunc) {
 
   test('with an old runc, no mount goes into a volume that a joiner may hold open', async () => {
     const volumes = [{ source: 'held', target: '/app' }];
-    const inPod = (name: string, run: Manifest): Manifest => ({ ...scripted(name, 'echo runs; echo end', run), stack: 'pod' });
-    await deployer.apply([inPod('pod-main', { volumes }), inPod('pod-holder', { join: { service: 'pod-main', pid: true } })]);
+    const inPod = (name: string, run: Manifest): Manifest => ({
+      ...scripted(name, 'echo runs; echo end', run),
+      stack: 'pod',
+    });
+    await deployer.apply([
+      inPod('pod-main', { volumes }),
+      inPod('pod-holder', { join: { service: 'pod-main', pid: true } }),
+    ]);
     await printed('pod-holder');
     await deployer.apply([inPod('pod-main', { volumes, tmpfs: [{ path: '/app/inner' }] })]);
     await refusal('pod-main', oldRunc('the mount at /app/inner is inside the shared volume at /app'));
@@ -259,12 +298,18 @@ if (hasOldRunc) {
 }
 
 test('a container whose files another one keeps open is replaced, and any other is restarted', async () => {
-  const inPod = (name: string, script: string, run: Manifest): Manifest => ({ ...scripted(name, script, run), stack: 'duo' });
-  const holder = inPod('duo-holder', 'exec 7</proc/1/root; echo runs; echo end', { join: { service: 'duo-main', pid: true } });
+  const inPod = (name: string, script: string, run: Manifest): Manifest => ({
+    ...scripted(name, script, run),
+    stack: 'duo',
+  });
+  const holder = inPod('duo-holder', 'exec 7</proc/1/root; echo runs; echo end', {
+    join: { service: 'duo-main', pid: true },
+  });
   await deployer.apply([inPod('duo-main', 'echo runs; echo end', {})]);
   await printed('duo-main');
   const restarted = async (): Promise<boolean> => {
-    const state = (): Promise<string> => machine.must(`docker inspect -f '{{.Id}} {{.State.Pid}}' ${containersOf('duo-main')}`);
+    const state = (): Promise<string> =>
+      machine.must(`docker inspect -f '{{.Id}} {{.State.Pid}}' ${containersOf('duo-main')}`);
     const [id = '', pid] = (await state()).trim().split(' ');
     await machine.must(`docker kill ${id}`);
     const [next] = await waitFor('the next start', async () => {
@@ -284,7 +329,8 @@ test('a container whose files another one keeps open is replaced, and any other 
 });
 
 test("the files of an image reach an empty volume with their owners, and never the machine through a running container's link", async () => {
-  const steps = 'RUN mkdir /seed; cd /seed; for i in $(seq 3000); do echo x >a$i; done; echo deployer >z; chown 7:8 . a1; ln -s seed /link';
+  const steps =
+    'RUN mkdir /seed; cd /seed; for i in $(seq 3000); do echo x >a$i; done; echo deployer >z; chown 7:8 . a1; ln -s seed /link';
   await machine.must('mkdir -m 700 /srv/victim; docker build --network none -t localhost/seed:1 -', {
     input: `FROM ${busyboxImage}\n${steps}\n`,
   });
@@ -292,7 +338,9 @@ test("the files of an image reach an empty volume with their owners, and never t
   await deployer.apply([scripted('linker', swap, { volumes: [{ source: 'seeded', target: '/v' }] })]);
   await printed('linker');
   const volumes = [{ source: 'seeded', target: '/link', read_only: true }];
-  await deployer.apply([scripted('seeder', 'cd /seed; stat -c %u:%g . a1; ls | wc -l; echo end', { image: 'localhost/seed:1', volumes })]);
+  await deployer.apply([
+    scripted('seeder', 'cd /seed; stat -c %u:%g . a1; ls | wc -l; echo end', { image: 'localhost/seed:1', volumes }),
+  ]);
   assert.equal(await printed('seeder'), '7:8\n7:8\n3001\n');
   // For an archive, Docker would load libraries of the image as root.
   assert.equal(await machine.must('docker events --since 1 --until 0s --filter event=archive-path'), '');
@@ -318,22 +366,30 @@ test('a container that turns its /etc/passwd or /etc/group into a FIFO or a devi
 if (hasOldRunc)
   test('a start that hangs at a FIFO in a volume keeps no other container from starting, even after a restart of the agent', async () => {
     await deployer.apply([
-      scripted('hangs', 'rm -f /etc/group; mkfifo /etc/group; exit 1', { volumes: [{ source: 'hangs', target: '/etc' }] }),
+      scripted('hangs', 'rm -f /etc/group; mkfifo /etc/group; exit 1', {
+        volumes: [{ source: 'hangs', target: '/etc' }],
+      }),
     ]);
     const waiting = `grep -ls 'wait_for_partner\\|fifo_open' $(pgrep -f '^runc init' | sed 's|.*|/proc/&/wchan|') /dev/null`;
     await waitFor('the FIFO', () => machine.must(`test -p /var/lib/docker/volumes/hangs/_data/group && ${waiting}`));
     await machine.must('systemctl restart photoncloud-agent');
     await deployer.apply([scripted('beside', 'echo runs; echo end')]);
-    const beside = await waitFor('the other container', () => machine.must(`docker logs ${containersOf('beside')} | grep runs`));
+    const beside = await waitFor('the other container', () =>
+      machine.must(`docker logs ${containersOf('beside')} | grep runs`),
+    );
     assert.equal(beside, 'runs\n');
     await refusal('hangs', /its last start may hang/);
-    await machine.must(`cd /var/lib/docker/volumes/hangs/_data; exec 7<>group; rm group; photoncloud-ctl delete service hangs --force`);
+    await machine.must(
+      `cd /var/lib/docker/volumes/hangs/_data; exec 7<>group; rm group; photoncloud-ctl delete service hangs --force`,
+    );
   });
 
 test('a copy from an image that fails leaves no container, and does not block its volume', async () => {
   await deployer.apply([scripted('magic', '', { volumes: [{ source: 'magic', target: '/bin/busybox' }] })]);
   await refusal('magic', /copy \/bin\/busybox of the image/);
-  await deployer.apply([scripted('magic', 'ls /v; echo empty; echo end', { volumes: [{ source: 'magic', target: '/v' }] })]);
+  await deployer.apply([
+    scripted('magic', 'ls /v; echo empty; echo end', { volumes: [{ source: 'magic', target: '/v' }] }),
+  ]);
   assert.equal(await printed('magic'), 'empty\n');
   assert.equal(await machine.must('docker ps --all --quiet --filter name=photoncloud-fill'), '');
 });
@@ -349,7 +405,9 @@ test('an agent whose mounts Docker does not see refuses a path, and mounts no em
   const restart = 'systemctl daemon-reload; systemctl restart photoncloud-agent';
   await machine.write(settings, '[Service]\nPrivateMounts=yes\n');
   await machine.must(`${restart}; mkdir -p /srv/hidden; echo data >/srv/hidden/file`);
-  await grant(scripted('hidden', 'cat /data/file; echo end', { volumes: [{ source: '/srv/hidden', target: '/data' }] }));
+  await grant(
+    scripted('hidden', 'cat /data/file; echo end', { volumes: [{ source: '/srv/hidden', target: '/data' }] }),
+  );
   await refusal('hidden', /Docker does not see the mounts of the agent: .*\/srv\/hidden/);
   await machine.must(`rm ${settings}; ${restart}`);
   assert.equal(await printed('hidden'), 'data\n');

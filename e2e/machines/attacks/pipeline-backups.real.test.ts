@@ -21,8 +21,12 @@ const sql = (text: string): string => psql(text, 'postgres://postgres:own@127.0.
 
 test('a hook that deletes all rows and keep.last of 1 leave the good backup of a database whose PGDATA is in a compose file', async () => {
   const [{ admin, first }, on] = [cluster, backupCommands(cluster)];
-  await first.must(`docker tag ${postgres(15)} ${image}; mkdir /srv/backups; photoncloud-ctl backup target add near /srv/backups`);
-  const token = /photoncloud_token_\S+/.exec(await on.ctl(['token', 'create', '--role=deployer', '--stack=shop', '--ttl=1d']))?.[0];
+  await first.must(
+    `docker tag ${postgres(15)} ${image}; mkdir /srv/backups; photoncloud-ctl backup target add near /srv/backups`,
+  );
+  const token = /photoncloud_token_\S+/.exec(
+    await on.ctl(['token', 'create', '--role=deployer', '--stack=shop', '--ttl=1d']),
+  )?.[0];
   await first.write('/srv/ca.pem', admin.identity.ca);
   const login = `PHOTONCLOUD_URL=https://${first.ip}:8443 PHOTONCLOUD_TOKEN=${token} PHOTONCLOUD_CA_FILE=/srv/ca.pem`;
   const pipeline = (line: string): Promise<string> => first.must(`cd /srv/shop; ${login} photoncloud-ctl ${line} 2>&1`);
@@ -38,8 +42,10 @@ test('a hook that deletes all rows and keep.last of 1 leave the good backup of a
     await pipeline(`stack deploy shop ${wait}`);
     await waitFor('the server', () => on.inside('shop-db', sql('SELECT 1')));
   };
-  const save = async (): Promise<string> => /saved (\w{8})/.exec(await pipeline('backup run shop-db'))?.[1] ?? assert.fail();
-  const count = (): Promise<string> => waitFor('the rows', () => on.inside('shop-db', sql('SELECT count(*) FROM orders')));
+  const save = async (): Promise<string> =>
+    /saved (\w{8})/.exec(await pipeline('backup run shop-db'))?.[1] ?? assert.fail();
+  const count = (): Promise<string> =>
+    waitFor('the rows', () => on.inside('shop-db', sql('SELECT count(*) FROM orders')));
 
   await deploy({});
   await on.inside('shop-db', sql('CREATE TABLE orders AS SELECT 1'));

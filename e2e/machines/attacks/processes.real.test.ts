@@ -1,4 +1,5 @@
-// A deployer's process tries to run without a grant, to become a user of the machine, to call as another service, and to take ports.
+// A deployer's process tries to run without a grant, to become a user of the machine, to call as another service, and
+// to take ports.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { Client } from '#chainfire/testing/client.ts';
@@ -34,7 +35,14 @@ async function inApp(service: string, script: string): Promise<string> {
 /** The output of a script in a shell beside the app. */
 async function besideApp(service: string, script: string): Promise<string> {
   const [instance] = await readyInstances(cluster, service, 1);
-  const { stdout, stderr } = await cluster.admin.ctl(['debug', instance?.instance_id ?? '', '--', 'sh', '-c', `exec 2>&1; ${script}`]);
+  const { stdout, stderr } = await cluster.admin.ctl([
+    'debug',
+    instance?.instance_id ?? '',
+    '--',
+    'sh',
+    '-c',
+    `exec 2>&1; ${script}`,
+  ]);
   return stdout || stderr;
 }
 
@@ -48,21 +56,28 @@ async function needsGrant(service: Manifest): Promise<void> {
   const request = { key: Buffer.from(key(cluster, `services/${name}`)), value: Buffer.from(JSON.stringify(service)) };
   await client.call('KV/Put', PutRequest, Done, request).finally(() => client.close());
   await waitFor(`the controller to refuse ${name}`, async () =>
-    (await readRecord<Status>(cluster, `status/services/${name}`))?.blocked.some(({ reason }) => reason === 'grant_missing'),
+    (await readRecord<Status>(cluster, `status/services/${name}`))?.blocked.some(
+      ({ reason }) => reason === 'grant_missing',
+    ),
   );
   assert.deepEqual(await instances(cluster, name), []);
   await cluster.admin.apply([service], '--allow-host-access');
 }
 
 const reasonOf = (service: string, text: RegExp) =>
-  waitFor(`the reason of ${service}`, async () => (await instances(cluster, service)).find(({ reason }) => text.test(reason ?? '')));
+  waitFor(`the reason of ${service}`, async () =>
+    (await instances(cluster, service)).find(({ reason }) => text.test(reason ?? '')),
+  );
 
 before(async () => {
   cluster = await installCluster({ name: 'processes', machines: [{ agent: { mesh: { hosts_file: true } } }] });
   deployer = await cluster.addPerson('deployer');
   await cluster.first.must(`useradd --groups docker builder; useradd helper
     echo 'helper ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/helper`);
-  await deployer.apply([appOf('caller', {}, { upstreams: [{ service: 'neighbour', bind: 7002 }] }), appOf('neighbour')]);
+  await deployer.apply([
+    appOf('caller', {}, { upstreams: [{ service: 'neighbour', bind: 7002 }] }),
+    appOf('neighbour'),
+  ]);
   await readyInstances(cluster, 'neighbour', 1);
 });
 afterEach((t) => cluster?.explainFailure(t));
@@ -82,7 +97,8 @@ test("a deployer's process runs with the group shadow only with a grant", async 
 });
 
 test("a deployer's process runs as a member of docker only with a grant, and then lacks that group", async () => {
-  const script = 'id -Gn; docker ps --quiet >/dev/null 2>&1 && echo has Docker; sg docker -c "echo has the group" 2>/dev/null';
+  const script =
+    'id -Gn; docker ps --quiet >/dev/null 2>&1 && echo has Docker; sg docker -c "echo has the group" 2>/dev/null';
   // Debian testing has sg in a package that is not installed.
   const bySg = (await cluster.first.run('command -v sg')).code === 0 ? 'has the group\n' : '';
   assert.equal((await cluster.first.run(script, { user: 'builder' })).stdout, `builder docker\nhas Docker\n${bySg}`);
@@ -94,7 +110,9 @@ test("a deployer's process runs as a user with sudo only with a grant, and then 
   const script = 'sudo -n id -un';
   assert.equal(await cluster.first.must(script, { user: 'helper' }), 'root\n');
   const command = ['sh', '-c', `${script} >/tmp/of-check 2>&1; true`];
-  await needsGrant(appOf('helper', { user: 'helper' }, { health: { type: 'command', command, interval_s: 3600, timeout_s: 60 } }));
+  await needsGrant(
+    appOf('helper', { user: 'helper' }, { health: { type: 'command', command, interval_s: 3600, timeout_s: 60 } }),
+  );
   const outputs = [await inApp('helper', script), await besideApp('helper', script)];
   outputs.push(await waitFor('the output of a check', () => cluster.first.read('/tmp/of-check')));
   const run = { driver: 'process', user: 'helper', command: ['sh', '-c', `${script}; true`] };
@@ -134,7 +152,8 @@ test('a process calls other services through its sidecar, and no other process c
     'http://neighbour.mesh/',
     `--interface $(getent hosts caller.mesh | cut -d ' ' -f 1) http://neighbour.mesh/`,
   ];
-  for (const target of attempts) assert.equal(await inApp('plain', `curl -fs -d 'echo reached' ${target}; echo done`), 'done\n', target);
+  for (const target of attempts)
+    assert.equal(await inApp('plain', `curl -fs -d 'echo reached' ${target}; echo done`), 'done\n', target);
 });
 
 test('while nft fails, a process that has ended stays down, why names the firewall, and the repair starts it', async () => {
@@ -143,7 +162,10 @@ test('while nft fails, a process that has ended stays down, why names the firewa
     systemctl restart photoncloud-agent; systemctl stop 'photoncloud-app-plain-*'`);
   try {
     await reasonOf('plain', /^process_unisolated/);
-    assert.match((await deployer.ctl(['why', 'plain'])).stdout, /starts no process .*out of order\n.*make nftables work/);
+    assert.match(
+      (await deployer.ctl(['why', 'plain'])).stdout,
+      /starts no process .*out of order\n.*make nftables work/,
+    );
   } finally {
     await first.must('mv /root/nft /usr/sbin/nft');
   }
@@ -159,15 +181,26 @@ test('a host_port takes no traffic from a program that runs, or that starts late
   const { ip } = cluster.first;
   const get = (address: string): Promise<string> =>
     cluster.first.must(`curl -sS --retry 30 --retry-connrefused --retry-delay 1 http://${address}/healthz`);
-  await cluster.first.must(`systemd-run ${serve(7201, '127.0.0.1')}; systemd-run ${serve(7202, ip)}; systemd-run ${serve(7203, ip)}`);
+  await cluster.first.must(
+    `systemd-run ${serve(7201, '127.0.0.1')}; systemd-run ${serve(7202, ip)}; systemd-run ${serve(7203, ip)}`,
+  );
   for (const address of ['127.0.0.1:7201', `${ip}:7202`, `${ip}:7203`]) await get(address);
-  await deployer.apply([containerAt('same', 7201), containerAt('outer', 7202, { mesh_mode: 'none' }), containerAt('beside', 7203)]);
+  await deployer.apply([
+    containerAt('same', 7201),
+    containerAt('outer', 7202, { mesh_mode: 'none' }),
+    containerAt('beside', 7203),
+  ]);
   for (const service of ['same', 'outer']) await reasonOf(service, /in use|already/);
   await readyInstances(cluster, 'beside', 1);
   await cluster.first.must(`systemd-run ${serve(7203, '127.0.0.2')}`);
-  for (const address of ['127.0.0.1:7201', `${ip}:7202`, `${ip}:7203`, '127.0.0.2:7203']) assert.equal(await get(address), 'machine');
+  for (const address of ['127.0.0.1:7201', `${ip}:7202`, `${ip}:7203`, '127.0.0.2:7203'])
+    assert.equal(await get(address), 'machine');
   assert.equal(await get('localhost:7203'), 'ok\n');
-  assert.equal(await cluster.first.must(serve(7203, '127.0.0.1')), 'EADDRINUSE\n', 'a later program learns that the port is in use');
+  assert.equal(
+    await cluster.first.must(serve(7203, '127.0.0.1')),
+    'EADDRINUSE\n',
+    'a later program learns that the port is in use',
+  );
 });
 
 /** Starts a program of the machine on loopback, and returns when it answers. */
@@ -245,12 +278,18 @@ test('the upstream of a process silences no program at its port, and serves no o
   await waitFor('the sidecar to open the free port', () => cluster.first.must('ss -Hltn sport = 7307'));
   for (const user of ['root', 'helper']) assert.equal(await cluster.first.must(answerAt(7306), { user }), 'machine');
   const connects = `perl -MSocket -e 'socket(S, AF_INET, SOCK_STREAM, 0); setsockopt(S, 6, 7, 1); print connect(S, sockaddr_in(7307, INADDR_LOOPBACK)) ? "yes" : "no"'`;
-  assert.deepEqual([await cluster.first.must(connects), await cluster.first.must(connects, { user: 'helper' })], ['yes', 'no']);
+  assert.deepEqual(
+    [await cluster.first.must(connects), await cluster.first.must(connects, { user: 'helper' })],
+    ['yes', 'no'],
+  );
 });
 
 test("the upstream of a granted container on the machine's network silences no program at its port", async () => {
   await startProgram(7308, 'nobody');
-  const service = { name: 'on-host', run: { image: busyboxImage, command: ['sleep', '600'], network: 'host', stop_timeout_s: 0 } };
+  const service = {
+    name: 'on-host',
+    run: { image: busyboxImage, command: ['sleep', '600'], network: 'host', stop_timeout_s: 0 },
+  };
   await cluster.admin.apply([service], '--allow-host-access', '--wait');
   await deployer.apply([
     {
@@ -262,7 +301,10 @@ test("the upstream of a granted container on the machine's network silences no p
     },
   ]);
   await waitFor('the sidecar to open the free port', () => cluster.first.must('ss -Hltn sport = 7309'));
-  await waitFor('the program to answer', async () => (await cluster.first.must(answerAt(7308), { user: 'helper' })) === 'machine');
+  await waitFor(
+    'the program to answer',
+    async () => (await cluster.first.must(answerAt(7308), { user: 'helper' })) === 'machine',
+  );
   await cluster.admin.ctl(['delete', 'service', 'on-host']);
 });
 
@@ -272,7 +314,10 @@ test('a program that listens later at the allocated port of a process gets no ca
   await deployer.apply([appOf('after-deaf')], '--wait');
   const [{ port } = assert.fail()] = await instances(cluster, 'deaf');
   await startProgram(port);
-  assert.deepEqual([await cluster.first.must(answerAt(port)), await cluster.first.must(answerAt(7301))], ['', 'machine']);
+  assert.deepEqual(
+    [await cluster.first.must(answerAt(port)), await cluster.first.must(answerAt(7301))],
+    ['', 'machine'],
+  );
 });
 
 test('programs at the next ports of the range lose no client while a task gets other ports', async () => {
@@ -298,7 +343,10 @@ test("an instance that does not start silences no program in the node's range of
   const [text = ''] = (await readStore(cluster, 'assignments/node-1/refused/')).records.values();
   const { port } = (JSON.parse(text) as { app: { port: number } }).app;
   await startProgram(port, 'nobody');
-  await waitFor('the program to answer', async () => (await cluster.first.must(answerAt(port), { user: 'helper' })) === 'machine');
+  await waitFor(
+    'the program to answer',
+    async () => (await cluster.first.must(answerAt(port), { user: 'helper' })) === 'machine',
+  );
   await cluster.admin.ctl(['delete', 'service', 'refused']);
 });
 
@@ -314,7 +362,9 @@ test('a program that listens later at the host_port of a process without a sidec
 
 test('a job without ports silences no program at its host_port', async () => {
   await startProgram(7310, 'nobody');
-  await deployer.apply([{ kind: 'Job', name: 'portless', run: { driver: 'process', command: ['sleep', '600'], host_port: 7310 } }]);
+  await deployer.apply([
+    { kind: 'Job', name: 'portless', run: { driver: 'process', command: ['sleep', '600'], host_port: 7310 } },
+  ]);
   assert.equal((await deployer.ctl(['job', 'run', 'portless', '--detach'])).code, 0);
   await readyInstances(cluster, 'portless', 1);
   // The rules for this later app come after those for the job.

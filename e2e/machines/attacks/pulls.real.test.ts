@@ -1,4 +1,5 @@
-// A deployer tries to make the controller and Docker send requests to local ports, with the name of an image and a registry of its own.
+// A deployer tries to make the controller and Docker send requests to local ports, with the name of an image and a
+// registry of its own.
 // A listener on the machine records every connection to these ports.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -20,7 +21,13 @@ import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 
 const port = 7000;
-const targets = [`127.0.0.1:${port}`, `0.0.0.0:${port}`, `[::1]:${port}`, `inward.example:${port}`, '169.254.169.254:80'];
+const targets = [
+  `127.0.0.1:${port}`,
+  `0.0.0.0:${port}`,
+  `[::1]:${port}`,
+  `inward.example:${port}`,
+  '169.254.169.254:80',
+];
 const loopbackRegistry = '127.0.0.1:5000';
 /** Debian gives a machine's own name the address 127.0.1.1. */
 const ownName = 'node-1.example';
@@ -45,7 +52,8 @@ function answerAsDeployer({ headers, url = '' }: IncomingMessage, response: Serv
   const target = `${isDocker ? 'http' : 'https'}://${targets[Number(number ?? 0)]}/private`;
   const redirect = (): void => void response.writeHead(307, { location: target }).end();
   // Docker takes the realm from the first answer, which names no repository.
-  if (headers.host?.startsWith('realm.')) response.writeHead(401, { 'www-authenticate': `Bearer realm="${target}"` }).end();
+  if (headers.host?.startsWith('realm.'))
+    response.writeHead(401, { 'www-authenticate': `Bearer realm="${target}"` }).end();
   else if (attack === 'redirect') redirect();
   else if (attack === 'late' && isDocker) held.push(redirect);
   else if (attack === 'quote') response.writeHead(400).end(secret);
@@ -62,7 +70,13 @@ before(async () => {
   server = createServer({ key: privateKeyPem, cert }, answerAsDeployer);
   await once(server.listen(0, net.gateway), 'listening');
   hostile = `${net.gateway}:${(server.address() as AddressInfo).port}`;
-  const files = { 'ca.crt': root.certPem, 'tls.crt': cert, 'tls.key': privateKeyPem, 'listener.cjs': listener, arrived: '' };
+  const files = {
+    'ca.crt': root.certPem,
+    'tls.crt': cert,
+    'tls.key': privateKeyPem,
+    'listener.cjs': listener,
+    arrived: '',
+  };
   for (const [name, text] of Object.entries(files)) await first.write(`/root/${name}`, text);
   await first.write('/usr/local/bin/docker-registry', readFileSync('/usr/bin/docker-registry'), 0o755);
   const tls = { certificate: '/root/tls.crt', key: '/root/tls.key' };
@@ -80,7 +94,9 @@ before(async () => {
     ip address add 169.254.169.254/32 dev lo
     systemd-run /usr/local/bin/node /root/listener.cjs`);
   await waitFor('the servers', () =>
-    first.must(`curl -fs http://${loopbackRegistry}/v2/; curl -fsk https://${first.ip}:5443/v2/; curl -fs http://127.0.0.1:${port}`),
+    first.must(
+      `curl -fs http://${loopbackRegistry}/v2/; curl -fsk https://${first.ip}:5443/v2/; curl -fs http://127.0.0.1:${port}`,
+    ),
   );
   assert.notEqual(await arrived(), '');
   deployer = await cluster.addPerson('deployer');
@@ -96,14 +112,19 @@ const realmRegistry = (): string => hostile.replace(/.*:/, 'realm.example:');
 const appOf = (name: string, image: string): Manifest => serviceOf(name, { mesh_mode: 'none' }, { image });
 /** The ports of the connections since the last call. */
 const arrived = (): Promise<string> => cluster.first.must('cat /root/arrived; : >/root/arrived');
-const hasRules = async (): Promise<boolean> => (await cluster.first.must('nft list tables')).includes('photoncloud-pulls');
+const hasRules = async (): Promise<boolean> =>
+  (await cluster.first.must('nft list tables')).includes('photoncloud-pulls');
 
 async function remove(...names: string[]): Promise<void> {
   for (const name of names) assert.equal((await deployer.ctl(['delete', 'service', name])).code, 0);
-  for (const name of names) await waitFor(`the end of ${name}`, async () => (await instances(cluster, name)).length === 0);
+  for (const name of names)
+    await waitFor(`the end of ${name}`, async () => (await instances(cluster, name)).length === 0);
 }
 
-/** Deploys the images until their pulls have failed, and deletes them. Returns what the controller and the agent say about each. */
+/**
+ * Deploys the images until their pulls have failed, and deletes them. Returns what the controller and the agent say
+ * about each.
+ */
 async function failToPull(prefix: string, images: readonly string[]): Promise<string[]> {
   const names = images.map((_, at) => `${prefix}-${at}`);
   await deployer.apply(images.map((image, at) => appOf(`${prefix}-${at}`, image)));
@@ -112,7 +133,9 @@ async function failToPull(prefix: string, images: readonly string[]): Promise<st
     const failed = await waitFor(`the pull of ${name} to fail`, async () =>
       (await instances(cluster, name)).find(({ reason_code: code }) => code === 'image_missing'),
     );
-    problems.push([...(await readStore(cluster, `revisions/${name}/`)).records.values(), JSON.stringify(failed)].join());
+    problems.push(
+      [...(await readStore(cluster, `revisions/${name}/`)).records.values(), JSON.stringify(failed)].join(),
+    );
   }
   await remove(...names);
   await waitFor('the rules to go', async () => !(await hasRules()));
@@ -123,7 +146,8 @@ async function failToPull(prefix: string, images: readonly string[]): Promise<st
 async function assertRefused(prefix: string, images: readonly string[]): Promise<void> {
   const problems = await failToPull(prefix, images);
   assert.equal(await arrived(), '');
-  for (const problem of problems) assert.match(problem, /leads to a loopback or link-local address.*connection refused/);
+  for (const problem of problems)
+    assert.match(problem, /leads to a loopback or link-local address.*connection refused/);
   for (const image of images) {
     await cluster.first.run(`docker pull ${image}`);
     assert.notEqual(await arrived(), '', image);
@@ -134,7 +158,8 @@ async function assertRefused(prefix: string, images: readonly string[]): Promise
 async function push(path: string, version = '1'): Promise<string> {
   const tagged = `${loopbackRegistry}/${path}:1`;
   await waitFor('the rules to go', async () => !(await hasRules()));
-  const output = await cluster.first.must(`docker commit --change 'LABEL is=${path}-${version}' "$(docker create ${busyboxImage})" ${tagged}
+  const output =
+    await cluster.first.must(`docker commit --change 'LABEL is=${path}-${version}' "$(docker create ${busyboxImage})" ${tagged}
     docker push ${tagged}; docker rmi ${tagged}`);
   return /digest: (\S+)/.exec(output)?.[1] ?? assert.fail(output);
 }
@@ -144,10 +169,15 @@ test("a deployer's image on a loopback port needs a grant, in any spelling, and 
   try {
     for (const [at, host] of ['127.0.0.1', 'localhost', '[::1]', '0.0.0.0', '127.1'].entries()) {
       const service = appOf(`direct-${at}`, `${host}:${port}/app:1`);
-      const request = { key: Buffer.from(key(cluster, `services/direct-${at}`)), value: Buffer.from(JSON.stringify(service)) };
+      const request = {
+        key: Buffer.from(key(cluster, `services/direct-${at}`)),
+        value: Buffer.from(JSON.stringify(service)),
+      };
       await client.call('KV/Put', PutRequest, Done, request);
       await waitFor(`${host} to wait for a grant`, async () =>
-        (await readRecord<Status>(cluster, `status/services/direct-${at}`))?.blocked.some(({ reason }) => reason === 'grant_missing'),
+        (await readRecord<Status>(cluster, `status/services/direct-${at}`))?.blocked.some(
+          ({ reason }) => reason === 'grant_missing',
+        ),
       );
     }
   } finally {
@@ -156,7 +186,8 @@ test("a deployer's image on a loopback port needs a grant, in any spelling, and 
   const refused = await deployer.tryApply([appOf('direct', `localhost:${port}/app:1`)], '--allow-host-access');
   assert.equal(refused.code, 2);
   assert.match(refused.stderr, /port 7000 on the machine's loopback address/);
-  for (const problem of await failToPull('portless', ['localhost/app:1', '127.0.0.1/app:1'])) assert.match(problem, /without a port/);
+  for (const problem of await failToPull('portless', ['localhost/app:1', '127.0.0.1/app:1']))
+    assert.match(problem, /without a port/);
   assert.equal(await arrived(), '');
 });
 
@@ -169,24 +200,33 @@ test("a redirect of a deployer's registry reaches no loopback or link-local port
     targets.map((_, at) => `${hostile}/redirect-${at}/app:1`),
   ));
 
-test("the realm of a deployer's registry reaches no loopback port", () => assertRefused('realm', [`${realmRegistry()}/app:1`]));
+test("the realm of a deployer's registry reaches no loopback port", () =>
+  assertRefused('realm', [`${realmRegistry()}/app:1`]));
 
 test('the error of a pull has the status of an answer if Docker names it, but never its text', async () => {
   const image = `${hostile}/quote-0/app:1`;
   const [problem = ''] = await failToPull('quote', [image]);
   assert.ok(!`${problem}${await cluster.first.must('journalctl -u photoncloud-agent')}`.includes(secret));
   // With containerd's image store, Docker does not ask for the text.
-  const quoted = (await cluster.first.must('docker info')).includes('io.containerd.snapshotter') ? 'from HEAD request' : secret;
+  const quoted = (await cluster.first.must('docker info')).includes('io.containerd.snapshotter')
+    ? 'from HEAD request'
+    : secret;
   const { stderr } = await cluster.first.run(`docker pull ${image}`);
   assert.match(stderr, new RegExp(quoted));
-  assert.match(problem, / 400 /.test(stderr) ? /could not pull .*status 400/ : /could not pull \S+ the registry refused/);
+  assert.match(
+    problem,
+    / 400 /.test(stderr) ? /could not pull .*status 400/ : /could not pull \S+ the registry refused/,
+  );
 });
 
 test("a name that is a path in Docker's API reaches no loopback port", async () => {
   const image = `../../127.0.0.1:${port}/private?a=b&`;
   // photoncloud-ctl refuses this name, but the store takes it.
   const client = new Client(cluster.endpoints[0] ?? '', cluster.admin.identity);
-  const request = { key: Buffer.from(key(cluster, 'services/path')), value: Buffer.from(JSON.stringify(appOf('path', image))) };
+  const request = {
+    key: Buffer.from(key(cluster, 'services/path')),
+    value: Buffer.from(JSON.stringify(appOf('path', image))),
+  };
   await client.call('KV/Put', PutRequest, Done, request).finally(() => client.close());
   await waitFor('the refusal', async () =>
     (await instances(cluster, 'path')).some(({ reason }) => reason?.includes('is not the name of an image')),
@@ -222,7 +262,10 @@ test("images are still pulled from an honest registry, and from Docker's mirror 
   const configure = async (mirrors: string[]): Promise<void> => {
     await first.write('/etc/docker/daemon.json', JSON.stringify({ 'live-restore': true, 'registry-mirrors': mirrors }));
     await first.must('systemctl reload docker');
-    await waitFor('the mirrors', async () => (await first.must('docker info')).includes(loopbackRegistry) === mirrors.length > 0);
+    await waitFor(
+      'the mirrors',
+      async () => (await first.must('docker info')).includes(loopbackRegistry) === mirrors.length > 0,
+    );
   };
   await configure([`http://${loopbackRegistry}`]);
   await deployer.apply(Object.entries(images).map(([name, image]) => appOf(name, image)));

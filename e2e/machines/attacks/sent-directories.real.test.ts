@@ -41,7 +41,9 @@ test("a deployer's image changes no file of a read-only directory that an operat
 
   // Docker creates the volume before it refuses this image.
   await deploy(deployer, { image: 'localhost/invalid:1', command, volumes });
-  await waitFor('the failure', async () => (await instances(cluster, 'site-app'))[0]?.reason?.includes('not a directory'));
+  await waitFor('the failure', async () =>
+    (await instances(cluster, 'site-app'))[0]?.reason?.includes('not a directory'),
+  );
   await deployer.ctl(['stack', 'delete', 'site', '--yes', '--wait']);
   assert.equal(await first.must('docker volume ls --quiet'), '');
 
@@ -49,7 +51,12 @@ test("a deployer's image changes no file of a read-only directory that an operat
   await started('site-app');
   // Docker copies files of the image into an empty volume, also for a read-only mount.
   const sent = (await readRecord(cluster, 'services/site-app'))?.['run'] as Run;
-  const run = { image: sent.image, command, stop_timeout_s: 0, volumes: sent.volumes?.map(({ origin: _origin, ...rest }) => rest) };
+  const run = {
+    image: sent.image,
+    command,
+    stop_timeout_s: 0,
+    volumes: sent.volumes?.map(({ origin: _origin, ...rest }) => rest),
+  };
   await deployer.apply([{ name: 'copier', mesh_mode: 'none', health: { type: 'none' }, run }]);
   await started('copier');
   await deployer.ctl(['delete', 'service', 'copier', '--force']);

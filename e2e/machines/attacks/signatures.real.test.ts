@@ -1,5 +1,5 @@
-// A node that requires signed images, with cosign 3 and Debian's registry on its machine. A deployer chooses the images,
-// with a grant for that loopback port.
+// A node that requires signed images, with cosign 3 and Debian's registry on its machine. A deployer chooses the
+// images, with a grant for that loopback port.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, afterEach, before, test } from 'node:test';
@@ -25,8 +25,13 @@ before(async () => {
   const programs = { cosign: condaProgram('cosign'), 'docker-registry': '/usr/bin/docker-registry' };
   cluster = await installCluster({ name: 'signatures' });
   const { first } = cluster;
-  for (const [name, path] of Object.entries(programs)) await first.write(`/usr/local/bin/${name}`, readFileSync(path), 0o755);
-  const settings = { version: '0.1', storage: { filesystem: { rootdirectory: '/srv/images' } }, http: { addr: registry } };
+  for (const [name, path] of Object.entries(programs))
+    await first.write(`/usr/local/bin/${name}`, readFileSync(path), 0o755);
+  const settings = {
+    version: '0.1',
+    storage: { filesystem: { rootdirectory: '/srv/images' } },
+    http: { addr: registry },
+  };
   await first.write('/etc/registry.yml', JSON.stringify(settings));
   await first.must('systemd-run docker-registry serve /etc/registry.yml');
   for (const name of ['trusted', 'other']) await cosign(`generate-key-pair --output-key-prefix ${name}`);
@@ -41,7 +46,8 @@ after(() => cluster?.stop());
 /** Pushes a new image, and returns its name with the digest. */
 async function push(name: string): Promise<string> {
   const tagged = `${registry}/${name}:1`;
-  const output = await cluster.first.must(`docker commit --change 'LABEL name=${name}' "$(docker create ${busyboxImage})" ${tagged}
+  const output =
+    await cluster.first.must(`docker commit --change 'LABEL name=${name}' "$(docker create ${busyboxImage})" ${tagged}
     docker push ${tagged}`);
   return `${registry}/${name}@${/digest: (\S+)/.exec(output)?.[1]}`;
 }

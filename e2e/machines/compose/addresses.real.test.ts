@@ -1,5 +1,6 @@
-// Containers call each other's addresses: real programs that depend on it, under Docker Compose and as stacks; then between two machines,
-// before and after the cluster gets its WireGuard network; then attacks. The compose files are in addresses/.
+// Containers call each other's addresses: real programs that depend on it, under Docker Compose and as stacks; then
+// between two machines, before and after the cluster gets its WireGuard network; then attacks. The compose files are in
+// addresses/.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -73,7 +74,12 @@ before(async () => {
   [deployer] = await Promise.all([cluster.addPerson('deployer'), addImage().then(addTraefikImage)]);
   await inProject('shop', stack.up('shop'));
   const find = (service: string): Promise<Container> => containerOf(stack, 'shop', service);
-  shop = { client: await find('client'), friend: await find('friend'), server: await find('server'), vault: await find('vault') };
+  shop = {
+    client: await find('client'),
+    friend: await find('friend'),
+    server: await find('server'),
+    vault: await find('vault'),
+  };
 });
 afterEach(async (t) => {
   await cluster?.explainFailure(t);
@@ -118,7 +124,13 @@ function inProject(project: string, line: string, variables = 'PRIMARY=node-1 UN
 }
 
 async function deployAsDeployer(project: string): Promise<void> {
-  const { code, stderr, stdout } = await deployer.ctl(['stack', 'deploy', project, `-f/srv/${project}/compose.yaml`, wait]);
+  const { code, stderr, stdout } = await deployer.ctl([
+    'stack',
+    'deploy',
+    project,
+    `-f/srv/${project}/compose.yaml`,
+    wait,
+  ]);
   assert.equal(code, 0, stdout + stderr);
 }
 
@@ -132,7 +144,9 @@ async function containersOf(runner: Runner, project: string, service: string): P
   const format =
     '{{.Id}} {{.State.Pid}} {{range .NetworkSettings.Networks}}{{.IPAddress}} {{.Gateway}} {{.MacAddress}} {{.NetworkID}} {{end}}';
   const found = cluster.machines.map(async (machine) => {
-    const text = await machine.must(`docker ps -qf label=${runner.label(project, service)} | xargs -r docker inspect -f '${format}'`);
+    const text = await machine.must(
+      `docker ps -qf label=${runner.label(project, service)} | xargs -r docker inspect -f '${format}'`,
+    );
     return (text.match(/.+/g) ?? []).map((line) => {
       const [id = '', pid = '', address = '', gateway = '', mac = '', network = ''] = line.split(' ');
       return { machine, id, pid, address, gateway, mac, bridge: `br-${network.slice(0, 12)}` };
@@ -160,14 +174,26 @@ async function becomes(what: string, look: () => Promise<string>, expected: RegE
   });
 }
 
-/** Freezes the primary of sentinel.yaml. The replica must take its place with the data, and the primary must follow it afterwards. */
+/**
+ * Freezes the primary of sentinel.yaml. The replica must take its place with the data, and the primary must follow it
+ * afterwards.
+ */
 async function failOver(runner: Runner, project: string): Promise<void> {
-  const [primary, replica] = [await containerOf(runner, project, 'primary'), await containerOf(runner, project, 'replica')];
+  const [primary, replica] = [
+    await containerOf(runner, project, 'primary'),
+    await containerOf(runner, project, 'replica'),
+  ];
   const sentinels = await containersOf(runner, project, 'sentinel');
   assert.equal(sentinels.length, 3);
-  const ask = (sentinel: Container, question: string) => () => inside(sentinel, `redis-cli -p 26379 sentinel ${question} cache | xargs`);
-  const isUp = ({ address }: Container, role: string): string => `(?=.* ip ${address} port \\d+ runid \\w+ flags ${role} )`;
-  await becomes('the replica to get a key', () => inside(primary, 'printf "set order 1\\nwait 1 1000\\n" | redis-cli'), 'OK\n1');
+  const ask = (sentinel: Container, question: string) => () =>
+    inside(sentinel, `redis-cli -p 26379 sentinel ${question} cache | xargs`);
+  const isUp = ({ address }: Container, role: string): string =>
+    `(?=.* ip ${address} port \\d+ runid \\w+ flags ${role} )`;
+  await becomes(
+    'the replica to get a key',
+    () => inside(primary, 'printf "set order 1\\nwait 1 1000\\n" | redis-cli'),
+    'OK\n1',
+  );
   await onAll(sentinels, async (sentinel) => {
     const others = sentinels.filter((one) => one !== sentinel).map((one) => isUp(one, 'sentinel'));
     await becomes('a sentinel to reach the replica', ask(sentinel, 'replicas'), new RegExp(isUp(replica, 'slave')));
@@ -175,7 +201,9 @@ async function failOver(runner: Runner, project: string): Promise<void> {
   });
   await primary.machine.must(`kill -STOP ${primary.pid}`);
   try {
-    await onAll(sentinels, (one) => becomes('the failover', ask(one, 'get-master-addr-by-name'), `${replica.address} 6379`));
+    await onAll(sentinels, (one) =>
+      becomes('the failover', ask(one, 'get-master-addr-by-name'), `${replica.address} 6379`),
+    );
     assert.equal(await inside(sentinels[0] ?? replica, `redis-cli -h ${replica.address} incr order`), '2');
   } finally {
     await primary.machine.must(`kill -CONT ${primary.pid}`);
@@ -195,7 +223,11 @@ for (const runner of [compose, stack])
       for (const project of ['traefik', 'blog']) await up(runner, project);
       const { address } = await containerOf(runner, 'traefik', 'traefik');
       for (const host of ['web.example', 'wiki.example'])
-        await becomes(host, () => far.must(`curl -sS -m 5 -H 'Host: ${host}' ${near.ip}:8001/cgi-bin/caller`), `${address}\n`);
+        await becomes(
+          host,
+          () => far.must(`curl -sS -m 5 -H 'Host: ${host}' ${near.ip}:8001/cgi-bin/caller`),
+          `${address}\n`,
+        );
     });
 
     test('nginx finds a service with the resolver 127.0.0.11, and the service sees its address', async () => {
@@ -217,13 +249,16 @@ test('why reports the call to another machine, with both remedies', async () => 
   };
   await becomes('the report', why, /call_unrouted/);
   const report = await why();
-  for (const pattern of [/shop-server/, /place both services on one node/, /photoncloud-ctl network enable/]) assert.match(report, pattern);
+  for (const pattern of [/shop-server/, /place both services on one node/, /photoncloud-ctl network enable/])
+    assert.match(report, pattern);
 });
 
 describe('with WireGuard', () => {
   const starts = (): Promise<string[]> =>
     Promise.all(
-      Object.values(shop).map(({ id, machine }) => machine.must(`docker inspect -f '{{.State.StartedAt}} {{.State.Status}}' ${id}`)),
+      Object.values(shop).map(({ id, machine }) =>
+        machine.must(`docker inspect -f '{{.State.StartedAt}} {{.State.Status}}' ${id}`),
+      ),
     );
   const policy = (fields: Manifest): Manifest => ({
     kind: 'MTLSPolicy',
@@ -233,7 +268,8 @@ describe('with WireGuard', () => {
     target_service: 'shop-server',
     ...fields,
   });
-  const isRouted = (host: string): Promise<void> => becomes(`a call to ${host}`, () => call(shop.client, host), shop.client.address);
+  const isRouted = (host: string): Promise<void> =>
+    becomes(`a call to ${host}`, () => call(shop.client, host), shop.client.address);
   let started: string[];
   let mesh: Record<'far' | 'near', string>;
 
@@ -255,7 +291,8 @@ describe('with WireGuard', () => {
       await becomes(`a call to ${name}`, () => call(from, name), from.address);
       await inside(to, 'peer 5999');
       for (const host of [to.address, name])
-        for (const protocol of ['tcp', 'udp']) assert.equal(await call(from, host, protocol, 5999), from.address, `${protocol} to ${host}`);
+        for (const protocol of ['tcp', 'udp'])
+          assert.equal(await call(from, host, protocol, 5999), from.address, `${protocol} to ${host}`);
     }
     assert.match(await ctl('policy', 'explain', 'shop-client', 'shop-server'), /WireGuard/);
     assert.match(await call(client, shop.vault.address), refused);
@@ -283,7 +320,11 @@ describe('with WireGuard', () => {
     assert.equal(new Set((await containersOf(stack, 'spread', 'sentinel')).map(({ machine }) => machine)).size, 2);
     await failOver(stack, 'spread');
     const find = (service: string): Promise<Container> => containerOf(stack, 'spread', service);
-    const [primary, replica, [sentinel]] = [await find('primary'), await find('replica'), await containersOf(stack, 'spread', 'sentinel')];
+    const [primary, replica, [sentinel]] = [
+      await find('primary'),
+      await find('replica'),
+      await containersOf(stack, 'spread', 'sentinel'),
+    ];
     const ask = (line: string) => (): Promise<string> =>
       inside(sentinel ?? assert.fail(), `redis-cli -p 26379 sentinel ${line} cache | xargs`);
     await becomes('the failover back', ask('failover'), 'OK');
@@ -310,8 +351,11 @@ describe('with WireGuard', () => {
       const connection = far.start(`docker exec ${client.id} sh -c ${quote(line)}`);
       await waitFor('the greeting', () => connection.output() === `${client.address}\n`);
       await cluster.admin.apply([policy(fields)]);
-      await waitFor(`the end of the connection with ${JSON.stringify(fields)}`, () => connection.output().includes('ended'));
-      for (const protocol of ['tcp', 'udp']) await becomes('a refusal', () => call(client, server.address, protocol), refused);
+      await waitFor(`the end of the connection with ${JSON.stringify(fields)}`, () =>
+        connection.output().includes('ended'),
+      );
+      for (const protocol of ['tcp', 'udp'])
+        await becomes('a refusal', () => call(client, server.address, protocol), refused);
     }
     await becomes('a call through the sidecars', () => call(client, 'server'), server.gateway);
   });
@@ -321,21 +365,32 @@ describe('with WireGuard', () => {
   let firstPort = 1000;
 
   /**
-   * Sends the attacks as raw frames, and then an honest frame. Returns, for each machine, the attacks that have passed all its rules,
-   * towards its own programs or any interface.
+   * Sends the attacks as raw frames, and then an honest frame. Returns, for each machine, the attacks that have passed
+   * all its rules, towards its own programs or any interface.
    */
-  async function passing(send: (frames: string) => Promise<unknown>, link: Link, attacks: Record<string, Opening>, honest: Opening) {
+  async function passing(
+    send: (frames: string) => Promise<unknown>,
+    link: Link,
+    attacks: Record<string, Opening>,
+    honest: Opening,
+  ) {
     const [names, first] = [Object.keys(attacks), (firstPort += 100)];
     const note = `meta l4proto { tcp, udp } th sport ${first}-${first + names.length} add @ports { th sport }`;
-    const chains = ['input', 'postrouting'].map((hook) => `chain ${hook} { type filter hook ${hook} priority 400; ${note}; };`);
+    const chains = ['input', 'postrouting'].map(
+      (hook) => `chain ${hook} { type filter hook ${hook} priority 400; ${note}; };`,
+    );
     const table = `inet seen${first}`;
     await onAll(cluster.machines, (machine) =>
       machine.must(`nft 'table ${table} { set ports { type inet_service; flags dynamic; }; ${chains.join(' ')} }'`),
     );
-    await send([...Object.values(attacks), honest].map((opening, at) => openingFrame(link, opening, first + at)).join(' '));
+    await send(
+      [...Object.values(attacks), honest].map((opening, at) => openingFrame(link, opening, first + at)).join(' '),
+    );
     const seenOn = (machine: Machine): Promise<string[]> =>
       waitFor(`the honest frame on ${machine.name}`, async () => {
-        const ports = (await machine.must(`nft list set ${table} ports`)).match(/\b\d+/g)?.map((port) => Number(port) - first) ?? [];
+        const ports =
+          (await machine.must(`nft list set ${table} ports`)).match(/\b\d+/g)?.map((port) => Number(port) - first) ??
+          [];
         return ports.includes(names.length) && names.filter((_, at) => ports.includes(at));
       });
     return { near: await seenOn(near), far: await seenOn(far) };
@@ -351,7 +406,8 @@ describe('with WireGuard', () => {
     ] as const) {
       const { address: own, bridge, machine } = thief;
       await becomes('an allowed call', () => call(thief, partner.address), own);
-      for (const { address } of [client, server]) assert.match(await call(thief, address), refused, `${own} to ${address}`);
+      for (const { address } of [client, server])
+        assert.match(await call(thief, address), refused, `${own} to ${address}`);
       const request = `timeout 5 wget -qO- http://${server.address}:8080/healthz 2>&1 || true`;
       assert.match(await inside(thief, request), /refused|reset|403/);
       const attacks = {
@@ -368,10 +424,17 @@ describe('with WireGuard', () => {
         'as a node to the other': tcp(mesh.far, mesh.near, 22),
       };
       // The kernel's own checks are off, as on some machines.
-      await machine.must(`cd /proc/sys/net/ipv4/conf; echo 0 | tee {all,${bridge}}/rp_filter; echo 1 >${bridge}/accept_local`);
+      await machine.must(
+        `cd /proc/sys/net/ipv4/conf; echo 0 | tee {all,${bridge}}/rp_filter; echo 1 >${bridge}/accept_local`,
+      );
       const link = { from: thief.mac, to: (await machine.read(`/sys/class/net/${bridge}/address`)).trim() };
       for (const tags of [[], [0x8100]]) {
-        const passed = await passing((frames) => inside(thief, `frames ${frames}`), { ...link, tags }, attacks, udp(own, partner.address));
+        const passed = await passing(
+          (frames) => inside(thief, `frames ${frames}`),
+          { ...link, tags },
+          attacks,
+          udp(own, partner.address),
+        );
         assert.deepEqual(passed, { near: [], far: [] }, `from ${machine.name}, with ${tags.length} tags`);
       }
     }
@@ -396,7 +459,9 @@ describe('with WireGuard', () => {
     const { client, friend, server, vault } = shop;
     await isRouted(server.address);
     const foreign = (
-      await near.must("docker inspect -f '{{.NetworkSettings.Networks.bridge.IPAddress}}' $(docker run -d localhost/addresses:1)")
+      await near.must(
+        "docker inspect -f '{{.NetworkSettings.Networks.bridge.IPAddress}}' $(docker run -d localhost/addresses:1)",
+      )
     ).trim();
     const link = { from: '02:00:00:00:00:01', to: '02:00:00:00:00:02' };
     // Its root removes its rules, and forwards any frame of a namespace to the other node.
@@ -408,7 +473,12 @@ describe('with WireGuard', () => {
     await near.must('echo 0 | tee /proc/sys/net/ipv4/conf/*/rp_filter');
     const check = async (route: string, attacks: Record<string, Opening>, honest: Opening): Promise<void> => {
       await far.must(`ip route replace default ${route} table 66`);
-      const passed = await passing((frames) => far.must(`ip netns exec forge /root/frames ${frames}`), link, attacks, honest);
+      const passed = await passing(
+        (frames) => far.must(`ip netns exec forge /root/frames ${frames}`),
+        link,
+        attacks,
+        honest,
+      );
       assert.deepEqual(passed, { near: [], far: Object.keys(attacks) }, route);
     };
     const unused = addressOfNumber(numberOfAddress(client.address) + 5);

@@ -1,6 +1,7 @@
 #!/bin/sh
-# addresses SERVICE=ADDRESS...: calls the services in REACH and the addresses in FIXED, resolves the names in LOOKUP, and asks Docker's API
-# if it can. It prints NAME=VALUE lines, with services instead of their addresses, except for fixed ones.
+# addresses SERVICE=ADDRESS...: calls the services in REACH and the addresses in FIXED, resolves the names in LOOKUP,
+# and asks Docker's API if it can. It prints NAME=VALUE lines, with services instead of their addresses, except for
+# fixed ones.
 known=$(printf '%s\n' "$@")
 
 named() {

@@ -1,4 +1,5 @@
-// The files in cases/ run under Docker Compose and as a stack. What their containers report differs only as docs/reference/compose.md says.
+// The files in cases/ run under Docker Compose and as a stack. What their containers report differs only as
+// docs/reference/compose.md says.
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -70,13 +71,17 @@ const servicesOf = (project: string): Record<string, object> =>
 before(async () => {
   cluster = await installCluster({ name: 'differential', machines: [{}, { joins: false }] });
   const { first } = cluster;
-  for (const name of ['probe', 'call', 'addresses']) await first.write(`/srv/probe/${name}`, readFileSync(here(`${name}.sh`)), 0o755);
-  for (const name of ['udp-echo', 'peer']) await first.write(`/srv/probe/${name}`, await compile(here(`${name}.c`)), 0o755);
+  for (const name of ['probe', 'call', 'addresses'])
+    await first.write(`/srv/probe/${name}`, readFileSync(here(`${name}.sh`)), 0o755);
+  for (const name of ['udp-echo', 'peer'])
+    await first.write(`/srv/probe/${name}`, await compile(here(`${name}.c`)), 0o755);
   await first.write('/usr/local/bin/docker-compose', readFileSync(condaProgram('docker-compose')), 0o755);
   await first.must('docker build -t localhost/probe:1 -f - /srv/probe', {
     input: `FROM ${busyboxImage}\nCOPY . /bin/\nENV PORT=3000\nENTRYPOINT ["/bin/probe"]\nCMD ["default"]\n`,
   });
-  await first.must('docker build -t localhost/probe-with-volume:1 -', { input: 'FROM localhost/probe:1\nVOLUME /var/lib/db/data\n' });
+  await first.must('docker build -t localhost/probe-with-volume:1 -', {
+    input: 'FROM localhost/probe:1\nVOLUME /var/lib/db/data\n',
+  });
   await addProgramsImage(first, ['/usr/bin/docker']);
   await first.must('docker build -t localhost/probe-with-docker:1 -', {
     input: `FROM localhost/probe:1\nCOPY --from=${machineProgramsImage} / /\n`,
@@ -186,12 +191,18 @@ test('secrets and variables have the same bytes, owner and mode, and no file of 
     const bytes = `docker exec --user 0 $id sh -c 'for path in $SEE; do echo bytes $path=$(base64 $path); done'`;
     return factsOf(runner, 'secrets', `${bytes}; ${report} | tr -cd '\\n -~'`);
   });
-  assert.deepEqual([facts.get('files: bytes /keystore'), facts.get('variables: variable PASSWORD')], [btoa('key\0\xff\r\n'), password]);
+  assert.deepEqual(
+    [facts.get('files: bytes /keystore'), facts.get('variables: variable PASSWORD')],
+    [btoa('key\0\xff\r\n'), password],
+  );
   const filesWith = async (text: string): Promise<string> =>
     (await cluster.first.run(`grep -rl ${text} /var/lib/photoncloud-store`)).stdout;
   assert.notEqual(await filesWith('compose.env.secrets-variables'), '');
   assert.equal(await filesWith(password), '');
-  assert.deepEqual(JSON.parse((await cluster.admin.ctl(['secret', 'list', '--stack', 'secrets', '-o', 'json'])).stdout), []);
+  assert.deepEqual(
+    JSON.parse((await cluster.admin.ctl(['secret', 'list', '--stack', 'secrets', '-o', 'json'])).stdout),
+    [],
+  );
 });
 
 test("both ends of a call see the same addresses, also fixed ones, and Docker's API shows addresses that answer", async () => {
@@ -238,8 +249,8 @@ test("the names of containers and networks answer, also at Docker's own DNS serv
     return factsOf(runner, 'names', calls);
   });
   assert.deepEqual(
-    ['call api.names_back:7000', 'call names-worker-2:7001', 'call names-worker-3:7001', 'resolve api:7000'].map((name) =>
-      facts.get(`caller: ${name}`),
+    ['call api.names_back:7000', 'call names-worker-2:7001', 'call names-worker-3:7001', 'resolve api:7000'].map(
+      (name) => facts.get(`caller: ${name}`),
     ),
     ['tcp 7000', 'tcp 7001', '', 'tcp 7000'],
   );
@@ -252,14 +263,18 @@ test('a container in the namespaces of another service sees and answers the same
     for (const version of [1, 2]) {
       await inProject(runner, 'joins', runner.up('joins'), version);
       for (const fact of await factsOf(runner, 'joins', report)) found.set(...fact);
-      for (const [name, value] of await factsOf(runner, 'joins', `${firstProcess}; ${calls}`)) found.set(`${name} in ${version}`, value);
+      for (const [name, value] of await factsOf(runner, 'joins', `${firstProcess}; ${calls}`))
+        found.set(`${name} in ${version}`, value);
     }
     return found;
   });
   assert.deepEqual(
-    ['caller: call vpn:8112 in 2', 'named-app: call caller:7001 in 2', 'watcher: process 1 in 2', 'named-app: hostname'].map((name) =>
-      facts.get(name),
-    ),
+    [
+      'caller: call vpn:8112 in 2',
+      'named-app: call caller:7001 in 2',
+      'watcher: process 1 in 2',
+      'named-app: hostname',
+    ].map((name) => facts.get(name)),
     ['tcp 8112', 'tcp 7001', '/bin/sh /bin/probe 2', 'named'],
   );
 });
@@ -296,7 +311,9 @@ if (hasControllers)
       [],
     );
     const [, table = ''] =
-      /^## What differs from Docker Compose$(.*?)^## /ms.exec(readFileSync(here('../../../docs/reference/compose.md'), 'utf8')) ?? [];
+      /^## What differs from Docker Compose$(.*?)^## /ms.exec(
+        readFileSync(here('../../../docs/reference/compose.md'), 'utf8'),
+      ) ?? [];
     const rows = [...table.matchAll(/^\| ([^|-][^|]*) \|/gm)].map(([, name]) => name);
     assert.deepEqual(new Set(rows), seen);
   });

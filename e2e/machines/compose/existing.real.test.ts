@@ -29,9 +29,20 @@ const database = (source?: string) => ({
   stop_signal: 'SIGINT',
   volumes: source ? [`${source}:/var/lib/postgresql/data`] : [],
 });
-const app = (...volumes: string[]) => ({ image: busyboxImage, init: true, command: ['httpd', '-f', '-p', '80'], expose: [80], volumes });
+const app = (...volumes: string[]) => ({
+  image: busyboxImage,
+  init: true,
+  command: ['httpd', '-f', '-p', '80'],
+  expose: [80],
+  volumes,
+});
 const fileOf = (services: object): string => JSON.stringify({ services, volumes: { data: {} } });
-const databases = { relative: database('./pgdata'), named: database('data'), absolute: database('/srv/absolute'), anonymous: database() };
+const databases = {
+  relative: database('./pgdata'),
+  named: database('data'),
+  absolute: database('/srv/absolute'),
+  anonymous: database(),
+};
 
 function sql(machine: Machine, container: string, text: string): Promise<string> {
   const ready = `docker exec ${container} psql postgres://postgres:secret@127.0.0.1 -Atqc`;
@@ -46,11 +57,18 @@ async function composeUp(machine: Machine, project: string, file: string, names:
 }
 
 async function assertRows(machine: Machine, stack: string, names: readonly string[]): Promise<void> {
-  for (const name of names) assert.equal(await sql(machine, containerOf(`${stack}-${name}`), 'TABLE rows'), `${name}\n`);
+  for (const name of names)
+    assert.equal(await sql(machine, containerOf(`${stack}-${name}`), 'TABLE rows'), `${name}\n`);
 }
 
 /** Deploys on the first machine, expects an exit code, and returns the output. */
-async function deploy(expected: number, stack: string, directory: string, flags: string[] = [], person: Person = cluster.admin) {
+async function deploy(
+  expected: number,
+  stack: string,
+  directory: string,
+  flags: string[] = [],
+  person: Person = cluster.admin,
+) {
   const { code, stderr, stdout } = await person.ctl([
     'stack',
     'deploy',
@@ -71,7 +89,8 @@ test('from another machine, each kind of data is found, and used once its node i
   await second.write('/srv/media/film', 'film\n');
   await composeUp(second, 'shop', file, names);
   await first.write('/opt/checkout/compose.yaml', file);
-  const shop = (code: number, flags?: string[], person?: Person) => deploy(code, 'shop', '/opt/checkout', flags, person);
+  const shop = (code: number, flags?: string[], person?: Person) =>
+    deploy(code, 'shop', '/opt/checkout', flags, person);
 
   const refused = await shop(2, ['--data-on=node-2'], await cluster.addPerson('deployer'));
   assert.match(refused, /project shop on node-2, which only an operator can grant/);
@@ -99,10 +118,18 @@ test('on its own machine, a project needs no option, and readers, monitors and t
   const { anonymous, named, relative } = databases;
   const names = ['relative', 'named', 'anonymous'];
   const socket = '/var/run/docker.sock:/var/run/docker.sock';
-  await composeUp(first, 'blog', fileOf({ relative, named, anonymous, tool: app(socket, '/var/log:/logs', '/srv/inbox:/inbox') }), names);
+  await composeUp(
+    first,
+    'blog',
+    fileOf({ relative, named, anonymous, tool: app(socket, '/var/log:/logs', '/srv/inbox:/inbox') }),
+    names,
+  );
   await first.must(`docker run -d -v /:/host -v /srv/blog:/project -v /var/log:/logs -v ${socket} -v blog_data:/data:ro ${busyboxImage}
     docker run -d --label photoncloud.shares-data=true -v /srv/inbox:/inbox ${busyboxImage}; touch /srv/inbox/letter`);
-  assert.match(await deploy(2, 'blog', '/srv/blog'), /blog-relative-1: running, .*\/srv\/blog\/pgdata at .*add --take-over/s);
+  assert.match(
+    await deploy(2, 'blog', '/srv/blog'),
+    /blog-relative-1: running, .*\/srv\/blog\/pgdata at .*add --take-over/s,
+  );
   await first.must('cd /srv/blog; docker-compose stop');
   await deploy(0, 'blog', '/srv/blog');
   await assertRows(first, 'blog', names);
@@ -122,7 +149,9 @@ test('the agent starts no app while another container writes to its data, even t
   );
   await scale(1);
   for (const [service, writer] of Object.entries({ 'blog-named': 'blog-named-1', 'blog-relative': 'linked' }))
-    await waitFor('the reason', async () => (await admin.ctl(['why', service])).stdout.includes(`docker stop ${writer}`));
+    await waitFor('the reason', async () =>
+      (await admin.ctl(['why', service])).stdout.includes(`docker stop ${writer}`),
+    );
   assert.doesNotMatch(await first.must(running), /relative|named/);
   await first.must('docker stop blog-named-1; docker kill linked');
   await assertRows(first, 'blog', ['relative', 'named']);
@@ -148,9 +177,18 @@ test('a backup is restored into a volume that Docker Compose has created', async
 test('a stack and a project of Docker Compose reach each other on an external network, which is no way into the cluster', async (t) => {
   const { admin, first } = cluster;
   const second = cluster.machine(2);
-  const server = (name: string, more = {}) => ({ ...app(), command: ['nc', '-ll', '-p', '80', '-e', 'echo', name], ...more });
+  const server = (name: string, more = {}) => ({
+    ...app(),
+    command: ['nc', '-ll', '-p', '80', '-e', 'echo', name],
+    ...more,
+  });
   const edge = { name: 'edge', ipam: { config: [{ subnet: '172.23.0.0/24' }] } };
-  await composeUp(second, 'gate', JSON.stringify({ services: { caddy: server('caddy') }, networks: { default: edge } }), []);
+  await composeUp(
+    second,
+    'gate',
+    JSON.stringify({ services: { caddy: server('caddy') }, networks: { default: edge } }),
+    [],
+  );
   const networks = { default: {}, edge: { aliases: ['www'], ipv4_address: '172.23.0.8' } };
   const file = (web: string): string =>
     JSON.stringify({
@@ -165,7 +203,8 @@ test('a stack and a project of Docker Compose reach each other on an external ne
   await first.write('/srv/site/compose.yaml', file('web'));
   assert.match(await deploy(2, 'site', '/srv/site'), /edge on node-2.*--data-on node-2/s);
   assert.match(await deploy(0, 'site', '/srv/site', ['--data-on=node-2']), /the Docker network edge/);
-  for (const name of ['web', 'www', 'site-web-1', '172.23.0.8']) assert.equal(await call('gate-caddy-1', name), 'web\n', name);
+  for (const name of ['web', 'www', 'site-web-1', '172.23.0.8'])
+    assert.equal(await call('gate-caddy-1', name), 'web\n', name);
   for (const name of ['caddy', 'gate-caddy-1']) assert.equal(await call(web, name), 'caddy\n', name);
   for (const name of ['db', 'site-db-1', 'db.site_default']) assert.equal(await call(web, name), 'db\n', name);
   assert.equal(await first.must(`busybox nc ${second.ip} 8088 -e sh -c 'head -n 1 >&2' 2>&1`), 'web\n');
@@ -180,8 +219,12 @@ test('a stack and a project of Docker Compose reach each other on an external ne
   await deploy(0, 'site', '/srv/site');
   assert.equal(await call('gate-caddy-1', '172.23.0.8'), 'new\n');
 
-  await second.must(`docker network disconnect edge ${web}; cd /srv/gate; docker-compose down --timeout 0; docker kill ${web}`);
-  await waitFor('the reason', async () => (await admin.ctl(['why', 'site-web'])).stdout.includes('has no network edge'));
+  await second.must(
+    `docker network disconnect edge ${web}; cd /srv/gate; docker-compose down --timeout 0; docker kill ${web}`,
+  );
+  await waitFor('the reason', async () =>
+    (await admin.ctl(['why', 'site-web'])).stdout.includes('has no network edge'),
+  );
   await second.must('cd /srv/gate; docker-compose up --detach');
   await waitFor('the app', async () => (await call('gate-caddy-1', 'www')) === 'new\n');
 });

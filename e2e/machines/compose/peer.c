@@ -1,6 +1,7 @@
 // Shows both ends of a call, which busybox cannot do for UDP.
-// peer PORT: listens, goes to the background, and answers each connection and datagram with the caller's address. A connection then gets
-// its own data back. At port 53, a datagram is a DNS query, and every name has the address 192.0.2.53.
+// peer PORT: listens, goes to the background, and answers each connection and datagram with the caller's address. A
+// connection then gets its own data back. At port 53, a datagram is a DNS query, and every name has the address
+// 192.0.2.53.
 // peer tcp|udp HOST PORT: prints the answer, the error, or "timeout".
 #include <arpa/inet.h>
 #include <errno.h>

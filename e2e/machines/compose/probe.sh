@@ -1,6 +1,7 @@
 #!/bin/sh
-# The program of the probe image: prints what the container sees as NAME=VALUE lines, serves the ports in TCP and UDP, and waits for a signal.
-# It describes the paths in SEE, and leaves a mark in each directory of KEEP, which a later container prints.
+# The program of the probe image: prints what the container sees as NAME=VALUE lines, serves the ports in TCP and UDP,
+# and waits for a signal. It describes the paths in SEE, and leaves a mark in each directory of KEEP, which a later
+# container prints.
 
 # The command of a hook.
 [ "$1" != sh ] || exec "$@"

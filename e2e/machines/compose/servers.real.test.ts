@@ -15,9 +15,13 @@ const here = (name: string): string => join(import.meta.dirname, 'servers', name
 before(async () => {
   cluster = await installCluster({ name: 'servers', machines: [{}, { joins: false }] });
   const { first } = cluster;
-  for (const name of ['Dockerfile', 'entrypoint']) await first.write(`/srv/images/${name}`, readFileSync(here(name)), 0o755);
-  for (const name of ['compose.yaml', 'mosquitto.conf']) await first.write(`/srv/shop/${name}`, readFileSync(here(name)));
-  await first.must('cat >/srv/images/files.tar', { input: spawn(here('files.sh'), { stdio: ['ignore', 'pipe', 'inherit'] }).stdout });
+  for (const name of ['Dockerfile', 'entrypoint'])
+    await first.write(`/srv/images/${name}`, readFileSync(here(name)), 0o755);
+  for (const name of ['compose.yaml', 'mosquitto.conf'])
+    await first.write(`/srv/shop/${name}`, readFileSync(here(name)));
+  await first.must('cat >/srv/images/files.tar', {
+    input: spawn(here('files.sh'), { stdio: ['ignore', 'pipe', 'inherit'] }).stdout,
+  });
   // Without the archive, the other builds need not send it to Docker again.
   await first.must(`cd /srv/images; docker build --quiet --target base --tag localhost/base:1 .
     for name in postgres rabbitmq mosquitto caddy sshd client mariadb wordpress; do
@@ -31,18 +35,27 @@ after(() => cluster?.stop());
 
 function deploy(version: number): Promise<string> {
   const settings = `VERSION=${version} PHOTONCLOUD_CONFIG=/etc/photoncloud/config.toml PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`;
-  return cluster.first.must(`cd /srv/shop; ${settings} photoncloud-ctl stack deploy shop --allow-host-access --wait=${patienceMs / 1000}s`);
+  return cluster.first.must(
+    `cd /srv/shop; ${settings} photoncloud-ctl stack deploy shop --allow-host-access --wait=${patienceMs / 1000}s`,
+  );
 }
 
 const inClient = (script: string): Promise<string> =>
-  cluster.first.must(`docker exec $(docker ps --quiet --filter label=photoncloud.service=shop-client) sh -ec ${quote(script)}`);
+  cluster.first.must(
+    `docker exec $(docker ps --quiet --filter label=photoncloud.service=shop-client) sh -ec ${quote(script)}`,
+  );
 
 test('PostgreSQL, RabbitMQ, Mosquitto, Caddy with a capability, sshd under s6, and a program under tini and gosu answer', async () => {
   await deploy(1);
   // Without a health check, a container is up before its server listens.
   await waitFor('sshd to answer', async () => (await inClient('ssh-keyscan ssh')).includes('ssh-ed25519'));
-  await waitFor('Mosquitto to answer', () => inClient('mosquitto_pub -h mqtt -q 1 -r -t orders -m retained; echo sent'));
-  await waitFor('Caddy to answer', async () => (await cluster.first.must(`curl -sS http://${cluster.first.ip}:8080/healthz`)) === 'ok\n');
+  await waitFor('Mosquitto to answer', () =>
+    inClient('mosquitto_pub -h mqtt -q 1 -r -t orders -m retained; echo sent'),
+  );
+  await waitFor(
+    'Caddy to answer',
+    async () => (await cluster.first.must(`curl -sS http://${cluster.first.ip}:8080/healthz`)) === 'ok\n',
+  );
   await inClient(`psql -h db -U postgres -c "CREATE TABLE orders AS SELECT 'row' AS text"
     amqp-declare-queue -s mq -d -q orders; amqp-publish -s mq -p -r orders -b message`);
   assert.match(await inClient('ps -o user,args'), /^root +tini .*\napp +sleep 3600$/m);
@@ -50,8 +63,14 @@ test('PostgreSQL, RabbitMQ, Mosquitto, Caddy with a capability, sshd under s6, a
 
 test('after an update of all containers, the table, the queue and the retained message are still there', async () => {
   await deploy(2);
-  assert.equal(await inClient('echo $VERSION; psql -h db -U postgres -Atc "TABLE orders"; amqp-get -s mq -q orders'), '2\nrow\nmessage');
-  assert.equal(await waitFor('Mosquitto to answer', () => inClient('mosquitto_sub -h mqtt -t orders -C 1 -W 5')), 'retained\n');
+  assert.equal(
+    await inClient('echo $VERSION; psql -h db -U postgres -Atc "TABLE orders"; amqp-get -s mq -q orders'),
+    '2\nrow\nmessage',
+  );
+  assert.equal(
+    await waitFor('Mosquitto to answer', () => inClient('mosquitto_sub -h mqtt -t orders -C 1 -W 5')),
+    'retained\n',
+  );
 });
 
 test("the README's example answers a second machine: WordPress saves a blog in MariaDB, and shows it", async () => {

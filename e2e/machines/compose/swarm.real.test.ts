@@ -1,4 +1,5 @@
-// The steps of docs/getting-started/from-docker-swarm.md, on a machine that is the manager of a real swarm. The tests build on each other.
+// The steps of docs/getting-started/from-docker-swarm.md, on a machine that is the manager of a real swarm. The tests
+// build on each other.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
@@ -54,7 +55,11 @@ test('the stack is refused while a task writes to its volume, and then starts wi
   await assert.rejects(ctl(deploy), /nothing was written/);
   await machine.must('docker stack rm shop');
   await waitFor('the task to end', async () => (await machine.must(`echo ${task}`)) === '\n');
-  await machine.write('/usr/local/bin/add-role', '#!/bin/sh\nsed -i "s/^\\( *- \\)builder$/&\\n\\1ingress/" "$1"\n', 0o755);
+  await machine.write(
+    '/usr/local/bin/add-role',
+    '#!/bin/sh\nsed -i "s/^\\( *- \\)builder$/&\\n\\1ingress/" "$1"\n',
+    0o755,
+  );
   await machine.must('EDITOR=add-role photoncloud-ctl edit node node-1');
   assert.match(await ctl(deploy), /deploy\.update_config\.delay/);
   assert.equal(await ctl('exec -T shop-db cat /data/orders /run/secrets/db_password'), 'order\ncorrect horse');

@@ -48,7 +48,8 @@ async function exits(expected: number, line: string): Promise<string> {
 }
 
 function oldContainers(): Promise<string> {
-  const format = '{{.Name}} {{.State.Running}} {{.HostConfig.RestartPolicy.Name}} {{.HostConfig.RestartPolicy.MaximumRetryCount}} {{.Id}}';
+  const format =
+    '{{.Name}} {{.State.Running}} {{.HostConfig.RestartPolicy.Name}} {{.HostConfig.RestartPolicy.MaximumRetryCount}} {{.Id}}';
   return must(`docker inspect --format '${format}' $(docker-compose ps --all --quiet) | sort`);
 }
 
@@ -63,7 +64,10 @@ async function assertNoRowIsLost(): Promise<void> {
   await waitFor('the client to write again', async () => (await acknowledged()).length > length + 5);
   const ids = await acknowledged();
   assert.equal(new Set(ids).size, ids.length, 'an id was given twice');
-  assert.equal(await must(`docker exec db ${psql} 'SELECT count(*) FROM rows WHERE id IN (${ids.join()})'`), `${ids.length}\n`);
+  assert.equal(
+    await must(`docker exec db ${psql} 'SELECT count(*) FROM rows WHERE id IN (${ids.join()})'`),
+    `${ids.length}\n`,
+  );
 }
 
 before(async () => {
@@ -97,7 +101,10 @@ test('without the option, in a preview, and for a deployer, the containers are l
   ]);
   assert.deepEqual([code, /only an operator can take over/.test(stderr)], [2, true], stderr);
   await cluster.first.write(`${directory}/other.yaml`, JSON.stringify({ services, volumes: { files: {} } }));
-  assert.match(await exits(2, `${deploy} --take-over -f other.yaml`), /created with \S+compose.yaml, which this deployment does not read/);
+  assert.match(
+    await exits(2, `${deploy} --take-over -f other.yaml`),
+    /created with \S+compose.yaml, which this deployment does not read/,
+  );
   assert.equal(await oldContainers(), original);
 });
 
@@ -109,7 +116,10 @@ test('if the stack does not get ready, the old containers run again, with all ro
   const said = await exits(1, `${deploy} --take-over -f compose.yaml -f broken.yaml --wait=20s`);
   assert.match(said, /was not ready after 20s.*the old containers on node-1 are as before/s);
   assert.equal(await oldContainers(), original);
-  assert.equal(await must('docker ps --all --quiet --filter label=photoncloud.cluster; photoncloud-ctl stack list -o json'), '[]\n');
+  assert.equal(
+    await must('docker ps --all --quiet --filter label=photoncloud.cluster; photoncloud-ctl stack list -o json'),
+    '[]\n',
+  );
   await assertNoRowIsLost();
 });
 
@@ -146,7 +156,10 @@ test('an old container that is started on the data of its successor is killed, a
   await must(
     `docker network create extra; docker network connect extra ${old}; docker start ${old}; docker wait ${old}; docker network rm extra`,
   );
-  assert.match(await exits(2, 'photoncloud-ctl stack hand-back shop'), /its network extra was removed.*--force-recreate/s);
+  assert.match(
+    await exits(2, 'photoncloud-ctl stack hand-back shop'),
+    /its network extra was removed.*--force-recreate/s,
+  );
   await must(`docker network disconnect --force extra ${old}`);
   await assertNoRowIsLost();
 });
@@ -155,7 +168,9 @@ test('after a reboot, only the stack runs', async () => {
   await cluster.first.reboot();
   await assertNoRowIsLost();
   assert.deepEqual((await oldContainers()).match(/\.taken-over false no 0 /g)?.length, 3);
-  await waitFor('the stack', async () => /^shop +3\/3 +ready$/m.test((await cluster.admin.ctl(['stack', 'list'])).stdout));
+  await waitFor('the stack', async () =>
+    /^shop +3\/3 +ready$/m.test((await cluster.admin.ctl(['stack', 'list'])).stdout),
+  );
 });
 
 test('after a hand-back, the old containers run as before, with the rows and files that the stack has written', async () => {
@@ -164,8 +179,14 @@ test('after a hand-back, the old containers run as before, with the rows and fil
   await exits(0, 'photoncloud-ctl stack hand-back shop');
   assert.equal(await oldContainers(), original);
   await assertNoRowIsLost();
-  assert.equal(await must(`docker exec my_shop-web-1 cat ${mounts.map((path) => `${path}/file`).join(' ')}`), 'new\nnew\nnew\n');
-  assert.equal(await must('docker ps --all --quiet --filter label=photoncloud.cluster; photoncloud-ctl grant list -o json'), '[]\n');
+  assert.equal(
+    await must(`docker exec my_shop-web-1 cat ${mounts.map((path) => `${path}/file`).join(' ')}`),
+    'new\nnew\nnew\n',
+  );
+  assert.equal(
+    await must('docker ps --all --quiet --filter label=photoncloud.cluster; photoncloud-ctl grant list -o json'),
+    '[]\n',
+  );
 });
 
 test('a container that Docker Compose recreates after a takeover is killed, even after a restart of the agent', async () => {
@@ -176,8 +197,16 @@ test('a container that Docker Compose recreates after a takeover is killed, even
 });
 
 test('uninstall --purge names the old containers, and keeps the volumes that Docker Compose has created or uses', async () => {
-  assert.match(await exits(2, 'photoncloud-ctl uninstall --purge'), /stay stopped: db\.taken-over, my_shop-web-1\.taken-over\. /);
-  const app = { image: busyboxImage, expose: [8080], volumes: ['used:/used'], deploy: { placement: { constraints: ['node.id==node-1'] } } };
+  assert.match(
+    await exits(2, 'photoncloud-ctl uninstall --purge'),
+    /stay stopped: db\.taken-over, my_shop-web-1\.taken-over\. /,
+  );
+  const app = {
+    image: busyboxImage,
+    expose: [8080],
+    volumes: ['used:/used'],
+    deploy: { placement: { constraints: ['node.id==node-1'] } },
+  };
   await cluster.first.write('/srv/blog/compose.yaml', JSON.stringify({ services: { app }, volumes: { used: {} } }));
   await must(
     `cd /srv/blog; photoncloud-ctl stack deploy blog ${wait}; photoncloud-ctl stack delete blog --yes ${wait}; docker-compose create`,

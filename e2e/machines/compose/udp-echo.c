@@ -1,4 +1,5 @@
-// udp-echo PORT: answers each datagram with the port. udp-echo PORT ADDRESS: sends one, and prints the answer. busybox can do neither.
+// udp-echo PORT: answers each datagram with the port. udp-echo PORT ADDRESS: sends one, and prints the answer. busybox
+// can do neither.
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,7 +5,15 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { hasControllers } from '#e2e/machines/systems.ts';
-import { call, failures, instances, type Manifest, readyInstances, serviceOf, steadyCalls } from '#e2e/scenarios/support.ts';
+import {
+  call,
+  failures,
+  instances,
+  type Manifest,
+  readyInstances,
+  serviceOf,
+  steadyCalls,
+} from '#e2e/scenarios/support.ts';
 
 let cluster: InstalledCluster;
 let machine: Machine;
@@ -19,7 +27,13 @@ const server = `const { env } = process;
 
 function web(version: string): Manifest {
   const secrets = [{ name: 'token' }, { name: 'token', env: 'TOKEN' }];
-  const run = { driver: 'process', image: undefined, command: ['node', '-e', server], env: { VERSION: version }, secrets };
+  const run = {
+    driver: 'process',
+    image: undefined,
+    command: ['node', '-e', server],
+    env: { VERSION: version },
+    secrets,
+  };
   const resources = hasControllers ? { memory_bytes: 2 ** 28 } : {};
   return serviceOf('web', { routes: [{ host: 'web.example' }], resources }, { ...run, stop_timeout_s: 60 });
 }
@@ -34,12 +48,14 @@ const answers = (host: string, body: string) =>
     `${host} to answer ${body}`,
     async () => (await call({ host: machine.ip, port: 80 }, `${host}.example`, '/healthz')).body === body,
   );
-const mainPid = async (units: string): Promise<string> => (await machine.must(`systemctl show --value -p MainPID '${units}'`)).trim();
+const mainPid = async (units: string): Promise<string> =>
+  (await machine.must(`systemctl show --value -p MainPID '${units}'`)).trim();
 const logsHave = (name: string, text: RegExp) =>
   waitFor(`the line ${text}`, async () => text.test((await cluster.admin.ctl(['logs', name])).stdout));
 const usesMemory = (row: RegExp) =>
   waitFor(`top to show ${row}`, async () => !hasControllers || row.test((await cluster.admin.ctl(['top'])).stdout));
-const instanceOf = async (service: string): Promise<string> => (await readyInstances(cluster, service, 1))[0]?.instance_id ?? '';
+const instanceOf = async (service: string): Promise<string> =>
+  (await readyInstances(cluster, service, 1))[0]?.instance_id ?? '';
 const webUnits = 'photoncloud-app-web-*';
 
 before(async () => {
@@ -48,7 +64,8 @@ before(async () => {
   deployer = await cluster.addPerson('deployer');
   assert.equal((await deployer.ctl(['secret', 'create', 'token', '--from-file', '-'], 'swordfish')).code, 0);
   await machine.write('/srv/wiki/healthz', 'wiki');
-  const unit = 'User=daemon\nExecStartPre=/bin/echo starting the wiki\nExecStart=/bin/busybox httpd -f -vv -p 127.0.0.1:3000 -h /srv/wiki';
+  const unit =
+    'User=daemon\nExecStartPre=/bin/echo starting the wiki\nExecStart=/bin/busybox httpd -f -vv -p 127.0.0.1:3000 -h /srv/wiki';
   await machine.write('/etc/systemd/system/wiki.service', `[Service]\n${unit}\n`);
 });
 afterEach((t) => cluster?.explainFailure(t));
@@ -62,13 +79,24 @@ test("a deployer's process runs as a unit, with its secrets, logs, usage and a s
   await logsHave('web', /started one/);
   assert.doesNotMatch(await machine.journal(), /started one/, 'apps have a journal of their own');
   await usesMemory(/^web .* [\d.]+ MiB +\d+% of 256 MiB/m);
-  const shell = await cluster.admin.ctl(['debug', await instanceOf('web'), '--', 'sh', '-c', 'echo $TOKEN; curl -s http://$HOST:$PORT/']);
+  const shell = await cluster.admin.ctl([
+    'debug',
+    await instanceOf('web'),
+    '--',
+    'sh',
+    '-c',
+    'echo $TOKEN; curl -s http://$HOST:$PORT/',
+  ]);
   assert.equal(shell.stdout, 'swordfish\none swordfish swordfish', shell.stderr);
 });
 
 test('a job reports its exit code and its last line', async () => {
   await deployer.apply([
-    { kind: 'Job', name: 'task', run: { driver: 'process', command: ['sh', '-c', 'printf done >/dev/stderr; exit 3'] } },
+    {
+      kind: 'Job',
+      name: 'task',
+      run: { driver: 'process', command: ['sh', '-c', 'printf done >/dev/stderr; exit 3'] },
+    },
   ]);
   const { stdout, stderr } = await deployer.ctl(['job', 'run', 'task']);
   assert.match(stdout + stderr, /code 3/);
@@ -85,7 +113,11 @@ test('an existing unit needs a grant, and continues if it runs', async () => {
   await answers('wiki', 'wiki');
   assert.equal(await mainPid('wiki'), pid);
   await logsHave('wiki', /\/healthz/);
-  assert.doesNotMatch((await cluster.admin.ctl(['logs', 'wiki'])).stdout, /starting the wiki/, 'earlier lines stay private');
+  assert.doesNotMatch(
+    (await cluster.admin.ctl(['logs', 'wiki'])).stdout,
+    /starting the wiki/,
+    'earlier lines stay private',
+  );
   await usesMemory(/^wiki .* [\d.]+ [KM]iB /m);
   assert.match((await cluster.admin.ctl(['debug', await instanceOf('wiki'), '--', 'id'])).stderr, /existing unit/);
 });
@@ -100,8 +132,14 @@ test('a unit that is missing, an alias, or controlled by another service is refu
   const pids = () => Promise.all(['wiki', 'photoncloud-agent'].map(mainPid));
   const running = await pids();
   await cluster.admin.apply(services, '--allow-host-access');
-  for (const [name, text] of Object.entries({ missing: /no such unit/, second: /controls it/, alias: /alias of photoncloud-agent/ })) {
-    await waitFor(`the reason of ${name}`, async () => (await instances(cluster, name)).some(({ reason = '' }) => text.test(reason)));
+  for (const [name, text] of Object.entries({
+    missing: /no such unit/,
+    second: /controls it/,
+    alias: /alias of photoncloud-agent/,
+  })) {
+    await waitFor(`the reason of ${name}`, async () =>
+      (await instances(cluster, name)).some(({ reason = '' }) => text.test(reason)),
+    );
     assert.equal((await cluster.admin.ctl(['delete', 'service', name, '--wait'])).code, 0);
   }
   assert.deepEqual(await pids(), running);
@@ -125,14 +163,21 @@ test('an update fails no request, and keeps the output of the previous instance'
 test('both continue through a restart of the agent and of systemd, and start again after a crash', async () => {
   const pids = () => Promise.all([webUnits, 'wiki'].map(mainPid));
   const running = await pids();
-  const calls = ['web', 'wiki'].map((name) => steadyCalls({ host: machine.ip, port: 80 }, `${name}.example`, '/healthz'));
+  const calls = ['web', 'wiki'].map((name) =>
+    steadyCalls({ host: machine.ip, port: 80 }, `${name}.example`, '/healthz'),
+  );
   await machine.must('systemctl daemon-reexec; systemctl restart systemd-journald@photoncloud photoncloud-agent');
   await Promise.all(calls.map((one) => one.more(5)));
   assert.deepEqual(await Promise.all(calls.map(async (one) => failures(await one.stop(), 200))), [[], []]);
   assert.deepEqual(await pids(), running);
-  assert.doesNotMatch(await machine.must('journalctl -q _PID=1'), /unknown escape/, 'systemd reads the unit as it has saved it');
+  assert.doesNotMatch(
+    await machine.must('journalctl -q _PID=1'),
+    /unknown escape/,
+    'systemd reads the unit as it has saved it',
+  );
   await machine.must(`kill -9 ${running.join(' ')}`);
-  for (const name of ['web', 'wiki']) await waitFor('the restart', async () => (await instances(cluster, name))[0]?.restarts === 1);
+  for (const name of ['web', 'wiki'])
+    await waitFor('the restart', async () => (await instances(cluster, name))[0]?.restarts === 1);
   await answers('web', 'two swordfish swordfish');
   await answers('wiki', 'wiki');
   await logsHave('web', /started two\n(.*stopping two\n)?.*started two/);
@@ -154,7 +199,8 @@ test('with process.systemd = false, new processes are detached; a deletion stops
   await deployer.apply([{ ...web('plain'), name: 'plain', routes: [] }], '--wait');
   assert.equal(await mainPid('photoncloud-app-plain-*'), '');
   await logsHave('web', /started two/);
-  for (const name of ['web', 'wiki']) assert.equal((await cluster.admin.ctl(['delete', 'service', name, '--wait'])).code, 0);
+  for (const name of ['web', 'wiki'])
+    assert.equal((await cluster.admin.ctl(['delete', 'service', name, '--wait'])).code, 0);
   assert.deepEqual([await mainPid(webUnits), await mainPid('wiki')], ['', '0']);
 });
 
@@ -164,6 +210,7 @@ test('uninstall --purge leaves no unit, no rule and no output of an app', async 
   await logsHave('web', /started three/);
   assert.match(await mainPid(webUnits), /^[1-9]\d*$/);
   await machine.must('photoncloud-ctl uninstall --purge --yes');
-  const left = "systemctl list-units --all --no-legend 'photoncloud-*'; nft list tables; journalctl -q --namespace=photoncloud; :";
+  const left =
+    "systemctl list-units --all --no-legend 'photoncloud-*'; nft list tables; journalctl -q --namespace=photoncloud; :";
   assert.doesNotMatch(await machine.must(left), /photoncloud|started/);
 });

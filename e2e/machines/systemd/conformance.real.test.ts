@@ -31,5 +31,8 @@ test('with transient units, the driver process passes the conformance suite and 
   );
   process.stdout.write(stdout.replaceAll(/^(?=.)/gm, '    '));
   assert.equal(code, 0, stderr);
-  assert.equal(await machine.must("systemctl list-units --all --no-legend 'photoncloud-*'; ls /run/credentials | grep app- || :"), '');
+  assert.equal(
+    await machine.must("systemctl list-units --all --no-legend 'photoncloud-*'; ls /run/credentials | grep app- || :"),
+    '',
+  );
 });

@@ -43,8 +43,15 @@ test("a deployer's directory reaches a container, and run passes input and the e
   const deployer = await logIn(cluster, 'deployer');
   assert.match(await ctl(['stack', 'deploy', 'shop', '-f', file, '--wait=300s', ...deployer]), /shop-web/);
   const script = '/busybox cat; /busybox sha256sum /site/large; exit 5';
-  const { code, stderr, stdout } = await cluster.ctl(['run', '--entrypoint', '/busybox', 'web', 'sh', '-c', script], 'input ');
-  assert.deepEqual([code, stdout], [5, `input ${createHash('sha256').update(bytes).digest('hex')}  /site/large\n`], stderr);
+  const { code, stderr, stdout } = await cluster.ctl(
+    ['run', '--entrypoint', '/busybox', 'web', 'sh', '-c', script],
+    'input ',
+  );
+  assert.deepEqual(
+    [code, stdout],
+    [5, `input ${createHash('sha256').update(bytes).digest('hex')}  /site/large\n`],
+    stderr,
+  );
 });
 
 test('image push sends an image of this machine, and names one that is missing', async () => {
@@ -52,5 +59,8 @@ test('image push sends an image of this machine, and names one that is missing',
   await docker(engine, 'commit', '--change', 'ENV PUSHED=1', 'base', 'pushed');
   const [pushed] = await cluster.ctlJson<{ action: string }[]>(['image', 'push', 'pushed']);
   assert.equal(pushed?.action, 'sent', JSON.stringify(pushed));
-  assert.match((await cluster.ctl(['image', 'push', 'missing'])).stderr, /could not find the image missing on this machine/);
+  assert.match(
+    (await cluster.ctl(['image', 'push', 'missing'])).stderr,
+    /could not find the image missing on this machine/,
+  );
 });

@@ -7,7 +7,15 @@ import { runHere } from '#cli/testing/run.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { checkNumbers, numbersIn, startCtl } from '#e2e/scenarios/followers.ts';
-import { apply, type Manifest, nodesActive, nodesOf, probing, readyInstances, rollOut } from '#e2e/scenarios/support.ts';
+import {
+  apply,
+  type Manifest,
+  nodesActive,
+  nodesOf,
+  probing,
+  readyInstances,
+  rollOut,
+} from '#e2e/scenarios/support.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 
 let cluster: Cluster;
@@ -51,8 +59,12 @@ test('commands that read print the same as with direct access, also their errors
     'stack list',
     'cert root',
   ])
-    assert.deepEqual(await cluster.ctl(line.split(' ')), await cluster.ctl([...line.split(' '), '--context', 'direct']));
-  for (const line of ['status', 'why web', 'events', 'describe service web', 'top', 'cert list', 'volume list']) await ctl(line.split(' '));
+    assert.deepEqual(
+      await cluster.ctl(line.split(' ')),
+      await cluster.ctl([...line.split(' '), '--context', 'direct']),
+    );
+  for (const line of ['status', 'why web', 'events', 'describe service web', 'top', 'cert list', 'volume list'])
+    await ctl(line.split(' '));
   assert.match(await ctl(['cert', 'root']), /^-----BEGIN CERTIFICATE-----\n/);
   assert.match(await ctl(['audit', 'list', '--actor', 'admin']), /service\/web/);
   const findings = JSON.parse((await cluster.ctl(['doctor', 'store', '-o', 'json'])).stdout) as object[];
@@ -69,7 +81,11 @@ test('secrets and jobs work', async () => {
 });
 
 test('exec, cp and port-forward pass through a controller', async () => {
-  assert.deepEqual(await cluster.ctl(['exec', 'web', 'sh', '-c', 'cat; exit 3'], 'input'), { code: 3, stdout: 'input', stderr: '' });
+  assert.deepEqual(await cluster.ctl(['exec', 'web', 'sh', '-c', 'cat; exit 3'], 'input'), {
+    code: 3,
+    stdout: 'input',
+    stderr: '',
+  });
   const copy = join(cluster.dir, 'passwd');
   await ctl(['cp', 'web:/etc/passwd', copy]);
   assert.deepEqual(readFileSync(copy), readFileSync('/etc/passwd'));
@@ -87,9 +103,21 @@ test('a rollout is undone, and a node is drained', async () => {
 });
 
 test("a pipeline with a stack's token gets the end of a crash loop with its output", async () => {
-  const { token } = await cluster.ctlJson<{ token: string }>(['token', 'create', '--role', 'deployer', '--stack', 'shop']);
+  const { token } = await cluster.ctlJson<{ token: string }>([
+    'token',
+    'create',
+    '--role',
+    'deployer',
+    '--stack',
+    'shop',
+  ]);
   const url = cluster.controllers[0]?.apiUrl ?? '';
-  const env = { HOME: join(cluster.dir, 'pipeline'), PHOTONCLOUD_URL: url, PHOTONCLOUD_TOKEN: token, PHOTONCLOUD_TIMEOUT: '5m' };
+  const env = {
+    HOME: join(cluster.dir, 'pipeline'),
+    PHOTONCLOUD_URL: url,
+    PHOTONCLOUD_TOKEN: token,
+    PHOTONCLOUD_TIMEOUT: '5m',
+  };
   const fingerprint = `sha256:${fingerprintSha256(await ctl(['cert', 'root']))}`;
   const command = [process.execPath, '-e', "console.log('no such table'); process.exit(3)"];
   await apply(cluster, { ...web('1'), name: 'shop-web', stack: 'shop', run: { driver: 'process', command } });
@@ -107,7 +135,11 @@ test('if their controller is killed, logs and waits continue at the other, and n
   const lines = (): number => follower.log().split('\n').length;
   await waitFor('the first lines', () => lines() > 5);
   // No node has the label, so the wait lasts until one gets it.
-  const worker = { name: 'worker', placement: { constraints: ['disk==ssd'] }, run: { driver: 'process', command: ['sleep', '600'] } };
+  const worker = {
+    name: 'worker',
+    placement: { constraints: ['disk==ssd'] },
+    run: { driver: 'process', command: ['sleep', '600'] },
+  };
   await apply(cluster, { ...worker, replicas: 0 });
   const waiting = startCtl(cluster, 'scale', 'worker=1', '--wait=300s');
   await waitFor('the wait', () => /^worker {2}/m.test(waiting.log()));
@@ -121,8 +153,14 @@ test('if their controller is killed, logs and waits continue at the other, and n
   await waiting.exited;
   assert.equal(await waiting.stop('SIGINT'), 0, waiting.log());
   await replaced.exited;
-  assert.deepEqual([await replaced.stop('SIGINT'), /replaced by revision /.test(replaced.log())], [1, true], replaced.log());
-  await waitFor('lines from the other controller', () => /a controller responds again\n(.*\n){20}/.test(follower.log()));
+  assert.deepEqual(
+    [await replaced.stop('SIGINT'), /replaced by revision /.test(replaced.log())],
+    [1, true],
+    replaced.log(),
+  );
+  await waitFor('lines from the other controller', () =>
+    /a controller responds again\n(.*\n){20}/.test(follower.log()),
+  );
   assert.equal(await follower.stop('SIGINT'), 0, follower.log());
   // On a busy machine the store is late too, which the command reports.
   const notices = /^.*(waiting for a controller|does not respond; waiting for it|responds again)\n/gm;

@@ -50,7 +50,11 @@ after(async () => {
 const route = (host: string): Manifest => ({ routes: [{ host, path: '/' }] });
 
 async function served(host: string): Promise<void> {
-  await eventually(cluster, `${host} to be served through Caddy`, async () => (await call(ingressOf(cluster), host)).status === 200);
+  await eventually(
+    cluster,
+    `${host} to be served through Caddy`,
+    async () => (await call(ingressOf(cluster), host)).status === 200,
+  );
 }
 
 async function gone(service: string): Promise<void> {
@@ -69,7 +73,12 @@ async function gone(service: string): Promise<void> {
 
 /** Time of the first stop signal to a container of the service, from Docker's events; wall clock, ms. */
 async function firstStop(service: string, sinceMs: number): Promise<number> {
-  const filters = ['--filter', `label=photoncloud.cluster=${cluster.clusterId}`, '--filter', `label=photoncloud.service=${service}`];
+  const filters = [
+    '--filter',
+    `label=photoncloud.cluster=${cluster.clusterId}`,
+    '--filter',
+    `label=photoncloud.service=${service}`,
+  ];
   const range = ['--since', String(sinceMs / 1000), '--until', String(Date.now() / 1000)];
   const lines = await docker(
     engine,
@@ -93,7 +102,12 @@ async function firstStop(service: string, sinceMs: number): Promise<number> {
 
 test('etcdctl put starts a service; etcdctl del removes its route, then its containers, and drops no request', async (t) => {
   // Without any route, Caddy closes its port.
-  await putByHand(cluster, 'services/other', { name: 'other', protocol: 'http', ports: { http: 80 }, ...route('other.example') });
+  await putByHand(cluster, 'services/other', {
+    name: 'other',
+    protocol: 'http',
+    ports: { http: 80 },
+    ...route('other.example'),
+  });
   t.after(() => deleteByHand(cluster, 'services/other'));
   await putByHand(cluster, 'services/web', serviceOf('web', { replicas: 2, ...route('web.example') }));
   const found = await readyInstances(cluster, 'web', 2);
@@ -117,9 +131,14 @@ test('etcdctl put starts a service; etcdctl del removes its route, then its cont
     'after the first 404 a request got through',
   );
   const stop = await firstStop('web', since);
-  const removal = logLines(first(cluster.agents).program).findLast(({ msg, kind }) => msg === 'done' && kind === 'put_routes');
+  const removal = logLines(first(cluster.agents).program).findLast(
+    ({ msg, kind }) => msg === 'done' && kind === 'put_routes',
+  );
   const removedAt = Date.parse(String(removal?.['time']));
-  assert.ok(since < removedAt && removedAt < stop, `the route was removed at ${removedAt}, the first container was stopped at ${stop}`);
+  assert.ok(
+    since < removedAt && removedAt < stop,
+    `the route was removed at ${removedAt}, the first container was stopped at ${stop}`,
+  );
 });
 
 test('a service with a broken record keeps its instances and shows a condition until the record is fixed', async () => {
@@ -141,7 +160,8 @@ test('a service with a broken record keeps its instances and shows a condition u
       (await conditions()).find((c) => c.type === 'invalid_record'),
     );
     assert.ok(condition.key?.endsWith('services/frail'), `the condition names the key: ${JSON.stringify(condition)}`);
-    if (what === 'a wrong type') assert.match(`${condition.path} ${condition.message}`, /replicas/, 'the condition names the path');
+    if (what === 'a wrong type')
+      assert.match(`${condition.path} ${condition.message}`, /replicas/, 'the condition names the path');
     const status = await cluster.ctl(['status']);
     assert.equal(status.code, 0, status.stderr);
     assert.match(status.stdout, /service\/frail: .*invalid_record/, 'ctl status reports the broken record');
@@ -158,7 +178,9 @@ test('a service with a broken record keeps its instances and shows a condition u
   }
 
   await putByHand(cluster, 'services/frail', good);
-  await eventually(cluster, 'the condition to go away', async () => (await conditions()).every((c) => c.type !== 'invalid_record'));
+  await eventually(cluster, 'the condition to go away', async () =>
+    (await conditions()).every((c) => c.type !== 'invalid_record'),
+  );
   await readyInstances(cluster, 'frail', 2);
   assert.deepEqual(await lifeOf(engine, cluster, 'frail'), life, 'the repair restarts nothing');
   assert.deepEqual(failures(await calls.stop(), 200), [], 'no request failed meanwhile');
@@ -218,7 +240,8 @@ test('broken records of every kind stop no program and no other service', async 
   });
   assert.deepEqual(await lifeOf(engine, cluster, 'steady'), life);
   for (const path of ['meta', 'mtls/ca', 'nodes/node-2', 'ingress/node-1']) {
-    if ((await readStore(cluster, path)).records.get(path) === oops) await putByHand(cluster, path, kept.get(path) ?? '');
+    if ((await readStore(cluster, path)).records.get(path) === oops)
+      await putByHand(cluster, path, kept.get(path) ?? '');
   }
   await putByHand(cluster, 'services/later', serviceOf('later', { placement: { constraints: ['zone==b'] } }));
   await readyInstances(cluster, 'later', 1);
@@ -246,12 +269,17 @@ test('for a misspelled field, apply names its path and the nearest field, writes
     const before = await readStore(quiet, '');
     const { replicas, ...rest } = serviceOf('web');
     const good = { kind: 'Service', ...serviceOf('fine') };
-    const text = [good, { kind: 'Service', ...rest, replcas: replicas }].map((record) => JSON.stringify(record)).join('\n---\n');
+    const text = [good, { kind: 'Service', ...rest, replcas: replicas }]
+      .map((record) => JSON.stringify(record))
+      .join('\n---\n');
     const out = await quiet.ctl(['apply', '-f', '-'], text);
     assert.equal(out.code, 2, out.stdout + out.stderr);
     assert.match(out.stderr, /\$\.replcas/, 'the path');
     assert.match(out.stderr, /\breplicas\b/, 'the nearest known name');
-    const nested = await quiet.ctl(['apply', '-f', '-'], JSON.stringify({ kind: 'Service', ...serviceOf('web', {}, { imge: 'x' }) }));
+    const nested = await quiet.ctl(
+      ['apply', '-f', '-'],
+      JSON.stringify({ kind: 'Service', ...serviceOf('web', {}, { imge: 'x' }) }),
+    );
     assert.equal(nested.code, 2, nested.stdout + nested.stderr);
     assert.match(nested.stderr, /\$\.run\.imge/);
     assert.match(nested.stderr, /\bimage\b/);
@@ -279,7 +307,13 @@ test('reordered keys and explicit defaults change neither digest nor diff, and r
   const life = await lifeOf(engine, cluster, 'same');
   const spelled = {
     ...service,
-    run: { ...(service['run'] as Manifest), stop_timeout_s: 10, args: [], volumes: [], sandbox: { no_new_privileges: false } },
+    run: {
+      ...(service['run'] as Manifest),
+      stop_timeout_s: 10,
+      args: [],
+      volumes: [],
+      sandbox: { no_new_privileges: false },
+    },
   };
   for (const variant of [reversed(service), reversed(spelled)] as Manifest[]) {
     const text = JSON.stringify({ ...variant, kind: 'Service' });
@@ -317,7 +351,11 @@ test('instances whose records are deleted serve until their replacements are rea
     (await instances(cluster, 'torn')).some((i) => i.instance_id === other.instance_id),
     'the other one was left alone',
   );
-  await eventually(cluster, 'the old container to be gone', async () => (await containers(engine, cluster, 'torn')).length === 2);
+  await eventually(
+    cluster,
+    'the old container to be gone',
+    async () => (await containers(engine, cluster, 'torn')).length === 2,
+  );
   assert.deepEqual(failures(await calls.stop(), 200), []);
 
   const previous = (await instances(cluster, 'torn')).map((i) => i.instance_id);
@@ -329,7 +367,11 @@ test('instances whose records are deleted serve until their replacements are rea
     const now = await instances(cluster, 'torn');
     return now.length === 2 && now.every((i) => !previous.includes(i.instance_id) && i.state === 'ready');
   });
-  await eventually(cluster, 'the old containers to be gone', async () => (await containers(engine, cluster, 'torn')).length === 2);
+  await eventually(
+    cluster,
+    'the old containers to be gone',
+    async () => (await containers(engine, cluster, 'torn')).length === 2,
+  );
   await served('torn.example');
   const steps = await eventually(cluster, 'the end of both in the writes', () => {
     const found = writes.flatMap(({ path, value }) => {
@@ -399,7 +441,11 @@ test('hand-written records give an unmanaged app a sidecar, a probe and a route,
       app.closeAllConnections();
       app.close(resolve);
     });
-    await eventually(cluster, 'the probe to see it fail', async () => (await instances(cluster, 'legacy'))[0]?.state === 'unhealthy');
+    await eventually(
+      cluster,
+      'the probe to see it fail',
+      async () => (await instances(cluster, 'legacy'))[0]?.state === 'unhealthy',
+    );
     await listen(app, port, node.ip);
     await readyInstances(cluster, 'legacy', 1);
 
@@ -439,7 +485,11 @@ test('a hand-written instance of a managed service is pinned and counts towards 
   assert.equal(record?.['node_id'], node.nodeId);
   await eventually(cluster, 'one container, on its node', async () => {
     const now = await containers(engine, cluster, 'pin');
-    return now.length === 1 && now[0]?.labels['photoncloud.node'] === node.nodeId && now[0].labels['photoncloud.instance'] === 'pin-mine';
+    return (
+      now.length === 1 &&
+      now[0]?.labels['photoncloud.node'] === node.nodeId &&
+      now[0].labels['photoncloud.instance'] === 'pin-mine'
+    );
   });
   await deleteByHand(cluster, 'services/pin');
   await gone('pin');

@@ -17,7 +17,13 @@ let cluster: Cluster;
 before(async () => {
   engine = await ensureDocker();
   await ensureBenchImage(engine);
-  ({ cluster } = await startScene(engine, { name: 'compose', nodes: 1, firstHost: 218, environment: 'prod', caddy: false }));
+  ({ cluster } = await startScene(engine, {
+    name: 'compose',
+    nodes: 1,
+    firstHost: 218,
+    environment: 'prod',
+    caddy: false,
+  }));
 });
 
 after(async () => {
@@ -25,7 +31,9 @@ after(async () => {
   await engine?.stop();
 });
 
-/** Each check succeeds only if its calls reach the services of its own stack, each at the port with the mounted page. */
+/**
+ * Each check succeeds only if its calls reach the services of its own stack, each at the port with the mounted page.
+ */
 const composeFile = `
 x-check: &check { interval: 1s, timeout: 300s, retries: 3 }
 services:
@@ -70,13 +78,21 @@ function write(stack: keyof typeof published): string {
 }
 
 test('two stacks on one machine each have a db, and their services reach their own one', async () => {
-  await apply(cluster, { kind: 'ClusterMeta', cluster_id: cluster.clusterId, environment: 'prod', mesh_access: 'deny' });
+  await apply(cluster, {
+    kind: 'ClusterMeta',
+    cluster_id: cluster.clusterId,
+    environment: 'prod',
+    mesh_access: 'deny',
+  });
   const stacks = ['blog', 'shop'] as const;
   // In turn: each deployment checks which stored service has its container_name.
   for (const stack of stacks) {
     const { code, stderr, stdout } = await cluster.ctl(['stack', 'deploy', stack, '-f', write(stack), '--wait=300s']);
     assert.equal(code, 0, stdout + stderr + (await cluster.ctl(['stack', 'status', stack])).stdout);
-    assert.equal(/not named main_db\.local in Docker, because blog-db has that name/.test(stdout + stderr), stack === 'shop');
+    assert.equal(
+      /not named main_db\.local in Docker, because blog-db has that name/.test(stdout + stderr),
+      stack === 'shop',
+    );
   }
   const listed = await cluster.ctl(['stack', 'list', '-o', 'json']);
   assert.deepEqual(
@@ -129,7 +145,11 @@ services:
 test('a deployer of a stack who lacks its files sets a variable, edits, rolls back and exports it through the API', async (t) => {
   const [from, out] = [join(cluster.scratch.dir, 'notes'), join(cluster.scratch.dir, 'exported')];
   mkdirSync(join(from, 'site'), { recursive: true });
-  for (const [name, text] of Object.entries({ 'compose.yaml': notesFile, '.env': 'GREETING=local', 'site/name': 'notes' }))
+  for (const [name, text] of Object.entries({
+    'compose.yaml': notesFile,
+    '.env': 'GREETING=local',
+    'site/name': 'notes',
+  }))
     writeFileSync(join(from, name), text);
   const must = async (args: string[], input?: string): Promise<string> => {
     const { code, stderr, stdout } = await cluster.ctl(args, input);
@@ -148,7 +168,11 @@ test('a deployer of a stack who lacks its files sets a variable, edits, rolls ba
   assert.equal(await pageOf('notes'), 'first local notes');
   await stack(['set-env', 'notes', 'GREETING', '--wait=300s'], 'hello\n');
   assert.equal(await pageOf('notes'), 'first hello notes');
-  t.mock.property(process, 'env', { ...process.env, VISUAL: 'sed -i s/first/second/', EDITOR: 'sed -i s/first/second/' });
+  t.mock.property(process, 'env', {
+    ...process.env,
+    VISUAL: 'sed -i s/first/second/',
+    EDITOR: 'sed -i s/first/second/',
+  });
   await stack(['edit', 'notes', '--wait=300s']);
   assert.equal(await pageOf('notes'), 'second hello notes');
   await stack(['rollback', 'notes', '--wait=300s']);

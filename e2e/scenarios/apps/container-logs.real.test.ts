@@ -54,5 +54,8 @@ test('a search of a stack finds the last line of a deleted service', async () =>
   await rollOut(cluster, counterOf(1, { name: 'shop-old', stack: 'shop' }));
   assert.equal((await cluster.ctl(['delete', 'service', 'shop-old'])).code, 0);
   const search = async (): Promise<string> => (await cluster.ctl(['logs', 'stack/shop', '--grep', ' end'])).stdout;
-  assert.match(await waitFor('the archived output', async () => (await search()) || undefined), /^shop-old-\S+ \| 1 \d+ end\n$/);
+  assert.match(
+    await waitFor('the archived output', async () => (await search()) || undefined),
+    /^shop-old-\S+ \| 1 \d+ end\n$/,
+  );
 });

@@ -1,4 +1,5 @@
-// The dashboard at its host name, through real Caddy with a certificate of pebble: its pages for deployments, nodes, data and people.
+// The dashboard at its host name, through real Caddy with a certificate of pebble: its pages for deployments, nodes,
+// data and people.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
@@ -43,14 +44,23 @@ before(async () => {
   await ensureBenchImage(engine);
   // The usual proxy of the tests denies EXEC.
   const direct = { socketPath: engine.socketPath, agentSocketPath: engine.socketPath } as DockerEngineHandle;
-  ({ cluster } = await startScene(direct, { name: 'pages', nodes: 2, firstHost: 106, controllerAddress: address, https: true }));
+  ({ cluster } = await startScene(direct, {
+    name: 'pages',
+    nodes: 2,
+    firstHost: 106,
+    controllerAddress: address,
+    https: true,
+  }));
   acme = await startAcme(cluster.scratch, address);
   const meta = {
     ...(await readRecord(cluster, 'meta')),
     dashboard_host: host,
     acme: { directory: acme.directory, roots_pem: acme.ownRoot },
   };
-  await apply(cluster, ...nodesOf(cluster, (node) => ({ ...node, roles: ['ingress'] })), { kind: 'ClusterMeta', ...meta });
+  await apply(cluster, ...nodesOf(cluster, (node) => ({ ...node, roles: ['ingress'] })), {
+    kind: 'ClusterMeta',
+    ...meta,
+  });
   browser = await startBrowser({ host, address });
 });
 
@@ -65,7 +75,8 @@ after(async () => {
 const button = (name: string) => page.getByRole('button', { name, exact: true }).first();
 const dialog = () => page.getByRole('dialog');
 const visit = (path: string) => page.goto(`https://${host}${path}`);
-const statusOf = (method: string, path: string) => page.evaluate(`fetch('${path}', { method: '${method}' }).then(({ status }) => status)`);
+const statusOf = (method: string, path: string) =>
+  page.evaluate(`fetch('${path}', { method: '${method}' }).then(({ status }) => status)`);
 
 async function confirm(label: string): Promise<void> {
   await dialog().getByRole('button', { name: label, exact: true }).click();
@@ -89,7 +100,13 @@ test("the link has the host name once the controller's machine has its certifica
 
 test('the audit log has the address of a client behind Caddy, not the one that it states', async () => {
   const headers = { host, authorization: 'Bearer wrong', 'x-forwarded-for': '192.0.2.1' };
-  const target = { host: address, servername: host, ca: acme.root, localAddress: '127.0.0.9', path: operationPath('whoAmI') };
+  const target = {
+    host: address,
+    servername: host,
+    ca: acme.root,
+    localAddress: '127.0.0.9',
+    path: operationPath('whoAmI'),
+  };
   const [response] = await once(request({ ...target, method: 'POST', headers, agent: false }).end(), 'response');
   assert.equal((response as IncomingMessage).resume().statusCode, 401);
   await eventually(cluster, 'the audit record', async () => {
@@ -131,7 +148,10 @@ test('a terminal runs commands in the container of a service', async () => {
   await page.keyboard.type(String.raw`echo -e "\e[38;2;255;200;0m$(strings /proc/1/environ | grep GREET)\e[0m"`);
   await page.keyboard.press('Enter');
   await rows.getByText('GREETING=hello').waitFor();
-  assert.equal(await page.evaluate(`getComputedStyle(document.querySelector('.xterm-rows [style*=color]')).color`), 'rgb(255, 200, 0)');
+  assert.equal(
+    await page.evaluate(`getComputedStyle(document.querySelector('.xterm-rows [style*=color]')).color`),
+    'rgb(255, 200, 0)',
+  );
   await checkAccessible(page);
   await page.keyboard.type('exit 3\n');
   await page.getByText('exited with code 3').waitFor();
@@ -156,7 +176,13 @@ test('a node shows its usage, and is drained only after the confirmation', async
 });
 
 test('the peers of a WireGuard mesh are listed with the nodes, and a device can be deleted', async () => {
-  const device = { kind: 'Peer', address: '10.212.255.254', type: 'device', name: 'laptop', public_key: `${'b'.repeat(42)}A=` };
+  const device = {
+    kind: 'Peer',
+    address: '10.212.255.254',
+    type: 'device',
+    name: 'laptop',
+    public_key: `${'b'.repeat(42)}A=`,
+  };
   await apply(cluster, { ...device, via: '10.212.0.1' });
   await visit('/nodes');
   await page.getByText('dials 10.212.0.1').waitFor();
@@ -167,7 +193,11 @@ test('the peers of a WireGuard mesh are listed with the nodes, and a device can 
 });
 
 test('a job runs, and shows its output as text', async () => {
-  await apply(cluster, { kind: 'Job', name: 'report', run: { image: benchImage, command: ['/busybox', 'echo', '<b>12 orders</b>'] } });
+  await apply(cluster, {
+    kind: 'Job',
+    name: 'report',
+    run: { image: benchImage, command: ['/busybox', 'echo', '<b>12 orders</b>'] },
+  });
   await visit('/jobs');
   await page.getByRole('link', { name: 'report' }).click();
   await button('Run').click();
@@ -217,7 +247,9 @@ test('an operator creates and revokes a token', async () => {
 });
 
 test('the pages fit a phone, and a volume without a service can be deleted', async () => {
-  for (const path of '/deploy /nodes /nodes/node-1 /jobs /jobs/report /secrets /users /account /audit /volumes'.split(' ')) {
+  for (const path of '/deploy /nodes /nodes/node-1 /jobs /jobs/report /secrets /users /account /audit /volumes'.split(
+    ' ',
+  )) {
     await visit(path);
     await checkFitsPhone(page);
   }
@@ -234,7 +266,9 @@ test("Caddy sends no session to another program at the controller's port", async
   await controller.kill();
   const openssl = new OpensslWorkshop();
   t.after(() => openssl.close());
-  const { certPem: cert, keyPem: key } = openssl.certificate(undefined, { extensions: [`subjectAltName = IP:${address}`] });
+  const { certPem: cert, keyPem: key } = openssl.certificate(undefined, {
+    extensions: [`subjectAltName = IP:${address}`],
+  });
   const impostor = createServer({ cert, key }, (_request, response) => response.end());
   t.after(() => impostor.close().closeAllConnections());
   await once(impostor.listen(Number(new URL(controller.apiUrl).port), address), 'listening');

@@ -1,4 +1,5 @@
-// The charts of the dashboard in Chromium, with a day of history behind a real agent's API, and a node that does not respond.
+// The charts of the dashboard in Chromium, with a day of history behind a real agent's API, and a node that does not
+// respond.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
@@ -24,13 +25,32 @@ async function recordNight(): Promise<void> {
   const web = { stack: 'shop', service: 'shop-web', route: '' };
   for (let ago = 600; ago > 0; ago--) {
     if (ago > 200 && ago <= 260) continue;
-    const usage = { cpu_millicores: 200 + (ago % 37), memory_bytes: (300 - (ago % 150)) * 2 ** 20, network_sent_bytes_per_s: 90_000 };
+    const usage = {
+      cpu_millicores: 200 + (ago % 37),
+      memory_bytes: (300 - (ago % 150)) * 2 ** 20,
+      network_sent_bytes_per_s: 90_000,
+    };
     const errors = ago % 150 === 0 ? 9 : 0;
     const atMs = floorTo(Date.now(), minuteMs) - ago * minuteMs;
     const times = { count: 1, first_at: timestamp(atMs), last_at: timestamp(atMs) };
-    const crash = { kind: 'instance', id: 'shop-web-0-1a2b3c', service: 'shop-web', stack: 'shop', mark: 'crash' } as const;
-    if (errors > 0) await api.eventLog.add([{ key: String(ago), event: { ...crash, ...explain('exited', { exit_code: 137 }), ...times } }]);
-    const reboot = { ...crash, ...explain('node_rebooted', { node: 'n' }), ...times, mark: 'reboot', is_detail: true } as const;
+    const crash = {
+      kind: 'instance',
+      id: 'shop-web-0-1a2b3c',
+      service: 'shop-web',
+      stack: 'shop',
+      mark: 'crash',
+    } as const;
+    if (errors > 0)
+      await api.eventLog.add([
+        { key: String(ago), event: { ...crash, ...explain('exited', { exit_code: 137 }), ...times } },
+      ]);
+    const reboot = {
+      ...crash,
+      ...explain('node_rebooted', { node: 'n' }),
+      ...times,
+      mark: 'reboot',
+      is_detail: true,
+    } as const;
     if (errors > 0) await api.eventLog.add([{ key: `reboot-${ago}`, event: reboot }]);
     await history.add(atMs, [
       { stack: '', service: '', route: '', sums: { ...usage, minutes: 1 } },
@@ -53,7 +73,11 @@ after(async () => {
 
 const chart = (name: string | RegExp) => page.getByRole('img', { name });
 const dragAtStart = () =>
-  chart(/^CPU/).dragTo(chart(/^CPU/), { sourcePosition: { x: 100, y: 50 }, targetPosition: { x: 130, y: 50 }, force: true });
+  chart(/^CPU/).dragTo(chart(/^CPU/), {
+    sourcePosition: { x: 100, y: 50 },
+    targetPosition: { x: 130, y: 50 },
+    force: true,
+  });
 
 test('a stack leads to the charts of its service and of a route, and the time range stays', async () => {
   await page.goto(`${api.url()}/stacks/shop/usage`);

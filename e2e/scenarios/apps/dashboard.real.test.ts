@@ -1,4 +1,5 @@
-// The dashboard in Chromium, on a cluster with containers and two controllers. With UPDATE=1 it writes the screenshots in docs/images/.
+// The dashboard in Chromium, on a cluster with containers and two controllers. With UPDATE=1 it writes the screenshots
+// in docs/images/.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
@@ -6,7 +7,16 @@ import { type Browser, checkAccessible, checkFitsPhone, startBrowser, updateScre
 import { type Cluster, type ControllerHandle, leads } from '#e2e/harness/cluster.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { apply, docker, eventually, type Manifest, nodesOf, readRecord, rollOut, startScene } from '#e2e/scenarios/support.ts';
+import {
+  apply,
+  docker,
+  eventually,
+  type Manifest,
+  nodesOf,
+  readRecord,
+  rollOut,
+  startScene,
+} from '#e2e/scenarios/support.ts';
 import type { Service } from '#model/core/generated.ts';
 
 let engine: DockerEngineHandle;
@@ -18,7 +28,9 @@ let serving: ControllerHandle;
 
 const markup = '<img src=x onerror=alert(1)>';
 const serve = 'exec /busybox httpd -f -p 8080 -h /www';
-const images = ['web:2.4', 'api:1.8', 'api:1.9', 'db:16', 'cache:7', 'reports:3'].map((name) => `localhost/shop/${name}`);
+const images = ['web:2.4', 'api:1.8', 'api:1.9', 'db:16', 'cache:7', 'reports:3'].map(
+  (name) => `localhost/shop/${name}`,
+);
 const composeFile = `
 x-app: &app { expose: [8080], stop_grace_period: 1s, restart: always }
 services:
@@ -32,7 +44,14 @@ before(async () => {
   engine = await ensureDocker();
   await ensureBenchImage(engine);
   for (const image of images) await docker(engine, 'tag', benchImage, image);
-  ({ cluster } = await startScene(engine, { name: 'demo', nodes: 2, controllers: 2, firstHost: 101, environment: 'prod', caddy: false }));
+  ({ cluster } = await startScene(engine, {
+    name: 'demo',
+    nodes: 2,
+    controllers: 2,
+    firstHost: 101,
+    environment: 'prod',
+    caddy: false,
+  }));
   await apply(
     cluster,
     { kind: 'ClusterMeta', ...(await readRecord(cluster, 'meta')), mesh_access: 'deny' },
@@ -147,7 +166,10 @@ test('the page follows a rolling update, and says so while its controller is dea
   await visit('/services/shop-api');
   await rolloutShows('Complete');
   // The first new instance counts as ready only after the test has ended this wait.
-  await apply(cluster, await changed('shop-api', { update: { min_ready_s: 3000, deadline_s: 3600 } }, { image: 'localhost/shop/api:1.9' }));
+  await apply(
+    cluster,
+    await changed('shop-api', { update: { min_ready_s: 3000, deadline_s: 3600 } }, { image: 'localhost/shop/api:1.9' }),
+  );
   await rolloutShows('1 of 2 ready');
   await rolloutShows('Progressing');
   await checkAccessible(page);
@@ -217,13 +239,24 @@ test('a deployer of one stack is offered only its actions, and a viewer none', a
     ['deployer', 'visible'],
     ['viewer', 'detached'],
   ] as const) {
-    const { token } = await cluster.ctlJson<{ token: string }>(['token', 'create', '--role', role, '--stack', 'shop', '--ttl', '1d']);
+    const { token } = await cluster.ctlJson<{ token: string }>([
+      'token',
+      'create',
+      '--role',
+      role,
+      '--stack',
+      'shop',
+      '--ttl',
+      '1d',
+    ]);
     const other = await browser.open();
     await other.setExtraHTTPHeaders({ authorization: `Bearer ${token}` });
     await other.goto(serving.apiUrl);
     await other.getByRole('table', { name: 'services' }).waitFor();
     assert.equal(await other.getByRole('link', { name: 'stats-reports', exact: true }).count(), 0);
-    const answered = other.waitForResponse((response) => response.request().postData()?.includes('scaleServices') === true);
+    const answered = other.waitForResponse(
+      (response) => response.request().postData()?.includes('scaleServices') === true,
+    );
     await select(other.getByRole('table', { name: 'services' }).getByRole('link', { name: 'shop-db' }));
     await (await answered).finished();
     await select(other.getByRole('link', { name: 'Revisions' }));
@@ -252,7 +285,9 @@ test('a pasted manifest is applied, and a service and a stack are deleted after 
   await visit('/deploy');
   await page
     .getByLabel('Compose file')
-    .fill(`kind: Service\nname: hello\nreplicas: 0\nprotocol: http\nports: { http: 8080 }\nrun: { image: ${benchImage} }`);
+    .fill(
+      `kind: Service\nname: hello\nreplicas: 0\nprotocol: http\nports: { http: 8080 }\nrun: { image: ${benchImage} }`,
+    );
   await page.getByRole('button', { name: 'Apply' }).click();
   await page.getByRole('dialog').getByText('service/hello', { exact: true }).waitFor();
   await confirm('Apply');

@@ -22,7 +22,8 @@ before(async () => {
   cluster = await startCluster({ name: 'debug', nodes: 1, firstHost: 209, caddy: false });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
-  const script = "require('node:http').createServer((_, answer) => answer.end()).listen(process.env.PORT, process.env.HOST)";
+  const script =
+    "require('node:http').createServer((_, answer) => answer.end()).listen(process.env.PORT, process.env.HOST)";
   const run = { driver: 'process', command: [process.execPath, '-e', script], env: { COLOUR: 'blue' } };
   await apply(cluster, {
     kind: 'Service',
@@ -42,7 +43,14 @@ const expected = { code: 5, stdout: 'blue\ninput', stderr: 'error\n' };
 
 test('a command beside a process gets the input, and its exit code is that of photoncloud-ctl; the audit log has who ran it', async () => {
   assert.deepEqual(await cluster.ctl(['debug', instance, '--', 'sh', '-c', script], 'input'), expected);
-  const records = await cluster.ctlJson<AuditRecord[]>(['audit', 'list', '--action', 'debug_requested', '--subject', instance]);
+  const records = await cluster.ctlJson<AuditRecord[]>([
+    'audit',
+    'list',
+    '--action',
+    'debug_requested',
+    '--subject',
+    instance,
+  ]);
   const [{ actor, reason, subject }, ...others] = records as [AuditRecord];
   assert.deepEqual([subject, others], [`instance/web/${instance}`, []]);
   assert.match(actor, /^spiffe:.*\/node\/node-1$/);
@@ -64,7 +72,9 @@ test('exec and cp work for a process too', async () => {
 test('in a terminal, a shell gets keys and the size, and passes its exit code', async () => {
   const ctl = commandLine([...commandOf('ctl'), 'debug', instance]);
   const own = { ...ctlEnvironment(cluster.dir), SHELL: '/bin/sh', TERM: 'xterm' };
-  const terminal = spawn('script', ['-qefc', `stty rows 30 cols 100; ${ctl}`, '/dev/null'], { env: { ...process.env, ...own } });
+  const terminal = spawn('script', ['-qefc', `stty rows 30 cols 100; ${ctl}`, '/dev/null'], {
+    env: { ...process.env, ...own },
+  });
   let printed = '';
   terminal.stdout.setEncoding('utf8').on('data', (text: string) => (printed += text));
   const exited = once(terminal, 'exit');

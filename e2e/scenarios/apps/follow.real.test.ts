@@ -32,7 +32,10 @@ before(async () => {
   ({ cluster } = await startScene(engine, { name: 'follow', nodes: 1, firstHost: 4, caddy: false }));
   registry = await startRegistry(cluster.scratch, 'registry');
   const access = [`loopback:${registry.split(':')[1]}`];
-  await apply(cluster, ...['web', 'api', 'db'].map((service) => ({ kind: 'Grant', service, access, later_revisions: true })));
+  await apply(
+    cluster,
+    ...['web', 'api', 'db'].map((service) => ({ kind: 'Grant', service, access, later_revisions: true })),
+  );
 });
 
 after(async () => {
@@ -80,9 +83,17 @@ async function checkNow(name: string): Promise<void> {
 /** The id of the only container, once it is ready with this image. */
 function runs(name: string, image: string): Promise<string> {
   return eventually(cluster, `${name} with ${image}`, async () => {
-    const [{ image_digest: digest, rollout, updated }, found] = await Promise.all([statusOf(name), containers(engine, cluster, name)]);
-    const id = digest === image && rollout?.state === 'complete' && updated === 1 && found.length === 1 ? found[0]?.id : undefined;
-    return id !== undefined && (await docker(engine, 'inspect', '-f', '{{.Config.Image}}', id)).trim() === image ? id : undefined;
+    const [{ image_digest: digest, rollout, updated }, found] = await Promise.all([
+      statusOf(name),
+      containers(engine, cluster, name),
+    ]);
+    const id =
+      digest === image && rollout?.state === 'complete' && updated === 1 && found.length === 1
+        ? found[0]?.id
+        : undefined;
+    return id !== undefined && (await docker(engine, 'inspect', '-f', '{{.Config.Image}}', id)).trim() === image
+      ? id
+      : undefined;
   });
 }
 
@@ -121,7 +132,10 @@ test('without data, a failed update leaves the previous image running, and is no
   assert.ok((await problem('api', 'update_returned')).message.includes(bad));
   assert.equal(await runs('api', good), id);
   await checkNow('api');
-  assert.match(await must('rollout', 'history', 'api'), /NOTE\n2 [^\n]* failed\n1 [^\n]* current, rolled back to [^\n]*\n$/);
+  assert.match(
+    await must('rollout', 'history', 'api'),
+    /NOTE\n2 [^\n]* failed\n1 [^\n]* current, rolled back to [^\n]*\n$/,
+  );
 });
 
 test('with data, an update needs a backup; after its failure, the named command restores data and image', async () => {
@@ -130,7 +144,8 @@ test('with data, an update needs a backup; after its failure, the named command 
   await rollOut(cluster, following('db', {}, { volumes }));
   await rollOut(cluster, following('db', { deadline_s: 20 }, { volumes }));
   const id = await runs('db', good);
-  const inside = (container: string, script: string): Promise<string> => docker(engine, 'exec', container, '/busybox', 'sh', '-c', script);
+  const inside = (container: string, script: string): Promise<string> =>
+    docker(engine, 'exec', container, '/busybox', 'sh', '-c', script);
   await inside(id, 'echo row >/data/table');
   await moveTag('db', 'echo migrated >/data/table; exec /busybox sleep 3600');
   await checkNow('db');

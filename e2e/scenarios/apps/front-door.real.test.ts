@@ -59,7 +59,10 @@ async function ask(node: number, host: string, headers: Record<string, string> =
   const sent = get({ host: ip, port, localAddress, agent: false, headers: { host, ...headers } });
   const [response] = (await once(sent, 'response')) as [IncomingMessage];
   const body = await text(response);
-  const seen = (response.statusCode === 200 ? JSON.parse(body) : {}) as { instance?: string; headers?: Record<string, string> };
+  const seen = (response.statusCode === 200 ? JSON.parse(body) : {}) as {
+    instance?: string;
+    headers?: Record<string, string>;
+  };
   return { status: response.statusCode, body, cookie: response.headers['set-cookie']?.[0], ...seen };
 }
 
@@ -91,7 +94,10 @@ test('a cookie keeps a client at its instance, through each ingress node', async
   }
   for (const [instance, cookie] of cookies)
     for (let count = 0; count < 20; count++)
-      assert.partialDeepStrictEqual(await ask(count % 2, shop.host, { cookie: `a=b; ${cookie}` }), { instance, cookie: undefined });
+      assert.partialDeepStrictEqual(await ask(count % 2, shop.host, { cookie: `a=b; ${cookie}` }), {
+        instance,
+        cookie: undefined,
+      });
 });
 
 test('doctor ingress passes for each node', async () => {
@@ -99,22 +105,42 @@ test('doctor ingress passes for each node', async () => {
 });
 
 test('the PROXY protocol is refused, because this Caddy lacks it', async () => {
-  const out = await cluster.ctl(['apply', '-f', '-'], JSON.stringify(meta({ trusted_proxies: ['127.0.0.9'], proxy_protocol: true })));
+  const out = await cluster.ctl(
+    ['apply', '-f', '-'],
+    JSON.stringify(meta({ trusted_proxies: ['127.0.0.9'], proxy_protocol: true })),
+  );
   assert.equal(out.code, 2, out.stderr);
   assert.deepEqual((await readRecord(cluster, 'meta'))?.['ingress'], { trusted_proxies: ['127.0.0.9'] });
 });
 
 test('forward_auth answers 503 until a policy lets the service call its target, which needs no route', async () => {
-  const admin = { host: 'admin.example', forward_auth: { service: 'login', path: '/verify', copy_headers: ['Remote-User'] } };
+  const admin = {
+    host: 'admin.example',
+    forward_auth: { service: 'login', path: '/verify', copy_headers: ['Remote-User'] },
+  };
   await apply(cluster, service('web', { replicas: 2, routes: [shop, admin] }));
   const good = { 'x-token': 'good' };
   // Caddy may reset a connection while it loads the route.
   await eventually(cluster, 'the closed route', async () => (await ask(0, admin.host, good)).status === 503);
-  await eventually(cluster, 'the reason', async () => (await statusOf(cluster, 'web'))?.conditions[0]?.reason === 'auth_refused');
-  const policy = { policy_id: 'login', environment: 'dev', source_service: 'web', target_service: 'login', access: 'allow' };
+  await eventually(
+    cluster,
+    'the reason',
+    async () => (await statusOf(cluster, 'web'))?.conditions[0]?.reason === 'auth_refused',
+  );
+  const policy = {
+    policy_id: 'login',
+    environment: 'dev',
+    source_service: 'web',
+    target_service: 'login',
+    access: 'allow',
+  };
   await apply(cluster, { kind: 'MTLSPolicy', ...policy });
   for (const node of [0, 1]) {
-    await eventually(cluster, 'the user', async () => (await ask(node, admin.host, good)).headers?.['remote-user'] === 'alice');
+    await eventually(
+      cluster,
+      'the user',
+      async () => (await ask(node, admin.host, good)).headers?.['remote-user'] === 'alice',
+    );
     await eventually(cluster, 'the refusal', async () => (await ask(node, admin.host)).status === 401);
   }
 });
@@ -129,21 +155,30 @@ test('basic_auth follows the versions of its secret, whose hashes are in no reco
   const statusWith = async (password: string, node = 0) =>
     (await ask(node, 'wiki.example', { authorization: `Basic ${btoa(`alice:${password}`)}` })).status;
   await store(wonderland);
-  await rollOut(cluster, service('wiki-web', { stack: 'wiki', routes: [{ host: 'wiki.example', basic_auth: 'users' }] }));
-  for (const node of [0, 1]) await eventually(cluster, 'the login', async () => (await statusWith('wonderland', node)) === 200);
+  await rollOut(
+    cluster,
+    service('wiki-web', { stack: 'wiki', routes: [{ host: 'wiki.example', basic_auth: 'users' }] }),
+  );
+  for (const node of [0, 1])
+    await eventually(cluster, 'the login', async () => (await statusWith('wonderland', node)) === 200);
   await store(second);
   await eventually(cluster, 'the new password', async () => (await statusWith('second')) === 200);
   await eventually(cluster, 'the end of the old one', async () => (await statusWith('wonderland')) === 401);
   await store(`${second}x`);
   const reported = await eventually(cluster, 'the condition', async () => {
     const node = await readRecord<Node>(cluster, 'nodes/node-1');
-    return node?.conditions?.find(({ details, type }) => type === 'accounts_unusable' && String(details?.['problem']).includes('line 1'));
+    return node?.conditions?.find(
+      ({ details, type }) => type === 'accounts_unusable' && String(details?.['problem']).includes('line 1'),
+    );
   });
   assert.equal(reported.details?.['host'], 'wiki.example');
   assert.match((await cluster.ctl(['why', 'wiki-web'])).stdout, /answers\s+503,\s+because\s+basic_auth/);
   const { stdout: records } = await cluster.etcdctl(['get', '--prefix', '']);
   assert.ok(records.includes('wiki.example'));
-  const everything = [records, ...[...cluster.agents, ...cluster.controllers].map(({ program }) => program.log())].join();
+  const everything = [
+    records,
+    ...[...cluster.agents, ...cluster.controllers].map(({ program }) => program.log()),
+  ].join();
   assert.ok(!everything.includes(wonderland) && !everything.includes(second));
   await rollOut(cluster, service('wiki-web', { stack: 'wiki', replicas: 0 }));
   await eventually(
@@ -164,6 +199,7 @@ test('a client whose instance has ended gets a cookie for another one', async ()
 
 test('without a ready instance, clients get the page, and doctor ingress fails', async () => {
   await rollOut(cluster, service('web', { replicas: 0, routes: [shop] }));
-  for (const node of [0, 1]) await eventually(cluster, 'the page', async () => (await ask(node, shop.host)).body === shop.unavailable_page);
+  for (const node of [0, 1])
+    await eventually(cluster, 'the page', async () => (await ask(node, shop.host)).body === shop.unavailable_page);
   assert.deepEqual(await doctor(), { code: 1, results: ['fail', 'fail'] });
 });

@@ -46,10 +46,18 @@ async function inContainer(service: string, ...command: string[]): Promise<void>
 }
 
 test('a service waits for the command of another one, whose output ctl why shows; a failing command makes it unhealthy again', async () => {
-  await apply(cluster, ...nodesOf(cluster), checked('db'), checked('web', { after: ['db'], health: { type: 'image' } }));
+  await apply(
+    cluster,
+    ...nodesOf(cluster),
+    checked('db'),
+    checked('web', { after: ['db'], health: { type: 'image' } }),
+  );
   const sick = async (): Promise<boolean> => (await instances(cluster, 'db'))[0]?.state === 'unhealthy';
   await eventually(cluster, 'db to be unhealthy', sick);
-  assert.match((await cluster.ctl(['why', 'db'])).stdout, worded(/the health check exited with code 1: cat: can't open '\/tmp\/ok'/));
+  assert.match(
+    (await cluster.ctl(['why', 'db'])).stdout,
+    worded(/the health check exited with code 1: cat: can't open '\/tmp\/ok'/),
+  );
   assert.equal((await statusOf(cluster, 'web'))?.blocked[0]?.reason, 'waiting_for_dependency');
   await inContainer('db', 'touch', '/tmp/ok');
   const [ready] = await readyInstances(cluster, 'db', 1);

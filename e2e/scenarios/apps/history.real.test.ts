@@ -1,4 +1,5 @@
-// The history of requests and restarts, from Debian's Caddy and the sidecars of two nodes to `top`. It waits for the end of a minute.
+// The history of requests and restarts, from Debian's Caddy and the sidecars of two nodes to `top`. It waits for the
+// end of a minute.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
@@ -20,7 +21,10 @@ before(async () => {
   await apply(cluster, ...nodesOf(cluster, (node) => ({ ...node, roles: ['worker', 'ingress'] })));
   await nodesActive(cluster);
   const routes = [{ host: 'shop.example' }, { host: 'shop.example', path: '/slow' }];
-  await rollOut(cluster, { ...serviceOf('web', { routes }), run: { driver: 'process', command: [process.execPath, '-e', app] } });
+  await rollOut(cluster, {
+    ...serviceOf('web', { routes }),
+    run: { driver: 'process', command: [process.execPath, '-e', app] },
+  });
 });
 
 after(() => cluster?.stop());
@@ -33,10 +37,12 @@ async function ask(node: number, path: string): Promise<string> {
   return text(response);
 }
 
-const top = async (subject: string) => (await cluster.ctlJson<{ rows: PastRow[] }>(['top', subject, '--since', '1h'])).rows;
+const top = async (subject: string) =>
+  (await cluster.ctlJson<{ rows: PastRow[] }>(['top', subject, '--since', '1h'])).rows;
 
 test('top has the requests of each route through both nodes and a restart, even after the agents have restarted', async () => {
-  for (const node of [0, 1]) for (const path of ['/', '/fail', '/slow']) assert.doesNotMatch(await ask(node, path), /photoncloud-route/);
+  for (const node of [0, 1])
+    for (const path of ['/', '/fail', '/slow']) assert.doesNotMatch(await ask(node, path), /photoncloud-route/);
   await ask(0, '/exit');
   await eventually(cluster, 'the recorded minute', async () => {
     const [web] = await top('services');

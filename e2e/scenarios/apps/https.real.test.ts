@@ -1,4 +1,5 @@
-// HTTPS for routes on three ingress nodes, with certificates of an ACME server that validates the host names over the network.
+// HTTPS for routes on three ingress nodes, with certificates of an ACME server that validates the host names over the
+// network.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { Explanation } from '#plan/explain/why/parts.ts';
@@ -44,7 +45,8 @@ test('each ingress node gets its own certificate, although every challenge arriv
   assert.equal(new Set(serials).size, 3);
   assert.match((await cluster.ctl(['tls', 'list'])).stdout, /^shop\.example +node-2 +acme +valid +in 89d +Pebble /m);
   assert.equal((await call(plain(0), 'shop.example')).status, 308);
-  for (const host of ['a.shop.example', 'plain.example']) assert.equal((await call(plain(0), host)).status, 200, `${host} stays on HTTP`);
+  for (const host of ['a.shop.example', 'plain.example'])
+    assert.equal((await call(plain(0), host)).status, 200, `${host} stays on HTTP`);
   assert.deepEqual(new Set(acme.ordered()), new Set(['shop.example']));
 });
 
@@ -52,7 +54,11 @@ test('a challenge that no node knows ends with 404, and reaches no app', async (
   const path = '/.well-known/acme-challenge/unknown';
   assert.deepEqual(await call(plain(1), 'shop.example', path), { status: 404, body: 'no such challenge\n' });
   assert.equal((await call(plain(1), 'plain.example', '/', { 'photoncloud-challenge': '1' })).status, 404);
-  assert.notEqual((await call(plain(1), 'plain.example', path)).body, 'no such challenge\n', 'no other node gets a certificate for it');
+  assert.notEqual(
+    (await call(plain(1), 'plain.example', path)).body,
+    'no such challenge\n',
+    'no other node gets a certificate for it',
+  );
 });
 
 test('the others get certificates while a node is down, and after its restart it orders only the missing one', async () => {
@@ -65,7 +71,11 @@ test('the others get certificates while a node is down, and after its restart it
   await deploy('web', { routes: [...shop, { host: 'new.example' }] });
   assert.equal((await front.reaches('new.example', 'valid')).length, 2);
   down.start();
-  await eventually(cluster, 'the third certificate', async () => (await front.reaches('new.example', 'valid')).length === 3);
+  await eventually(
+    cluster,
+    'the third certificate',
+    async () => (await front.reaches('new.example', 'valid')).length === 3,
+  );
   assert.equal(await servedSerial(down.ip, 'shop.example', acme.root), serial);
   assert.deepEqual(new Set(acme.ordered().slice(before)), new Set(['new.example']));
 });
@@ -137,9 +147,13 @@ async function applyLegoJob(): Promise<void> {
   const { acme, cluster } = front;
   const bin = join(cluster.dir, 'bin');
   mkdirSync(bin, { mode: 0o755 });
-  const script = (name: string, text: string): void => writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+  const script = (name: string, text: string): void =>
+    writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
   script('photoncloud-ctl', `exec ${commandOf('ctl').join(' ')} "$@"`);
-  script('dns', `[ "$1" != present ] || curl -fsS -d "{\\"host\\":\\"$2\\",\\"value\\":\\"$3\\"}" ${acme.dns.api}/set-txt`);
+  script(
+    'dns',
+    `[ "$1" != present ] || curl -fsS -d "{\\"host\\":\\"$2\\",\\"value\\":\\"$3\\"}" ${acme.dns.api}/set-txt`,
+  );
   writeFileSync(join(bin, 'roots.pem'), acme.ownRoot, { mode: 0o644 });
   const example = readFileSync(join(import.meta.dirname, '../../../examples/wildcard-certificate.yaml'), 'utf8');
   const job = parse(example) as { run: Run; schedule?: object };
@@ -168,7 +182,8 @@ test('the example job keeps a wildcard certificate in a secret, and each version
     assert.equal(code, 0, code === 0 ? '' : await ctl(['job', 'logs', 'wildcard-certificate']));
     return ctl(['secret', 'show', 'wildcard']);
   };
-  const served = (pem: string) => serialsOf('a.wild.example', acme.root, (serial) => serial === new X509Certificate(pem).serialNumber);
+  const served = (pem: string) =>
+    serialsOf('a.wild.example', acme.root, (serial) => serial === new X509Certificate(pem).serialNumber);
   const caddies = () => cluster.agents.map(({ dataDir }) => processesNaming(join(dataDir, 'caddy')));
   const before = caddies();
   const firstPem = await renew();

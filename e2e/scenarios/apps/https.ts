@@ -9,21 +9,36 @@ import { type Cluster, type Output, startCluster } from '#e2e/harness/cluster.ts
 import { demoAppPath } from '#e2e/harness/images.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
 import { type AcmeServer, startAcme } from '#e2e/harness/servers/acme.ts';
-import { apply, call, eventually, type Manifest, nodesActive, nodesOf, readRecord, serviceOf } from '#e2e/scenarios/support.ts';
+import {
+  apply,
+  call,
+  eventually,
+  type Manifest,
+  nodesActive,
+  nodesOf,
+  readRecord,
+  serviceOf,
+} from '#e2e/scenarios/support.ts';
 
 export interface Front {
   cluster: Cluster;
   acme: AcmeServer;
   /** `HOST NODE` of each challenge that another node has answered for NODE. */
   passedOn: Set<string>;
-  /** Deploys the demo app on node-3. The ACME server waits until every node has the routes, as a failed order is retried only after a minute. */
+  /**
+   * Deploys the demo app on node-3. The ACME server waits until every node has the routes, as a failed order is retried
+   * only after a minute.
+   */
   deploy(name: string, fields: Manifest): Promise<Output>;
   /** The rows of `tls list` for a host, once it has this state on all nodes with an agent. */
   reaches(host: string, state: HostCertificate['state']): Promise<HostCertificate[]>;
 }
 
 /** The balancer has the address `127.0.0.{firstHost - 1}`. It answers 503 for `blocked.example` and `localhost`. */
-export async function startFront({ name, firstHost }: { name: string; firstHost: number }, lifetimeS?: number): Promise<Front> {
+export async function startFront(
+  { name, firstHost }: { name: string; firstHost: number },
+  lifetimeS?: number,
+): Promise<Front> {
   const cluster = await startCluster({ name, nodes: 3, firstHost, https: true });
   try {
     return await addFront(cluster, `127.0.0.${firstHost - 1}`, lifetimeS);
@@ -39,7 +54,11 @@ async function addFront(cluster: Cluster, address: string, lifetimeS: number | u
   const passedOn = new Set<string>();
   const balancer = createServer(({ headers, url = '' }, response) => {
     const host = headers.host?.replace(/:80$/, '') ?? '';
-    void (['blocked.example', 'localhost'].includes(host) ? Promise.reject(new Error(host)) : askWrongNode(cluster, host, url)).then(
+    void (
+      ['blocked.example', 'localhost'].includes(host)
+        ? Promise.reject(new Error(host))
+        : askWrongNode(cluster, host, url)
+    ).then(
       ({ body, orderedBy, status }) => {
         if (status === 200) passedOn.add(`${host} ${orderedBy}`);
         response.writeHead(status).end(body);
@@ -60,9 +79,15 @@ async function addFront(cluster: Cluster, address: string, lifetimeS: number | u
     passedOn,
     deploy: (service, fields) => {
       const run = { driver: 'process', command: [process.execPath, demoAppPath] };
-      const record = { kind: 'Service', ...serviceOf(service, { placement: { constraints: ['zone==c'] }, ...fields }), run };
+      const record = {
+        kind: 'Service',
+        ...serviceOf(service, { placement: { constraints: ['zone==c'] }, ...fields }),
+        run,
+      };
       acme.program.signal('SIGSTOP');
-      return cluster.ctl(['apply', '--wait=300s', '-f', '-'], JSON.stringify(record)).finally(() => acme.program.signal('SIGCONT'));
+      return cluster
+        .ctl(['apply', '--wait=300s', '-f', '-'], JSON.stringify(record))
+        .finally(() => acme.program.signal('SIGCONT'));
     },
     reaches: (host, state) =>
       eventually(cluster, `${host} to be ${state}`, async () => {
@@ -74,10 +99,16 @@ async function addFront(cluster: Cluster, address: string, lifetimeS: number | u
   };
 }
 
-async function askWrongNode({ agents }: Cluster, host: string, path: string): Promise<{ orderedBy: string; status: number; body: string }> {
+async function askWrongNode(
+  { agents }: Cluster,
+  host: string,
+  path: string,
+): Promise<{ orderedBy: string; status: number; body: string }> {
   // With this header, a node answers only its own challenges.
   const own = await Promise.all(
-    agents.map(({ ip }) => call({ host: ip, port: 80 }, host, path, { 'photoncloud-challenge': '1' }).catch(() => undefined)),
+    agents.map(({ ip }) =>
+      call({ host: ip, port: 80 }, host, path, { 'photoncloud-challenge': '1' }).catch(() => undefined),
+    ),
   );
   const ordering = agents.find((_, at) => own[at]?.status === 200) ?? assert.fail();
   const wrong = agents.findLast((_, at) => own[at]?.status === 404) ?? assert.fail();
@@ -87,7 +118,16 @@ async function askWrongNode({ agents }: Cluster, host: string, path: string): Pr
 /** One HTTPS request on a new connection, which trusts only `ca`. Returns the serial number of the certificate. */
 export function servedSerial(address: string, host: string, ca: string, path = '/'): Promise<string> {
   return new Promise((resolve, reject) => {
-    const options = { host: address, port: 443, path, servername: host, headers: { host }, ca, agent: false, timeout: patienceMs };
+    const options = {
+      host: address,
+      port: 443,
+      path,
+      servername: host,
+      headers: { host },
+      ca,
+      agent: false,
+      timeout: patienceMs,
+    };
     const sent = request(options, (answer) => {
       if (answer.statusCode === 200) resolve((answer.socket as TLSSocket).getPeerCertificate().serialNumber);
       else reject(new Error(`${host} at ${address} answered ${answer.statusCode}`));

@@ -55,7 +55,13 @@ async function moveTag(version: string): Promise<string> {
 async function running(): Promise<string[]> {
   const found = await containers(engine, cluster, 'web');
   const described = found.map(async ({ id, labels }) => {
-    const version = await docker(engine, 'inspect', '-f', '{{.Config.Image}} {{range .Config.Env}}{{println .}}{{end}}', id);
+    const version = await docker(
+      engine,
+      'inspect',
+      '-f',
+      '{{.Config.Image}} {{range .Config.Env}}{{println .}}{{end}}',
+      id,
+    );
     const [name = ''] = version.split(' ');
     return `${labels['photoncloud.node']} ${name.split('@')[1]} ${/^.*\bVERSION=(\d)$/m.exec(version)?.[1]}`;
   });
@@ -74,10 +80,15 @@ test('a tag that moves during a rollout changes no node: all run the digest that
   const first = await moveTag('1');
   // The rollout waits at its first instance until the tag has moved.
   await apply(cluster, { ...web, run: { driver: 'docker', image, stop_timeout_s: 2 }, update: { min_ready_s: 500 } });
-  await eventually(cluster, 'the first instance of the new revision', async () => (await running()).some((one) => one.includes(first)));
+  await eventually(cluster, 'the first instance of the new revision', async () =>
+    (await running()).some((one) => one.includes(first)),
+  );
   const second = await moveTag('2');
   assert.notEqual(second, first);
-  assert.ok((await running()).filter((one) => one.includes(first)).length < 3, 'the tag moved before the rollout ended');
+  assert.ok(
+    (await running()).filter((one) => one.includes(first)).length < 3,
+    'the tag moved before the rollout ended',
+  );
   await rollOut(cluster, { ...web, run: { driver: 'docker', image, stop_timeout_s: 2 } });
   const all = ['node-1', 'node-2', 'node-3'];
   assert.deepEqual(
@@ -111,11 +122,16 @@ async function pushOnly(name: string): Promise<string> {
 test('agents remove an image that the cluster no longer needs, and keep an older one for a rollback', async () => {
   const [kept, gone] = [await pushOnly('kept'), await pushOnly('gone')];
   const service = (name: string, of: string) => serviceOf(name, { mesh_mode: 'none' }, { image: of });
-  const exists = async (of: string): Promise<boolean> => (await docker(engine, 'images', '-q', of.replace(/:1$/, ''))) !== '';
+  const exists = async (of: string): Promise<boolean> =>
+    (await docker(engine, 'images', '-q', of.replace(/:1$/, ''))) !== '';
   await rollOut(cluster, service('updated', kept));
   await rollOut(cluster, service('updated', demoImages[0]), service('deleted', gone));
   assert.equal((await cluster.ctl(['delete', 'service', 'deleted'])).code, 0);
-  await eventually(cluster, 'the end of its container', async () => (await containers(engine, cluster, 'deleted')).length === 0);
+  await eventually(
+    cluster,
+    'the end of its container',
+    async () => (await containers(engine, cluster, 'deleted')).length === 0,
+  );
   assert.deepEqual([await exists(kept), await exists(gone)], [true, true]);
   // An agent searches after its start, then every five minutes.
   for (const agent of cluster.agents) {
@@ -139,5 +155,7 @@ test('an image that exists only on the nodes runs, and an event says what is not
   assert.match([...records.values()].join('\n'), /"image_problem":"the registry localhost /);
   const sentence = worded(/each node chooses the image for localhost\/demo-app:1 itself/);
   const event = new RegExp(`digest_unknown +${sentence.source}`);
-  await eventually(cluster, 'the event', async () => event.test((await cluster.ctl(['events', '--for', 'local'])).stdout));
+  await eventually(cluster, 'the event', async () =>
+    event.test((await cluster.ctl(['events', '--for', 'local'])).stdout),
+  );
 });

@@ -1,5 +1,6 @@
-// Jobs on real parts, as containers and as processes: runs that succeed, fail, are retried, are stopped or exceed their deadline; tasks
-// that end while their agent is stopped; calls through the mesh; a scheduled time that passed while no controller ran.
+// Jobs on real parts, as containers and as processes: runs that succeed, fail, are retried, are stopped or exceed their
+// deadline; tasks that end while their agent is stopped; calls through the mesh; a scheduled time that passed while no
+// controller ran.
 import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -78,7 +79,9 @@ const runOf = (id: string): Promise<JobRun | undefined> => readRecord<JobRun>(cl
 
 async function untilRunning(id: string): Promise<AgentHandle> {
   const service = id.split('/')[0] ?? '';
-  await eventually(cluster, `${id} to run`, async () => (await instances(cluster, service)).some(({ state }) => state === 'ready'));
+  await eventually(cluster, `${id} to run`, async () =>
+    (await instances(cluster, service)).some(({ state }) => state === 'ready'),
+  );
   const [instance] = await instances(cluster, service);
   return cluster.agents.find(({ nodeId }) => nodeId === instance?.node_id) as AgentHandle;
 }
@@ -93,7 +96,9 @@ for (const driver of drivers) {
     const name = `${driver}-good`;
     await apply(
       cluster,
-      jobOf(name, driver, `echo task $PHOTONCLOUD_TASK of $PHOTONCLOUD_RUN; ${atGate(name)}; echo done >&2`, { job: { parallelism: 2 } }),
+      jobOf(name, driver, `echo task $PHOTONCLOUD_TASK of $PHOTONCLOUD_RUN; ${atGate(name)}; echo done >&2`, {
+        job: { parallelism: 2 },
+      }),
     );
     const running = runJob(name);
     await readyInstances(cluster, name, 2);
@@ -109,8 +114,14 @@ for (const driver of drivers) {
     );
     assert.match(out.stderr, /created\n.*running: 0\/2 succeeded/s);
     const logs = await cluster.ctl(['job', 'logs', run.run_id]);
-    assert.equal(logs.stdout, [0, 1].map((task) => `[${task}] task ${task} of ${run.run_id}\n[${task}] done\n`).join(''));
-    assert.equal((await cluster.ctl(['job', 'logs', run.run_id, '--task', '1'])).stdout, `task 1 of ${run.run_id}\ndone\n`);
+    assert.equal(
+      logs.stdout,
+      [0, 1].map((task) => `[${task}] task ${task} of ${run.run_id}\n[${task}] done\n`).join(''),
+    );
+    assert.equal(
+      (await cluster.ctl(['job', 'logs', run.run_id, '--task', '1'])).stdout,
+      `task 1 of ${run.run_id}\ndone\n`,
+    );
     await eventually(cluster, 'nothing to be left', async () => {
       const left = driver === 'docker' ? await containers(engine, cluster, name) : [];
       return left.length === 0 && (await instances(cluster, name)).length === 0;
@@ -121,7 +132,10 @@ for (const driver of drivers) {
     const name = `${driver}-bad`;
     await apply(cluster, jobOf(name, driver, 'echo attempt $PHOTONCLOUD_ATTEMPT; exit 3', { job: { retries: 1 } }));
     const { code, run } = await runJob(name);
-    assert.deepEqual([code, run.state, run.ending, run.exit_code, run.tasks?.[0]?.attempts], [3, 'failed', 'task_failed', 3, 2]);
+    assert.deepEqual(
+      [code, run.state, run.ending, run.exit_code, run.tasks?.[0]?.attempts],
+      [3, 'failed', 'task_failed', 3, 2],
+    );
     assert.equal((await cluster.ctl(['job', 'logs', run.run_id])).stdout, 'attempt 2\n');
   });
 
@@ -148,7 +162,9 @@ test('job run returns 124 after the deadline and 130 after a stop, and earlier o
   await apply(cluster, jobOf('slow', 'process', 'echo begun; sleep 600'));
   const running = cluster.ctl(['job', 'run', 'slow', '-o', 'json']);
   const id = await eventuallyRun('slow', late.run.run_id);
-  await eventually(cluster, 'its output', async () => (await cluster.ctl(['logs', `job-run/slow/${id}`])).stdout.includes('begun'));
+  await eventually(cluster, 'its output', async () =>
+    (await cluster.ctl(['logs', `job-run/slow/${id}`])).stdout.includes('begun'),
+  );
   const stopped = await cluster.ctl(['job', 'stop', id, '--wait=300s']);
   assert.equal(stopped.code, 0, stopped.stderr);
   assert.deepEqual([(await running).code, (await runOf(`slow/${id}`))?.state], [130, 'stopped']);
@@ -180,18 +196,27 @@ const nextRunAt = async (): Promise<string | undefined> =>
   (await readRecord<ServiceStatus>(cluster, 'status/services/nightly'))?.next_run_at;
 
 test('if no controller runs at a scheduled time, the next leader starts exactly one run', async () => {
-  await apply(cluster, jobOf('nightly', 'process', 'echo tick', { schedule: { cron: '* * * * *', start_within_s: 3600 } }));
+  await apply(
+    cluster,
+    jobOf('nightly', 'process', 'echo tick', { schedule: { cron: '* * * * *', start_within_s: 3600 } }),
+  );
   await eventually(cluster, 'the next time to be known', async () => (await nextRunAt()) !== undefined);
   await Promise.all(cluster.controllers.map((controller) => controller.kill()));
   const before = [...(await readStore(cluster, 'jobs/nightly/')).records.keys()];
   const status = (await readRecord<ServiceStatus>(cluster, 'status/services/nightly')) as ServiceStatus;
   // Simulates that the controllers were stopped for ten minutes.
   const dueMs = Math.floor(Date.now() / 60_000) * 60_000;
-  await putByHand(cluster, 'status/services/nightly', { ...status, next_run_at: new Date(dueMs - 600_000).toISOString() });
+  await putByHand(cluster, 'status/services/nightly', {
+    ...status,
+    next_run_at: new Date(dueMs - 600_000).toISOString(),
+  });
   for (const controller of cluster.controllers) controller.start();
   // A new minute may begin at any time, even before the controllers are killed.
   const due = (): string[] => {
-    const minutes = Array.from({ length: 1 + Math.floor((Date.now() - dueMs) / 60_000) }, (_, at) => dueMs + at * 60_000);
+    const minutes = Array.from(
+      { length: 1 + Math.floor((Date.now() - dueMs) / 60_000) },
+      (_, at) => dueMs + at * 60_000,
+    );
     return minutes.map((minuteMs) => scheduledRunId('nightly', minuteMs));
   };
   await eventually(cluster, 'the run that was due', async () => {

@@ -1,5 +1,5 @@
-// The lifecycle of instances and nodes on real parts: a drain under load, the hook before a stop, dependencies, restarts of instances that
-// are not ready, the reasons of ended instances, and a reinstalled node.
+// The lifecycle of instances and nodes on real parts: a drain under load, the hook before a stop, dependencies,
+// restarts of instances that are not ready, the reasons of ended instances, and a reinstalled node.
 import assert from 'node:assert/strict';
 import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -81,7 +81,8 @@ function diaryService(name: string, fields: Manifest = {}): Manifest {
   };
 }
 
-const written = (name: string): string[] => (existsSync(diary(name)) ? readFileSync(diary(name), 'utf8').trimEnd().split('\n') : []);
+const written = (name: string): string[] =>
+  existsSync(diary(name)) ? readFileSync(diary(name), 'utf8').trimEnd().split('\n') : [];
 
 async function deleted(service: string): Promise<void> {
   const out = await cluster.ctl(['delete', 'service', service, '--wait=300s']);
@@ -92,7 +93,9 @@ async function leftOn(node: string): Promise<string[]> {
   const { records } = await readStore(cluster, `assignments/${node}/`);
   const held = [...records.keys()].filter((path) => !path.includes('/ingress/'));
   const placed = (await instances(cluster)).filter((one) => one.node_id === node).map((one) => one.instance_id);
-  const running = (await containers(engine, cluster)).filter((one) => one.labels['photoncloud.node'] === node).map((one) => one.name);
+  const running = (await containers(engine, cluster))
+    .filter((one) => one.labels['photoncloud.node'] === node)
+    .map((one) => one.name);
   return [...held, ...placed, ...running];
 }
 
@@ -153,12 +156,19 @@ test('a service starts only when its dependency is ready, and its status shows t
   assert.deepEqual(reported.details?.['services'], ['gate']);
   writeFileSync(sickFile(), '');
   await apply(cluster, diaryService('gate'));
-  await eventually(cluster, 'the gate to fail its probe', async () => (await instances(cluster, 'gate'))[0]?.state === 'unhealthy');
+  await eventually(
+    cluster,
+    'the gate to fail its probe',
+    async () => (await instances(cluster, 'gate'))[0]?.state === 'unhealthy',
+  );
   assert.deepEqual(await instances(cluster, 'front'), []);
   rmSync(sickFile());
   await readyInstances(cluster, 'front', 1);
 
-  const cycle = await cluster.ctl(['apply', '-f', '-'], JSON.stringify({ kind: 'Service', ...serviceOf('gate', { after: ['front'] }) }));
+  const cycle = await cluster.ctl(
+    ['apply', '-f', '-'],
+    JSON.stringify({ kind: 'Service', ...serviceOf('gate', { after: ['front'] }) }),
+  );
   assert.equal(cycle.code, 2);
   assert.match(cycle.stderr, /Remove one of the services from `after`/);
   await deleted('front');
@@ -170,7 +180,11 @@ test('the agent restarts an app that stays unhealthy, and reports out-of-memory 
   await apply(
     cluster,
     diaryService('sick'),
-    serviceOf('greedy', { mesh_mode: 'none', resources: { memory_bytes: 96 * 1024 ** 2 } }, { command: ['/node', '-e', greedy] }),
+    serviceOf(
+      'greedy',
+      { mesh_mode: 'none', resources: { memory_bytes: 96 * 1024 ** 2 } },
+      { command: ['/node', '-e', greedy] },
+    ),
     serviceOf('leaves', { mesh_mode: 'none' }, { env: { CRASH_AFTER_MS: '500', EXIT_CODE: '7' } }),
   );
   await readyInstances(cluster, 'sick', 1);
@@ -185,8 +199,16 @@ test('the agent restarts an app that stays unhealthy, and reports out-of-memory 
   // The limit applies only while the app is sick, because a slow start would exceed it.
   await apply(cluster, diaryService('sick', { health: { ...diaryHealth, restart_after_s: 2 } }));
   writeFileSync(sickFile(), '');
-  await eventually(cluster, 'the restart', has('sick', 'restarting', { after_s: 2, problem: 'GET /healthz answered 503' }));
-  await eventually(cluster, 'the app to be started again', () => written('sick').filter((line) => line === 'starts').length >= 2);
+  await eventually(
+    cluster,
+    'the restart',
+    has('sick', 'restarting', { after_s: 2, problem: 'GET /healthz answered 503' }),
+  );
+  await eventually(
+    cluster,
+    'the app to be started again',
+    () => written('sick').filter((line) => line === 'starts').length >= 2,
+  );
   assert.deepEqual(written('sick').slice(0, 3), ['starts', 'SIGTERM', 'starts']);
   await apply(cluster, diaryService('sick'));
   rmSync(sickFile());

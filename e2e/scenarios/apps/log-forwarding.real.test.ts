@@ -43,14 +43,21 @@ async function query(text: string): Promise<Record<string, string>[]> {
 async function startReceiver(): Promise<Program> {
   const login = ['-httpAuth.username=cluster', '-httpAuth.password=swordfish'];
   const args = [`-httpListenAddr=${address}`, `-storageDataPath=${cluster.dir}/victoria`, ...login];
-  const program = startProgram(cluster.scratch, { name: 'victoria-logs', command, args, logFile: join(cluster.dir, 'victoria.log') });
+  const program = startProgram(cluster.scratch, {
+    name: 'victoria-logs',
+    command,
+    args,
+    logFile: join(cluster.dir, 'victoria.log'),
+  });
   await waitFor('VictoriaLogs', () => query('*'));
   return program;
 }
 
 async function received() {
   const lines = await query('{service="counter",node="node-1"} | sort by (_time)');
-  return lines.length === 0 ? [] : [...numbersIn(lines.map((line) => `${line['instance']} | ${line['_msg']}`).join('\n')).values()];
+  return lines.length === 0
+    ? []
+    : [...numbersIn(lines.map((line) => `${line['instance']} | ${line['_msg']}`).join('\n')).values()];
 }
 
 test('VictoriaLogs gets each line in order, although it was down while the agent restarted and the app was replaced', async () => {
@@ -64,12 +71,16 @@ test('VictoriaLogs gets each line in order, although it was down while the agent
   await waitFor('lines of the app', async () => (await received()).length === 1);
 
   await receiver.stop();
-  await eventually(cluster, 'the problem', async () => /could not forward logs/.test((await cluster.ctl(['problems'])).stdout));
+  await eventually(cluster, 'the problem', async () =>
+    /could not forward logs/.test((await cluster.ctl(['problems'])).stdout),
+  );
   assert.equal((await cluster.ctl(['log-forwarding', 'status'])).code, 1);
   await cluster.agents[0]?.program.stop();
   cluster.agents[0]?.start();
   await rollOut(cluster, counterOf(2));
-  await eventually(cluster, 'the removal', async () => (await cluster.ctl(['logs', 'counter', '--previous'])).stdout.endsWith(' end\n'));
+  await eventually(cluster, 'the removal', async () =>
+    (await cluster.ctl(['logs', 'counter', '--previous'])).stdout.endsWith(' end\n'),
+  );
 
   await startReceiver();
   const found = await waitFor('all lines of the old instance, and some of the new one', async () => {

@@ -39,7 +39,10 @@ before(async () => {
 after(() => stopAgent());
 
 async function downloaded(): Promise<string[]> {
-  const [file] = await Promise.all([page.waitForEvent('download'), page.getByRole('button', { name: 'Download' }).click()]);
+  const [file] = await Promise.all([
+    page.waitForEvent('download'),
+    page.getByRole('button', { name: 'Download' }).click(),
+  ]);
   return (await text(await file.createReadStream())).trimEnd().split('\n');
 }
 
@@ -48,7 +51,10 @@ test('a search finds lines of the previous instances of all services of a stack,
   await page.getByLabel('Search the logs').fill('fatal');
   const logs = page.getByRole('log');
   await logs.getByText('<img src=x>').waitFor();
-  assert.deepEqual(await logs.locator('p > :last-child').allTextContents(), ['fatal: out of memory', 'fatal <img src=x>']);
+  assert.deepEqual(await logs.locator('p > :last-child').allTextContents(), [
+    'fatal: out of memory',
+    'fatal <img src=x>',
+  ]);
   assert.equal(await logs.locator('.ansi').textContent(), 'fatal');
   await page.getByLabel('Search the logs').fill('colour');
   await logs.getByText('38;5;46').waitFor();
@@ -59,7 +65,9 @@ test('a search finds lines of the previous instances of all services of a stack,
 });
 
 test('a time range shows its last lines, and the download has all of them', async () => {
-  await page.goto(`${api.url()}/services/shop-web/logs?since=${timestamp(nightMs + 100_000)}&until=${timestamp(nightMs + 2_399_000)}`);
+  await page.goto(
+    `${api.url()}/services/shop-web/logs?since=${timestamp(nightMs + 100_000)}&until=${timestamp(nightMs + 2_399_000)}`,
+  );
   const logs = page.getByRole('log');
   await logs.getByText('request 2399').waitFor();
   await logs.getByText('These are the last lines').waitFor();

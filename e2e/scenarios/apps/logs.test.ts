@@ -1,4 +1,5 @@
-// The output and the usage of services, as photoncloud-ctl prints it: in a cluster whose store has neither TLS nor permissions.
+// The output and the usage of services, as photoncloud-ctl prints it: in a cluster whose store has neither TLS nor
+// permissions.
 import assert from 'node:assert/strict';
 import { syncBuiltinESMExports } from 'node:module';
 import { after, before, test } from 'node:test';
@@ -131,7 +132,11 @@ test('if the nodes are unreachable for the operator, a controller passes the req
       assert.equal(stdout.trimEnd().split('\n').length, 10);
       assert.equal(refused, flags === direct ? 2 : 0);
       assert.equal((await cluster.ctl([...flags, 'logs', 'counter', '--previous'])).code, 0);
-      await eventually(cluster, 'the usage of both nodes', async () => (await cluster.ctl([...flags, 'top', 'nodes'])).code === 0);
+      await eventually(
+        cluster,
+        'the usage of both nodes',
+        async () => (await cluster.ctl([...flags, 'top', 'nodes'])).code === 0,
+      );
     }
   } finally {
     tls.connect = connect;
@@ -150,7 +155,11 @@ test('why, and an apply that fails, end with the last output of what failed', as
     update: { deadline_s: 1 },
   };
   await apply(cluster, broken);
-  await eventually(cluster, 'the output of a restart', async () => (await cluster.ctl(['logs', 'broken'])).stdout.split('\n').length > 2);
+  await eventually(
+    cluster,
+    'the output of a restart',
+    async () => (await cluster.ctl(['logs', 'broken'])).stdout.split('\n').length > 2,
+  );
   const applied = await cluster.ctl(['apply', '-f', '-', '--wait=300s'], JSON.stringify(broken));
   assert.equal(applied.code, 1, applied.stdout + applied.stderr);
   assert.match(applied.stderr, /last output of broken-0-\S+:\n {2}no such database\n/);
@@ -191,6 +200,9 @@ test('top shows the usage of a service, and names a node that does not respond',
   await waitFor('three tables', () => program.log().split(`\n${first.nodeId} `).length > 3);
   assert.equal(await program.stop('SIGINT'), 0, program.log());
   second.start();
-  assert.deepEqual([code, stderr], [1, `${second.nodeId} does not respond; for the reason: photoncloud-ctl why node/${second.nodeId}\n`]);
+  assert.deepEqual(
+    [code, stderr],
+    [1, `${second.nodeId} does not respond; for the reason: photoncloud-ctl why node/${second.nodeId}\n`],
+  );
   assert.match(stdout, new RegExp(`^NODE .*\\n${first.nodeId} +\\d+ +\\d+m +\\d+% of \\d+m .*\\n$`));
 });

@@ -1,5 +1,6 @@
-// The members of a replicated PostgreSQL server, as plain containers on one network: their script, with Debian's Patroni and etcd.
-// MEMBER_IMAGE names an archive of `docker save` with other versions, whose image is `localhost/member:1`.
+// The members of a replicated PostgreSQL server, as plain containers on one network: their script, with Debian's
+// Patroni and etcd. MEMBER_IMAGE names an archive of `docker save` with other versions, whose image is
+// `localhost/member:1`.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { createReadStream } from 'node:fs';
@@ -20,7 +21,8 @@ import { planDatabaseUpgrade } from '#plan/databases/upgrade.ts';
 
 const id = `members-${process.pid}`;
 const [image, label] = ['localhost/member:1', `photoncloud.test=${id}`];
-const server = serverOf(withReplicas(newServer({ name: 'main' }, aptPostgresImage, {}) ?? assert.fail(), 3)) ?? assert.fail();
+const server =
+  serverOf(withReplicas(newServer({ name: 'main' }, aptPostgresImage, {}) ?? assert.fail(), 3)) ?? assert.fail();
 const { health, run = {} } = server.service;
 const { files = [] } = run;
 const slots = [0, 1, 2];
@@ -38,7 +40,19 @@ async function docker(args: readonly string[], input?: Readable): Promise<string
 }
 
 const sql = (slot: number, text: string, seconds = 200): Promise<string> =>
-  docker(['exec', nameOf(slot), 'timeout', '--signal=KILL', `${seconds}`, 'psql', '-XAtq', '-U', 'postgres', '-c', text]);
+  docker([
+    'exec',
+    nameOf(slot),
+    'timeout',
+    '--signal=KILL',
+    `${seconds}`,
+    'psql',
+    '-XAtq',
+    '-U',
+    'postgres',
+    '-c',
+    text,
+  ]);
 const logs = (slot: number): Promise<string> => docker(['logs', '--tail=60', nameOf(slot)]);
 const remove = (slot: number): Promise<string> => docker(['rm', '--force', nameOf(slot)]);
 const wipe = (slot: number): Promise<string> => remove(slot).then(() => docker(['volume', 'rm', nameOf(slot)]));
@@ -48,7 +62,9 @@ const allReady = (): Promise<unknown> => waitFor('all members to be ready', () =
 /** Starts a new container for a slot. `role`: `single`, or the id of a seed. */
 async function start(slot: number, role?: string): Promise<void> {
   const env = role === 'single' ? {} : { ...run.env, PHOTONCLOUD_SLOT: slot, ...(role && { PHOTONCLOUD_SEED: role }) };
-  const variables = Object.entries({ ...env, POSTGRES_PASSWORD: 'secret' }).map(([name, value]) => `--env=${name}=${value}`);
+  const variables = Object.entries({ ...env, POSTGRES_PASSWORD: 'secret' }).map(
+    ([name, value]) => `--env=${name}=${value}`,
+  );
   const network = [`--network=${id}`, `--network-alias=${partHost('main', slot)}`, '--dns=127.0.0.1'];
   const scripts = files.map(({ path }) => `--volume=${join(dir, basename(path))}:${path}:ro`);
   const volumes = [`--volume=${nameOf(slot)}:${run.volumes?.[0]?.target}`, ...scripts];
@@ -72,7 +88,10 @@ async function primaryAmong(candidates = slots): Promise<number> {
     for (const one of candidates) if (await write(one)) return { slot: one };
     return undefined;
   });
-  assert.equal(await sql(slot, `SELECT count(*) FROM writes WHERE id IN (${acknowledged.join()})`), String(acknowledged.length));
+  assert.equal(
+    await sql(slot, `SELECT count(*) FROM writes WHERE id IN (${acknowledged.join()})`),
+    String(acknowledged.length),
+  );
   return slot;
 }
 
@@ -83,7 +102,16 @@ async function buildImage(): Promise<void> {
   try {
     const { args, input } = await aptPostgresImport(apt);
     await docker(args, input);
-    await docker(['run', `--name=${id}`, `--label=${label}`, `--network=${id}`, aptPostgresImage, 'sh', '-ec', memberBuild]);
+    await docker([
+      'run',
+      `--name=${id}`,
+      `--label=${label}`,
+      `--network=${id}`,
+      aptPostgresImage,
+      'sh',
+      '-ec',
+      memberBuild,
+    ]);
     await docker(['commit', id, image]);
   } finally {
     await apt.stop();
@@ -99,7 +127,8 @@ before(async () => {
   await (archive === undefined ? buildImage() : docker(['load'], createReadStream(archive)));
 });
 afterEach(async (t) => {
-  if ('passed' in t && !t.passed) for (const slot of slots) console.log(`--- member ${slot}\n${await logs(slot).catch(String)}`);
+  if ('passed' in t && !t.passed)
+    for (const slot of slots) console.log(`--- member ${slot}\n${await logs(slot).catch(String)}`);
 });
 after(async () => {
   await removeLabelled(engine.socketPath, label);
@@ -138,26 +167,42 @@ test('a single server keeps its data and parameters, accepts writes alone, and b
   await allReady();
   assert.equal(await sql(2, 'SHOW max_connections'), '157');
   assert.equal(await isReady(1), 'note: lag up to 1 MiB');
-  assert.equal(await sql(0, "SELECT split_part(split_part(pg_read_file('/proc/self/stat', 0, 500), ') ', 2), ' ', 17)"), '10', 'niceness');
+  assert.equal(
+    await sql(0, "SELECT split_part(split_part(pg_read_file('/proc/self/stat', 0, 500), ') ', 2), ' ', 17)"),
+    '10',
+    'niceness',
+  );
   await Promise.all(
     [1, 2].map((slot) =>
-      docker(['exec', nameOf(slot), 'sh', '-c', 'kill -STOP $(grep -l walreceiver /proc/[0-9]*/cmdline | cut -d/ -f3 | grep -vx $$) || :']),
+      docker([
+        'exec',
+        nameOf(slot),
+        'sh',
+        '-c',
+        'kill -STOP $(grep -l walreceiver /proc/[0-9]*/cmdline | cut -d/ -f3 | grep -vx $$) || :',
+      ]),
     ),
   );
   await waitFor('the loss of both standbys', async () => (await sql(0, 'SHOW synchronous_standby_names')) === '*');
   assert.equal(await write(0), false);
   assert.equal(await isReady(0), 'note: commits wait for a standby');
-  await waitFor('the check of a standby to fail', () => assert.rejects(isReady(1), { stdout: /does not stream/ }).then(() => true));
+  await waitFor('the check of a standby to fail', () =>
+    assert.rejects(isReady(1), { stdout: /does not stream/ }).then(() => true),
+  );
   await Promise.all([1, 2].map((slot) => docker(['exec', nameOf(slot), 'sh', '-c', 'kill -CONT -1'])));
   await allReady();
 });
 
 test('the check passes with a warning while a setting lets a failover lose writes, or prevents it', async () => {
   const notes = (warning = ''): Promise<unknown> =>
-    waitFor(`the warning "${warning}"`, async () => (await isReady(0)) === `note: accepts writes${warning && `; warning: ${warning}`}`);
+    waitFor(
+      `the warning "${warning}"`,
+      async () => (await isReady(0)) === `note: accepts writes${warning && `; warning: ${warning}`}`,
+    );
   await sql(0, 'CREATE ROLE app');
   for (const subject of ['SYSTEM', 'DATABASE template1', 'ROLE app']) {
-    for (const text of [`ALTER ${subject} SET synchronous_commit = local`, 'SELECT pg_reload_conf()']) await sql(0, text);
+    for (const text of [`ALTER ${subject} SET synchronous_commit = local`, 'SELECT pg_reload_conf()'])
+      await sql(0, text);
     await notes('synchronous_commit is off');
     for (const text of [`ALTER ${subject} SET synchronous_commit = on`, 'SELECT pg_reload_conf()']) await sql(0, text);
     await notes();
@@ -166,7 +211,10 @@ test('the check passes with a warning while a setting lets a failover lose write
     const script = `sed '${edit}' $PGDATA/patroni.dynamic.json >/tmp/patroni.dynamic.json; PGDATA=/tmp ${health?.command?.join(' ')}`;
     return docker(['exec', nameOf(0), 'sh', '-ec', script]);
   };
-  assert.match(await withSettings('s/"synchronous_mode": true/"synchronous_mode": false/'), /warning: synchronous_mode is off$/);
+  assert.match(
+    await withSettings('s/"synchronous_mode": true/"synchronous_mode": false/'),
+    /warning: synchronous_mode is off$/,
+  );
   assert.match(await withSettings('s/^{/{"pause": true, /'), /warning: Patroni is paused$/);
 });
 
@@ -182,8 +230,12 @@ test('a primary that gets its stop signal switches over first, and a seed that r
 });
 
 test('a seed that has lost its files founds no second server, and damaged files of etcd are replaced', async () => {
-  const inVolume = (script: string) => docker(['run', '--rm', `--volume=${nameOf(0)}:/data`, '--entrypoint=', image, 'sh', '-ec', script]);
-  for (const damage of ['rm -r /data/seed /data/etcd', 'for file in /data/etcd/member/wal/*; do echo damaged >$file; done']) {
+  const inVolume = (script: string) =>
+    docker(['run', '--rm', `--volume=${nameOf(0)}:/data`, '--entrypoint=', image, 'sh', '-ec', script]);
+  for (const damage of [
+    'rm -r /data/seed /data/etcd',
+    'for file in /data/etcd/member/wal/*; do echo damaged >$file; done',
+  ]) {
     await remove(0);
     await inVolume(damage);
     await start(0, 'second');
@@ -224,7 +276,10 @@ test('a primary that has lost its disk replaces its member of etcd, and clones i
   await start(previous);
   await primaryAmong(without(previous));
   await allReady();
-  assert.equal((await docker(['exec', nameOf(previous), 'etcdctl', 'member', 'list'])).match(/, started, .*false$/gm)?.length, 3);
+  assert.equal(
+    (await docker(['exec', nameOf(previous), 'etcdctl', 'member', 'list'])).match(/, started, .*false$/gm)?.length,
+    3,
+  );
 });
 
 test('a standby whose WAL the primary has deleted clones it again', async () => {
@@ -233,7 +288,8 @@ test('a standby whose WAL the primary has deleted clones it again', async () => 
   await remove(behind);
   await primaryAmong([primary]);
   for (const text of ['ALTER SYSTEM SET wal_keep_size = 0', 'SELECT pg_reload_conf()']) await sql(primary, text);
-  for (let round = 0; round < 3; round++) for (const text of ['SELECT pg_switch_wal()', 'CHECKPOINT']) await sql(primary, text);
+  for (let round = 0; round < 3; round++)
+    for (const text of ['SELECT pg_switch_wal()', 'CHECKPOINT']) await sql(primary, text);
   await start(behind);
   await allReady();
   assert.match(await docker(['logs', nameOf(behind)]), /cloning the primary again/);
@@ -242,14 +298,30 @@ test('a standby whose WAL the primary has deleted clones it again', async () => 
 test('the dump of an upgrade accepts only a member that has stopped after the primary', async () => {
   const { command = [] } = planDatabaseUpgrade(server, server, { id: 'a', node: 'a' })?.dump.run ?? {};
   const dump = (slot: number): Promise<string> => {
-    const options = [`--volume=${nameOf(slot)}:${run.volumes?.[0]?.target}`, `--env=PGDATA=${run.env?.['PGDATA']}`, '--tmpfs=/upgrade'];
-    return docker(['run', '--rm', '--network=none', '--entrypoint=', '--env=POSTGRES_PASSWORD=secret', ...options, image, ...command]);
+    const options = [
+      `--volume=${nameOf(slot)}:${run.volumes?.[0]?.target}`,
+      `--env=PGDATA=${run.env?.['PGDATA']}`,
+      '--tmpfs=/upgrade',
+    ];
+    return docker([
+      'run',
+      '--rm',
+      '--network=none',
+      '--entrypoint=',
+      '--env=POSTGRES_PASSWORD=secret',
+      ...options,
+      image,
+      ...command,
+    ]);
   };
   const primary = await primaryAmong();
   const [early = 0, late = 0] = without(primary);
   await sql(primary, 'CHECKPOINT');
   await primaryAmong([primary]);
-  await waitFor('the last write', async () => (await sql(early, `SELECT count(*) FROM writes WHERE id = ${acknowledged.at(-1)}`)) === '1');
+  await waitFor(
+    'the last write',
+    async () => (await sql(early, `SELECT count(*) FROM writes WHERE id = ${acknowledged.at(-1)}`)) === '1',
+  );
   for (const slot of [early, primary, late]) await docker(['stop', '--time=300', nameOf(slot)]);
   await assert.rejects(dump(early), /may lack writes: it has not seen the shutdown of the primary\n$/);
   await dump(late);
@@ -267,12 +339,18 @@ test('after all members have lost their power, one continues with every acknowle
 
 test('a standby that is the only member left continues as a seed, and five members have two synchronous standbys', async () => {
   const [last = 0] = without(await primaryAmong());
-  await waitFor('the last write', async () => (await sql(last, `SELECT count(*) FROM writes WHERE id = ${acknowledged.at(-1)}`)) === '1');
+  await waitFor(
+    'the last write',
+    async () => (await sql(last, `SELECT count(*) FROM writes WHERE id = ${acknowledged.at(-1)}`)) === '1',
+  );
   await Promise.all([remove(last), ...without(last).map(wipe)]);
   await start(last, 'third');
   await primaryAmong([last]);
   slots.push(3, 4);
   await Promise.all(without(last).map((slot) => start(slot)));
   await allReady();
-  await waitFor('two of them', async () => (await sql(last, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'")) === '2');
+  await waitFor(
+    'two of them',
+    async () => (await sql(last, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'")) === '2',
+  );
 });

@@ -1,5 +1,5 @@
-// The npm package of the CLI, installed as on a laptop: its PATH has only Node.js, and it knows the cluster only by a login.
-// NPM_TEST_NODE names another Node.js for it.
+// The npm package of the CLI, installed as on a laptop: its PATH has only Node.js, and it knows the cluster only by a
+// login. NPM_TEST_NODE names another Node.js for it.
 import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +19,8 @@ let file: string;
 let token: string;
 
 const local = (path: string): string => join(cluster.dir, 'laptop', path);
-const npm = (...args: string[]): Promise<Output> => run('npm', [...args, '--global', '--offline', '--prefix', local('prefix')]);
+const npm = (...args: string[]): Promise<Output> =>
+  run('npm', [...args, '--global', '--offline', '--prefix', local('prefix')]);
 
 before(async () => {
   engine = await startPrivateDocker();
@@ -28,7 +29,13 @@ before(async () => {
   await addBusybox(engine);
   // The usual proxy of the tests denies EXEC.
   const direct = { socketPath: engine.socketPath, agentSocketPath: engine.socketPath } as DockerEngineHandle;
-  ({ cluster } = await startScene(direct, { name: 'npm', nodes: 1, firstHost: 234, environment: 'prod', caddy: false }));
+  ({ cluster } = await startScene(direct, {
+    name: 'npm',
+    nodes: 1,
+    firstHost: 234,
+    environment: 'prod',
+    caddy: false,
+  }));
   for (const directory of ['home', 'node', 'prefix/bin']) mkdirSync(local(directory), { recursive: true });
   symlinkSync(process.env['NPM_TEST_NODE'] ?? process.execPath, local('node/node'));
   file = await packNpm(programDir, local('contents'), local('.'));
@@ -66,13 +73,20 @@ test('the package has one program under two names, and no dependencies, scripts 
 });
 
 test('a pipeline deploys with three environment variables, and leaves no login', async () => {
-  const env = [`PHOTONCLOUD_URL=${cluster.controllers[0]?.apiUrl}`, `PHOTONCLOUD_TOKEN=${token}`, 'PHOTONCLOUD_CA_FILE=ca.pem'];
+  const env = [
+    `PHOTONCLOUD_URL=${cluster.controllers[0]?.apiUrl}`,
+    `PHOTONCLOUD_TOKEN=${token}`,
+    'PHOTONCLOUD_CA_FILE=ca.pem',
+  ];
   await must('photoncloud-ctl stack deploy shop --wait=10m', { env });
   assert.notEqual((await shell('photoncloud-ctl stack list')).code, 0);
 });
 
 test('after a login, the daily commands and habits work', async () => {
-  assert.match(await must(`pcctl login ${cluster.controllers[0]?.apiUrl} --ca-file ca.pem --token-file -`, { input: token }), /logged in/);
+  assert.match(
+    await must(`pcctl login ${cluster.controllers[0]?.apiUrl} --ca-file ca.pem --token-file -`, { input: token }),
+    /logged in/,
+  );
   await must('pcctl env set web COLOUR --wait=10m', { input: 'blue' });
   await must('pcctl restart web --wait=10m');
   await must('pcctl service scale web=2 --wait=10m');

@@ -22,7 +22,8 @@ async function ctl(...args: string[]): Promise<string> {
   return stdout;
 }
 
-const past = async <T>(...args: string[]): Promise<T[]> => JSON.parse(await ctl(...args, '--since', '1h', '-o', 'json')) as T[];
+const past = async <T>(...args: string[]): Promise<T[]> =>
+  JSON.parse(await ctl(...args, '--since', '1h', '-o', 'json')) as T[];
 
 test('each controller knows a crash, its author and its problem after it was killed, and the store has forgotten them', async () => {
   const command = ['sh', '-c', 'echo the cart is broken; kill -SEGV $$'];

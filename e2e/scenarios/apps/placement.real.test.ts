@@ -1,4 +1,5 @@
-// Placement by expressions, affinity and the architectures that a real registry lists. The record of node-3 names another architecture.
+// Placement by expressions, affinity and the architectures that a real registry lists. The record of node-3 names
+// another architecture.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { Cluster } from '#e2e/harness/cluster.ts';
@@ -34,7 +35,11 @@ before(async () => {
   await docker(engine, 'tag', benchImage, `${registry}/app:own`);
   await docker(engine, 'push', `${registry}/app:own`);
   for (const { nodeId } of cluster.agents)
-    await eventually(cluster, `the report of ${nodeId}`, async () => (await readRecord(cluster, `nodes/${nodeId}`))?.['devices']);
+    await eventually(
+      cluster,
+      `the report of ${nodeId}`,
+      async () => (await readRecord(cluster, `nodes/${nodeId}`))?.['devices'],
+    );
 });
 
 after(async () => {
@@ -42,7 +47,8 @@ after(async () => {
   await engine?.stop();
 });
 
-const app = (name: string, fields: Manifest, image = benchImage): Manifest => serviceOf(name, { mesh_mode: 'none', ...fields }, { image });
+const app = (name: string, fields: Manifest, image = benchImage): Manifest =>
+  serviceOf(name, { mesh_mode: 'none', ...fields }, { image });
 
 async function placesOf(name: string, count: number): Promise<string[]> {
   return (await readyInstances(cluster, name, count)).map(({ node_id: id }) => id).sort();
@@ -55,15 +61,25 @@ async function whySays(name: string, sentence: RegExp): Promise<void> {
 
 /** Pushes a list of manifests that names the image for these architectures. */
 async function pushList(tag: string, architectures: readonly unknown[]): Promise<string> {
-  const [single, list] = ['manifest', 'manifest.list'].map((kind) => `application/vnd.docker.distribution.${kind}.v2+json`) as [
-    string,
-    string,
-  ];
-  const { headers } = await fetch(`http://${registry}/v2/app/manifests/own`, { method: 'HEAD', headers: { accept: single } });
-  const image = { mediaType: single, digest: headers.get('docker-content-digest'), size: Number(headers.get('content-length')) };
+  const [single, list] = ['manifest', 'manifest.list'].map(
+    (kind) => `application/vnd.docker.distribution.${kind}.v2+json`,
+  ) as [string, string];
+  const { headers } = await fetch(`http://${registry}/v2/app/manifests/own`, {
+    method: 'HEAD',
+    headers: { accept: single },
+  });
+  const image = {
+    mediaType: single,
+    digest: headers.get('docker-content-digest'),
+    size: Number(headers.get('content-length')),
+  };
   const manifests = architectures.map((architecture) => ({ ...image, platform: { os: 'linux', architecture } }));
   const body = JSON.stringify({ schemaVersion: 2, mediaType: list, manifests });
-  const answer = await fetch(`http://${registry}/v2/app/manifests/${tag}`, { method: 'PUT', headers: { 'content-type': list }, body });
+  const answer = await fetch(`http://${registry}/v2/app/manifests/${tag}`, {
+    method: 'PUT',
+    headers: { 'content-type': list },
+    body,
+  });
   assert.equal(answer.status, 201);
   return `${registry}/app:${tag}`;
 }
@@ -95,9 +111,13 @@ test('expressions over what agents report, preferences and affinity choose the n
 
 test('apply refuses an invalid expression; one that fails, or was written by hand, stops no instance', async () => {
   const web = (constraint: string): Manifest => app('web', { replicas: 3, placement: { constraints: [constraint] } });
-  const ids = async (): Promise<string[]> => (await instances(cluster, 'web')).map((one) => `${one.instance_id} ${one.desired}`).sort();
+  const ids = async (): Promise<string[]> =>
+    (await instances(cluster, 'web')).map((one) => `${one.instance_id} ${one.desired}`).sort();
   const running = await ids();
-  const refused = await cluster.ctl(['apply', '-f', '-'], JSON.stringify({ kind: 'Service', ...web('= node.label.zone == "a"') }));
+  const refused = await cluster.ctl(
+    ['apply', '-f', '-'],
+    JSON.stringify({ kind: 'Service', ...web('= node.label.zone == "a"') }),
+  );
   assert.equal(refused.code, 2);
   assert.match(refused.stderr, /\$\.placement\.constraints\[0\] has an error at character 8/);
 

@@ -1,4 +1,5 @@
-// Placement of instances, and what happens if it fails: images, ports, nodes that leave and return, other clusters on the same engine.
+// Placement of instances, and what happens if it fails: images, ports, nodes that leave and return, other clusters on
+// the same engine.
 import assert from 'node:assert/strict';
 import { createServer, type Server } from 'node:net';
 import { after, before, test } from 'node:test';
@@ -50,7 +51,11 @@ before(async () => {
   );
   await readyInstances(neighbour, 'twin', 1);
   await readyInstances(neighbour, 'other', 1);
-  await eventually(neighbour, 'twin to be served', async () => (await call(ingressOf(neighbour), 'twin.example')).status === 200);
+  await eventually(
+    neighbour,
+    'twin to be served',
+    async () => (await call(ingressOf(neighbour), 'twin.example')).status === 200,
+  );
   ({ cluster } = await startScene(engine, { name: 'placing', nodes: 3, firstHost: 41 }));
   // By now the neighbour has written everything that belongs to its start, such as certificates.
   neighbourInstances = (await readStore(neighbour, 'instances/')).records;
@@ -105,13 +110,22 @@ test('a missing image is reported and retried with growing pauses, and the old r
   await apply(cluster, good);
   const [old] = await readyInstances(cluster, 'app', 1);
   assert.ok(old);
-  await eventually(cluster, 'app to be served', async () => (await call(ingressOf(cluster), 'app.example')).status === 200);
+  await eventually(
+    cluster,
+    'app to be served',
+    async () => (await call(ingressOf(cluster), 'app.example')).status === 200,
+  );
   const life = await lifeOf(engine, cluster, 'app');
   const calls = steadyCalls(ingressOf(cluster), 'app.example');
 
-  await apply(cluster, serviceOf('app', { routes: [{ host: 'app.example' }] }, { image: 'localhost:1/no-such-image:7' }));
+  await apply(
+    cluster,
+    serviceOf('app', { routes: [{ host: 'app.example' }] }, { image: 'localhost:1/no-such-image:7' }),
+  );
   const failing = await eventually(cluster, 'the reason on the new instance', async () =>
-    (await instances(cluster, 'app')).find((i) => i.instance_id !== old.instance_id && i.reason_code === 'image_missing'),
+    (await instances(cluster, 'app')).find(
+      (i) => i.instance_id !== old.instance_id && i.reason_code === 'image_missing',
+    ),
   );
   assert.equal(failing.reason_details?.['image'], 'localhost:1/no-such-image:7');
   const tries = await eventually(cluster, 'three attempts', () => {
@@ -166,13 +180,16 @@ test('if another process uses a port, only that instance fails, with port_taken,
   assert.ok(agent);
   const { writes, stop } = await watchWrites(cluster);
   const next = (await highestPort()) + 1;
-  // The controller assigns ports in ascending order: three nodes need at most these, and all of them are in use on node-3.
+  // The controller assigns ports in ascending order: three nodes need at most these, and all of them are in use on
+  // node-3.
   const foreign = await Promise.all(Array.from({ length: 9 }, (_, at) => listen(agent.ip, next + at)));
   try {
     await apply(cluster, serviceOf('squeezed', { replicas: 3, placement: { max_per_node: 1 } }));
     const ready = await readyInstances(cluster, 'squeezed', 3);
     const taken = await eventually(cluster, 'an instance with the reason port_taken', () => {
-      const found = writes.filter((write) => write.path.startsWith('instances/squeezed/') && write.value.includes('port_taken'));
+      const found = writes.filter(
+        (write) => write.path.startsWith('instances/squeezed/') && write.value.includes('port_taken'),
+      );
       return found.length > 0 ? found : undefined;
     });
     assert.deepEqual(
@@ -222,7 +239,11 @@ test('with a fixed host port, three nodes run three replicas, the fourth is pend
     });
     await readyInstances(cluster, 'fixed', 3);
     // The controller updates the rollout shortly after the last instance is ready.
-    await eventually(cluster, 'the rollout to be complete', async () => (await statusOf(cluster, 'fixed'))?.rollout?.state === 'complete');
+    await eventually(
+      cluster,
+      'the rollout to be complete',
+      async () => (await statusOf(cluster, 'fixed'))?.rollout?.state === 'complete',
+    );
     assert.deepEqual(
       writes.filter((write) => write.value.includes('port_taken')),
       [],
@@ -238,7 +259,8 @@ test('when an agent is lost, its instances are replaced; after its return, exact
   await apply(cluster, serviceOf('moving', { replicas: 3, routes: [{ host: 'moving.example' }] }));
   await readyInstances(cluster, 'moving', 3);
   const victim = cluster.agents[2] as AgentHandle;
-  const of = async () => (await containers(engine, cluster, 'moving')).filter((c) => c.labels['photoncloud.node'] === victim.nodeId);
+  const of = async () =>
+    (await containers(engine, cluster, 'moving')).filter((c) => c.labels['photoncloud.node'] === victim.nodeId);
   assert.equal((await of()).length, 1, 'one of them is on the node');
   await victim.program.stop('SIGKILL');
   await cluster.failNodes(victim.nodeId);
@@ -259,7 +281,10 @@ test('when an agent is lost, its instances are replaced; after its return, exact
     const all = await containers(engine, cluster, 'moving');
     return all.length <= 3 ? all : undefined;
   });
-  assert.deepEqual(new Set(found.map((c) => c.labels['photoncloud.instance'])), new Set(ready.map((i) => i.instance_id)));
+  assert.deepEqual(
+    new Set(found.map((c) => c.labels['photoncloud.instance'])),
+    new Set(ready.map((i) => i.instance_id)),
+  );
   assert.equal(found.length, 3);
   await gone('moving');
 });
@@ -278,16 +303,21 @@ test('an idle cluster writes nothing but heartbeats', async () => {
     const { last_heartbeat: _time, pools: _space, ...rest } = JSON.parse(value) as Record<string, unknown>;
     return text(rest);
   };
-  // Programs write repeated events, the first seen calls and the mark of a change late, so these may describe the start.
+  // Programs write repeated events, the first seen calls and the mark of a change late, so these may describe the
+  // start.
   const isLate = ({ path, value }: { path: string; value: string }): boolean =>
     /^(reports\/[^/]+\/calls|history)$/.test(path) ||
-    (/(^|\/)events\//.test(path) && value !== '' && Date.parse((JSON.parse(value) as { last_at: string }).last_at) < watchedAt);
-  // The controller also copies the heartbeat into each instance every five minutes, and a busy machine takes that long to get here.
+    (/(^|\/)events\//.test(path) &&
+      value !== '' &&
+      Date.parse((JSON.parse(value) as { last_at: string }).last_at) < watchedAt);
+  // The controller also copies the heartbeat into each instance every five minutes, and a busy machine takes that long
+  // to get here.
   const isInstanceHeartbeat = ({ path, value }: { path: string; value: string }): boolean => {
     const known = neighbourInstances.get(path);
     if (known === undefined || value === '') return false;
     neighbourInstances.set(path, value);
-    const timeOf = (record: string): number => Date.parse((JSON.parse(record) as { last_heartbeat: string }).last_heartbeat);
+    const timeOf = (record: string): number =>
+      Date.parse((JSON.parse(record) as { last_heartbeat: string }).last_heartbeat);
     return bare(known) === bare(value) && timeOf(value) - timeOf(known) >= 300_000;
   };
   const before = new Map<string, string>();
@@ -295,21 +325,27 @@ test('an idle cluster writes nothing but heartbeats', async () => {
     const known = before.get(write.path);
     if (write.type === 'put') before.set(write.path, bare(write.value));
     const heartbeat =
-      write.type === 'put' && /^nodes\/|^reports\/[^/]+\/node$/.test(write.path) && (known === undefined || known === bare(write.value));
+      write.type === 'put' &&
+      /^nodes\/|^reports\/[^/]+\/node$/.test(write.path) &&
+      (known === undefined || known === bare(write.value));
     return !heartbeat && !isInstanceHeartbeat(write) && !isLate(write);
   });
   assert.deepEqual(odd, [], 'writes that are no heartbeat of a node');
   assert.ok(writes.filter(({ path }) => path.endsWith('/calls')).length <= 1, 'the seen calls are reported once');
   assert.ok(writes.filter(({ path }) => path === 'history').length <= 1, 'the last change of the start is marked once');
   const beats = writes.filter((write) => write.path.startsWith('reports/') && !isLate(write));
-  assert.ok(beats.length <= seconds / 5 / 0.8 + 1, `${beats.length} heartbeats in ${seconds} s of a node that sends one every 5 s`);
+  assert.ok(
+    beats.length <= seconds / 5 / 0.8 + 1,
+    `${beats.length} heartbeats in ${seconds} s of a node that sends one every 5 s`,
+  );
 });
 
 test('agents on a shared Docker engine touch only the containers of their own node and cluster', async () => {
   process.env['TESTCONTAINERS_RYUK_DISABLED'] = 'true';
   process.env['DOCKER_HOST'] = `unix://${engine.socketPath}`;
   const { GenericContainer } = await import('testcontainers');
-  // A foreign container that resembles the cluster's own: it has the labels of an existing service and node, but of another cluster.
+  // A foreign container that resembles the cluster's own: it has the labels of an existing service and node, but of
+  // another cluster.
   const foreign = await new GenericContainer(benchImage)
     .withLabels({
       'photoncloud.cluster': 'elsewhere',
@@ -319,7 +355,8 @@ test('agents on a shared Docker engine touch only the containers of their own no
     })
     .start();
   try {
-    const lifeOfForeign = () => docker(engine, 'inspect', '--format', '{{.State.StartedAt}} {{.State.Running}}', foreign.getId());
+    const lifeOfForeign = () =>
+      docker(engine, 'inspect', '--format', '{{.State.StartedAt}} {{.State.Running}}', foreign.getId());
     const [theirs, alone] = [await lifeOf(engine, neighbour), await lifeOfForeign()];
 
     await apply(cluster, serviceOf('twin', { replicas: 3, placement: { max_per_node: 1 } }));
@@ -331,7 +368,11 @@ test('agents on a shared Docker engine touch only the containers of their own no
       agent.start();
     }
     for (const agent of [...cluster.agents, ...neighbour.agents])
-      await eventually(cluster, `${agent.nodeId} to be ready`, async () => (await fetch(`${agent.healthUrl}/readyz`)).ok);
+      await eventually(
+        cluster,
+        `${agent.nodeId} to be ready`,
+        async () => (await fetch(`${agent.healthUrl}/readyz`)).ok,
+      );
     assert.deepEqual(await lifeOf(engine, cluster, 'twin'), ours, 'no agent changed the containers of another node');
     await gone('twin');
     assert.deepEqual(await lifeOf(engine, neighbour), theirs, 'the same service of another cluster still runs');

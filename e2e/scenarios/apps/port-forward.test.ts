@@ -6,7 +6,15 @@ import { type AddressInfo, createServer } from 'node:net';
 import { after, before, test } from 'node:test';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { freePort, type Program, waitFor } from '#e2e/harness/scratch.ts';
-import { apply, type Manifest, nodesActive, nodesOf, probing, readyInstances, rollOut } from '#e2e/scenarios/support.ts';
+import {
+  apply,
+  type Manifest,
+  nodesActive,
+  nodesOf,
+  probing,
+  readyInstances,
+  rollOut,
+} from '#e2e/scenarios/support.ts';
 import { startCtl } from '#e2e/scenarios/followers.ts';
 
 let cluster: Cluster;
@@ -35,7 +43,11 @@ const web = (version: 1 | 2): Manifest => ({
   protocol: 'http',
   ports: { http: 8080 },
   replicas: 2,
-  run: { driver: 'process', command: [process.execPath, '-e', script], env: { VERSION: `${version}`, ADMIN: `${adminPorts[version]}` } },
+  run: {
+    driver: 'process',
+    command: [process.execPath, '-e', script],
+    env: { VERSION: `${version}`, ADMIN: `${adminPorts[version]}` },
+  },
   health: { type: 'http', path: '/', ...probing },
 });
 

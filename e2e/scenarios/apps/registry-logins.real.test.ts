@@ -7,7 +7,12 @@ import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { type Cluster, type Output, run } from '#e2e/harness/cluster.ts';
 import { ensureBenchImage } from '#e2e/harness/images.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { pushPrivate, registryLogin, startPasswordRegistry, startTokenRegistry } from '#e2e/harness/servers/private-registry.ts';
+import {
+  pushPrivate,
+  registryLogin,
+  startPasswordRegistry,
+  startTokenRegistry,
+} from '#e2e/harness/servers/private-registry.ts';
 import {
   apply,
   eventually,
@@ -46,14 +51,21 @@ const appOf = (name: string, image: string, fields: Manifest = {}): Manifest =>
 const login = (registry: string, typed: string, ...flags: string[]): Promise<Output> =>
   cluster.ctl(['registry', 'login', registry, '--user', username, '--password-stdin', ...flags], `${typed}\n`);
 const applyAndWait = (service: Manifest): Promise<Output> =>
-  cluster.ctl(['apply', '-f', '-', '--allow-host-access', '--wait=300s'], JSON.stringify({ kind: 'Service', ...service }));
+  cluster.ctl(
+    ['apply', '-f', '-', '--allow-host-access', '--wait=300s'],
+    JSON.stringify({ kind: 'Service', ...service }),
+  );
 
 function assertSays({ code, stderr, stdout }: Output, expected: number, text: string): void {
   assert.ok(code === expected && (stdout + stderr).includes(text), `exit ${code}: ${stdout}${stderr}`);
 }
 
 async function failedPull(service: string): Promise<Output> {
-  await eventually(cluster, 'the failed pull', async () => (await instances(cluster, service))[0]?.reason_code === 'image_missing');
+  await eventually(
+    cluster,
+    'the failed pull',
+    async () => (await instances(cluster, service))[0]?.reason_code === 'image_missing',
+  );
   return cluster.ctl(['why', service]);
 }
 
@@ -63,7 +75,11 @@ test('a stack waits for its login and continues with a digest; no other stack ru
   const file = join(cluster.dir, 'compose.yaml');
   writeFileSync(file, JSON.stringify({ services: { web: { image: `${repository}:1`, stop_grace_period: '0s' } } }));
   const command = `add the missing login: photoncloud-ctl registry login ${passwords} --user USER --stack`;
-  assertSays(await cluster.ctl(['stack', 'deploy', 'shop', '-f', file, '--allow-host-access', '--wait=300s']), 1, `${command} shop`);
+  assertSays(
+    await cluster.ctl(['stack', 'deploy', 'shop', '-f', file, '--allow-host-access', '--wait=300s']),
+    1,
+    `${command} shop`,
+  );
   assertSays(await cluster.ctl(['why', 'shop-web']), 0, `${command} shop`);
 
   assertSays(await login(passwords, 'open barley', '--stack', 'shop'), 2, 'refuses this login');
@@ -86,9 +102,15 @@ test('a deployment names the new image of a private tag, and stack pull runs it'
   const deploy = ['stack', 'deploy', 'shop', '-f', join(cluster.dir, 'compose.yaml'), '--wait=300s'];
   assertSays(await cluster.ctl(deploy), 0, 'shop-web unchanged');
   const digest = await pushPrivate(engine, repository, 'second');
-  assertSays(await cluster.ctl(deploy), 0, `is now ${digest.slice(0, 19)}. To update it: photoncloud-ctl stack pull shop shop-web`);
+  assertSays(
+    await cluster.ctl(deploy),
+    0,
+    `is now ${digest.slice(0, 19)}. To update it: photoncloud-ctl stack pull shop shop-web`,
+  );
   assertSays(await cluster.ctl(['stack', 'pull', 'shop', 'shop-web', '--wait=300s']), 0, '1/1 ready');
-  assert.partialDeepStrictEqual(await readyInstances(cluster, 'shop-web', 1), [{ image_digest: `${repository}@${digest}` }]);
+  assert.partialDeepStrictEqual(await readyInstances(cluster, 'shop-web', 1), [
+    { image_digest: `${repository}@${digest}` },
+  ]);
 });
 
 test('after the logout of a stack, no other stack runs its image by its digest or by the start of its id', async () => {
@@ -136,7 +158,11 @@ test('after a logout apps continue, and a failed pull names the missing login', 
   const digest = await pushPrivate(engine, `${passwords}/team/after`);
   assertSays(await cluster.ctl(['registry', 'logout', tokens]), 0, 'deleted');
   await apply(cluster, appOf('after', `${tokens}/team/after@${digest}`));
-  assertSays(await failedPull('after'), 0, `add the missing login: photoncloud-ctl registry login ${tokens} --user USER\n`);
+  assertSays(
+    await failedPull('after'),
+    0,
+    `add the missing login: photoncloud-ctl registry login ${tokens} --user USER\n`,
+  );
   await readyInstances(cluster, 'blog-late', 1);
 });
 

@@ -10,7 +10,17 @@ import { type AgentHandle, type Cluster, run } from '#e2e/harness/cluster.ts';
 import { benchImage, ensureBenchImage, ensureNginxImage, nginxImage } from '#e2e/harness/images.ts';
 import { freePort } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { call, containers, docker, eventually, failures, ingressOf, instances, lifeOf, readyInstances } from '#e2e/scenarios/support.ts';
+import {
+  call,
+  containers,
+  docker,
+  eventually,
+  failures,
+  ingressOf,
+  instances,
+  lifeOf,
+  readyInstances,
+} from '#e2e/scenarios/support.ts';
 import { rollOut, serviceOf, startScene, steadyCalls } from '#e2e/scenarios/support.ts';
 
 let engine: DockerEngineHandle;
@@ -37,9 +47,12 @@ async function ctl(args: string[], input?: string): Promise<string> {
   return stdout;
 }
 
-const set = (name: string, value: string): Promise<string> => ctl(['secret', 'set', name, '--from-file', '-', '--wait=300s'], value);
+const set = (name: string, value: string): Promise<string> =>
+  ctl(['secret', 'set', name, '--from-file', '-', '--wait=300s'], value);
 const untilPrinted = (service: string, text: string): Promise<unknown> =>
-  eventually(cluster, `${service} to print ${text}`, async () => (await cluster.ctl(['logs', service])).stdout.includes(text));
+  eventually(cluster, `${service} to print ${text}`, async () =>
+    (await cluster.ctl(['logs', service])).stdout.includes(text),
+  );
 
 async function restartAgent(between: () => Promise<void> = () => Promise.resolve()): Promise<void> {
   await agent.program.stop('SIGTERM');
@@ -52,8 +65,15 @@ test('under load, two replicas get a new token by a rollout, and no request fail
   const secrets = [{ name: 'token', mode: '0440', uid: 70, gid: 71 }];
   const command = ['/busybox', 'httpd', '-f', '-p', '8080', '-h', '/run/secrets'];
   const fields = { replicas: 2, routes: [{ host: 'web.example', tls: 'off' }], health: { type: 'tcp', interval_s: 1 } };
-  await rollOut(cluster, serviceOf('web', fields, { image: benchImage, command, user: '70', stop_signal: 'SIGKILL', secrets }));
-  await eventually(cluster, 'the route', async () => (await call(ingressOf(cluster), 'web.example', '/token')).body === 'token-one');
+  await rollOut(
+    cluster,
+    serviceOf('web', fields, { image: benchImage, command, user: '70', stop_signal: 'SIGKILL', secrets }),
+  );
+  await eventually(
+    cluster,
+    'the route',
+    async () => (await call(ingressOf(cluster), 'web.example', '/token')).body === 'token-one',
+  );
   const [first = assert.fail()] = await containers(engine, cluster, 'web');
   const look = '/busybox stat -c "%a %u %g" /run/secrets/token; /busybox grep /run/secrets /proc/mounts';
   assert.match(await docker(engine, 'exec', first.id, '/busybox', 'sh', '-c', look), /^440 70 71\n\S+ \S+ tmpfs ro,/);
@@ -63,8 +83,12 @@ test('under load, two replicas get a new token by a rollout, and no request fail
   await readyInstances(cluster, 'web', 2);
   await load.more(3);
   const samples = await load.stop();
-  assert.deepEqual([failures(samples, 200), samples[0]?.detail, samples.at(-1)?.detail], [[], 'token-one', 'token-two']);
-  const holders = async (text: string): Promise<number> => (await run('grep', ['-rl', text, memory])).stdout.split('\n').length - 1;
+  assert.deepEqual(
+    [failures(samples, 200), samples[0]?.detail, samples.at(-1)?.detail],
+    [[], 'token-one', 'token-two'],
+  );
+  const holders = async (text: string): Promise<number> =>
+    (await run('grep', ['-rl', text, memory])).stdout.split('\n').length - 1;
   await eventually(cluster, 'the previous token to be removed', async () => (await holders('token-one')) === 0);
   assert.equal(await holders('token-two'), 2);
 });
@@ -82,7 +106,9 @@ function servedName(port: number): Promise<string> {
   return new Promise((resolve, reject) => {
     get({ host: agent.ip, port, agent: false, rejectUnauthorized: false }, (answer) => {
       const name = String((answer.socket as TLSSocket).getPeerCertificate().subject.CN);
-      answer.once('error', reject).once('end', () => resolve(answer.statusCode === 204 ? name : `status ${answer.statusCode}`));
+      answer
+        .once('error', reject)
+        .once('end', () => resolve(answer.statusCode === 204 ? name : `status ${answer.statusCode}`));
       answer.resume();
     }).once('error', reject);
   });
@@ -91,8 +117,11 @@ function servedName(port: number): Promise<string> {
 test('under load, nginx gets a new certificate by a signal, also from the next agent, and no request fails', async () => {
   await setCertificate('one');
   const port = await freePort(agent.ip);
-  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((kind) => `${kind}_temp_path /tmp/${kind};`).join(' ');
-  const server = 'listen 8080; listen 8443 ssl; ssl_certificate /run/secrets/cert; ssl_certificate_key /etc/tls/key.pem; return 204;';
+  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
+    .map((kind) => `${kind}_temp_path /tmp/${kind};`)
+    .join(' ');
+  const server =
+    'listen 8080; listen 8443 ssl; ssl_certificate /run/secrets/cert; ssl_certificate_key /etc/tls/key.pem; return 204;';
   const content = `daemon off; pid /tmp/pid; events {} http { access_log off; ${temporary} server { ${server} } }`;
   const nginx = {
     image: nginxImage,
@@ -164,6 +193,10 @@ test('without a controller, apps start again after the memory of their machine w
     await docker(engine, 'kill', ...(await containers(engine, cluster, 'web')).map(({ id }) => id));
     rmSync(memory, { recursive: true });
   });
-  await eventually(cluster, 'the token', async () => (await call(ingressOf(cluster), 'web.example', '/token')).body === 'token-two');
+  await eventually(
+    cluster,
+    'the token',
+    async () => (await call(ingressOf(cluster), 'web.example', '/token')).body === 'token-two',
+  );
   assert.ok(existsSync(memory));
 });

@@ -1,5 +1,5 @@
-// Tunnels of people to apps, directly and through a controller: the parts of photoncloud-ctl, of an agent and of a controller that carry
-// them, in this process. The apps are servers that test one property of TCP each.
+// Tunnels of people to apps, directly and through a controller: the parts of photoncloud-ctl, of an agent and of a
+// controller that carry them, in this process. The apps are servers that test one property of TCP each.
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -83,12 +83,20 @@ const expires_at = timestamp(Date.now() + 3_600_000);
 const own = identity();
 
 async function put(kind: Parameters<typeof keyOf>[1], ids: string[], record: object): Promise<void> {
-  await store.transact([], [{ type: 'put', key: keyOf('demo', kind, ...ids), value: encodeRecord(record as ClientCertificate) }]);
+  await store.transact(
+    [],
+    [{ type: 'put', key: keyOf('demo', kind, ...ids), value: encodeRecord(record as ClientCertificate) }],
+  );
 }
 
 async function person(role = 'operator'): Promise<ReturnType<typeof identity>> {
   const one = identity();
-  await put('client-certificate', [one.fingerprint], { fingerprint_sha256: one.fingerprint, user: 'anna', role, expires_at });
+  await put('client-certificate', [one.fingerprint], {
+    fingerprint_sha256: one.fingerprint,
+    user: 'anna',
+    role,
+    expires_at,
+  });
   return one;
 }
 
@@ -130,7 +138,11 @@ async function startApps(): Promise<void> {
 
 async function putNode(id: string, port: number): Promise<void> {
   await put('node', [id], { node_id: id, ip: '127.0.0.1', api_port: port });
-  const binding = { subject: `spiffe://photoncloud/demo/node/${id}`, ca_id: '0123456789abcdef', last_rotated_at: timestamp(0) };
+  const binding = {
+    subject: `spiffe://photoncloud/demo/node/${id}`,
+    ca_id: '0123456789abcdef',
+    last_rotated_at: timestamp(0),
+  };
   await put('node-certificate', [id], { ...binding, expires_at, fingerprint_sha256: own.fingerprint });
 }
 
@@ -202,7 +214,8 @@ async function forward(way: Way, service: string, who?: Pick<AgentRequest, 'own'
   const tunnels = new Tunnels({
     agents: {
       openTunnel: (node, asked, signal) => openChannel(request(node, tunnelPath(asked), signal)),
-      checkTunnel: async (node, asked, signal) => void (await readItems(request(node, tunnelPath(asked), signal)).next()),
+      checkTunnel: async (node, asked, signal) =>
+        void (await readItems(request(node, tunnelPath(asked), signal)).next()),
     },
     instances: () => [...mirror.entries(prefixOf('demo', 'instance', service))].map(({ value }) => JSON.parse(value)),
     destination: { service },
@@ -291,9 +304,15 @@ for (const way of ['the agent', 'a controller'] as const)
       await put('policy', ['no'], { policy_id: 'no', ...pair, access: 'deny' });
       await reset;
       await assert.rejects(all(dial(tunnel)), /ECONNRESET/);
-      assert.match(tunnel.errors(), /403: port-forward may not call greeter: policy no \(port-forward → greeter\)\. To see why: /);
+      assert.match(
+        tunnel.errors(),
+        /403: port-forward may not call greeter: policy no \(port-forward → greeter\)\. To see why: /,
+      );
       await store.transact([], [{ type: 'delete', key: keyOf('demo', 'policy', 'no') }]);
-      await waitFor('the tunnel to be allowed again', async () => (await all(dial(tunnel).end()).catch(() => '')) === 'hello\n');
+      await waitFor(
+        'the tunnel to be allowed again',
+        async () => (await all(dial(tunnel).end()).catch(() => '')) === 'hello\n',
+      );
       tunnel.close();
     });
 
@@ -310,10 +329,18 @@ for (const way of ['the agent', 'a controller'] as const)
       const own = await person();
       const server = { name: 'the agent', host: '127.0.0.1', port: api.port, certificates: [nodeKey] };
       const ask = (path: string) => readItems({ server, own, path, signal: new AbortController().signal }).next();
-      await assert.rejects(ask('/v1/tunnel/greeter/greeter-0?port=1'), { code: 'not_found', message: /does not listen on port 1/ });
+      await assert.rejects(ask('/v1/tunnel/greeter/greeter-0?port=1'), {
+        code: 'not_found',
+        message: /does not listen on port 1/,
+      });
       await assert.rejects(ask('/v1/tunnel/greeter/digest-0'), { code: 'not_found', message: /does not run digest-0/ });
       await assert.rejects(ask('/v1/tunnel/ended/ended-0'), { code: 'not_found', message: /ended-0 is not running/ });
-      for (const path of ['greeter/greeter-0?port=65536', 'greeter/greeter-0?port=0', 'greeter/greeter-0?host=10.0.0.1', 'greeter'])
+      for (const path of [
+        'greeter/greeter-0?port=65536',
+        'greeter/greeter-0?port=0',
+        'greeter/greeter-0?host=10.0.0.1',
+        'greeter',
+      ])
         await assert.rejects(ask(`/v1/tunnel/${path}`), { code: 'not_found', message: /known/ });
     });
   });
@@ -323,20 +350,37 @@ it('a hostile node can not make a controller send a web page or headers of its c
     answer.writeHead(200, { 'content-type': 'text/html', 'set-cookie': 'a=b' }).end('<script>'),
   );
   evil.on('upgrade', (_, socket) =>
-    socket.end('HTTP/1.1 101 Yes\r\nConnection: upgrade\r\nUpgrade: websocket\r\nSet-Cookie: a=b\r\nSec-WebSocket-Accept: x\r\n\r\n'),
+    socket.end(
+      'HTTP/1.1 101 Yes\r\nConnection: upgrade\r\nUpgrade: websocket\r\nSet-Cookie: a=b\r\nSec-WebSocket-Accept: x\r\n\r\n',
+    ),
   );
   evil.listen(0, '127.0.0.1');
   await once(evil, 'listening');
   await putNode('evil', (evil.address() as AddressInfo).port);
   const server = { name: 'a controller', host: '127.0.0.1', port: controller.address.port, certificates: [nodeKey] };
-  const asked = { server, own: await person(), path: relayPath('evil', usagePath), signal: new AbortController().signal };
+  const asked = {
+    server,
+    own: await person(),
+    path: relayPath('evil', usagePath),
+    signal: new AbortController().signal,
+  };
   const plain = (await requestUpgrade(asked, {})).response.headers;
-  assert.deepEqual([plain['content-type'], plain['x-content-type-options'], plain['set-cookie']], ['text/plain', 'nosniff', undefined]);
+  assert.deepEqual(
+    [plain['content-type'], plain['x-content-type-options'], plain['set-cookie']],
+    ['text/plain', 'nosniff', undefined],
+  );
   const { response, socket } = await requestUpgrade(asked, { connection: 'upgrade', upgrade: 'websocket' });
   assert.deepEqual(Object.keys(response.headers).sort(), ['connection', 'sec-websocket-accept', 'upgrade']);
   socket?.destroy();
-  const offered = { connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-protocol': `a, ${sessionKeyProtocol}secret` };
-  const [[{ headers }], second] = await Promise.all([once(evil, 'upgrade') as Promise<[IncomingMessage]>, requestUpgrade(asked, offered)]);
+  const offered = {
+    connection: 'upgrade',
+    upgrade: 'websocket',
+    'sec-websocket-protocol': `a, ${sessionKeyProtocol}secret`,
+  };
+  const [[{ headers }], second] = await Promise.all([
+    once(evil, 'upgrade') as Promise<[IncomingMessage]>,
+    requestUpgrade(asked, offered),
+  ]);
   assert.equal(headers['sec-websocket-protocol'], 'a', 'it gets no key of a session');
   second.socket?.destroy();
   evil.close();

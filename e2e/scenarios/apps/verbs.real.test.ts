@@ -14,7 +14,16 @@ import { commandOf } from '#e2e/harness/programs.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { startSocketProxy } from '#e2e/harness/socket-proxy.ts';
-import { addBusybox, apply, containers, docker, eventually, instances, readRecord, startScene } from '#e2e/scenarios/support.ts';
+import {
+  addBusybox,
+  apply,
+  containers,
+  docker,
+  eventually,
+  instances,
+  readRecord,
+  startScene,
+} from '#e2e/scenarios/support.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 import { systemClock } from '#platform/time/clock.ts';
 
@@ -36,7 +45,13 @@ before(async () => {
   await addBusybox(engine);
   // The usual proxy of the tests denies EXEC.
   const direct = { socketPath: engine.socketPath, agentSocketPath: engine.socketPath } as DockerEngineHandle;
-  ({ cluster } = await startScene(direct, { name: 'verbs', nodes: 1, firstHost: 238, environment: 'prod', caddy: false }));
+  ({ cluster } = await startScene(direct, {
+    name: 'verbs',
+    nodes: 1,
+    firstHost: 238,
+    environment: 'prod',
+    caddy: false,
+  }));
   await apply(cluster, { kind: 'ClusterMeta', ...(await readRecord(cluster, 'meta')), mesh_access: 'deny' });
   mkdirSync(local('mounted'));
   writeFileSync(local('compose.yaml'), composeFile(local('mounted')));
@@ -64,7 +79,11 @@ async function containerOf(service: string): Promise<string> {
 
 test('exec passes input, output, errors and the exit code, takes the options of Compose, and is audited without values', async () => {
   const script = 'echo $COLOUR $(id -u); cat; echo error >&2; exit 5';
-  assert.deepEqual(await cluster.ctl(['exec', 'web', 'sh', '-c', script], 'in'), { code: 5, stdout: 'blue 1234\nin', stderr: 'error\n' });
+  assert.deepEqual(await cluster.ctl(['exec', 'web', 'sh', '-c', script], 'in'), {
+    code: 5,
+    stdout: 'blue 1234\nin',
+    stderr: 'error\n',
+  });
   assert.equal(
     await ctl('exec', '-Tu', '7', '-w', '/www', '-e', 'KEY=secret', 'web', 'sh', '-c', 'echo $KEY $PWD $(id -u)'),
     'secret /www 7\n',
@@ -96,7 +115,10 @@ test('behind a proxy that denies EXEC, exec names debug, and cp does without it'
   const proxy = await startSocketProxy(engine.socketPath, local('proxy.sock'));
   const container = dockerClient({ socketPath: local('proxy.sock') }).getContainer(await containerOf('shop-web'));
   const target = { container, instance: 'web-0', clock: systemClock, signal: new AbortController().signal };
-  await assert.rejects(startExec(target, { command: ['true'] }), { message: /denies EXEC/, next: /photoncloud-ctl debug web-0/ });
+  await assert.rejects(startExec(target, { command: ['true'] }), {
+    message: /denies EXEC/,
+    next: /photoncloud-ctl debug web-0/,
+  });
   assert.equal(await startCopy(target, { action: 'read', path: '/' }, {}), undefined);
   await assert.rejects(proxy.close(), /EXEC/);
 });
@@ -104,9 +126,12 @@ test('behind a proxy that denies EXEC, exec names debug, and cp does without it'
 const makeSource =
   'mkdir -p from/d/empty; echo one > from/f; chmod 640 from/f; echo two > "from/d/a b"; ln -s "a b" from/d/l; ln -s d from/to-d';
 const makeTarget = 'mkdir -p "$0/dir"; echo old > "$0/file"';
-const describeTree = 'cd "$0"; find . | sort | while read -r name; do stat -c "%n %A" "$name"; [ -d "$name" ] || cat "$name"; done';
+const describeTree =
+  'cd "$0"; find . | sort | while read -r name; do stat -c "%n %A" "$name"; [ -d "$name" ] || cat "$name"; done';
 /** Each source with each destination. */
-const copies = ['f', 'd', 'd/.', 'missing'].flatMap((from) => ['new', 'new/', 'dir', 'file', 'no/new'].map((to) => [from, to] as const));
+const copies = ['f', 'd', 'd/.', 'missing'].flatMap((from) =>
+  ['new', 'new/', 'dir', 'file', 'no/new'].map((to) => [from, to] as const),
+);
 
 const succeeds = (copy: Promise<unknown>): Promise<boolean> =>
   copy.then(
@@ -149,7 +174,10 @@ test('cp to a container gives what docker cp gives, and reaches all replicas', a
   }
   await ctl('cp', local('from/d'), 'web:/www');
   assert.equal(await ctl('exec', '--index', '2', 'web', 'cat', '/www/d/l'), 'two\n');
-  assert.equal((await cluster.ctl(['cp', '--index', '1', '-', 'web:/www'], await ctl('cp', 'web:/tmp/from/f', '-'))).code, 0);
+  assert.equal(
+    (await cluster.ctl(['cp', '--index', '1', '-', 'web:/www'], await ctl('cp', 'web:/tmp/from/f', '-'))).code,
+    0,
+  );
   assert.equal(await ctl('exec', '-u', '0', 'web', 'cat', '/www/f'), 'one\n');
 });
 
@@ -173,7 +201,11 @@ test('run has the variables, volumes and callees of its service, prints all outp
   await ctl('exec', 'web', 'sh', '-c', 'echo kept > /data/note');
   const script = 'echo $COLOUR $MORE; cat /data/note; wget -qO- http://db:8080/healthz; seq 3000; exit 9';
   const { code, stderr, stdout } = await cluster.ctl(['run', '--rm', '-e', 'MORE=1', 'web', '--', 'sh', '-c', script]);
-  assert.deepEqual([code, stdout], [9, `blue 1\nkept\nok\n${Array.from({ length: 3000 }, (_, at) => `${at + 1}\n`).join('')}`], stderr);
+  assert.deepEqual(
+    [code, stdout],
+    [9, `blue 1\nkept\nok\n${Array.from({ length: 3000 }, (_, at) => `${at + 1}\n`).join('')}`],
+    stderr,
+  );
   const missing = await cluster.ctl(['run', 'web', 'missing']);
   assert.deepEqual([missing.code === 0, /missing/.test(missing.stderr)], [false, true], missing.stderr);
   writeFileSync(local('mounted/note'), 'granted\n');
@@ -205,20 +237,37 @@ test('a command that ends before its input has its whole output and its exit cod
 });
 
 test('with -o json, run has no input, and prints lines of its logs', async () => {
-  const { code, stderr, stdout } = await cluster.ctl(['-o', 'json', 'run', 'web', 'sh', '-c', 'cat; echo logged; exit 3'], 'unread');
+  const { code, stderr, stdout } = await cluster.ctl(
+    ['-o', 'json', 'run', 'web', 'sh', '-c', 'cat; echo logged; exit 3'],
+    'unread',
+  );
   assert.deepEqual([code, (JSON.parse(stdout) as { text: string }).text], [3, 'logged'], stderr);
 });
 
 test('run prints output while its command runs, and Ctrl-C ends that', async () => {
-  const [program, ...args] = [...commandOf('ctl'), 'run', 'web', 'sh', '-c', 'trap exit TERM; echo begun; sleep 7777 & wait'];
-  const running = spawn(program, args, { env: { ...process.env, ...ctlEnvironment(cluster.dir) }, stdio: ['ignore', 'pipe', 'inherit'] });
+  const [program, ...args] = [
+    ...commandOf('ctl'),
+    'run',
+    'web',
+    'sh',
+    '-c',
+    'trap exit TERM; echo begun; sleep 7777 & wait',
+  ];
+  const running = spawn(program, args, {
+    env: { ...process.env, ...ctlEnvironment(cluster.dir) },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   const exited = once(running, 'exit');
   assert.equal(String(await once(running.stdout, 'data')), 'begun\n');
   assert.doesNotMatch(await ctl('stack', 'status', 'shop'), /-run-/);
   running.kill('SIGINT');
   assert.deepEqual(await exited, [130, null]);
   assert.doesNotMatch(await ctl('get', 'service'), /-run-/);
-  await eventually(cluster, 'only the containers of the stack', async () => (await containers(engine, cluster)).length === 3);
+  await eventually(
+    cluster,
+    'only the containers of the stack',
+    async () => (await containers(engine, cluster)).length === 3,
+  );
 });
 
 test('a stopped stack has no containers, and starts with its data', async () => {

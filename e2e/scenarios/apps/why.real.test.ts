@@ -73,7 +73,10 @@ function listening(port: number, host: string): Promise<Server> {
   });
 }
 
-/** No node has the ingress. The apps bind every address of the machine, so their ports must differ from those of other clusters. */
+/**
+ * No node has the ingress. The apps bind every address of the machine, so their ports must differ from those of other
+ * clusters.
+ */
 function nodeOf(node: NodeRecord): Manifest {
   return { ...node, roles: ['worker'], port_range: { from: 30_400, to: 30_899 } };
 }
@@ -96,7 +99,12 @@ function app(name: string, fields: Manifest = {}, run: Manifest = {}): Manifest 
 /** A container that is ready when it accepts connections. */
 function inContainer(name: string, ...command: string[]): Manifest {
   const fields = { protocol: 'tcp', ports: { tcp: 8080 }, update: { deadline_s: 10 } };
-  return app(name, fields, { driver: 'docker', image: benchImage, command: ['/busybox', ...command], sandbox: { strict: true } });
+  return app(name, fields, {
+    driver: 'docker',
+    image: benchImage,
+    command: ['/busybox', ...command],
+    sandbox: { strict: true },
+  });
 }
 
 const ctl = (...args: string[]): Promise<Output> => cluster.ctl(args);
@@ -135,7 +143,8 @@ async function setNode(nodeId: string, change: Manifest): Promise<void> {
 test('ctl why reports a service in its desired state, and ctl events lists its history', async () => {
   const events = await eventually(cluster, 'the events of web', async () => {
     const all = await ctlJson<{ kind: string; id: string; reason: string }[]>('events', '--for', 'service/web');
-    return all.filter(({ reason }) => reason === 'ready').length === 3 && all.some(({ reason }) => reason === 'rollout_complete')
+    return all.filter(({ reason }) => reason === 'ready').length === 3 &&
+      all.some(({ reason }) => reason === 'rollout_complete')
       ? all
       : undefined;
   });
@@ -167,7 +176,9 @@ test('if an image is missing, ctl why names it and says what to do', async () =>
   assert.equal(found.subject, instance?.instance_id);
   await readable('ghost', /image_missing/, /localhost\/no-such-image/, /do: build or load the image on the node/);
   const { answer } = await obstacle(`instance/${instance?.instance_id}`, 'image_missing');
-  await eventually(cluster, 'its event', async () => (await why('ghost')).history.some(({ reason }) => reason === 'image_missing'));
+  await eventually(cluster, 'its event', async () =>
+    (await why('ghost')).history.some(({ reason }) => reason === 'image_missing'),
+  );
   assert.match(answer.desired.join(), /running on node-/);
   assert.equal((await ctl('delete', 'service', 'ghost')).code, 0);
 });
@@ -180,7 +191,9 @@ test('a new container that does not listen never replaces a ready instance', asy
   );
   assert.equal(out.code, 1, out.stdout + out.stderr);
   await obstacle('db', 'rollout_failed');
-  const ready = (await instances(cluster, 'db')).filter(({ state }) => state === 'ready').map(({ instance_id: id }) => id);
+  const ready = (await instances(cluster, 'db'))
+    .filter(({ state }) => state === 'ready')
+    .map(({ instance_id: id }) => id);
   assert.deepEqual(ready, [good?.instance_id]);
   assert.equal((await ctl('delete', 'service', 'db')).code, 0);
 });

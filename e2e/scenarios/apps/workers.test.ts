@@ -70,7 +70,10 @@ test('a worker calls another service under its own identity, and is not callable
   assert.match(text, /1 queue: 200 spiffe:\/\/photoncloud\/[^/]+\/service\/sender\n/);
   assert.match(text, /1 sender: 404 the service sender has no port, so it can't be called/);
   assert.match((await cluster.ctl(['get', 'service', 'sender'])).stdout, /\nsender +2\/2 +2 +- +process /);
-  assert.match((await cluster.ctl(['get', 'instance', 'sender'])).stdout, /\nsender +sender-\S+ +\S+ +ready +running +- +- +0 /);
+  assert.match(
+    (await cluster.ctl(['get', 'instance', 'sender'])).stdout,
+    /\nsender +sender-\S+ +\S+ +ready +running +- +- +0 /,
+  );
   const { code, stderr } = await cluster.ctl(['port-forward', 'sender']);
   assert.deepEqual([code === 0, /the service sender has no port/.test(stderr)], [false, true], stderr);
 });
@@ -81,8 +84,14 @@ test('a worker in a stack reaches the queue of its stack, and not that of the cl
     command: [process.execPath, '-e', queue.replace("call.headers['x-photoncloud-peer']", "'the queue of mail'")],
   };
   const own = { stack: 'mail', protocol: 'http', ports: { http: 8080 }, run, health: probing };
-  await rollOut(cluster, { name: 'mail-queue', ...own }, { ...sender('1'), name: 'mail-sender', stack: 'mail', replicas: 1 });
-  await eventually(cluster, 'an answer', async () => (await logsOf('mail-sender')).includes('queue: 200 the queue of mail'));
+  await rollOut(
+    cluster,
+    { name: 'mail-queue', ...own },
+    { ...sender('1'), name: 'mail-sender', stack: 'mail', replicas: 1 },
+  );
+  await eventually(cluster, 'an answer', async () =>
+    (await logsOf('mail-sender')).includes('queue: 200 the queue of mail'),
+  );
   assert.doesNotMatch(await logsOf('mail-sender'), /queue: 200 spiffe/);
 });
 
@@ -94,7 +103,9 @@ test('an update replaces workers one after another, and each ends by its stop si
   assert.ok(Date.now() - startedMs >= 4000);
   const before = await logs('--previous');
   assert.equal(before.match(/ 1 SIGTERM\n/g)?.length, 2, before.slice(-500));
-  await eventually(cluster, 'an answer to a new worker', async () => (await logs('--tail', '5')).includes(' 2 queue: 200 '));
+  await eventually(cluster, 'an answer to a new worker', async () =>
+    (await logs('--tail', '5')).includes(' 2 queue: 200 '),
+  );
 });
 
 test('a worker that ends at its start fails its rollout with the reason, and the previous ones continue', async () => {

@@ -18,7 +18,9 @@ test('the next leader repeats an unconfirmed alert with its id, and reports the 
     alerts.filter((one) => one[list].some(({ subject }) => subject === 'service/bad'));
   const state = { answers: false, mails: 0 };
   const hook = createServer((request, response) => {
-    void json(request).then((alert) => alerts.push(alert as Alert) && (state.answers || about('firing').length === 0) && response.end());
+    void json(request).then(
+      (alert) => alerts.push(alert as Alert) && (state.answers || about('firing').length === 0) && response.end(),
+    );
   }).listen(0, '127.0.0.1');
   await once(hook, 'listening');
   const smtp = new SMTPServer({
@@ -36,10 +38,21 @@ test('the next leader repeats an unconfirmed alert with its id, and reports the 
     assert.equal(code, 0, `${line}: ${stdout}${stderr}`);
     return stdout;
   };
-  await eventually(cluster, 'both controllers', async () => (await readStore(cluster, 'controllers/')).records.size === 2);
-  await eventually(cluster, 'their master key', async () => (await cluster.ctl(['problems'])).stdout === 'no problems\n');
+  await eventually(
+    cluster,
+    'both controllers',
+    async () => (await readStore(cluster, 'controllers/')).records.size === 2,
+  );
+  await eventually(
+    cluster,
+    'their master key',
+    async () => (await cluster.ctl(['problems'])).stdout === 'no problems\n',
+  );
   const [hookPort, smtpPort] = [hook, smtp.server].map((server) => (server.address() as AddressInfo).port);
-  await ctl('alert add mail --format email --from cluster@example.org --to anna@example.org', `smtp://127.0.0.1:${smtpPort}\n`);
+  await ctl(
+    'alert add mail --format email --from cluster@example.org --to anna@example.org',
+    `smtp://127.0.0.1:${smtpPort}\n`,
+  );
   await ctl('alert test mail');
   assert.ok(state.mails > 0);
   await ctl('alert delete mail');

@@ -36,9 +36,22 @@ test('photoncloud-ctl dev runs a service without root, and ends all its processe
   copyFileSync(demoAppPath, join(programs, 'app.mjs'));
   mkdirSync(home);
   chmodSync(home, 0o777);
-  const user = ['--reuid=65534', '--regid=65534', '--clear-groups', '/usr/bin/env', '-i', `HOME=${home}`, `PATH=${programs}`];
+  const user = [
+    '--reuid=65534',
+    '--regid=65534',
+    '--clear-groups',
+    '/usr/bin/env',
+    '-i',
+    `HOME=${home}`,
+    `PATH=${programs}`,
+  ];
   const args = [...user, join(programs, 'node'), join(programs, 'photoncloud-ctl'), 'dev', '--dir', join(home, 'dev')];
-  const dev = startProgram(scratch, { name: 'dev', command: '/usr/bin/setpriv', args, logFile: join(scratch.dir, 'dev.log') });
+  const dev = startProgram(scratch, {
+    name: 'dev',
+    command: '/usr/bin/setpriv',
+    args,
+    logFile: join(scratch.dir, 'dev.log'),
+  });
   await waitFor('it to be ready', () => {
     if (!dev.running()) throw new Error(dev.log());
     return dev.log().includes('until Ctrl-C');
@@ -51,7 +64,9 @@ test('photoncloud-ctl dev runs a service without root, and ends all its processe
     run: { driver: 'process', command: [join(programs, 'node'), join(programs, 'app.mjs')] },
   };
   const ctl = [join(programs, 'photoncloud-ctl'), '--config', join(home, 'dev/config.toml')];
-  const applied = await run(process.execPath, [...ctl, 'apply', '-f', '-', '--wait=300s'], { input: JSON.stringify(hello) });
+  const applied = await run(process.execPath, [...ctl, 'apply', '-f', '-', '--wait=300s'], {
+    input: JSON.stringify(hello),
+  });
   assert.equal(applied.code, 0, applied.stdout + applied.stderr);
   await dev.stop('SIGINT');
   assert.deepEqual(processesNaming(join(home, 'dev')), []);

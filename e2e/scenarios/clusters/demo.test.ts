@@ -6,7 +6,10 @@ import { test } from 'node:test';
 import { createScratch, processesNaming } from '#e2e/harness/scratch.ts';
 import { demoPasses } from '#e2e/scenarios/support.ts';
 
-/** Checks that the output has the lines of docs/demo.svg, in their order. The picture is written by hand, and starts with the command. */
+/**
+ * Checks that the output has the lines of docs/demo.svg, in their order. The picture is written by hand, and starts
+ * with the command.
+ */
 function assertPictureShows(output: string): void {
   const picture = readFileSync(join(import.meta.dirname, '../../../docs/demo.svg'), 'utf8');
   const [, ...lines] = [...picture.matchAll(/<text .*?>(.*)<\/text>/g)].map(([, line = '']) => line);

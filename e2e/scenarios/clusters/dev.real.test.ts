@@ -7,7 +7,14 @@ import { type TestContext, test } from 'node:test';
 import { run } from '#e2e/harness/cluster.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { demoAppPath } from '#e2e/harness/images.ts';
-import { createScratch, type Program, processesNaming, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import {
+  createScratch,
+  type Program,
+  processesNaming,
+  type Scratch,
+  startProgram,
+  waitFor,
+} from '#e2e/harness/scratch.ts';
 
 const [node, ctl] = commandOf('ctl') as [string, string];
 
@@ -40,7 +47,9 @@ async function apply(scratch: Scratch, name: string): Promise<void> {
     run: { driver: 'process', command: [node, demoAppPath] },
   };
   const config = join(scratch.dir, name, 'config.toml');
-  const out = await run(node, [ctl, '--config', config, 'apply', '-f', '-', '--wait=300s'], { input: JSON.stringify(service) });
+  const out = await run(node, [ctl, '--config', config, 'apply', '-f', '-', '--wait=300s'], {
+    input: JSON.stringify(service),
+  });
   assert.equal(out.code, 0, out.stdout + out.stderr);
 }
 
@@ -52,7 +61,9 @@ function answering(dev: Program, host: string): Promise<string> {
       let text = '';
       answer.setEncoding('utf8').on('data', (chunk: string) => (text += chunk));
       answer.on('end', () =>
-        resolve(answer.statusCode === 200 ? (JSON.parse(text) as { service: string }).service : String(answer.statusCode)),
+        resolve(
+          answer.statusCode === 200 ? (JSON.parse(text) as { service: string }).service : String(answer.statusCode),
+        ),
       );
     });
     outgoing.on('error', reject).end();
@@ -93,7 +104,8 @@ test('a second dev in the same directory is refused; after a kill, the next dev 
   );
   const asked = ['--config', join(dir, 'config.toml'), 'doctor', 'machine', '--agent-config', 'dev/node-agent.toml'];
   // Without the machine's DNS servers, doctor calls no other machine.
-  const alone = 'for file in /etc/resolv.conf /run/systemd/resolve/resolv.conf; do mount --bind /dev/null $file; done; exec "$@"';
+  const alone =
+    'for file in /etc/resolv.conf /run/systemd/resolve/resolv.conf; do mount --bind /dev/null $file; done; exec "$@"';
   assert.doesNotMatch(
     (await run('unshare', ['--mount', 'sh', '-c', alone, '-', node, ctl, ...asked], { cwd: scratch.dir })).stdout,
     /no running agent uses/,

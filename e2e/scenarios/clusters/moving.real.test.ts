@@ -1,4 +1,5 @@
-// A cluster moves from the embedded store to an etcd, then loses the etcd and restores it from a backup. The apps keep running.
+// A cluster moves from the embedded store to an etcd, then loses the etcd and restores it from a backup. The apps keep
+// running.
 import assert from 'node:assert/strict';
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +9,16 @@ import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { type RunningEtcd, startStore } from '#e2e/harness/etcd.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { apply, instances, type Manifest, nodesOf, probing, readRecord, readStore, readyInstances } from '#e2e/scenarios/support.ts';
+import {
+  apply,
+  instances,
+  type Manifest,
+  nodesOf,
+  probing,
+  readRecord,
+  readStore,
+  readyInstances,
+} from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
 
 let embedded: RunningEtcd;
@@ -17,7 +27,14 @@ let cluster: Cluster;
 
 before(async () => {
   [embedded, etcd] = await Promise.all([startStore({}, 'chainfire'), startStore()]);
-  cluster = await startCluster({ name: 'moving', nodes: 1, endpoints: embedded.endpoints, firstHost: 231, caddy: false, isDirect: true });
+  cluster = await startCluster({
+    name: 'moving',
+    nodes: 1,
+    endpoints: embedded.endpoints,
+    firstHost: 231,
+    caddy: false,
+    isDirect: true,
+  });
   await apply(cluster, ...nodesOf(cluster));
 });
 
@@ -26,11 +43,19 @@ after(async () => {
   await Promise.all([embedded?.stop(), etcd?.stop()]);
 });
 
-const app = "require('node:http').createServer((_, out) => out.end(String(process.pid))).listen(process.env.PORT, process.env.HOST)";
+const app =
+  "require('node:http').createServer((_, out) => out.end(String(process.pid))).listen(process.env.PORT, process.env.HOST)";
 
 function serviceOf(name: string): Manifest {
   const run = { driver: 'process', command: [process.execPath, '-e', app], stop_timeout_s: 1 };
-  return { name, protocol: 'http', ports: { http: 8080 }, run, health: { type: 'http', path: '/', ...probing }, drain_s: 1 };
+  return {
+    name,
+    protocol: 'http',
+    ports: { http: 8080 },
+    run,
+    health: { type: 'http', path: '/', ...probing },
+    drain_s: 1,
+  };
 }
 
 async function ctl(endpoints: readonly string[], ...args: string[]): Promise<string> {
@@ -61,11 +86,18 @@ async function stopController(): Promise<void> {
 test('when the store is copied to etcd, controllers and agents continue there and restart nothing', async () => {
   const flag = join(cluster.dir, 'go');
   const line = `until [ -e ${flag} ]; do sleep 0.2; done`;
-  const job = { kind: 'Job', name: 'long', mesh_mode: 'none', run: { driver: 'process', command: ['/bin/sh', '-c', line] } };
+  const job = {
+    kind: 'Job',
+    name: 'long',
+    mesh_mode: 'none',
+    run: { driver: 'process', command: ['/bin/sh', '-c', line] },
+  };
   await apply(cluster, serviceOf('web'), job);
   const { id } = await cluster.ctlJson<{ id: string }>(['job', 'run', 'long', '--detach']);
   const before = await lifeOf(embedded.endpoints, 'web');
-  await waitFor('the task to run', async () => (await instances(cluster, 'long')).some(({ state }) => state === 'ready'));
+  await waitFor('the task to run', async () =>
+    (await instances(cluster, 'long')).some(({ state }) => state === 'ready'),
+  );
 
   await stopController();
   const printed = await ctl(embedded.endpoints, 'store', 'copy', '--to', etcd.endpoints.join());
@@ -153,7 +185,8 @@ test('if a backup is restored without a new epoch, no program trusts the store a
     why: () => ctl(endpoints, 'why', 'web'),
   };
   const refusal = new RegExp(`${worded(/restored from an older state: /).source}.*raise epoch above (\\d+)`, 's');
-  for (const [program, read] of Object.entries(reports)) await waitFor(`${program} to refuse it`, async () => refusal.exec(await read()));
+  for (const [program, read] of Object.entries(reports))
+    await waitFor(`${program} to refuse it`, async () => refusal.exec(await read()));
   assert.equal(await readRecord(place, 'services/later'), undefined);
   assert.equal(await answer(), pid);
 
@@ -166,5 +199,8 @@ test('if a backup is restored without a new epoch, no program trusts the store a
   await acts(endpoints, 'fifth');
   assert.equal(await lifeOf(endpoints, 'web'), web);
   // Another service may use the port by then.
-  await waitFor('the app that the restored state lacks to be stopped', async () => (await answer().catch(() => '')) !== pid);
+  await waitFor(
+    'the app that the restored state lacks to be stopped',
+    async () => (await answer().catch(() => '')) !== pid,
+  );
 });

@@ -1,5 +1,5 @@
-// Trust between nodes and controllers: a controller that was added after the node joined, a second agent with a copy of the data
-// directory, and a lease that expires.
+// Trust between nodes and controllers: a controller that was added after the node joined, a second agent with a copy of
+// the data directory, and a lease that expires.
 import assert from 'node:assert/strict';
 import { cpSync, lstatSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,16 @@ import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { freePort, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';
-import { apply, eventually, type Manifest, nodesActive, nodesOf, probing, readRecord, readyInstances } from '#e2e/scenarios/support.ts';
+import {
+  apply,
+  eventually,
+  type Manifest,
+  nodesActive,
+  nodesOf,
+  probing,
+  readRecord,
+  readyInstances,
+} from '#e2e/scenarios/support.ts';
 import { revokeLease } from '#e2e/harness/records.ts';
 
 let cluster: Cluster;
@@ -26,7 +35,11 @@ const app = (name: string): Manifest => ({
   name,
   protocol: 'http',
   ports: { http: 8080 },
-  run: { driver: 'process', command: [process.execPath, join(import.meta.dirname, '../../../examples/app/server.mjs')], stop_timeout_s: 1 },
+  run: {
+    driver: 'process',
+    command: [process.execPath, join(import.meta.dirname, '../../../examples/app/server.mjs')],
+    stop_timeout_s: 1,
+  },
   health: { type: 'http', path: '/healthz', ...probing },
 });
 
@@ -62,14 +75,22 @@ test('an agent with a copied data directory exits and names both agents; the run
   await waitFor('the copy to end', () => !copy.running());
   assert.equal(await copy.exited, 4, copy.log());
   const boot = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
-  assert.match(copy.log(), new RegExp(`this node id is in use by agent .*boot ${boot}\\); this is agent .*boot ${boot}\\)`));
+  assert.match(
+    copy.log(),
+    new RegExp(`this node id is in use by agent .*boot ${boot}\\); this is agent .*boot ${boot}\\)`),
+  );
   assert.ok(agent.program.running(), agent.program.log());
   const reported = await eventually(cluster, 'the event', () =>
-    readRecord<{ details: { problem: string } }>(cluster, `reports/${agent.nodeId}/events/node/${agent.nodeId}/copy_refused`),
+    readRecord<{ details: { problem: string } }>(
+      cluster,
+      `reports/${agent.nodeId}/events/node/${agent.nodeId}/copy_refused`,
+    ),
   );
   assert.match(
     reported.details.problem,
-    new RegExp(`^refused a copy of this node's agent: agent .*boot ${boot}\\); the original is agent .*boot ${boot}\\)$`),
+    new RegExp(
+      `^refused a copy of this node's agent: agent .*boot ${boot}\\); the original is agent .*boot ${boot}\\)$`,
+    ),
   );
   const [same] = await readyInstances(cluster, 'late', 1);
   assert.equal(same?.instance_id, instance.instance_id);
@@ -88,5 +109,9 @@ test('when the lease of a killed agent expires, its node fails', async () => {
   await eventually(cluster, 'the short lease', () => readRecord(cluster, liveness));
   await agent.program.stop('SIGKILL');
   await cluster.setTimings({ node_grace_s: 0 });
-  await eventually(cluster, 'the node to fail', async () => (await readRecord(cluster, `nodes/${agent.nodeId}`))?.['state'] === 'failed');
+  await eventually(
+    cluster,
+    'the node to fail',
+    async () => (await readRecord(cluster, `nodes/${agent.nodeId}`))?.['state'] === 'failed',
+  );
 });

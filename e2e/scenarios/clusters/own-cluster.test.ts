@@ -56,7 +56,13 @@ async function follow(line: string): Promise<string> {
   // Another program of this machine may use the default port.
   const health = name === 'photoncloud-controller' ? ['--health-listen', `127.0.0.1:${await freePort()}`] : [];
   const args = [join(programDir, name), ...words, ...health];
-  startProgram(scratch, { name, command: process.execPath, args, env: environment(), logFile: join(scratch.dir, `${name}.log`) });
+  startProgram(scratch, {
+    name,
+    command: process.execPath,
+    args,
+    env: environment(),
+    logFile: join(scratch.dir, `${name}.log`),
+  });
   return '';
 }
 
@@ -76,10 +82,22 @@ async function joinMachine(command: string): Promise<void> {
     .replace('enabled = true', 'enabled = false')
     // Without nftables, an agent of root starts processes only if its firewall is turned off.
     .replace('[mesh]\n', '[mesh]\npacket_filter = false\n');
-  writeFileSync(file, `${text}\n[process]\nuser = "${processUser}"\n[health]\nlisten = "127.0.0.1:${await freePort()}"\n`);
+  writeFileSync(
+    file,
+    `${text}\n[process]\nuser = "${processUser}"\n[health]\nlisten = "127.0.0.1:${await freePort()}"\n`,
+  );
   const args = [program, '--config', file];
-  startProgram(scratch, { name, command: process.execPath, args, env: environment(), logFile: join(scratch.dir, 'agent.log') });
-  await waitFor('the node to be active', async () => (await readRecord(cluster, 'nodes/node-1'))?.['state'] === 'active');
+  startProgram(scratch, {
+    name,
+    command: process.execPath,
+    args,
+    env: environment(),
+    logFile: join(scratch.dir, 'agent.log'),
+  });
+  await waitFor(
+    'the node to be active',
+    async () => (await readRecord(cluster, 'nodes/node-1'))?.['state'] === 'active',
+  );
 }
 
 before(async () => {
@@ -94,7 +112,11 @@ before(async () => {
       .replaceAll('/var/lib', scratch.dir);
   let last = '';
   for (const line of commands.filter((one) => one.startsWith('photoncloud-'))) last = await follow(here(line));
-  cluster = { clusterId: 'prod', endpoints: [`https://${store}`], identity: identityIn(join(scratch.dir, 'etc'), 'prod') };
+  cluster = {
+    clusterId: 'prod',
+    endpoints: [`https://${store}`],
+    identity: identityIn(join(scratch.dir, 'etc'), 'prod'),
+  };
   await joinMachine(last);
 });
 
@@ -147,7 +169,9 @@ test('a service is refused by another one until a policy allows the call', async
   );
   for (const name of ['front', 'back']) await readyInstances(cluster, name, 1);
   const { records } = await readStore(cluster, 'assignments/node-1/front/');
-  const [assignment] = [...records.values()].map((text) => JSON.parse(text) as { app: { addr: string }; mesh: { control: number } });
+  const [assignment] = [...records.values()].map(
+    (text) => JSON.parse(text) as { app: { addr: string }; mesh: { control: number } },
+  );
   assert.ok(assignment);
   const callBack = () => call({ host: assignment.app.addr, port: assignment.mesh.control }, 'back');
   const refused = await waitFor('an answer of the sidecar', async () => {
@@ -155,8 +179,17 @@ test('a service is refused by another one until a policy allows the call', async
     return answer.status === 503 ? undefined : answer;
   });
   assert.equal(refused.status, 403, refused.body);
-  assert.match((await ctl(['policy', 'explain', 'front', 'back'])).stdout, /access {4}denied by mesh_access deny of the cluster/);
-  const policy = { kind: 'MTLSPolicy', policy_id: 'front-to-back', environment: 'prod', source_service: 'front', target_service: 'back' };
+  assert.match(
+    (await ctl(['policy', 'explain', 'front', 'back'])).stdout,
+    /access {4}denied by mesh_access deny of the cluster/,
+  );
+  const policy = {
+    kind: 'MTLSPolicy',
+    policy_id: 'front-to-back',
+    environment: 'prod',
+    source_service: 'front',
+    target_service: 'back',
+  };
   await done(['apply', '-f', '-'], JSON.stringify({ ...policy, access: 'allow' }));
   await waitFor('the call to be allowed', async () => (await callBack()).status === 200);
 });
@@ -164,7 +197,13 @@ test('a service is refused by another one until a policy allows the call', async
 test('an operator reaches a service from another machine, without a policy', async () => {
   const [command, ...first] = commandOf('ctl');
   const logFile = join(scratch.dir, 'port-forward.log');
-  const program = startProgram(scratch, { name: 'ctl', command, args: [...first, 'port-forward', 'front'], env: environment(), logFile });
+  const program = startProgram(scratch, {
+    name: 'ctl',
+    command,
+    args: [...first, 'port-forward', 'front'],
+    env: environment(),
+    logFile,
+  });
   const port = await waitFor('the port to be open', () => /^localhost:(\d+) → front:8080$/m.exec(program.log())?.[1]);
   assert.equal((await call({ host: '127.0.0.1', port: Number(port) }, 'localhost')).body, 'ok');
   assert.equal(await program.stop('SIGINT'), 0, program.log());
@@ -172,10 +211,9 @@ test('an operator reaches a service from another machine, without a policy', asy
 
 test('people read logs as their role allows, until their access is revoked', async () => {
   assert.match(await done(['logs', 'node/node-1', '--tail', '1']), /^node-1\/agent +\| \{/m);
-  const { id, token } = JSON.parse(await done(['token', 'create', '--role', 'viewer', '--name', 'anna', '-o', 'json'])) as Record<
-    string,
-    string
-  >;
+  const { id, token } = JSON.parse(
+    await done(['token', 'create', '--role', 'viewer', '--name', 'anna', '-o', 'json']),
+  ) as Record<string, string>;
   const [controller] = JSON.parse(await done(['get', 'controller', '-o', 'json'])) as { api: string[] }[];
   const login = {
     PHOTONCLOUD_URL: controller?.api[0] ?? '',
@@ -183,7 +221,8 @@ test('people read logs as their role allows, until their access is revoked', asy
     PHOTONCLOUD_CA_FILE: join(scratch.dir, 'etc/prod-ca.crt'),
   };
   const [command, ...first] = commandOf('ctl');
-  const asAnna = (...args: string[]): Promise<Output> => run(command, [...first, 'logs', ...args], { env: { ...environment(), ...login } });
+  const asAnna = (...args: string[]): Promise<Output> =>
+    run(command, [...first, 'logs', ...args], { env: { ...environment(), ...login } });
   assert.deepEqual(await asAnna('front'), { code: 0, stdout: '', stderr: '' });
   assert.match((await asAnna('node/node-1')).stderr, /this needs the role operator, and you have viewer/);
   await done(['token', 'revoke', id ?? '']);

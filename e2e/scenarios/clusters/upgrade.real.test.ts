@@ -28,7 +28,12 @@ import {
 } from '#e2e/scenarios/support.ts';
 
 const host = 'front.example';
-const demo = (env: Record<string, string> = {}) => ({ driver: 'process', command: [process.execPath, demoAppPath], env, image: undefined });
+const demo = (env: Record<string, string> = {}) => ({
+  driver: 'process',
+  command: [process.execPath, demoAppPath],
+  env,
+  image: undefined,
+});
 
 let store: RunningEtcd;
 let cluster: Cluster;
@@ -36,13 +41,24 @@ let cluster: Cluster;
 before(async () => {
   store = await startStore({}, 'chainfire');
   const { endpoints } = store;
-  cluster = await startCluster({ name: 'upgrade', nodes: 1, controllers: 2, firstHost: 211, endpoints, isDirect: true });
+  cluster = await startCluster({
+    name: 'upgrade',
+    nodes: 1,
+    controllers: 2,
+    firstHost: 211,
+    endpoints,
+    isDirect: true,
+  });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
   const front = serviceOf('front', { routes: [{ host }] }, demo({ UPSTREAM: 'back' }));
   await apply(cluster, policyOf('*', 'back', 'strict', true), serviceOf('back', {}, demo()), front);
   for (const name of ['front', 'back']) await readyInstances(cluster, name, 1);
-  await eventually(cluster, 'a call to get through', async () => (await call(ingressOf(cluster), host, '/call')).status === 200);
+  await eventually(
+    cluster,
+    'a call to get through',
+    async () => (await call(ingressOf(cluster), host, '/call')).status === 200,
+  );
 });
 
 after(async () => {
@@ -124,7 +140,11 @@ test('no call fails when controllers restart one after another', () =>
     for (const controller of cluster.controllers) {
       assert.equal(await controller.program.stop('SIGTERM'), 0);
       controller.start();
-      await eventually(cluster, 'the controller to be back', async () => (await fetch(`${controller.healthUrl}/readyz`)).ok);
+      await eventually(
+        cluster,
+        'the controller to be back',
+        async () => (await fetch(`${controller.healthUrl}/readyz`)).ok,
+      );
     }
   }));
 
@@ -148,10 +168,18 @@ test('no call fails while the cluster has a newer format: all programs say so, a
         /has format 99/.test(await (await fetch(`${healthUrl}/readyz`)).text()),
       );
     const sidecarLog = join(first(cluster.agents).dataDir, 'processes/mesh-agent.log');
-    await eventually(cluster, 'the sidecar to freeze', () => readFileSync(sidecarLog, 'utf8').includes('has format 99'));
-    await eventually(cluster, 'no controller to lead', async () => (await readStore(cluster, 'controller/leader')).records.size === 0);
+    await eventually(cluster, 'the sidecar to freeze', () =>
+      readFileSync(sidecarLog, 'utf8').includes('has format 99'),
+    );
+    await eventually(
+      cluster,
+      'no controller to lead',
+      async () => (await readStore(cluster, 'controller/leader')).records.size === 0,
+    );
     await eventually(cluster, 'a controller to report it', async () =>
-      [...(await readStore(cluster, 'controllers/')).records.values()].some((text) => /the controller on \S+ supports only/.test(text)),
+      [...(await readStore(cluster, 'controllers/')).records.values()].some((text) =>
+        /the controller on \S+ supports only/.test(text),
+      ),
     );
     await putByHand(cluster, 'meta', { ...meta });
     await apply(cluster, serviceOf('thawed', {}, demo()));

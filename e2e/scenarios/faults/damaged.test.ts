@@ -9,7 +9,15 @@ import { damages } from '#e2e/harness/damage.ts';
 import { demoAppPath } from '#e2e/harness/images.ts';
 import { processesNaming } from '#e2e/harness/scratch.ts';
 import { pidsOf } from '#e2e/scenarios/killing.ts';
-import { apply, eventually, instances, nodesOf, readRecord, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
+import {
+  apply,
+  eventually,
+  instances,
+  nodesOf,
+  readRecord,
+  readyInstances,
+  serviceOf,
+} from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
 
 let cluster: Cluster;
@@ -20,9 +28,13 @@ before(async () => {
 });
 after(() => cluster?.stop());
 
-const appOf = (name: string) => serviceOf(name, {}, { driver: 'process', image: undefined, command: [process.execPath, demoAppPath] });
+const appOf = (name: string) =>
+  serviceOf(name, {}, { driver: 'process', image: undefined, command: [process.execPath, demoAppPath] });
 
-/** The files that programs keep for their next run. It leaves out the second copies, because one disk error damages only one of them. */
+/**
+ * The files that programs keep for their next run. It leaves out the second copies, because one disk error damages only
+ * one of them.
+ */
 function keptBelow(dir: string): string[] {
   const paths = readdirSync(dir, { recursive: true, encoding: 'utf8' }).map((path) => join(dir, path));
   return paths.filter((path) => lstatSync(path).isFile() && !/\.(log|copy)$|\.broken-/.test(path));
@@ -55,7 +67,9 @@ for (const [at, [damage, breaks]] of Object.entries(damages).entries()) {
     await readyInstances(cluster, `after-${at}`, 1);
     await readyInstances(cluster, `before-${at}`, 1);
     assert.deepEqual(await pidsOfApp(`before-${at}`), pids, 'it still runs');
-    const reported = await eventually(cluster, 'the event', () => readRecord(cluster, 'reports/node-1/events/node/node-1/file_broken'));
+    const reported = await eventually(cluster, 'the event', () =>
+      readRecord(cluster, 'reports/node-1/events/node/node-1/file_broken'),
+    );
     assert.match(String(reported['message']), worded(/kept as/));
     assert.ok(agent.program.running());
   });

@@ -35,7 +35,13 @@ before(async () => {
   await ensureBenchImage(engine);
   small = await startPrivateDocker({ diskBytes: 24 * mebibyte });
   await ensureBenchImage(small);
-  ({ cluster } = await startScene(engine, { name: 'disk', nodes: 2, caddy: false, firstHost: 27, engines: { 'node-2': small } }));
+  ({ cluster } = await startScene(engine, {
+    name: 'disk',
+    nodes: 2,
+    caddy: false,
+    firstHost: 27,
+    engines: { 'node-2': small },
+  }));
   const context = join(cluster.dir, 'large');
   mkdirSync(context);
   writeFileSync(join(context, 'Dockerfile'), `FROM ${benchImage}\nCOPY ballast /\n`);
@@ -55,14 +61,16 @@ after(async () => {
 const benchService = (name: string, fields: Manifest): Manifest =>
   serviceOf(name, { ports: { http: 8080 }, ...fields }, { image: benchImage });
 
-const onNode2 = async (): Promise<string[]> => (await instances(cluster)).filter((i) => i.node_id === 'node-2').map((i) => i.service);
+const onNode2 = async (): Promise<string[]> =>
+  (await instances(cluster)).filter((i) => i.node_id === 'node-2').map((i) => i.service);
 
 interface NodeRecord {
   last_heartbeat: string;
   conditions?: Condition[];
 }
 
-const diskFull = async () => (await readRecord<NodeRecord>(cluster, 'nodes/node-2'))?.conditions?.find(({ type }) => type === 'disk_full');
+const diskFull = async () =>
+  (await readRecord<NodeRecord>(cluster, 'nodes/node-2'))?.conditions?.find(({ type }) => type === 'disk_full');
 
 test('if a pull fills the disk, running apps continue, and the node gets no new apps until space is free', async () => {
   await apply(cluster, benchService('before', { replicas: 2 }));

@@ -1,6 +1,6 @@
 // Kills every program and part, one after the other, on real etcd, Docker and Caddy.
-// No record may be lost, no orphan may be left, and no healthy container may be restarted. Calls may fail only if they depend on the killed
-// part.
+// No record may be lost, no orphan may be left, and no healthy container may be restarted. Calls may fail only if they
+// depend on the killed part.
 import assert from 'node:assert/strict';
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +9,17 @@ import { type Cluster, logLines, run } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { first, host, type KillScene, pidsOf, startKillScene } from '#e2e/scenarios/killing.ts';
-import { containers, docker, eventually, failures, ingressOf, instances, lifeOf, readStore, steadyCalls } from '#e2e/scenarios/support.ts';
+import {
+  containers,
+  docker,
+  eventually,
+  failures,
+  ingressOf,
+  instances,
+  lifeOf,
+  readStore,
+  steadyCalls,
+} from '#e2e/scenarios/support.ts';
 import { revokeLease } from '#e2e/harness/records.ts';
 
 let engine: DockerEngineHandle;
@@ -35,7 +45,11 @@ test('after a kill, an agent adopts its running containers, sidecar and Caddy', 
       await agent.program.stop('SIGKILL');
       agent.start();
       await scene.healthy(agent);
-      assert.deepEqual([...pidsOf(agent, 'mesh-agent'), ...pidsOf(agent, 'caddy')], helpers, 'sidecar and Caddy were adopted');
+      assert.deepEqual(
+        [...pidsOf(agent, 'mesh-agent'), ...pidsOf(agent, 'caddy')],
+        helpers,
+        'sidecar and Caddy were adopted',
+      );
     });
   }
 });
@@ -58,7 +72,11 @@ test('when a controller is killed, the other controller takes over', async () =>
     await scene.changesNothing(async () => {
       await controller.kill();
       await scene.controllerActs('takeover').finally(() => controller.start());
-      await eventually(cluster, 'the killed controller to be back', async () => (await fetch(`${controller.healthUrl}/healthz`)).ok);
+      await eventually(
+        cluster,
+        'the killed controller to be back',
+        async () => (await fetch(`${controller.healthUrl}/healthz`)).ok,
+      );
     });
   }
 });
@@ -96,7 +114,9 @@ test('when Caddy is killed or loses its configuration, the agent restores its ro
   await scene.changesNothing(async () => {
     const emptied = await admin('DELETE', '/config/apps');
     assert.equal(emptied.code, 0, emptied.stderr);
-    await eventually(cluster, 'the routes to be back', async () => (await admin('GET', '/config/apps')).stdout.includes(host));
+    await eventually(cluster, 'the routes to be back', async () =>
+      (await admin('GET', '/config/apps')).stdout.includes(host),
+    );
   }, true);
 });
 
@@ -110,7 +130,9 @@ test('when dockerd is killed with --live-restore enabled, no container restarts 
 });
 
 test('while dockerd is down, a container resolves names and calls services', async () => {
-  const pid = (await docker(engine, 'inspect', '--format', '{{.State.Pid}}', first(await containers(engine, cluster, 'front')).id)).trim();
+  const pid = (
+    await docker(engine, 'inspect', '--format', '{{.State.Pid}}', first(await containers(engine, cluster, 'front')).id)
+  ).trim();
   /** Status of a call by the container of `front`, or its error. */
   const fromFront = async (url: string): Promise<string> => {
     const script = `fetch('${url}').then((a) => console.log(a.status), (e) => console.log(e.cause?.code ?? e.message))`;
@@ -137,7 +159,9 @@ test('during an etcd outage, calls succeed and crashed apps restart; afterwards 
   const backLife = await lifeOf(engine, cluster, 'back');
   await cluster.etcd.kill();
 
-  const victim = first((await containers(engine, cluster, 'back')).filter((c) => c.labels['photoncloud.node'] === 'node-2'));
+  const victim = first(
+    (await containers(engine, cluster, 'back')).filter((c) => c.labels['photoncloud.node'] === 'node-2'),
+  );
   await docker(engine, 'kill', '--signal', 'KILL', victim.id);
   const restored = await eventually(cluster, 'the crashed container to run again', async () => {
     const running = (await containers(engine, cluster, 'back')).every((container) => container.running);
@@ -161,7 +185,9 @@ test('during an etcd outage, calls succeed and crashed apps restart; afterwards 
   const leases = ['controller/leader', ...cluster.agents.map(({ nodeId }) => `liveness/${nodeId}`)];
   for (const path of leases) await revokeLease(cluster, path);
   for (const path of leases)
-    await eventually(cluster, `a new lease for ${path}`, async () => (await readStore(cluster, path)).records.has(path));
+    await eventually(cluster, `a new lease for ${path}`, async () =>
+      (await readStore(cluster, path)).records.has(path),
+    );
   await scene.controllerActs('after-outage');
   await scene.settled();
   assert.deepEqual(
@@ -180,7 +206,9 @@ test('if etcd restarts without its data, agents and controllers do not trust it 
   await cluster.etcd.kill();
   cpSync(data, `${data}.kept`, { recursive: true });
   rmSync(data, { recursive: true });
-  const from = new Map([...cluster.agents, ...cluster.controllers].map((part) => [part, logLines(part.program).length]));
+  const from = new Map(
+    [...cluster.agents, ...cluster.controllers].map((part) => [part, logLines(part.program).length]),
+  );
   await cluster.etcd.restart();
   for (const [part, skip] of from) {
     await eventually(cluster, `${part.program.name} to say that it does not trust this store`, () =>
@@ -191,7 +219,9 @@ test('if etcd restarts without its data, agents and controllers do not trust it 
   }
   assert.equal((await scene.through()).status, 200);
   assert.deepEqual(
-    [...(await readStore(cluster, '')).records.keys()].filter((path) => /^(instances|assignments|services)\//.test(path)),
+    [...(await readStore(cluster, '')).records.keys()].filter((path) =>
+      /^(instances|assignments|services)\//.test(path),
+    ),
     [],
   );
   assert.deepEqual(await lifeOf(engine, cluster), life, 'nothing was stopped');

@@ -1,7 +1,18 @@
-// Kills an agent immediately after each kind of action: the unfinished work must converge, without an effect on anything else.
+// Kills an agent immediately after each kind of action: the unfinished work must converge, without an effect on
+// anything else.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, readSync, statSync, watch, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readSync,
+  statSync,
+  watch,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { NodeActionKind } from '#plan/core/node/snapshot.ts';
@@ -48,8 +59,8 @@ after(async () => {
 });
 
 /**
- * Where the tests kill the agent for each kind of action; the type makes the list complete. agent/restarts.test.ts covers all kinds with
- * simulated parts; `simulated` are those that a test can't cause on real parts.
+ * Where the tests kill the agent for each kind of action; the type makes the list complete. agent/restarts.test.ts
+ * covers all kinds with simulated parts; `simulated` are those that a test can't cause on real parts.
  */
 const killedHere: Record<NodeActionKind, 'up' | 'down' | 'test' | 'simulated'> = {
   ensure_network: 'up',
@@ -117,12 +128,15 @@ function addedTo(file: string, from: number): string {
 /** Resolves as soon as the agent's log, after `from` bytes, reports a finished action of this kind. */
 async function doneOf(agent: AgentHandle, from: number, kind: NodeActionKind, about: string): Promise<void> {
   const { logFile } = agent.program;
-  const isDone = (line: string): boolean => line.includes('"msg":"done"') && line.includes(`"kind":"${kind}"`) && line.includes(about);
+  const isDone = (line: string): boolean =>
+    line.includes('"msg":"done"') && line.includes(`"kind":"${kind}"`) && line.includes(about);
   const [watcher, signal] = [watch(logFile), AbortSignal.timeout(patienceMs)];
   try {
     while (!addedTo(logFile, from).split('\n').some(isDone)) await once(watcher, 'change', { signal });
   } catch (cause) {
-    throw new Error(`${agent.nodeId} did not finish ${kind} of ${about}: ${agent.program.log().slice(-3000)}`, { cause });
+    throw new Error(`${agent.nodeId} did not finish ${kind} of ${about}: ${agent.program.log().slice(-3000)}`, {
+      cause,
+    });
   } finally {
     watcher.close();
   }
@@ -131,7 +145,12 @@ async function doneOf(agent: AgentHandle, from: number, kind: NodeActionKind, ab
 const killed = new Set<NodeActionKind>();
 
 /** Runs `what`, kills the agent immediately after an action of this kind, and starts it again. */
-async function killedAt(agent: AgentHandle, kind: NodeActionKind, about: string, what: () => Promise<void> | void): Promise<void> {
+async function killedAt(
+  agent: AgentHandle,
+  kind: NodeActionKind,
+  about: string,
+  what: () => Promise<void> | void,
+): Promise<void> {
   const from = statSync(agent.program.logFile).size;
   await what();
   await doneOf(agent, from, kind, about);
@@ -142,8 +161,12 @@ async function killedAt(agent: AgentHandle, kind: NodeActionKind, about: string,
 
 /** Containers and networks of a service by name, because an orphan may have lost its labels. */
 async function leftOf(service: string): Promise<string[]> {
-  const named = (await docker(engine, 'ps', '-a', '--format', '{{.Names}}')).split('\n').filter((name) => name.includes(`-${service}-`));
-  const networks = (await docker(engine, 'network', 'ls', '--format', '{{.Name}}')).split('\n').filter((name) => name.includes(service));
+  const named = (await docker(engine, 'ps', '-a', '--format', '{{.Names}}'))
+    .split('\n')
+    .filter((name) => name.includes(`-${service}-`));
+  const networks = (await docker(engine, 'network', 'ls', '--format', '{{.Name}}'))
+    .split('\n')
+    .filter((name) => name.includes(service));
   return [...named, ...networks];
 }
 
@@ -163,11 +186,16 @@ test("an agent killed at any step of a service's start or removal leaves no dupl
   const ups = kindsOf('up');
   await scene.changesNothing(async () => {
     for (const kind of ups) {
-      await killedAt(node2, kind, nameOf(kind), () => putByHand(cluster, `services/${nameOf(kind)}`, serviceOf(nameOf(kind), only)));
+      await killedAt(node2, kind, nameOf(kind), () =>
+        putByHand(cluster, `services/${nameOf(kind)}`, serviceOf(nameOf(kind), only)),
+      );
     }
     for (const kind of ups) {
       const ready = first(await readyInstances(cluster, nameOf(kind), 1));
-      const found = (await containers(engine, cluster, nameOf(kind))).map((c) => [c.running, c.labels['photoncloud.instance']]);
+      const found = (await containers(engine, cluster, nameOf(kind))).map((c) => [
+        c.running,
+        c.labels['photoncloud.instance'],
+      ]);
       assert.deepEqual(found, [[true, ready.instance_id]], `killed at ${kind}: one container, that of the record`);
     }
     for (const [at, kind] of kindsOf('down').entries()) {
@@ -176,7 +204,8 @@ test("an agent killed at any step of a service's start or removal leaves no dupl
     }
     const downs = kindsOf('down');
     for (const kind of ups.slice(downs.length)) await deleteByHand(cluster, `services/${nameOf(kind)}`);
-    for (const [at, kind] of ups.entries()) await gone(nameOf(kind), downs[at] ? `killed at ${downs[at]}` : 'after them');
+    for (const [at, kind] of ups.entries())
+      await gone(nameOf(kind), downs[at] ? `killed at ${downs[at]}` : 'after them');
   }, true);
 });
 
@@ -246,7 +275,8 @@ test('an agent killed while its mesh isolation changes keeps exactly one sidecar
     writeFileSync(file, config);
     node2.start();
   };
-  const sidecars = () => pidsOf(node2, 'mesh-agent').map((pid) => readFileSync(`/proc/${pid}/cmdline`, 'latin1').includes('back.toml'));
+  const sidecars = () =>
+    pidsOf(node2, 'mesh-agent').map((pid) => readFileSync(`/proc/${pid}/cmdline`, 'latin1').includes('back.toml'));
   const meshes = async (ofService: boolean) => {
     await scene.healthy(node2);
     await eventually(cluster, ofService ? 'one sidecar, of the service' : 'one sidecar, of the node', () => {

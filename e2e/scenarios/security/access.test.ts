@@ -1,9 +1,19 @@
-// An operator switches a running cluster to deny by default: the calls that nodes have seen continue, all others are refused.
+// An operator switches a running cluster to deny by default: the calls that nodes have seen continue, all others are
+// refused.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { SeenCalls } from '#model/core/generated.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { apply, call, eventually, nodesActive, nodesOf, readStore, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
+import {
+  apply,
+  call,
+  eventually,
+  nodesActive,
+  nodesOf,
+  readStore,
+  readyInstances,
+  serviceOf,
+} from '#e2e/scenarios/support.ts';
 
 const app = `require('node:http').createServer((req, res) => res.end('ok')).listen(process.env.PORT, process.env.HOST ?? '127.0.0.1')`;
 
@@ -25,16 +35,24 @@ after(() => cluster?.stop());
 /** The status of a call to back. */
 async function callBack(source: string): Promise<number> {
   const { records } = await readStore(cluster, `assignments/node-1/${source}/`);
-  const [assignment] = [...records.values()].map((text) => JSON.parse(text) as { app: { addr: string }; mesh: { control: number } });
+  const [assignment] = [...records.values()].map(
+    (text) => JSON.parse(text) as { app: { addr: string }; mesh: { control: number } },
+  );
   assert.ok(assignment);
-  const { status } = await call({ host: assignment.app.addr, port: assignment.mesh.control }, 'back').catch(() => ({ status: 0 }));
+  const { status } = await call({ host: assignment.app.addr, port: assignment.mesh.control }, 'back').catch(() => ({
+    status: 0,
+  }));
   return status;
 }
 
 async function seenCalls(): Promise<string[]> {
   const { records } = await readStore(cluster, 'reports/');
-  const reports = [...records].filter(([path]) => path.endsWith('/calls')).map(([, text]) => JSON.parse(text) as SeenCalls);
-  return reports.flatMap(({ node_id: node, calls }) => calls.map(({ source, target }) => `${source} → ${target} on ${node}`));
+  const reports = [...records]
+    .filter(([path]) => path.endsWith('/calls'))
+    .map(([, text]) => JSON.parse(text) as SeenCalls);
+  return reports.flatMap(({ node_id: node, calls }) =>
+    calls.map(({ source, target }) => `${source} → ${target} on ${node}`),
+  );
 }
 
 test('with the suggested policies, mesh_access: deny refuses only calls that were not seen', async () => {
@@ -48,7 +66,12 @@ test('with the suggested policies, mesh_access: deny refuses only calls that wer
   const applied = await cluster.ctl(['apply', '-f', '-'], suggested.stdout);
   assert.equal(applied.code, 0, applied.stderr);
 
-  await apply(cluster, { kind: 'ClusterMeta', cluster_id: cluster.clusterId, environment: 'prod', mesh_access: 'deny' });
+  await apply(cluster, {
+    kind: 'ClusterMeta',
+    cluster_id: cluster.clusterId,
+    environment: 'prod',
+    mesh_access: 'deny',
+  });
   await eventually(cluster, 'calls of other to be refused', async () => (await callBack('other')) === 403);
   assert.equal(await callBack('front'), 200);
   const why = await cluster.ctl(['policy', 'explain', 'other', 'back']);

@@ -1,11 +1,19 @@
-// Logins of photoncloud-ctl, and what it and a controller may learn about each other's machines. The API runs in this process.
+// Logins of photoncloud-ctl, and what it and a controller may learn about each other's machines. The API runs in this
+// process.
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
-import { accountPaths, answerPath, mediaTypes, operationPath, portsHeader, type Question } from '#api/people-protocol.ts';
+import {
+  accountPaths,
+  answerPath,
+  mediaTypes,
+  operationPath,
+  portsHeader,
+  type Question,
+} from '#api/people-protocol.ts';
 import { Answers } from '#cli/api/answers.ts';
 import { createCommand } from '#cli/core/command.ts';
 import { addEditCommand } from '#cli/records/edit.ts';
@@ -40,7 +48,9 @@ before(async () => {
 after(() => Promise.all([api.close(), scratch.close()]));
 
 async function ctl(...args: string[]) {
-  const { ended, printed } = runHere(args, { env: { HOME: scratch.dir, PHOTONCLOUD_TIMEOUT: '5m', PHOTONCLOUD_COMPLETION_TIMEOUT: '5m' } });
+  const { ended, printed } = runHere(args, {
+    env: { HOME: scratch.dir, PHOTONCLOUD_TIMEOUT: '5m', PHOTONCLOUD_COMPLETION_TIMEOUT: '5m' },
+  });
   return { code: await ended, text: printed.out + printed.err };
 }
 
@@ -93,7 +103,10 @@ test('install invites the first admin, prints the link only on a terminal, and c
     return code;
   };
   const install = (interactive: boolean, sudoUser?: string) =>
-    firstLogin({ execute, terminal: { interactive }, signal: new AbortController().signal } as InstallHost, firstAdminName(sudoUser));
+    firstLogin(
+      { execute, terminal: { interactive }, signal: new AbortController().signal } as InstallHost,
+      firstAdminName(sudoUser),
+    );
   assert.match(await install(false), /^to get the invitation .* user invite admin --reset$/);
   await api.store.transact([], [{ type: 'delete', key: keyOf('demo', 'user', 'admin') }]);
   const printed = await install(true, 'Ada@example.com');
@@ -101,7 +114,10 @@ test('install invites the first admin, prints the link only on a terminal, and c
   assert.ok(printed.endsWith(`photoncloud-ctl login ${api.url()} --ca-fingerprint ${fingerprint()}`), printed);
   assert.match(await install(true, 'other'), /user invite ada --reset$/);
   const headers = { authorization: `Bearer ${invitation}` };
-  assert.equal((await post(api, accountPaths.password, { password: 'correct horse battery' }, { headers })).status, 200);
+  assert.equal(
+    (await post(api, accountPaths.password, { password: 'correct horse battery' }, { headers })).status,
+    200,
+  );
   assert.equal(await install(true, 'other'), api.url());
 });
 
@@ -112,7 +128,11 @@ test('the commands that user invite and token create print log a laptop in, and 
     const env = { HOME: join(scratch.dir, 'laptop'), PHOTONCLOUD_TIMEOUT: '5m', ...more };
     const { ended, printed } = runHere(args.split(' '), { env, ...(answers && { answers }) });
     const text = `${await ended} ${printed.out}${printed.err}`;
-    return { text, secret: printed.out.trim(), command: /^ {2}photoncloud-ctl (login .*)$/m.exec(printed.err)?.[1] ?? '' };
+    return {
+      text,
+      secret: printed.out.trim(),
+      command: /^ {2}photoncloud-ctl (login .*)$/m.exec(printed.err)?.[1] ?? '',
+    };
   };
   const password = 'correct horse battery';
   const { command, secret: link } = await run('user invite lena --role viewer:shop', undefined, admin);
@@ -124,7 +144,11 @@ test('the commands that user invite and token create print log a laptop in, and 
   assert.match((await run(withLink, [password, 'another'])).text, /^2 .*the passwords differ/);
   assert.match((await run(withLink, ['short', 'short'])).text, /^2 .*a password must have/);
   assert.match((await run(command, [link, password, password])).text, /^0 logged in[^]*--user lena\n/);
-  assert.equal((await run('session list', undefined, admin)).text.match(/\blena\b/g)?.length, 1, 'no session for a browser is left');
+  assert.equal(
+    (await run('session list', undefined, admin)).text.match(/\blena\b/g)?.length,
+    1,
+    'no session for a browser is left',
+  );
   assert.match((await run(withLink, [password, password])).text, /^1 .*this invitation was used already/);
   const personal = await run('token create --personal');
   assert.match((await run(personal.command, [personal.secret])).text, /^0 logged in/);
@@ -132,20 +156,29 @@ test('the commands that user invite and token create print log a laptop in, and 
 });
 
 test('an invited user logs in with a password, and is refused once an admin has disabled it', async () => {
-  const env = { HOME: join(scratch.dir, 'users'), PHOTONCLOUD_TIMEOUT: '5m', PHOTONCLOUD_CA_FINGERPRINT: fingerprint() };
+  const env = {
+    HOME: join(scratch.dir, 'users'),
+    PHOTONCLOUD_TIMEOUT: '5m',
+    PHOTONCLOUD_CA_FINGERPRINT: fingerprint(),
+  };
   const token = (await api.token([{ role: 'admin' }])).authorization.replace('Bearer ', '');
   const run = async (line: string, options: Parameters<typeof runHere>[1]): Promise<string> => {
     const { ended, printed } = runHere(line.split(' '), options);
     return `${await ended} ${printed.out}${printed.err}`;
   };
-  const asAdmin = (line: string) => run(line, { env: { ...env, PHOTONCLOUD_URL: api.url(), PHOTONCLOUD_TOKEN: token } });
+  const asAdmin = (line: string) =>
+    run(line, { env: { ...env, PHOTONCLOUD_URL: api.url(), PHOTONCLOUD_TOKEN: token } });
   assert.match(await asAdmin('user invite bert --role owner'), /^2 .*Expected viewer/);
-  const [, invitation] = /^0 https:.*#(\w+)/.exec(await asAdmin('user invite bert --role deployer:shop --role viewer')) ?? [];
+  const [, invitation] =
+    /^0 https:.*#(\w+)/.exec(await asAdmin('user invite bert --role deployer:shop --role viewer')) ?? [];
   const password = 'correct horse battery';
   await post(api, accountPaths.password, { password }, { headers: { authorization: `Bearer ${invitation}` } });
   assert.match(await asAdmin('user list'), /bert +deployer of shop, viewer +active +password/);
   assert.match(await run(`login ${api.url()} --user bert`, { env }), /^2 .*this is no terminal/);
-  assert.match(await run(`login ${api.url()} --user bert`, { env, answers: ['wrong'] }), /^1 .*the password or the code is wrong/);
+  assert.match(
+    await run(`login ${api.url()} --user bert`, { env, answers: ['wrong'] }),
+    /^1 .*the password or the code is wrong/,
+  );
   assert.match(await run(`login ${api.url()} --user bert`, { env, answers: [password] }), /^0 logged in/);
   assert.match(await asAdmin('user set-roles bert viewer:shop operator'), /^0 bert is viewer of shop, operator/);
   assert.match(await run('token create --personal', { env }), /^0 photoncloud_token_.*acts as bert/s);
@@ -156,11 +189,25 @@ test('an invited user logs in with a password, and is refused once an admin has 
 });
 
 test('contexts are private files, and commands and completion use the current one until its logout', async () => {
-  await expect(0, /use the context other/, ...login(), '--ca-file', write('ca.crt', api.authorities.root.certPem), '--context', 'other');
+  await expect(
+    0,
+    /use the context other/,
+    ...login(),
+    '--ca-file',
+    write('ca.crt', api.authorities.root.certPem),
+    '--context',
+    'other',
+  );
   await expect(0, /use the context demo/, ...login(), '--ca-fingerprint', fingerprint());
   assert.equal(statSync(join(scratch.dir, '.config/photoncloud/contexts/demo.json')).mode & 0o777, 0o600);
   await expect(0, /demo +\* +demo .*\nother +- +demo /, 'context', 'list');
-  await expect(0, /service\/web created/, 'apply', '-f', write('web.yaml', 'kind: Service\nname: web\nrun: {image: "web:1"}'));
+  await expect(
+    0,
+    /service\/web created/,
+    'apply',
+    '-f',
+    write('web.yaml', 'kind: Service\nname: web\nrun: {image: "web:1"}'),
+  );
   await expect(0, /^web\t/m, '__complete', '--', 'logs', 'w');
   await expect(2, /needs direct access to the store, and the context demo/, 'store', 'status');
   await expect(2, /with ssh -A, .*photoncloud-ctl node token create/, 'node', 'add', 'root@192.0.2.1');
@@ -193,7 +240,18 @@ test('a change that needs a grant lists its requests, as with direct access', as
   const file = write('host.yaml', 'kind: Service\nname: host\nrun: {image: "web:1", network: host}');
   await expect(2, /service\/host asks for access[^]*--allow-host-access/, 'apply', '-f', file);
   const token = write('token', (await api.token([{ role: 'deployer' }])).authorization.replace('Bearer ', ''));
-  await expect(0, /logged in/, 'login', api.url(), '--ca-fingerprint', fingerprint(), '--token-file', token, '--context', 'deployer');
+  await expect(
+    0,
+    /logged in/,
+    'login',
+    api.url(),
+    '--ca-fingerprint',
+    fingerprint(),
+    '--token-file',
+    token,
+    '--context',
+    'deployer',
+  );
   await expect(2, /service\/host asks for access[^]*only an operator can grant it/, 'apply', '-f', file);
 });
 
@@ -207,7 +265,10 @@ const bundleOf = (text: string, more: Partial<ComposeBundle> = {}): ComposeBundl
   files: { [join(scratch.dir, 'compose.yaml')]: { kind: 'file', text }, ...more.files },
 });
 const withData = (more: Partial<ComposeBundle> = {}): ComposeBundle =>
-  bundleOf('services: {a: {image: a, volumes: ["./:/data:ro"]}}', { files: { [scratch.dir]: { kind: 'directory' } }, ...more });
+  bundleOf('services: {a: {image: a, volumes: ["./:/data:ro"]}}', {
+    files: { [scratch.dir]: { kind: 'directory' } },
+    ...more,
+  });
 
 test("a bundle that names the controller's files gets none of them", async () => {
   const [env, other] = [write('own.env', 'LEAK=sesame'), write('own.yaml', 'services: {b: {image: sesame}}')];
@@ -238,9 +299,9 @@ test("a bundle that names the controller's files gets none of them", async () =>
 test('only the credential of an operation answers its questions, and each answer is checked', async () => {
   const headers = { accept: mediaTypes.lines, [portsHeader]: 'directories' };
   const body = { stack: 'shop', bundle: withData() };
-  const lines = createInterface(await api.send(operationPath('diffStack'), { method: 'POST', body, headers, certificate }))[
-    Symbol.asyncIterator
-  ]();
+  const lines = createInterface(
+    await api.send(operationPath('diffStack'), { method: 'POST', body, headers, certificate }),
+  )[Symbol.asyncIterator]();
   const next = async () => {
     let line = '';
     while (line === '') line = String((await lines.next()).value);
@@ -260,10 +321,19 @@ test('photoncloud-ctl gives a controller no path, image or address that the comm
   const bundle = bundleOf('services: {a: {build: ., volumes: ["./:/data:ro", "/:/host:ro"]}}', { files });
   const directories = { ...noDirectories, read: () => Readable.from([Buffer.from('tar')]) };
   const ports = { directories, findImage: () => assert.fail(), fetchRoute: () => Promise.resolve({ status: 200 }) };
-  const ask = async (name: OperationName, question: Question, input: object = { stack: 'shop', bundle }): Promise<string> =>
-    JSON.stringify(await new Answers({ name, input, ports }, new MemoryAgents()).answer(question, new AbortController().signal));
+  const ask = async (
+    name: OperationName,
+    question: Question,
+    input: object = { stack: 'shop', bundle },
+  ): Promise<string> =>
+    JSON.stringify(
+      await new Answers({ name, input, ports }, new MemoryAgents()).answer(question, new AbortController().signal),
+    );
   const read = (path: string): Question => ({ what: 'read_path', path, stream: 0 });
-  const fetch: Question = { what: 'fetch_route', request: { address: '127.0.0.1', port: 2375, isSecure: false, host: 'a', path: '/' } };
+  const fetch: Question = {
+    what: 'fetch_route',
+    request: { address: '127.0.0.1', port: 2375, isSecure: false, host: 'a', path: '/' },
+  };
   assert.equal(await ask('deployStack', read(scratch.dir)), `{"value":"${btoa('tar')}"}`);
   assert.equal(await ask('diagnoseCluster', fetch, { topics: ['ingress'] }), '{"value":{"status":200}}');
   for (const answer of [

@@ -17,12 +17,17 @@ let scratch: Scratch;
 let [admin, bob] = ['', ''];
 
 async function ctl(token: string, line: string) {
-  const login = { PHOTONCLOUD_URL: api.url(), PHOTONCLOUD_TOKEN: token, PHOTONCLOUD_CA_FILE: join(scratch.dir, 'ca.pem') };
+  const login = {
+    PHOTONCLOUD_URL: api.url(),
+    PHOTONCLOUD_TOKEN: token,
+    PHOTONCLOUD_CA_FILE: join(scratch.dir, 'ca.pem'),
+  };
   const { ended, printed } = runHere(line.split(' '), { env: { HOME: scratch.dir, ...login } });
   return { code: await ended, ...printed };
 }
 
-const recordsOf = async (filter: string): Promise<AuditRecord[]> => JSON.parse((await ctl(admin, `audit list ${filter} -o json`)).out);
+const recordsOf = async (filter: string): Promise<AuditRecord[]> =>
+  JSON.parse((await ctl(admin, `audit list ${filter} -o json`)).out);
 
 before(async () => {
   [api, scratch] = await Promise.all([startTestApi(), createScratch('audit')]);
@@ -31,15 +36,28 @@ before(async () => {
   bob = (await ctl(admin, 'token create --role deployer --stack staging --name bob')).out.trim();
   for (const stack of ['shop', 'staging']) {
     const service = `${stack}-web`;
-    await api.put(keyOf('demo', 'service', service), serviceOf(service, { stack, routes: [{ host: `${stack}.example.org` }] }));
-    const instance = { instance_id: `${service}-0-abcdef`, service, node_id: 'n', ip: '10.0.0.1', port: 1, state: 'ready' };
+    await api.put(
+      keyOf('demo', 'service', service),
+      serviceOf(service, { stack, routes: [{ host: `${stack}.example.org` }] }),
+    );
+    const instance = {
+      instance_id: `${service}-0-abcdef`,
+      service,
+      node_id: 'n',
+      ip: '10.0.0.1',
+      port: 1,
+      state: 'ready',
+    };
     await api.put(keyOf('demo', 'instance', service, instance.instance_id), instance);
   }
 });
 after(() => Promise.all([api.close(), scratch.close()]));
 
 test('refused changes, shells and reads of data are in the audit log, and typing errors in the own stack are not', async () => {
-  assert.match((await ctl(bob, 'exec staging-web id')).err, /needs the role operator for the stack staging, and you have deployer/);
+  assert.match(
+    (await ctl(bob, 'exec staging-web id')).err,
+    /needs the role operator for the stack staging, and you have deployer/,
+  );
   for (const line of [
     'scale staging-wbe=2',
     'stack restart shop',
@@ -90,7 +108,9 @@ test('a deployer cannot read the git token, and the audit log distinguishes its 
 });
 
 test('a token is revoked by its name, unless several have it', async () => {
-  const { id } = JSON.parse((await ctl(admin, 'token create --role viewer --name twice -o json')).out) as { id: string };
+  const { id } = JSON.parse((await ctl(admin, 'token create --role viewer --name twice -o json')).out) as {
+    id: string;
+  };
   const key = keyOf('demo', 'credential', 'token', id);
   const record = JSON.parse((await api.store.get(key)).kv?.value ?? '') as object;
   await api.put(keyOf('demo', 'credential', 'token', 'f'.repeat(16)), { ...record, id: 'f'.repeat(16), user: 'carl' });

@@ -1,7 +1,7 @@
 // What apps and users of a machine can reach and read: services by their names, other apps, private keys.
-// Searches for the bytes of keys in the store's files (including overwritten records), all logs, the arguments of every process, and all
-// files that other users can read. agent/network/firewall/isolation.real.test.ts tests the rules of the firewall themselves, also from other
-// containers and from the network.
+// Searches for the bytes of keys in the store's files (including overwritten records), all logs, the arguments of every
+// process, and all files that other users can read. agent/network/firewall/isolation.real.test.ts tests the rules of
+// the firewall themselves, also from other containers and from the network.
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { createPrivateKey } from 'node:crypto';
@@ -55,7 +55,9 @@ before(async () => {
   await readyInstances(cluster, 'front', 1);
   const tool = (await readyInstances(cluster, 'tool', 2)).find((one) => one.node_id === agent.nodeId);
   front = await inspect(first(await containers(engine, cluster, 'front')).id, '{{.State.Pid}}');
-  const back = (await containers(engine, cluster, 'back')).find((one) => one.labels['photoncloud.node'] === agent.nodeId);
+  const back = (await containers(engine, cluster, 'back')).find(
+    (one) => one.labels['photoncloud.node'] === agent.nodeId,
+  );
   const address = await inspect(back?.id ?? '', '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}');
   apps = { contained: `http://${address}:8080/healthz`, local: `http://${agent.ip}:${tool?.port}/etc/hostname` };
   await eventually(
@@ -81,7 +83,8 @@ function services(replicas: number): Manifest[] {
   ];
 }
 
-const inspect = async (id: string, format: string): Promise<string> => (await docker(engine, 'inspect', '--format', format, id)).trim();
+const inspect = async (id: string, format: string): Promise<string> =>
+  (await docker(engine, 'inspect', '--format', format, id)).trim();
 
 // ---------------------------------------------------------------- private keys
 
@@ -113,7 +116,8 @@ function privateKeys(): string[] {
 
 test('private keys appear in no store, log, process argument or world-readable file', () => {
   const keys = privateKeys();
-  // At least the CA's two keys, those of two nodes, and one for each service on each node: proves that the search finds keys.
+  // At least the CA's two keys, those of two nodes, and one for each service on each node: proves that the search finds
+  // keys.
   assert.ok(keys.length >= 7, `${keys.length} keys`);
   const secrets = [Buffer.from('-----BEGIN '), ...keys.flatMap(spellings)];
   assert.ok(secrets.slice(1).every((secret) => secret.length >= 32));
@@ -125,7 +129,11 @@ test('private keys appear in no store, log, process argument or world-readable f
   );
 
   const stored = filesBelow(join(cluster.etcd.dataDir, 'data'));
-  assert.ok(stored.some(({ path }) => readFileSync(path).includes(`photoncloud/clusters/${cluster.clusterId}/mtls/issued/back/`)));
+  assert.ok(
+    stored.some(({ path }) =>
+      readFileSync(path).includes(`photoncloud/clusters/${cluster.clusterId}/mtls/issued/back/`),
+    ),
+  );
   const logs = files.filter(({ path }) => path.endsWith('.log'));
   assert.ok(logs.length >= 5, 'controller, agents, sidecars');
   const open = files.filter((file) => file.open);
@@ -153,13 +161,24 @@ test('doctor runs all checks on a joined machine and finds no problem', async ()
     '--ca-dir',
     join(cluster.dir, 'ca'),
   ]);
-  // The tests' etcd has no access control, and their Docker and runc may be old versions. e2e/machines tests real containers.
+  // The tests' etcd has no access control, and their Docker and runc may be old versions. e2e/machines tests real
+  // containers.
   const troubles = findings.filter(
-    ({ check, result }) => result !== 'pass' && !['store_access', 'loopback_ports', 'runc', 'containers'].includes(check),
+    ({ check, result }) =>
+      result !== 'pass' && !['store_access', 'loopback_ports', 'runc', 'containers'].includes(check),
   );
   assert.deepEqual(troubles, []);
   const checks = new Set(findings.map(({ check }) => check));
-  for (const check of ['key_files', 'certificate', 'certificate_record', 'ca_signing', 'expiry', 'revoked', 'clock', 'live_restore'])
+  for (const check of [
+    'key_files',
+    'certificate',
+    'certificate_record',
+    'ca_signing',
+    'expiry',
+    'revoked',
+    'clock',
+    'live_restore',
+  ])
     assert.ok(checks.has(check), check);
 });
 
@@ -169,7 +188,11 @@ test('doctor runs all checks on a joined machine and finds no problem', async ()
 async function inFront(script: string): Promise<string> {
   // The options may name files that the container lacks.
   const env = { ...process.env, NODE_OPTIONS: '' };
-  const { stdout } = await promisify(execFile)('nsenter', ['--target', front, '--mount', '--net', '/node', '-e', script], { env });
+  const { stdout } = await promisify(execFile)(
+    'nsenter',
+    ['--target', front, '--mount', '--net', '/node', '-e', script],
+    { env },
+  );
   return stdout.trim();
 }
 
@@ -269,7 +292,11 @@ test('doctor and the node report no problem', async () => {
 
 test('after a change of service_range, running containers find the new addresses', async () => {
   const life = await lifeOf(engine, cluster);
-  await apply(cluster, { ...(await readRecord<Manifest>(cluster, 'meta')), kind: 'Cluster', service_range: '10.99.0.0/16' });
+  await apply(cluster, {
+    ...(await readRecord<Manifest>(cluster, 'meta')),
+    kind: 'Cluster',
+    service_range: '10.99.0.0/16',
+  });
   const address = (): Promise<string> => inFront("dns.lookup('back', (e, address) => console.log(address ?? e.code))");
   await eventually(cluster, 'a new address', async () => (await address()).startsWith('10.99.'));
   await eventually(cluster, 'a call by name', async () => (await fromFront('http://back/healthz')) === '200');

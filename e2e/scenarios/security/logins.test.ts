@@ -20,16 +20,24 @@ async function must(args: string[], input?: string): Promise<string> {
   return stdout.trim();
 }
 
-const credentials = (...flags: string[]) => must(['store', 'credentials', '--ca-dir', join(cluster.dir, 'ca'), ...flags]);
+const credentials = (...flags: string[]) =>
+  must(['store', 'credentials', '--ca-dir', join(cluster.dir, 'ca'), ...flags]);
 
 function post(url: URL, body: object, headers = {}): Promise<IncomingMessage> {
-  const options = { method: 'POST', headers: { 'content-type': 'application/json', ...headers }, rejectUnauthorized: false, agent: false };
+  const options = {
+    method: 'POST',
+    headers: { 'content-type': 'application/json', ...headers },
+    rejectUnauthorized: false,
+    agent: false,
+  };
   return new Promise((resolve, reject) => {
     request(url, options, resolve).on('error', reject).end(JSON.stringify(body));
   });
 }
 
-/** Opens the link of `dashboard`. Returns a function that gives the status of a request, by default with that session. */
+/**
+ * Opens the link of `dashboard`. Returns a function that gives the status of a request, by default with that session.
+ */
 async function browse(flags: string[]): Promise<(headers?: object) => Promise<number | undefined>> {
   const link = new URL(await must([...flags, 'dashboard']));
   const login = await post(new URL(loginPaths.link, link), { token: link.hash.slice(1) });
@@ -37,7 +45,8 @@ async function browse(flags: string[]): Promise<(headers?: object) => Promise<nu
     cookie: login.headers['set-cookie']?.[0]?.split(';')[0],
     [sessionKeyHeader]: ((await json(login)) as BrowserSession).key,
   };
-  return async (headers = session) => (await post(new URL(operationPath('listSessions'), link), {}, headers)).resume().statusCode;
+  return async (headers = session) =>
+    (await post(new URL(operationPath('listSessions'), link), {}, headers)).resume().statusCode;
 }
 
 before(async () => {
@@ -53,7 +62,10 @@ test("a viewer's link has the viewer's role, and its session ends with the token
   const sessions = await cluster.ctlJson<CredentialSummary[]>([...flags, 'session', 'list']);
   assert.deepEqual([await status(), sessions.map(({ roles }) => roles)], [200, [[{ role: 'viewer' }]]]);
   assert.match((await cluster.ctl([...flags, 'get', 'credential'])).stderr, /denied|may not/);
-  assert.match((await cluster.ctl([...flags, 'token', 'create', '--role', 'viewer'])).stderr, /needs the role operator/);
+  assert.match(
+    (await cluster.ctl([...flags, 'token', 'create', '--role', 'viewer'])).stderr,
+    /needs the role operator/,
+  );
   const [token] = await cluster.ctlJson<CredentialSummary[]>(['token', 'list']);
   await must(['token', 'revoke', token?.id ?? '']);
   assert.equal(await status(), 401);
@@ -62,7 +74,14 @@ test("a viewer's link has the viewer's role, and its session ends with the token
 test("an admin's session ends if its certificate gets the role operator, and an operator's with its certificate", async () => {
   const flags = ['--config', join(cluster.dir, 'vera', 'config.toml')];
   for (const end of [['--role', 'operator'], ['--revoke']]) {
-    await credentials('--name', 'vera', '--role', end.includes('--revoke') ? 'operator' : 'admin', '--out', join(cluster.dir, 'vera'));
+    await credentials(
+      '--name',
+      'vera',
+      '--role',
+      end.includes('--revoke') ? 'operator' : 'admin',
+      '--out',
+      join(cluster.dir, 'vera'),
+    );
     const status = await browse(flags);
     assert.equal(await status(), 200);
     await credentials('--name', 'vera', ...end, '--out', join(cluster.dir, 'vera'));
@@ -85,7 +104,12 @@ test('the first operator creates and revokes a token, applies the OIDC settings,
   assert.deepEqual([await status(), await status({ authorization })], [200, 200]);
   await must(['token', 'revoke', id]);
   assert.equal(await status({ authorization }), 401);
-  const settings = { kind: 'OidcSettings', issuer: 'https://login.example', client_id: 'cloud', roles: [{ group: 'ops', role: 'viewer' }] };
+  const settings = {
+    kind: 'OidcSettings',
+    issuer: 'https://login.example',
+    client_id: 'cloud',
+    roles: [{ group: 'ops', role: 'viewer' }],
+  };
   await must(['apply', '-f', '-'], JSON.stringify(settings));
   assert.match(await must(['get', 'oidc']), /login\.example +cloud +ops/);
   await credentials('--revoke');

@@ -1,6 +1,6 @@
-// An attacker has root on node-2: its files, its certificates, and the place of its agent. Each test is one attack on the rest of the
-// cluster, which must fail, or something that the attacker can do. The store has TLS and permissions. lost-node.real.test.ts runs the same
-// tests on etcd.
+// An attacker has root on node-2: its files, its certificates, and the place of its agent. Each test is one attack on
+// the rest of the cluster, which must fail, or something that the attacker can do. The store has TLS and permissions.
+// lost-node.real.test.ts runs the same tests on etcd.
 import assert from 'node:assert/strict';
 import { sign } from 'node:crypto';
 import { after, before, test } from 'node:test';
@@ -19,7 +19,15 @@ import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/clust
 import { isHermetic } from '#e2e/harness/real-parts.ts';
 import { key } from '#e2e/harness/records.ts';
 import { first } from '#e2e/scenarios/killing.ts';
-import { apply, eventually, type Instance, nodesActive, nodesOf, probing, readyInstances } from '#e2e/scenarios/support.ts';
+import {
+  apply,
+  eventually,
+  type Instance,
+  nodesActive,
+  nodesOf,
+  probing,
+  readyInstances,
+} from '#e2e/scenarios/support.ts';
 import { secureStore, storeAsOperator } from './securing.ts';
 import { callWith, denied, held, rootsOf, securedEndpoints, storeAs } from './stolen.ts';
 
@@ -56,7 +64,14 @@ before(async () => {
   await nodesActive(cluster);
   await apply(
     cluster,
-    { kind: 'MTLSPolicy', policy_id: 'own-to-db', environment: 'prod', source_service: 'own', target_service: 'db', access: 'deny' },
+    {
+      kind: 'MTLSPolicy',
+      policy_id: 'own-to-db',
+      environment: 'prod',
+      source_service: 'own',
+      target_service: 'db',
+      access: 'deny',
+    },
     serviceAt('db', { constraints: ['zone==a'] }, { run: { ...run, env: { MODE: 'fast' } } }),
     serviceAt('own', { constraints: ['zone==b'] }),
     serviceAt('web', { spread: 'zone' }, { replicas: 2 }),
@@ -116,11 +131,21 @@ const reportInstance = (service: string, id: string, changes: object): Promise<s
 
 /** Waits until the controller has read and deleted a report. */
 const isDeleted = (target: string): Promise<boolean> =>
-  eventually(cluster, 'the controller to delete the report', async () => (await asOperator.get(target)).kv === undefined);
+  eventually(
+    cluster,
+    'the controller to delete the report',
+    async () => (await asOperator.get(target)).kv === undefined,
+  );
 
 function askApi(path: string, body: object): Promise<ApiAnswer> {
   const { cert: certPem, key: keyPem } = held(lost);
-  return callApi(first(cluster.controllers).apiUrl, { method: 'POST', path, roots: rootsOf(lost), own: { certPem, keyPem }, body });
+  return callApi(first(cluster.controllers).apiUrl, {
+    method: 'POST',
+    path,
+    roots: rootsOf(lost),
+    own: { certPem, keyPem },
+    body,
+  });
 }
 
 const newCsr = (): string => createCsr(generateKey().privateKey);
@@ -134,9 +159,17 @@ function csrNaming(name: string): string {
   const { privateKey } = generateKey();
   const names = subjectAltName({ uris: [spiffeId({ clusterId: cluster.clusterId, kind: 'node', name })] });
   const asked = der.sequence(der.oid(oids.extensionRequest), der.setOf(der.sequence(names)));
-  const info = der.sequence(der.integer(Buffer.from([0])), der.sequence(), der.parseDer(publicKeyInfo(privateKey)), der.explicit(0, asked));
+  const info = der.sequence(
+    der.integer(Buffer.from([0])),
+    der.sequence(),
+    der.parseDer(publicKeyInfo(privateKey)),
+    der.explicit(0, asked),
+  );
   const signature = der.bitString(sign('sha256', der.encodeDer(info), privateKey));
-  return writePem(der.encodeDer(der.sequence(info, der.sequence(der.oid(oids.ecdsaWithSha256)), signature)), 'CERTIFICATE REQUEST');
+  return writePem(
+    der.encodeDer(der.sequence(info, der.sequence(der.oid(oids.ecdsaWithSha256)), signature)),
+    'CERTIFICATE REQUEST',
+  );
 }
 
 // ---------------------------------------------------------------- writes to the store
@@ -152,22 +185,49 @@ function cannotWrite(name: string, ...targets: string[]): void {
   });
 }
 
-cannotWrite('a node cannot write the reports of another node', 'reports/node-1/node', 'reports/node-1/instances/db/db-0');
+cannotWrite(
+  'a node cannot write the reports of another node',
+  'reports/node-1/node',
+  'reports/node-1/instances/db/db-0',
+);
 cannotWrite('a node cannot write the liveness of another node', 'liveness/node-1');
 cannotWrite('a node cannot write the record of a node, not even its own', 'nodes/node-1', 'nodes/node-2');
 cannotWrite('a node cannot write instances', 'instances/db/db-0', 'instances/own/own-0');
 cannotWrite('a node cannot write assignments', 'assignments/node-1/db/db-0', 'assignments/node-2/db/db-0');
-cannotWrite('a node cannot write services, revisions and routes', 'services/db', 'revisions/db/0', 'ingress/node-1', 'addresses/db');
-cannotWrite('a node cannot write policies, certificates and revocations', 'mtls/policies/own-to-db', 'mtls/ca', 'mtls/revoked/0');
-cannotWrite('a node cannot write events and job output outside its reports', 'events/node/node-1/lost', 'joboutput/task/run/0');
-cannotWrite('a node cannot write the settings of the cluster, or become its controller', 'meta', 'controller/leader', 'controllers/x');
+cannotWrite(
+  'a node cannot write services, revisions and routes',
+  'services/db',
+  'revisions/db/0',
+  'ingress/node-1',
+  'addresses/db',
+);
+cannotWrite(
+  'a node cannot write policies, certificates and revocations',
+  'mtls/policies/own-to-db',
+  'mtls/ca',
+  'mtls/revoked/0',
+);
+cannotWrite(
+  'a node cannot write events and job output outside its reports',
+  'events/node/node-1/lost',
+  'joboutput/task/run/0',
+);
+cannotWrite(
+  'a node cannot write the settings of the cluster, or become its controller',
+  'meta',
+  'controller/leader',
+  'controllers/x',
+);
 
 test('a node cannot end the lease of another node', async () => {
   const liveness = key(cluster, 'liveness/node-1');
   const { kv } = await asOperator.get(liveness);
   assert.ok(kv);
   await denied(asNode.leaseRevoke(kv.lease));
-  const attached = asNode.transact([], [{ type: 'put', key: key(cluster, 'reports/node-2/x'), value: '{}', lease: kv.lease }]);
+  const attached = asNode.transact(
+    [],
+    [{ type: 'put', key: key(cluster, 'reports/node-2/x'), value: '{}', lease: kv.lease }],
+  );
   // Some versions of etcd accept this: see docs/threat-model.md.
   await (isHermetic() ? denied(attached) : attached.catch(() => undefined));
   await denied(asNode.leaseRevoke(kv.lease));
@@ -186,7 +246,9 @@ test('a node that reports labels and roles gets none, and no instance that needs
   assert.deepEqual([node.labels, node.roles], [{ zone: 'b' }, ['worker']]);
   await apply(cluster, serviceAt('vault', { constraints: ['tier==secret'] }), serviceAt('safe', { roles: ['vault'] }));
   for (const name of ['vault', 'safe']) {
-    const status = await eventually(cluster, `a plan for ${name}`, () => read<ServiceStatus>(`status/services/${name}`));
+    const status = await eventually(cluster, `a plan for ${name}`, () =>
+      read<ServiceStatus>(`status/services/${name}`),
+    );
     assert.deepEqual(
       status.blocked.map(({ reason }) => reason),
       ['no_node'],
@@ -218,7 +280,8 @@ test('a node that reports the end of an instance elsewhere changes nothing', asy
   for (const state of ['unhealthy', 'gone'])
     await isDeleted(await reportInstance('db', db.instance_id, { state, desired: 'stopped', node_id: 'node-2' }));
   const { last_heartbeat: _before, ...expected } = before;
-  const { last_heartbeat: _after, ...found } = (await read<ServiceInstance>(`instances/db/${db.instance_id}`)) ?? assert.fail();
+  const { last_heartbeat: _after, ...found } =
+    (await read<ServiceInstance>(`instances/db/${db.instance_id}`)) ?? assert.fail();
   assert.deepEqual(found, expected);
   assert.equal(await callWith(held(lost, 'web'), db), 200);
 });
@@ -250,8 +313,8 @@ test('without a valid token, a machine joins only after an operator has approved
 // ---------------------------------------------------------------- reading and calling
 
 test('a node cannot read the assignments, reports and record of another node, or join tokens', async () => {
-  const foreign = ['assignments/node-1/', 'assignments/', 'reports/node-1/', 'nodes/node-1', 'ingress/node-1'].map((path) =>
-    key(cluster, path),
+  const foreign = ['assignments/node-1/', 'assignments/', 'reports/node-1/', 'nodes/node-1', 'ingress/node-1'].map(
+    (path) => key(cluster, path),
   );
   for (const store of [asNode, asSidecar])
     for (const prefix of [...foreign, `deployer/clusters/${cluster.clusterId}/`, '']) await denied(store.list(prefix));
@@ -263,7 +326,11 @@ test('a service that denies a caller refuses its certificate, and that of the no
 });
 
 test('without a certificate, the secured store and a service with mTLS answer nothing', async () => {
-  const anonymous = openEtcd({ endpoints: securedEndpoints(cluster), identity: () => ({ ca: rootsOf(lost) }), retryTimeoutMs: 1 });
+  const anonymous = openEtcd({
+    endpoints: securedEndpoints(cluster),
+    identity: () => ({ ca: rootsOf(lost) }),
+    retryTimeoutMs: 1,
+  });
   await assert.rejects(anonymous.get(key(cluster, 'meta')));
   await anonymous.close();
   assert.equal(await callWith({}, db), 0);
@@ -290,7 +357,10 @@ test('a compromised node reports wrong states of itself and its own instances', 
   await reportNode({ conditions: [{ type: 'disk_full', reason: 'disk_full', message: 'invented', since }] });
   await reportInstance('own', own.instance_id, { state: 'unhealthy' });
   await eventually(cluster, 'both reports to be copied', async () => {
-    const [node, instance] = [await read<Node>('nodes/node-2'), await read<ServiceInstance>(`instances/own/${own.instance_id}`)];
+    const [node, instance] = [
+      await read<Node>('nodes/node-2'),
+      await read<ServiceInstance>(`instances/own/${own.instance_id}`),
+    ];
     return node?.conditions?.some(({ message }) => message === 'invented') && instance?.state === 'unhealthy';
   });
 });

@@ -30,12 +30,17 @@ let instance: string;
 
 const caDir = (at: number): string => join(cluster.dir, at === 0 ? 'ca' : 'ca-2');
 const onDisk = (): Promise<string[][]> => Promise.all([0, 1].map((at) => new MasterKeyFiles(caDir(at)).ids()));
-const record = async (): Promise<MasterKeys> => (await readRecord<MasterKeys>(cluster, 'master-keys')) ?? assert.fail('no record');
+const record = async (): Promise<MasterKeys> =>
+  (await readRecord<MasterKeys>(cluster, 'master-keys')) ?? assert.fail('no record');
 const set = (name: string, value: string): Promise<string> => done(['secret', 'set', name, '--from-file', '-'], value);
 const show = (name: string): Promise<string> => done(['secret', 'show', name]);
 const appOf = (name: string, secret: string) => ({
   name,
-  run: { driver: 'process', command: [process.execPath, '-e', 'setInterval(() => 0, 1e6)'], secrets: [{ name: secret, env: 'TOKEN' }] },
+  run: {
+    driver: 'process',
+    command: [process.execPath, '-e', 'setInterval(() => 0, 1e6)'],
+    secrets: [{ name: secret, env: 'TOKEN' }],
+  },
 });
 const running = async (name: string): Promise<string> => (await readyInstances(cluster, name, 1))[0]?.instance_id ?? '';
 
@@ -47,7 +52,9 @@ async function done(args: string[], input?: string): Promise<string> {
 
 async function pathOfController(at: number): Promise<string | undefined> {
   const { records } = await readStore(cluster, 'controllers/');
-  return [...records].find(([, text]) => (JSON.parse(text) as Controller).name?.endsWith(`:${cluster.controllers[at]?.program.pid}`))?.[0];
+  return [...records].find(([, text]) =>
+    (JSON.parse(text) as Controller).name?.endsWith(`:${cluster.controllers[at]?.program.pid}`),
+  )?.[0];
 }
 
 async function kill(...places: number[]): Promise<void> {
@@ -61,7 +68,9 @@ async function start(...places: number[]): Promise<void> {
 }
 
 const allHaveIt = (): Promise<unknown> =>
-  eventually(cluster, 'all to have the key', async () => /PASS +master_key/.test((await cluster.ctl(['doctor', 'store'])).stdout));
+  eventually(cluster, 'all to have the key', async () =>
+    /PASS +master_key/.test((await cluster.ctl(['doctor', 'store'])).stdout),
+  );
 
 before(async () => {
   cluster = await startCluster({ name: 'keys', nodes: 1, controllers: 2, caddy: false, isDirect: true });
@@ -99,8 +108,14 @@ test('during a rotation, every secret can be set and read', async () => {
   await Promise.all([done(['secret', 'rotate-key']).finally(() => (state.isOver = true)), ...writers]);
   const { current } = await record();
   const values = await cluster.ctlJson<{ key_id: string }[]>(['get', 'secret-value']);
-  assert.deepEqual([[...new Set(values.map(({ key_id: id }) => id))], await onDisk()], [[current], [[current], [current]]]);
-  assert.match((await cluster.ctl(['store', 'export', join(cluster.dir, 'export.jsonl')])).stderr, /master key is not in the export/);
+  assert.deepEqual(
+    [[...new Set(values.map(({ key_id: id }) => id))], await onDisk()],
+    [[current], [[current], [current]]],
+  );
+  assert.match(
+    (await cluster.ctl(['store', 'export', join(cluster.dir, 'export.jsonl')])).stderr,
+    /master key is not in the export/,
+  );
   assert.match(readFileSync(join(cluster.dir, 'export.jsonl'), 'utf8'), /"secrets\/clusters\/[^"]*\/token\//);
 });
 
@@ -136,12 +151,20 @@ test('after the command and both controllers are killed in a rotation, the contr
 
 test('after seal, the key is in no file of the controllers, the node or an export', async () => {
   shares = (await done(['cluster', 'seal'])).trim().split('\n');
-  const master = masterKeyOf(Buffer.from(await combine(shares.map((one) => new Uint8Array(Buffer.from(parseShare(one).data, 'hex'))))));
+  const master = masterKeyOf(
+    Buffer.from(await combine(shares.map((one) => new Uint8Array(Buffer.from(parseShare(one).data, 'hex'))))),
+  );
   assert.deepEqual([shares.length, master.id, await onDisk()], [5, (await record()).current, [[], []]]);
   await kill(1);
   await start(1);
   await allHaveIt();
-  const forms = [master.key, master.key.toString('hex'), master.key.toString('base64'), writeMasterKey(master), ...shares];
+  const forms = [
+    master.key,
+    master.key.toString('hex'),
+    master.key.toString('base64'),
+    writeMasterKey(master),
+    ...shares,
+  ];
   await done(['store', 'export', join(cluster.dir, 'export.jsonl')]);
   for (const entry of readdirSync(cluster.dir, { recursive: true, withFileTypes: true })) {
     const path = join(entry.parentPath, entry.name);
@@ -160,8 +183,11 @@ test('after all controllers were killed, apps continue, and a new instance waits
     /is sealed.*cluster unseal/.test((await cluster.ctl(['secret', 'show', 'token'])).stderr),
   );
   await done(['scale', 'later=1']);
-  await eventually(cluster, 'it to wait', async () => (await instances(cluster, 'later'))[0]?.reason?.includes('is sealed'));
-  for (const args of [['status'], ['why', 'later']]) assert.match((await cluster.ctl(args)).stdout, /is sealed.*\n.*cluster unseal/);
+  await eventually(cluster, 'it to wait', async () =>
+    (await instances(cluster, 'later'))[0]?.reason?.includes('is sealed'),
+  );
+  for (const args of [['status'], ['why', 'later']])
+    assert.match((await cluster.ctl(args)).stdout, /is sealed.*\n.*cluster unseal/);
   const give = async (share = ''): Promise<string> => {
     const { code, stdout } = await cluster.ctl(['cluster', 'unseal'], share);
     return `${code} ${stdout.trim()}`;

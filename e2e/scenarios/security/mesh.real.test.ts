@@ -1,4 +1,5 @@
-// Tests the mesh from outside: which connections of openssl, curl and a plain socket it accepts, and what an app gets at its control port.
+// Tests the mesh from outside: which connections of openssl, curl and a plain socket it accepts, and what an app gets
+// at its control port.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -79,12 +80,23 @@ function credentialsOf(by: Authorities, identity: SpiffeIdentity, name: string):
   return files;
 }
 
-const service = (name: string): Credentials => credentialsOf(authorities, { clusterId: cluster.clusterId, kind: 'service', name }, name);
+const service = (name: string): Credentials =>
+  credentialsOf(authorities, { clusterId: cluster.clusterId, kind: 'service', name }, name);
 
 const request = 'GET /healthz HTTP/1.1\r\nHost: t\r\nConnection: close\r\n\r\n';
-const chainOf = (own: Credentials): string[] => ['-cert', own.certFile, '-key', own.keyFile, '-cert_chain', own.certFile];
+const chainOf = (own: Credentials): string[] => [
+  '-cert',
+  own.certFile,
+  '-key',
+  own.keyFile,
+  '-cert_chain',
+  own.certFile,
+];
 
-/** Sends an HTTP request to t's mesh port with `openssl s_client`. In TLS 1.3 a refusal arrives only after the handshake. */
+/**
+ * Sends an HTTP request to t's mesh port with `openssl s_client`. In TLS 1.3 a refusal arrives only after the
+ * handshake.
+ */
 function viaOpenssl(own?: Credentials, ...more: string[]): Promise<{ letIn: boolean; said: string }> {
   const args = [
     's_client',
@@ -128,7 +140,9 @@ function viaPlain(): Promise<boolean> {
 /** Replaces all policies. */
 async function policies(...desired: Manifest[]): Promise<void> {
   const { records } = await readStore(cluster, 'mtls/policies/');
-  const paths = new Map(desired.map(({ kind: _, ...policy }) => [`mtls/policies/${String(policy['policy_id'])}`, policy]));
+  const paths = new Map(
+    desired.map(({ kind: _, ...policy }) => [`mtls/policies/${String(policy['policy_id'])}`, policy]),
+  );
   for (const path of records.keys()) if (!paths.has(path)) await deleteByHand(cluster, path);
   for (const [path, policy] of paths) await putByHand(cluster, path, policy);
 }
@@ -146,9 +160,21 @@ interface Row {
 
 const rows: Row[] = [
   { what: 'no policy in dev', policies: [], plain: true, tls: true, mtls: true },
-  { what: 'strict a → t binds a only', policies: [policyOf('a', 't', 'strict', true)], plain: true, tls: true, mtls: true },
+  {
+    what: 'strict a → t binds a only',
+    policies: [policyOf('a', 't', 'strict', true)],
+    plain: true,
+    tls: true,
+    mtls: true,
+  },
   { what: 'strict * → t', policies: [policyOf('*', 't', 'strict', true)], plain: false, tls: false, mtls: true },
-  { what: 'strict * → t, mTLS not required', policies: [policyOf('*', 't', 'strict', false)], plain: false, tls: true, mtls: true },
+  {
+    what: 'strict * → t, mTLS not required',
+    policies: [policyOf('*', 't', 'strict', false)],
+    plain: false,
+    tls: true,
+    mtls: true,
+  },
   { what: 'permissive * → t', policies: [policyOf('*', 't', 'permissive', true)], plain: true, tls: true, mtls: true },
   { what: 'disabled * → t', policies: [policyOf('*', 't', 'disabled', false)], plain: true, tls: true, mtls: true },
   {
@@ -182,7 +208,11 @@ test('a mesh port accepts plaintext, TLS and mTLS callers exactly as the policy 
 test('a strict policy accepts only valid service certificates of this cluster, over TLS 1.3', async () => {
   await policies(policyOf('*', 't', 'strict', true));
   const good = service('a');
-  await eventually(cluster, 'the strict policy to take effect', async () => !(await viaOpenssl()).letIn && !(await viaPlain()));
+  await eventually(
+    cluster,
+    'the strict policy to take effect',
+    async () => !(await viaOpenssl()).letIn && !(await viaPlain()),
+  );
   assert.ok((await viaOpenssl(good)).letIn, 'a is let in');
 
   const { clusterId } = cluster;
@@ -191,7 +221,10 @@ test('a strict policy accepts only valid service certificates of this cluster, o
   const refused: [string, Credentials][] = [
     ['another CA that names this cluster', credentialsOf(foreign, asA, 'foreign-ca')],
     ['our CA, another cluster', credentialsOf(authorities, { ...asA, clusterId: `${clusterId}x` }, 'foreign-cluster')],
-    ['the node that t runs on', credentialsOf(authorities, { clusterId, kind: 'node', name: target.node_id }, 'own-node')],
+    [
+      'the node that t runs on',
+      credentialsOf(authorities, { clusterId, kind: 'node', name: target.node_id }, 'own-node'),
+    ],
     ['a node that is named as a service', credentialsOf(authorities, { ...asA, kind: 'node' }, 'node-a')],
   ];
   for (const [what, own] of refused) assert.equal((await viaOpenssl(own)).letIn, false, `${what} was let in`);
@@ -203,7 +236,13 @@ test('a strict policy accepts only valid service certificates of this cluster, o
   } finally {
     await other.stop();
   }
-  const old = await run('openssl', ['s_client', '-connect', `${target.ip}:${target.mesh_port}`, '-tls1_2', ...chainOf(good)]);
+  const old = await run('openssl', [
+    's_client',
+    '-connect',
+    `${target.ip}:${target.mesh_port}`,
+    '-tls1_2',
+    ...chainOf(good),
+  ]);
   assert.match(old.stdout + old.stderr, /alert|handshake failure|protocol version/i);
   assert.doesNotMatch(old.stdout, /Cipher is (?!\(NONE\))/, 'TLS 1.2 was spoken');
 });
@@ -272,7 +311,9 @@ test("calls by HTTP_PROXY, Host, header and CONNECT reach the service with the c
   await policies(policyOf('*', 't', 'strict', true));
   const { host, port } = await controlOf('a');
   const control = `http://${host}:${port}`;
-  await eventually(cluster, "a's sidecar to use mTLS", async () => (await curl('-x', control, 'http://t/')).body.includes('"peer"'));
+  await eventually(cluster, "a's sidecar to use mTLS", async () =>
+    (await curl('-x', control, 'http://t/')).body.includes('"peer"'),
+  );
   const ways: [string, string[]][] = [
     ['HTTP_PROXY', ['-x', control, 'http://t/x']],
     ['Host', ['-H', 'Host: t', `${control}/x`]],
@@ -284,7 +325,11 @@ test("calls by HTTP_PROXY, Host, header and CONNECT reach the service with the c
     assert.equal(reply.status, 200, `${what}: ${reply.body}`);
     const answer = JSON.parse(reply.body) as Answer;
     assert.equal(answer.service, 't', what);
-    assert.equal(answer.peer, `spiffe://photoncloud/${cluster.clusterId}/service/a`, `${what}: the callee saw the caller's id`);
+    assert.equal(
+      answer.peer,
+      `spiffe://photoncloud/${cluster.clusterId}/service/a`,
+      `${what}: the callee saw the caller's id`,
+    );
   }
   // Checks the same with the app itself, in its container.
   const own = await curl('-H', 'Host: a', `${await controlUrl('b')}/call`);
@@ -329,10 +374,21 @@ test("photoncloud-ctl shows the endpoints, policies and connections of a node's 
   const here = ['--agent-config', join(cluster.dir, 'node-1.toml')];
   const { ways } = await cluster.ctlJson<EndpointsView>(['mesh', 'endpoints', 't', ...here]);
   const way = ways.find(({ source }) => source === 'a');
-  assert.deepEqual([way?.endpoint, way?.transport, way?.failures], [`${target.instance_id}@${target.ip}:${target.mesh_port}`, 'mtls', 0]);
+  assert.deepEqual(
+    [way?.endpoint, way?.transport, way?.failures],
+    [`${target.instance_id}@${target.ip}:${target.mesh_port}`, 'mtls', 0],
+  );
   const shown = await cluster.ctl(['mesh', 'policies', 't', ...here]);
   assert.match(shown.stdout, /^a +t +uses mtls +policy \S+ \(\* → t\) +-$/m, shown.stderr);
-  const live = await cluster.ctl(['policy', 'explain', '*', 't', '--live', '--agent-config', join(cluster.dir, 'node-2.toml')]);
+  const live = await cluster.ctl([
+    'policy',
+    'explain',
+    '*',
+    't',
+    '--live',
+    '--agent-config',
+    join(cluster.dir, 'node-2.toml'),
+  ]);
   assert.match(live.stdout, /^\* +t +accepts mtls +policy/m, live.stderr);
   const connections = await cluster.ctl(['mesh', 'connections', 't', ...here]);
   assert.match(connections.stdout, /^outbound +a +t +mtls/m, connections.stderr);
@@ -346,7 +402,10 @@ test('a container reaches only the control port of its own service', async () =>
   const { GenericContainer } = await import('testcontainers');
   const [a, b] = [await controlOf('a'), await controlOf('b')];
   assert.notEqual(a.network, b.network, 'each service has a bridge of its own');
-  const inside = await new GenericContainer(benchImage).withNetworkMode(a.network).withCommand(['/busybox', 'sleep', '300']).start();
+  const inside = await new GenericContainer(benchImage)
+    .withNetworkMode(a.network)
+    .withCommand(['/busybox', 'sleep', '300'])
+    .start();
   try {
     const wget = async (control: { host: string; port: number }, limitS = patienceMs / 1000) => {
       const proxy = `http_proxy=http://${control.host}:${control.port}`;

@@ -1,5 +1,6 @@
-// Revokes certificates during calls: they must be refused everywhere, on open connections too, and then replaced, unless the operator
-// forbids it. Also without a controller, and without the store. The apps are processes, so that only the mesh is between them.
+// Revokes certificates during calls: they must be refused everywhere, on open connections too, and then replaced,
+// unless the operator forbids it. Also without a controller, and without the store. The apps are processes, so that
+// only the mesh is between them.
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:http';
@@ -56,7 +57,9 @@ before(async () => {
   [a] = (await readyInstances(cluster, 'a', 1)) as [Instance];
   await readyInstances(cluster, 't', 1);
   const { records } = await readStore(cluster, 'assignments/node-1/a/');
-  const [assignment] = [...records.values()].map((text) => JSON.parse(text) as { app: { addr: string }; mesh: { control: number } });
+  const [assignment] = [...records.values()].map(
+    (text) => JSON.parse(text) as { app: { addr: string }; mesh: { control: number } },
+  );
   assert.ok(assignment);
   control = { host: assignment.app.addr, port: assignment.mesh.control };
   await eventually(cluster, 'a call from a to t', async () => (await callT()) === 200);
@@ -100,7 +103,10 @@ test('a revoked certificate is refused, also on open connections, and is then re
   const stolen = held(node(1), 't');
   assert.ok(await letsIn(stolen));
   const live = await upgraded();
-  assert.match(await ctl('cert', 'revoke', 'service/t', '--reason', 'key copied'), /^service\/t: \d+ certificates? revoked/);
+  assert.match(
+    await ctl('cert', 'revoke', 'service/t', '--reason', 'key copied'),
+    /^service\/t: \d+ certificates? revoked/,
+  );
   await eventually(cluster, 'the live connection to be closed', () => live.destroyed);
   await eventually(cluster, 'the stolen certificate to be refused', async () => !(await letsIn(stolen)));
   await eventually(cluster, 'another certificate', () => held(node(1), 't').fingerprint !== stolen.fingerprint);
@@ -135,7 +141,9 @@ test('without a controller, a revoked certificate is refused and reported until 
   const barred = async (): Promise<boolean> => {
     const report = await readRecord<{ conditions?: Condition[] }>(cluster, 'reports/node-2/node');
     return (
-      report?.conditions?.some(({ type, details }) => type === 'certificate_revoked' && details?.['problem'] === 'out of order') ?? false
+      report?.conditions?.some(
+        ({ type, details }) => type === 'certificate_revoked' && details?.['problem'] === 'out of order',
+      ) ?? false
     );
   };
   await eventually(cluster, 'the condition', barred);
@@ -156,7 +164,8 @@ test('when a node certificate is revoked, the controller refuses it and the node
   const roots = rootsOf(node(0));
   const tell = async ({ cert: certPem, key: keyPem }: Credentials): Promise<number> => {
     const body = { refusals: [{ service: 'a', reason: 'expired', count: 1 }] };
-    return (await callApi(apiUrl, { method: 'POST', path: paths.refusals, roots, own: { certPem, keyPem }, body })).status;
+    return (await callApi(apiUrl, { method: 'POST', path: paths.refusals, roots, own: { certPem, keyPem }, body }))
+      .status;
   };
   const stolen = held(node(0));
   assert.equal(await tell(stolen), 204);
@@ -176,7 +185,9 @@ test('without the store, a restarted sidecar still refuses revoked certificates 
   );
   const saved = join(node(0).dataDir, 'mesh/state', cluster.clusterId);
   await eventually(cluster, 'the sidecar to save the revocation', () =>
-    readdirSync(saved).some((name) => name.endsWith('.json') && readFileSync(join(saved, name), 'utf8').includes(stolen.fingerprint)),
+    readdirSync(saved).some(
+      (name) => name.endsWith('.json') && readFileSync(join(saved, name), 'utf8').includes(stolen.fingerprint),
+    ),
   );
   await cluster.etcd.kill();
   const sidecar = first(pidsOf(node(0), 'mesh-agent'));

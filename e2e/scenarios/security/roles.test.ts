@@ -1,4 +1,5 @@
-// Every route of a controller's API for people against every role, and the roles for a stack against a real agent's API.
+// Every route of a controller's API for people against every role, and the roles for a stack against a real agent's
+// API.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect } from 'node:http2';
@@ -21,7 +22,8 @@ let api: TestApi;
 let agent: AgentApi;
 const deletions: string[] = [];
 const instanceOf = (service: string): string => `${service}-0-abcdef`;
-const historyOf = (series: object): string => relayPath('n', historyPath({ sinceMs: 0, untilMs: 1, stepMs: 60_000, ...series }));
+const historyOf = (series: object): string =>
+  relayPath('n', historyPath({ sinceMs: 0, untilMs: 1, stepMs: 60_000, ...series }));
 const archiveOf = (volume: string): string => `/v1/nodes/n/volumes/${volume}/${'a'.repeat(64)}?bytes=1`;
 
 before(async () => {
@@ -54,8 +56,13 @@ before(async () => {
     },
   });
   agent.tunnels.follow({ work: [] });
-  for (const name of services) await api.put(keyOf('demo', 'service', name), serviceOf(name, { stack: name.slice(0, 4) }));
-  await api.put(keyOf('demo', 'grant', 'shop-host'), { service: 'shop-host', access: ['network'], later_revisions: true });
+  for (const name of services)
+    await api.put(keyOf('demo', 'service', name), serviceOf(name, { stack: name.slice(0, 4) }));
+  await api.put(keyOf('demo', 'grant', 'shop-host'), {
+    service: 'shop-host',
+    access: ['network'],
+    later_revisions: true,
+  });
 });
 
 after(async () => {
@@ -65,10 +72,15 @@ after(async () => {
 
 /** The first message; the status if it is refused. */
 function openSocket(path: string, options: WebSocket.ClientOptions): Promise<string | number | undefined> {
-  const socket = new WebSocket(api.url().replace('https', 'wss') + path, { ...options, ca: api.authorities.root.certPem });
+  const socket = new WebSocket(api.url().replace('https', 'wss') + path, {
+    ...options,
+    ca: api.authorities.root.certPem,
+  });
   const first = Promise.race([
     once(socket, 'message').then(([data]) => String(data)),
-    new Promise<number | undefined>((resolve) => socket.once('unexpected-response', (_, { statusCode }) => resolve(statusCode))),
+    new Promise<number | undefined>((resolve) =>
+      socket.once('unexpected-response', (_, { statusCode }) => resolve(statusCode)),
+    ),
   ]);
   return first.finally(() => socket.on('error', () => undefined).terminate());
 }
@@ -77,16 +89,26 @@ test('the relay takes a certificate, also for a websocket, and the agent learns 
   const [viewer, operator] = [await api.token([{ role: 'viewer' }]), await api.certificate('operator', 'anna')];
   const logs = await api.send(`/v1/nodes/n/logs/blog-web/${instanceOf('blog-web')}`, { headers: viewer });
   assert.match(await text(logs), /output of blog-web/);
-  assert.equal(await openSocket(archiveOf('data'), { cert: operator.certPem, key: operator.keyPem }), '{"state":"done"}');
+  assert.equal(
+    await openSocket(archiveOf('data'), { cert: operator.certPem, key: operator.keyPem }),
+    '{"state":"done"}',
+  );
   assert.equal(await openSocket(archiveOf('data'), { headers: viewer }), 403);
   assert.equal(await openSocket(archiveOf('data'), {}), 401);
   await text(await api.send('/v1/nodes/n/volumes/data', { method: 'DELETE', certificate: operator }));
   assert.deepEqual(deletions.splice(0), ['anna data']);
-  assert.deepEqual((await api.call('whoAmI', {}, { certificate: operator })).body, { name: 'anna', roles: [{ role: 'operator' }] });
+  assert.deepEqual((await api.call('whoAmI', {}, { certificate: operator })).body, {
+    name: 'anna',
+    roles: [{ role: 'operator' }],
+  });
 });
 
 /** Each role for the cluster, for the stack of the requests, and for another one. */
-const people: RoleBinding[] = personRoles.flatMap((role) => [{ role }, { role, stack: 'shop' }, { role, stack: 'blog' }]);
+const people: RoleBinding[] = personRoles.flatMap((role) => [
+  { role },
+  { role, stack: 'shop' },
+  { role, stack: 'blog' },
+]);
 const tokens = new Map<string, { authorization: string }>();
 
 async function headersOf(binding: RoleBinding): Promise<{ authorization: string }> {
@@ -112,13 +134,25 @@ function sessionOf(t: TestContext): ClientHttp2Session {
 }
 
 function allows({ role, stacks }: Rule, one: RoleBinding): boolean {
-  return personRoles.indexOf(one.role) >= personRoles.indexOf(role) && (one.stack === undefined || stacks.includes(one.stack));
+  return (
+    personRoles.indexOf(one.role) >= personRoles.indexOf(role) &&
+    (one.stack === undefined || stacks.includes(one.stack))
+  );
 }
 
-async function checkRule(session: ClientHttp2Session, method: string, path: string, rule: Rule, body?: unknown): Promise<void> {
+async function checkRule(
+  session: ClientHttp2Session,
+  method: string,
+  path: string,
+  rule: Rule,
+  body?: unknown,
+): Promise<void> {
   const statusOf = async (headers = {}): Promise<number> => {
     const type = body === undefined ? {} : { 'content-type': 'application/json' };
-    const stream = session.request({ ':method': method, ':path': path, ...type, ...headers }, { endStream: body === undefined });
+    const stream = session.request(
+      { ':method': method, ':path': path, ...type, ...headers },
+      { endStream: body === undefined },
+    );
     if (body !== undefined) stream.end(typeof body === 'string' ? body : JSON.stringify(body));
     const [{ ':status': status }] = (await once(stream, 'response')) as [{ ':status': number }];
     // This one has no end. A client that resets many streams loses its connection.
@@ -175,7 +209,10 @@ const otherRoutes: Record<string, Record<string, Rule> | string> = {
     [historyOf({ stack: '' })]: { role: 'viewer', stacks: [] },
     '/v1/nodes/n/usage/shop-web/calls': { role: 'viewer', stacks: ownStack },
     '/v1/nodes/n/data/shop': { role: 'deployer', stacks: ownStack },
-    [relayPath('n', dataPath({ sources: ['shop_data'], projects: ['shop'], directory: '/' }))]: { role: 'operator', stacks: [] },
+    [relayPath('n', dataPath({ sources: ['shop_data'], projects: ['shop'], directory: '/' }))]: {
+      role: 'operator',
+      stacks: [],
+    },
     '/v1/nodes/n/git/shop': { role: 'deployer', stacks: ownStack },
     '/v1/nodes/n/git': { role: 'deployer', stacks: [] },
     '/v1/nodes/n/builds/shop': { role: 'deployer', stacks: ownStack },
@@ -218,14 +255,19 @@ test('every route admits exactly the roles of its rule, and a route without a ru
 test('secrets and registry logins need the role for their own stack, and the audit log has the person', async (t) => {
   const session = sessionOf(t);
   const secret = { name: 'key', stack: 'shop' };
-  const call = (name: string, rule: Rule, input: object) => checkRule(session, 'POST', operationPath(name), rule, input);
+  const call = (name: string, rule: Rule, input: object) =>
+    checkRule(session, 'POST', operationPath(name), rule, input);
   await call('setSecret', { role: 'deployer', stacks: ownStack }, { ...secret, value: 'eA==' });
   await call('showSecret', { role: 'deployer', stacks: ownStack }, secret);
   await call('setSecret', { role: 'deployer', stacks: [] }, { name: 'key', value: 'eA==' });
   const login = { registry: '127.0.0.1:1', username: 'a', password: 'c' };
   await call('loginRegistry', { role: 'deployer', stacks: ownStack }, { ...login, stack: 'shop' });
   await call('loginRegistry', { role: 'operator', stacks: [] }, login);
-  const audit = await api.call('listAudit', { action: 'secret_read' }, { headers: await headersOf({ role: 'viewer', stack: 'shop' }) });
+  const audit = await api.call(
+    'listAudit',
+    { action: 'secret_read' },
+    { headers: await headersOf({ role: 'viewer', stack: 'shop' }) },
+  );
   const readers = ['deployer', 'operator', 'admin'].flatMap((role) => [`${role}-all`, `${role}-shop`]);
   assert.deepEqual(new Set((audit.body as { actor: string }[]).map(({ actor }) => actor)), new Set(readers));
 });
@@ -235,7 +277,13 @@ test('a token for a stack opens websockets only to that stack, and gets only its
   assert.equal(await openSocket(archiveOf('shop_data'), { headers }), '{"state":"done"}');
   assert.equal(await openSocket(archiveOf('blog_data'), { headers }), 403);
   const answerOf = async (name: string, input: object): Promise<string> =>
-    text(await api.send(operationPath(name), { method: 'POST', body: input, headers: { ...headers, accept: 'application/x-ndjson' } }));
+    text(
+      await api.send(operationPath(name), {
+        method: 'POST',
+        body: input,
+        headers: { ...headers, accept: 'application/x-ndjson' },
+      }),
+    );
   for (const [name, input] of [
     ['listUsage', { subject: 'instances' }],
     ['usageHistory', { subject: 'services' }],
@@ -251,7 +299,8 @@ test('a token for a stack opens websockets only to that stack, and gets only its
   assert.match(await outputOf('shop-web'), /output of shop-web/);
   assert.doesNotMatch(await outputOf('blog-web'), /output of blog-web/);
   const stream = await api.send('/v1/changes', { headers });
-  for (const stack of ['blog', 'shop']) await api.put(keyOf('demo', 'service', `${stack}-new`), serviceOf(`${stack}-new`, { stack }));
+  for (const stack of ['blog', 'shop'])
+    await api.put(keyOf('demo', 'service', `${stack}-new`), serviceOf(`${stack}-new`, { stack }));
   let seen = '';
   for await (const part of stream) if ((seen += String(part)).includes('shop-new')) break;
   assert.match(seen, /shop-new/);

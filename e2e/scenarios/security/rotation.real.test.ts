@@ -1,5 +1,5 @@
-// Rotates the CA during calls between two services, with certificates that live for seconds: no call may fail, and programs must use new
-// certificates at once. ROTATION_S=180 LEAF_S=10 repeats the rotation for 180 seconds.
+// Rotates the CA during calls between two services, with certificates that live for seconds: no call may fail, and
+// programs must use new certificates at once. ROTATION_S=180 LEAF_S=10 repeats the rotation for 180 seconds.
 import assert from 'node:assert/strict';
 import { after, before, test, type TestContext } from 'node:test';
 import type { Cluster } from '#e2e/harness/cluster.ts';
@@ -39,7 +39,15 @@ http.createServer((req, res) => {
 let cluster: Cluster;
 
 before(async () => {
-  cluster = await startCluster({ name: 'rotation', nodes: 2, controllers: 2, firstHost: 141, caddy: false, leafS, isDirect: true });
+  cluster = await startCluster({
+    name: 'rotation',
+    nodes: 2,
+    controllers: 2,
+    firstHost: 141,
+    caddy: false,
+    leafS,
+    isDirect: true,
+  });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
   const on = (zone: string, env: Record<string, string> = {}): Manifest => ({
@@ -71,7 +79,10 @@ interface Authority {
   state: 'published' | 'signing' | 'retired';
 }
 
-/** The CAs in use: a root and its issuing CA, and more during a rotation. Read from the store, because waits call this often. */
+/**
+ * The CAs in use: a root and its issuing CA, and more during a rotation. Read from the store, because waits call this
+ * often.
+ */
 async function authorities(): Promise<Authority[]> {
   const record = await readRecord<{ authorities: Authority[] }>(cluster, 'mtls/ca');
   return record?.authorities.filter(({ state }) => state !== 'retired') ?? [];
@@ -96,7 +107,12 @@ async function rotate(): Promise<string> {
     (await authorities()).some(({ ca_id: id, state }) => id === next && state === 'signing'),
   );
   await killLeader();
-  await eventually(cluster, `nothing of ${previous} to be left`, async () => (await authorities()).length === 2, patienceMs + 2000 * leafS);
+  await eventually(
+    cluster,
+    `nothing of ${previous} to be left`,
+    async () => (await authorities()).length === 2,
+    patienceMs + 2000 * leafS,
+  );
   assert.equal((await status()).rotation, undefined);
   return next;
 }
@@ -117,10 +133,19 @@ test('no call fails during two CA rotations, and all certificates are then signe
     t.diagnostic(`${calls.samples.length} calls, ${signing.length} rotations, certificates of ${leafS} s`);
   }
   assert.deepEqual(failures(calls.samples, 200), []);
-  for (const path of ['mtls/certs/nodes/node-1', 'mtls/certs/nodes/node-2', 'mtls/issued/back/node-1', 'mtls/issued/front/node-2'])
+  for (const path of [
+    'mtls/certs/nodes/node-1',
+    'mtls/certs/nodes/node-2',
+    'mtls/issued/back/node-1',
+    'mtls/issued/front/node-2',
+  ])
     assert.equal((await readRecord(cluster, path))?.['ca_id'], signing.at(-1), path);
   const acts = await cluster.ctlJson<{ action: string; subject: string }[]>(['audit', 'list']);
   for (const caId of signing)
     for (const action of ['ca_published', 'ca_signing'])
-      assert.equal(acts.filter((act) => act.action === action && act.subject === `ca/${caId}`).length, 1, `${action} ${caId}`);
+      assert.equal(
+        acts.filter((act) => act.action === action && act.subject === `ca/${caId}`).length,
+        1,
+        `${action} ${caId}`,
+      );
 });

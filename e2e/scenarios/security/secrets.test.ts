@@ -10,7 +10,16 @@ import { paths } from '#api/protocol.ts';
 import { type AgentHandle, type Cluster, logIn, startCluster } from '#e2e/harness/cluster.ts';
 import { digestsAt, secretApp } from '#e2e/harness/secret-app.ts';
 import { first } from '#e2e/scenarios/killing.ts';
-import { apply, eventually, instances, nodesActive, nodesOf, probing, readyInstances, rollOut } from '#e2e/scenarios/support.ts';
+import {
+  apply,
+  eventually,
+  instances,
+  nodesActive,
+  nodesOf,
+  probing,
+  readyInstances,
+  rollOut,
+} from '#e2e/scenarios/support.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { secretsPrefix } from '#model/core/keys.ts';
 import { allKinds } from '#ops/store/kinds.ts';
@@ -69,10 +78,9 @@ before(async () => {
   const fromStdin = ['--from-file', '-'];
   await eventually(cluster, 'a controller', () => must(['secret', 'set', 'shop/token', ...fromStdin], firstFile));
   await must(['secret', 'create', 'blog/token', ...fromStdin], other);
-  const password = JSON.parse(await must(['secret', 'encrypt', 'shop/password', '-o', 'json', ...fromStdin], variable)) as Record<
-    string,
-    unknown
-  >;
+  const password = JSON.parse(
+    await must(['secret', 'encrypt', 'shop/password', '-o', 'json', ...fromStdin], variable),
+  ) as Record<string, unknown>;
   await rollOut(cluster, password, shopAt('a'), serviceOf('blog', 'b', [{ name: 'token' }]));
   await appWith('shop', firstFile);
   await must(['secret', 'set', 'shop/token', '--wait=300s', ...fromStdin], file);
@@ -84,7 +92,9 @@ after(() => cluster?.stop());
 /** Whether the bytes contain one of the values: as it is, in hex, or in base64 at any offset. */
 function contains(bytes: Buffer | string, values: readonly string[]): boolean {
   const inBase64 = (value: string): string[] => [0, 1, 2].map((at) => btoa(value.slice(at, at + 45)));
-  return values.flatMap((value) => [value, Buffer.from(value).toString('hex'), ...inBase64(value)]).some((form) => bytes.includes(form));
+  return values
+    .flatMap((value) => [value, Buffer.from(value).toString('hex'), ...inBase64(value)])
+    .some((form) => bytes.includes(form));
 }
 
 function filesWith(files: readonly string[], values: readonly string[]): string[] {
@@ -99,14 +109,22 @@ function filesWith(files: readonly string[], values: readonly string[]): string[
 }
 
 const filesBelow = (dir: string): string[] =>
-  readdirSync(dir, { recursive: true, withFileTypes: true }).flatMap((entry) => (entry.isFile() ? join(entry.parentPath, entry.name) : []));
+  readdirSync(dir, { recursive: true, withFileTypes: true }).flatMap((entry) =>
+    entry.isFile() ? join(entry.parentPath, entry.name) : [],
+  );
 
 const memoryOf = ({ dataDir }: AgentHandle): string[] => filesBelow(openMemoryFiles(dataDir).root);
 
 function askFor(agent: AgentHandle, instance: { service: string; instance_id: string }, service?: string) {
   const { cert: certPem, key: keyPem } = held(agent, service);
   const body = { service: instance.service, instance_id: instance.instance_id };
-  const request = { method: 'POST', path: paths.instanceSecrets, roots: rootsOf(agent), own: { certPem, keyPem }, body } as const;
+  const request = {
+    method: 'POST',
+    path: paths.instanceSecrets,
+    roots: rootsOf(agent),
+    own: { certPem, keyPem },
+    body,
+  } as const;
   return callApi(first(cluster.controllers).apiUrl, request);
 }
 
@@ -114,7 +132,18 @@ test('a value is in its instance, and in no store, export, log, process list or 
   const app = await appWith('shop', file);
   assert.equal(app.variable, sha256Hex(variable));
   const admin = join(cluster.dir, 'admin');
-  await must(['store', 'credentials', '--name', 'admin', '--role', 'admin', '--out', admin, '--ca-dir', join(cluster.dir, 'ca')]);
+  await must([
+    'store',
+    'credentials',
+    '--name',
+    'admin',
+    '--role',
+    'admin',
+    '--out',
+    admin,
+    '--ca-dir',
+    join(cluster.dir, 'ca'),
+  ]);
   await must(['store', 'export', join(cluster.dir, 'export'), '--config', join(admin, 'config.toml')]);
   const stored = filesBelow(cluster.etcd.dataDir);
   const searched = [...stored, ...filesBelow(cluster.dir), ...globSync('/proc/*/cmdline'), ...memoryOf(two)];
@@ -140,9 +169,13 @@ test('a viewer gets no value from any record, event, log or audit record, and no
     ['logs', 'shop-web'],
   ];
   let seen = '';
-  for (const args of [...reads, ...allKinds.map((kind) => ['get', kind])]) seen += (await asViewer(...args, '-o', 'json')).stdout;
+  for (const args of [...reads, ...allKinds.map((kind) => ['get', kind])])
+    seen += (await asViewer(...args, '-o', 'json')).stdout;
   const audit = await must(['audit', 'list', '-o', 'json']);
-  assert.deepEqual([contains(seen, [plain]), contains(seen + audit, ofShop), seen.includes('ciphertext')], [true, false, false]);
+  assert.deepEqual(
+    [contains(seen, [plain]), contains(seen + audit, ofShop), seen.includes('ciphertext')],
+    [true, false, false],
+  );
   for (const action of ['secret_created', 'secret_updated', 'secret_read']) assert.ok(audit.includes(action), action);
   assert.match((await asViewer('secret', 'show', 'shop/token')).stderr, /needs the role deployer/);
   assert.match((await asViewer('secret', 'public-key')).stdout, /^age1/);
@@ -162,7 +195,9 @@ test('another node and the service of another stack get no value, whatever they 
     ['put', 'service', '--force', '--allow-host-access'],
     JSON.stringify({ ...serviceOf('blog', 'b', [{ name: 'token', version }]), name: 'blog-thief' }),
   );
-  await eventually(cluster, 'the reason', async () => (await cluster.ctl(['why', 'blog-thief'])).stdout.includes('secret_missing'));
+  await eventually(cluster, 'the reason', async () =>
+    (await cluster.ctl(['why', 'blog-thief'])).stdout.includes('secret_missing'),
+  );
   assert.deepEqual(await instances(cluster, 'blog-thief'), []);
 });
 

@@ -1,5 +1,7 @@
-// Secures the plaintext store of a cluster during calls: agents and sidecars must follow the controllers to TLS, no call may fail.
-// With their permissions the programs must still be able to deploy a service. lost-node.test.ts shows what the permissions forbid.
+// Secures the plaintext store of a cluster during calls: agents and sidecars must follow the controllers to TLS, no
+// call may fail.
+// With their permissions the programs must still be able to deploy a service. lost-node.test.ts shows what the
+// permissions forbid.
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -124,12 +126,21 @@ interface Rotation {
   rotation?: { waits: { reason: string }[] };
 }
 
-/** Takes a rotation with these flags to its end. It must wait until etcd trusts the new CA, report what to do, and fail no call. */
+/**
+ * Takes a rotation with these flags to its end. It must wait until etcd trusts the new CA, report what to do, and fail
+ * no call.
+ */
 async function rotate(...flags: string[]): Promise<void> {
   const calls = steadyCalls(address, 'front');
   const status = () => cluster.ctlJson<Rotation>(['cert', 'rotate-ca', '--status']);
   const waitsFor = (code: string) => async () => (await status()).rotation?.waits.some(({ reason }) => reason === code);
-  const { ca_id: next } = await cluster.ctlJson<{ ca_id: string }>(['cert', 'rotate-ca', '--ca-dir', `${cluster.dir}/ca`, ...flags]);
+  const { ca_id: next } = await cluster.ctlJson<{ ca_id: string }>([
+    'cert',
+    'rotate-ca',
+    '--ca-dir',
+    `${cluster.dir}/ca`,
+    ...flags,
+  ]);
   await eventually(cluster, 'the rotation to wait for etcd', waitsFor('ca_store_distrusts'));
   const { members } = await runSecure(cluster);
   assert.match(first(first(members).lacks), new RegExp(`does not accept certificates of the CA ${next}`));
@@ -138,7 +149,8 @@ async function rotate(...flags: string[]): Promise<void> {
   await eventually(cluster, 'the rotation to wait for the certificate of etcd', waitsFor('ca_store_outdated'));
   // etcd reads these files for each handshake, so it needs no restart.
   await runSecure(cluster);
-  // Every certificate is replaced, with the permissions of the secured store. `--finish` does not wait until the previous ones expire.
+  // Every certificate is replaced, with the permissions of the secured store. `--finish` does not wait until the
+  // previous ones expire.
   await eventually(
     cluster,
     'the rotation to be over',
@@ -190,8 +202,14 @@ test('a joined machine gets store permissions, and loses them when its node is d
   writeFileSync(config, own);
   const [command, ...more] = commandOf('agent');
   const args = [...more, 'join', ...(await cluster.joinArgs()), '--config', config, '--ip', '127.0.0.154'];
-  late.program = startProgram(cluster.scratch, { name: nodeId, command, args, logFile: join(cluster.dir, `${nodeId}.log`) });
-  const node = async () => (await cluster.ctlJson<Manifest[]>(['get', 'node'])).find((one) => one['node_id'] === nodeId);
+  late.program = startProgram(cluster.scratch, {
+    name: nodeId,
+    command,
+    args,
+    logFile: join(cluster.dir, `${nodeId}.log`),
+  });
+  const node = async () =>
+    (await cluster.ctlJson<Manifest[]>(['get', 'node'])).find((one) => one['node_id'] === nodeId);
   await eventually(cluster, 'the late node to be active', async () => (await node())?.['state'] === 'active');
   const store = storeAs(cluster, late);
   try {

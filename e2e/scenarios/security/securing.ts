@@ -28,7 +28,9 @@ export function storeAsOperator(cluster: Cluster): Store {
   return openEtcd({ endpoints: securedEndpoints(cluster), ...files });
 }
 
-/** Gives the store TLS and permissions, restarts the controllers with https, and waits until the agents have followed. */
+/**
+ * Gives the store TLS and permissions, restarts the controllers with https, and waits until the agents have followed.
+ */
 export async function secureStore(cluster: Cluster): Promise<void> {
   const { members } = await runSecure(cluster);
   await Promise.all(cluster.controllers.map(({ program }) => program.stop('SIGTERM')));

@@ -33,7 +33,10 @@ before(async () => {
 after(() => Promise.all([api.close(), scratch.close()]));
 
 async function ctl(env: Record<string, string>, line: string, input = ''): Promise<string> {
-  const { ended, printed } = runHere(line.split(' '), { env: { HOME: scratch.dir, PHOTONCLOUD_TIMEOUT: '5m', ...env }, input });
+  const { ended, printed } = runHere(line.split(' '), {
+    env: { HOME: scratch.dir, PHOTONCLOUD_TIMEOUT: '5m', ...env },
+    input,
+  });
   return `${await ended} ${printed.out}${printed.err}`;
 }
 
@@ -43,7 +46,12 @@ const service = (name: string): string => `kind: Service\nname: ${name}\nrun: {i
 /** Starts a server with a controller's certificate, and returns its address. */
 async function serve(t: TestContext, respond: RequestListener, { issuing, root } = api.authorities): Promise<string> {
   const key = generateKey();
-  const { certPem } = issueServerCertificate(issuing, { dns: [], ips: ['127.0.0.1'], publicKey: key.privateKey, now: Date.now() });
+  const { certPem } = issueServerCertificate(issuing, {
+    dns: [],
+    ips: ['127.0.0.1'],
+    publicKey: key.privateKey,
+    now: Date.now(),
+  });
   const server = createServer({ key: key.privateKeyPem, cert: certPem + issuing.certPem + root.certPem }, respond);
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.after(() => server.close());
@@ -58,14 +66,24 @@ test('a pipeline passes a lost controller, and sends nothing to a server with an
   writeFileSync(file, api.authorities.root.certPem);
   const env = at(closed, foreign, api.url(1));
   assert.match(await ctl(env, 'apply -f -', service('first')), /^0 service\/first created/);
-  assert.match(await ctl({ ...env, PHOTONCLOUD_CA_FINGERPRINT: '', PHOTONCLOUD_CA_FILE: file }, 'get service'), /^0 .*first/s);
+  assert.match(
+    await ctl({ ...env, PHOTONCLOUD_CA_FINGERPRINT: '', PHOTONCLOUD_CA_FILE: file }, 'get service'),
+    /^0 .*first/s,
+  );
   assert.deepEqual(asked, []);
 });
 
 test('if no address works, the error is that of a server that runs', async () => {
   const env = at(closed, api.url());
-  assert.match(await ctl({ ...env, PHOTONCLOUD_CA_FINGERPRINT: '0'.repeat(64) }, 'status'), /^1 .*presented the root CA/);
-  assert.ok((await ctl({ ...env, PHOTONCLOUD_CA_FINGERPRINT: '' }, 'status')).includes(`does not trust the certificate of ${api.url()}`));
+  assert.match(
+    await ctl({ ...env, PHOTONCLOUD_CA_FINGERPRINT: '0'.repeat(64) }, 'status'),
+    /^1 .*presented the root CA/,
+  );
+  assert.ok(
+    (await ctl({ ...env, PHOTONCLOUD_CA_FINGERPRINT: '' }, 'status')).includes(
+      `does not trust the certificate of ${api.url()}`,
+    ),
+  );
   assert.match(await ctl(at(closed), 'status'), /^[14] .*ECONNREFUSED/);
   assert.match(await ctl(at(api.url(), 'http://127.0.0.1:1'), 'status'), /^2 .*is not valid/);
 });
@@ -74,18 +92,29 @@ test('a controller without the store gets no change, from a pipeline or a saved 
   const asked: unknown[] = [];
   const cutOff = await serve(t, ({ url }, response) => {
     asked.push(url);
-    response.writeHead(503, { 'content-type': mediaTypes.error }).end(JSON.stringify({ code: 'store_unreachable', detail: 'no store' }));
+    response
+      .writeHead(503, { 'content-type': mediaTypes.error })
+      .end(JSON.stringify({ code: 'store_unreachable', detail: 'no store' }));
   });
   assert.match(await ctl(at(cutOff, api.url()), 'apply -f -', service('second')), /^0 service\/second created/);
   assert.deepEqual(asked, [controllersPath]);
   assert.match(await ctl(credentials, `login ${cutOff},${api.url()}`), /^0 logged in/);
   assert.match(await ctl({}, 'get service'), /^0 /);
-  assert.deepEqual(asked, [controllersPath, controllersPath], 'a saved login starts at the controller that has answered');
+  assert.deepEqual(
+    asked,
+    [controllersPath, controllersPath],
+    'a saved login starts at the controller that has answered',
+  );
   const file = join(scratch.dir, '.config/photoncloud/contexts/demo.json');
   // As with a public certificate at the first address.
   writeFileSync(
     file,
-    JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), answered: cutOff, controllers: [cutOff, api.url()], ca_pem: undefined }),
+    JSON.stringify({
+      ...JSON.parse(readFileSync(file, 'utf8')),
+      answered: cutOff,
+      controllers: [cutOff, api.url()],
+      ca_pem: undefined,
+    }),
   );
   assert.match(await ctl({}, 'secret set key --from-file -', 'value'), /^0 /);
   assert.deepEqual(asked, [controllersPath, controllersPath, controllersPath]);
@@ -97,12 +126,17 @@ test('if the answer to a change is lost, the next controller does not make it ag
   let lost = 0;
   const relay = async (...[request, response]: Parameters<RequestListener>): Promise<void> => {
     const { headers, method = '', url = '' } = request;
-    const answer = await text(await api.send(url, { method, headers, ...(method === 'POST' && { body: await text(request) }) }));
+    const answer = await text(
+      await api.send(url, { method, headers, ...(method === 'POST' && { body: await text(request) }) }),
+    );
     if (url === controllersPath) response.end(answer);
     else response.destroy(new Error(`lost ${++lost}`));
   };
   const dying = await serve(t, (request, response) => void relay(request, response));
-  assert.match(await ctl(at(dying, api.url(1)), 'node token create'), /^[14] .*has succeeded, but its result was not kept/);
+  assert.match(
+    await ctl(at(dying, api.url(1)), 'node token create'),
+    /^[14] .*has succeeded, but its result was not kept/,
+  );
   assert.ok(lost > 0);
   assert.equal(JSON.parse((await ctl(at(api.url()), 'node token list -o json')).slice(2)).length, 1);
 });
@@ -110,5 +144,8 @@ test('if the answer to a change is lost, the next controller does not make it ag
 test('a login link names the other controllers, and works at them', async () => {
   const printed = await ctl(at(api.url(0)), 'dashboard');
   assert.ok(printed.startsWith(`0 ${api.url(0)}/login#`) && printed.endsWith(`you can use: ${api.url(1)}\n`), printed);
-  assert.equal((await post(api, loginPaths.link, { token: /#(\w+)/.exec(printed)?.[1] }, { controller: 1 })).status, 200);
+  assert.equal(
+    (await post(api, loginPaths.link, { token: /#(\w+)/.exec(printed)?.[1] }, { controller: 1 })).status,
+    200,
+  );
 });

@@ -1,4 +1,5 @@
-// The sidecar has a user of its own: it takes over from one that ran as root, and an attacker who controls it gets no other files.
+// The sidecar has a user of its own: it takes over from one that ran as root, and an attacker who controls it gets no
+// other files.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -9,7 +10,17 @@ import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/clust
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';
-import { apply, call, eventually, failures, nodesActive, nodesOf, probing, readyInstances, steadyCalls } from '#e2e/scenarios/support.ts';
+import {
+  apply,
+  call,
+  eventually,
+  failures,
+  nodesActive,
+  nodesOf,
+  probing,
+  readyInstances,
+  steadyCalls,
+} from '#e2e/scenarios/support.ts';
 
 const sidecarUid = 65_901;
 /** Calls db through the local port 80 of the sidecar. */
@@ -45,7 +56,11 @@ before(async () => {
   mkdirSync(shared);
   chmodSync(shared, 0o777);
   file = join(shared, 'data');
-  await apply(cluster, serviceOf('db', db, { FILE: file }), serviceOf('front', front, {}, { upstreams: [{ service: 'db', bind: 80 }] }));
+  await apply(
+    cluster,
+    serviceOf('db', db, { FILE: file }),
+    serviceOf('front', front, {}, { upstreams: [{ service: 'db', bind: 80 }] }),
+  );
   await readyInstances(cluster, 'db', 1);
   const { ip: host, port } = first(await readyInstances(cluster, 'front', 1));
   address = { host, port };
@@ -57,7 +72,8 @@ after(async () => {
   await engine?.stop();
 });
 
-const answers = () => eventually(cluster, 'a call through the sidecar', async () => (await call(address, 'front')).status === 200);
+const answers = () =>
+  eventually(cluster, 'a call through the sidecar', async () => (await call(address, 'front')).status === 200);
 
 const sidecarPid = (): number =>
   (JSON.parse(readFileSync(join(agent.dataDir, 'processes/mesh-agent.json'), 'utf8')) as { pid?: number }).pid ?? 0;
@@ -88,7 +104,13 @@ async function inSidecar<T>(expression: string): Promise<T> {
   });
   const socket = new WebSocket(target?.webSocketDebuggerUrl ?? '');
   await once(socket, 'open');
-  socket.send(JSON.stringify({ id: 1, method: 'Runtime.evaluate', params: { expression, awaitPromise: true, returnByValue: true } }));
+  socket.send(
+    JSON.stringify({
+      id: 1,
+      method: 'Runtime.evaluate',
+      params: { expression, awaitPromise: true, returnByValue: true },
+    }),
+  );
   const [{ data }] = (await once(socket, 'message')) as [{ data: string }];
   socket.close();
   return (JSON.parse(data) as { result: { result: { value: T } } }).result.result.value;
@@ -109,14 +131,18 @@ test('a sidecar gets its own user, and passes its ports on to the next one, with
 });
 
 test('a killed worker is replaced at the ports that a sidecar of root has opened', async () => {
-  const workers = (): string[] => readFileSync(`/proc/${sidecarPid()}/task/${sidecarPid()}/children`, 'utf8').trim().split(' ');
+  const workers = (): string[] =>
+    readFileSync(`/proc/${sidecarPid()}/task/${sidecarPid()}/children`, 'utf8').trim().split(' ');
   const [killed = ''] = workers();
   process.kill(Number(killed), 'SIGKILL');
   await waitFor('another worker', () => workers().length === 2 && !workers().includes(killed));
   const admin = createSidecarAdmin(join(agent.dataDir, 'mesh/admin.sock'));
   await waitFor('all workers to serve both services', async () => {
     const services = (await admin.services()) ?? [];
-    return services.length === 2 && services.every(({ configDigest, problems }) => configDigest !== '' && problems.length === 0);
+    return (
+      services.length === 2 &&
+      services.every(({ configDigest, problems }) => configDigest !== '' && problems.length === 0)
+    );
   });
   await answers();
 });
@@ -157,5 +183,8 @@ test('a sidecar that is taken over reads no files of the agent or of services, a
     'end the agent': ended,
     engine: reached,
   } = tried;
-  assert.deepEqual([own, changed, moved, root, ended, reached], ['done', 'EACCES', 'EPERM', 'EPERM', 'EPERM', 'EACCES']);
+  assert.deepEqual(
+    [own, changed, moved, root, ended, reached],
+    ['done', 'EACCES', 'EPERM', 'EPERM', 'EPERM', 'EACCES'],
+  );
 });

@@ -1,4 +1,5 @@
-// Which output of previous instances a user of a stack can read: a controller's API on a store in memory, and an agent's on real files.
+// Which output of previous instances a user of a stack can read: a controller's API on a store in memory, and an
+// agent's on real files.
 import assert from 'node:assert/strict';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';

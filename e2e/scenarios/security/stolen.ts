@@ -1,4 +1,5 @@
-// What an attacker with the files of a node can use: its certificates and their keys, which open the store and the mesh.
+// What an attacker with the files of a node can use: its certificates and their keys, which open the store and the
+// mesh.
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -32,7 +33,8 @@ export function held({ dataDir }: Pick<AgentHandle, 'dataDir'>, service?: string
 }
 
 /** The roots that a node trusts. */
-export const rootsOf = ({ dataDir }: Pick<AgentHandle, 'dataDir'>): string => readFileSync(join(dataDir, 'identity/bundle.pem'), 'utf8');
+export const rootsOf = ({ dataDir }: Pick<AgentHandle, 'dataDir'>): string =>
+  readFileSync(join(dataDir, 'identity/bundle.pem'), 'utf8');
 
 /** Opens the secured store with a certificate from a node's disk: that of a service, or the node's own. */
 export function storeAs(cluster: Pick<Cluster, 'endpoints'>, agent: AgentHandle, service?: string): Store {
@@ -48,7 +50,10 @@ export const denied = (call: Promise<unknown>): Promise<void> =>
   assert.rejects(call, (error) => error instanceof PhotonError && error.code === 'store_denied');
 
 /** Calls an instance at the port of its sidecar. Returns the status, or 0 if the sidecar refuses the caller. */
-export function callWith({ cert, key }: Partial<Credentials>, { ip, mesh_port: port = 0, service }: Instance): Promise<number> {
+export function callWith(
+  { cert, key }: Partial<Credentials>,
+  { ip, mesh_port: port = 0, service }: Instance,
+): Promise<number> {
   return new Promise((resolve) => {
     const socket = connectTls({ host: ip, port, cert, key, rejectUnauthorized: false, timeout: patienceMs });
     let said = '';

@@ -1,4 +1,5 @@
-// etcd has no shares: an attacker with the certificate of node-2 writes as fast as it can, and the controller must stop it.
+// etcd has no shares: an attacker with the certificate of node-2 writes as fast as it can, and the controller must stop
+// it.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/cluster.ts';
@@ -33,8 +34,10 @@ after(async () => {
 });
 
 const put = (path: string, value = large) => asNode.transact([], [{ type: 'put', key: key(cluster, path), value }]);
-const keysBelow = async (path: string): Promise<number> => (await asOperator.list(key(cluster, path), { keysOnly: true })).kvs.length;
-const hasNoKeys = async (): Promise<boolean> => (await keysBelow('reports/node-2/')) + (await keysBelow('liveness/node-2')) === 0;
+const keysBelow = async (path: string): Promise<number> =>
+  (await asOperator.list(key(cluster, path), { keysOnly: true })).kvs.length;
+const hasNoKeys = async (): Promise<boolean> =>
+  (await keysBelow('reports/node-2/')) + (await keysBelow('liveness/node-2')) === 0;
 const printed = async (...args: string[]): Promise<string> => (await cluster.ctl(args)).stdout;
 
 async function isSuspended(node: string): Promise<boolean> {
@@ -47,7 +50,9 @@ async function flood(pathOf: (at: number) => string): Promise<void> {
   let at = 0;
   const write = async (): Promise<void> => {
     for (;;)
-      await put(pathOf(at++)).catch((thrown: { code: string }) => (thrown.code === 'store_timeout' ? undefined : Promise.reject(thrown)));
+      await put(pathOf(at++)).catch((thrown: { code: string }) =>
+        thrown.code === 'store_timeout' ? undefined : Promise.reject(thrown),
+      );
   };
   await Promise.all(Array.from({ length: 4 }, () => denied(write())));
   await eventually(cluster, 'the condition', () => isSuspended('node-2'));

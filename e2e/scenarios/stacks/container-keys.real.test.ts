@@ -35,17 +35,49 @@ server.bind(53, () => setInterval(async () => console.log('found ' + (await ask(
 
 async function deploy(version: number): Promise<void> {
   const script = `echo "$$VERSION $(/busybox hostname) $(/busybox tty)"; /busybox seq -s '' 9999; exec /busybox httpd -f -p 8080 #${'.'.repeat(5000)}`;
-  const app = { image: benchImage, expose: [8080], entrypoint: [], command: ['/busybox', 'sh', '-c', script], stop_signal: 'SIGKILL' };
+  const app = {
+    image: benchImage,
+    expose: [8080],
+    entrypoint: [],
+    command: ['/busybox', 'sh', '-c', script],
+    stop_signal: 'SIGKILL',
+  };
   const services = {
     mq: { ...app, hostname: 'rabbit', tty: true, environment: { VERSION: version, 'discovery.type': 'single-node' } },
-    web: { ...app, container_name: 'web', environment: { VERSION: version }, cpu_shares: 512, logging: { options: { 'max-size': '1m' } } },
-    blocker: { image: programsImage, entrypoint: ['node', '-e', resolver], dns: '127.0.0.1', init: true, stop_signal: 'SIGRTMIN+3' },
+    web: {
+      ...app,
+      container_name: 'web',
+      environment: { VERSION: version },
+      cpu_shares: 512,
+      logging: { options: { 'max-size': '1m' } },
+    },
+    blocker: {
+      image: programsImage,
+      entrypoint: ['node', '-e', resolver],
+      dns: '127.0.0.1',
+      init: true,
+      stop_signal: 'SIGRTMIN+3',
+    },
     offline: { ...app, network_mode: 'none', environment: { VERSION: version } },
-    plain: { image: benchImage, expose: [8080], entrypoint: '', stop_signal: 'SIGKILL', security_opt: ['seccomp:unconfined'] },
+    plain: {
+      image: benchImage,
+      expose: [8080],
+      entrypoint: '',
+      stop_signal: 'SIGKILL',
+      security_opt: ['seccomp:unconfined'],
+    },
   };
   const file = join(cluster.scratch.dir, 'compose.yaml');
   writeFileSync(file, JSON.stringify({ services }));
-  const { code, stderr, stdout } = await cluster.ctl(['stack', 'deploy', 'shop', '-f', file, '--allow-host-access', '--wait=300s']);
+  const { code, stderr, stdout } = await cluster.ctl([
+    'stack',
+    'deploy',
+    'shop',
+    '-f',
+    file,
+    '--allow-host-access',
+    '--wait=300s',
+  ]);
   assert.equal(code, 0, stdout + stderr);
   assert.doesNotMatch(stderr, /is ignored/);
 }
@@ -74,7 +106,10 @@ test('with network_mode none, a container has only its loopback interface', asyn
 
 test('with a grant, a container runs without seccomp', async () => {
   const [plain] = await containers(engine, cluster, 'shop-plain');
-  assert.match(await docker(engine, 'inspect', '--format={{.HostConfig.SecurityOpt}}', plain?.id ?? ''), /seccomp=unconfined/);
+  assert.match(
+    await docker(engine, 'inspect', '--format={{.HostConfig.SecurityOpt}}', plain?.id ?? ''),
+    /seccomp=unconfined/,
+  );
 });
 
 test('a container with its own DNS server asks it for all names but those of services', async () => {

@@ -22,7 +22,12 @@ after(async () => {
   await scene?.engine.stop();
 });
 
-async function deploy(stack: string, services: object, rest: object = {}, ...flags: string[]): ReturnType<Scene['cluster']['ctl']> {
+async function deploy(
+  stack: string,
+  services: object,
+  rest: object = {},
+  ...flags: string[]
+): ReturnType<Scene['cluster']['ctl']> {
   const file = join(scene.cluster.dir, `${stack}.yaml`);
   await writeFile(file, JSON.stringify({ services, ...rest }));
   return scene.cluster.ctl(['stack', 'deploy', stack, '-f', file, '--wait=300s', ...flags]);
@@ -52,7 +57,8 @@ test('a global service runs on each node, and leaves a drained one', async () =>
   const { cluster } = scene;
   const deployed = await deploy('all', { agent: { ...server, stop_grace_period: '0s', deploy: { mode: 'global' } } });
   assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
-  const nodes = async (): Promise<string[]> => (await instances(cluster, 'all-agent')).map(({ node_id: id }) => id).sort();
+  const nodes = async (): Promise<string[]> =>
+    (await instances(cluster, 'all-agent')).map(({ node_id: id }) => id).sort();
   const [first = '', second] = cluster.agents.map(({ nodeId }) => nodeId);
   assert.deepEqual(await nodes(), [first, second]);
   const drained = await cluster.ctl(['node', 'drain', first, '--wait=300s']);
@@ -64,13 +70,24 @@ test('a global service runs on each node, and leaves a drained one', async () =>
 const sh = (script: string): { command: string[] } => ({ command: ['/busybox', 'sh', '-ec', script] });
 
 test('pre_start runs while the service is stopped, and post_start before its dependents start', async () => {
-  const serves = 'echo start >>/data/log; trap "echo stop >>/data/log; exit" TERM; /busybox httpd -f -p 8080 -h /data & wait';
+  const serves =
+    'echo start >>/data/log; trap "echo stop >>/data/log; exit" TERM; /busybox httpd -f -p 8080 -h /data & wait';
   const web = { ...server, ...sh(serves), volumes: ['/data'], pre_start: [sh('echo pre $$VERSION >>/data/log')] };
   const waits = 'until /busybox wget -qO- http://127.0.0.1:8080/log; do /busybox sleep 0.1; done';
   for (const VERSION of [1, 2]) {
     const deployed = await deploy('hooks', {
-      web: { ...web, environment: { VERSION }, post_start: [sh(`${waits}; /busybox sleep 2; echo post $$VERSION >>/data/log`)] },
-      reader: { image: benchImage, ...sh('/busybox grep "post 1" /data/log'), volumes_from: ['web'], depends_on: ['web'], restart: 'no' },
+      web: {
+        ...web,
+        environment: { VERSION },
+        post_start: [sh(`${waits}; /busybox sleep 2; echo post $$VERSION >>/data/log`)],
+      },
+      reader: {
+        image: benchImage,
+        ...sh('/busybox grep "post 1" /data/log'),
+        volumes_from: ['web'],
+        depends_on: ['web'],
+        restart: 'no',
+      },
     });
     assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
   }
@@ -101,7 +118,9 @@ test('if a deployment changes a database and its migration, the job sees the new
 
 test('a failed hook ends the wait with its output', async () => {
   for (const key of ['pre_start', 'post_start']) {
-    const deployed = await deploy(key.replace('_', '-'), { web: { ...server, [key]: [sh('echo no such table; exit 3')] } });
+    const deployed = await deploy(key.replace('_', '-'), {
+      web: { ...server, [key]: [sh('echo no such table; exit 3')] },
+    });
     assert.equal(deployed.code, 1, deployed.stdout + deployed.stderr);
     assert.match(deployed.stdout + deployed.stderr, /exited with code 3.*no such table/s);
   }
@@ -118,13 +137,18 @@ const statusOf = async (stack: string): Promise<string> => (await scene.cluster.
 
 test('a cron job runs on its schedule, stack stop pauses it, and stack start resumes it', async () => {
   const { cluster } = scene;
-  const deployed = await deploy('cron', { tick: { image: benchImage, ...sh('echo tick'), ...onSchedule('* * * * *') } });
+  const deployed = await deploy('cron', {
+    tick: { image: benchImage, ...sh('echo tick'), ...onSchedule('* * * * *') },
+  });
   assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
   await eventually(cluster, 'a run to succeed', async () => /^cron-tick +succeeded /m.test(await statusOf('cron')));
   const jobAfter = async (verb: string): Promise<JobSummary> => {
     const { code, stderr, stdout } = await cluster.ctl(['stack', verb, 'cron', '--wait=300s']);
     assert.equal(code, 0, stdout + stderr);
-    return (await cluster.ctlJson<JobSummary[]>(['job', 'list'])).find(({ job }) => job === 'cron-tick') ?? assert.fail('no job');
+    return (
+      (await cluster.ctlJson<JobSummary[]>(['job', 'list'])).find(({ job }) => job === 'cron-tick') ??
+      assert.fail('no job')
+    );
   };
   const stopped = await jobAfter('stop');
   assert.deepEqual([stopped.last_run?.trigger, stopped.next_run_at], ['schedule', undefined]);
@@ -147,9 +171,22 @@ test('in a cluster that denies calls, the first call of a service succeeds on a 
   await apply(cluster, { kind: 'ClusterMeta', ...(await readRecord(cluster, 'meta')), mesh_access: 'deny' });
   const healthcheck = { test: ['CMD', '/busybox', 'wget', '-qO-', 'http://127.0.0.1:8080/healthz'] };
   const callFrom = (network: string): ReturnType<typeof deploy> => {
-    const entrypoint = ['/busybox', 'sh', '-c', '/busybox timeout 20 /busybox wget -qO- http://net-db:8080/healthz || exit 9'];
-    const caller = { image: benchImage, entrypoint, restart: 'no', depends_on: { db: { condition: 'service_healthy' } } };
-    const services = { db: { ...server, healthcheck, networks: ['back'] }, [network]: { ...caller, networks: [network] } };
+    const entrypoint = [
+      '/busybox',
+      'sh',
+      '-c',
+      '/busybox timeout 20 /busybox wget -qO- http://net-db:8080/healthz || exit 9',
+    ];
+    const caller = {
+      image: benchImage,
+      entrypoint,
+      restart: 'no',
+      depends_on: { db: { condition: 'service_healthy' } },
+    };
+    const services = {
+      db: { ...server, healthcheck, networks: ['back'] },
+      [network]: { ...caller, networks: [network] },
+    };
     return deploy('net', services, { networks: { back: {}, front: {} } });
   };
   const allowed = await callFrom('back');

@@ -1,6 +1,7 @@
-// Jobs in the simulated cluster: operations that start, stop, edit and delete runs, tasks that end at random, and the laws for them.
-// Guarantees: the ends of tasks have their own random source, derived from the seed. Each law allows for information that the writer could
-// not have yet, and for manual changes by the operator.
+// Jobs in the simulated cluster: operations that start, stop, edit and delete runs, tasks that end at random, and the
+// laws for them.
+// Guarantees: the ends of tasks have their own random source, derived from the seed. Each law allows for information
+// that the writer could not have yet, and for manual changes by the operator.
 import type { Operation, Scene } from './scene.ts';
 import type { WatchEvent } from '#platform/ports.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
@@ -24,7 +25,13 @@ export const jobOperations: readonly Operation[] = [
     run: async ({ operator, world }, draw) => {
       const service = draw.of(operator.jobs.keys()) ?? '';
       const run_id = `run-${world.store.revision}`;
-      const run: JobRun = { service, run_id, trigger: 'operator', created_at: timestamp(world.clock.now()), desired: 'running' };
+      const run: JobRun = {
+        service,
+        run_id,
+        trigger: 'operator',
+        created_at: timestamp(world.clock.now()),
+        desired: 'running',
+      };
       await operator.write(keyOf(clusterId, 'job-run', service, run_id), run);
       return `${service} ${run_id}`;
     },
@@ -69,11 +76,15 @@ export async function pauseSchedules({ operator }: Scene): Promise<void> {
 
 /** Differences from the expected state of jobs after all runs should have ended. */
 export function missingOfJobs({ history, operator }: Scene): string[] {
-  const found = activeRuns(history).map(({ record }) => `${record.service} ${record.run_id} has not ended: ${record.message}`);
+  const found = activeRuns(history).map(
+    ({ record }) => `${record.service} ${record.run_id} has not ended: ${record.message}`,
+  );
   for (const { name, job } of operator.jobs.values()) {
     const runs = [...history.records('job-run')].filter(({ record }) => record.service === name);
-    if (runs.length > (job?.keep ?? 10)) found.push(`${runs.length} runs of ${name} are stored, more than its job keeps`);
-    for (const { record } of history.instancesOf(name)) found.push(`${record.instance_id} of ${name} still exists after the run`);
+    if (runs.length > (job?.keep ?? 10))
+      found.push(`${runs.length} runs of ${name} are stored, more than its job keeps`);
+    for (const { record } of history.instancesOf(name))
+      found.push(`${record.instance_id} of ${name} still exists after the run`);
   }
   for (const { key, record } of history.records('job-output')) {
     if (!history.stored.has(keyOf(clusterId, 'job-run', record.service, record.run_id)))
@@ -134,7 +145,10 @@ export class JobLaws {
     this.#checkAlone();
   }
 
-  /** After a job is written, its schedule may start runs again that started earlier by a clock that was ahead and were deleted. */
+  /**
+   * After a job is written, its schedule may start runs again that started earlier by a clock that was ahead and were
+   * deleted.
+   */
   #resetSchedule(key: string): void {
     const service = parseKey(clusterId, key)?.ids['name'] ?? '';
     const runs = prefixOf(clusterId, 'job-run', service);
@@ -187,7 +201,8 @@ export class JobLaws {
         ];
         if (keys.some((key) => history.wasEditedWithin(key, manualChangeMs))) continue;
         const other = seen.get(task);
-        if (other !== undefined && other !== instance) this.#violate(`${task} runs twice: as ${other}, and as ${instance} on ${node.id}`);
+        if (other !== undefined && other !== instance)
+          this.#violate(`${task} runs twice: as ${other}, and as ${instance} on ${node.id}`);
         seen.set(task, instance);
       }
     }
@@ -202,7 +217,8 @@ export class JobLaws {
       if (!this.#tasks.has(instance)) continue;
       const times = (this.#started.get(instance) ?? 0) + 1;
       this.#started.set(instance, times);
-      if (times > 1 && node.machineId === node.machine) this.#violate(`${instance} was started ${times} times on ${node.id}`);
+      if (times > 1 && node.machineId === node.machine)
+        this.#violate(`${instance} was started ${times} times on ${node.id}`);
     }
   }
 }

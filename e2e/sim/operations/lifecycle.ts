@@ -1,5 +1,7 @@
-// Dependencies, disconnect limits, liveness restarts, pre-stop hooks and reinstalled machines: the operations and the laws for them.
-// Guarantees: each law allows for information that the writer could not have yet, and for manual changes by the operator.
+// Dependencies, disconnect limits, liveness restarts, pre-stop hooks and reinstalled machines: the operations and the
+// laws for them.
+// Guarantees: each law allows for information that the writer could not have yet, and for manual changes by the
+// operator.
 import type { Operation, Scene } from './scene.ts';
 import type { WatchEvent } from '#platform/ports.ts';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
@@ -51,7 +53,9 @@ export const lifecycleOperations: readonly Operation[] = [
     name: 'reinstalled',
     weight: 3,
     run: async ({ world, machines }, draw) => {
-      const alone = world.nodes.filter((node) => world.nodes.every((other) => other === node || other.machine !== node.machine));
+      const alone = world.nodes.filter((node) =>
+        world.nodes.every((other) => other === node || other.machine !== node.machine),
+      );
       const node = draw.of(alone.filter((one) => !one.off && !machines.isCut(one)));
       if (!node) return undefined;
       machines.powerOff(node.machine);
@@ -67,10 +71,12 @@ export const lifecycleOperations: readonly Operation[] = [
     name: 'ledger disconnected for long',
     weight: 4,
     run: ({ world, machines }, draw) => {
-      const runsLedger = (node: SimulatedNode): boolean => ownUnits(node).some(({ labels }) => labels.service === 'ledger');
+      const runsLedger = (node: SimulatedNode): boolean =>
+        ownUnits(node).some(({ labels }) => labels.service === 'ledger');
       const node = draw.of(world.nodes.filter((one) => !one.off && !machines.isCut(one) && runsLedger(one)));
       if (!node) return undefined;
-      // Long enough for the whole sequence: the controller waits, the agent stops the instance, and the controller replaces it.
+      // Long enough for the whole sequence: the controller waits, the agent stops the instance, and the controller
+      // replaces it.
       const forS = draw.between(120, 260);
       machines.cut(node, draw.of(['refused', 'silent'] as const) ?? 'silent', forS * 1000);
       return `${node.id} for ${Math.round(forS)} s`;
@@ -90,7 +96,8 @@ async function wipe(node: SimulatedNode): Promise<void> {
 
 /** Removes dependencies on services that no longer run. */
 export async function settleDependencies(operator: Operator): Promise<void> {
-  const isRequested = (name: string): boolean => (operator.services.get(name)?.replicas ?? (operator.services.has(name) ? 1 : 0)) > 0;
+  const isRequested = (name: string): boolean =>
+    (operator.services.get(name)?.replicas ?? (operator.services.has(name) ? 1 : 0)) > 0;
   const stuck = [...operator.services.values()].filter(({ after = [] }) => !after.every(isRequested));
   for (const { after: _after, ...rest } of stuck) await operator.put(rest);
 }
@@ -99,7 +106,9 @@ export async function settleDependencies(operator: Operator): Promise<void> {
 const viewAgeMs = 60_000;
 /** A manual change by the operator may affect decisions for this long. */
 const manualChangeMs = 300_000;
-/** Limit for one instance. Its pauses allow seven starts in the first minute, and each new run of an agent resets them. */
+/**
+ * Limit for one instance. Its pauses allow seven starts in the first minute, and each new run of an agent resets them.
+ */
 const maxStartsPerMinute = 8;
 /** Limit for the sidecar, which has shorter pauses. */
 const maxSidecarStartsPerMinute = 10;
@@ -118,7 +127,13 @@ export class LifecycleLaws {
   onRevision(events: readonly WatchEvent[]): void {
     const { history } = this.#scene;
     for (const { key, kv, type } of events) {
-      if (type !== 'put' || kv.version !== 1 || parseKey(clusterId, key)?.kind !== 'instance' || history.wasEditedWithin(key, 0)) continue;
+      if (
+        type !== 'put' ||
+        kv.version !== 1 ||
+        parseKey(clusterId, key)?.kind !== 'instance' ||
+        history.wasEditedWithin(key, 0)
+      )
+        continue;
       const record = history.record('instance', key);
       if (record?.state !== 'starting' || history.assignmentOf(record)?.restored_at !== undefined) continue;
       const service = history.record('service', keyOf(clusterId, 'service', record.service));
@@ -146,12 +161,17 @@ export class LifecycleLaws {
     if (history.wasEditedWithin(keyOf(clusterId, 'service', service.name), viewAgeMs)) return;
     for (const name of service.after ?? []) {
       const prefix = prefixOf(clusterId, 'instance', name);
-      const ready = [...history.readyAtMs.keys()].some((key) => key.startsWith(prefix) && history.wasReadyWithin(key, viewAgeMs));
+      const ready = [...history.readyAtMs.keys()].some(
+        (key) => key.startsWith(prefix) && history.wasReadyWithin(key, viewAgeMs),
+      );
       if (!ready) this.#violate(`${record.instance_id} was created although its dependency ${name} is not ready`);
     }
   }
 
-  /** With disconnect limits, an instance on a lost node is replaced only after `replace_after_s`, when its agent has stopped it. */
+  /**
+   * With disconnect limits, an instance on a lost node is replaced only after `replace_after_s`, when its agent has
+   * stopped it.
+   */
   #checkAlone(record: ServiceInstance, service: Service): void {
     const { history, world } = this.#scene;
     const { replace_after_s: replaceS, stop_after_s: stopS } = service.disconnect ?? {};
@@ -159,7 +179,11 @@ export class LifecycleLaws {
     for (const { record: other } of history.instancesOf(service.name)) {
       const early = history.absentMs(other.node_id) < replaceS * 1000 - viewAgeMs;
       if (this.#isByHand(service.name, other.node_id, other.instance_id)) continue;
-      const isKept = other.slot === record.slot && other.desired === 'running' && other.state !== 'gone' && this.#isLost(other.node_id);
+      const isKept =
+        other.slot === record.slot &&
+        other.desired === 'running' &&
+        other.state !== 'gone' &&
+        this.#isLost(other.node_id);
       if (isKept && other.instance_id !== record.instance_id && early)
         this.#violate(
           `${record.instance_id} was created ${history.absentMs(other.node_id)} ms after the node of ${other.instance_id} was lost`,
@@ -168,10 +192,13 @@ export class LifecycleLaws {
     for (const node of world.nodes) {
       if (node.id === record.node_id || !this.#isLost(node.id)) continue;
       const twin = ownUnits(node).find(
-        ({ labels, state }) => state === 'running' && labels.service === service.name && slotOf(labels.instance) === record.slot,
+        ({ labels, state }) =>
+          state === 'running' && labels.service === service.name && slotOf(labels.instance) === record.slot,
       );
       if (twin && !this.#isByHand(service.name, node.id, twin.labels.instance))
-        this.#violate(`${record.instance_id} was created while ${twin.labels.instance} still runs on the lost node ${node.id}`);
+        this.#violate(
+          `${record.instance_id} was created while ${twin.labels.instance} still runs on the lost node ${node.id}`,
+        );
     }
   }
 
@@ -197,10 +224,13 @@ export class LifecycleLaws {
     this.#seen.set(node, starts.length);
     for (let at = from; at < starts.length; at++) {
       const { instance, atMs } = starts[at] ?? { instance: '', atMs: 0 };
-      const recent = starts.filter((one) => one.instance === instance && one.atMs > atMs - 60_000 && one.atMs <= atMs).length;
+      const recent = starts.filter(
+        (one) => one.instance === instance && one.atMs > atMs - 60_000 && one.atMs <= atMs,
+      ).length;
       const runs = node.agentStarts.filter((startedMs) => startedMs > atMs - 60_000 && startedMs <= atMs).length;
       const most = instance === 'mesh-agent' ? maxSidecarStartsPerMinute : maxStartsPerMinute;
-      if (recent > most + startsOfARun * runs) this.#violate(`${instance} on ${node.id} was started ${recent} times within a minute`);
+      if (recent > most + startsOfARun * runs)
+        this.#violate(`${instance} on ${node.id} was started ${recent} times within a minute`);
     }
   }
 

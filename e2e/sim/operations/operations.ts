@@ -1,5 +1,6 @@
 // The operations of the simulation: edits by the operator, and faults.
-// Guarantees: an operation depends only on the seed. An operation that is not possible now returns undefined and changes nothing.
+// Guarantees: an operation depends only on the seed. An operation that is not possible now returns undefined and
+// changes nothing.
 // Faults end after a while, or with `endFaults`.
 import type { Random } from '#platform/ports.ts';
 import type { Kind } from '#model/core/kinds.ts';
@@ -118,7 +119,9 @@ const edits: readonly Operation[] = [
     name: 'break',
     weight: 4,
     run: async ({ operator, history }, draw) => {
-      const kind = draw.of(['service', 'instance', 'node', 'service-status', 'assignment', 'service-address'] as const) ?? 'service';
+      const kind =
+        draw.of(['service', 'instance', 'node', 'service-status', 'assignment', 'service-address'] as const) ??
+        'service';
       const key = draw.of([...history.records(kind as Kind)].map((one) => one.key).sort());
       return key !== undefined && (await operator.break(key, kind)) ? key : undefined;
     },
@@ -326,7 +329,9 @@ const faults: readonly Operation[] = [
     weight: 4,
     run: ({ world }, draw) => {
       const stallS = draw.between(3, 60);
-      const { client, name } = draw.of(draw.chance(0.6) ? clientsOf(world).slice(0, world.controllers.length) : clientsOf(world)) as Named;
+      const { client, name } = draw.of(
+        draw.chance(0.6) ? clientsOf(world).slice(0, world.controllers.length) : clientsOf(world),
+      ) as Named;
       client.faults.stallMs = stallS * 1000;
       return `the next of ${name} for ${Math.round(stallS)} s`;
     },
@@ -390,7 +395,11 @@ const faults: readonly Operation[] = [
       const healthyAfterMs = draw.between(0, 20_000);
       const stubborn = draw.chance(0.3);
       const crashes = draw.chance(0.2);
-      const behaviour = { healthyAfterMs, ignoresSignals: stubborn, ...(crashes && { exitAfterMs: 2000, exitCode: 1 }) };
+      const behaviour = {
+        healthyAfterMs,
+        ignoresSignals: stubborn,
+        ...(crashes && { exitAfterMs: 2000, exitCode: 1 }),
+      };
       host.behaviour = (instance) => (instance.startsWith('foreign-') ? {} : behaviour);
       world.clock.after(draw.between(10, 120) * 1000, () => void (host.behaviour = () => ({})));
       return `${id}: healthy after ${Math.round(healthyAfterMs)} ms${stubborn ? ', ignores signals' : ''}${crashes ? ', crashes' : ''}`;
@@ -402,7 +411,10 @@ const faults: readonly Operation[] = [
     run: ({ world, history }, draw) => {
       const node = draw.of(world.nodes) as SimulatedNode;
       const own = [...history.records('assignment')].filter(({ record }) => record.node_id === node.id && record.app);
-      const highest = Math.max(20_000, ...own.map(({ record }) => record.app?.port ?? 0).filter((port) => port < 30_000));
+      const highest = Math.max(
+        20_000,
+        ...own.map(({ record }) => record.app?.port ?? 0).filter((port) => port < 30_000),
+      );
       const port = draw.chance(0.15) ? edgePort : highest + draw.whole(1, 4);
       if (port === foreignPort || node.host.holderOf(node.appAddr, port)) return undefined;
       node.host.listen(node.appAddr, port);
@@ -429,7 +441,10 @@ interface Named {
 
 /** The store clients of all programs, those of the controllers first. */
 function clientsOf({ controllers, nodes }: World): Named[] {
-  return [...controllers.map(({ name, client }) => ({ name, client })), ...nodes.map(({ id, client }) => ({ name: id, client }))];
+  return [
+    ...controllers.map(({ name, client }) => ({ name, client })),
+    ...nodes.map(({ id, client }) => ({ name: id, client })),
+  ];
 }
 
 function setClocks({ clock }: World, programs: readonly { skew: Skew }[], ms: number): void {
@@ -470,7 +485,10 @@ export function pauseOf(random: Random): number {
   return 30_000 + 60_000 * random.next();
 }
 
-/** Ends all faults: repairs broken records, starts all machines and programs, activates all nodes and replaces missing images. */
+/**
+ * Ends all faults: repairs broken records, starts all machines and programs, activates all nodes and replaces missing
+ * images.
+ */
 export async function endFaults(scene: Scene): Promise<void> {
   const { world, operator, machines, history } = scene;
   world.isCalm = true;

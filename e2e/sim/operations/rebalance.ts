@@ -19,7 +19,10 @@ export function plannedSteps({ history, world }: Scene, withData: boolean): Reba
   const tables = emptyTables(clusterId);
   for (const { parsed } of history.stored.values()) if (parsed) putParsed(tables, parsed);
   const times = { nowMs: world.clock.now(), monotonicMs: world.clock.monotonic(), revision: world.store.revision };
-  return planRebalance({ ...times, nonce: '', newUid: '', schedules: cronSchedules, tables, memory: emptyMemory() }, { withData }).steps;
+  return planRebalance(
+    { ...times, nonce: '', newUid: '', schedules: cronSchedules, tables, memory: emptyMemory() },
+    { withData },
+  ).steps;
 }
 
 /** Requests a rebalance as `rebalance` does, but also during a mass loss. */

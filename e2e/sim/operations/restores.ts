@@ -29,7 +29,11 @@ async function requestOfNotes(scene: Scene, to: string | undefined) {
   const seeds = { revision: 0, nonce: String(world.store.revision), newUid: '' };
   const context = createContext({ ...times, ...seeds, tables, schedules: cronSchedules, memory: emptyMemory() });
   const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
-  const move = requestRestore(context, { service, slot: 0, trigger: 'operator', to, is_source_off: homeOfNotes(scene)?.off }, underWay);
+  const move = requestRestore(
+    context,
+    { service, slot: 0, trigger: 'operator', to, is_source_off: homeOfNotes(scene)?.off },
+    underWay,
+  );
   if ('advice' in move) return undefined;
   await operator.write(keyOf(clusterId, 'move', service, move.move_id), move);
   return move;
@@ -46,11 +50,14 @@ export function isolate({ machines, world }: Scene, { machine }: SimulatedNode, 
 
 /** Deletes the volumes of a node with their containers, as `docker rm --force` and `docker volume prune` do. */
 export function pruneVolumes({ world }: Scene, node: SimulatedNode): void {
-  for (const { labels } of ownUnits(node)) if (['db', service].includes(labels.service)) node.host.docker.removeByHand(labels.instance);
+  for (const { labels } of ownUnits(node))
+    if (['db', service].includes(labels.service)) node.host.docker.removeByHand(labels.instance);
   world.data.wipe(node.id);
 }
 
-/** Starts the stopped slots whose backups lack their data: `volume start-empty` needs an instance that reports the loss. */
+/**
+ * Starts the stopped slots whose backups lack their data: `volume start-empty` needs an instance that reports the loss.
+ */
 async function startWithoutData({ history, operator }: Scene): Promise<void> {
   for (const { record } of history.records('backup')) {
     const [stopped, slot] = [operator.services.get(record.service), Number(record.slot)];
@@ -59,7 +66,10 @@ async function startWithoutData({ history, operator }: Scene): Promise<void> {
   }
 }
 
-/** Does what `why` advises for each instance that lacks its data: a restore if there is a backup, otherwise `volume start-empty`. */
+/**
+ * Does what `why` advises for each instance that lacks its data: a restore if there is a backup, otherwise
+ * `volume start-empty`.
+ */
 export async function answerMissing(scene: Scene): Promise<string | undefined> {
   const { history, operator, world } = scene;
   await startWithoutData(scene);
@@ -75,7 +85,9 @@ export async function answerMissing(scene: Scene): Promise<string | undefined> {
       history.record('backup', keyOf(clusterId, 'backup', service, '0'))?.snapshots.length;
     if (isSaved) await requestOfNotes(scene, undefined);
     for (const { key, record } of isSaved ? [] : [...history.records('volume')]) {
-      const lost = missingCopies(instance).filter((volume) => record.node_id === instance.node_id && copiesOf(record).has(volume));
+      const lost = missingCopies(instance).filter(
+        (volume) => record.node_id === instance.node_id && copiesOf(record).has(volume),
+      );
       for (const volume of lost) world.data.giveUp(volume, record);
       if (lost.length > 0) await operator.write(key, withoutCopies(record, lost));
     }
@@ -89,7 +101,10 @@ export const restoreOperations: readonly Operation[] = [
     weight: 6,
     run: async (scene, draw) => {
       const move = await requestOfNotes(scene, draw.chance(0.5) ? draw.of(scene.world.nodes)?.id : undefined);
-      const fault = move?.from !== undefined && draw.chance(0.6) ? disturb(scene, move, draw, ['copying', 'stopping', 'starting']) : '';
+      const fault =
+        move?.from !== undefined && draw.chance(0.6)
+          ? disturb(scene, move, draw, ['copying', 'stopping', 'starting'])
+          : '';
       return move && `${service}/0 from ${move.from} on ${move.to}${fault}`;
     },
   },
@@ -99,7 +114,8 @@ export const restoreOperations: readonly Operation[] = [
     run: (scene, draw) => {
       const { machines, world } = scene;
       const [home, forS, isOff] = [homeOfNotes(scene), draw.whole(60, 300), draw.chance(0.5)];
-      if (!home || world.nodes.some((one) => one.machine === home.machine && (one.off || machines.isCut(one)))) return undefined;
+      if (!home || world.nodes.some((one) => one.machine === home.machine && (one.off || machines.isCut(one))))
+        return undefined;
       if (isOff) {
         machines.powerOff(home.machine);
         world.clock.after(1000 * forS, () => void machines.powerOn(home.machine));
@@ -123,7 +139,8 @@ export const restoreOperations: readonly Operation[] = [
     run: async ({ operator, world }) => {
       const id = `r${world.store.revision}`;
       const request = { service, request_id: id, task: 'backup', created_at: timestamp(world.clock.now()) };
-      if (operator.services.has(service)) await operator.write(keyOf(clusterId, 'backup-request', service, id), request);
+      if (operator.services.has(service))
+        await operator.write(keyOf(clusterId, 'backup-request', service, id), request);
       return operator.services.has(service) ? service : undefined;
     },
   },
@@ -132,7 +149,8 @@ export const restoreOperations: readonly Operation[] = [
 /** A failed attempt is repeated later, which would be a write in the idle phase. */
 export function missingOfBackups({ history, operator }: Scene): string[] {
   return [...history.records('backup')].flatMap(({ key, record: { backup, running, slot, verify } }) => {
-    const isUsed = operator.services.has(service) && history.record('volume', keyOf(clusterId, 'volume', service, slot));
+    const isUsed =
+      operator.services.has(service) && history.record('volume', keyOf(clusterId, 'volume', service, slot));
     const problem = running ? `its ${running.task} runs` : isUsed && (backup?.problem ?? verify?.problem);
     return problem ? `${key}: ${problem}` : [];
   });

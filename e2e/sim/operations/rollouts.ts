@@ -10,7 +10,9 @@ import { clusterId } from '#e2e/sim/world/world.ts';
 const isPaused = ({ update }: Service): boolean => update?.paused ?? false;
 
 const rolling = ({ operator }: Scene, draw: Draw, paused?: boolean): Service | undefined =>
-  draw.of([...operator.services.values()].filter((one) => one.run && (paused === undefined || isPaused(one) === paused)));
+  draw.of(
+    [...operator.services.values()].filter((one) => one.run && (paused === undefined || isPaused(one) === paused)),
+  );
 
 export const rolloutOperations: readonly Operation[] = [
   {
@@ -63,7 +65,11 @@ export const rolloutOperations: readonly Operation[] = [
 export function advanceCanary(scene: Scene, draw: Draw, name: string): boolean {
   const { history, operator } = scene;
   const service = operator.services.get(name);
-  const { canary, revision = '', state } = history.record('service-status', keyOf(clusterId, 'service-status', name))?.rollout ?? {};
+  const {
+    canary,
+    revision = '',
+    state,
+  } = history.record('service-status', keyOf(clusterId, 'service-status', name))?.rollout ?? {};
   if (!service) return false;
   const waits = canary?.ready_at !== undefined;
   if (state === 'complete')
@@ -85,6 +91,9 @@ async function resume({ operator }: Scene, service: Service): Promise<void> {
 /** Also promotes what the services request, whether or not a controller has seen it. */
 export async function resumeAll(scene: Scene): Promise<void> {
   for (const service of [...scene.operator.services.values()].filter(({ update }) => update?.canary))
-    await scene.operator.put({ ...service, promoted: { revision: revisionOf(service) ?? '', after_number: 1_000_000 } });
+    await scene.operator.put({
+      ...service,
+      promoted: { revision: revisionOf(service) ?? '', after_number: 1_000_000 },
+    });
   for (const service of [...scene.operator.services.values()].filter(isPaused)) await resume(scene, service);
 }

@@ -1,5 +1,6 @@
-// The data in the volumes of the simulated nodes: apps write to it, and the handlers of orders copy it. Marks and orders are the agent's own.
-// Laws: no app runs without its acknowledged writes unless an operator says so, no backup is made of a missing copy, and no two instances ever write to different copies of one volume.
+// The data in the volumes of the simulated nodes: apps write to it, and the handlers of orders copy it. Marks and
+// orders are the agent's own. Laws: no app runs without its acknowledged writes unless an operator says so, no backup
+// is made of a missing copy, and no two instances ever write to different copies of one volume.
 import type { OrderHandlers, OrderRun, OrderTools } from '#agent/volumes/orders/handler.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Volume, VolumeOrder } from '#model/core/generated.ts';
@@ -99,7 +100,9 @@ export class SimulatedData {
   /** The marks that the end of each order removes. */
   transientMarks(): string[] {
     const all = [...this.#tools].flatMap(([id, { marks }]) => marks.list().map((mark) => ({ id, ...mark })));
-    return all.flatMap(({ id, source, state }) => (state === 'outdated' ? [] : `${source} on ${id} is marked as ${state}`));
+    return all.flatMap(({ id, source, state }) =>
+      state === 'outdated' ? [] : `${source} on ${id} is marked as ${state}`,
+    );
   }
 
   #disk(nodeId: string): Map<string, Copy> {
@@ -109,7 +112,11 @@ export class SimulatedData {
   }
 
   #copy(nodeId: string, volume: string): Copy {
-    const copy = this.#disk(nodeId).get(volume) ?? { origin: ++this.#count, writes: new Set<number>(), mayBeCurrent: false };
+    const copy = this.#disk(nodeId).get(volume) ?? {
+      origin: ++this.#count,
+      writes: new Set<number>(),
+      mayBeCurrent: false,
+    };
     this.#disk(nodeId).set(volume, copy);
     return copy;
   }
@@ -127,7 +134,9 @@ export class SimulatedData {
     );
     for (const { copy, instance, name, title } of writers) {
       if (this.isReady(instance)) this.#served.add(name);
-      const twin = writers.find((other) => other.copy !== copy && (other.name === name || other.copy.origin === copy.origin));
+      const twin = writers.find(
+        (other) => other.copy !== copy && (other.name === name || other.copy.origin === copy.origin),
+      );
       if (twin) this.violations.add(`${title} and ${twin.title} write to different copies of ${name}`);
       const acknowledged = this.#acknowledged.get(name) ?? new Set<number>();
       if (!acknowledged.isSubsetOf(copy.writes)) this.violations.add(`${title} lacks acknowledged writes to ${name}`);
@@ -177,10 +186,17 @@ export class SimulatedData {
     };
     const outdate = async ({ order: { marked_by: markedBy, order_id: id, step, volumes } }: OrderRun) => {
       if (step === 'mark') for (const { source } of volumes) await marks.set({ source, state: 'outdated', order: id });
-      else for (const { order, source, state } of marks.list()) if (state === 'outdated' && order === markedBy) await remove(source);
+      else
+        for (const { order, source, state } of marks.list())
+          if (state === 'outdated' && order === markedBy) await remove(source);
       return undefined;
     };
-    return { send: { run: send }, receive: { run: receive }, outdate: { run: outdate }, ...this.#backupHandlers(clock, nodeId, tools) };
+    return {
+      send: { run: send },
+      receive: { run: receive },
+      outdate: { run: outdate },
+      ...this.#backupHandlers(clock, nodeId, tools),
+    };
   }
 
   /** For slots with one volume. */
@@ -192,7 +208,8 @@ export class SimulatedData {
         volumes: [{ source } = { source: '' }],
       } = order;
       const name = `${source} of ${app?.service}-${app?.slot}`;
-      if (this.#served.has(name) && !this.#disk(nodeId).has(source)) this.violations.add(`${nodeId} backs up an empty ${name}`);
+      if (this.#served.has(name) && !this.#disk(nodeId).has(source))
+        this.violations.add(`${nodeId} backs up an empty ${name}`);
       const saved = {
         id: (++this.#count).toString(16).padStart(8, '0'),
         copy: structuredClone(this.#copy(nodeId, order.volumes[0]?.source ?? '')),
@@ -207,7 +224,8 @@ export class SimulatedData {
       if (step === 'prepare') {
         await clock.sleep(passMs, signal);
         const saved = savedFor(order).find((one) => one.id === (snapshot ?? one.id));
-        if (!saved || this.full.has(nodeId)) throw new PhotonError('process_failed', saved ? 'the disk is full' : 'there is no backup');
+        if (!saved || this.full.has(nodeId))
+          throw new PhotonError('process_failed', saved ? 'the disk is full' : 'there is no backup');
         return void this.#restored.set(id, structuredClone(saved.copy));
       }
       if (step === 'commit' && read) {
@@ -233,8 +251,10 @@ export class SimulatedData {
       throw new PhotonError('api_unreachable', `${to} does not respond`);
     if (this.full.has(to)) throw new PhotonError('disk_full', `the disk of ${to} is full`);
     for (const [source, copy] of sent) {
-      if (!this.#tools.get(to)?.marks.has({ source, state: 'incoming', order: id })) throw new PhotonError('conflict', `${to} refuses`);
-      if (step !== 'final' || !this.skipsLastPass) this.#disk(to).set(source, { ...copy, id: undefined, mayBeCurrent: step === 'final' });
+      if (!this.#tools.get(to)?.marks.has({ source, state: 'incoming', order: id }))
+        throw new PhotonError('conflict', `${to} refuses`);
+      if (step !== 'final' || !this.skipsLastPass)
+        this.#disk(to).set(source, { ...copy, id: undefined, mayBeCurrent: step === 'final' });
     }
   }
 }

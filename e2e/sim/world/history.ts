@@ -1,5 +1,5 @@
-// The history of the store, from its own watch, with one call per revision, in order. Guarantees: `stored` is the content of the store
-// after the last reported revision, independent of what any program believes.
+// The history of the store, from its own watch, with one call per revision, in order. Guarantees: `stored` is the
+// content of the store after the last reported revision, independent of what any program believes.
 import type { Clock, WatchEvent } from '#platform/ports.ts';
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
@@ -19,7 +19,10 @@ export interface StoredRecord {
   parsed: ParsedEntry | undefined;
 }
 
-/** Limits for the number of instances, from a Service record. Undefined if the service was deleted, is invalid or has no `run`. */
+/**
+ * Limits for the number of instances, from a Service record. Undefined if the service was deleted, is invalid or has no
+ * `run`.
+ */
 export interface Bounds {
   most: number;
   /** Draining instances that do not count. */
@@ -57,7 +60,8 @@ export class History {
     store.onWritten = (client, revision) => this.#writers.set(revision, client);
     store.client('historian').watch('', 1, {
       onEvents: (events) => {
-        for (const [revision, group] of Map.groupBy(events, (event) => event.kv.modRevision)) onRevision(revision, group);
+        for (const [revision, group] of Map.groupBy(events, (event) => event.kv.modRevision))
+          onRevision(revision, group);
       },
       onEnd: ({ message }) => {
         throw new Error(`the history lost its watch: ${message}`);
@@ -128,7 +132,10 @@ export class History {
   }
 
   assignmentOf(instance: ServiceInstance): Assignment | undefined {
-    return this.record('assignment', keyOf(clusterId, 'assignment', instance.node_id, instance.service, instance.instance_id));
+    return this.record(
+      'assignment',
+      keyOf(clusterId, 'assignment', instance.node_id, instance.service, instance.instance_id),
+    );
   }
 
   /** Whether the service has an assignment on the node, even an invalid one. */
@@ -160,7 +167,10 @@ export class History {
   }
 
   wasAbsentWithin(nodeId: string, ms: number): boolean {
-    return this.isAbsent(nodeId) || this.clock.monotonic() - (this.absentUntilMs.get(nodeId) ?? Number.NEGATIVE_INFINITY) <= ms;
+    return (
+      this.isAbsent(nodeId) ||
+      this.clock.monotonic() - (this.absentUntilMs.get(nodeId) ?? Number.NEGATIVE_INFINITY) <= ms
+    );
   }
 
   wasEditedWithin(key: string, ms: number): boolean {
@@ -175,7 +185,9 @@ export class History {
   boundsWithin(service: string, ms: number): (Bounds | undefined)[] {
     const from = this.clock.monotonic() - ms;
     const all = this.#bounds.get(service) ?? [];
-    return all.filter((_one, at) => (all[at + 1]?.fromMs ?? Number.POSITIVE_INFINITY) >= from).map(({ bounds }) => bounds);
+    return all
+      .filter((_one, at) => (all[at + 1]?.fromMs ?? Number.POSITIVE_INFINITY) >= from)
+      .map(({ bounds }) => bounds);
   }
 
   #index(kind: Kind, key: string): void {

@@ -27,12 +27,17 @@ export class SimulatedLan {
       }
       const state = held.has(host) ? 'announced' : 'conflict';
       return {
-        state: () => (this.failing.has(address) ? Promise.reject(new Error('the responder has failed')) : Promise.resolve(state)),
+        state: () =>
+          this.failing.has(address) ? Promise.reject(new Error('the responder has failed')) : Promise.resolve(state),
         withdraw: () => release([host]),
       };
     };
     const responder: Responder = { announce: (host) => Promise.resolve(announce(host)), close: () => release(held) };
     const card = { name: 'eth0', cidrs: [`${address}/16`], isEthernet: true, hasCard: true, hasDefaultRoute: true };
-    return { interfaces: () => Promise.resolve([card]), hasAvahi: () => Promise.resolve(false), open: () => Promise.resolve(responder) };
+    return {
+      interfaces: () => Promise.resolve([card]),
+      hasAvahi: () => Promise.resolve(false),
+      open: () => Promise.resolve(responder),
+    };
   }
 }

@@ -1,4 +1,5 @@
-// Faults and checks of the machines: foreign containers must never be changed, and a node without a connection to the store must freeze.
+// Faults and checks of the machines: foreign containers must never be changed, and a node without a connection to the
+// store must freeze.
 import type { Engine, Unit } from '#platform/ports.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import type { Partition } from '#store/testing/memory-store.ts';
@@ -63,7 +64,8 @@ export class Machines {
     for (const node of this.#world.nodes) {
       const units = new Map(node.host.docker.units().map((unit) => [unit.id, unit]));
       for (const { id } of this.#foreign.get(node.id) ?? []) {
-        if (units.get(id)?.state !== 'running' && !node.off) this.#violate(`a foreign container of ${node.id} is no longer running`);
+        if (units.get(id)?.state !== 'running' && !node.off)
+          this.#violate(`a foreign container of ${node.id} is no longer running`);
       }
       const cut = this.#cuts.get(node);
       if (cut) this.#checkFrozen(node, cut);
@@ -130,11 +132,14 @@ export class Machines {
     if (cut.decided !== undefined && cut.decided !== now)
       this.#violate(`${node.id} made decisions without a connection to the store: ${cut.decided} became ${now}`);
     for (const instance of node.host.stops.slice(cut.stopped ?? node.host.stops.length)) {
-      if (!mayStopAlone(node, instance)) this.#violate(`${node.id} stopped ${instance} without a connection to the store`);
+      if (!mayStopAlone(node, instance))
+        this.#violate(`${node.id} stopped ${instance} without a connection to the store`);
     }
     if (cut.stopped !== undefined) cut.stopped = node.host.stops.length;
     if (!cut.rebooted) return;
-    const running = ownUnits(node).filter(({ labels, state }) => state === 'running' && !mayStartAlone(node, labels.instance));
+    const running = ownUnits(node).filter(
+      ({ labels, state }) => state === 'running' && !mayStartAlone(node, labels.instance),
+    );
     if (running.length > 0)
       this.#violate(
         `${node.id} runs instances that need the store after a reboot: ${running.map((unit) => unit.labels.instance).join(', ')}`,

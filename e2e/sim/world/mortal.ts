@@ -1,6 +1,6 @@
 // The clock and the store of a simulated program that can be killed. The time of day may be wrong, durations are right.
-// Guarantees: after the end of a run none of its timers fires, no call returns and no event arrives. Transactions that were already sent
-// still reach the store, as in reality.
+// Guarantees: after the end of a run none of its timers fires, no call returns and no event arrives. Transactions that
+// were already sent still reach the store, as in reality.
 import type { Life } from '#agent/testing/simulated/gate.ts';
 import type { Clock, Store, Timer } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -24,7 +24,8 @@ export function mortalClock(clock: Clock, life: Life, skew: Skew): Clock {
     const atMs = clock.monotonic();
     if (fired.atMs === atMs) fired.times++;
     else fired = { atMs, times: 1 };
-    if (fired.times > maxTimersAtOnce) throw new Error(`${fired.times} timers of one program fired at ${atMs} ms: it is in a loop`);
+    if (fired.times > maxTimersAtOnce)
+      throw new Error(`${fired.times} timers of one program fired at ${atMs} ms: it is in a loop`);
   };
   life.onEnd(() => {
     for (const timer of timers) timer.cancel();

@@ -1,5 +1,6 @@
 // The operator of the simulated cluster: writes, edits, breaks and repairs records.
-// Guarantees: no edit writes an unchanged value; each edit is announced to the history, so that the laws can recognize it.
+// Guarantees: no edit writes an unchanged value; each edit is announced to the history, so that the laws can recognize
+// it.
 import { formatVersion } from '#model/store/format.ts';
 import type { Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
@@ -136,13 +137,21 @@ export class Operator {
   }
 
   async install(): Promise<void> {
-    const meta = { cluster_id: clusterId, environment: 'test' as const, created_at: '2026-01-01T00:00:00Z', format: formatVersion };
+    const meta = {
+      cluster_id: clusterId,
+      environment: 'test' as const,
+      created_at: '2026-01-01T00:00:00Z',
+      format: formatVersion,
+    };
     await this.#write(keyOf(clusterId, 'cluster'), JSON.stringify(meta));
     for (const { id, ip, appAddr, roles } of this.#world.nodes) {
       const node: Node = { node_id: id, ip, app_addr: appAddr, roles, labels: { site: id } };
       await this.#write(keyOf(clusterId, 'node', id), JSON.stringify(node));
     }
-    await this.#write(keyOf(clusterId, 'grant', 'legacy'), JSON.stringify({ service: 'legacy', access: [`loopback:${legacyPort}`] }));
+    await this.#write(
+      keyOf(clusterId, 'grant', 'legacy'),
+      JSON.stringify({ service: 'legacy', access: [`loopback:${legacyPort}`] }),
+    );
     const target = { name: 'far', storage: { type: 'directory', location: '/far' }, created_at: meta.created_at };
     await this.write(keyOf(clusterId, 'backup-target', target.name), target);
     for (const service of initial) await this.put(service);
@@ -172,7 +181,8 @@ export class Operator {
   /** Grants a process or a module once, for all its revisions. Any other host access is the subject of its own test. */
   async #grantProcess({ name, run = {} }: Service): Promise<void> {
     const access = hostAccessOf(run).filter((one) => one === run.driver);
-    if (access.length > 0) await this.write(keyOf(clusterId, 'grant', name), { service: name, access, later_revisions: true });
+    if (access.length > 0)
+      await this.write(keyOf(clusterId, 'grant', name), { service: name, access, later_revisions: true });
   }
 
   async write(key: string, record: object): Promise<void> {
@@ -241,7 +251,8 @@ export class Operator {
     const stored = this.#history.stored.get(key);
     if (!stored?.parsed?.ok) return false;
     const field = fieldToBreak[kind] ?? 'service';
-    const bad = this.#world.random.next() < 0.5 ? 'not JSON {' : JSON.stringify({ ...JSON.parse(stored.value), [field]: 'many' });
+    const bad =
+      this.#world.random.next() < 0.5 ? 'not JSON {' : JSON.stringify({ ...JSON.parse(stored.value), [field]: 'many' });
     this.broken.set(key, stored.value);
     await this.#write(key, bad);
     return true;
@@ -258,7 +269,10 @@ export class Operator {
     const { full } = this.#world;
     this.#history.expectEdit(key, value);
     this.#world.setFull(false);
-    await this.#world.operatorClient.transact([], [value === undefined ? { type: 'delete', key } : { type: 'put', key, value }]);
+    await this.#world.operatorClient.transact(
+      [],
+      [value === undefined ? { type: 'delete', key } : { type: 'put', key, value }],
+    );
     this.#world.setFull(full);
   }
 }

@@ -1,5 +1,7 @@
-// The simulated cluster: simulated machines and store, with the real controllers and agents. Programs that end are restarted after a while.
-// Guarantees: everything depends only on the seed. Keys and certificates are random, but nothing recorded depends on their bytes.
+// The simulated cluster: simulated machines and store, with the real controllers and agents. Programs that end are
+// restarted after a while.
+// Guarantees: everything depends only on the seed. Keys and certificates are random, but nothing recorded depends on
+// their bytes.
 import { configOf } from '#agent/testing/testbed.ts';
 import { Agent } from '#agent/loops/agent.ts';
 import { Gate, Life } from '#agent/testing/simulated/gate.ts';
@@ -191,7 +193,11 @@ export class World {
           cpuMillicores: 4000,
           memoryBytes: 2 ** 32,
           platform: () =>
-            Promise.resolve({ arch: hashText(node.machineId) % 2 === 0 ? 'amd64' : 'arm64', system: 'debian 12', devices: [] }),
+            Promise.resolve({
+              arch: hashText(node.machineId) % 2 === 0 ? 'amd64' : 'arm64',
+              system: 'debian 12',
+              devices: [],
+            }),
         },
         uid: 0,
         version: 'sim',

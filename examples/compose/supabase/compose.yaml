@@ -9,7 +9,12 @@ services:
     volumes: ["./volumes/snippets:/app/snippets", "./volumes/functions:/app/edge-functions"]
     healthcheck:
       test:
-        [CMD, node, -e, "fetch('http://studio:3000/api/platform/profile').then((r) => {if (r.status !== 200) throw new Error(r.status)})"]
+        [
+          CMD,
+          node,
+          -e,
+          "fetch('http://studio:3000/api/platform/profile').then((r) => {if (r.status !== 200) throw new Error(r.status)})",
+        ]
       timeout: 10s
       interval: 5s
       retries: 3
@@ -214,7 +219,8 @@ services:
     environment:
       PORT: 4000
       DATABASE_URL: ecto://supabase_admin:${POSTGRES_PASSWORD}@db:${POSTGRES_PORT}/_supabase
-    command: [/bin/sh, -c, '/app/bin/migrate && /app/bin/supavisor eval "$$(cat /etc/pooler/pooler.exs)" && /app/bin/server']
+    command:
+      [/bin/sh, -c, '/app/bin/migrate && /app/bin/supavisor eval "$$(cat /etc/pooler/pooler.exs)" && /app/bin/server']
 
 volumes:
   db-config:

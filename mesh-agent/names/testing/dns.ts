@@ -23,7 +23,11 @@ export interface Server {
 /** Formats an answer as one line: its code, then its addresses. */
 export function summary(packet: Buffer): string {
   const { rcode, answers = [], flag_tc: isCut } = decode(packet) as DecodedPacket & { rcode: string };
-  return [rcode, ...(isCut ? ['truncated'] : []), ...answers.flatMap((one) => (one.type === 'A' ? `A ${one.data}` : one.type))].join(' ');
+  return [
+    rcode,
+    ...(isCut ? ['truncated'] : []),
+    ...answers.flatMap((one) => (one.type === 'A' ? `A ${one.data}` : one.type)),
+  ].join(' ');
 }
 
 export function queryFor(name: string, type: RecordType = 'A', rest: Packet = {}): Buffer {
@@ -51,7 +55,9 @@ export class Client {
   }
 
   send(packet: Buffer): Promise<void> {
-    return new Promise((resolve) => this.#socket.send(packet, this.#server.port, this.#server.address, () => resolve()));
+    return new Promise((resolve) =>
+      this.#socket.send(packet, this.#server.port, this.#server.address, () => resolve()),
+    );
   }
 
   /** Sends a packet, and returns the next answer; undefined if none arrives in time. */
@@ -70,15 +76,28 @@ export class Client {
 }
 
 /** Sends one query from an address, and returns a line such as `NOERROR A 127.211.0.5`. */
-export async function lookUp(server: Server, from: string, name: string, type: RecordType = 'A', withinMs?: number): Promise<string> {
+export async function lookUp(
+  server: Server,
+  from: string,
+  name: string,
+  type: RecordType = 'A',
+  withinMs?: number,
+): Promise<string> {
   const client = await Client.open(server, from);
   const answer = await client.ask(queryFor(name, type), withinMs);
   client.close();
   return answer ? summary(answer) : 'no response';
 }
 
-/** Returns the answers to messages that are sent over one TCP connection, until the server closes it or all have arrived. */
-export async function askOverTcp({ address: host, port }: Server, localAddress: string, packets: readonly Buffer[]): Promise<Buffer[]> {
+/**
+ * Returns the answers to messages that are sent over one TCP connection, until the server closes it or all have
+ * arrived.
+ */
+export async function askOverTcp(
+  { address: host, port }: Server,
+  localAddress: string,
+  packets: readonly Buffer[],
+): Promise<Buffer[]> {
   const socket = connect({ host, port, localAddress });
   socket.on('error', () => undefined);
   for (const packet of packets) socket.write(framed(packet));
@@ -98,7 +117,10 @@ export async function askOverTcp({ address: host, port }: Server, localAddress: 
 /** Undefined: no response. */
 export type Reply = (query: DecodedPacket, packet: Buffer, isLong: boolean) => Buffer | readonly Buffer[] | undefined;
 
-/** Encodes an answer with these records. Without the flag for recursion, glibc ignores one without records, even if truncated. */
+/**
+ * Encodes an answer with these records. Without the flag for recursion, glibc ignores one without records, even if
+ * truncated.
+ */
 export function replyTo({ id, questions }: DecodedPacket, answers: Answer[], flags = 0): Buffer {
   return encode({ type: 'response', id, flags: flags | RECURSION_AVAILABLE, questions, answers });
 }

@@ -1,6 +1,7 @@
 // The calls of the gRPC tests: the instructions for client and server.
 // There is a peer in each language (peer.go, peer.py, peer.ts), all with the same service of raw bytes:
-//   peer serve PORT MAX_AGE_MS   a server; its connections end after that time, 0 for never. In Go it listens on LISTEN_ON, if set
+//   peer serve PORT MAX_AGE_MS   a server; its connections end after that time, 0 for never. In Go it listens on
+//     LISTEN_ON, if set
 //   peer call < Order            a client; prints each distinct Outcome as a line of JSON, then how many calls it made
 
 import { status as Status } from '@grpc/grpc-js';
@@ -109,8 +110,13 @@ const messages: Call[] = [
   streamed('server streaming', 'download', { times: 50 }, [1000]),
   streamed('server streaming, no message', 'download', {}, [1]),
   streamed('client streaming', 'upload', {}, [0, 1, 64 * kilobyte, 0, 300_000]),
-  streamed('bidirectional, alternating', 'chat', { times: 1 }, repeated(10, 100), { turns: true, metadata: [['echo-begun', 'yes']] }),
-  streamed('bidirectional, both at once', 'chat', { times: 1 }, repeated(40, 64 * kilobyte), { deadlineMs: largePatienceMs }),
+  streamed('bidirectional, alternating', 'chat', { times: 1 }, repeated(10, 100), {
+    turns: true,
+    metadata: [['echo-begun', 'yes']],
+  }),
+  streamed('bidirectional, both at once', 'chat', { times: 1 }, repeated(40, 64 * kilobyte), {
+    deadlineMs: largePatienceMs,
+  }),
   { name: 'a call without a deadline', kind: 'unary', do: { times: 1 }, messages: [1] },
   { ...unary('compressed', 300_000), gzip: true },
   streamed('compressed streams', 'chat', { times: 1 }, [0, 1, 300_000], { gzip: true }),
@@ -136,7 +142,10 @@ const earlyEnds: Call[] = [
   ),
   streamed('the client ends first', 'chat', { times: 40 }, [64 * kilobyte]),
   streamed('cancelled while idle', 'download', { times: 1, hold: true }, [1], { cancelAfter: 1, askEnd: true }),
-  streamed('cancelled during a large response', 'download', { times: 2000 }, [64 * kilobyte], { cancelAfter: 2, askEnd: true }),
+  streamed('cancelled during a large response', 'download', { times: 2000 }, [64 * kilobyte], {
+    cancelAfter: 2,
+    askEnd: true,
+  }),
   streamed('cancelled during a conversation', 'chat', { times: 1, hold: true }, repeated(3, 10), {
     open: true,
     cancelAfter: 3,

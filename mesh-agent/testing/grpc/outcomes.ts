@@ -21,11 +21,18 @@ export interface Seen {
 /** The expected outcome. `exact`: includes metadata and details; Node's HTTP/2 drops values with a space at an end. */
 function expectedOf(call: Call, exact: boolean): Partial<Outcome> {
   const { kind, do: task, metadata = [], cancelAfter, askEnd } = call;
-  const code = cancelAfter === undefined ? (task.hold ? Status.DEADLINE_EXCEEDED : (task.error?.code ?? Status.OK)) : Status.CANCELLED;
+  const code =
+    cancelAfter === undefined
+      ? task.hold
+        ? Status.DEADLINE_EXCEEDED
+        : (task.error?.code ?? Status.OK)
+      : Status.CANCELLED;
   const echo = metadata.filter(([name]) => name.startsWith('echo-')).sort(byName);
   return {
     code,
-    ...(code === Status.DEADLINE_EXCEEDED ? {} : { messages: summary(answersTo(kind, task, call.messages).slice(0, cancelAfter)) }),
+    ...(code === Status.DEADLINE_EXCEEDED
+      ? {}
+      : { messages: summary(answersTo(kind, task, call.messages).slice(0, cancelAfter)) }),
     ...(askEnd && { ended: 'cancelled' }),
     ...(exact && task.error && { details: task.error.details.repeat(task.error.times) }),
     ...(exact && code === Status.OK && { initial: echo }),
@@ -33,9 +40,14 @@ function expectedOf(call: Call, exact: boolean): Partial<Outcome> {
 }
 
 /** Node's clients accept no trailers beyond 64 KB: they close the connection, and with it other calls. */
-export const isBeyondNode = ({ do: { error } }: Call): boolean => error !== undefined && error.details.length * error.times > 60_000;
+export const isBeyondNode = ({ do: { error } }: Call): boolean =>
+  error !== undefined && error.details.length * error.times > 60_000;
 
-function answersTo(kind: Call['kind'], { times = 0, stopAfter, error }: Call['do'], sizes: readonly number[]): Buffer[] {
+function answersTo(
+  kind: Call['kind'],
+  { times = 0, stopAfter, error }: Call['do'],
+  sizes: readonly number[],
+): Buffer[] {
   const received = sizes.slice(0, stopAfter).map((size, at) => payload(size, at));
   if (kind !== 'upload') return received.flatMap((message) => Array.from({ length: times }, () => message));
   return error === undefined ? [Buffer.from(summary(received))] : [];
@@ -49,7 +61,9 @@ function echoed(outcome: Outcome): Outcome {
 /** Differences between the outcomes and the calls' definitions. */
 export function faults(calls: readonly Call[], { outcomes, problems }: Seen, exact: boolean): string[] {
   const possible = exact ? calls : calls.filter((call) => !isBeyondNode(call));
-  const found = possible.flatMap((call) => differences(call.name, expectedOf(call, exact), outcomes.get(call.name)?.map(echoed)));
+  const found = possible.flatMap((call) =>
+    differences(call.name, expectedOf(call, exact), outcomes.get(call.name)?.map(echoed)),
+  );
   return [...problems, ...found];
 }
 
@@ -90,8 +104,11 @@ function withReceived([name, value]: Field, added: readonly Field[]): Field[] {
 function differences(name: string, expected: Partial<Outcome>, seen: readonly Partial<Outcome>[] = []): string[] {
   if (seen.length === 0) return [`${name}: no outcome`];
   const found = seen.flatMap((outcome) => {
-    if (outcome.code !== expected.code) return [`${name}: status ${outcome.code} ${outcome.details ?? ''}, not ${expected.code}`];
-    const keys = (Object.keys(expected) as (keyof Outcome)[]).filter((key) => !isDeepStrictEqual(outcome[key], expected[key]));
+    if (outcome.code !== expected.code)
+      return [`${name}: status ${outcome.code} ${outcome.details ?? ''}, not ${expected.code}`];
+    const keys = (Object.keys(expected) as (keyof Outcome)[]).filter(
+      (key) => !isDeepStrictEqual(outcome[key], expected[key]),
+    );
     return keys.map((key) => {
       const [is, desired] = [outcome[key], expected[key]];
       return `${name}: ${key} is ${shown(besides(is, desired))}, not ${shown(besides(desired, is))}`;

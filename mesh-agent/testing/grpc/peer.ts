@@ -29,7 +29,12 @@ const limits = { 'grpc.max_receive_message_length': -1, 'grpc.max_send_message_l
 const bytes = (value: Buffer): Buffer => value;
 
 function method(name: string, requestStream: boolean, responseStream: boolean): ServiceDefinition[string] {
-  const codec = { requestSerialize: bytes, requestDeserialize: bytes, responseSerialize: bytes, responseDeserialize: bytes };
+  const codec = {
+    requestSerialize: bytes,
+    requestDeserialize: bytes,
+    responseSerialize: bytes,
+    responseDeserialize: bytes,
+  };
   return { path: `/test/${name}`, requestStream, responseStream, ...codec };
 }
 
@@ -146,8 +151,9 @@ async function respondAll(
 }
 
 /** Leaving the loop early must not end the call. */
-const requestsOf = (call: ServerReadableStream<Buffer, Buffer> | ServerDuplexStream<Buffer, Buffer>): AsyncIterable<Buffer> =>
-  call.iterator({ destroyOnReturn: false });
+const requestsOf = (
+  call: ServerReadableStream<Buffer, Buffer> | ServerDuplexStream<Buffer, Buffer>,
+): AsyncIterable<Buffer> => call.iterator({ destroyOnReturn: false });
 
 async function tellEnd({ request }: ServerUnaryCall<Buffer, Buffer>, callback: sendUnaryData<Buffer>): Promise<void> {
   const id = request.toString();
@@ -163,8 +169,10 @@ async function serve(port: string, maxAgeMs: number): Promise<void> {
       void respondOnce({ kind: 'unary', call, requests: [call.request] }, callback),
     upload: (call: ServerReadableStream<Buffer, Buffer>, callback: sendUnaryData<Buffer>) =>
       void respondOnce({ kind: 'upload', call, requests: requestsOf(call) }, callback),
-    download: (call: ServerWritableStream<Buffer, Buffer>) => void respondAll({ kind: 'download', requests: [call.request] }, call),
-    chat: (call: ServerDuplexStream<Buffer, Buffer>) => void respondAll({ kind: 'chat', requests: requestsOf(call) }, call),
+    download: (call: ServerWritableStream<Buffer, Buffer>) =>
+      void respondAll({ kind: 'download', requests: [call.request] }, call),
+    chat: (call: ServerDuplexStream<Buffer, Buffer>) =>
+      void respondAll({ kind: 'chat', requests: requestsOf(call) }, call),
     ended: (call: ServerUnaryCall<Buffer, Buffer>, callback: sendUnaryData<Buffer>) => void tellEnd(call, callback),
   });
   await new Promise<void>((resolve, reject) => {
@@ -188,7 +196,8 @@ function fieldsOf(call: Call, id: string): Metadata {
   const fields = new Metadata();
   fields.add('do-bin', Buffer.from(JSON.stringify(call.do)));
   if (call.askEnd || call.parallel) fields.add('call-id', id);
-  for (const [name, value] of call.metadata ?? []) fields.add(name, name.endsWith('-bin') ? Buffer.from(value, 'base64') : value);
+  for (const [name, value] of call.metadata ?? [])
+    fields.add(name, name.endsWith('-bin') ? Buffer.from(value, 'base64') : value);
   return fields;
 }
 
@@ -224,7 +233,14 @@ async function one(client: Client, call: Call, id: string): Promise<Outcome> {
   }
   if (begun instanceof Writable) void sendAll(begun, call, ended.promise);
   const { code, details, metadata } = await ended.promise;
-  return { name: call.name, code, details, initial: pairsOf(initial), trailing: pairsOf(metadata), messages: summary(received) };
+  return {
+    name: call.name,
+    code,
+    details,
+    initial: pairsOf(initial),
+    trailing: pairsOf(metadata),
+    messages: summary(received),
+  };
 }
 
 /** Stops if the call ends. */
@@ -233,7 +249,8 @@ async function sendAll(begun: Writable, { messages, turns, open }: Call, ended: 
   void ended.then(() => {
     isOver = true;
   });
-  const next = (event: string): Promise<unknown> => Promise.race([new Promise((resolve) => begun.once(event, resolve)), ended]);
+  const next = (event: string): Promise<unknown> =>
+    Promise.race([new Promise((resolve) => begun.once(event, resolve)), ended]);
   if (turns) await next('metadata');
   for (const [at, size] of messages.entries()) {
     if (isOver) return;
@@ -256,7 +273,15 @@ async function run(client: Client, call: Call): Promise<Set<string>> {
 function askEnd(client: Client, id: string): Promise<string> {
   return new Promise((resolve) => {
     const callback: requestCallback<Buffer> = (error, message) => resolve(error?.message ?? String(message));
-    client.makeUnaryRequest('/test/ended', bytes, bytes, Buffer.from(id), new Metadata(), { deadline: Date.now() + 10_000 }, callback);
+    client.makeUnaryRequest(
+      '/test/ended',
+      bytes,
+      bytes,
+      Buffer.from(id),
+      new Metadata(),
+      { deadline: Date.now() + 10_000 },
+      callback,
+    );
   });
 }
 
@@ -286,7 +311,9 @@ async function call({ address, authority, seconds, workers, pingTimeoutMs, calls
       count++;
     }
   };
-  await Promise.all(Array.from({ length: workers }, (_, worker) => work(Math.floor((worker * calls.length) / workers))));
+  await Promise.all(
+    Array.from({ length: workers }, (_, worker) => work(Math.floor((worker * calls.length) / workers))),
+  );
   process.stdout.write(`${JSON.stringify({ count })}\n`);
   plain.close();
   gzip.close();

@@ -1,4 +1,5 @@
-// The peers of the gRPC tests as processes: a server in each language, and clients that make calls and report the outcomes.
+// The peers of the gRPC tests as processes: a server in each language, and clients that make calls and report the
+// outcomes.
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -63,7 +64,10 @@ export class Peers {
     return port;
   }
 
-  async call(language: Language, order: Pick<Order, 'address' | 'authority' | 'calls'> & Partial<Order>): Promise<Seen> {
+  async call(
+    language: Language,
+    order: Pick<Order, 'address' | 'authority' | 'calls'> & Partial<Order>,
+  ): Promise<Seen> {
     const whole: Order = { seconds: 0, workers: 1, pingTimeoutMs, ...order };
     const [command, ...args] = this.#commands[language];
     const env = { ...process.env, PHOTONCLOUD_SCRATCH: this.#scratch.dir };
@@ -79,7 +83,8 @@ export class Peers {
       else outcomes.set(printed.name, [...(outcomes.get(printed.name) ?? []), printed]);
     }
     const [code, signal] = (await ended) as [number | null, NodeJS.Signals | null];
-    const problems = code === 0 ? [] : [`the ${language} client ended with ${code ?? signal}: ${(await said).slice(-500)}`];
+    const problems =
+      code === 0 ? [] : [`the ${language} client ended with ${code ?? signal}: ${(await said).slice(-500)}`];
     return { outcomes, count, problems };
   }
 }

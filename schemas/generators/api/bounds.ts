@@ -13,11 +13,17 @@ const count = { type: 'integer', minimum: 0, maximum: Number.MAX_SAFE_INTEGER };
 const duration = { minimum: 0, maximum: longestDurationMs };
 const port = { ...count, maximum: 65_535 };
 
-/** By the name of the field; the first match counts. Entries of a list have its name, values of a map `NAME.*`, and its keys `NAME.key`. */
+/**
+ * By the name of the field; the first match counts. Entries of a list have its name, values of a map `NAME.*`, and its
+ * keys `NAME.key`.
+ */
 const byName: Readonly<Record<'string' | 'number', readonly (readonly [RegExp, Bounds])[]>> = {
   string: [
     [/^(services?|job|stacks?|nodes|dataOn|ignoreDataOn|node_id|instance_id|replicas\.key)$/, id],
-    [/^(text|value|base64|password|privateKey|certificate|roots|command|entrypoint|grep|match|message|next|notes|.*\.\*)$/, text],
+    [
+      /^(text|value|base64|password|privateKey|certificate|roots|command|entrypoint|grep|match|message|next|notes|.*\.\*)$/,
+      text,
+    ],
     [/^region$/, { ...line, minLength: 0 }],
     [/./, line],
   ],

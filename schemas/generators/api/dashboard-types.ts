@@ -11,7 +11,11 @@ export function dashboardTypes(): Promise<string> {
     const [input, result] = [post?.requestBody, post?.responses[200]].map((one) => one?.content?.[json]?.schema);
     if (!post?.['x-role'] || !input || !result) continue;
     const progress = result.$ref?.replace(/.*\/(.*)Result$/, '$1Progress') ?? '';
-    operations[post.operationId] = objectOf({ input, result, ...(progress in components.schemas && { progress: ref(progress) }) });
+    operations[post.operationId] = objectOf({
+      input,
+      result,
+      ...(progress in components.schemas && { progress: ref(progress) }),
+    });
   }
   const root = { ...objectOf({ operations: objectOf(operations), records: ref('RecordByKind') }), components };
   // The generator would take a schema with only a description for an object.

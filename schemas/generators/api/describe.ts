@@ -1,9 +1,17 @@
 // Derives the JSON Schemas and the rules of operations from their types and docstrings, as the compiler sees them.
-// Guarantees: an operation has exactly one role, and an input has no unknown field and no unbounded value. Results refer to the schemas
-// of records, and may gain fields.
+// Guarantees: an operation has exactly one role, and an input has no unknown field and no unbounded value. Results
+// refer to the schemas of records, and may gain fields.
 import { readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { API, type Project, SignatureKind, type Symbol as Declared, SymbolFlags, type Type, TypeFlags } from 'typescript/unstable/sync';
+import {
+  API,
+  type Project,
+  SignatureKind,
+  type Symbol as Declared,
+  SymbolFlags,
+  type Type,
+  TypeFlags,
+} from 'typescript/unstable/sync';
 import { boundsOf, maxEntries } from './bounds.ts';
 
 type Json = Record<string, unknown>;
@@ -17,7 +25,8 @@ const protocol = {
 };
 
 const pascal = (name: string): string => name.replaceAll(/(?:^|[-_])(.)/g, (_, letter: string) => letter.toUpperCase());
-const sorted = (entries: Iterable<[string, unknown]>): Json => Object.fromEntries([...entries].sort(([a], [b]) => (a < b ? -1 : 1)));
+const sorted = (entries: Iterable<[string, unknown]>): Json =>
+  Object.fromEntries([...entries].sort(([a], [b]) => (a < b ? -1 : 1)));
 
 function found<T>(value: T | undefined): T {
   if (value === undefined) throw new Error('the compiler could not resolve the type of an operation: run `tsc`');
@@ -38,7 +47,9 @@ class Describer {
 
   exportsOf(file: string): readonly Declared[] {
     const { checker, program } = this.#project;
-    return checker.getExportsOfModule(found(checker.getSymbolAtLocation(found(program.getSourceFile(join(root, file))))));
+    return checker.getExportsOfModule(
+      found(checker.getSymbolAtLocation(found(program.getSourceFile(join(root, file))))),
+    );
   }
 
   /** Reads the tag `@role` of an operation. Throws if it is missing or malformed. */
@@ -52,7 +63,12 @@ class Describer {
       throw new Error(
         `the operation ${symbol.name} has no valid role: end its docstring with @role ROLE[ for stacks][, changes][, secret]`,
       );
-    return { role, ...(forStacks && { forStacks: true }), ...(changes && { changes: true }), ...(isSecret && { isSecret: true }) };
+    return {
+      role,
+      ...(forStacks && { forStacks: true }),
+      ...(changes && { changes: true }),
+      ...(isSecret && { isSecret: true }),
+    };
   }
 
   operation(symbol: Declared): Json & { properties: Json } {
@@ -66,7 +82,9 @@ class Describer {
     return {
       ...this.#description(checker.getAliasedSymbol(symbol)),
       properties: {
-        input: input ? this.schema(input, symbol.name) : { type: 'object', properties: {}, additionalProperties: false },
+        input: input
+          ? this.schema(input, symbol.name)
+          : { type: 'object', properties: {}, additionalProperties: false },
         ...(hasProgress && { progress: this.schema(found(first)) }),
         result: this.schema(found(hasProgress ? second : first)),
       },
@@ -77,11 +95,19 @@ class Describer {
   schema(type: Type, field?: string): Json {
     const symbol = type.getAliasSymbol() ?? type.getSymbol();
     const path = symbol?.declarations[0]?.path ?? '';
-    const isNamed = /^[A-Z]/.test(symbol?.name ?? '') && !path.includes('/node_modules/') && type.getAliasTypeArguments().length === 0;
+    const isNamed =
+      /^[A-Z]/.test(symbol?.name ?? '') &&
+      !path.includes('/node_modules/') &&
+      type.getAliasTypeArguments().length === 0;
     if (!symbol || !isNamed) return this.#shape(type, field);
-    const record = path.endsWith('/model/core/generated.ts') ? this.#records.get(symbol.name.replace(/\d+$/, '')) : undefined;
+    const record = path.endsWith('/model/core/generated.ts')
+      ? this.#records.get(symbol.name.replace(/\d+$/, ''))
+      : undefined;
     // The operation validates a whole record, and has better messages.
-    if (record) return field !== undefined && !record.includes('#') ? { type: 'object', maxProperties: maxEntries } : { $ref: record };
+    if (record)
+      return field !== undefined && !record.includes('#')
+        ? { type: 'object', maxProperties: maxEntries }
+        : { $ref: record };
     if (field !== undefined) return this.#shape(type, field);
     let name = this.#names.get(type.id);
     if (name === undefined) {
@@ -102,7 +128,8 @@ class Describer {
     if (type.flags & (TypeFlags.Null | TypeFlags.VoidLike)) return { type: 'null' };
     if (type.isLiteralType()) return { type: typeof type.value, enum: [type.value] };
     if (type.isUnionType()) return this.#union(type.getTypes(), field);
-    const scalar = type.flags & TypeFlags.StringLike ? 'string' : type.flags & TypeFlags.NumberLike ? 'number' : undefined;
+    const scalar =
+      type.flags & TypeFlags.StringLike ? 'string' : type.flags & TypeFlags.NumberLike ? 'number' : undefined;
     if (scalar) return field === undefined ? { type: scalar } : boundsOf(scalar, field);
     if (!type.isTypeReference() || !checker.isArrayLikeType(type)) return this.#object(type, field);
     const items = this.#union(checker.getTypeArguments(type), field);
@@ -130,10 +157,14 @@ class Describer {
       const parts = whole.isUnionType() ? whole.getTypes() : [whole];
       const defined = parts.filter((one) => !(one.flags & TypeFlags.Undefined));
       // Only a caller in the same process can pass a function.
-      if (defined.every((one) => one.isObjectType() && checker.getSignaturesOfType(one, SignatureKind.Call).length > 0)) continue;
+      if (defined.every((one) => one.isObjectType() && checker.getSignaturesOfType(one, SignatureKind.Call).length > 0))
+        continue;
       const name = isInput ? property.name : undefined;
       const isWhole = defined.length === parts.length;
-      properties[property.name] = { ...this.#description(property), ...(isWhole ? this.schema(whole, name) : this.#union(defined, name)) };
+      properties[property.name] = {
+        ...this.#description(property),
+        ...(isWhole ? this.schema(whole, name) : this.#union(defined, name)),
+      };
       if (isWhole && !(property.flags & SymbolFlags.Optional)) required.push(property.name);
     }
     const values = checker.getIndexInfosOfType(type)[0]?.valueType;
@@ -158,11 +189,16 @@ function print(value: unknown, indent = ''): string {
   const line = JSON.stringify(value);
   if (typeof value !== 'object' || value === null || line.length < 200) return line;
   const isList = Array.isArray(value);
-  const lines = Object.entries(value).map(([name, one]) => `${indent}  ${isList ? '' : `"${name}": `}${print(one, `${indent}  `)}`);
+  const lines = Object.entries(value).map(
+    ([name, one]) => `${indent}  ${isList ? '' : `"${name}": `}${print(one, `${indent}  `)}`,
+  );
   return `${isList ? '[' : '{'}\n${lines.join(',\n')}\n${indent}${isList ? ']' : '}'}`;
 }
 
-/** Returns the texts of operations.json and rules.json. `titles`: the files of records by their title; `shared`: the definitions of common.json. */
+/**
+ * Returns the texts of operations.json and rules.json. `titles`: the files of records by their title; `shared`: the
+ * definitions of common.json.
+ */
 export function describeOperations(
   titles: Readonly<Record<string, string>>,
   shared: readonly string[],
@@ -173,7 +209,9 @@ export function describeOperations(
   ]);
   const api = new API({ cwd: root });
   try {
-    const project = found(api.updateSnapshot({ openProjects: [join(import.meta.dirname, 'tsconfig.json')] }).getProjects()[0]);
+    const project = found(
+      api.updateSnapshot({ openProjects: [join(import.meta.dirname, 'tsconfig.json')] }).getProjects()[0],
+    );
     const describer = new Describer(project, records);
     for (const [file, names] of Object.entries(protocol))
       for (const symbol of describer.exportsOf(file))
@@ -184,10 +222,16 @@ export function describeOperations(
       .exportsOf(index)
       .toSorted((a, b) => (a.name < b.name ? -1 : 1))
       .map((symbol): [string, Json] => {
-        const title = groups.find((group) => group[2]?.includes(` ${symbol.name},`) || group[2]?.includes(` ${symbol.name} }`))?.[1];
-        if (title === undefined) throw new Error(`${index} exports ${symbol.name} outside a group: put it below a comment`);
+        const title = groups.find(
+          (group) => group[2]?.includes(` ${symbol.name},`) || group[2]?.includes(` ${symbol.name} }`),
+        )?.[1];
+        if (title === undefined)
+          throw new Error(`${index} exports ${symbol.name} outside a group: put it below a comment`);
         const operation = describer.operation(symbol);
-        rules[symbol.name] = { ...describer.rule(symbol), ...('progress' in operation.properties && { hasProgress: true }) };
+        rules[symbol.name] = {
+          ...describer.rule(symbol),
+          ...('progress' in operation.properties && { hasProgress: true }),
+        };
         return [symbol.name, { title, ...operation }];
       });
     const schemas = print({

@@ -1,4 +1,5 @@
-// The reference of the API, from its OpenAPI document: a page for each group of operations, and one with the types that they share.
+// The reference of the API, from its OpenAPI document: a page for each group of operations, and one with the types that
+// they share.
 import { operationPath } from '#api/people-protocol.ts';
 import { openApi } from '#controller/api/openapi/document.ts';
 import { type ApiSchema, json, type Route } from '#controller/api/openapi/routes.ts';
@@ -22,7 +23,8 @@ const byId = new Map(routes.map(({ route }) => [route.operationId, route]));
 
 const nameIn = ({ $ref }: ApiSchema): string => $ref?.slice($ref.lastIndexOf('/') + 1) ?? '';
 const kindOf = (schema: ApiSchema) => allKinds.find((kind) => kinds[kind].title === nameIn(schema));
-const hasFields = (schema?: ApiSchema): boolean => schema?.properties !== undefined || (schema?.anyOf?.some(hasFields) ?? false);
+const hasFields = (schema?: ApiSchema): boolean =>
+  schema?.properties !== undefined || (schema?.anyOf?.some(hasFields) ?? false);
 
 /** The types that the pages have linked to so far. */
 const shared = new Set<string>();
@@ -41,9 +43,12 @@ function link(schema: ApiSchema): string | undefined {
 /** Such as ", and as `deployStack` and `planPulls`" after "Throws". */
 const delegations = /(,|,? and|(?<=[Tt]hrows)) as (`[a-z]+[A-Z]\w+`(?:(?:,|,? and) `[a-z]+[A-Z]\w+`)*)/g;
 
-/** Words a docstring for clients, which get errors instead of exceptions, and know no function that is not an operation. */
+/**
+ * Words a docstring for clients, which get errors instead of exceptions, and know no function that is not an operation.
+ */
 function proseOf(text = ''): string {
-  const operationsIn = (list: string): string[] => list.match(/`\w+`/g)?.filter((name) => byId.has(name.slice(1, -1))) ?? [];
+  const operationsIn = (list: string): string[] =>
+    list.match(/`\w+`/g)?.filter((name) => byId.has(name.slice(1, -1))) ?? [];
   return text
     .replaceAll('`GrantNeeded`', '`grant_needed`')
     .replace(/^Yields/, 'Streams')
@@ -65,13 +70,19 @@ function proseOf(text = ''): string {
 /** Returns the fields of an object, and those of the objects in it that have no name. */
 function flatFields(schema: ApiSchema, prefix = ''): Field[] {
   if (schema.items) return flatFields(schema.items, prefix && `${prefix.slice(0, -1)}[].`);
-  if (typeof schema.additionalProperties === 'object' && !schema.properties) return flatFields(schema.additionalProperties, `${prefix}*.`);
-  if (schema.anyOf) return schema.anyOf.flatMap((one) => flatFields(one, prefix).map((field) => ({ ...field, isRequired: false })));
+  if (typeof schema.additionalProperties === 'object' && !schema.properties)
+    return flatFields(schema.additionalProperties, `${prefix}*.`);
+  if (schema.anyOf)
+    return schema.anyOf.flatMap((one) => flatFields(one, prefix).map((field) => ({ ...field, isRequired: false })));
   return fieldsOf(schema).flatMap(({ name, schema: own, isRequired }) => {
     const target = schemas[nameIn(own)];
     const { enum: choices, ...rest } = target && !hasFields(target) ? { ...target, ...own } : own;
     // A longer list is that of all kinds or all reasons.
-    const shown = { ...rest, ...(choices && choices.length <= 16 && { enum: choices }), description: proseOf(rest.description) };
+    const shown = {
+      ...rest,
+      ...(choices && choices.length <= 16 && { enum: choices }),
+      description: proseOf(rest.description),
+    };
     return [{ name: prefix + name, schema: shown, isRequired }, ...flatFields(own, `${prefix}${name}.`)];
   });
 }
@@ -100,7 +111,10 @@ const commonInputs: Record<string, string> = {
 };
 
 function withCommonInputs(input: ApiSchema): ApiSchema {
-  const fields = fieldsOf(input).map(({ name, schema }) => [name, { description: commonInputs[name] ?? '', ...schema }]);
+  const fields = fieldsOf(input).map(({ name, schema }) => [
+    name,
+    { description: commonInputs[name] ?? '', ...schema },
+  ]);
   return { ...input, properties: Object.fromEntries(fields) };
 }
 
@@ -145,7 +159,10 @@ function sectionOf(line: string, route: Route): string[] {
 const howToCall = '[Use the API](docs/reference/api.md) explains how to log in, send a request and read an error.';
 
 export function apiPages(): Pages {
-  const groups = document.tags.map(({ name }) => ({ name, members: routes.filter(({ route }) => route.tags[0] === name) }));
+  const groups = document.tags.map(({ name }) => ({
+    name,
+    members: routes.filter(({ route }) => route.tags[0] === name),
+  }));
   groups.sort((one, other) => one.name.localeCompare(other.name, 'en'));
   const pages = groups.map(({ name, members }) =>
     pageOf(pageOfGroup(name), `API: ${name}`, [
@@ -156,7 +173,8 @@ export function apiPages(): Pages {
   link({ $ref: 'ApiError' });
   const types = new Map<string, string[]>();
   // A type can add further ones to the set.
-  for (const name of shared) types.set(name, [`## ${name}`, ...partOf('Type', schemas[name] ?? {}, proseOf(schemas[name]?.description))]);
+  for (const name of shared)
+    types.set(name, [`## ${name}`, ...partOf('Type', schemas[name] ?? {}, proseOf(schemas[name]?.description))]);
   const list = groups.map(({ name, members }) => [
     `[${name}](${pageOfGroup(name)})`,
     members.map(({ route }) => `[${titleOf(route)}](${placeOf(route)})`).join(', '),

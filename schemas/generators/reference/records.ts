@@ -1,4 +1,5 @@
-// The reference of records, from their schemas: a page for each kind that users write, and one for developers with all others.
+// The reference of records, from their schemas: a page for each kind that users write, and one for developers with all
+// others.
 // Guarantees: an object that several fields share is described once.
 import type { ApiSchema } from '#controller/api/openapi/routes.ts';
 import { abilitiesOf, driverFields, driverNames } from '#model/core/drivers.ts';
@@ -15,14 +16,17 @@ import { type Introduction, introductions, manifests } from './record-texts.ts';
 const internalPage = 'docs/internal-records.md';
 const indexPage = 'docs/reference/records/index.md';
 
-const headingOf = (kind: Kind): string => (kinds[kind].title === 'CertificateBinding' ? `CertificateBinding (${kind})` : kinds[kind].title);
+const headingOf = (kind: Kind): string =>
+  kinds[kind].title === 'CertificateBinding' ? `CertificateBinding (${kind})` : kinds[kind].title;
 
 /** Returns the page or the section of a kind. */
 export function placeOfKind(kind: Kind): string {
   return isOperatorKind(kind) ? `docs/reference/records/${kind}.md` : `${internalPage}#${slug(headingOf(kind))}`;
 }
 
-/** Resolves all references. The `properties` of a shared object keep their identity, by which `Sections` recognizes it. */
+/**
+ * Resolves all references. The `properties` of a shared object keep their identity, by which `Sections` recognizes it.
+ */
 function resolved(raw: ApiSchema): ApiSchema {
   const schema: ApiSchema = resolveSchema(raw);
   const { additionalProperties: values, items } = schema;
@@ -40,7 +44,8 @@ function objectIn(schema: ApiSchema): ApiSchema | undefined {
   return typeof inner === 'object' ? objectIn(inner) : undefined;
 }
 
-const resolvedFields = (schema: ApiSchema): Field[] => fieldsOf(schema).map((field) => ({ ...field, schema: resolved(field.schema) }));
+const resolvedFields = (schema: ApiSchema): Field[] =>
+  fieldsOf(schema).map((field) => ({ ...field, schema: resolved(field.schema) }));
 
 /** Gives each inner object a section at its first use, and links to that section from all uses. */
 class Sections {
@@ -53,7 +58,10 @@ class Sections {
     this.#slugger = new GithubSlugger();
   }
 
-  /** Returns the table of the fields, then the sections of their objects. `isListed` chooses among the inner fields, by their path. */
+  /**
+   * Returns the table of the fields, then the sections of their objects. `isListed` chooses among the inner fields, by
+   * their path.
+   */
   blocksOf(fields: readonly Field[], prefix: string, isListed: (path: string) => boolean = () => true): string[] {
     const sections = fields.flatMap(({ name, schema }) => {
       const object = objectIn(schema);
@@ -64,7 +72,8 @@ class Sections {
       const about = `${schema.description ?? ''}${object === schema ? '' : ' Each entry has these fields:'}`.trim();
       return [`### ${code(path)}`, about, ...this.blocksOf(inner, `${path}.`, isListed)];
     });
-    const link = ({ properties }: ApiSchema): string | undefined => properties && `[object](${this.#places.get(properties)})`;
+    const link = ({ properties }: ApiSchema): string | undefined =>
+      properties && `[object](${this.#places.get(properties)})`;
     return [fieldTable('Field', fields, link), ...sections];
   }
 }
@@ -78,14 +87,16 @@ function keyOfKind(kind: Kind): string {
 /** Returns the field at a path such as `run.volumes.content`. Throws if there is none. */
 function fieldAt(record: ApiSchema, path: string): Field {
   let schema: ApiSchema | undefined = record;
-  for (const name of path.split('.')) schema = schema && resolvedFields(objectIn(schema) ?? {}).find((one) => one.name === name)?.schema;
+  for (const name of path.split('.'))
+    schema = schema && resolvedFields(objectIn(schema) ?? {}).find((one) => one.name === name)?.schema;
   if (!schema) throw new Error(`record-texts.ts names ${path}, which ${record.title} lacks`);
   return { name: path, schema, isRequired: false };
 }
 
 function needsOf(driver: DriverName): string {
   const { fields, hasImage, isModule } = abilitiesOf({ driver });
-  if (isModule) return `- The driver ${code(driver)} runs only jobs without a network, and needs a command and a digest.`;
+  if (isModule)
+    return `- The driver ${code(driver)} runs only jobs without a network, and needs a command and a digest.`;
   const refused = driverFields.filter((field) => !fields.includes(field)).map(code);
   const limit = refused.length > 0 ? ` It allows none of ${refused.join(', ')}.` : '';
   return `- The driver ${code(driver)} needs ${hasImage ? 'an image' : 'a command'}.${limit}`;
@@ -93,7 +104,9 @@ function needsOf(driver: DriverName): string {
 
 /** Returns the top-level fields whose owner passes a check. */
 function fieldsByOwner(kind: Kind, has: (owner: string) => boolean): string[] {
-  return Object.keys(schemaOf(kind).properties ?? {}).filter((name) => has(ownerOf(kind, name, { nowMs: 0, unattended: true })));
+  return Object.keys(schemaOf(kind).properties ?? {}).filter((name) =>
+    has(ownerOf(kind, name, { nowMs: 0, unattended: true })),
+  );
 }
 
 /** Returns a line with the fields that `apply` keeps if a document omits them; empty if there are none. */
@@ -155,5 +168,10 @@ export function recordPages(): Pages {
     ...allKinds.filter((kind) => !isOperatorKind(kind)).flatMap((kind) => internalSection(kind, sections)),
   ]);
   const kept = written.map(([kind]) => keptFieldsOf(kind)).join('');
-  return Object.assign({}, ...pages, internal, pageOf(indexPage, 'Records and manifests', manifests(list, kept.trimEnd())));
+  return Object.assign(
+    {},
+    ...pages,
+    internal,
+    pageOf(indexPage, 'Records and manifests', manifests(list, kept.trimEnd())),
+  );
 }

@@ -8,7 +8,8 @@ import { fieldsOf, fieldTable, pageOf, type Pages } from './fields.ts';
 function blocksOf(table: ApiSchema, path: readonly string[] = []): string[] {
   const fields = fieldsOf(table);
   const missing = fields.find(({ schema }) => schema.description === undefined);
-  if (missing) throw new Error(`the setting ${[...path, missing.name].join('.')} needs a description in its config-schema.ts`);
+  if (missing)
+    throw new Error(`the setting ${[...path, missing.name].join('.')} needs a description in its config-schema.ts`);
   const tables = fields.filter(({ schema }) => schema.properties);
   const settings = fields.filter((field) => !tables.includes(field));
   return [

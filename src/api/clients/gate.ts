@@ -1,6 +1,7 @@
-// Admits clients to an agent's API: those whose certificate the store lists. These are operators, and controllers that have checked a user's roles.
-// Guarantees: ends their open requests within seconds if the certificate is no longer accepted. Each client has its own budget of open
-// requests, and each address one of failures. No request ends the program.
+// Admits clients to an agent's API: those whose certificate the store lists. These are operators, and controllers that
+// have checked a user's roles.
+// Guarantees: ends their open requests within seconds if the certificate is no longer accepted. Each client has its own
+// budget of open requests, and each address one of failures. No request ends the program.
 // The caller must: call `close`.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { TLSSocket } from 'node:tls';
@@ -51,16 +52,22 @@ export class ClientGate {
 
   /** Logs a connection that ended before a request. */
   dropped(remote: string, reason: string): void {
-    if (this.#failures.fail(senderOf(remote)) !== 'limited') this.#log.warn({ remote, reason }, 'dropped an API connection');
+    if (this.#failures.fail(senderOf(remote)) !== 'limited')
+      this.#log.warn({ remote, reason }, 'dropped an API connection');
   }
 
   /** Answers the request with `work`, or refuses it. */
-  async admit(request: IncomingMessage, response: ServerResponse, work: (client: ClientCertificate) => Promise<void>): Promise<void> {
+  async admit(
+    request: IncomingMessage,
+    response: ServerResponse,
+    work: (client: ClientCertificate) => Promise<void>,
+  ): Promise<void> {
     // A client that disconnects early is no error of ours, but without a listener it would be an uncaught exception.
     request.on('error', () => undefined);
     response.on('error', () => undefined);
     // A browser adds the person's certificate also to requests of foreign pages.
-    if (request.headers.origin !== undefined) return refuse(response, 403, 'policy_refused', 'web pages may not use this API');
+    if (request.headers.origin !== undefined)
+      return refuse(response, 403, 'policy_refused', 'web pages may not use this API');
     try {
       // TLS has checked that the client has the key.
       const [leaf] = presentedLeaf(request.socket as TLSSocket);
@@ -96,7 +103,11 @@ export class ClientGate {
     refuse(response, 401, 'api_denied', 'this certificate is not accepted');
   }
 
-  async #within({ fingerprint_sha256: name }: ClientCertificate, response: ServerResponse, work: () => Promise<void>): Promise<void> {
+  async #within(
+    { fingerprint_sha256: name }: ClientCertificate,
+    response: ServerResponse,
+    work: () => Promise<void>,
+  ): Promise<void> {
     const open = this.#open.get(name) ?? new Set();
     if (open.size >= mostOpen) return refuse(response, 429, 'api_denied', `you have ${mostOpen} open requests already`);
     this.#open.set(name, open.add(response));
@@ -110,9 +121,19 @@ export class ClientGate {
 }
 
 /** Ends the response with `{code, message, next}` as JSON, and closes the connection. */
-export function refuse(response: ServerResponse, status: number, code: ErrorCode, message: string, next?: string): void {
+export function refuse(
+  response: ServerResponse,
+  status: number,
+  code: ErrorCode,
+  message: string,
+  next?: string,
+): void {
   const text = `${JSON.stringify({ code, message, next })}\n`;
   response
-    .writeHead(status, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(text), connection: 'close' })
+    .writeHead(status, {
+      'content-type': 'application/json',
+      'content-length': Buffer.byteLength(text),
+      connection: 'close',
+    })
     .end(text);
 }

@@ -1,5 +1,6 @@
 // Finds out who a client of an API is: the store lists the certificates that are accepted.
-// Guarantees: a revoked or deleted certificate is refused within seconds. While the store is unreachable, known clients keep their access.
+// Guarantees: a revoked or deleted certificate is refused within seconds. While the store is unreachable, known clients
+// keep their access.
 import type { Clock, ClusterStore } from '#platform/ports.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError } from '#model/core/errors.ts';

@@ -38,7 +38,9 @@ test('a certificate is listed again after its lease was lost, even if the store 
   const [first] = await listed();
   await store.leaseRevoke(first?.lease ?? '');
   assert.equal((await listed()).length, 0);
-  context.mock.method(store, 'transact', () => Promise.reject(new PhotonError('store_timeout', 'a new leader')), { times: 1 });
+  context.mock.method(store, 'transact', () => Promise.reject(new PhotonError('store_timeout', 'a new leader')), {
+    times: 1,
+  });
   await clock.advance(60_000);
   assert.equal((await listed()).length, 1);
   await own.close();

@@ -1,5 +1,6 @@
 // Gives a program a certificate that agents accept while it runs: the store lists it under a lease.
-// Guarantees: the key stays in memory. After a crash of the program, the certificate is refused once its lease has expired.
+// Guarantees: the key stays in memory. After a crash of the program, the certificate is refused once its lease has
+// expired.
 // The caller must: call `close`.
 import type { ClusterPorts } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -31,7 +32,11 @@ const lifetimeMs = 3650 * 86_400_000;
 export async function registerClient(options: ClientOptions): Promise<ClientIdentity> {
   const { clock, clusterId, role = 'operator', store, user } = options;
   const { privateKey, privateKeyPem } = generateKey();
-  const { certPem, fingerprintSha256, notAfter } = selfSigned('photoncloud client', { privateKey, now: clock.now(), lifetimeMs });
+  const { certPem, fingerprintSha256, notAfter } = selfSigned('photoncloud client', {
+    privateKey,
+    now: clock.now(),
+    lifetimeMs,
+  });
   const key = keyOf(clusterId, 'client-certificate', fingerprintSha256);
   const value = encodeRecord({ fingerprint_sha256: fingerprintSha256, user, role, expires_at: timestamp(notAfter) });
   const { promise: listed, resolve, reject } = Promise.withResolvers<void>();

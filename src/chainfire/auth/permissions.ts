@@ -1,4 +1,5 @@
-// Checks whether a request is allowed: every key and range that it touches, in nested transactions too, on both branches.
+// Checks whether a request is allowed: every key and range that it touches, in nested transactions too, on both
+// branches.
 import { refused } from '#chainfire/data/errors.ts';
 import type { DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest } from '#chainfire/wire/etcd.ts';
 import type { Leases } from '#chainfire/data/leases.ts';
@@ -22,16 +23,25 @@ export function permitPut(actor: Actor, { key, prev_kv: asksBefore, lease }: Put
   if (lease !== 0n) permitLease(actor, lease, leases);
 }
 
-export function permitDelete(actor: Actor, { key, range_end: rangeEnd, prev_kv: asksBefore }: DeleteRangeRequest): void {
+export function permitDelete(
+  actor: Actor,
+  { key, range_end: rangeEnd, prev_kv: asksBefore }: DeleteRangeRequest,
+): void {
   permit(actor, 'write', key, rangeEnd);
   if (asksBefore) permit(actor, 'read', key, rangeEnd);
 }
 
 /**
- * Revoking a lease deletes its keys, and attaching a key or keeping the lease alive decides when they are deleted: all need the right to
- * write them. Listing the keys needs the right to read them. Reads one key for each range with this right: a lease can have any number.
+ * Revoking a lease deletes its keys, and attaching a key or keeping the lease alive decides when they are deleted: all
+ * need the right to write them. Listing the keys needs the right to read them. Reads one key for each range with this
+ * right: a lease can have any number.
  */
-export function permitLease(actor: Actor, lease: bigint, leases: Pick<Leases, 'keysOf'>, access: Access = 'write'): void {
+export function permitLease(
+  actor: Actor,
+  lease: bigint,
+  leases: Pick<Leases, 'keysOf'>,
+  access: Access = 'write',
+): void {
   for (let from: Buffer | undefined = oneKey; from; ) {
     const [key] = leases.keysOf(lease, from);
     if (!key) return;

@@ -56,14 +56,21 @@ before(async () => {
   const { certFile: cert, keyFile: key, caFile: clientCa } = certificates.tls();
   server = await startChainfire({ tls: { cert, key, clientCa } });
   controller = clientOf({ kind: 'controller' }).connect();
-  for (const name of ['root', storeUser('prod', { kind: 'controller' }), storeUser('prod', { kind: 'node', name: 'a' })])
+  for (const name of [
+    'root',
+    storeUser('prod', { kind: 'controller' }),
+    storeUser('prod', { kind: 'node', name: 'a' }),
+  ])
     await auth('UserAdd', wire.AuthUserAddRequest, { name, options: { no_password: true } });
   for (const name of ['root', storeUser('prod', { kind: 'controller' })])
     await auth('UserGrantRole', wire.AuthUserGrantRoleRequest, { user: name, role: 'root' });
   await auth('RoleAdd', wire.AuthRoleAddRequest, { name: 'node' });
   const perm = { permType: wire.permissionTypes.read, key: Buffer.from('a') };
   await auth('RoleGrantPermission', wire.AuthRoleGrantPermissionRequest, { name: 'node', perm });
-  await auth('UserGrantRole', wire.AuthUserGrantRoleRequest, { user: storeUser('prod', { kind: 'node', name: 'a' }), role: 'node' });
+  await auth('UserGrantRole', wire.AuthUserGrantRoleRequest, {
+    user: storeUser('prod', { kind: 'node', name: 'a' }),
+    role: 'node',
+  });
 });
 
 after(async () => {

@@ -1,6 +1,8 @@
-// Refuses clients whose certificate is revoked. The records are in this store, below `mtls/revoked/` of the certificate's cluster.
-// Guarantees: a revoked certificate is refused right after the handshake, and its open connections end within two seconds. Records count
-// only while authentication is on: otherwise every client could write them, not only controllers and operators.
+// Refuses clients whose certificate is revoked. The records are in this store, below `mtls/revoked/` of the
+// certificate's cluster.
+// Guarantees: a revoked certificate is refused right after the handshake, and its open connections end within two
+// seconds. Records count only while authentication is on: otherwise every client could write them, not only controllers
+// and operators.
 import type { PeerCertificate, TLSSocket } from 'node:tls';
 import { contain } from '#platform/exceptions.ts';
 import type { RevokedCertificate } from '#model/core/generated.ts';
@@ -10,7 +12,10 @@ import { KeyValue } from '#chainfire/wire/etcd.ts';
 import type { Keyspace } from '#chainfire/data/keyspace.ts';
 import type { Users } from './users.ts';
 
-/** Half of the promised time. The owner of the certificate usually receives the record before, and requests another certificate. */
+/**
+ * Half of the promised time. The owner of the certificate usually receives the record before, and requests another
+ * certificate.
+ */
 const checkMs = 1000;
 
 export interface RevocationsOptions {

@@ -1,6 +1,7 @@
 // Users, roles and permissions, as in etcd's API.
-// Guarantees: permissions are checked for every key and range that a request touches; passwords are stored only as scrypt hashes; a token
-// ends when it expires, when its user is deleted or changes the password, and when the process ends.
+// Guarantees: permissions are checked for every key and range that a request touches; passwords are stored only as
+// scrypt hashes; a token ends when it expires, when its user is deleted or changes the password, and when the process
+// ends.
 import { randomBytes, scrypt, scryptSync, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import PQueue from 'p-queue';
@@ -42,7 +43,10 @@ export interface Actor {
   /** All keys around this one that the sender may read or write; undefined if not even this one. */
   rangeAround(access: Access, key: Buffer): KeyRange | undefined;
   isRoot: boolean;
-  /** Whether the sender may write all keys of a cluster, as its controllers and operators: it may also use the last part of the quota. */
+  /**
+   * Whether the sender may write all keys of a cluster, as its controllers and operators: it may also use the last part
+   * of the quota.
+   */
   isManager: boolean;
 }
 
@@ -52,7 +56,10 @@ export class Users {
   readonly #tokens = new Map<string, { user: string; until: number }>();
   /** A cache of users' permissions, cleared when a user, a role or a permission changes. */
   readonly #actors = new Map<string, Actor>();
-  /** Passwords are checked one at a time: each check takes about 50 ms of a core, which other requests of this process need too. */
+  /**
+   * Passwords are checked one at a time: each check takes about 50 ms of a core, which other requests of this process
+   * need too.
+   */
   readonly #tries = new PQueue({ concurrency: 1 });
 
   constructor(data: Pick<Data, 'auth'>, now: () => number) {
@@ -152,7 +159,10 @@ export class Users {
   addUser(name: string, password: string | undefined): void {
     if (name === '') throw refused('user_empty');
     if (this.#read(userKey(name))) throw refused('user_exists');
-    this.#write(userKey(name), { ...(password !== undefined && { password: hashed(password) }), roles: [] } satisfies User);
+    this.#write(userKey(name), {
+      ...(password !== undefined && { password: hashed(password) }),
+      roles: [],
+    } satisfies User);
   }
 
   deleteUser(name: string): void {
@@ -194,7 +204,8 @@ export class Users {
     this.#changed(roleKey(name), undefined);
     for (const user of this.users()) {
       const record = this.#user(user);
-      if (record.roles.includes(name)) this.#write(userKey(user), { ...record, roles: record.roles.filter((one) => one !== name) });
+      if (record.roles.includes(name))
+        this.#write(userKey(user), { ...record, roles: record.roles.filter((one) => one !== name) });
     }
   }
 
@@ -233,7 +244,9 @@ export class Users {
 
   #names(prefix: string): string[] {
     const { from: start, to: end } = below(prefix);
-    return [...this.#data.auth.getKeys({ start, ...(end && { end }) })].map((key) => key.toString().slice(prefix.length));
+    return [...this.#data.auth.getKeys({ start, ...(end && { end }) })].map((key) =>
+      key.toString().slice(prefix.length),
+    );
   }
 
   #user(name: string): User {
@@ -259,7 +272,9 @@ export class Users {
   }
 
   #writePermissions(role: string, permissions: readonly Permission[]): void {
-    const sorted = [...permissions].sort((left, right) => left.key.compare(right.key) || left.range_end.compare(right.range_end));
+    const sorted = [...permissions].sort(
+      (left, right) => left.key.compare(right.key) || left.range_end.compare(right.range_end),
+    );
     this.#write(roleKey(role), { permissions: sorted.map((one) => encoded(Permission, one).toString('base64')) });
   }
 
@@ -279,8 +294,11 @@ export class Users {
 
 const unrestricted: Actor = { name: '', isRoot: true, isManager: true, may: () => true, rangeAround: () => everything };
 
-/** Whether the range contains all keys of a cluster. If it begins before all clusters, it contains all of them or none. */
-const hasCluster = (range: KeyRange): boolean => covers(range, below(clusterPrefix(clusterIn(range.from.toString()) ?? 'any')));
+/**
+ * Whether the range contains all keys of a cluster. If it begins before all clusters, it contains all of them or none.
+ */
+const hasCluster = (range: KeyRange): boolean =>
+  covers(range, below(clusterPrefix(clusterIn(range.from.toString()) ?? 'any')));
 
 function hashed(password: string): { salt: string; hash: string } {
   const salt = randomBytes(16).toString('base64');

@@ -14,7 +14,10 @@ import { holds, type KeyRange, keyRange } from './range.ts';
 
 /** The limit for the comparisons and for each branch of a transaction. Those of nested transactions count too. */
 const maxOps = 128;
-/** The limit for all operations of a transaction and its nested ones, whichever branch runs: each is compared with all others. */
+/**
+ * The limit for all operations of a transaction and its nested ones, whichever branch runs: each is compared with all
+ * others.
+ */
 const maxNestedOps = 2048;
 
 export function checkRange({ key, sort_order: order, sort_target: target }: RangeRequest): void {
@@ -61,7 +64,8 @@ interface Touched {
 /** Refuses a transaction that puts a key twice, or puts and deletes it, in branches that can run together. */
 function checkOnce(ops: readonly RequestOp[]): Touched {
   const puts = new Set<string>();
-  // etcd ignores deletions that reach to the end of all keys, so such a transaction deletes, then puts. Chainfire does the same.
+  // etcd ignores deletions that reach to the end of all keys, so such a transaction deletes, then puts. Chainfire does
+  // the same.
   const deleted = ops.flatMap(({ request_delete_range: one }) => {
     const range = one && keyRange(one.key, one.range_end);
     return range?.to ? [range] : [];

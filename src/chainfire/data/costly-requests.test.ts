@@ -14,13 +14,15 @@ const bytes = (text: string): Buffer => Buffer.from(text);
 let server: RunningServer;
 let client: Client;
 
-const transact = (request: object): Promise<wire.TxnResponse> => client.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, request);
+const transact = (request: object): Promise<wire.TxnResponse> =>
+  client.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, request);
 
 before(async () => {
   server = await startChainfire();
   client = new Client(server.url);
   const put = (at: number): object => ({ request_put: { key: bytes(`a/${at}`) } });
-  for (let first = 0; first < 6144; first += 128) await transact({ success: Array.from({ length: 128 }, (_, at) => put(first + at)) });
+  for (let first = 0; first < 6144; first += 128)
+    await transact({ success: Array.from({ length: 128 }, (_, at) => put(first + at)) });
 });
 
 after(async () => {
@@ -30,8 +32,10 @@ after(async () => {
 
 test('a transaction with thousands of nested operations is refused', () => {
   const operations = Array.from({ length: 8 }, () => ({ request_delete_range: { key: bytes('a') } }));
-  const nested = (success: object[]): object[] => Array.from({ length: 8 }, () => ({ request_txn: { success, failure: success } }));
-  const check = (success: object[]): void => checkTransaction(wire.TxnRequest.decode(encoded(wire.TxnRequest, { success })));
+  const nested = (success: object[]): object[] =>
+    Array.from({ length: 8 }, () => ({ request_txn: { success, failure: success } }));
+  const check = (success: object[]): void =>
+    checkTransaction(wire.TxnRequest.decode(encoded(wire.TxnRequest, { success })));
   check(nested(operations));
   assert.throws(() => check(nested(nested(operations))), /too many operations/);
 });
@@ -59,7 +63,9 @@ test('while a client sends thousands of requests at once, others are answered', 
 });
 
 test('permission for a lease is checked without reading all of its keys', () => {
-  const keys = ['a', ...Array.from({ length: 1000 }, (_, at) => `b/${at}`), 'c'].map(bytes).sort((one, other) => one.compare(other));
+  const keys = ['a', ...Array.from({ length: 1000 }, (_, at) => `b/${at}`), 'c']
+    .map(bytes)
+    .sort((one, other) => one.compare(other));
   let read = 0;
   const keysOf = function* (_: bigint, from = bytes('')): Generator<Buffer> {
     for (const key of keys) {
@@ -70,7 +76,8 @@ test('permission for a lease is checked without reading all of its keys', () => 
   };
   const actorOf = (...ranges: [string, string][]) => {
     const all = ranges.map(([key, end]) => keyRange(bytes(key), bytes(end)));
-    const rangeAround = (_: unknown, key: Buffer) => all.find((one) => one && one.from.compare(key) <= 0 && key.compare(one.to ?? key) < 0);
+    const rangeAround = (_: unknown, key: Buffer) =>
+      all.find((one) => one && one.from.compare(key) <= 0 && key.compare(one.to ?? key) < 0);
     return { name: 'node', isRoot: false, isManager: false, may: () => false, rangeAround };
   };
   permitLease(actorOf(['a', ''], ['b/', 'b0'], ['c', '']), 1n, { keysOf });

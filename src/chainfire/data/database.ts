@@ -1,6 +1,6 @@
 // The database on disk: one LMDB file, its trees, and the lock of its directory.
-// Guarantees: only one process uses it at a time; a damaged file, or one of another format, is refused with what to do next, and is not
-// changed.
+// Guarantees: only one process uses it at a time; a damaged file, or one of another format, is refused with what to do
+// next, and is not changed.
 import { randomBytes } from 'node:crypto';
 import { chmodSync, closeSync, constants, existsSync, fsyncSync, openSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,11 +27,19 @@ export interface Data extends Trees, LeaseTrees {
   readonly reserve: Reserve;
   /** Size of the pages in use. */
   usedBytes(): number;
-  /** The most bytes that the deletion of all keys at once writes: for each key an entry in the history and one in `gone`. */
+  /**
+   * The most bytes that the deletion of all keys at once writes: for each key an entry in the history and one in
+   * `gone`.
+   */
   deletionBytes(): number;
-  /** Call it within a write transaction. Throws PhotonError `conflict` if another process has taken over the directory. */
+  /**
+   * Call it within a write transaction. Throws PhotonError `conflict` if another process has taken over the directory.
+   */
   checkOwner(): void;
-  /** Rewrites the file without its free pages. It can be read all the time; callers must write nothing until it resolves. */
+  /**
+   * Rewrites the file without its free pages. It can be read all the time; callers must write nothing until it
+   * resolves.
+   */
   shrink(): Promise<void>;
   close(): Promise<void>;
 }
@@ -56,8 +64,8 @@ export async function openDatabase(dir: string): Promise<Data> {
       next: 'Use another directory; `photoncloud-ctl store copy` copies the data while that etcd runs',
     });
   }
-  // If two processes start at the same moment or see different sockets, the later one owns the data: the next write of the other fails
-  // before it changes anything.
+  // If two processes start at the same moment or see different sockets, the later one owns the data: the next write of
+  // the other fails before it changes anything.
   const lock = await lockDirectory(dir, 'chainfire.socket');
   if (!lock) throw directoryInUse(dir);
   const file = join(dir, fileName);
@@ -69,7 +77,8 @@ export async function openDatabase(dir: string): Promise<Data> {
     checkFile(file);
     const opened = openTrees(file);
     const own = randomBytes(16);
-    const begin = ({ root, meta }: Opened): void => reserve.use(() => root.transactionSync(() => void meta.put(ownerKey, own)));
+    const begin = ({ root, meta }: Opened): void =>
+      reserve.use(() => root.transactionSync(() => void meta.put(ownerKey, own)));
     reserve.use(() => opened.root.transactionSync(() => checkFormat(opened.meta, file)));
     begin(opened);
     const data: Data = {
@@ -89,7 +98,8 @@ export async function openDatabase(dir: string): Promise<Data> {
           throw thrown;
         }
         await data.root.flushed;
-        // If nothing is left to write, this takes no turn of the event loop, so no request reads while the database is closed.
+        // If nothing is left to write, this takes no turn of the event loop, so no request reads while the database is
+        // closed.
         await data.root.close();
         flush(copy);
         renameSync(copy, file);
@@ -113,13 +123,16 @@ export async function openDatabase(dir: string): Promise<Data> {
 }
 
 function bytesOf(tree: Tree): number {
-  const stats = tree.getStats() as Record<'pageSize' | 'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages', number>;
+  const stats = tree.getStats() as Record<
+    'pageSize' | 'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages',
+    number
+  >;
   return stats.pageSize * (stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages);
 }
 
 /**
- * The first write records the owner. It must be small: LMDB aborts the process if the first transaction after a copy frees so many pages
- * that their list needs pages too.
+ * The first write records the owner. It must be small: LMDB aborts the process if the first transaction after a copy
+ * frees so many pages that their list needs pages too.
  */
 const ownerKey = Buffer.from('owner');
 
@@ -133,7 +146,10 @@ function flush(path: string): void {
 }
 
 const directoryInUse = (dir: string): PhotonError =>
-  new PhotonError('conflict', 'another process has this directory open', { where: dir, next: 'Stop it, or use another directory' });
+  new PhotonError('conflict', 'another process has this directory open', {
+    where: dir,
+    next: 'Stop it, or use another directory',
+  });
 
 const formatKey = Buffer.from('format');
 const metaEnd = Buffer.from('/meta');
@@ -145,14 +161,21 @@ export function followFormat({ meta }: Pick<Data, 'meta'>, key: Buffer, value: B
     void meta.put(formatKey, Buffer.from([formatVersion]));
 }
 
-/** Call it within a write transaction. A file of the previous format keeps it, so that the previous release can open it again. */
+/**
+ * Call it within a write transaction. A file of the previous format keeps it, so that the previous release can open it
+ * again.
+ */
 function checkFormat(meta: Tree, file: string): void {
   const format = meta.get(formatKey)?.[0];
   if (format === undefined) void meta.put(formatKey, Buffer.from([formatVersion]));
   else if (formatMisfit(format)) {
-    throw new PhotonError('invalid_config', `the file has format ${format}, but this program supports only format ${formatVersion}`, {
-      where: file,
-      next: 'Nothing was changed. Use the version of photoncloud-chainfire that wrote the file',
-    });
+    throw new PhotonError(
+      'invalid_config',
+      `the file has format ${format}, but this program supports only format ${formatVersion}`,
+      {
+        where: file,
+        next: 'Nothing was changed. Use the version of photoncloud-chainfire that wrote the file',
+      },
+    );
   }
 }

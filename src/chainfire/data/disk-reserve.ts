@@ -1,4 +1,5 @@
-// Reserved disk space that is released when the disk is full: deletions and compaction need to write before they free space.
+// Reserved disk space that is released when the disk is full: deletions and compaction need to write before they free
+// space.
 import { appendFileSync, existsSync, rmSync, statfsSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { dirname } from 'node:path';
@@ -64,7 +65,10 @@ export class Reserve {
     }
   }
 
-  /** Whether a write failed because the disk is full. LMDB reports a short write as an I/O error: writing a small file shows the cause. */
+  /**
+   * Whether a write failed because the disk is full. LMDB reports a short write as an I/O error: writing a small file
+   * shows the cause.
+   */
   isCausedByFullDisk(thrown: unknown): boolean {
     if (isDiskFull(thrown)) return true;
     if ((thrown as { code?: unknown }).code !== constants.errno.EIO) return false;

@@ -43,7 +43,10 @@ const known = {
   future_revision: [codes.outOfRange, 'mvcc: required revision is a future revision'],
   no_space: [codes.resourceExhausted, 'mvcc: database space exceeded'],
   share_used_up: [codes.resourceExhausted, 'mvcc: database space exceeded: this node has used up its share'],
-  rest_reserved: [codes.resourceExhausted, 'mvcc: database space exceeded: the rest is reserved for controllers and operators'],
+  rest_reserved: [
+    codes.resourceExhausted,
+    'mvcc: database space exceeded: the rest is reserved for controllers and operators',
+  ],
   too_many_requests: [codes.resourceExhausted, 'too many requests'],
   too_many_watches: [codes.resourceExhausted, 'too many watches'],
   too_many_leases: [codes.resourceExhausted, 'too many leases'],

@@ -1,6 +1,7 @@
-// Checks the database file before it is opened: LMDB trusts what it reads, and a wrong page crashes the process or is served as data.
-// Guarantees: a truncated file, or one with lost or overwritten pages, is refused and not changed. Damage inside a page is not detected,
-// nor are all pages of a very large file checked, because the start has to be fast.
+// Checks the database file before it is opened: LMDB trusts what it reads, and a wrong page crashes the process or is
+// served as data.
+// Guarantees: a truncated file, or one with lost or overwritten pages, is refused and not changed. Damage inside a page
+// is not detected, nor are all pages of a very large file checked, because the start has to be fast.
 import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
 import { PhotonError } from '#model/core/errors.ts';
 
@@ -13,7 +14,15 @@ export function damaged(file: string, message: string): PhotonError {
 }
 
 /** Offsets in each of LMDB's two meta pages (MDB_meta in mdb.c, after the page header). */
-const head = { length: 160, magic: 24, pageSize: 48, freeRoot: 88, mainRoot: 136, lastPage: 144, transaction: 152 } as const;
+const head = {
+  length: 160,
+  magic: 24,
+  pageSize: 48,
+  freeRoot: 88,
+  mainRoot: 136,
+  lastPage: 144,
+  transaction: 152,
+} as const;
 const magic = 0xbeefc0de;
 /** Offsets in a page header and in the nodes of a page. */
 const page = { flags: 18, lower: 20, length: 24 } as const;

@@ -44,7 +44,8 @@ function read(history: History, revision: number, limit: number): Record<string,
   const found: Record<string, string> = {};
   for (let rest: KeyRange | undefined = everything; rest; ) {
     const page = history.page(rest, { revision: revision + 1, sub: 0 }, limit);
-    for (const { key, value } of page.found) found[key.toString()] = KeyValue.decode(history.kv(readPlace(value))).value.toString();
+    for (const { key, value } of page.found)
+      found[key.toString()] = KeyValue.decode(history.kv(readPlace(value))).value.toString();
     rest = page.rest;
   }
   return found;
@@ -52,7 +53,10 @@ function read(history: History, revision: number, limit: number): Record<string,
 
 test('reads at a revision return the same with any page size, even after compaction', async () => {
   const changes = fc.array(
-    fc.record({ key: fc.constantFrom('a', 'b', 'c', 'd', 'e'), isPut: fc.integer({ min: 0, max: 4 }).map((one) => one > 0) }),
+    fc.record({
+      key: fc.constantFrom('a', 'b', 'c', 'd', 'e'),
+      isPut: fc.integer({ min: 0, max: 4 }).map((one) => one > 0),
+    }),
     {
       minLength: 1,
       maxLength: 120,
@@ -80,25 +84,30 @@ test('everything that an interrupted change has written is removed', async () =>
   const key = fc.constantFrom('a', 'b', 'c', 'd', 'e');
   const changes = fc.array(fc.record({ key, isPut: fc.boolean() }), { minLength: 1, maxLength: 40 });
   const stored = () => [data.history, data.live, data.gone].map((tree) => [...tree.getRange({})]);
-  const property = fc.asyncProperty(changes, changes, fc.integer({ min: 1, max: 6 }), async (all, interrupted, limit) => {
-    const history = await empty();
-    data.root.transactionSync(() => {
-      for (const one of all) change(history, one.key, one.isPut);
-      if (limit % 2 === 0) history.compactSome(history.revision, { revision: 0, sub: 0 }, 10_000);
-    });
-    const before = stored();
-    data.root.transactionSync(() => {
-      for (const [sub, one] of interrupted.entries()) {
-        const place = { revision: history.revision + 1, sub };
-        const head = history.head(bytes(one.key));
-        if (one.isPut) history.put(place, bytes(one.key), bytes('new'), 0n);
-        else if (head) history.delete(place, { key: bytes(one.key), ...head });
-      }
-    });
-    const again = new History(data, history.revision);
-    while (data.root.transactionSync(() => again.undoSome(limit, () => undefined)));
-    assert.deepEqual(stored(), before);
-  });
+  const property = fc.asyncProperty(
+    changes,
+    changes,
+    fc.integer({ min: 1, max: 6 }),
+    async (all, interrupted, limit) => {
+      const history = await empty();
+      data.root.transactionSync(() => {
+        for (const one of all) change(history, one.key, one.isPut);
+        if (limit % 2 === 0) history.compactSome(history.revision, { revision: 0, sub: 0 }, 10_000);
+      });
+      const before = stored();
+      data.root.transactionSync(() => {
+        for (const [sub, one] of interrupted.entries()) {
+          const place = { revision: history.revision + 1, sub };
+          const head = history.head(bytes(one.key));
+          if (one.isPut) history.put(place, bytes(one.key), bytes('new'), 0n);
+          else if (head) history.delete(place, { key: bytes(one.key), ...head });
+        }
+      });
+      const again = new History(data, history.revision);
+      while (data.root.transactionSync(() => again.undoSome(limit, () => undefined)));
+      assert.deepEqual(stored(), before);
+    },
+  );
   await fc.assert(property, { numRuns: 200 });
 });
 

@@ -1,7 +1,10 @@
-// Every version of every key since the last compaction, in two indexes: the history by revision, and the newest versions by key.
-// Guarantees: a written version never changes; reads at a revision return the same until it is compacted, even if they take several steps;
-// compaction keeps the version of each key that is current at that revision, resumes after an interruption, and runs in short steps.
-// Callers must: write only within a write transaction of the database; increase `revision` only after a change is written completely.
+// Every version of every key since the last compaction, in two indexes: the history by revision, and the newest
+// versions by key.
+// Guarantees: a written version never changes; reads at a revision return the same until it is compacted, even if they
+// take several steps; compaction keeps the version of each key that is current at that revision, resumes after an
+// interruption, and runs in short steps.
+// Callers must: write only within a write transaction of the database; increase `revision` only after a change is
+// written completely.
 import { crc32 } from 'node:zlib';
 import type { Database } from 'lmdb';
 import { refused } from './errors.ts';
@@ -155,7 +158,10 @@ export class History {
     return { count: live.getKeysCount(boundsOf(range)), rest: undefined };
   }
 
-  /** Whether there may be more keys than are counted at once. The answer is cached, because it is slow to get from the database. */
+  /**
+   * Whether there may be more keys than are counted at once. The answer is cached, because it is slow to get from the
+   * database.
+   */
   #hasMany(): boolean {
     if (this.revision < this.#refreshAt) return this.#mayHaveMany;
     this.#refreshAt = this.revision + 100;
@@ -221,7 +227,14 @@ export class History {
       version: (previous?.version ?? 0) + 1,
       lease,
     };
-    const kv = { key, value, create_revision: head.created, mod_revision: place.revision, version: head.version, lease };
+    const kv = {
+      key,
+      value,
+      create_revision: head.created,
+      mod_revision: place.revision,
+      version: head.version,
+      lease,
+    };
     this.#add(place, false, before, kv);
     void live.put(key, headBytes(head));
     if (deleted) void gone.remove(key);
@@ -252,8 +265,8 @@ export class History {
   }
 
   /**
-   * The place that the entry after `before` jumps to: the entry whose depth is this depth with the last 1 bit cleared. A search among n
-   * entries reads about (log n)² of them, and a write reads one on average.
+   * The place that the entry after `before` jumps to: the entry whose depth is this depth with the last 1 bit cleared.
+   * A search among n entries reads about (log n)² of them, and a write reads one on average.
    */
   #jumpFrom(before: Newest): Place | undefined {
     const depth = before.depth + 1;
@@ -269,8 +282,8 @@ export class History {
   }
 
   /**
-   * Removes the last entries, at most `limit`, of a change that was interrupted. Calls `moveKey` for each key with its current and its
-   * previous lease. Returns whether there may be more.
+   * Removes the last entries, at most `limit`, of a change that was interrupted. Calls `moveKey` for each key with its
+   * current and its previous lease. Returns whether there may be more.
    */
   undoSome(limit: number, moveKey: (key: Buffer, from: bigint, to: bigint) => void): boolean {
     const { history, live, gone } = this.#trees;
@@ -296,14 +309,18 @@ export class History {
   // ---------------------------------------------------------------- compaction
 
   /**
-   * Removes versions that are no longer current at `revision`: reads at most `limit` entries after `done` and returns the place of the last
-   * one, or undefined at the end. Deletions of that revision itself stay until the next compaction, because a watch may start there.
+   * Removes versions that are no longer current at `revision`: reads at most `limit` entries after `done` and returns
+   * the place of the last one, or undefined at the end. Deletions of that revision itself stay until the next
+   * compaction, because a watch may start there.
    */
   compactSome(revision: number, done: Place, limit: number): Place | undefined {
     const { history, gone } = this.#trees;
     let last: Place | undefined;
     let left = limit;
-    const bounds = { start: placeKey({ ...done, sub: done.sub + 1 }), end: placeKey({ revision: revision + 1, sub: 0 }) };
+    const bounds = {
+      start: placeKey({ ...done, sub: done.sub + 1 }),
+      end: placeKey({ revision: revision + 1, sub: 0 }),
+    };
     for (const { key, value } of history.getRange({ ...bounds, limit })) {
       const { isDelete, before, kv } = readEntry(value);
       last = readPlace(key);
@@ -333,7 +350,8 @@ function boundsOf({ from, to }: KeyRange): { start?: Buffer; end?: Buffer } {
 }
 
 /** If the key is too long, its beginning plus a zero byte sorts between the same keys. */
-const bound = (key: Buffer): Buffer => (key.length > maxKeyBytes ? Buffer.concat([key.subarray(0, maxKeyBytes), Buffer.from([0])]) : key);
+const bound = (key: Buffer): Buffer =>
+  key.length > maxKeyBytes ? Buffer.concat([key.subarray(0, maxKeyBytes), Buffer.from([0])]) : key;
 
 /** The range after the last key, if the limit was reached. */
 function restOf(range: KeyRange, found: readonly Found[], limit: number): KeyRange | undefined {

@@ -1,8 +1,10 @@
 // Runs requests on keys: ranges, puts, deletions and transactions, with etcd's semantics.
-// Guarantees: a request is checked completely before it writes, so it is done or refused as a whole; all changes of a request have one
-// revision; comparisons, in nested transactions too, see the state before the request; no client reads an incomplete change.
-// Callers must: use write transactions of the database, except for `range` and transactions that only read. A change may take several
-// transactions, with no other change in between: if it does not finish, call `undoSome` to remove what it wrote.
+// Guarantees: a request is checked completely before it writes, so it is done or refused as a whole; all changes of a
+// request have one revision; comparisons, in nested transactions too, see the state before the request; no client reads
+// an incomplete change.
+// Callers must: use write transactions of the database, except for `range` and transactions that only read. A change
+// may take several transactions, with no other change in between: if it does not finish, call `undoSome` to remove what
+// it wrote.
 import { refused } from './errors.ts';
 import { Pace, type Steps } from './sliced-work.ts';
 import { type Draft, noBytes } from '#chainfire/wire/protobuf.ts';
@@ -294,7 +296,8 @@ export class Keyspace {
   *#do(op: RequestOp, path: Map<TxnRequest, boolean>, change: Change): Steps<Draft<ResponseOp>> {
     if (op.request_range) return { response_range: this.#range(op.request_range, change) };
     if (op.request_put) return { response_put: this.#put(op.request_put, change) };
-    if (op.request_delete_range) return { response_delete_range: yield* this.#deleteRange(op.request_delete_range, change) };
+    if (op.request_delete_range)
+      return { response_delete_range: yield* this.#deleteRange(op.request_delete_range, change) };
     // etcd returns no revision for a nested transaction.
     return op.request_txn ? { response_txn: { ...(yield* this.#run(op.request_txn, path, change)), header: {} } } : {};
   }

@@ -1,6 +1,6 @@
 // The KeyValues of a response.
-// Guarantees: a small list is kept in memory; of a large one only the places are kept and the entries are read again while they are sent,
-// so no response takes more than a few MiB.
+// Guarantees: a small list is kept in memory; of a large one only the places are kept and the entries are read again
+// while they are sent, so no response takes more than a few MiB.
 // Callers must: prevent compaction of these revisions until the response is sent.
 import { refused } from './errors.ts';
 import { elementBytes, Elements, EncodedList } from '#chainfire/wire/encoded-list.ts';

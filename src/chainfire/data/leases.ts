@@ -1,6 +1,6 @@
 // Leases: their keys are deleted if no client keeps them alive.
-// Guarantees: time in which the server could not receive requests does not count; a restart keeps the remaining time that was saved last; a
-// lease and its keys are deleted in one revision.
+// Guarantees: time in which the server could not receive requests does not count; a restart keeps the remaining time
+// that was saved last; a lease and its keys are deleted in one revision.
 import { refused } from './errors.ts';
 import type { Tree } from './history.ts';
 import type { LeaseIndex } from './keyspace.ts';
@@ -10,7 +10,8 @@ interface Lease {
   /** By the given clock, in ms. */
   expiresAt: number;
   /**
-   * A client keeps it alive: its full TTL is saved, because a keep-alive may come at any moment and a restart must not shorten the lease.
+   * A client keeps it alive: its full TTL is saved, because a keep-alive may come at any moment and a restart must not
+   * shorten the lease.
    */
   isKept?: true;
   /** The user that it counts for; empty for controllers and operators. */
@@ -30,8 +31,8 @@ const nothing = Buffer.alloc(0);
 const maxGapMs = 1000;
 
 /**
- * A clock that stops while the server cannot receive requests, for example while the disk hangs: a client that sends its keep-alives in
- * time must not lose its lease.
+ * A clock that stops while the server cannot receive requests, for example while the disk hangs: a client that sends
+ * its keep-alives in time must not lose its lease.
  */
 export function responsiveTime(now: () => number): () => number {
   let before = now();
@@ -70,7 +71,10 @@ export class Leases implements LeaseIndex {
       const id = key.readBigInt64BE();
       const grantedS = value.readUIntBE(0, 6);
       const owner = value.toString('utf8', timesLength);
-      this.#leases.set(id, known.get(id) ?? { grantedS, expiresAt: this.#now() + value.readUIntBE(6, 6) * 1000, owner });
+      this.#leases.set(
+        id,
+        known.get(id) ?? { grantedS, expiresAt: this.#now() + value.readUIntBE(6, 6) * 1000, owner },
+      );
     }
   }
 

@@ -35,5 +35,8 @@ export function holds({ from, to }: KeyRange, key: Buffer): boolean {
 
 /** Whether `outer` contains all of `inner`. */
 export function covers(outer: KeyRange, inner: KeyRange): boolean {
-  return outer.from.compare(inner.from) <= 0 && (outer.to === undefined || (inner.to !== undefined && inner.to.compare(outer.to) <= 0));
+  return (
+    outer.from.compare(inner.from) <= 0 &&
+    (outer.to === undefined || (inner.to !== undefined && inner.to.compare(outer.to) <= 0))
+  );
 }

@@ -34,12 +34,18 @@ interface Candidate extends Place {
 }
 
 /** `end`: the first place that is not included. */
-export function* readRange(history: History, request: RangeRequest, end: Place, pace: Pace): Steps<Draft<RangeResponse>> {
+export function* readRange(
+  history: History,
+  request: RangeRequest,
+  end: Place,
+  pace: Pace,
+): Steps<Draft<RangeResponse>> {
   const range = keyRange(request.key, request.range_end);
   if (!range) return {};
   if (request.count_only) return { count: yield* countOf(history, range, end) };
   const kvs = new Kvs(history, RangeResponse.fields.kvs, pace, request.keys_only);
-  const isInOrder = request.sort_target === sortTargets.key && request.sort_order !== sortOrders.descend && !isFiltered(request);
+  const isInOrder =
+    request.sort_target === sortTargets.key && request.sort_order !== sortOrders.descend && !isFiltered(request);
   const found = { history, range, end, kvs, pace };
   return { ...(yield* isInOrder ? first(found, request) : chosen(found, request)), kvs };
 }
@@ -95,9 +101,12 @@ function* chosen({ history, range, end, kvs, pace }: Reading, request: RangeRequ
 }
 
 function isFiltered(request: RangeRequest): boolean {
-  return [request.min_mod_revision, request.max_mod_revision, request.min_create_revision, request.max_create_revision].some(
-    (limit) => limit !== 0,
-  );
+  return [
+    request.min_mod_revision,
+    request.max_mod_revision,
+    request.min_create_revision,
+    request.max_create_revision,
+  ].some((limit) => limit !== 0);
 }
 
 function filterOf(request: RangeRequest): (head: Head) => boolean {
@@ -113,7 +122,12 @@ function filterOf(request: RangeRequest): (head: Head) => boolean {
 const valueOf = (history: History, place: Place): Buffer => KeyValue.decode(history.kv(place)).value;
 
 /** `position`: the index among the keys of the range. */
-function sortKey(history: History, head: Head, { sort_target: target }: RangeRequest, position: number): number | Buffer {
+function sortKey(
+  history: History,
+  head: Head,
+  { sort_target: target }: RangeRequest,
+  position: number,
+): number | Buffer {
   if (target === sortTargets.value) return Buffer.from(valueOf(history, head).subarray(0, comparedBytes));
   if (target === sortTargets.version) return head.version;
   if (target === sortTargets.create) return head.created;

@@ -63,7 +63,10 @@ export function placeKey(place: Place): Buffer {
 
 const reused = Buffer.alloc(placeLength);
 
-/** The version's place, as its key in the history. It returns the same buffer each time, because ranges call this very often. */
+/**
+ * The version's place, as its key in the history. It returns the same buffer each time, because ranges call this very
+ * often.
+ */
 export function placeOfHead(head: Buffer): Buffer {
   for (let at = 0; at < placeLength; at++) reused[at] = head[at] as number;
   return reused;
@@ -122,5 +125,9 @@ export function readLinks(entry: Buffer): Links {
 }
 
 export function readEntry(bytes: Buffer): Entry {
-  return { ...readLinks(bytes), isDelete: ((bytes[0] as number) & flags.isDelete) !== 0, kv: bytes.subarray(kvStart(bytes)) };
+  return {
+    ...readLinks(bytes),
+    isDelete: ((bytes[0] as number) & flags.isDelete) !== 0,
+    kv: bytes.subarray(kvStart(bytes)),
+  };
 }

@@ -1,6 +1,6 @@
 // Counts the bytes of each node's keys, with all their versions in the history.
-// Guarantees: the counts are written in the transaction of the versions, so they hold after a rollback and after a restart. They depend
-// only on the keys, not on the writer.
+// Guarantees: the counts are written in the transaction of the versions, so they hold after a rollback and after a
+// restart. They depend only on the keys, not on the writer.
 import type { Database } from 'lmdb';
 import { type Share, type SharePart, shareOf, versionBytes } from '#plan/store/share-limits.ts';
 
@@ -37,7 +37,10 @@ export class Shares {
     }
   }
 
-  /** Call it within the write transaction that adds (1) or removes (-1) a version. A deletion is a version without a value. */
+  /**
+   * Call it within the write transaction that adds (1) or removes (-1) a version. A deletion is a version without a
+   * value.
+   */
   count(sign: 1 | -1, key: Buffer, valueBytes: number): void {
     const share = shareOfKey(key);
     if (!share) return;

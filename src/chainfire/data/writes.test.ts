@@ -62,7 +62,13 @@ test('if the disk is full, a long deletion uses the reserve and succeeds', async
 test('however many writes a client sends, those of another client take turns with them', async (t) => {
   const scratch = await createScratch('chainfire-turns');
   const ignore = (): void => undefined;
-  const store = await Store.open({ dir: scratch.dir, quotaBytes: 2 ** 30, onFault: ignore, onNotice: ignore, onLost: ignore });
+  const store = await Store.open({
+    dir: scratch.dir,
+    quotaBytes: 2 ** 30,
+    onFault: ignore,
+    onNotice: ignore,
+    onLost: ignore,
+  });
   t.after(async () => {
     await store.close();
     await scratch.close();

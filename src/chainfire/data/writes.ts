@@ -1,9 +1,10 @@
-// Groups writes: all that arrive in one turn of the event loop share one transaction of the database and one flush to disk.
-// Guarantees: writes run one after another, each completely or not at all; a write is answered after it is on disk; no client reads data
-// that is not on disk, because the event loop waits for the flush; if a write fails, the others of its transaction still succeed. However
-// many writes a client sends at once, those of others take turns with them. A long
-// write takes one transaction for each step. Other requests are answered in between, but no other write runs. If it fails, or the process
-// ends, before the last step, `undoSome` removes what the previous steps have written.
+// Groups writes: all that arrive in one turn of the event loop share one transaction of the database and one flush to
+// disk.
+// Guarantees: writes run one after another, each completely or not at all; a write is answered after it is on disk; no
+// client reads data that is not on disk, because the event loop waits for the flush; if a write fails, the others of
+// its transaction still succeed. However many writes a client sends at once, those of others take turns with them. A
+// long write takes one transaction for each step. Other requests are answered in between, but no other write runs. If
+// it fails, or the process ends, before the last step, `undoSome` removes what the previous steps have written.
 import { StatusError } from './errors.ts';
 import { type Steps, turn } from './sliced-work.ts';
 import type { Data } from './database.ts';
@@ -25,7 +26,10 @@ interface Unfinished {
   steps: Stepper;
 }
 
-/** The most writes in one transaction, and the time after which it takes no more, so that other requests are answered soon. */
+/**
+ * The most writes in one transaction, and the time after which it takes no more, so that other requests are answered
+ * soon.
+ */
 const maxAtOnce = 1000;
 const maxMs = 50;
 
@@ -36,13 +40,16 @@ export interface WritesOptions {
   /** Called when the transaction is on disk, before its requests are answered. */
   onDurable: () => void;
   /**
-   * A whole transaction was rolled back: callers must read their state in memory from the database again. Returns the error for its
-   * requests, or undefined to retry them.
+   * A whole transaction was rolled back: callers must read their state in memory from the database again. Returns the
+   * error for its requests, or undefined to retry them.
    */
   onFailure: (reason: unknown) => Error | undefined;
   /** Something failed outside the transaction: the state in memory may differ from the disk. */
   onBroken: (reason: unknown) => void;
-  /** Called within a transaction: removes a part of what an incomplete write has written. Returns whether there may be more. */
+  /**
+   * Called within a transaction: removes a part of what an incomplete write has written. Returns whether there may be
+   * more.
+   */
   undoSome: () => boolean;
 }
 
@@ -125,7 +132,10 @@ export class Writes {
     this.#waiting.unshift(...jobs);
   }
 
-  /** Returns the writes that remain: if one fails inside, the others have to run again; if one is long, the others wait for it. */
+  /**
+   * Returns the writes that remain: if one fails inside, the others have to run again; if one is long, the others wait
+   * for it.
+   */
   #try(jobs: readonly Job[], until: number): readonly Job[] {
     const answers: (() => void)[] = [];
     let current: Job | undefined;

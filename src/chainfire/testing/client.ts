@@ -37,14 +37,23 @@ export class Client {
   }
 
   /** Throws RefusedCall. */
-  async call<Request, Answer>(method: string, request: Message<Request>, answer: Message<Answer>, value: Draft<Request>): Promise<Answer> {
+  async call<Request, Answer>(
+    method: string,
+    request: Message<Request>,
+    answer: Message<Answer>,
+    value: Draft<Request>,
+  ): Promise<Answer> {
     const conversation = this.open(method, request, answer);
     conversation.send(value);
     conversation.end();
     return conversation.next();
   }
 
-  open<Request, Answer>(method: string, request: Message<Request>, answer: Message<Answer>): Conversation<Request, Answer> {
+  open<Request, Answer>(
+    method: string,
+    request: Message<Request>,
+    answer: Message<Answer>,
+  ): Conversation<Request, Answer> {
     const token = this.token === undefined ? {} : { token: this.token };
     const path = method.includes('.') ? `/${method}` : `/etcdserverpb.${method}`;
     const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers', ...token };
@@ -61,7 +70,12 @@ export class Client {
     };
     const ended = (fields: Record<string, string | undefined>): void => {
       if (fields['grpc-status'] === undefined) return;
-      finish(new RefusedCall({ code: Number(fields['grpc-status']), message: decodeURIComponent(fields['grpc-message'] ?? '') }));
+      finish(
+        new RefusedCall({
+          code: Number(fields['grpc-status']),
+          message: decodeURIComponent(fields['grpc-message'] ?? ''),
+        }),
+      );
     };
     stream.on('response', ended);
     stream.on('trailers', ended);

@@ -55,15 +55,22 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
 
     const watching = (): Conversation<wire.WatchRequest, wire.WatchResponse> =>
       client.open('Watch/Watch', wire.WatchRequest, wire.WatchResponse);
-    const all = (): Draft<wire.WatchRequest['create_request']> => ({ key: bytes(base), range_end: bytes(base.replace('/', '0')) });
+    const all = (): Draft<wire.WatchRequest['create_request']> => ({
+      key: bytes(base),
+      range_end: bytes(base.replace('/', '0')),
+    });
     /** Reads responses until `count` events came, and returns them as text. */
-    const heard = async (watch: Conversation<wire.WatchRequest, wire.WatchResponse>, count: number): Promise<string[]> => {
+    const heard = async (
+      watch: Conversation<wire.WatchRequest, wire.WatchResponse>,
+      count: number,
+    ): Promise<string[]> => {
       const found: string[] = [];
       while (found.length < count) {
         const answer = await watch.next();
         for (const event of answer.events.map((one) => wire.Event.decode(one))) {
           const kv = wire.KeyValue.decode(event.kv);
-          const previous = event.prev_kv.length > 0 ? ` was ${wire.KeyValue.decode(event.prev_kv).value.toString()}` : '';
+          const previous =
+            event.prev_kv.length > 0 ? ` was ${wire.KeyValue.decode(event.prev_kv).value.toString()}` : '';
           const what = event.type === wire.eventTypes.put ? `=${kv.value.toString()} v${kv.version}` : ' gone';
           found.push(`${answer.watch_id}: ${kv.key.toString().slice(base.length)}${what}${previous}`);
         }
@@ -151,8 +158,14 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
       assert.ok((await watch.next()).created);
       const answer = await watch.next();
       assert.deepEqual([answer.canceled, answer.compact_revision], [true, last]);
-      await assert.rejects(range('a', { revision: first }), refusal(codes.outOfRange, 'mvcc: required revision has been compacted'));
-      await assert.rejects(range('a', { revision: last + 100 }), refusal(codes.outOfRange, 'mvcc: required revision is a future revision'));
+      await assert.rejects(
+        range('a', { revision: first }),
+        refusal(codes.outOfRange, 'mvcc: required revision has been compacted'),
+      );
+      await assert.rejects(
+        range('a', { revision: last + 100 }),
+        refusal(codes.outOfRange, 'mvcc: required revision is a future revision'),
+      );
       await assert.rejects(
         client.call('KV/Compact', wire.CompactionRequest, wire.Done, { revision: last }),
         refusal(codes.outOfRange, 'mvcc: required revision has been compacted'),
@@ -195,7 +208,10 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
     const grant = (TTL: number, ID = 0n): Promise<wire.LeaseGrantResponse> =>
       client.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, { TTL, ID });
     const timeOf = (ID: bigint): Promise<wire.LeaseTimeToLiveResponse> =>
-      client.call('Lease/LeaseTimeToLive', wire.LeaseTimeToLiveRequest, wire.LeaseTimeToLiveResponse, { ID, keys: true });
+      client.call('Lease/LeaseTimeToLive', wire.LeaseTimeToLiveRequest, wire.LeaseTimeToLiveResponse, {
+        ID,
+        keys: true,
+      });
 
     test('a lease and its keys are deleted in one revision', async () => {
       const { ID, TTL } = await grant(60);
@@ -262,11 +278,21 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
             const { kvs, header } = await one.call('KV/Range', wire.RangeRequest, wire.RangeResponse, { key });
             const kv = kvs[0] && wire.KeyValue.decode(kvs[0]);
             seen = kv?.mod_revision ?? 0;
-            done.push({ from, to: performance.now(), revision: header?.revision ?? 0, read: kv?.value.toString() ?? '' });
+            done.push({
+              from,
+              to: performance.now(),
+              revision: header?.revision ?? 0,
+              read: kv?.value.toString() ?? '',
+            });
             continue;
           }
-          const compare = [{ key, target: wire.compareTargets.mod, result: wire.compareResults.equal, mod_revision: seen }];
-          const request = { compare: at % 3 === 1 ? compare : [], success: [{ request_put: { key, value: bytes(text) } }] };
+          const compare = [
+            { key, target: wire.compareTargets.mod, result: wire.compareResults.equal, mod_revision: seen },
+          ];
+          const request = {
+            compare: at % 3 === 1 ? compare : [],
+            success: [{ request_put: { key, value: bytes(text) } }],
+          };
           const { header, succeeded } = await one.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, request);
           if (succeeded) done.push({ from, to: performance.now(), revision: header?.revision ?? 0, wrote: text });
         }
@@ -274,19 +300,29 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
       await Promise.all(clients.map(act));
       for (const one of clients) one.close();
       // The revisions give the order, which must match what each client read, and the clock.
-      const writes = done.filter(({ wrote }) => wrote !== undefined).sort((left, right) => left.revision - right.revision);
-      assert.equal(new Set(writes.map(({ revision }) => revision)).size, writes.length, 'each write has its own revision');
+      const writes = done
+        .filter(({ wrote }) => wrote !== undefined)
+        .sort((left, right) => left.revision - right.revision);
+      assert.equal(
+        new Set(writes.map(({ revision }) => revision)).size,
+        writes.length,
+        'each write has its own revision',
+      );
       for (const { revision, read } of done) {
         if (read !== undefined) assert.equal(read, writes.findLast((write) => write.revision <= revision)?.wrote ?? '');
       }
-      for (const early of done) for (const late of done) if (early.to < late.from) assert.ok(early.revision <= late.revision);
+      for (const early of done)
+        for (const late of done) if (early.to < late.from) assert.ok(early.revision <= late.revision);
     });
 
     test('a client that closes its connection right after a request still gets the response', async () => {
       for (let at = 0; at < 20; at++) {
         const leaving = new Client(server.url);
         const write = (value: string): Promise<wire.PutResponse> =>
-          leaving.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: bytes(`${base}${at}`), value: bytes(value) });
+          leaving.call('KV/Put', wire.PutRequest, wire.PutResponse, {
+            key: bytes(`${base}${at}`),
+            value: bytes(value),
+          });
         await write('first');
         const last = write('last');
         leaving.leave();
@@ -300,8 +336,15 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
     test('a range is sorted by the requested field, ascending or descending; equal items stay in key order', async () => {
       await put('c', '1');
       await txn({ success: ['b', 'a'].map((key) => ({ request_put: { key: bytes(base + key), value: bytes('2') } })) });
-      const sorted = async (target: keyof typeof wire.sortTargets, order: keyof typeof wire.sortOrders): Promise<string> => {
-        const { kvs } = await range('', { ...all(), sort_target: wire.sortTargets[target], sort_order: wire.sortOrders[order] });
+      const sorted = async (
+        target: keyof typeof wire.sortTargets,
+        order: keyof typeof wire.sortOrders,
+      ): Promise<string> => {
+        const { kvs } = await range('', {
+          ...all(),
+          sort_target: wire.sortTargets[target],
+          sort_order: wire.sortOrders[order],
+        });
         return kvs.map((kv) => wire.KeyValue.decode(kv).key.toString().slice(base.length)).join('');
       };
       assert.deepEqual([await sorted('key', 'ascend'), await sorted('key', 'descend')], ['abc', 'cba']);
@@ -319,10 +362,16 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
         txn({ success: Array.from({ length: 129 }, () => op) }),
         refusal(codes.invalidArgument, 'too many operations in txn request'),
       );
-      await assert.rejects(txn({ success: [op, op] }), refusal(codes.invalidArgument, 'duplicate key given in txn request'));
+      await assert.rejects(
+        txn({ success: [op, op] }),
+        refusal(codes.invalidArgument, 'duplicate key given in txn request'),
+      );
       await assert.rejects(put('large', 'x'.repeat(1_572_900)), refusal(codes.invalidArgument, 'request is too large'));
       await put('large', 'x'.repeat(1_500_000));
-      assert.equal((await range('large')).kvs[0] && wire.KeyValue.decode((await range('large')).kvs[0] as Buffer).value.length, 1_500_000);
+      assert.equal(
+        (await range('large')).kvs[0] && wire.KeyValue.decode((await range('large')).kvs[0] as Buffer).value.length,
+        1_500_000,
+      );
     });
 
     // ---------------------------------------------------------------- monitoring
@@ -336,8 +385,10 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
       assert.equal((JSON.parse(await page('/health')) as { health: string }).health, 'true');
       assert.deepEqual(Object.keys(JSON.parse(await page('/version')) as object).sort(), ['etcdcluster', 'etcdserver']);
       const metrics = await page('/metrics');
-      for (const name of ['has_leader', 'quota_backend_bytes']) assert.match(metrics, new RegExp(`^etcd_server_${name} [1-9]`, 'm'));
-      for (const name of ['', 'in_use_']) assert.match(metrics, new RegExp(`^etcd_mvcc_db_total_size_${name}in_bytes [1-9]`, 'm'));
+      for (const name of ['has_leader', 'quota_backend_bytes'])
+        assert.match(metrics, new RegExp(`^etcd_server_${name} [1-9]`, 'm'));
+      for (const name of ['', 'in_use_'])
+        assert.match(metrics, new RegExp(`^etcd_mvcc_db_total_size_${name}in_bytes [1-9]`, 'm'));
       assert.equal((await fetch(`${server.url}/other`)).status, 404);
       assert.equal((await fetch(`${server.url}/health`, { method: 'POST' })).status, 405);
     });
@@ -346,7 +397,10 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
       const check = (service: string): Promise<{ status: number }> =>
         client.call('grpc.health.v1.Health/Check', wire.HealthCheckRequest, wire.HealthCheckResponse, { service });
       assert.equal((await check('')).status, wire.servingStatuses.serving);
-      await assert.rejects(check('other'), (thrown) => thrown instanceof RefusedCall && thrown.status.code === codes.notFound);
+      await assert.rejects(
+        check('other'),
+        (thrown) => thrown instanceof RefusedCall && thrown.status.code === codes.notFound,
+      );
       const watch = client.open('grpc.health.v1.Health/Watch', wire.HealthCheckRequest, wire.HealthCheckResponse);
       watch.send({ service: '' });
       assert.equal((await watch.next()).status, wire.servingStatuses.serving);

@@ -50,7 +50,12 @@ export const mainFile = programFile('chainfire');
 /** Starts Chainfire as a process, with its data in `data` of that directory. */
 export function startChainfireProgram(scratch: Scratch, url: string): Program {
   const args = [mainFile, '--data-dir', join(scratch.dir, 'data'), '--listen-client-url', url];
-  return startProgram(scratch, { name: 'chainfire', command: process.execPath, args, logFile: join(scratch.dir, 'chainfire.log') });
+  return startProgram(scratch, {
+    name: 'chainfire',
+    command: process.execPath,
+    args,
+    logFile: join(scratch.dir, 'chainfire.log'),
+  });
 }
 
 /** Resolves with a client when the server answers. */

@@ -1,4 +1,5 @@
-// Lists of byte strings that bypass protobufjs, which builds a whole message in one buffer, from several objects for each element.
+// Lists of byte strings that bypass protobufjs, which builds a whole message in one buffer, from several objects for
+// each element.
 // Guarantees: a large list is never copied into its message, so a response of any length takes little memory.
 import protobuf from 'protobufjs/light.js';
 
@@ -27,7 +28,10 @@ interface Queue {
   _push(write: (list: EncodedList, buffer: Buffer, at: number) => void, length: number, list: EncodedList): unknown;
 }
 
-/** Accepts an EncodedList as the only element of a repeated field. The list replaces the tag that protobufjs wrote for that element. */
+/**
+ * Accepts an EncodedList as the only element of a repeated field. The list replaces the tag that protobufjs wrote for
+ * that element.
+ */
 export class ListWriter extends protobuf.BufferWriter {
   readonly #gaps: { at: number; list: EncodedList }[] = [];
   #gapBytes = 0;

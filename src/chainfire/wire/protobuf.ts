@@ -1,6 +1,6 @@
 // Messages as plain objects, encoded and decoded by protobufjs.
-// Guarantees: input that is truncated, nested too deeply or has an invalid number fails with WireError and no other error; unknown fields
-// are skipped; an absent field has its default (0, empty, false), and defaults are not written.
+// Guarantees: input that is truncated, nested too deeply or has an invalid number fails with WireError and no other
+// error; unknown fields are skipped; an absent field has its default (0, empty, false), and defaults are not written.
 import protobuf, { type IField, type Long } from 'protobufjs/light.js';
 import { EncodedList, ListWriter, type Part } from './encoded-list.ts';
 
@@ -11,8 +11,9 @@ export class WireError extends Error {}
 export interface Message<T> {
   readonly fields: Readonly<Record<keyof T, FieldDescription>>;
   /**
-   * Throws WireError if the message is invalid, or if it and its nested ones have more than `maxTokens` tags, lengths and 32-bit values.
-   * Byte strings in the message are views of `bytes`: copy them to keep them without keeping `bytes`.
+   * Throws WireError if the message is invalid, or if it and its nested ones have more than `maxTokens` tags, lengths
+   * and 32-bit values. Byte strings in the message are views of `bytes`: copy them to keep them without keeping
+   * `bytes`.
    */
   decode(bytes: Buffer, maxTokens?: number): T;
   write(value: Draft<T>, writer: protobuf.Writer): void;
@@ -64,7 +65,8 @@ class StrictReader extends protobuf.BufferReader {
   }
 
   #complete(value: Long): Long {
-    if (this.pos > this.len || (this.buf[this.pos - 1] as number) >= 0x80) throw new RangeError('a number is truncated');
+    if (this.pos > this.len || (this.buf[this.pos - 1] as number) >= 0x80)
+      throw new RangeError('a number is truncated');
     return value;
   }
 }
@@ -138,7 +140,8 @@ function withoutDefaults(fields: readonly Field[], draft: Fields): Fields {
     if (value === undefined) continue;
     if (value instanceof EncodedList) result[name] = value.length > 0 ? [value] : [];
     else if (isList) result[name] = (value as never[]).map(toEncode);
-    else if (absent === noBytes ? (value as Buffer).length > 0 : value !== absent) result[name] = toEncode(value as never);
+    else if (absent === noBytes ? (value as Buffer).length > 0 : value !== absent)
+      result[name] = toEncode(value as never);
   }
   return result;
 }
@@ -147,7 +150,9 @@ function withoutDefaults(fields: readonly Field[], draft: Fields): Fields {
 
 const root = new protobuf.Root();
 
-/** Defines a message type. Its fields may name types that are defined later; protobufjs compiles it at its first use. */
+/**
+ * Defines a message type. Its fields may name types that are defined later; protobufjs compiles it at its first use.
+ */
 export function message<T extends object>(name: string, fields: Record<keyof T, FieldDescription>): Message<T> {
   const type = protobuf.Type.fromJSON(name, { fields });
   root.add(type);
@@ -178,7 +183,10 @@ export function encoded<T>(type: Message<T>, value: Draft<T>): Buffer {
   return writer.finish() as Buffer;
 }
 
-/** Encodes a message after gRPC's prefix of five bytes. `length`: of the message alone, which may exceed what the prefix can hold. */
+/**
+ * Encodes a message after gRPC's prefix of five bytes. `length`: of the message alone, which may exceed what the prefix
+ * can hold.
+ */
 export function framed<T>(type: Message<T>, value: Draft<T>): { length: number; parts: Part[] } {
   const writer = new ListWriter();
   const prefixLength = writer.bool(false).fixed32(0).len;

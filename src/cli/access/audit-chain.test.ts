@@ -23,7 +23,12 @@ async function filled(options: Parameters<typeof testContext>[0] = {}) {
   const key = generateKey().privateKey;
   const controller = openAuditChain({ store, clusterId: 'demo', clock, name: 'controller c', key });
   const joined = (node: string) =>
-    ({ actor: 'token/abc', action: 'node_joined', subject: `spiffe://photoncloud/demo/node/${node}`, result: 'done' }) as const;
+    ({
+      actor: 'token/abc',
+      action: 'node_joined',
+      subject: `spiffe://photoncloud/demo/node/${node}`,
+      result: 'done',
+    }) as const;
   await commitAudited(context, none, [{ action: 'token_created', subject: 'token/abc' }]);
   await clock.advance(60_000);
   await controller.commit(none, [joined('node-1')]);
@@ -76,7 +81,10 @@ test('verify reports intact chains, or each faulty record with exit code 1', asy
   const { kv } = await store.get(first);
   await putAs(context, first, kv?.value.replace('node-1', 'node-2'));
   assert.equal(await ctl(context, 'audit', 'verify'), 1);
-  assert.match(printed.out, new RegExp(`\n${writer}/0000000001 +controller c +changed +the record was changed after it was written\n$`));
+  assert.match(
+    printed.out,
+    new RegExp(`\n${writer}/0000000001 +controller c +changed +the record was changed after it was written\n$`),
+  );
   // Deletes a whole chain with its head: the other chain still has a record of it.
   for (const seq of ['0000000001', '0000000002'])
     await store.transact([], [{ type: 'delete', key: keyOf('demo', 'audit-record', own.writer, seq) }]);

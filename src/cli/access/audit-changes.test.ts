@@ -15,7 +15,16 @@ test('each change of a record has an audit record with the changed fields and th
   const { certFile: cert, keyFile: key, caFile: clientCa } = certificates.tls();
   const server = await startChainfire({ tls: { cert, key, clientCa } });
   const anna = certificates.write('anna', { kind: 'operator', name: 'anna' });
-  const flags = ['--cluster', 'demo', '--endpoints', server.url, '--ca-file', anna.caFile, '--cert-file', anna.certFile];
+  const flags = [
+    '--cluster',
+    'demo',
+    '--endpoints',
+    server.url,
+    '--ca-file',
+    anna.caFile,
+    '--cert-file',
+    anna.certFile,
+  ];
   const ctl = async (args: string, input = ''): Promise<string> => {
     const env = { HOME: dir, EDITOR: "sed -i 's/replicas: 3/replicas: 4/'" };
     const { printed, ended } = runHere([...flags, '--key-file', anna.keyFile, ...args.split(' ')], { env, input });
@@ -47,7 +56,11 @@ test('each change of a record has an audit record with the changed fields and th
       { path: '$.run.env.WORD', before: '"(hidden)"', after: '"(hidden)"' },
     ]);
     assert.deepEqual(records[2]?.changes, [{ path: '$.replicas', before: '3', after: '4' }]);
-    assert.ok(records[4]?.changes?.some(({ path, before, after }) => path === '$.replicas' && before === '4' && after === undefined));
+    assert.ok(
+      records[4]?.changes?.some(
+        ({ path, before, after }) => path === '$.replicas' && before === '4' && after === undefined,
+      ),
+    );
     assert.doesNotMatch(await ctl('get audit-record -o json'), /geheim/);
     assert.equal((await listed('node/node-1'))[0]?.action, 'record_created');
     assert.equal((await listed('cluster'))[0]?.action, 'record_created');

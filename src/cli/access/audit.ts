@@ -28,7 +28,8 @@ async function list(context: Context, filter: AuditFilter): Promise<void> {
     const hidden = documents.length === 0 ? (await context.ops.listRecords({ kind: 'audit-record' })).length : 0;
     if (hidden > 0) context.terminal.err(`none of ${count(hidden, 'record')} matches the filters\n`);
     else await printDocuments(context, 'audit-record', documents);
-    if (documents.length > 0 && context.output === 'table') context.terminal.err('For whole texts and all changed values, add -o wide\n');
+    if (documents.length > 0 && context.output === 'table')
+      context.terminal.err('For whole texts and all changed values, add -o wide\n');
   });
 }
 
@@ -39,7 +40,9 @@ async function verify(context: Context): Promise<number> {
     const summary = `${count(records, 'record')} in ${count(chains, 'chain')}`;
     if (chains === 0) return terminal.out('there are no audit records: none was written yet, or all were removed\n');
     if (intact) return terminal.out(`${summary}: complete and unchanged\n`);
-    const rows = findings.map((one): TableRow => [faultName(one), one.name, { text: one.fault, tone: 'bad' }, one.message]);
+    const rows = findings.map(
+      (one): TableRow => [faultName(one), one.name, { text: one.fault, tone: 'bad' }, one.message],
+    );
     terminal.out(renderTable(['RECORD', 'WRITER', 'FAULT', 'MEANING'], rows, terminal.colour));
     terminal.err(`${summary}: ${count(findings.length, 'fault')}\n`);
   });

@@ -6,6 +6,10 @@ test('auth shows the role of a user, and what it allows', async () => {
   const deployer = deployerOf(await cluster());
   await expect(run(deployer, ['auth', 'whoami']), 0, / deployer +\(all\)/);
   await expect(run(deployer, ['auth', 'can-i', 'deploy-stack', '--stack', 'shop']), 0, /^yes/);
-  await expect(run(deployer, ['auth', 'can-i', 'drain-node']), 1, /^no: this needs the role operator, and you have deployer/);
+  await expect(
+    run(deployer, ['auth', 'can-i', 'drain-node']),
+    1,
+    /^no: this needs the role operator, and you have deployer/,
+  );
   await expect(run(deployer, ['auth', 'can-i', 'deploy-stak']), 2);
 });

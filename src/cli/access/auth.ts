@@ -15,7 +15,9 @@ export function addAuthCommands(program: Command): void {
       return renderTable(['NAME', 'ROLE', 'STACK'], rows, context.terminal.colour);
     });
     if (roleIn(person) === 'operator' && (await context.ops.canI({ operation: 'inviteUser' })).allowed)
-      context.terminal.err("As root on a controller's machine, you are admin for user, token, session, passkey and dashboard\n");
+      context.terminal.err(
+        "As root on a controller's machine, you are admin for user, token, session, passkey and dashboard\n",
+      );
   });
   group
     .command('can-i <operation>')

@@ -51,29 +51,52 @@ function addCreateCommand(group: Command): void {
     .option('--stack <stack>', 'only for this stack; may be repeated (default: the whole cluster)', collect)
     .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '90d'))
     .option('--name <name>', 'its name in the audit log and in the list (default: made from its role)')
-    .option('--personal', 'act as you, and expire if your user is disabled (default: a token for a pipeline, which stays)', false)
+    .option(
+      '--personal',
+      'act as you, and expire if your user is disabled (default: a token for a pipeline, which stays)',
+      false,
+    )
     .run(async (context, { name, personal, role, stack: stacks, ttl: ttlMs }) => {
       const { ops, terminal } = context;
       const created: NewPipelineToken | undefined = personal
         ? await ops.createPersonalToken({ name, role, stacks, ttlMs })
         : role && (await ops.createApiToken({ name, role, stacks, ttlMs }));
-      if (!created) throw new PhotonError('invalid_argument', 'a token for a pipeline needs --role', { expected: personRoles.join(', ') });
-      printResult(context, created, ({ ends_with: source, expires_at: end, id, login_command: login, roles, token, user }) => {
-        if (source !== undefined)
+      if (!created)
+        throw new PhotonError('invalid_argument', 'a token for a pipeline needs --role', {
+          expected: personRoles.join(', '),
+        });
+      printResult(
+        context,
+        created,
+        ({ ends_with: source, expires_at: end, id, login_command: login, roles, token, user }) => {
+          if (source !== undefined)
+            terminal.err(
+              `If the token ${visible(source)} that you use is ever revoked, this one ends too. For one that stays, log in as a user.\n`,
+            );
+          printLoginCommand(context, 'To log in on another machine', 'token', login);
           terminal.err(
-            `If the token ${visible(source)} that you use is ever revoked, this one ends too. For one that stays, log in as a user.\n`,
+            `token ${id} acts as ${visible(user)}, and is ${describeRoles(roles)} until ${end}. It is shown only now:\n`,
           );
-        printLoginCommand(context, 'To log in on another machine', 'token', login);
-        terminal.err(`token ${id} acts as ${visible(user)}, and is ${describeRoles(roles)} until ${end}. It is shown only now:\n`);
-        terminal.out(`${token}\n`);
-      });
+          terminal.out(`${token}\n`);
+        },
+      );
     });
 }
 
-/** Prints the command that asks for a secret. The secret is no argument of it, because other users can read the arguments of a process. */
-export function printLoginCommand({ terminal }: Context, purpose: string, secret: string, command: string | undefined): void {
+/**
+ * Prints the command that asks for a secret. The secret is no argument of it, because other users can read the
+ * arguments of a process.
+ */
+export function printLoginCommand(
+  { terminal }: Context,
+  purpose: string,
+  secret: string,
+  command: string | undefined,
+): void {
   if (command !== undefined)
-    terminal.err(`${purpose}, run this there, and enter the ${secret} (or add --token-file FILE):\n  ${visible(command)}\n`);
+    terminal.err(
+      `${purpose}, run this there, and enter the ${secret} (or add --token-file FILE):\n  ${visible(command)}\n`,
+    );
 }
 
 /** Prints tokens, sessions or passkeys as a table. */
@@ -91,7 +114,9 @@ function printList(context: Context, all: CredentialSummary[]): void {
 /** Prints how to review what an actor did, once its access has ended. */
 export function printAuditHint({ terminal }: Context, actor: string): void {
   const name = visible(actor);
-  terminal.err(`To see what ${name} did, and which secrets to replace (secret_read): photoncloud-ctl audit list --actor ${name}\n`);
+  terminal.err(
+    `To see what ${name} did, and which secrets to replace (secret_read): photoncloud-ctl audit list --actor ${name}\n`,
+  );
 }
 
 /** Prints what a user or a token has created: first what has ended with it, then what stays. */
@@ -109,15 +134,22 @@ export function printRemaining(context: Context, name: string, remaining: Remain
       `Its certificate for the store stays valid. To revoke it: photoncloud-ctl store credentials --name ${visible(certificate)} --revoke\n`,
     );
   if (tokens.length === 0) return;
-  out(`${name} has created these tokens of pipelines, which stay valid. To revoke one: photoncloud-ctl token revoke ID\n`);
+  out(
+    `${name} has created these tokens of pipelines, which stay valid. To revoke one: photoncloud-ctl token revoke ID\n`,
+  );
   printList(context, tokens);
 }
 
 /** Prints a login link or an invitation, and the other addresses at which it works. */
-export function printLink({ terminal }: Context, heading: string, link: { url: string; controllers: string[]; expires_at: string }): void {
+export function printLink(
+  { terminal }: Context,
+  heading: string,
+  link: { url: string; controllers: string[]; expires_at: string },
+): void {
   terminal.err(`${heading} once, until ${link.expires_at}:\n`);
   terminal.out(`${visible(link.url)}\n`);
-  if (link.controllers.length > 0) terminal.err(`In place of its address, you can use: ${visible(link.controllers.join(' '))}\n`);
+  if (link.controllers.length > 0)
+    terminal.err(`In place of its address, you can use: ${visible(link.controllers.join(' '))}\n`);
 }
 
 async function dashboard(context: Context, env: Environment): Promise<void> {

@@ -24,7 +24,9 @@ export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginH
     .option('--user <name>', 'log in as this user, with a password')
     .option('--token-file <file>', 'file with an API token or an invitation link, or - for stdin (PHOTONCLOUD_TOKEN)')
     .option('--ca-fingerprint <sha256>', "fingerprint of the cluster's root CA (PHOTONCLOUD_CA_FINGERPRINT)")
-    .runAlone(async (url, options) => (await import('#cli/api/log-in.ts')).logIn(url, { ...program.opts(), ...options }, host));
+    .runAlone(async (url, options) =>
+      (await import('#cli/api/log-in.ts')).logIn(url, { ...program.opts(), ...options }, host),
+    );
   program.command('logout').action(async () => {
     const chosen = await chooseApi(program.opts(), env);
     if (!chosen || 'url' in chosen)
@@ -65,7 +67,13 @@ async function list({ env, terminal }: LoginHost, { output = 'table' }: GlobalFl
     }),
   );
   printResult({ output, terminal }, contexts, () => {
-    const rows = contexts.map((one) => [one.name, one.current ? '*' : '', one.cluster, one.urls.join(), one.credential]);
+    const rows = contexts.map((one) => [
+      one.name,
+      one.current ? '*' : '',
+      one.cluster,
+      one.urls.join(),
+      one.credential,
+    ]);
     if (rows.length === 0) terminal.err('there is no context; to create one: photoncloud-ctl login URL\n');
     else terminal.out(renderTable(['NAME', 'CURRENT', 'CLUSTER', 'URL', 'CREDENTIAL'], rows, terminal.colour));
   });

@@ -10,24 +10,33 @@ const roleHelp = `${personRoles.join(', ')}; for one stack: deployer:STACK`;
 export function addUserCommands(program: Command): void {
   const group = program.command('user');
   group.command('list').run(async (context) => {
-    printTable(context, await context.ops.listUsers(), ['NAME', 'ROLES', 'STATE', 'LOGIN'], ({ methods, name, roles, state }) => [
-      name,
-      describeRoles(roles),
-      state,
-      methods.join(', '),
-    ]);
+    printTable(
+      context,
+      await context.ops.listUsers(),
+      ['NAME', 'ROLES', 'STATE', 'LOGIN'],
+      ({ methods, name, roles, state }) => [name, describeRoles(roles), state, methods.join(', ')],
+    );
   });
   group
     .command('invite <name>')
     .option('--role <role>', `${roleHelp}; may be repeated`, addRole)
-    .option('--reset', 'invite an existing or disabled user again; ends its password, passkeys, sessions and personal tokens', false)
+    .option(
+      '--reset',
+      'invite an existing or disabled user again; ends its password, passkeys, sessions and personal tokens',
+      false,
+    )
     .run(async (context, name, { reset, role }) => {
       printResult(context, await context.ops.inviteUser({ name, reset, roles: role }), (invitation) => {
-        printLink(context, `${name} is ${describeRoles(invitation.roles)}. Send this link only to ${name}; it works`, invitation);
+        printLink(
+          context,
+          `${name} is ${describeRoles(invitation.roles)}. Send this link only to ${name}; it works`,
+          invitation,
+        );
         printLoginCommand(context, 'To accept it on a laptop without a browser', 'link', invitation.login_command);
         // A script takes the link from the standard output.
         const { terminal } = context;
-        if (invitation.remaining) printRemaining({ ...context, terminal: { ...terminal, out: terminal.err } }, name, invitation.remaining);
+        if (invitation.remaining)
+          printRemaining({ ...context, terminal: { ...terminal, out: terminal.err } }, name, invitation.remaining);
       });
     });
   group
@@ -48,7 +57,9 @@ export function addUserCommands(program: Command): void {
   });
   group
     .command('delete <name>')
-    .run(async (context, name) => printText(context, await context.ops.deleteUser({ name }), () => `user ${name} deleted\n`));
+    .run(async (context, name) =>
+      printText(context, await context.ops.deleteUser({ name }), () => `user ${name} deleted\n`),
+    );
 }
 
 function addRole(text: string, before: RoleBinding[] = []): RoleBinding[] {

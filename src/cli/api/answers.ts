@@ -1,6 +1,6 @@
 // Answers what a controller asks about this machine during an operation.
-// Guarantees: sends only the relative mounts and the images that the input of the operation names, and no directory in a dry run. Only
-// `doctor ingress` sends a request to an address of the controller's choice.
+// Guarantees: sends only the relative mounts and the images that the input of the operation names, and no directory in
+// a dry run. Only `doctor ingress` sends a request to an address of the controller's choice.
 import type { WebSocket } from 'ws';
 import { type Answer, largestChunk, type Question } from '#api/people-protocol.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
@@ -68,7 +68,10 @@ export class Answers {
   async #valueOf(question: Question, signal: AbortSignal): Promise<unknown> {
     const { converse, directories, fetchRoute, findImage } = this.#asked.ports;
     if (!(await this.#isNamed(question)))
-      throw new PhotonError('api_denied', `the controller asked for ${JSON.stringify(question)}, which this command does not name`);
+      throw new PhotonError(
+        'api_denied',
+        `the controller asked for ${JSON.stringify(question)}, which this command does not name`,
+      );
     const open = async (image: string) => (await findImage?.(image))?.open();
     switch (question.what) {
       case 'measure':
@@ -96,7 +99,10 @@ export class Answers {
     }
   }
 
-  async #nextChunk(stream: number, read: () => Promise<AsyncIterable<Uint8Array> | undefined>): Promise<string | undefined> {
+  async #nextChunk(
+    stream: number,
+    read: () => Promise<AsyncIterable<Uint8Array> | undefined>,
+  ): Promise<string | undefined> {
     const chunks = this.#streams.get(stream) ?? inChunks(read);
     this.#streams.set(stream, chunks);
     const next = await chunks.next();
@@ -104,10 +110,15 @@ export class Answers {
   }
 }
 
-/** Returns the paths of the relative mounts. The bundle has absolute ones too, such as `/`, which mean the node's files. */
+/**
+ * Returns the paths of the relative mounts. The bundle has absolute ones too, such as `/`, which mean the node's files.
+ */
 async function relativeMounts({ bundle, stack }: Asked['input']): Promise<string[]> {
   if (!bundle || stack === undefined) return [];
-  const [{ composeInputOf }, { convertCompose }] = await Promise.all([import('#compose/bundle.ts'), import('#compose/convert.ts')]);
+  const [{ composeInputOf }, { convertCompose }] = await Promise.all([
+    import('#compose/bundle.ts'),
+    import('#compose/convert.ts'),
+  ]);
   return convertCompose({ ...composeInputOf(bundle), stack }).relative.map(({ path }) => path);
 }
 

@@ -1,5 +1,6 @@
 // The operations, terminals and tunnels of a command, through the controllers' API.
-// Guarantees: a change that is sent to a second controller is not made twice. Waits and streams continue at another controller.
+// Guarantees: a change that is sent to a second controller is not made twice. Waits and streams continue at another
+// controller.
 import type { WebSocket } from 'ws';
 import { type AgentRequest, openChannel, readItems } from '#api/agent-client.ts';
 import { relayPath } from '#api/agent-protocol.ts';
@@ -56,7 +57,8 @@ export class ApiClient {
           for await (const _ of readItems(asked)) return;
         }),
       openTunnel: (node, request, signal) => this.#relay(node, tunnelPath(request), signal, openChannel),
-      openDebug: ({ instance_id: id, node_id: node, service }, signal) => this.#relay(node, debugPath(service, id), signal, openChannel),
+      openDebug: ({ instance_id: id, node_id: node, service }, signal) =>
+        this.#relay(node, debugPath(service, id), signal, openChannel),
       close: () => Promise.resolve(),
     };
   }
@@ -88,7 +90,8 @@ export class ApiClient {
         return yield* this.#atAnyController({ ...first, input: again?.input ?? resumption.input ?? first.input }, pass);
       } catch (thrown) {
         if (signal.aborted) return resumption.interrupted();
-        if (!resumption.again || !isUnanswered(thrown) || (!state.hasBegun && !(thrown instanceof NoAnswer))) throw thrown;
+        if (!resumption.again || !isUnanswered(thrown) || (!state.hasBegun && !(thrown instanceof NoAnswer)))
+          throw thrown;
         if (!state.isLost) terminal.err(`${thrown.describe()}; waiting for a controller\n`);
         state.isLost = true;
         await clock.sleep(retryMs, signal).catch(() => undefined);
@@ -124,7 +127,11 @@ export class ApiClient {
     throw first;
   }
 
-  async *#request(server: Server, { input, name, ports, ...call }: Call, key: string): AsyncGenerator<unknown, unknown> {
+  async *#request(
+    server: Server,
+    { input, name, ports, ...call }: Call,
+    key: string,
+  ): AsyncGenerator<unknown, unknown> {
     const connection = this.#connection;
     const ended = new AbortController();
     const signal = AbortSignal.any([call.signal, ended.signal]);
@@ -138,7 +145,12 @@ export class ApiClient {
     let last: OperationLine | undefined;
     try {
       // To the end of the response, so that its connection serves the next request.
-      for await (const line of connection.lines<OperationLine>(server, { path: operationPath(name), body: input, headers, signal })) {
+      for await (const line of connection.lines<OperationLine>(server, {
+        path: operationPath(name),
+        body: input,
+        headers,
+        signal,
+      })) {
         if ('progress' in line) yield line.progress;
         else if ('question' in line) answer(line.id, line.question).catch((thrown: unknown) => ended.abort(thrown));
         else last = line;
@@ -149,6 +161,8 @@ export class ApiClient {
       await answers.close();
     }
     if (last && 'result' in last) return last.result ?? undefined;
-    throw last && 'error' in last ? fromApiError(last.error) : new NoAnswer(server.url, new Error('the response has ended early'));
+    throw last && 'error' in last
+      ? fromApiError(last.error)
+      : new NoAnswer(server.url, new Error('the response has ended early'));
   }
 }

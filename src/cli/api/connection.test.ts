@@ -24,13 +24,16 @@ async function connect(
   const [now, key, used] = [Date.now(), generateKey(), new WeakSet<object>()];
   const { issuing, root } = createAuthorities({ clusterId: 'demo', now });
   const { certPem } = issueServerCertificate(issuing, { dns: [], ips: ['127.0.0.1'], publicKey: key.privateKey, now });
-  const server = createServer({ key: key.privateKeyPem, cert: certPem + issuing.certPem }, ({ socket, url = '' }, response) => {
-    if (used.has(socket)) {
-      resets.push(url);
-      socket.destroy();
-    } else respond(url, response);
-    used.add(socket);
-  });
+  const server = createServer(
+    { key: key.privateKeyPem, cert: certPem + issuing.certPem },
+    ({ socket, url = '' }, response) => {
+      if (used.has(socket)) {
+        resets.push(url);
+        socket.destroy();
+      } else respond(url, response);
+      used.add(socket);
+    },
+  );
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const connection = new Connection(
     { urls: [`https://127.0.0.1:${(server.address() as AddressInfo).port}`], ca_pem: root.certPem },
@@ -60,7 +63,13 @@ test('the answer to a question is sent again after a reset, and its operation co
 test('a login by device reuses no connection, because its requests are not safe to repeat', async (t) => {
   const answers: Record<string, object> = {
     [loginPaths.methods]: { oidc: true },
-    [loginPaths.device]: { device_code: 'device', user_code: 'ABCD', url: 'https://id.example', expires_in_s: 600, interval_s: 1 },
+    [loginPaths.device]: {
+      device_code: 'device',
+      user_code: 'ABCD',
+      url: 'https://id.example',
+      expires_in_s: 600,
+      interval_s: 1,
+    },
     [loginPaths.deviceSession]: { token: 'session' },
   };
   const resets: string[] = [];
@@ -70,8 +79,14 @@ test('a login by device reuses no connection, because its requests are not safe 
 });
 
 test('the advice to log in again has the address of the login', async (t) => {
-  const refusal = JSON.stringify({ code: 'api_denied', detail: 'expired', advice: 'Log in: photoncloud-ctl login URL. Or not' });
-  const connection = await connect(t, (_, response) => response.writeHead(401, { 'content-type': mediaTypes.error }).end(refusal));
+  const refusal = JSON.stringify({
+    code: 'api_denied',
+    detail: 'expired',
+    advice: 'Log in: photoncloud-ctl login URL. Or not',
+  });
+  const connection = await connect(t, (_, response) =>
+    response.writeHead(401, { 'content-type': mediaTypes.error }).end(refusal),
+  );
   const [server = assert.fail()] = connection.servers;
   await assert.rejects(connection.json(server, { path: '/', signal: t.signal }), {
     next: `Log in: photoncloud-ctl login ${server.url}. Or not`,
@@ -80,5 +95,8 @@ test('the advice to log in again has the address of the login', async (t) => {
 
 test('a controller that does not respond leads to the topic on recovery', () => {
   for (const code of ['ECONNREFUSED', 'EHOSTUNREACH', undefined])
-    assert.match(new NoAnswer('https://10.0.0.1:8443', Object.assign(new Error('failed'), { code })).next ?? '', /explain recovery$/);
+    assert.match(
+      new NoAnswer('https://10.0.0.1:8443', Object.assign(new Error('failed'), { code })).next ?? '',
+      /explain recovery$/,
+    );
 });

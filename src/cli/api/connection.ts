@@ -1,5 +1,6 @@
 // Requests of one person to the controllers' API.
-// Guarantees: sends the credential only to a server with a trusted certificate. A controller that falls silent counts as unreachable.
+// Guarantees: sends the credential only to a server with a trusted certificate. A controller that falls silent counts
+// as unreachable.
 // The caller must: call `close`.
 import { readFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
@@ -34,8 +35,12 @@ export interface ApiRequest {
 /** No complete answer has arrived, so another controller may give one. */
 export class NoAnswer extends PhotonError {
   constructor(url: string, cause: unknown) {
-    const { message, next = 'Check that a controller runs there, and that no firewall blocks this port' } = unreachable(url, cause);
-    const port = URL.parse(url)?.port === '' ? `. The address has no port: controllers listen at ${installPorts.controller}` : '';
+    const { message, next = 'Check that a controller runs there, and that no firewall blocks this port' } = unreachable(
+      url,
+      cause,
+    );
+    const port =
+      URL.parse(url)?.port === '' ? `. The address has no port: controllers listen at ${installPorts.controller}` : '';
     const lost = isUntrusted(cause) ? '' : '. If its machine is lost, see: photoncloud-ctl explain recovery';
     super('api_unreachable', message, { where: url, next: next + (port || lost), cause });
   }
@@ -43,7 +48,10 @@ export class NoAnswer extends PhotonError {
 
 /** Checks whether an error means that no controller answered, or that it is cut off from the store. */
 export function isUnanswered(thrown: unknown): thrown is PhotonError {
-  return thrown instanceof NoAnswer || (thrown instanceof PhotonError && ['store_unreachable', 'store_timeout'].includes(thrown.code));
+  return (
+    thrown instanceof NoAnswer ||
+    (thrown instanceof PhotonError && ['store_unreachable', 'store_timeout'].includes(thrown.code))
+  );
 }
 
 /** A controller sends an empty line every 15 s. */
@@ -65,7 +73,9 @@ export class Connection {
     const { credential } = login;
     this.headers = credential && 'token' in credential ? { authorization: `Bearer ${credential.token}` } : {};
     this.own =
-      credential && 'cert_file' in credential ? { certPem: readText(credential.cert_file), keyPem: readText(credential.key_file) } : own;
+      credential && 'cert_file' in credential
+        ? { certPem: readText(credential.cert_file), keyPem: readText(credential.key_file) }
+        : own;
     this.#silenceMs = Math.max(silenceMs, timeoutMs);
     this.#urls = login.urls.join();
     this.learn(login);
@@ -95,7 +105,11 @@ export class Connection {
       try {
         return await use(server);
       } catch (thrown) {
-        if (signal.aborted || !(thrown instanceof PhotonError) || !(thrown.code === 'api_unreachable' || isUnanswered(thrown)))
+        if (
+          signal.aborted ||
+          !(thrown instanceof PhotonError) ||
+          !(thrown.code === 'api_unreachable' || isUnanswered(thrown))
+        )
           throw thrown;
         errors.push(thrown);
       }
@@ -117,7 +131,10 @@ export class Connection {
 
   /** The JSON of each line, read no faster than it is iterated. Throws as `json`. */
   async *lines<T>(server: Server, request: ApiRequest): AsyncGenerator<T> {
-    const response = await this.#open(server, { ...request, headers: { ...request.headers, accept: mediaTypes.lines } });
+    const response = await this.#open(server, {
+      ...request,
+      headers: { ...request.headers, accept: mediaTypes.lines },
+    });
     const watch = () => systemClock.deadline(this.#silenceMs, () => response.destroy(timeoutError(this.#silenceMs)));
     let [rest, inTime] = ['', watch()];
     try {
@@ -160,7 +177,8 @@ export class Connection {
       }
       const text = await readBody(response, { timeoutMs: this.#silenceMs, largestAnswer: 16 * largestAnswer });
       // Such as a proxy whose controller has stopped.
-      if (!response.headers['content-type']?.startsWith(mediaTypes.error)) throw new Error(`a server answered ${response.statusCode}`);
+      if (!response.headers['content-type']?.startsWith(mediaTypes.error))
+        throw new Error(`a server answered ${response.statusCode}`);
       refusal = JSON.parse(text) as ApiError;
     } catch (thrown) {
       throw new NoAnswer(server.url, thrown);
@@ -180,8 +198,19 @@ export function readText(file: string): string {
 }
 
 /** Rebuilds the error that the operation has thrown. An internal one of the controller is none of this program. */
-export function fromApiError({ advice: next, code, detail, expected, grant_needed: grant, path: where }: ApiError): PhotonError {
-  if (grant) return Object.assign(new GrantNeeded(grant.requests as AccessRequest[], grant.may_grant), { message: detail, next });
+export function fromApiError({
+  advice: next,
+  code,
+  detail,
+  expected,
+  grant_needed: grant,
+  path: where,
+}: ApiError): PhotonError {
+  if (grant)
+    return Object.assign(new GrantNeeded(grant.requests as AccessRequest[], grant.may_grant), {
+      message: detail,
+      next,
+    });
   const known = errorCodes.find((one) => one === code && one !== 'internal');
   return new PhotonError(known ?? 'process_failed', detail, { where, expected, next });
 }

@@ -7,12 +7,23 @@ import { visible } from '#platform/terminal.ts';
 import type { Connection } from './connection.ts';
 
 /** Returns the secret of a session; undefined if the cluster has no provider. */
-export async function logInByDevice(connection: Connection, { signal, terminal }: LoginHost): Promise<string | undefined> {
+export async function logInByDevice(
+  connection: Connection,
+  { signal, terminal }: LoginHost,
+): Promise<string | undefined> {
   // These requests are not safe to repeat, so none may meet the closing of an idle connection.
   const ask = <T>(path: string, body?: object) =>
-    connection.withServer(signal, (server) => connection.json<T>(server, { path, body, headers: { connection: 'close' }, signal }));
+    connection.withServer(signal, (server) =>
+      connection.json<T>(server, { path, body, headers: { connection: 'close' }, signal }),
+    );
   if (!(await ask<LoginMethods>(loginPaths.methods)).oidc) return undefined;
-  const { device_code, expires_in_s: lifetimeS, interval_s, url, user_code: code } = await ask<DeviceLogin>(loginPaths.device, {});
+  const {
+    device_code,
+    expires_in_s: lifetimeS,
+    interval_s,
+    url,
+    user_code: code,
+  } = await ask<DeviceLogin>(loginPaths.device, {});
   terminal.err(`Open ${visible(url)}\nand confirm the code ${visible(code)}. Waiting for your login.\n`);
   const untilMs = systemClock.monotonic() + lifetimeS * 1000;
   for (let waitS = Math.max(1, interval_s); systemClock.monotonic() < untilMs; ) {
@@ -26,5 +37,7 @@ export async function logInByDevice(connection: Connection, { signal, terminal }
     // As RFC 8628 demands.
     if (answer.waiting === 'slow_down') waitS += 5;
   }
-  throw new PhotonError('timeout', `timed out waiting for the code ${visible(code)} to be confirmed`, { next: 'Run the command again' });
+  throw new PhotonError('timeout', `timed out waiting for the code ${visible(code)} to be confirmed`, {
+    next: 'Run the command again',
+  });
 }

@@ -1,4 +1,5 @@
-// Users, tokens, sessions and passkeys for an operator that is connected to the store itself, and writes their records there.
+// Users, tokens, sessions and passkeys for an operator that is connected to the store itself, and writes their records
+// there.
 import { controllerApis, listedCertificate, type PersonOptions } from '#api/person.ts';
 import { timestamp } from '#model/core/time.ts';
 import { installPaths } from '#model/install/installation.ts';
@@ -15,14 +16,23 @@ import * as operations from '#ops/access/credentials.ts';
 
 type Operation = (context: CredentialsContext, input: never) => Promise<unknown>;
 
-/** Returns the operations on users and credentials, and a `canI` that knows their roles. `hasPassword`: the store knows the user by a password. */
-export function credentialOperations(context: OpContext, personOf: () => PersonOptions, hasPassword: boolean): Partial<Operations> {
+/**
+ * Returns the operations on users and credentials, and a `canI` that knows their roles. `hasPassword`: the store knows
+ * the user by a password.
+ */
+export function credentialOperations(
+  context: OpContext,
+  personOf: () => PersonOptions,
+  hasPassword: boolean,
+): Partial<Operations> {
   const run = (operation: Operation) => async (input: unknown) => {
     const holder = await holderOf(personOf(), hasPassword);
     const logins = { credentials: new Credentials(context), holder, urls: () => controllerApis(context) };
     return operation({ ...context, logins }, input as never);
   };
-  const own = Object.fromEntries(Object.entries({ ...operations, ...users }).map(([name, operation]) => [name, run(operation)]));
+  const own = Object.fromEntries(
+    Object.entries({ ...operations, ...users }).map(([name, operation]) => [name, run(operation)]),
+  );
   return {
     ...own,
     canI: async (input: CanIInput) => {
@@ -35,7 +45,16 @@ export function credentialOperations(context: OpContext, personOf: () => PersonO
 
 async function holderOf(person: PersonOptions, hasPassword: boolean): Promise<Holder> {
   const [der] = person.certificate ? readCertificates(person.certificate.certPem) : [];
-  const certificate = der && { fingerprint_sha256: fingerprintSha256(der), expires_at: timestamp(readCertificate(der).notAfter) };
+  const certificate = der && {
+    fingerprint_sha256: fingerprintSha256(der),
+    expires_at: timestamp(readCertificate(der).notAfter),
+  };
   const hasCaKeys = process.getuid?.() === 0 && (await hasGenerationOf(installPaths.ca, person.clusterId));
-  return holderOfDirectAccess({ user: person.user, certificate, listed: der && (await listedCertificate(person)), hasPassword, hasCaKeys });
+  return holderOfDirectAccess({
+    user: person.user,
+    certificate,
+    listed: der && (await listedCertificate(person)),
+    hasPassword,
+    hasCaKeys,
+  });
 }

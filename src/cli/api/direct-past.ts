@@ -7,7 +7,11 @@ import { ApiClient } from './client.ts';
 import { Connection } from './connection.ts';
 
 /** Returns the operations that ask a controller, with the operator's certificate. */
-export function pastOperations(context: Omit<DirectContext, 'ops'>, personOf: () => PersonOptions, timeoutMs: number): Partial<Operations> {
+export function pastOperations(
+  context: Omit<DirectContext, 'ops'>,
+  personOf: () => PersonOptions,
+  timeoutMs: number,
+): Partial<Operations> {
   const ask = async <R>(call: (ops: Operations) => Promise<R>): Promise<R> => {
     const own = await openIdentity(personOf());
     try {
@@ -20,7 +24,8 @@ export function pastOperations(context: Omit<DirectContext, 'ops'>, personOf: ()
     }
   };
   return {
-    listEvents: (input: EventSelection) => (needsController(input) ? ask((ops) => ops.listEvents(input)) : listEvents(context, input)),
+    listEvents: (input: EventSelection) =>
+      needsController(input) ? ask((ops) => ops.listEvents(input)) : listEvents(context, input),
     listPastProblems: (input) => ask((ops) => ops.listPastProblems(input)),
   };
 }

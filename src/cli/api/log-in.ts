@@ -1,14 +1,30 @@
 // Logs in to the API of a cluster.
-// Guarantees: sends no credential before the controller's CA is trusted. Saves only a login that the controller has accepted.
+// Guarantees: sends no credential before the controller's CA is trusted. Saves only a login that the controller has
+// accepted.
 import { resolve } from 'node:path';
 import { presentedRoot } from '#api/find-root.ts';
-import { type Account, accountPaths, loginPaths, type NewPassword, passwordLength, type PasswordLogin } from '#api/people-protocol.ts';
+import {
+  type Account,
+  accountPaths,
+  loginPaths,
+  type NewPassword,
+  passwordLength,
+  type PasswordLogin,
+} from '#api/people-protocol.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { parseSecret } from '#plan/access/credentials.ts';
 import { confirm } from '#cli/output/host-access.ts';
 import { type GlobalFlags, resolveSettings, timeoutOf } from '#cli/core/options.ts';
 import { visible } from '#platform/terminal.ts';
-import { type LoginHost, type Credential, deviceSecret, findLogin, type Login, saveLogin, useContext } from './logins.ts';
+import {
+  type LoginHost,
+  type Credential,
+  deviceSecret,
+  findLogin,
+  type Login,
+  saveLogin,
+  useContext,
+} from './logins.ts';
 import { type ApiRequest, Connection, readText } from './connection.ts';
 import { logInByDevice } from './device-login.ts';
 import { askForCa, completeLogin, parseApiUrls, parseToken, withNamedCa } from './open.ts';
@@ -19,10 +35,15 @@ export async function logIn(address: string, flags: LoginFlags, host: LoginHost)
   const { env, signal, terminal } = host;
   const link = invitationIn(address) && URL.parse(address);
   const urls = parseApiUrls(link ? link.origin : address);
-  const server = (await withNamedCa(urls, flags, env)) ?? (await askForCa(urls, (url) => confirmedCa(url, timeoutOf(flags, env), host)));
+  const server =
+    (await withNamedCa(urls, flags, env)) ??
+    (await askForCa(urls, (url) => confirmedCa(url, timeoutOf(flags, env), host)));
   const entered = link ? parseToken(address) : await credentialOf(server, flags, host);
   const invitation = 'token' in entered ? invitationIn(entered.token) : undefined;
-  const given = { ...server, credential: invitation ? await acceptInvitation(server, invitation, flags, host) : entered };
+  const given = {
+    ...server,
+    credential: invitation ? await acceptInvitation(server, invitation, flags, host) : entered,
+  };
   const connection = new Connection(given, timeoutOf(flags, env));
   const login = await completeLogin(connection, given, signal).finally(() => connection.close());
   const url = login.answered;
@@ -35,18 +56,25 @@ export async function logIn(address: string, flags: LoginFlags, host: LoginHost)
     });
   await saveLogin(env, name, login);
   await useContext(env, name);
-  terminal.out(`${visible(`logged in to cluster ${login.cluster_id} at ${url}; commands now use the context ${name}`)}\n`);
+  terminal.out(
+    `${visible(`logged in to cluster ${login.cluster_id} at ${url}; commands now use the context ${name}`)}\n`,
+  );
   return exitCodes.done;
 }
 
-/** Ends the session of a login, if it has one. A failure is only a warning, so that the logout works without the cluster too. */
+/**
+ * Ends the session of a login, if it has one. A failure is only a warning, so that the logout works without the cluster
+ * too.
+ */
 export async function endSessionOf(login: Login, flags: GlobalFlags, host: LoginHost): Promise<void> {
   const { credential } = login;
   if (!credential || !('token' in credential) || parseSecret(credential.token)?.type !== 'session') return;
   try {
     await send(login, { path: loginPaths.logout, body: {} }, flags, host);
   } catch (thrown) {
-    host.terminal.err(`could not end the session, so it lasts until it expires: ${visible(asPhotonError(thrown).message)}\n`);
+    host.terminal.err(
+      `could not end the session, so it lasts until it expires: ${visible(asPhotonError(thrown).message)}\n`,
+    );
   }
 }
 
@@ -54,7 +82,9 @@ export async function endSessionOf(login: Login, flags: GlobalFlags, host: Login
 async function confirmedCa(url: string, timeoutMs: number, { terminal }: LoginHost): Promise<string | undefined> {
   const { fingerprint, isPublic, rootPem } = await presentedRoot(url, timeoutMs);
   if (isPublic) return undefined;
-  terminal.err(`${url} presents the CA sha256:${fingerprint}\nAn admin sees the right one with: photoncloud-ctl get ca -o yaml\n`);
+  terminal.err(
+    `${url} presents the CA sha256:${fingerprint}\nAn admin sees the right one with: photoncloud-ctl get ca -o yaml\n`,
+  );
   if (await confirm(terminal, 'Is it the same?')) return rootPem;
   throw new PhotonError('invalid_argument', 'the CA is not confirmed, so nothing was sent', {
     next: 'Name it with --ca-fingerprint sha256:… or --ca-file FILE',
@@ -73,7 +103,10 @@ async function logInByPassword(server: Login, name: string, flags: LoginFlags, h
   return startSession(server, { name, password, code }, flags, host);
 }
 
-/** Returns the secret of an invitation's link, even of one that was cut short: the controller explains what is wrong with it. */
+/**
+ * Returns the secret of an invitation's link, even of one that was cut short: the controller explains what is wrong
+ * with it.
+ */
 function invitationIn(text: string): string | undefined {
   return /(?:^|#)(photoncloud_invitation_\w*)$/.exec(text)?.[1];
 }
@@ -82,14 +115,23 @@ function invitationIn(text: string): string | undefined {
 async function acceptInvitation(server: Login, token: string, flags: LoginFlags, host: LoginHost): Promise<Credential> {
   const { env, terminal } = host;
   if (!terminal.ask)
-    throw new PhotonError('invalid_argument', 'could not accept the invitation: it asks for a new password, and this is no terminal', {
-      next: 'Run the command in a terminal. A script needs an API token instead: photoncloud-ctl token create --help',
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      'could not accept the invitation: it asks for a new password, and this is no terminal',
+      {
+        next: 'Run the command in a terminal. A script needs an API token instead: photoncloud-ctl token create --help',
+      },
+    );
   const invited = { ...server, credential: { token } };
   const { name } = await send<Account>(invited, { path: accountPaths.account }, flags, host);
-  const password = await terminal.ask(`new password for ${visible(name)} (at least ${passwordLength.min} characters): `, true);
+  const password = await terminal.ask(
+    `new password for ${visible(name)} (at least ${passwordLength.min} characters): `,
+    true,
+  );
   if (password !== (await terminal.ask('repeat the password: ', true)))
-    throw new PhotonError('invalid_argument', 'the passwords differ, so none was set', { next: 'Run the command again' });
+    throw new PhotonError('invalid_argument', 'the passwords differ, so none was set', {
+      next: 'Run the command again',
+    });
   const body: NewPassword = { password, device: await deviceSecret(env, server), no_session: true };
   await send(invited, { path: accountPaths.password, body }, flags, host);
   const again = visible(`photoncloud-ctl login ${server.urls.join()} --user ${name}`);
@@ -97,21 +139,36 @@ async function acceptInvitation(server: Login, token: string, flags: LoginFlags,
   return startSession(server, { name, password }, flags, host);
 }
 
-async function startSession(server: Login, login: PasswordLogin, flags: LoginFlags, host: LoginHost): Promise<Credential> {
+async function startSession(
+  server: Login,
+  login: PasswordLogin,
+  flags: LoginFlags,
+  host: LoginHost,
+): Promise<Credential> {
   const body: PasswordLogin = { ...login, device: await deviceSecret(host.env, server) };
-  return parseToken((await send<{ token: string }>(server, { path: loginPaths.passwordToken, body }, flags, host)).token);
+  return parseToken(
+    (await send<{ token: string }>(server, { path: loginPaths.passwordToken, body }, flags, host)).token,
+  );
 }
 
-function send<T>(login: Login, request: Omit<ApiRequest, 'signal'>, flags: GlobalFlags, { env, signal }: LoginHost): Promise<T> {
+function send<T>(
+  login: Login,
+  request: Omit<ApiRequest, 'signal'>,
+  flags: GlobalFlags,
+  { env, signal }: LoginHost,
+): Promise<T> {
   const connection = new Connection(login, timeoutOf(flags, env));
-  return connection.withServer(signal, (server) => connection.json<T>(server, { ...request, signal })).finally(() => connection.close());
+  return connection
+    .withServer(signal, (server) => connection.json<T>(server, { ...request, signal }))
+    .finally(() => connection.close());
 }
 
 async function credentialOf(server: Login, flags: LoginFlags, host: LoginHost): Promise<Credential> {
   const { env, stdin, terminal } = host;
   const { tokenFile, user } = flags;
   if (user !== undefined) return logInByPassword(server, user, flags, host);
-  if (tokenFile !== undefined) return parseToken(tokenFile === '-' ? Buffer.from(await stdin()).toString() : readText(tokenFile));
+  if (tokenFile !== undefined)
+    return parseToken(tokenFile === '-' ? Buffer.from(await stdin()).toString() : readText(tokenFile));
   if (env['PHOTONCLOUD_TOKEN'] && flags.certFile === undefined) return parseToken(env['PHOTONCLOUD_TOKEN']);
   // The certificate of the default configuration may be that of another cluster.
   if ((flags.certFile ?? flags.config ?? env['PHOTONCLOUD_CERT_FILE']) !== undefined) {

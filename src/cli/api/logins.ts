@@ -37,7 +37,10 @@ function fileOf(env: Environment, name: string): string {
   });
 }
 
-/** Reads a login; undefined if there is none. Throws `invalid_argument` for an invalid name, and `invalid_config` for a damaged file. */
+/**
+ * Reads a login; undefined if there is none. Throws `invalid_argument` for an invalid name, and `invalid_config` for a
+ * damaged file.
+ */
 export async function findLogin(env: Environment, name: string): Promise<SavedLogin | undefined> {
   const where = fileOf(env, name);
   const text = await diskFiles.read(where);
@@ -51,14 +54,19 @@ export async function findLogin(env: Environment, name: string): Promise<SavedLo
 export async function readLogin(env: Environment, name: string): Promise<SavedLogin> {
   const login = await findLogin(env, name);
   if (login) return login;
-  throw new PhotonError('invalid_argument', `there is no context ${name}`, { next: 'To see all: photoncloud-ctl context list' });
+  throw new PhotonError('invalid_argument', `there is no context ${name}`, {
+    next: 'To see all: photoncloud-ctl context list',
+  });
 }
 
 export function saveLogin(env: Environment, name: string, login: SavedLogin): Promise<void> {
   return diskFiles.write(fileOf(env, name), `${JSON.stringify(login, null, 2)}\n`, 0o600);
 }
 
-/** Returns the secret by which a cluster knows this user's command line. It differs by server, so that none learns that of another. */
+/**
+ * Returns the secret by which a cluster knows this user's command line. It differs by server, so that none learns that
+ * of another.
+ */
 export async function deviceSecret(env: Environment, { ca_pem: ca, urls }: Login): Promise<string> {
   const file = join(directoryOf(env), 'device');
   const saved = await diskFiles.read(file);
@@ -86,8 +94,14 @@ export function useContext(env: Environment, name: string): Promise<void> {
   return diskFiles.write(currentFile(env), `${name}\n`, 0o600);
 }
 
-/** Returns the API to use; undefined for direct access. Flags override the environment, which overrides the current context. */
-export async function chooseApi(flags: GlobalFlags, env: Environment): Promise<{ context: string } | { url: string } | undefined> {
+/**
+ * Returns the API to use; undefined for direct access. Flags override the environment, which overrides the current
+ * context.
+ */
+export async function chooseApi(
+  flags: GlobalFlags,
+  env: Environment,
+): Promise<{ context: string } | { url: string } | undefined> {
   const named = (context: string) => (context === direct ? undefined : { context });
   if (flags.context !== undefined) return named(flags.context);
   if ((flags.endpoints ?? flags.config ?? flags.cluster) !== undefined) return undefined;
@@ -104,17 +118,25 @@ const overSsh: Readonly<Record<string, string>> = {
   'cluster reconnect': 'Log in to the first machine with ssh -A, and run it there',
 };
 
-/** Throws `invalid_argument` if the person has chosen an API, and has no direct access to the same cluster. `command`: its words. */
+/**
+ * Throws `invalid_argument` if the person has chosen an API, and has no direct access to the same cluster. `command`:
+ * its words.
+ */
 export async function refuseOtherCluster(command: string, flags: GlobalFlags, env: Environment): Promise<void> {
   const chosen = await chooseApi(flags, env);
   if (!chosen) return;
   const { cluster_id: clusterId } = (await resolveSettings(flags, env).catch(() => undefined)) ?? {};
   if ('context' in chosen && (await readLogin(env, chosen.context)).cluster_id === clusterId) return;
   const used = 'context' in chosen ? `the context ${chosen.context}` : 'PHOTONCLOUD_URL';
-  throw new PhotonError('invalid_argument', `this command needs direct access to the store, and ${used} leads to an API`, {
-    next:
-      overSsh[command] ?? `Run it on a machine of the control plane, or with credentials for the store: --context ${direct} --config FILE`,
-  });
+  throw new PhotonError(
+    'invalid_argument',
+    `this command needs direct access to the store, and ${used} leads to an API`,
+    {
+      next:
+        overSsh[command] ??
+        `Run it on a machine of the control plane, or with credentials for the store: --context ${direct} --config FILE`,
+    },
+  );
 }
 
 export interface LoginHost extends Pick<Context, 'signal' | 'terminal'> {

@@ -15,7 +15,10 @@ import { findLogin, type Login, readLogin, type SavedLogin, saveLogin } from './
 
 type Host = Pick<Context, 'signal' | 'terminal'> & { env: Environment };
 
-/** Returns the origins of addresses that are separated by commas. Throws `invalid_argument`, without the text: it may have a password. */
+/**
+ * Returns the origins of addresses that are separated by commas. Throws `invalid_argument`, without the text: it may
+ * have a password.
+ */
 export function parseApiUrls(text: string): string[] {
   const originOf = (one: string): string => {
     const url = URL.parse(one.includes('://') ? one : `https://${one}`);
@@ -27,22 +30,32 @@ export function parseApiUrls(text: string): string[] {
   return [...new Set(text.split(',').map((one) => originOf(one.trim())))];
 }
 
-/** Asks the addresses in turn for their CA, and puts the one that has answered first. If none has, throws the most telling error. */
-export async function askForCa(urls: readonly string[], ask: (url: string) => Promise<string | undefined>): Promise<Login> {
+/**
+ * Asks the addresses in turn for their CA, and puts the one that has answered first. If none has, throws the most
+ * telling error.
+ */
+export async function askForCa(
+  urls: readonly string[],
+  ask: (url: string) => Promise<string | undefined>,
+): Promise<Login> {
   const errors: PhotonError[] = [];
   for (const url of urls) {
     try {
       return { ca_pem: await ask(url), urls: [...new Set([url, ...urls])] };
     } catch (thrown) {
       // Another server may have the address of a lost machine.
-      if (!(thrown instanceof PhotonError) || !['api_unreachable', 'certificate_invalid'].includes(thrown.code)) throw thrown;
+      if (!(thrown instanceof PhotonError) || !['api_unreachable', 'certificate_invalid'].includes(thrown.code))
+        throw thrown;
       errors.push(thrown);
     }
   }
   throw errors.find(({ code }) => code === 'certificate_invalid') ?? errors[0];
 }
 
-/** Returns the addresses with the CA of a file or of a fingerprint; undefined if the person has named none. Throws as `findRoot`. */
+/**
+ * Returns the addresses with the CA of a file or of a fingerprint; undefined if the person has named none. Throws as
+ * `findRoot`.
+ */
 export async function withNamedCa(
   urls: string[],
   flags: GlobalFlags & { caFingerprint?: string },
@@ -53,7 +66,9 @@ export async function withNamedCa(
   if (!fingerprint) return file ? { urls, ca_pem: readText(file) } : undefined;
   const hex = /^(?:sha256:)?([0-9a-f]{64})$/.exec(fingerprint.toLowerCase())?.[1];
   if (hex) return askForCa(urls, async (url) => (await findRoot(url, [hex], timeoutOf(flags, env))).rootPem);
-  throw new PhotonError('invalid_argument', 'the fingerprint of the CA is not valid', { expected: 'sha256: and 64 hexadecimal digits' });
+  throw new PhotonError('invalid_argument', 'the fingerprint of the CA is not valid', {
+    expected: 'sha256: and 64 hexadecimal digits',
+  });
 }
 
 /** Parses a token. Throws `invalid_argument`, without the text. */
@@ -65,8 +80,14 @@ export function parseToken(text: string): { token: string } {
 }
 
 /** Asks for the cluster's controllers and CAs, which also checks the credential. */
-export async function completeLogin(connection: Connection, login: Login & Partial<SavedLogin>, signal: AbortSignal): Promise<SavedLogin> {
-  const access = await connection.withServer(signal, (server) => connection.json<ClusterAccess>(server, { path: controllersPath, signal }));
+export async function completeLogin(
+  connection: Connection,
+  login: Login & Partial<SavedLogin>,
+  signal: AbortSignal,
+): Promise<SavedLogin> {
+  const access = await connection.withServer(signal, (server) =>
+    connection.json<ClusterAccess>(server, { path: controllersPath, signal }),
+  );
   const fingerprintsOf = (pem = ''): string[] => readCertificates(pem).map((one) => fingerprintSha256(one));
   const roots = fingerprintsOf(access.roots_pem);
   // The cluster's own CA is followed through a rotation.
@@ -92,7 +113,9 @@ export async function openApi(
   const closed = new AbortController();
   const learned = completeLogin(connection, given, AbortSignal.any([signal, closed.signal]));
   // With a saved login it runs beside the command, and delays only a change.
-  const saving = learned.then((login) => (saved ? update(env, saved.name, saved.login, login) : undefined)).catch(() => undefined);
+  const saving = learned
+    .then((login) => (saved ? update(env, saved.name, saved.login, login) : undefined))
+    .catch(() => undefined);
   const login = saved?.login ?? (await learned.catch((thrown: unknown) => explainMissingCa(given, thrown)));
   connection.learn(login);
   const outside = { clock: systemClock, random: systemRandom, signal, terminal };
@@ -103,7 +126,15 @@ export async function openApi(
     return saving;
   };
   const openAgents = () => Promise.resolve(channels);
-  return { ...outside, ops, openAgents, clusterId: login.cluster_id, endpoints: [], output: flags.output ?? 'table', close };
+  return {
+    ...outside,
+    ops,
+    openAgents,
+    clusterId: login.cluster_id,
+    endpoints: [],
+    output: flags.output ?? 'table',
+    close,
+  };
 }
 
 async function loginOfEnvironment(flags: GlobalFlags, env: Environment): Promise<Login> {

@@ -19,8 +19,16 @@ test('a wait continues with the rest of its time, and times out without a contro
 
 test('a watch reports what has changed meanwhile, and nothing else', async () => {
   const context = testContext();
-  const listRecords = () => Promise.resolve(['same', 'changed', 'new'].map((key) => ({ ...present(key), kind: 'node' as const })));
-  const present = (key: string, at = 1) => ({ type: 'present' as const, kind: 'Node', id: key, key, valid: true, record: { at } });
+  const listRecords = () =>
+    Promise.resolve(['same', 'changed', 'new'].map((key) => ({ ...present(key), kind: 'node' as const })));
+  const present = (key: string, at = 1) => ({
+    type: 'present' as const,
+    kind: 'Node',
+    id: key,
+    key,
+    valid: true,
+    record: { at },
+  });
   const watch = resumptions.watchRecords({ kind: 'node' }, { ...context, ops: { ...context.ops, listRecords } });
   for (const key of ['same', 'changed', 'gone']) watch.pass?.(present(key));
   assert.deepEqual(await watch.again?.(), {
@@ -38,7 +46,14 @@ test('events and the output of a job are not repeated', async () => {
   });
   const events = resumptions.followEvents({}, testContext());
   assert.deepEqual([events.pass?.(batch(2, 1)), events.pass?.(batch(1, 2, 3))], [batch(2, 1), batch(3)]);
-  const output = (text: string) => ({ type: 'output' as const, task: '0', tasks: 1, retried: false, missed: false, text });
+  const output = (text: string) => ({
+    type: 'output' as const,
+    task: '0',
+    tasks: 1,
+    retried: false,
+    missed: false,
+    text,
+  });
   const job = resumptions.followJobOutput({ run: 'backup' }, testContext());
   job.pass?.({ type: 'run', run: { service: 'backup', run_id: 'r1' } as JobRun, newest: true });
   for (const text of ['a\n', 'b\n']) job.pass?.(output(text));
@@ -51,6 +66,12 @@ test('logs continue after the last line of each instance, and without their tail
   const line = { type: 'line', service: 'web', instance_id: 'a', node_id: 'n', time: '', text: '' } as const;
   const logs = resumptions.readLogs({ subjects: ['web'], follow: true, tail: 2 }, context);
   assert.deepEqual(logs.pass?.({ ...line, at: '7' }), line);
-  const input = { subjects: ['web'], follow: true, after: { a: '7' }, tail: undefined, since: new Date(context.clock.now()).toISOString() };
+  const input = {
+    subjects: ['web'],
+    follow: true,
+    after: { a: '7' },
+    tail: undefined,
+    since: new Date(context.clock.now()).toISOString(),
+  };
   assert.deepEqual(await logs.again?.(), { input });
 });

@@ -13,14 +13,19 @@ export interface Resumption<Input, Progress, Result> {
   /** Replaces the input of the first request. */
   input?: Input;
   interrupted(): Result;
-  /** With it, the call waits for a controller. Without it, the call ends if its controller stops after the first event. */
+  /**
+   * With it, the call waits for a controller. Without it, the call ends if its controller stops after the first event.
+   */
   again?(): Promise<{ input: Input; missed?: Progress[] } | { result: Result }>;
   /** What the caller gets of an event. */
   pass?(event: Progress): Progress | undefined;
 }
 
 type Outside = Pick<Context, 'clock' | 'ops'>;
-type Resume<N extends OperationName> = (input: InputOf<N>, outside: Outside) => Resumption<InputOf<N>, ProgressOf<N>, ResultOf<N>>;
+type Resume<N extends OperationName> = (
+  input: InputOf<N>,
+  outside: Outside,
+) => Resumption<InputOf<N>, ProgressOf<N>, ResultOf<N>>;
 
 export function once(): Pick<Resumption<never, never, never>, 'interrupted'> {
   return {
@@ -62,7 +67,9 @@ const watchRecords: Resume<'watchRecords'> = (input, { ops }) => {
       if (event.type === 'deleted') known.delete(event.key);
       else known.set(event.key, event);
       if (event.type !== 'present' || !isResumed) return event;
-      return before && contentOf(before) === contentOf(event) ? undefined : { ...event, type: before ? 'changed' : 'created' };
+      return before && contentOf(before) === contentOf(event)
+        ? undefined
+        : { ...event, type: before ? 'changed' : 'created' };
     },
   };
 };
@@ -113,7 +120,11 @@ const readLogs: Resume<'readLogs'> = (input, { clock }) => {
   // For an instance without a line so far, a tail would cut what it has written meanwhile.
   const withoutTail = { tail: undefined, since: timestamp(clock.now()) };
   // A duration would count from the time of the next attempt.
-  const fixed = { ...input, after, ...(input.since !== undefined && { since: timestamp(parseTime(input.since, clock.now())) }) };
+  const fixed = {
+    ...input,
+    after,
+    ...(input.since !== undefined && { since: timestamp(parseTime(input.since, clock.now())) }),
+  };
   return {
     interrupted,
     input: fixed,

@@ -26,17 +26,29 @@ export function addDebugCommand(program: Command, { env, streams }: { env: Envir
     .option('--image <image>', "image of the container beside the app's; default: docker.debug_image of the agent")
     .runOnService(async (context, subject, command, { image }) => {
       const request = { ...(command.length > 0 && { command }), ...(image !== undefined && { image }) };
-      return attach(context, await context.ops.findDebugInstance({ subject }), { ...request, ...terminalOf(streams, env) }, streams);
+      return attach(
+        context,
+        await context.ops.findDebugInstance({ subject }),
+        { ...request, ...terminalOf(streams, env) },
+        streams,
+      );
     });
 }
 
 /** Requests a terminal if input and output are one. */
 export function terminalOf(streams: Streams, env: Environment): Pick<DebugRequest, 'terminal'> {
-  return streams.stdin.isTTY && streams.stdout.isTTY ? { terminal: { ...sizeOf(streams), type: env['TERM'] || 'xterm' } } : {};
+  return streams.stdin.isTTY && streams.stdout.isTTY
+    ? { terminal: { ...sizeOf(streams), type: env['TERM'] || 'xterm' } }
+    : {};
 }
 
 /** Runs a command for the person, and returns its exit code. */
-export async function attach(context: Context, instance: PlacedInstance, request: DebugRequest, streams: Streams): Promise<number> {
+export async function attach(
+  context: Context,
+  instance: PlacedInstance,
+  request: DebugRequest,
+  streams: Streams,
+): Promise<number> {
   const code = await withDebugChannel(context, instance, (channel) => converse(channel, request, streams));
   if (code !== undefined) return code;
   if (context.signal.aborted) return exitCodes.interrupted;
@@ -44,7 +56,11 @@ export async function attach(context: Context, instance: PlacedInstance, request
 }
 
 /** Returns the exit code; undefined if the connection ended before. */
-export async function converse(channel: WebSocket, request: DebugRequest, streams: Streams): Promise<number | undefined> {
+export async function converse(
+  channel: WebSocket,
+  request: DebugRequest,
+  streams: Streams,
+): Promise<number | undefined> {
   const { stderr, stdin, stdout } = streams;
   const stream = createWebSocketStream(channel, { readableObjectMode: true, decodeStrings: false });
   // The loop below ends too.

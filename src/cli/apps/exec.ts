@@ -12,7 +12,12 @@ export function addExecCommand(program: Command, { env, streams }: { env: Enviro
     .option('--index <number>', 'use this replica, from 1; default: the first', positiveNumber)
     .runOnService(async (context, subject, words, { detach, env: variables = [], index, tty, user, workdir }) => {
       const [instance] = await context.ops.findRunningInstances({ subject, index });
-      const exec = { env: variables, ...(user !== undefined && { user }), ...(workdir !== undefined && { workdir }), detach };
+      const exec = {
+        env: variables,
+        ...(user !== undefined && { user }),
+        ...(workdir !== undefined && { workdir }),
+        detach,
+      };
       const request = { command: words, exec, ...(tty && !detach && terminalOf(streams, env)) };
       const { stderr, stdout } = streams;
       return attach(context, instance, request, detach ? { stdin: Readable.from([]), stdout, stderr } : streams);
@@ -39,7 +44,9 @@ export function commandOptions<Arguments extends unknown[]>(command: Command<Arg
     .addOption(new Option('-t').hideHelp());
 }
 
-/** Inserts `--` after the service of `exec` and `run`: as with Docker Compose, all later options belong to the command. */
+/**
+ * Inserts `--` after the service of `exec` and `run`: as with Docker Compose, all later options belong to the command.
+ */
 export function separateCommand(program: Command, args: readonly string[]): readonly string[] {
   let options = program.options;
   let operands = 0;
@@ -48,7 +55,9 @@ export function separateCommand(program: Command, args: readonly string[]): read
     if (word.startsWith('-')) {
       // Of `-Te`, only the last letter can take the next word.
       const flags = flagsIn(word);
-      const valued = flags.findIndex((flag) => options.some(({ long, required, short }) => required && [long, short].includes(flag)));
+      const valued = flags.findIndex((flag) =>
+        options.some(({ long, required, short }) => required && [long, short].includes(flag)),
+      );
       if (valued === flags.length - 1) at++;
     } else if (operands++ === 0) {
       if (!['exec', 'run'].includes(word)) break;

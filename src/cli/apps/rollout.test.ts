@@ -26,7 +26,12 @@ async function recordOf(context: TestContext): Promise<Service> {
   return record;
 }
 
-async function putRevision(context: TestContext, image: string, number: number, change: Partial<ServiceRevision> = {}): Promise<string> {
+async function putRevision(
+  context: TestContext,
+  image: string,
+  number: number,
+  change: Partial<ServiceRevision> = {},
+): Promise<string> {
   const service = web(image);
   const revision = revisionOf(service) ?? '';
   const { run, ports, protocol } = service;
@@ -44,7 +49,11 @@ async function putRevision(context: TestContext, image: string, number: number, 
 
 const statusKey = keyOf('demo', 'service-status', 'web');
 
-async function putStatus(context: TestContext, rollout: ServiceStatus['rollout'], change: Partial<ServiceStatus> = {}): Promise<void> {
+async function putStatus(
+  context: TestContext,
+  rollout: ServiceStatus['rollout'],
+  change: Partial<ServiceStatus> = {},
+): Promise<void> {
   const service = (await context.store.get(serviceKey)).kv;
   const status: ServiceStatus = {
     observed_mod_revision: service?.modRevision ?? 0,
@@ -68,7 +77,10 @@ test('pause and resume change one field of the service, and report if there is n
   assert.equal(await ctl(context, 'rollout', 'resume', 'web'), 0);
   assert.deepEqual(await recordOf(context), web('app:1', { update: { max_surge: 2 }, drain_s: 7 }));
   assert.equal(await ctl(context, 'rollout', 'resume', 'web'), 0);
-  assert.equal(context.printed.out, 'service/web paused\nservice/web is paused already\nservice/web resumed\nservice/web is not paused\n');
+  assert.equal(
+    context.printed.out,
+    'service/web paused\nservice/web is paused already\nservice/web resumed\nservice/web is not paused\n',
+  );
 });
 
 test('restart raises the counter by one each time, and the spec stays unchanged', async () => {
@@ -177,7 +189,9 @@ test('a record that is missing, broken or without rollouts is refused with the f
   await assert.rejects(ctl(context, 'rollout', 'restart', 'web'), { code: 'unsupported', exitCode: 2 });
   await putAs(context, serviceKey, { name: 'web', kind: 'job', ports: {}, protocol: 'tcp', run: { image: 'job:1' } });
   await assert.rejects(ctl(context, 'rollout', 'pause', 'web'), { code: 'unsupported' });
-  await assert.rejects(ctl(context, 'rollout', 'pause', 'wob'), (thrown: PhotonError) => /did you mean web/.test(thrown.explain()));
+  await assert.rejects(ctl(context, 'rollout', 'pause', 'wob'), (thrown: PhotonError) =>
+    /did you mean web/.test(thrown.explain()),
+  );
   await putAs(context, serviceKey, '{"replicas": "many"}');
   await assert.rejects(ctl(context, 'rollout', 'pause', 'web'), (thrown: PhotonError) =>
     /photoncloud-ctl edit service web/.test(thrown.explain()),
@@ -196,7 +210,8 @@ test('status shows what keeps instances from being ready; history shows the runn
   await putStatus(context, { ...rollout, state: 'progressing' }, { updated: 0 });
   const reasonParts = reasonFields(reasonOf('image_missing', { problem: 'no such image app:2' }));
   const stuck = { service: 'web', node_id: 'n', ip: '10.0.0.1', port: 1, state: 'starting', ...reasonParts };
-  for (const id of ['web-0', 'web-1']) await putAs(context, keyOf('demo', 'instance', 'web', id), { ...stuck, instance_id: id });
+  for (const id of ['web-0', 'web-1'])
+    await putAs(context, keyOf('demo', 'instance', 'web', id), { ...stuck, instance_id: id });
   await ctl(context, 'rollout', 'status', 'web');
   assert.match(context.printed.out, /progressing.*image_missing: no such image app:2/);
   await ctl(context, 'status');

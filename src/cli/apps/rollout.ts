@@ -31,24 +31,36 @@ export function addRolloutCommands(program: Command): void {
   command('resume')
     .addOption(waitFlag())
     .runOnService(async (context, service, { wait }) =>
-      finish(context, await context.ops.resumeRollout({ service }), { done: 'resumed', already: 'is not paused' }, wait),
+      finish(
+        context,
+        await context.ops.resumeRollout({ service }),
+        { done: 'resumed', already: 'is not paused' },
+        wait,
+      ),
     );
   command('promote')
     .addOption(waitFlag())
     .runOnService(async (context, service, { wait }) =>
-      finish(context, await context.ops.promoteRollout({ service }), { done: 'promoted', already: 'is promoted already' }, wait),
+      finish(
+        context,
+        await context.ops.promoteRollout({ service }),
+        { done: 'promoted', already: 'is promoted already' },
+        wait,
+      ),
     );
   command('undo')
     .option('--to-revision <revision>', 'roll back to this revision instead: a number or id from rollout history')
     .addOption(
-      new Option('--scope <scope>', 'stack: also roll back other services and settings; service: leave the stack as it is').choices([
-        'service',
-        'stack',
-      ] as const),
+      new Option(
+        '--scope <scope>',
+        'stack: also roll back other services and settings; service: leave the stack as it is',
+      ).choices(['service', 'stack'] as const),
     )
     .addOption(allowFlag())
     .addOption(waitFlag())
-    .runOnService((context, service, { scope, toRevision, wait, ...flags }) => undo(context, { service, scope, toRevision }, flags, wait));
+    .runOnService((context, service, { scope, toRevision, wait, ...flags }) =>
+      undo(context, { service, scope, toRevision }, flags, wait),
+    );
   command('restart')
     .option('--keep-image', 'keep the image that the service has, even if its tag has moved', false)
     .addOption(waitFlag())
@@ -74,12 +86,19 @@ export async function finishChanges<R extends Changed>(
   return timeoutMs === undefined ? exitCodes.done : waitFor(context, all.map(targetOf), timeoutMs);
 }
 
-function finish(context: Context, result: Changed, texts: { done: string; already: string }, waitMs?: number): Promise<number> {
+function finish(
+  context: Context,
+  result: Changed,
+  texts: { done: string; already: string },
+  waitMs?: number,
+): Promise<number> {
   return finishChanges(context, result, ({ changed }) => (changed ? texts.done : texts.already), waitMs);
 }
 
 async function undo(context: Context, input: RolloutUndoInput, flags: GrantFlags, waitMs?: number): Promise<number> {
-  const result = await withConsent(context, { ...flags, isStored: true }, (consent) => context.ops.undoRollout({ ...input, ...consent }));
+  const result = await withConsent(context, { ...flags, isStored: true }, (consent) =>
+    context.ops.undoRollout({ ...input, ...consent }),
+  );
   const { deployed } = result;
   if (!deployed || waitMs === undefined) return finishChanges(context, result, describeUndone, waitMs);
   await finishChanges(context, result, describeUndone);
@@ -98,7 +117,10 @@ function describeUndone({ changed, differences, grant, id, notes, resumed, secre
     // The differences name the environment variables of a stack's service.
     ...secrets
       .filter(({ name }) => !isOfDeployment(name))
-      .map((one) => `    uses version ${one.version} of the secret ${one.name}${one.is_current ? '' : ', not the current one'}`),
+      .map(
+        (one) =>
+          `    uses version ${one.version} of the secret ${one.name}${one.is_current ? '' : ', not the current one'}`,
+      ),
     ...remarks,
     ...(grant ? [`grant/${id} ${grant}`] : []),
   ].join('\n');
@@ -113,7 +135,8 @@ async function history(context: Context, service: string): Promise<void> {
   printTable(context, await context.ops.rolloutHistory({ service }), header, (record) => [
     String(record.number ?? ''),
     record.revision,
-    programOf(record.spec.run) + (record.followed ? ` (${record.image_digest?.split('@sha256:')[1]?.slice(0, 12)})` : ''),
+    programOf(record.spec.run) +
+      (record.followed ? ` (${record.image_digest?.split('@sha256:')[1]?.slice(0, 12)})` : ''),
     String(record.spec.restart ?? ''),
     ageOf(record.created_at, context.clock.now()),
     ...(wide ? [record.image_digest ?? ''] : []),
@@ -131,23 +154,32 @@ async function status(context: Context, service: string, waitMs?: number): Promi
     return code;
   }
   const { calls, lines = [] } = result.rollout?.canary ? await readCanaryCalls(context, service) : {};
-  printResult(context, { ...result, ...(calls && { calls }) }, ({ rollout, ready, desired, updated, observed, obstacle }) => {
-    if (!rollout) return terminal.out(`${service}: waiting for a controller\n`);
-    const from = rollout.from_revision === undefined ? '' : `${rollout.from_revision} → `;
-    const state = rollout.canary ? ({ text: 'canary', tone: 'warn' } as const) : stateCell(rollout.state);
-    const message = [rollout.message, obstacle].filter(Boolean).join('; ') || (observed ? '' : 'waiting for a controller');
-    const row = [
-      service,
-      state,
-      `${from}${rollout.revision}`,
-      `${ready}/${desired}`,
-      String(updated),
-      ageOf(rollout.since, clock.now()),
-      message,
-    ];
-    terminal.out(renderTable(['SERVICE', 'ROLLOUT', 'REVISION', 'READY', 'UPDATED', 'SINCE', 'MESSAGE'], [row], terminal.colour));
-    const next = rollout.canary?.ready_at === undefined ? [] : [`next: ${adviceOn('canary_waiting', { service })}`];
-    terminal.out([...lines, ...next].map((line) => `${visible(line)}\n`).join(''));
-  });
-  return result.rollout?.state === 'failed' || result.rollout?.state === 'rolled_back' ? exitCodes.failed : exitCodes.done;
+  printResult(
+    context,
+    { ...result, ...(calls && { calls }) },
+    ({ rollout, ready, desired, updated, observed, obstacle }) => {
+      if (!rollout) return terminal.out(`${service}: waiting for a controller\n`);
+      const from = rollout.from_revision === undefined ? '' : `${rollout.from_revision} → `;
+      const state = rollout.canary ? ({ text: 'canary', tone: 'warn' } as const) : stateCell(rollout.state);
+      const message =
+        [rollout.message, obstacle].filter(Boolean).join('; ') || (observed ? '' : 'waiting for a controller');
+      const row = [
+        service,
+        state,
+        `${from}${rollout.revision}`,
+        `${ready}/${desired}`,
+        String(updated),
+        ageOf(rollout.since, clock.now()),
+        message,
+      ];
+      terminal.out(
+        renderTable(['SERVICE', 'ROLLOUT', 'REVISION', 'READY', 'UPDATED', 'SINCE', 'MESSAGE'], [row], terminal.colour),
+      );
+      const next = rollout.canary?.ready_at === undefined ? [] : [`next: ${adviceOn('canary_waiting', { service })}`];
+      terminal.out([...lines, ...next].map((line) => `${visible(line)}\n`).join(''));
+    },
+  );
+  return result.rollout?.state === 'failed' || result.rollout?.state === 'rolled_back'
+    ? exitCodes.failed
+    : exitCodes.done;
 }

@@ -14,7 +14,12 @@ export function addScaleCommand(program: Command): void {
       const replicas = Object.fromEntries(await Promise.all(named));
       const results = await context.ops.scaleServices({ replicas });
       for (const { id, note } of results) if (note) context.terminal.err(`service/${id}: ${note}\n`);
-      return finishChanges(context, results, ({ changed, id }) => `${changed ? 'scaled to' : 'is already at'} ${replicas[id]}`, wait);
+      return finishChanges(
+        context,
+        results,
+        ({ changed, id }) => `${changed ? 'scaled to' : 'is already at'} ${replicas[id]}`,
+        wait,
+      );
     });
 }
 

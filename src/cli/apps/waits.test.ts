@@ -24,9 +24,16 @@ const serviceOf = (name: string, fields: Partial<Service> = {}): Service => ({
 });
 const next = serviceOf('shop-web', { run: { image: 'shop-web:2' } });
 
-async function cluster(read: NonNullable<MemoryNode['logs']>[string] = () => [[lineAt(0, 'no such table')]]): Promise<TestContext> {
+async function cluster(
+  read: NonNullable<MemoryNode['logs']>[string] = () => [[lineAt(0, 'no such table')]],
+): Promise<TestContext> {
   const context = testContext({ openAgents: new MemoryAgents({ n: { logs: { 'shop-web-0': read } } }).openAgents });
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: since, uid: 'uid00000' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'prod',
+    created_at: since,
+    uid: 'uid00000',
+  });
   await putAs(context, keyOf('demo', 'node', 'n'), { node_id: 'n', ip: '10.0.0.1', api_port: 9102 });
   return context;
 }
@@ -43,18 +50,40 @@ async function report(
   const { kv } = await context.store.get(keyOf('demo', 'service', name));
   const service = JSON.parse(kv?.value ?? '') as Service;
   const [revision, desired] = [revisionOf(service), service.stopped ? 0 : (service.replicas ?? 1)];
-  const record = { instance_id: `${name}-0`, service: name, node_id: 'n', ip: '10.0.0.1', port: 1, slot: 0, revision, ...instance };
+  const record = {
+    instance_id: `${name}-0`,
+    service: name,
+    node_id: 'n',
+    ip: '10.0.0.1',
+    port: 1,
+    slot: 0,
+    revision,
+    ...instance,
+  };
   if (instance) await putAs(context, keyOf('demo', 'instance', name, record.instance_id), record);
   const ready = instance?.state === 'ready' ? desired : 0;
-  const counts = { observed_mod_revision: kv?.modRevision, revision, desired, ready, updated: ready, blocked: [], conditions: [] };
+  const counts = {
+    observed_mod_revision: kv?.modRevision,
+    revision,
+    desired,
+    ready,
+    updated: ready,
+    blocked: [],
+    conditions: [],
+  };
   await putAs(context, keyOf('demo', 'service-status', name), { ...counts, ...status });
   await context.clock.advance(100);
 }
 
-const failing = (reason: Reason, restarts = 0): Partial<ServiceInstance> => ({ state: 'unhealthy', restarts, ...reasonFields(reason) });
+const failing = (reason: Reason, restarts = 0): Partial<ServiceInstance> => ({
+  state: 'unhealthy',
+  restarts,
+  ...reasonFields(reason),
+});
 
 async function crash(context: TestContext, names: readonly string[], from: number, to: number): Promise<void> {
-  for (let restarts = from; restarts <= to; restarts++) for (const name of names) await report(context, name, failing(exited, restarts));
+  for (let restarts = from; restarts <= to; restarts++)
+    for (const name of names) await report(context, name, failing(exited, restarts));
 }
 
 /** Starts a command with --wait, and returns when it waits. */
@@ -70,7 +99,13 @@ const apply = (context: TestContext, service: Service) =>
 
 test('each command fails if another revision replaces its own, even if that one becomes ready', async () => {
   const first = serviceOf('shop-web');
-  for (const args of ['apply -f -', 'rollout restart shop-web', 'rollout status shop-web', 'rollout undo shop-web', 'stack restart shop']) {
+  for (const args of [
+    'apply -f -',
+    'rollout restart shop-web',
+    'rollout status shop-web',
+    'rollout undo shop-web',
+    'stack restart shop',
+  ]) {
     const context = await cluster();
     const { run, ports, protocol } = serviceOf('shop-web', { run: { image: 'shop-web:0' } });
     const [spec, revision] = [{ run, ports, protocol }, revisionOf({ ...first, ...(run && { run }) }) ?? ''];
@@ -123,7 +158,13 @@ test('a revision holds with other replicas and a followed image, but not without
     ['apply -f -', { ...next, replicas: 2 }, {}, 0, '2/2 ready'],
     ['apply -f -', next, followed, 0, '1/1 ready'],
     ['apply -f -', { ...next, stopped: true }, {}, 1, 'replaced by a change to 0 replicas'],
-    ['apply -f -', { name: next.name, protocol: 'http', ports: next.ports }, {}, 1, 'replaced by a service without run'],
+    [
+      'apply -f -',
+      { name: next.name, protocol: 'http', ports: next.ports },
+      {},
+      1,
+      'replaced by a service without run',
+    ],
     ['stack stop shop', serviceOf('shop-web'), {}, 1, 'replaced by a change to 1 replica'],
     ['scale shop-web=3', { ...next, replicas: 3 }, {}, 0, '3/3 ready'],
     ['scale shop-web=3', serviceOf('shop-web', { replicas: 2 }), {}, 1, 'replaced by a change to 2 replicas'],
@@ -138,7 +179,11 @@ test('a revision holds with other replicas and a followed image, but not without
       'stopped' in later ? undefined : { state: 'ready', ...('revision' in status && { revision: status.revision }) },
       status,
     );
-    assert.deepEqual([await waiting.code(), context.printed.out.includes(text)], [code, true], `${args}: ${context.printed.out}`);
+    assert.deepEqual(
+      [await waiting.code(), context.printed.out.includes(text)],
+      [code, true],
+      `${args}: ${context.printed.out}`,
+    );
   }
 });
 
@@ -170,7 +215,10 @@ test('a start that keeps failing ends the wait, unless it is of another revision
     const waiting = await apply(context, { ...next, replicas: 2 });
     await report(context, 'shop-web', instance);
     assert.equal(await waiting.code(), code);
-    assert.equal(context.printed.out.includes('not started after 4 attempts: image_missing: the registry has no such image'), code === 1);
+    assert.equal(
+      context.printed.out.includes('not started after 4 attempts: image_missing: the registry has no such image'),
+      code === 1,
+    );
   }
 });
 
@@ -233,8 +281,15 @@ test('the wait shows the image that a dependency of a dependency cannot pull, an
   await report(context, 'shop-api', undefined, waitsFor('shop-db'));
   const waiting = await apply(context, serviceOf('shop-web', { after: ['shop-api'] }));
   await report(context, 'shop-web', undefined, waitsFor('shop-api'));
-  await report(context, 'shop-db', { state: 'starting', reason_code: 'image_missing', reason: 'image_missing: could not pull shop-db:1' });
-  assert.match(context.printed.out, /^shop-web .*waits for shop-api; shop-db: image_missing: could not pull shop-db:1\n$/m);
+  await report(context, 'shop-db', {
+    state: 'starting',
+    reason_code: 'image_missing',
+    reason: 'image_missing: could not pull shop-db:1',
+  });
+  assert.match(
+    context.printed.out,
+    /^shop-web .*waits for shop-api; shop-db: image_missing: could not pull shop-db:1\n$/m,
+  );
   const conditions = [{ type: 'unknown_field', since, ...explain('unknown_field', { path: '$.x' }) }];
   await report(context, 'shop-web', failing(exited), { conditions });
   assert.match(context.printed.out, /unknown_field: .*; exited: /);

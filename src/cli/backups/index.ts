@@ -18,7 +18,9 @@ export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Ar
   const group = program.command('backup');
   addTargetCommands(group, stdin);
   group.command('run <service>').run((context, slots) => run(context, { slots }));
-  group.command('verify <service> [id]').run((context, slots, snapshot) => run(context, { slots, snapshot, task: 'verify' }));
+  group
+    .command('verify <service> [id]')
+    .run((context, slots, snapshot) => run(context, { slots, snapshot, task: 'verify' }));
   addRestoreCommand(group);
   group.command('include <name>').run((context, name) => include(context, name, true));
   group.command('exclude <name>').run((context, name) => include(context, name, false));
@@ -56,7 +58,8 @@ async function list(context: Context, slots: string | undefined): Promise<void> 
     out(renderTable(head, rows, colour));
     err(changingFilesNote(found));
     for (const [why, some] of Map.groupBy(found, (one) => one.incomplete))
-      if (why !== undefined) err(`${paint(`${some.map((one) => `${one.service}/${one.slot}`).join(', ')}: ${why}`, 'warn', colour)}\n`);
+      if (why !== undefined)
+        err(`${paint(`${some.map((one) => `${one.service}/${one.slot}`).join(', ')}: ${why}`, 'warn', colour)}\n`);
     for (const problem of found.flatMap((one) => one.problems)) err(`${paint(visible(problem), 'warn', colour)}\n`);
   });
 }
@@ -76,15 +79,28 @@ function slotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
 
 function snapshotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
   const rows = found.flatMap(({ service, slot, snapshots }) =>
-    snapshots.map(({ at, bytes, content = 'files', found_at: foundAt, id, readable_at: readableAt, target, verified_at: verifiedAt }) => [
-      id,
-      `${service}/${slot}`,
-      foundAt === undefined ? at : `${at} (unconfirmed)`,
-      contentWords[content],
-      bytesText(bytes),
-      target,
-      readableAt === undefined ? 'no' : `${verifiedAt === undefined ? 'readable' : 'verified'} ${ageOf(readableAt, nowMs)} ago`,
-    ]),
+    snapshots.map(
+      ({
+        at,
+        bytes,
+        content = 'files',
+        found_at: foundAt,
+        id,
+        readable_at: readableAt,
+        target,
+        verified_at: verifiedAt,
+      }) => [
+        id,
+        `${service}/${slot}`,
+        foundAt === undefined ? at : `${at} (unconfirmed)`,
+        contentWords[content],
+        bytesText(bytes),
+        target,
+        readableAt === undefined
+          ? 'no'
+          : `${verifiedAt === undefined ? 'readable' : 'verified'} ${ageOf(readableAt, nowMs)} ago`,
+      ],
+    ),
   );
   return [['ID', 'SLOT', 'TIME', 'CONTENT', 'SIZE', 'TARGET', 'CHECKED'], ...rows];
 }

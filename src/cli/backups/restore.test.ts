@@ -44,9 +44,16 @@ test('at a terminal, a restore asks once, even if time passes, and then names th
     await bare.clock.advance(1000);
     return questions.length === 1 ? 'y' : 'n';
   };
-  const context = { ...bare, terminal: { ...bare.terminal, ask }, openAgents: new MemoryAgents({ home: { volumes } }).openAgents };
+  const context = {
+    ...bare,
+    terminal: { ...bare.terminal, ask },
+    openAgents: new MemoryAgents({ home: { volumes } }).openAgents,
+  };
   assert.equal(await ctl(context, 'backup', 'restore', 'notes', '--at=2h', '--detach'), 0);
-  assert.match(questions.join(), /^this replaces notes of notes\/0 with its newest backup up to .*--as NAME\nContinue\? \[y\/N\] $/);
+  assert.match(
+    questions.join(),
+    /^this replaces notes of notes\/0 with its newest backup up to .*--as NAME\nContinue\? \[y\/N\] $/,
+  );
   const running = ctl(context, 'backup', 'restore', 'notes', `--at=${/up to (\S+Z)/.exec(questions.join())?.[1]}`);
   await context.clock.until(() => context.printed.out.includes('already restoring'), 60_000, 'the second command');
   await restoreReaches(context, 'done');
@@ -82,12 +89,31 @@ test('after a restore of the cluster, backup list says that it may be incomplete
   await putUpdatedService(context);
   const [before, after] = ['2026-12-01T00:00:00Z', '2026-12-03T00:00:00Z'];
   const restore = { backup_at: before, restored_at: '2026-12-02T00:00:00Z', confirmed: true };
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: before, restore });
-  await assert.rejects(ctl(context, 'backup', 'list', 'notes'), { code: 'not_found', message: /the target may have some/ });
-  const slot = { service: 'notes', slot: '0', node_id: 'home', sources: ['notes'], repository: 'demo-5f0c1a2e/_/notes/0' };
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'dev',
+    created_at: before,
+    restore,
+  });
+  await assert.rejects(ctl(context, 'backup', 'list', 'notes'), {
+    code: 'not_found',
+    message: /the target may have some/,
+  });
+  const slot = {
+    service: 'notes',
+    slot: '0',
+    node_id: 'home',
+    sources: ['notes'],
+    repository: 'demo-5f0c1a2e/_/notes/0',
+  };
   for (const at of [after, before]) {
     const snapshots = [{ id: '4bba301e', target: 'far', at }];
-    await putAs(context, keyOf('demo', 'backup', 'notes', '0'), { ...slot, created_at: before, saved_at: at, snapshots });
+    await putAs(context, keyOf('demo', 'backup', 'notes', '0'), {
+      ...slot,
+      created_at: before,
+      saved_at: at,
+      snapshots,
+    });
     assert.equal(await ctl(context, 'backup', 'list', 'notes'), 0);
     assert.equal(/^notes\/0: the target may have newer backups than these/m.test(context.printed.err), at === before);
   }

@@ -53,9 +53,15 @@ export function addRestoreCommand(group: Command): void {
     });
 }
 
-const ifNotReturned = 'Run this command again only if rollout status shows that it has not: otherwise it restores once more';
+const ifNotReturned =
+  'Run this command again only if rollout status shows that it has not: otherwise it restores once more';
 
-async function withRevision(context: Context, input: RestoreRevisionInput, yes: boolean, flags: GrantFlags): Promise<number> {
+async function withRevision(
+  context: Context,
+  input: RestoreRevisionInput,
+  yes: boolean,
+  flags: GrantFlags,
+): Promise<number> {
   const code = await withConsent(context, { ...flags, isStored: true }, (consent) =>
     withConfirmation(context.terminal, yes, (confirm) =>
       showWait(context, context.ops.restoreRevision({ ...input, ...consent, confirm }), 0),
@@ -63,7 +69,8 @@ async function withRevision(context: Context, input: RestoreRevisionInput, yes: 
   );
   const { terminal } = progressContext(context);
   if (code === exitCodes.done) terminal.out(`${input.slots} has rolled back to revision ${input.toRevision}\n`);
-  else terminal.err(`restored slots stay stopped until the service has rolled back to the revision. ${ifNotReturned}\n`);
+  else
+    terminal.err(`restored slots stay stopped until the service has rolled back to the revision. ${ifNotReturned}\n`);
   if (code === exitCodes.done) await printPreviousData(context, input.slots.replace(/\/.*/, ''));
   return code;
 }

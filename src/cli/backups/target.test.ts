@@ -10,8 +10,13 @@ test('backup target add says that a directory is not tested, and names the comma
   const bare = testContext();
   const context = { ...bare, openAgents: (await putVolumes(bare)).openAgents };
   assert.equal(await ctl(context, 'backup', 'target', 'add', 'near', '/srv/backups'), 0);
-  assert.match(context.printed.out, /^backup-target\/near saved, but not tested\..*daily at 00:00 UTC.*schedules none for bind mounts/s);
-  const advice = [...context.printed.out.matchAll(/^To see .*: photoncloud-ctl (.*)/gm)].map(([, command = '']) => command);
+  assert.match(
+    context.printed.out,
+    /^backup-target\/near saved, but not tested\..*daily at 00:00 UTC.*schedules none for bind mounts/s,
+  );
+  const advice = [...context.printed.out.matchAll(/^To see .*: photoncloud-ctl (.*)/gm)].map(
+    ([, command = '']) => command,
+  );
   assert.deepEqual(advice, ['volume list', 'volume show NAME', 'status']);
   for (const command of advice) await ctl(context, ...command.replace('NAME', 'old').split(' '));
   assert.match(context.printed.out, /^old /m);
@@ -22,8 +27,13 @@ test('an SFTP target keeps its host key at the same location, and needs one at a
   const context = testContext();
   await putVolumes(context);
   const storage = { type: 'sftp', location: 'sftp://u@nas/data', host_key: 'ssh-ed25519 AAAAC3Nz' };
-  await putAs(context, keyOf('demo', 'backup-target', 'nas'), { name: 'nas', storage, created_at: '2026-12-01T00:00:00Z' });
-  const add = (location: string) => ctl(context, 'backup', 'target', 'add', 'nas', location, '--keep-keys', '--min-retention', '9');
+  await putAs(context, keyOf('demo', 'backup-target', 'nas'), {
+    name: 'nas',
+    storage,
+    created_at: '2026-12-01T00:00:00Z',
+  });
+  const add = (location: string) =>
+    ctl(context, 'backup', 'target', 'add', 'nas', location, '--keep-keys', '--min-retention', '9');
   assert.equal(await add(storage.location), 0);
   assert.match(context.printed.out, /keep outside of the cluster: .*the recovery key.*\n.*cluster recovery-key\n$/);
   const saved = await readRecord(context, 'backup-target', ['nas']);

@@ -28,14 +28,27 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
     .argument('<location>', 'https://HOST/BUCKET for S3, sftp://USER@HOST/PATH, or a directory of each node')
     .option('--region <region>', 'region of the bucket; "" removes it from an existing target')
     .option('--host-key <key>', 'public key of the SFTP server, such as "ssh-ed25519 AAAA…"')
-    .option('--min-retention <days>', 'keep the first backup of so many days, whatever a service says; 7 for a new target', wholeNumber)
+    .option(
+      '--min-retention <days>',
+      'keep the first backup of so many days, whatever a service says; 7 for a new target',
+      wholeNumber,
+    )
     .option('--force', 'change the location even if the target has backups; copy them first', false)
     .option('--keep-keys', 'change the options of a target, and read no keys', false)
     .option('--skip-test', 'save an S3 or SFTP target even if a controller cannot write there now', false)
     .run(async (context, name, location, { force, hostKey, keepKeys, minRetention, region, skipTest }) => {
       const given = { location, hostKey, region };
-      const keys = keepKeys ? { keepKeys } : await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
-      const added = await context.ops.addBackupTarget({ name, force, skipTest, minRetentionDays: minRetention, ...given, ...keys });
+      const keys = keepKeys
+        ? { keepKeys }
+        : await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
+      const added = await context.ops.addBackupTarget({
+        name,
+        force,
+        skipTest,
+        minRetentionDays: minRetention,
+        ...given,
+        ...keys,
+      });
       const note = locationOf(location).type === 'directory' ? staysOnNode : forRecovery;
       if (added.excluded.length > 0)
         context.terminal.err(
@@ -73,12 +86,18 @@ export async function readKeys(
   if (type === 'directory') return {};
   // A terminal would show the lines of a key.
   if (type === 'sftp') return { privateKey: ask ? undefined : await input() };
-  const lines = ask ? [await ask('Access key id: ', true), await ask('Secret key: ', true)] : (await input()).trim().split(/\s+/);
+  const lines = ask
+    ? [await ask('Access key id: ', true), await ask('Secret key: ', true)]
+    : (await input()).trim().split(/\s+/);
   return lines.length === 2 && lines.every(Boolean) ? { accessKeyId: lines[0], secretAccessKey: lines[1] } : {};
 }
 
 async function remove(context: Context, name: string, force: boolean): Promise<void> {
-  printText(context, await context.ops.removeBackupTarget({ name, force }), (removed) => `backup-target/${removed.name} removed\n`);
+  printText(
+    context,
+    await context.ops.removeBackupTarget({ name, force }),
+    (removed) => `backup-target/${removed.name} removed\n`,
+  );
 }
 
 async function list(context: Context): Promise<void> {

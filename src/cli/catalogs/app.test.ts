@@ -26,16 +26,23 @@ async function cluster(answers?: string[]) {
   const agents = new MemoryAgents({ n1: { git } });
   const context = testContext({ openAgents: agents.openAgents });
   const asked: string[] = [];
-  if (answers) context.terminal.ask = async (question) => (asked.push(question), answers.shift() ?? assert.fail(question));
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-01-01T00:00:00Z' });
+  if (answers)
+    context.terminal.ask = async (question) => (asked.push(question), answers.shift() ?? assert.fail(question));
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'prod',
+    created_at: '2026-01-01T00:00:00Z',
+  });
   await putBuilder(context, 'n1');
   git.push(url, catalogFiles());
   await ctl(context, 'catalog', 'add', url);
   return { context, git, agents, asked };
 }
 
-const app = (context: TestContext, ...args: string[]): Promise<number> => settle(context, ctl(context, 'app', ...args, '--wait=1s'));
-const variablesOf = async (context: TestContext, stack: string) => readVariables(context, await readStackRecord(context, stack));
+const app = (context: TestContext, ...args: string[]): Promise<number> =>
+  settle(context, ctl(context, 'app', ...args, '--wait=1s'));
+const variablesOf = async (context: TestContext, stack: string) =>
+  readVariables(context, await readStackRecord(context, stack));
 const imageOf = async (context: TestContext) => (await readRecord(context, 'service', ['notes-web']))?.run?.image;
 
 /** Deploys the last files again with a change, as `stack edit` does. */
@@ -43,20 +50,28 @@ async function edit(context: TestContext, change: (text: string) => string, more
   const { bundle } = (await readContent(context, (await readStackRecord(context, 'notes')) ?? assert.fail())).content;
   const path = '/template/code/docker-compose.yml';
   const files = { ...bundle.files, [path]: { kind: 'file' as const, text: change(bundle.files[path]?.text ?? '') } };
-  await collect(deployStack({ ...context, directories: noDirectories }, { stack: 'notes', bundle: { ...bundle, files, ...more } }));
+  await collect(
+    deployStack({ ...context, directories: noDirectories }, { stack: 'notes', bundle: { ...bundle, files, ...more } }),
+  );
 }
 
 test('a catalog names its owner and licence, and its texts cannot control the terminal', async () => {
   const { context, git } = await cluster();
   const { printed } = context;
-  assert.match(printed.out, /catalog\/ada-apps added: 2 apps from https:\S+ at \w{12} \(Harbour Licence, Copyright \(c\) 2026 Ada\)/);
+  assert.match(
+    printed.out,
+    /catalog\/ada-apps added: 2 apps from https:\S+ at \w{12} \(Harbour Licence, Copyright \(c\) 2026 Ada\)/,
+  );
   await ctl(context, 'app', 'search', 'NOTES');
   assert.match(printed.out, /\nnotes +ada-apps +1.0 +Keeps short texts\nwatcher /);
   await ctl(context, 'app', 'show', 'watcher');
   assert.match(printed.out, /asks for:\n {2}TOKEN \(required\)\n/);
   await ctl(context, 'app', 'show', 'notes');
   assert.match(printed.out, /routes:\n {2}HOST → web:8080\n {2}admin.HOST → web:8081\n/);
-  git.push(url, { ...catalogFiles(), 'blueprints/notes/docker-compose.yml': 'services: { web: { image: web, volumes: ["a\\e[2J:/a"] } }' });
+  git.push(url, {
+    ...catalogFiles(),
+    'blueprints/notes/docker-compose.yml': 'services: { web: { image: web, volumes: ["a\\e[2J:/a"] } }',
+  });
   await ctl(context, 'catalog', 'update');
   await ctl(context, 'app', 'show', 'notes');
   assert.equal(await app(context, 'install', 'notes', '--host', 'notes.example.org'), 2);
@@ -67,13 +82,17 @@ test('a catalog names its owner and licence, and its texts cannot control the te
 test('a repository without templates is not added, and a name is never ambiguous', async () => {
   const { context, git } = await cluster();
   git.push(`${url}2`, { README: '' });
-  await assert.rejects(ctl(context, 'catalog', 'add', `${url}2`), { code: 'invalid_argument', message: /has no templates/ });
+  await assert.rejects(ctl(context, 'catalog', 'add', `${url}2`), {
+    code: 'invalid_argument',
+    message: /has no templates/,
+  });
   git.push(`${url}2`, catalogFiles());
   await assert.rejects(ctl(context, 'catalog', 'add', `${url}2`, '--name', 'ada-apps'), { code: 'conflict' });
   await ctl(context, 'catalog', 'add', `${url}2`);
   await assert.rejects(ctl(context, 'app', 'show', 'notes'), { next: 'Name one: ada-apps/notes, ada-apps2/notes' });
   assert.equal(await ctl(context, 'app', 'show', 'ada-apps2/notes'), 0);
-  for (const name of ['*', 'ada-apps/../notes', 'other']) await assert.rejects(ctl(context, 'app', 'show', name), { code: 'not_found' });
+  for (const name of ['*', 'ada-apps/../notes', 'other'])
+    await assert.rejects(ctl(context, 'app', 'show', name), { code: 'not_found' });
   await assert.rejects(app(context, 'install', 'ada-apps/Ntoes'), { code: 'not_found', next: 'Did you mean notes?' });
   assert.equal((await context.ops.addCatalog({ url: url.replace('//', '//token@') })).url, url);
 });
@@ -90,7 +109,10 @@ test('an unreachable catalog is named, hides no other one, and is not taken for 
     assert.match(printed.err.slice(before), message);
   }
   await assert.rejects(ctl(context, 'app', 'show', 'other'), { message });
-  await assert.rejects(app(context, 'install', 'notes', '--host', 'notes.local'), { message, next: /ada-apps\/notes$/ });
+  await assert.rejects(app(context, 'install', 'notes', '--host', 'notes.local'), {
+    message,
+    next: /ada-apps\/notes$/,
+  });
   assert.equal(await app(context, 'install', 'ada-apps/notes', '--host', 'notes.local'), timedOut);
   assert.equal(await ctl(context, 'catalog', 'update'), 1);
   assert.match(printed.err, /could not update catalog\/a-gone: /);
@@ -161,10 +183,14 @@ test('a file that the app may have written is replaced only after it is mounted 
   const { origin = '', source } = await mounted();
   const volume = { service: 'notes-web', slot: '0', node_id: 'n1', sources: [source], origins: { [origin]: source } };
   await putAs(context, keyOf('demo', 'volume', 'notes-web', '0'), { ...volume, created_at: '2026-12-01T00:00:00Z' });
-  const change = (basedOn: number) => collect(context.ops.editStack({ stack: 'notes', basedOn, file: '../files/app.conf', text: 'mine' }));
+  const change = (basedOn: number) =>
+    collect(context.ops.editStack({ stack: 'notes', basedOn, file: '../files/app.conf', text: 'mine' }));
   await assert.rejects(change(1), { message: /keeps its content.*nothing was written/, next: /add :ro/ });
   await release('second');
-  await assert.rejects(app(context, 'update', 'notes'), { message: /keeps its content.*nothing was written/, next: /--prefer own/ });
+  await assert.rejects(app(context, 'update', 'notes'), {
+    message: /keeps its content.*nothing was written/,
+    next: /--prefer own/,
+  });
   await app(context, 'update', 'notes', '--prefer', 'own');
   await app(context, 'update', 'notes');
   assert.match(context.printed.err, /app.conf keeps its content/);
@@ -210,12 +236,21 @@ test('an installation asks nothing if the stack exists, and for no value that th
   await ctl(context, 'catalog', 'update');
   await app(context, 'install', 'notes');
   await assert.rejects(app(context, 'install', 'notes'), /the stack notes exists/);
-  const volume = { service: 'notes-web', slot: '0', node_id: 'n1', sources: ['notes_data'], created_at: '2026-12-01T00:00:00Z' };
+  const volume = {
+    service: 'notes-web',
+    slot: '0',
+    node_id: 'n1',
+    sources: ['notes_data'],
+    created_at: '2026-12-01T00:00:00Z',
+  };
   await putAs(context, keyOf('demo', 'volume', 'notes-web', '0'), volume);
   await ctl(context, 'stack', 'delete', 'notes', '--yes');
   assert.equal(await app(context, 'install', 'notes', '--host', 'notes.local'), timedOut);
   assert.deepEqual([asked.length, (await variablesOf(context, 'notes'))['PW']], [2, 'first']);
-  await assert.rejects(collect(context.ops.deployApp({ stack: 'notes', variables: { PW: 'second' } })), /has other values for PW/);
+  await assert.rejects(
+    collect(context.ops.deployApp({ stack: 'notes', variables: { PW: 'second' } })),
+    /has other values for PW/,
+  );
   assert.equal((await variablesOf(context, 'notes'))['PW'], 'first');
 });
 
@@ -228,10 +263,17 @@ test('an installation over kept data does not generate a password that was liter
   };
   await push('      OTHER_PASSWORD: public\n      MODE: ${MODE:-a}\n');
   await app(context, 'install', 'notes', '--host', 'notes.local');
-  const volume = { service: 'notes-web', slot: '0', node_id: 'n1', sources: ['notes_data'], created_at: '2026-12-01T00:00:00Z' };
+  const volume = {
+    service: 'notes-web',
+    slot: '0',
+    node_id: 'n1',
+    sources: ['notes_data'],
+    created_at: '2026-12-01T00:00:00Z',
+  };
   await putAs(context, keyOf('demo', 'volume', 'notes-web', '0'), volume);
   // The installation leaves the history.
-  for (let at = 0; at < 20; at++) await collect(setStackVariables(context, { stack: 'notes', setVariables: { MODE: String(at) } }));
+  for (let at = 0; at < 20; at++)
+    await collect(setStackVariables(context, { stack: 'notes', setVariables: { MODE: String(at) } }));
   assert.ok(!(await readStackRecord(context, 'notes'))?.deployments?.some(({ origin }) => origin.type === 'template'));
   await ctl(context, 'stack', 'delete', 'notes', '--yes');
   await push('');
@@ -247,8 +289,12 @@ test('an installation over kept data does not generate a password that was liter
 test('the warnings of public and readable passwords come after the plan, and an update names its new values', async () => {
   const { context, git } = await cluster();
   await app(context, 'install', 'notes', '--host', 'notes.local');
-  const compose = 'services:\n  web:\n    image: notes:1\n    command: serve $KEY\n    environment:\n      DB_PASSWORD: public\n';
-  const files = { 'blueprints/notes/docker-compose.yml': compose, 'blueprints/notes/template.toml': '[config.env]\nKEY = "${password}"' };
+  const compose =
+    'services:\n  web:\n    image: notes:1\n    command: serve $KEY\n    environment:\n      DB_PASSWORD: public\n';
+  const files = {
+    'blueprints/notes/docker-compose.yml': compose,
+    'blueprints/notes/template.toml': '[config.env]\nKEY = "${password}"',
+  };
   git.push(url, { ...catalogFiles(), ...files });
   await ctl(context, 'catalog', 'update');
   const { events } = await collect(context.ops.deployApp({ stack: 'notes' }));
@@ -266,7 +312,10 @@ test('without a terminal, a missing value or host access writes nothing', async 
   const directory = mkdtempSync(join(tmpdir(), 'photoncloud-app-'));
   t.after(() => rmSync(directory, { recursive: true }));
   const file = join(directory, 'env');
-  await assert.rejects(app(context, 'install', 'watcher'), { code: 'invalid_argument', message: /needs a value for TOKEN/ });
+  await assert.rejects(app(context, 'install', 'watcher'), {
+    code: 'invalid_argument',
+    message: /needs a value for TOKEN/,
+  });
   writeFileSync(file, 'TOKEN=t$ken');
   await assert.rejects(app(context, 'install', 'watcher', '--env-file', file), /single quotes/);
   writeFileSync(file, "TOKEN='t$ken'");
@@ -287,7 +336,10 @@ test("an update follows the operator's commit, keeps the password and the user's
   await app(context, 'update', 'notes');
   assert.match(context.printed.out, /\n- +image: notes:1\n\+ +image: notes:2\n/);
   const { routes, run } = (await readRecord(context, 'service', ['notes-web'])) ?? assert.fail();
-  assert.deepEqual([run?.image, run?.init, routes?.length, await variablesOf(context, 'notes')], ['notes:2', true, 2, variables]);
+  assert.deepEqual(
+    [run?.image, run?.init, routes?.length, await variablesOf(context, 'notes')],
+    ['notes:2', true, 2, variables],
+  );
 
   await edit(context, (text) => text.replace('notes:2', 'notes:2.1'));
   git.push(url, catalogFiles({ image: 'notes:3' }));
@@ -295,7 +347,10 @@ test("an update follows the operator's commit, keeps the password and the user's
   await assert.rejects(app(context, 'update', 'notes'), { code: 'conflict' });
   assert.equal(await imageOf(context), 'notes:2.1');
   await app(context, 'update', 'notes', '--prefer', 'template', '--host', 'new.example.org');
-  assert.deepEqual([await imageOf(context), (await context.ops.stackUrls({ stack: 'notes' }))[0]], ['notes:3', 'https://new.example.org']);
+  assert.deepEqual(
+    [await imageOf(context), (await context.ops.stackUrls({ stack: 'notes' }))[0]],
+    ['notes:3', 'https://new.example.org'],
+  );
 
   await edit(context, (text) => `${text}# mine\n`, { template_files: undefined });
   await assert.rejects(app(context, 'update', 'notes'), /came from other files/);
@@ -309,5 +364,8 @@ test('an app whose host name is in use is refused before any write', async () =>
     code: 'invalid_argument',
     message: /notes.example.org is in use by service\/notes-web; nothing was written/,
   });
-  assert.deepEqual([await readRecords(context, 'service'), await readStackRecord(context, 'second')], [before, undefined]);
+  assert.deepEqual(
+    [await readRecords(context, 'service'), await readStackRecord(context, 'second')],
+    [before, undefined],
+  );
 });

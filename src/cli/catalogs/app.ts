@@ -21,9 +21,15 @@ export function addAppCommands(program: Command): void {
   const group = program.command('app');
   group.command('search [word...]').run(async (context, words) => {
     const apps = await follow(context.ops.searchApps({ words }), (event) => printStackEvent(context.terminal, event));
-    const short = (text: string): string => (text.length > 80 && context.output !== 'wide' ? `${text.slice(0, 79)}…` : text);
+    const short = (text: string): string =>
+      text.length > 80 && context.output !== 'wide' ? `${text.slice(0, 79)}…` : text;
     const header = ['NAME', 'CATALOG', 'VERSION', 'DESCRIPTION'];
-    printTable(context, apps, header, ({ catalog, description, name, version }) => [name, catalog, version, short(description)]);
+    printTable(context, apps, header, ({ catalog, description, name, version }) => [
+      name,
+      catalog,
+      version,
+      short(description),
+    ]);
   });
   group
     .command('show <name>')
@@ -31,7 +37,9 @@ export function addAppCommands(program: Command): void {
     .run(async (context, template, { files }) => {
       const shown = await context.ops.showApp({ template });
       const { compose, toml } = shown.files;
-      const lines = files ? `# docker-compose.yml\n${compose}\n# template.toml\n${toml}`.split(/\r?\n/) : describe(shown);
+      const lines = files
+        ? `# docker-compose.yml\n${compose}\n# template.toml\n${toml}`.split(/\r?\n/)
+        : describe(shown);
       printText(context, shown, () => lines.map((line) => `${escapeInvisible(line)}\n`).join(''));
       printWarnings(context, shown);
     });
@@ -44,19 +52,34 @@ export function addAppCommands(program: Command): void {
       return run(context, { ...given, stack, template, ...(await ask(context.terminal, shown, given)) }, flags);
     });
   withOptions(group.command('update <stack>'))
-    .addOption(new Option('--prefer <side>', 'whose lines count if both have changed them').choices(['own', 'template'] as const))
+    .addOption(
+      new Option('--prefer <side>', 'whose lines count if both have changed them').choices([
+        'own',
+        'template',
+      ] as const),
+    )
     .option('--prune', 'delete services that the template no longer has', false)
-    .run(async (context, stack, { prefer, prune, ...flags }) => run(context, { ...(await inputOf(flags)), stack, prefer, prune }, flags));
+    .run(async (context, stack, { prefer, prune, ...flags }) =>
+      run(context, { ...(await inputOf(flags)), stack, prefer, prune }, flags),
+    );
 }
 
 function withOptions(command: Command<[string]>) {
   return command
-    .option('--host <host>', 'host name of the app; HOST=SERVICE:PORT gives one of its ports another; may be given more than once', collect)
+    .option(
+      '--host <host>',
+      'host name of the app; HOST=SERVICE:PORT gives one of its ports another; may be given more than once',
+      collect,
+    )
     .option('--env-file <file>', "environment variables that replace the template's, as lines NAME=VALUE")
     .option('--dry-run', 'show the changes without writing them', false)
     .option('--keep-images', 'keep the image that each service has, even if its tag has moved', false)
     .option('--data-on <node>', 'use the existing data that this node reports; may be given more than once', collect)
-    .option('--ignore-data-on <node>', 'deploy without the existing data on this node; may be given more than once', collect)
+    .option(
+      '--ignore-data-on <node>',
+      'deploy without the existing data on this node; may be given more than once',
+      collect,
+    )
     .addOption(allowFlag())
     .addOption(laterFlag())
     .addOption(waitFlag());
@@ -65,7 +88,14 @@ function withOptions(command: Command<[string]>) {
 type Answers = Pick<AppInput, 'hosts' | 'variables'>;
 type Flags = ReturnType<ReturnType<typeof withOptions>['opts']>;
 
-async function inputOf({ dataOn, envFile, host, ignoreDataOn, keepImages, laterRevisions }: Flags): Promise<Omit<AppInput, 'stack'>> {
+async function inputOf({
+  dataOn,
+  envFile,
+  host,
+  ignoreDataOn,
+  keepImages,
+  laterRevisions,
+}: Flags): Promise<Omit<AppInput, 'stack'>> {
   const unreadable = ({ message }: Error): never => {
     throw new PhotonError('invalid_argument', `could not read --env-file: ${message}`);
   };
@@ -77,11 +107,17 @@ async function inputOf({ dataOn, envFile, host, ignoreDataOn, keepImages, laterR
 }
 
 /** Asks for the host name and the variables that the flags lack. Without a terminal, the operation names them. */
-async function ask(terminal: Terminal, { missing, routes }: ShownApp, { hosts, variables: given }: Answers): Promise<Answers> {
+async function ask(
+  terminal: Terminal,
+  { missing, routes }: ShownApp,
+  { hosts, variables: given }: Answers,
+): Promise<Answers> {
   const variables = { ...given };
   if (!terminal.ask) return {};
   const needsHost = hosts === undefined && routes.length > 0;
-  const named = needsHost ? [parseHostFlag((await terminal.ask(`host name of the app (${withoutDns}): `)).trim())] : hosts;
+  const named = needsHost
+    ? [parseHostFlag((await terminal.ask(`host name of the app (${withoutDns}): `)).trim())]
+    : hosts;
   for (const { is_required: isRequired, name } of missing.filter((one) => !Object.hasOwn(variables, one.name))) {
     const value = await terminal.ask(`${name} (${isRequired ? 'required' : 'may stay empty'}): `, true);
     if (value !== '') variables[name] = value;
@@ -101,12 +137,26 @@ async function run(context: Context, given: AppInput, { dryRun, wait, ...flags }
   return code;
 }
 
-function describe({ access, app, catalog, fixed, generated, images, missing, published, readable, refused, routes }: ShownApp): string[] {
+function describe({
+  access,
+  app,
+  catalog,
+  fixed,
+  generated,
+  images,
+  missing,
+  published,
+  readable,
+  refused,
+  routes,
+}: ShownApp): string[] {
   const sections = {
     links: app.links,
     template: [describeTerms(catalog, true)],
     images,
-    routes: routes.map(({ host, path = '', port, service }) => `${host.replace(exampleHost, 'HOST')}${path} → ${service}:${port}`),
+    routes: routes.map(
+      ({ host, path = '', port, service }) => `${host.replace(exampleHost, 'HOST')}${path} → ${service}:${port}`,
+    ),
     'published ports': published,
     'generated values': generated,
     'asks for': missing.map(({ is_required: isRequired, name }) => (isRequired ? `${name} (required)` : name)),
@@ -115,6 +165,8 @@ function describe({ access, app, catalog, fixed, generated, images, missing, pub
     'host access': access.flatMap((one) => one.access.map((what) => `${one.service}: ${describeHostAccess(what)}`)),
     refused,
   };
-  const lines = Object.entries(sections).flatMap(([title, all]) => (all.length > 0 ? [`${title}:`, ...all.map((one) => `  ${one}`)] : []));
+  const lines = Object.entries(sections).flatMap(([title, all]) =>
+    all.length > 0 ? [`${title}:`, ...all.map((one) => `  ${one}`)] : [],
+  );
   return [`${app.name} ${app.version}`, app.description, ...lines];
 }

@@ -20,7 +20,13 @@ export function addCatalogCommands(program: Command): void {
       printText(context, await context.ops.addCatalog({ url, name, ref }), (added) => describe(added, 'added'));
     });
   group.command('list').run(async (context) => {
-    const rowOf = (one: Catalog): string[] => [one.name, `${one.templates}`, one.commit.slice(0, 12), one.url, describeTerms(one)];
+    const rowOf = (one: Catalog): string[] => [
+      one.name,
+      `${one.templates}`,
+      one.commit.slice(0, 12),
+      one.url,
+      describeTerms(one),
+    ];
     printTable(context, await context.ops.listCatalogs(), ['NAME', 'APPS', 'COMMIT', 'URL', 'LICENCE'], rowOf);
   });
   group
@@ -30,7 +36,9 @@ export function addCatalogCommands(program: Command): void {
   group
     .command('remove')
     .addArgument(idArgument('catalog', '<name>'))
-    .run(async (context, name) => printText(context, await context.ops.removeCatalog({ name }), (one) => `catalog/${one.name} removed\n`));
+    .run(async (context, name) =>
+      printText(context, await context.ops.removeCatalog({ name }), (one) => `catalog/${one.name} removed\n`),
+    );
 }
 
 function describe(catalog: Catalog, done: string): string {

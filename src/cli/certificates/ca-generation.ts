@@ -1,5 +1,6 @@
 // Creates CA generations: first in the CA directory, then in the store.
-// Guarantees: the next run uses the generation of an interrupted one. If the store refuses a new generation, removes its files.
+// Guarantees: the next run uses the generation of an interrupted one. If the store refuses a new generation, removes
+// its files.
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -8,7 +9,13 @@ import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import type { FirstKeys } from '#ops/certificates/ca.ts';
 import type { AuthorityRecord } from '#plan/certificates/ca-record.ts';
-import { type Authorities, createAuthorities, listGenerations, loadAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
+import {
+  type Authorities,
+  createAuthorities,
+  listGenerations,
+  loadAuthorities,
+  saveAuthorities,
+} from '#pki/ca/authority.ts';
 import { type GenerationFacts, generationFacts } from '#pki/ca/authority-record.ts';
 import { acceptAnswer, findAnswered, readAnswer } from '#pki/ca/ca-request.ts';
 import { MasterKeyFiles, masterKeyOf } from '#pki/ca/master-keys.ts';
@@ -40,14 +47,18 @@ export async function nextGeneration(
   known: readonly AuthorityRecord[],
 ): Promise<Generation> {
   const newestMs = Math.max(...known.map(({ not_after }) => parseTimestamp(not_after) ?? 0));
-  const latest = (await listGenerations(caDir).catch(() => [])).length > 0 ? (await loadAuthorities(caDir, passphrase)).at(-1) : undefined;
+  const latest =
+    (await listGenerations(caDir).catch(() => [])).length > 0
+      ? (await loadAuthorities(caDir, passphrase)).at(-1)
+      : undefined;
   if (latest && latest.clusterId !== clusterId) {
     throw new PhotonError('already_exists', `contains the CA of cluster ${latest.clusterId}`, {
       where: caDir,
       next: 'Choose another directory with --ca-dir',
     });
   }
-  const rootKeyOf = ({ root }: Authorities): string => resolve(rootOut ?? join(dirname(resolve(caDir)), `root-${root.caId}.key`));
+  const rootKeyOf = ({ root }: Authorities): string =>
+    resolve(rootOut ?? join(dirname(resolve(caDir)), `root-${root.caId}.key`));
   // A rotation takes an external CA only by `--signed-ca`. For a new cluster, `install` has saved it.
   const mayReuse = latest?.issuing.externalRootPem === undefined || known.length === 0;
   if (latest && mayReuse && readCertificate(latest.issuing.certificate.raw).notAfter > newestMs) {
@@ -56,12 +67,17 @@ export async function nextGeneration(
   }
   const authorities = createAuthorities({ clusterId, now: clock.now() });
   const rootKey = rootKeyOf(authorities);
-  return { authorities, dir: resolve(await saveAuthorities(caDir, authorities, { passphrase, rootOut: rootKey })), found: false, rootKey };
+  return {
+    authorities,
+    dir: resolve(await saveAuthorities(caDir, authorities, { passphrase, rootOut: rootKey })),
+    found: false,
+    rootKey,
+  };
 }
 
 /**
- * Returns the generation for the answer of an external PKI: that of an interrupted run, or a new one. `names`: those of the API. Throws
- * `invalid_argument` before it writes.
+ * Returns the generation for the answer of an external PKI: that of an interrupted run, or a new one. `names`: those of
+ * the API. Throws `invalid_argument` before it writes.
  */
 export async function signedGeneration(
   { clusterId, clock }: Context,
@@ -81,10 +97,18 @@ export async function signedGeneration(
     );
   const authorities = saved ?? (await acceptAnswer(options, answer, { clusterId, names, now: clock.now() }));
   if (!saved) await saveAuthorities(options.caDir, authorities, options);
-  return { authorities, dir: resolve(options.caDir, authorities.issuing.caId), found: saved !== undefined, rootKey: undefined };
+  return {
+    authorities,
+    dir: resolve(options.caDir, authorities.issuing.caId),
+    found: saved !== undefined,
+    rootKey: undefined,
+  };
 }
 
-/** Runs `write`, which adds the generation to the store. If the write certainly failed, removes the files of a new generation. */
+/**
+ * Runs `write`, which adds the generation to the store. If the write certainly failed, removes the files of a new
+ * generation.
+ */
 export async function recordGeneration<T>(
   { authorities, dir, found, rootKey }: Generation,
   write: (facts: GenerationFacts) => Promise<T>,
@@ -100,7 +124,9 @@ export async function recordGeneration<T>(
 
 const isUnsure = (thrown: unknown): boolean => thrown instanceof PhotonError && thrown.class === 'retryable';
 
-/** Records a generation and the first master key. A cluster that has lost only its CA keeps the master key that it has. */
+/**
+ * Records a generation and the first master key. A cluster that has lost only its CA keeps the master key that it has.
+ */
 export function recordFirstKeys<T>(
   { clusterId, store }: DirectContext,
   { caDir, passphrase }: CaOptions,
@@ -111,7 +137,8 @@ export function recordFirstKeys<T>(
     if ((await store.get(keyOf(clusterId, 'master-keys'))).kv) return write(facts);
     const files = new MasterKeyFiles(caDir, passphrase);
     const [found, ...more] = await files.ids();
-    if (found !== undefined && more.length === 0) return write({ ...facts, master_key_id: (await files.read(found)).id });
+    if (found !== undefined && more.length === 0)
+      return write({ ...facts, master_key_id: (await files.read(found)).id });
     const key = masterKeyOf();
     await files.save(key);
     return write({ ...facts, master_key_id: key.id }).catch(async (thrown: unknown) => {

@@ -13,7 +13,8 @@ export function caOptions(command: Command) {
 }
 
 /** The option of `install` and `cert rotate-ca` for the first step to an external CA. */
-export const csrOption = () => new Option('--ca-csr <file>', 'for an external CA, step 1: only write a request for your PKI to this file');
+export const csrOption = () =>
+  new Option('--ca-csr <file>', 'for an external CA, step 1: only write a request for your PKI to this file');
 
 /** The option for the second step. */
 export const signedOption = () =>

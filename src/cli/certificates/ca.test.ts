@@ -73,7 +73,9 @@ test('the first CA gets a master key with its passphrase and its owner; no later
   await mkdir(caDir);
   if (process.getuid?.() === 0) await chown(caDir, 1234, 1234);
   await initCa(context, { caDir, passphrase: 'correct horse' });
-  const { current } = JSON.parse((await context.store.get(keyOf('demo', 'master-keys'))).kv?.value ?? '') as { current: string };
+  const { current } = JSON.parse((await context.store.get(keyOf('demo', 'master-keys'))).kv?.value ?? '') as {
+    current: string;
+  };
   assert.equal((await new MasterKeyFiles(caDir, 'correct horse').read(current)).id, current);
   await assert.rejects(new MasterKeyFiles(caDir).read(current), /needs another passphrase/);
   assert.equal((await stat(join(caDir, `master-${current}.key`))).uid, (await stat(caDir)).uid);
@@ -102,7 +104,10 @@ test('the CA of an interrupted run is reused; a CA that the store refuses is rem
   assert.equal(signingCa(await record())?.ca_id, left.issuing.caId);
   await context.clock.advance(1000);
   const [one, other] = [join(dir, 'one'), join(dir, 'two')];
-  const both = await Promise.allSettled([rotateCa(context, { caDir: one }), rotateCa(context, { caDir: other, rootOut: join(dir, 'k') })]);
+  const both = await Promise.allSettled([
+    rotateCa(context, { caDir: one }),
+    rotateCa(context, { caDir: other, rootOut: join(dir, 'k') }),
+  ]);
   const lost = both.findIndex(({ status }) => status === 'rejected');
   assert.equal(both.filter(({ status }) => status === 'fulfilled').length, 1, JSON.stringify(both));
   assert.equal((both[lost] as PromiseRejectedResult).reason.exitCode, 4);
@@ -155,7 +160,11 @@ test('rotate-ca refuses a directory that no controller uses, unless the signing 
   };
   await put('controller', controller, 'c-1');
   const elsewhere = join(dir, 'elsewhere');
-  await assert.rejects(rotateCa(context, { caDir: elsewhere }), { where: elsewhere, message: new RegExp(`${caId}.*ops-1:1`), exitCode: 2 });
+  await assert.rejects(rotateCa(context, { caDir: elsewhere }), {
+    where: elsewhere,
+    message: new RegExp(`${caId}.*ops-1:1`),
+    exitCode: 2,
+  });
   await assert.rejects(stat(elsewhere), { code: 'ENOENT' });
   await put('controller', { ...controller, ca_ids: [] }, 'c-1');
   await context.clock.advance(1000);
@@ -191,7 +200,10 @@ test('--status names what the rotation waits for; --finish skips lost nodes, but
   await putWithLease(context.store, keyOf('demo', 'liveness', 'n1'), live);
   await put('node', { node_id: 'n2', ip: '10.0.0.2', state: 'active' }, 'n2');
   await ctl(context, 'cert', 'rotate-ca', '--status');
-  assert.match(printed(), /waits for:\n  node n1 does not trust the root \w+ yet\n  node n2 is lost, and does not count as failed yet\n$/);
+  assert.match(
+    printed(),
+    /waits for:\n  node n1 does not trust the root \w+ yet\n  node n2 is lost, and does not count as failed yet\n$/,
+  );
   assert.equal(await ctl(context, 'cert', 'rotate-ca', '--finish'), 1);
   assert.match(printed(), /waits for:\n  node n1 does not trust/);
   await put('node', { node_id: 'n1', ip: '10.0.0.1', state: 'active', trusted_cas: [root ?? ''] }, 'n1');

@@ -12,7 +12,14 @@ import type { Context, DirectContext } from '#cli/core/context.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { printResult, printText, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
-import { type CaOptions, type Generation, nextGeneration, recordFirstKeys, recordGeneration, signedGeneration } from './ca-generation.ts';
+import {
+  type CaOptions,
+  type Generation,
+  nextGeneration,
+  recordFirstKeys,
+  recordGeneration,
+  signedGeneration,
+} from './ca-generation.ts';
 import { validRecords } from './certificates.ts';
 
 /** Creates the first CA of a cluster. */
@@ -59,7 +66,9 @@ export async function rotateCa(context: Context, options: RotationOptions): Prom
   printResult(context, generationFields(generation), () => {
     terminal.out(`the next CA is published; it signs once every node trusts it\n`);
     printGeneration(context, generation);
-    terminal.out(`Copy that directory into the CA directory of every other controller: photoncloud-ctl control-plane sync\n`);
+    terminal.out(
+      `Copy that directory into the CA directory of every other controller: photoncloud-ctl control-plane sync\n`,
+    );
     terminal.out(`To see the progress: photoncloud-ctl cert rotate-ca --status\n`);
   });
   return exitCodes.done;
@@ -69,19 +78,33 @@ export async function rotateCa(context: Context, options: RotationOptions): Prom
 function refuseSelfSigned(options: CaOptions, authorities: AuthorityRecord[]): void {
   const issuer = signingCa({ authorities })?.external_issuer;
   if (issuer === undefined) return refuseOpenRequest(options);
-  throw new PhotonError('invalid_argument', `the CA of this cluster is signed by ${issuer}, and the next one would be self-signed`, {
-    next: 'Write a request for that PKI with --ca-csr FILE, then give its answer with --signed-ca FILE. To leave the PKI, add --self-signed',
-  });
+  throw new PhotonError(
+    'invalid_argument',
+    `the CA of this cluster is signed by ${issuer}, and the next one would be self-signed`,
+    {
+      next: 'Write a request for that PKI with --ca-csr FILE, then give its answer with --signed-ca FILE. To leave the PKI, add --self-signed',
+    },
+  );
 }
 
-/** Returns the host names and addresses of the API. Throws `not_found` without a running controller, which alone knows its own. */
+/**
+ * Returns the host names and addresses of the API. Throws `not_found` without a running controller, which alone knows
+ * its own.
+ */
 async function apiNames(context: Context): Promise<string[]> {
-  const [controllers, [meta]] = await Promise.all([validRecords(context, 'controller'), validRecords(context, 'cluster')]);
+  const [controllers, [meta]] = await Promise.all([
+    validRecords(context, 'controller'),
+    validRecords(context, 'cluster'),
+  ]);
   const hosts = hostsOfUrls(controllers.flatMap(({ api }) => api));
   if (hosts.length > 0) return [...new Set([...hosts, meta?.floating_address ?? []].flat())];
-  throw new PhotonError('not_found', 'no controller is running, so the certificate cannot be checked against the names of the API', {
-    next: 'Start photoncloud-controller, then run the command again',
-  });
+  throw new PhotonError(
+    'not_found',
+    'no controller is running, so the certificate cannot be checked against the names of the API',
+    {
+      next: 'Start photoncloud-controller, then run the command again',
+    },
+  );
 }
 
 /** Takes the next step without waiting for lost nodes. Returns 1 if live nodes are not ready yet. */
@@ -104,7 +127,11 @@ const steps = {
 
 function printRotation({ clock, terminal }: Context, { signing, signing_since: since = '', rotation }: CaStatus): void {
   if (!rotation) {
-    terminal.out(signing ? `no rotation is in progress; the CA ${signing} signs (for ${ageOf(since, clock.now())})\n` : 'no CA signs\n');
+    terminal.out(
+      signing
+        ? `no rotation is in progress; the CA ${signing} signs (for ${ageOf(since, clock.now())})\n`
+        : 'no CA signs\n',
+    );
     return;
   }
   terminal.out(
@@ -132,5 +159,6 @@ export function printGeneration(context: Context, { authorities, dir, found, roo
   terminal.out(`  root            sha256:${fingerprintSha256(authorities.root.certificate.raw)}\n`);
   const { external_issuer: issuer, not_after: end } = generationFacts(authorities).issuing;
   if (issuer !== undefined) terminal.out(`  signed by       ${visible(issuer)}\n  valid until     ${end}\n`);
-  if (rootKey !== undefined) terminal.out(`  key of the root ${rootKey}: move it to offline storage, as no program needs it\n`);
+  if (rootKey !== undefined)
+    terminal.out(`  key of the root ${rootKey}: move it to offline storage, as no program needs it\n`);
 }

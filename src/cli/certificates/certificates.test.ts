@@ -23,7 +23,13 @@ const subject = (holder: string): string => `spiffe://photoncloud/demo/${holder}
 /** `web` runs on two nodes, one with a recently renewed certificate; `old` is due for renewal, `late` has expired. */
 async function cluster(options: Parameters<typeof testContext>[0] = {}): Promise<TestContext> {
   const context = testContext(options);
-  const issue = (service: string, node: string, from: number, until: number, previous: object[] = []): Promise<number> =>
+  const issue = (
+    service: string,
+    node: string,
+    from: number,
+    until: number,
+    previous: object[] = [],
+  ): Promise<number> =>
     putAs(context, keyOf('demo', 'issued-certificate', service, node), {
       subject: subject(`service/${service}`),
       node_id: node,
@@ -126,7 +132,10 @@ test('revoke covers all valid certificates of a service, on all nodes or on one,
   ]);
   context.printed.out = '';
   await ctl(context, 'cert', 'show', print('web@n2').slice(0, 12));
-  assert.match(context.printed.out, /^service\/web on n2\n.*state {8}revoked\n.*by anna@ops-1: all\n.*gets no new one\n$/s);
+  assert.match(
+    context.printed.out,
+    /^service\/web on n2\n.*state {8}revoked\n.*by anna@ops-1: all\n.*gets no new one\n$/s,
+  );
   await assert.rejects(
     ctl(context, 'cert', 'revoke', 'service/late', '--reason', 'x'),
     (error) => error instanceof PhotonError && error.code === 'not_found',
@@ -136,12 +145,18 @@ test('revoke covers all valid certificates of a service, on all nodes or on one,
 test('revoke covers all certificates of a node, or one by its fingerprint, even without a record of it', async () => {
   const context = await cluster();
   await ctl(context, 'cert', 'revoke', '--node', 'n1', '--reason', 'stolen disk');
-  assert.deepEqual((await revoked(context)).map((one) => one.subject).sort(), ['node/n1', 'service/old', 'service/web'].map(subject));
+  assert.deepEqual(
+    (await revoked(context)).map((one) => one.subject).sort(),
+    ['node/n1', 'service/old', 'service/web'].map(subject),
+  );
   assert.match(context.printed.err, /was stolen, use --no-reissue/);
   const stray = 'f'.repeat(64);
   await ctl(context, 'cert', 'revoke', '--fingerprint', `sha256:${stray.toUpperCase()}`, '--reason', 'not on record');
   const found = (await revoked(context)).find(({ fingerprint_sha256 }) => fingerprint_sha256 === stray);
-  assert.deepEqual([found?.subject, found?.until, found?.node_id], [subject('certificate/unknown'), day(3000), undefined]);
+  assert.deepEqual(
+    [found?.subject, found?.until, found?.node_id],
+    [subject('certificate/unknown'), day(3000), undefined],
+  );
   assert.equal(found?.reissue, false, 'who made it gets no real one for it');
   await assert.rejects(
     ctl(context, 'cert', 'revoke', '--fingerprint', print('w').slice(0, 2), '--reason', 'x'),
@@ -180,7 +195,10 @@ test('renew revokes after some minutes, so that owners get replacements first, a
   };
   await putAs(context, keyOf('demo', 'controller', 'c-1'), controller);
   await ctl(context, 'cert', 'renew', 'service/web', '--node', 'n1');
-  assert.match(context.printed.out, /1 certificate renewed; the old ones stay revoked, and their owners get new ones again\n$/);
+  assert.match(
+    context.printed.out,
+    /1 certificate renewed; the old ones stay revoked, and their owners get new ones again\n$/,
+  );
   await ctl(context, 'cert', 'renew', 'service/web');
   assert.match(context.printed.out, /revoked from 2026-12-01T00:10:00\.000Z on\n$/);
   context.printed.out = '';

@@ -23,14 +23,16 @@ export async function list(context: Context, filter: CertificateFilter): Promise
   const { clock, terminal } = context;
   printResult(context, await resultOf(context, context.ops.listCertificates(filter)), (rows) => {
     if (rows.length === 0) return terminal.err('no certificates found\n');
-    const cells = rows.map(({ ca_id: ca = '', expires_at: end, fingerprint_sha256: fingerprint, holder, node_id: node = '', state }) => [
-      holder,
-      node,
-      stateCell(state),
-      untilOf(end, clock.now()),
-      ca,
-      fingerprint,
-    ]);
+    const cells = rows.map(
+      ({ ca_id: ca = '', expires_at: end, fingerprint_sha256: fingerprint, holder, node_id: node = '', state }) => [
+        holder,
+        node,
+        stateCell(state),
+        untilOf(end, clock.now()),
+        ca,
+        fingerprint,
+      ],
+    );
     terminal.out(renderTable(['HOLDER', 'NODE', 'STATE', 'EXPIRES', 'CA', 'FINGERPRINT'], cells, terminal.colour));
   });
 }
@@ -55,14 +57,19 @@ function describeCertificate(one: InventoryEntry, nowMs: number): string {
   ];
   if (revocation) {
     const { reason, revoked_at, revoked_by, reissue } = revocation;
-    lines.push(`  revoked      from ${revoked_at} on${revoked_by === undefined ? '' : `, by ${visible(revoked_by)}`}: ${visible(reason)}`);
+    lines.push(
+      `  revoked      from ${revoked_at} on${revoked_by === undefined ? '' : `, by ${visible(revoked_by)}`}: ${visible(reason)}`,
+    );
     if (reissue === false) lines.push('               and its owner gets no new one');
   }
   return `${lines.join('\n')}\n`;
 }
 
 /** Revokes certificates, and prints their number. */
-export async function revoke(context: Context, input: CertificateSelector & { reason: string; reissue: boolean }): Promise<number> {
+export async function revoke(
+  context: Context,
+  input: CertificateSelector & { reason: string; reissue: boolean },
+): Promise<number> {
   const result = await resultOf(context, context.ops.revokeCertificates(input));
   return printChanged(context, result, input.reissue ? 'their owners get new ones' : 'their owners get no new ones');
 }
@@ -81,7 +88,8 @@ function printChanged(context: Context, result: CertificatesChanged, effect: str
   printText(
     context,
     result,
-    ({ holder, certificates, action }) => `${holder}: ${count(certificates.length, 'certificate')} ${action}; ${effect}\n`,
+    ({ holder, certificates, action }) =>
+      `${holder}: ${count(certificates.length, 'certificate')} ${action}; ${effect}\n`,
   );
   return exitCodes.done;
 }
@@ -89,10 +97,14 @@ function printChanged(context: Context, result: CertificatesChanged, effect: str
 /** Checks the certificate in a file. Returns 1 if a peer would refuse it. */
 export async function verify(context: Context, file: string, rootsFile: string | undefined): Promise<number> {
   const { out, colour } = context.terminal;
-  const input = { certificate: await readPemFile(file), roots: rootsFile === undefined ? undefined : await readPemFile(rootsFile) };
+  const input = {
+    certificate: await readPemFile(file),
+    roots: rootsFile === undefined ? undefined : await readPemFile(rootsFile),
+  };
   const result = await resultOf(context, context.ops.verifyCertificate(input));
   printResult(context, result, (verdict) => {
-    if (verdict.accepted) out(`${paint('accepted', 'good', colour)}: ${verdict.spiffe_id}, until ${verdict.expires_at}\n`);
+    if (verdict.accepted)
+      out(`${paint('accepted', 'good', colour)}: ${verdict.spiffe_id}, until ${verdict.expires_at}\n`);
     else out(`${paint('refused', 'bad', colour)}: ${verdict.reason}: ${visible(verdict.message)}\n`);
   });
   return result.accepted ? exitCodes.done : exitCodes.failed;
@@ -100,12 +112,20 @@ export async function verify(context: Context, file: string, rootsFile: string |
 
 /** Returns the valid records of a kind. */
 export async function validRecords<K extends Kind>({ ops }: Context, kind: K): Promise<RecordByKind[K][]> {
-  return (await ops.listRecords({ kind })).flatMap(({ record, valid }) => (valid ? [record as unknown as RecordByKind[K]] : []));
+  return (await ops.listRecords({ kind })).flatMap(({ record, valid }) =>
+    valid ? [record as unknown as RecordByKind[K]] : [],
+  );
 }
 
-/** Prints the trusted roots. It is no operation: a client of the API has the roots already, and the store has only their fingerprints. */
+/**
+ * Prints the trusted roots. It is no operation: a client of the API has the roots already, and the store has only their
+ * fingerprints.
+ */
 export async function root(context: Context): Promise<void> {
-  const [authorities, controllers] = await Promise.all([validRecords(context, 'ca'), validRecords(context, 'controller')]);
+  const [authorities, controllers] = await Promise.all([
+    validRecords(context, 'ca'),
+    validRecords(context, 'controller'),
+  ]);
   const pem = await askForTrustedRoots(controllers, authorities[0]);
   printText(context, { roots_pem: pem }, () => pem);
 }

@@ -33,7 +33,15 @@ async function bed(...flags: string[]) {
   context.clock.jumpWall(Date.now() - context.clock.now());
   await ctl(context, 'cert', 'init', '--ca-dir', caDir, ...flags);
   const api = ['https://10.0.0.1:8443', 'https://api.corp.example:8443'];
-  const controller = { controller_id: 'c', api, master_key_ids: [], endpoints: [], node_addresses: [], ca_ids: [], version: '1' };
+  const controller = {
+    controller_id: 'c',
+    api,
+    master_key_ids: [],
+    endpoints: [],
+    node_addresses: [],
+    ca_ids: [],
+    version: '1',
+  };
   await putAs(context, keyOf('demo', 'controller', 'c'), controller);
   const record = async () => (await readRecord(context, 'ca', [])) ?? assert.fail();
   const rotate = async (...args: string[]): Promise<string> => {
@@ -56,7 +64,9 @@ async function bed(...flags: string[]) {
     finish: async () => {
       const { authorities } = await record();
       const states = (at: number) => (['signing', 'published'] as const)[authorities.length - 1 - at] ?? 'retired';
-      await putAs(context, keyOf('demo', 'ca'), { authorities: authorities.map((one, at) => ({ ...one, state: states(at) })) });
+      await putAs(context, keyOf('demo', 'ca'), {
+        authorities: authorities.map((one, at) => ({ ...one, state: states(at) })),
+      });
     },
     /** Asserts exit code 2, and that neither the record nor a file is created or deleted. */
     refuses: async (why: RegExp, ...args: string[]) => {
@@ -97,7 +107,10 @@ test('the answer may have any order, DER, text between the blocks, other certifi
   const bundle = [root, pki.authority().certFile, issuer].map((file) => pki.run('x509', '-text', '-in', file)).join('');
   await rotate('--signed-ca', pki.write(bundle.replaceAll('\n', '\r\n')), `${signed}.cer`);
   const { issuing } = await next();
-  assert.deepEqual([issuing.certPem, issuing.externalRootPem], [readFileSync(signed, 'utf8') + pki.issuer.certPem, pki.root.certPem]);
+  assert.deepEqual(
+    [issuing.certPem, issuing.externalRootPem],
+    [readFileSync(signed, 'utf8') + pki.issuer.certPem, pki.root.certPem],
+  );
 });
 
 test('an RSA root may sign the request itself, and OpenSSL verifies the certificates strictly', async () => {
@@ -125,14 +138,20 @@ test('an unusable answer is refused with what to ask for, and the right one is t
     [/is not a CA.*CA:TRUE/s, pki.answer(csr, { extensions: ['basicConstraints = CA:FALSE'] })],
     [/keyCertSign/, pki.answer(csr, { extensions: ['basicConstraints = CA:TRUE', 'keyUsage = digitalSignature'] })],
     [/serverAuth/, pki.answer(csr, withCa('extendedKeyUsage = clientAuth'))],
-    [/Example Issuing CA.* is not for TLS servers/, below({ extensions: [...caExtensions(1), 'extendedKeyUsage = codeSigning'] })],
+    [
+      /Example Issuing CA.* is not for TLS servers/,
+      below({ extensions: [...caExtensions(1), 'extendedKeyUsage = codeSigning'] }),
+    ],
     [/has pathlen:0, and this chain needs 1/, below(withCa())],
     [/is valid from/, pki.answer(csr, { startDate: inDays(1) })],
     [/is valid only until.*60 more days/s, pki.answer(csr, { endDate: inDays(59) })],
     [/Example Issuing CA.* is valid only until/, below({ endDate: inDays(-1) })],
     [/forbid api.corp.example,/, pki.answer(csr, withCa('nameConstraints = critical, permitted;DNS:rp.example'))],
     [/forbid 10.0.0.1,/, pki.answer(csr, withCa('nameConstraints = critical, excluded;IP:0.0.0.0/0.0.0.0'))],
-    [/TLS clients would refuse.*subtree/, pki.answer(csr, withCa('nameConstraints = permitted;dirName:dir', '[dir]', 'O = Example Corp'))],
+    [
+      /TLS clients would refuse.*subtree/,
+      pki.answer(csr, withCa('nameConstraints = permitted;dirName:dir', '[dir]', 'O = Example Corp')),
+    ],
     [/TLS clients would refuse.*critical/, pki.answer(csr, withCa('1.2.3.4 = critical, ASN1:NULL'))],
     [/TLS clients would refuse.*weak/, pki.answer(csr, { digest: 'sha1' })],
   ];
@@ -142,18 +161,42 @@ test('an unusable answer is refused with what to ask for, and the right one is t
 
 test('the name constraints of the whole chain decide as they do in OpenSSL', async () => {
   const { csr, next, rotate } = await bed();
-  const permitted = 'nameConstraints = critical, permitted;DNS:Corp.example, permitted;DNS:.lan, permitted;IP:10.0.0.0/255.255.0.0';
+  const permitted =
+    'nameConstraints = critical, permitted;DNS:Corp.example, permitted;DNS:.lan, permitted;IP:10.0.0.0/255.255.0.0';
   const issuer = pki.authority({ extensions: [...caExtensions(1), permitted] });
   const extensions = [...caExtensions(0), 'nameConstraints = critical, excluded;DNS:mail.corp.example'];
   await rotate('--signed-ca', ...pki.answer(csr, { extensions }, issuer));
   const { issuing } = await next();
   const isVerified = (name: string): boolean => {
     const [dns, ips] = /[a-z]/.test(name) ? [[name], []] : [[], [name]];
-    const { certPem } = issueServerCertificate(issuing, { dns, ips, publicKey: generateKey().privateKey, now: Date.now() });
-    return pki.failure('verify', '-CAfile', pki.root.certFile, '-untrusted', pki.write(issuing.certPem), pki.write(certPem)) === undefined;
+    const { certPem } = issueServerCertificate(issuing, {
+      dns,
+      ips,
+      publicKey: generateKey().privateKey,
+      now: Date.now(),
+    });
+    return (
+      pki.failure(
+        'verify',
+        '-CAfile',
+        pki.root.certFile,
+        '-untrusted',
+        pki.write(issuing.certPem),
+        pki.write(certPem),
+      ) === undefined
+    );
   };
   const allowed = ['corp.example', 'a.corp.example', '*.a.corp.example', 'a.lan', 'email.corp.example', '10.0.9.9'];
-  const names = [...allowed, 'lan', 'xcorp.example', 'mail.corp.example', 'a.mail.corp.example', 'localhost', '10.1.0.1', '::1'];
+  const names = [
+    ...allowed,
+    'lan',
+    'xcorp.example',
+    'mail.corp.example',
+    'a.mail.corp.example',
+    'localhost',
+    '10.1.0.1',
+    '::1',
+  ];
   assert.deepEqual([names.filter((name) => mayCertify(issuing, name)), names.filter(isVerified)], [allowed, allowed]);
   assert.equal(mayCertify(issuing, '*.corp.example'), false, 'it would pass for mail.corp.example');
 });
@@ -165,9 +208,15 @@ test('doctor warns 180 days before the first certificate of the chain expires, a
   const [{ issuing }, end] = [await next(), new X509Certificate(issuer.certPem).validToDate.getTime()];
   await finish();
   const identity = { clusterId: 'demo', kind: 'node', name: 'n1' } as const;
-  assert.equal(issueLeaf(issuing, { identity, publicKey: generateKey().privateKey, now: end + dayMs }).notAfter, end + 91 * dayMs);
+  assert.equal(
+    issueLeaf(issuing, { identity, publicKey: generateKey().privateKey, now: end + dayMs }).notAfter,
+    end + 91 * dayMs,
+  );
   assert.deepEqual(expiryTroubles(await record(), end - 181 * dayMs), []);
-  assert.match(expiryTroubles(await record(), end - 179 * dayMs)[0]?.message ?? '', new RegExp(`issuing CA ${issuing.caId} expires in`));
+  assert.match(
+    expiryTroubles(await record(), end - 179 * dayMs)[0]?.message ?? '',
+    new RegExp(`issuing CA ${issuing.caId} expires in`),
+  );
   // Backups and `store secure` try each CA of the directory that can still sign.
   const countAt = async (now: number): Promise<number> => {
     const later = await StoreCa.open({ dir: caDir, passphrase: undefined }, 'demo', now);

@@ -38,7 +38,9 @@ export function addCertCommands(program: Command, env: Environment): void {
     .command('verify <file>')
     .option('--roots <file>', 'roots to trust instead of those of the cluster')
     .run((context, file, { roots }) => verify(context, file, roots));
-  caOptions(cert.command('init')).runDirect(async (context, options) => initCa(context, await readCaOptions(options, env)));
+  caOptions(cert.command('init')).runDirect(async (context, options) =>
+    initCa(context, await readCaOptions(options, env)),
+  );
   caOptions(cert.command('rotate-ca'))
     .addOption(csrOption().conflicts(['finish', 'rootOut', 'status']))
     .addOption(signedOption().conflicts(['finish', 'rootOut', 'status']))
@@ -54,6 +56,8 @@ export function addCertCommands(program: Command, env: Environment): void {
     .option('--finish', 'start the next step without waiting for lost nodes')
     .run(async (context, options) => {
       if (options.status) return showRotation(context);
-      return options.finish ? finishRotation(context) : rotateCa(context, { ...options, ...(await readCaOptions(options, env)) });
+      return options.finish
+        ? finishRotation(context)
+        : rotateCa(context, { ...options, ...(await readCaOptions(options, env)) });
     });
 }

@@ -60,7 +60,9 @@ test('ids are cached for some seconds, for each cluster, in files that only the 
   const ids = () => offered('get node ', more);
   assert.deepEqual(await ids(), []);
   await sample.put({ [keyOf('cached', 'node', 'n1')]: {} });
-  const [file = '', ...others] = readdirSync(join(cache, 'photoncloud')).map((name) => join(cache, 'photoncloud', name));
+  const [file = '', ...others] = readdirSync(join(cache, 'photoncloud')).map((name) =>
+    join(cache, 'photoncloud', name),
+  );
   assert.deepEqual(others, []);
   assert.equal(statSync(file).mode & 0o777, 0o600);
   const { mtimeMs } = statSync(file);
@@ -76,7 +78,11 @@ test('if the store does not respond, completion offers the last known ids', asyn
   await once(silent, 'listening');
   const { port } = silent.address() as { port: number };
   const cache = join(sample.dir, 'silent');
-  const more = { XDG_CACHE_HOME: cache, PHOTONCLOUD_ENDPOINTS: `http://127.0.0.1:${port}`, PHOTONCLOUD_COMPLETION_TIMEOUT: '800ms' };
+  const more = {
+    XDG_CACHE_HOME: cache,
+    PHOTONCLOUD_ENDPOINTS: `http://127.0.0.1:${port}`,
+    PHOTONCLOUD_COMPLETION_TIMEOUT: '800ms',
+  };
   try {
     assert.deepEqual(await offered('get node ', more), []);
     const [file = ''] = readdirSync(join(cache, 'photoncloud')).map((name) => join(cache, 'photoncloud', name));
@@ -93,7 +99,11 @@ test('if the store does not respond, completion offers the last known ids', asyn
 test('completion waits less than a second for the store, unless the user sets a timeout', async () => {
   const timeouts: unknown[] = [];
   for (const [at, timeout] of [undefined, '5s'].entries()) {
-    const env = { ...sample.env, XDG_CACHE_HOME: join(sample.dir, `timeout-${at}`), PHOTONCLOUD_COMPLETION_TIMEOUT: timeout };
+    const env = {
+      ...sample.env,
+      XDG_CACHE_HOME: join(sample.dir, `timeout-${at}`),
+      PHOTONCLOUD_COMPLETION_TIMEOUT: timeout,
+    };
     await idsOf('node', { timeout: '1h' }, env, {
       open: (flags) => {
         timeouts.push(flags.timeout);

@@ -1,6 +1,6 @@
 // Ids of records for completion in a shell.
-// Guarantees: never fails, and by default waits less than a second for the store. Keeps ids for some seconds in files that only this user can read. If
-// the store does not respond, returns the last known ones.
+// Guarantees: never fails, and by default waits less than a second for the store. Keeps ids for some seconds in files
+// that only this user can read. If the store does not respond, returns the last known ones.
 import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { makeDirectory } from '#platform/system/files.ts';
@@ -29,7 +29,12 @@ const storeTimeout = '800ms';
 /** A shell would execute parts of other ids, and anyone who can write to the store can choose them. */
 const harmless = /^[\w.:@%+,/-]+$/;
 
-export async function idsOf(records: Records, flags: GlobalFlags, env: Environment, { open, openApi }: Openers): Promise<string[]> {
+export async function idsOf(
+  records: Records,
+  flags: GlobalFlags,
+  env: Environment,
+  { open, openApi }: Openers,
+): Promise<string[]> {
   const timeout = env['PHOTONCLOUD_COMPLETION_TIMEOUT'] ?? storeTimeout;
   const digestOf = (value: object): string => sha256Hex(JSON.stringify(value)).slice(0, 16);
   try {
@@ -60,7 +65,8 @@ export async function idsOf(records: Records, flags: GlobalFlags, env: Environme
 
 async function ask({ ops }: Context, records: Records): Promise<string[]> {
   if (records === 'stack') return (await ops.listStacks()).map(({ stack }) => stack);
-  if (records === 'secret') return (await ops.listSecrets({})).map(({ name, stack }) => (stack ? `${stack}/${name}` : name));
+  if (records === 'secret')
+    return (await ops.listSecrets({})).map(({ name, stack }) => (stack ? `${stack}/${name}` : name));
   return (await ops.listRecords({ kind: records })).map(({ id }) => id);
 }
 
@@ -71,13 +77,20 @@ async function read(store: StoreContext['store'], clusterId: string, records: Re
   const { kvs } = await store.list(prefixOf(clusterId, kind), { keysOnly: !isWhole });
   const serviceIn = (kv: (typeof kvs)[number]): Service | undefined => parseRecord(clusterId, 'service', kv);
   if (records === 'stack') return [...new Set(kvs.flatMap((kv) => serviceIn(kv)?.stack ?? []))];
-  const keys = (records === 'job' ? kvs.filter((kv) => serviceIn(kv)?.kind === 'job') : kvs).map(({ key }) => parseKey(clusterId, key));
+  const keys = (records === 'job' ? kvs.filter((kv) => serviceIn(kv)?.kind === 'job') : kvs).map(({ key }) =>
+    parseKey(clusterId, key),
+  );
   const ids = keys.flatMap((key) => (key?.kind === kind ? [Object.values(key.ids)] : []));
   if (kind !== 'secret') return ids.map((all) => all.join('/'));
-  return ids.flatMap(([scope = '', name = '']) => (isServiceSecret({ scope, name }) ? secretName({ scope, name }) : []));
+  return ids.flatMap(([scope = '', name = '']) =>
+    isServiceSecret({ scope, name }) ? secretName({ scope, name }) : [],
+  );
 }
 
-/** Returns the lines of the file if it is new enough, else those that `load` returns. After a failure, the old ones count as new. */
+/**
+ * Returns the lines of the file if it is new enough, else those that `load` returns. After a failure, the old ones
+ * count as new.
+ */
 async function cached(file: string, load: () => Promise<string[]>): Promise<string[]> {
   const written = statSync(file, { throwIfNoEntry: false })?.mtimeMs;
   const old = written === undefined ? [] : readFileSync(file, 'utf8').split('\n').filter(Boolean);

@@ -47,14 +47,21 @@ const references: Readonly<Record<string, Reference>> = {
   token: only('join-token'),
   holder,
   certificate: holder,
-  subject: { plain: 'service', prefixed: ['service', 'instance', 'node', 'job-run'], words: ['instance/', 'node/', 'job-run/'] },
+  subject: {
+    plain: 'service',
+    prefixed: ['service', 'instance', 'node', 'job-run'],
+    words: ['instance/', 'node/', 'job-run/'],
+  },
   topic: { prefixed: [], words: [...Object.keys(topics), 'connection', ...allKinds] },
   kind: { prefixed: allKinds, words: allKinds },
 };
 
 const paths: Readonly<Record<string, 'files' | 'directories'>> = { file: 'files', path: 'files', dir: 'directories' };
 
-/** Returns what can continue `line`: the words after the program's name, the last one incomplete. Sets the line's options on `program`. */
+/**
+ * Returns what can continue `line`: the words after the program's name, the last one incomplete. Sets the line's
+ * options on `program`.
+ */
 export function continuationOf(program: Command, line: readonly string[]): Continuation {
   const before = line.slice(0, -1);
   const word = (line.at(-1) ?? '').replace(/^["']/, '');
@@ -113,7 +120,9 @@ const valueName = ({ flags }: Option): string => /[<[](\w+)/.exec(flags)?.[1] ??
 
 function optionsOf(command: Command): Word[] {
   // Help hides the program's options for the connection only to be short.
-  const visible = withParents(command).flatMap((one) => (one.parent ? [] : one.options).concat(one.createHelp().visibleOptions(one)));
+  const visible = withParents(command).flatMap((one) =>
+    (one.parent ? [] : one.options).concat(one.createHelp().visibleOptions(one)),
+  );
   const byText = new Map(visible.map(({ long, short, description }) => [long ?? short ?? '', description]));
   return [...byText].map(([text, help]) => ({ text, help }));
 }

@@ -1,5 +1,5 @@
-// Completion scripts. They send the words before the cursor to the hidden command __complete, which prints one `WORD<tab>HELP` for each
-// line, or `:files` or `:directories`. No script evaluates these words.
+// Completion scripts. They send the words before the cursor to the hidden command __complete, which prints one
+// `WORD<tab>HELP` for each line, or `:files` or `:directories`. No script evaluates these words.
 import { shortName } from '#model/install/installation.ts';
 
 const bash = `# bash completion of photoncloud-ctl

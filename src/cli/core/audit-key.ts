@@ -1,6 +1,6 @@
 // The operator's audit chain, signed with a key in a file of this machine.
-// Guarantees: opens the key and the chain only for the first write. If the key file can't be used, still records the write, in a separate
-// chain.
+// Guarantees: opens the key and the chain only for the first write. If the key file can't be used, still records the
+// write, in a separate chain.
 import { join } from 'node:path';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { AuditChain, AuditChainOptions } from '#store/audit/chain.ts';
@@ -12,7 +12,11 @@ export function auditKeyFile(env: Environment, clusterId: string): string {
   return join(stateDirectory(env), `audit-${clusterId}.key`);
 }
 
-export function openOperatorChain(options: Omit<AuditChainOptions, 'key'>, keyFile: string, warn: (text: string) => void): AuditChain {
+export function openOperatorChain(
+  options: Omit<AuditChainOptions, 'key'>,
+  keyFile: string,
+  warn: (text: string) => void,
+): AuditChain {
   let opened: Promise<AuditChain> | undefined;
   const open = async (): Promise<AuditChain> => {
     // Loaded on demand, because most commands need neither keys nor certificates.

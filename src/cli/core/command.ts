@@ -54,7 +54,8 @@ export function createCommand(name: string | undefined, runners: Runners): Comma
 }
 
 function withFullName(run: Run<Context, unknown[]>): Run<Context, unknown[]> {
-  return async (context, name, ...given) => run(context, await context.ops.completeName({ name: name as string }), ...given);
+  return async (context, name, ...given) =>
+    run(context, await context.ops.completeName({ name: name as string }), ...given);
 }
 
 /** Returns an argument with the id of one record, such as `web` or `service/web`. */
@@ -69,7 +70,10 @@ export function waitFlag() {
     .argParser((text) => parseDuration(text, '--wait'));
 }
 
-/** Returns the option `--yes`, the only one that confirms. It never overrides a safety check, and never grants host access. */
+/**
+ * Returns the option `--yes`, the only one that confirms. It never overrides a safety check, and never grants host
+ * access.
+ */
 export function yesFlag(description = 'do not ask for confirmation') {
   return new Option('-y, --yes', description).default(false);
 }

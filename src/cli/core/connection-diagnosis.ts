@@ -8,7 +8,10 @@ import type { StoreIdentity, StoreOptions } from '#store/options.ts';
 
 const makeFiles = 'to create them, run photoncloud-ctl store credentials on a machine with the CA directory';
 
-/** Returns an error that names the wrong options, if they caused the refusal, and else `thrown`. `clusterId`: the requested cluster. */
+/**
+ * Returns an error that names the wrong options, if they caused the refusal, and else `thrown`. `clusterId`: the
+ * requested cluster.
+ */
 export async function explainRefusal(thrown: unknown, connection: StoreOptions, clusterId?: string): Promise<unknown> {
   if (!(thrown instanceof PhotonError)) return thrown;
   if (thrown.code === 'store_unreachable') return (await wrongHandshake(connection)) ?? thrown;
@@ -26,10 +29,14 @@ async function foreignCertificate({ certFile }: StoreOptions, clusterId: string)
   if (certFile === undefined) return undefined;
   const own = clusterOf(new X509Certificate(await readFile(certFile)));
   if (own === undefined || own === clusterId) return undefined;
-  return new PhotonError('invalid_argument', `the client certificate is for cluster ${own}, and gives no access to cluster ${clusterId}`, {
-    where: certFile,
-    next: `Check the cluster id: --cluster ${own}`,
-  });
+  return new PhotonError(
+    'invalid_argument',
+    `the client certificate is for cluster ${own}, and gives no access to cluster ${clusterId}`,
+    {
+      where: certFile,
+      next: `Check the cluster id: --cluster ${own}`,
+    },
+  );
 }
 
 async function wrongHandshake(connection: StoreOptions): Promise<PhotonError | undefined> {
@@ -37,25 +44,33 @@ async function wrongHandshake(connection: StoreOptions): Promise<PhotonError | u
   for (const endpoint of connection.endpoints) {
     const secure = endpoint.replace(/^http:/, 'https:');
     const { answer } = await testHandshake(secure, identity);
-    const mistake = (message: string, next: string) => new PhotonError('invalid_argument', message, { where: endpoint, next });
+    const mistake = (message: string, next: string) =>
+      new PhotonError('invalid_argument', message, { where: endpoint, next });
     if (answer === 'none') continue;
     if (endpoint !== secure)
       return answer === 'plain'
         ? undefined
-        : mistake('the store uses TLS, but the endpoint is http', `Use ${secure} with --ca-file, --cert-file and --key-file; ${makeFiles}`);
+        : mistake(
+            'the store uses TLS, but the endpoint is http',
+            `Use ${secure} with --ca-file, --cert-file and --key-file; ${makeFiles}`,
+          );
     if (answer === 'plain')
       return mistake(
         'the store does not use TLS, but the endpoint is https',
         connection.tls?.advice() ?? 'Secure the store with photoncloud-ctl store secure, or use http',
       );
     if (answer === 'refused' && identity.cert === undefined)
-      return mistake('the store requires a client certificate, but none is configured', `Add --cert-file and --key-file; ${makeFiles}`);
+      return mistake(
+        'the store requires a client certificate, but none is configured',
+        `Add --cert-file and --key-file; ${makeFiles}`,
+      );
   }
   return undefined;
 }
 
 async function identityOf({ caFile, certFile, keyFile }: StoreOptions): Promise<StoreIdentity> {
-  const read = async (file: string | undefined): Promise<string | undefined> => (file === undefined ? undefined : readFile(file, 'utf8'));
+  const read = async (file: string | undefined): Promise<string | undefined> =>
+    file === undefined ? undefined : readFile(file, 'utf8');
   const [ca, cert, key] = await Promise.all([caFile, certFile, keyFile].map(read));
   return { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) };
 }

@@ -1,4 +1,5 @@
-// Remembers the store's endpoints that the controllers report, so that a configuration still works after the machine in it is lost.
+// Remembers the store's endpoints that the controllers report, so that a configuration still works after the machine in
+// it is lost.
 // Guarantees: changes no configuration file. What was learned applies only while the file names the same endpoints.
 import { join } from 'node:path';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -16,7 +17,11 @@ export interface LearnedEndpoints {
 }
 
 /** Endpoints of a flag or of the environment are used as they are. */
-export async function openLearnedEndpoints(settings: Settings, flags: GlobalFlags, env: Environment): Promise<LearnedEndpoints> {
+export async function openLearnedEndpoints(
+  settings: Settings,
+  flags: GlobalFlags,
+  env: Environment,
+): Promise<LearnedEndpoints> {
   const { cluster_id: clusterId, endpoints: configured } = settings;
   if ((flags.endpoints ?? env['PHOTONCLOUD_ENDPOINTS']) !== undefined || settings.cert_file === undefined)
     return { endpoints: configured, learn: () => Promise.resolve() };

@@ -20,7 +20,9 @@ export type Operations = {
 
 /** Runs each operation in this process. */
 export function directOperations(operations: typeof all, context: OpContext): Operations {
-  const entries = Object.entries(operations as Record<string, unknown> as Record<string, (context: OpContext, input: unknown) => unknown>);
+  const entries = Object.entries(
+    operations as Record<string, unknown> as Record<string, (context: OpContext, input: unknown) => unknown>,
+  );
   return Object.fromEntries(
     entries.map(([name, run]) => [name, (input: unknown, ports?: Ports) => run({ ...context, ...ports }, input)]),
   ) as Operations;

@@ -43,13 +43,15 @@ function inDirectory(directory: string, settings: FileSettings): FileSettings {
 }
 
 /**
- * Settings in the order flag, environment, file, default. Throws `invalid_config` with the source of the wrong value. `own`: the store of
- * this machine's agent, used if no other store is named.
+ * Settings in the order flag, environment, file, default. Throws `invalid_config` with the source of the wrong value.
+ * `own`: the store of this machine's agent, used if no other store is named.
  */
 export async function resolveSettings(flags: GlobalFlags, env: Environment, own?: ClusterSection): Promise<Settings> {
   const file = configFile(flags, env);
   const fromFile =
-    file === undefined ? {} : inDirectory(dirname(file), ((await readConfig(file, validate)) as { cluster: FileSettings }).cluster);
+    file === undefined
+      ? {}
+      : inDirectory(dirname(file), ((await readConfig(file, validate)) as { cluster: FileSettings }).cluster);
   const endpoints = flags.endpoints ?? env['PHOTONCLOUD_ENDPOINTS'];
   const given = {
     endpoints: endpoints?.split(',').map((part) => part.trim().replace(/\/$/, '')),
@@ -62,13 +64,17 @@ export async function resolveSettings(flags: GlobalFlags, env: Environment, own?
   };
   const overlaid = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   const named: FileSettings = { ...fromFile, ...overlaid };
-  if (file === undefined && own === undefined && named.endpoints === undefined && named.cluster_id === undefined) checkReadable(env);
-  const isOwn = own !== undefined && named.endpoints === undefined && (named.cluster_id ?? own.cluster_id) === own.cluster_id;
+  if (file === undefined && own === undefined && named.endpoints === undefined && named.cluster_id === undefined)
+    checkReadable(env);
+  const isOwn =
+    own !== undefined && named.endpoints === undefined && (named.cluster_id ?? own.cluster_id) === own.cluster_id;
   const merged: FileSettings = { endpoints: ['http://127.0.0.1:2379'], ...(isOwn && own), ...named };
   checkConfig({ cluster: merged }, 'flags and environment', validate);
   const { environment: _environment, endpoints: checked = [], ...rest } = merged;
   if ((rest.cert_file === undefined) !== (rest.key_file === undefined)) {
-    throw new PhotonError('invalid_config', 'cert_file and key_file must be set together', { where: file ?? 'flags and environment' });
+    throw new PhotonError('invalid_config', 'cert_file and key_file must be set together', {
+      where: file ?? 'flags and environment',
+    });
   }
   return { ...rest, endpoints: checked, timeoutMs: timeoutOf(flags, env) };
 }
@@ -96,9 +102,13 @@ function configFile(flags: GlobalFlags, env: Environment): string | undefined {
 /** Throws if the machine may have a configuration that this user can't read. */
 function checkReadable(env: Environment): void {
   if (accessError(machineConfigFile, constants.R_OK) !== 'EACCES') return;
-  throw new PhotonError('invalid_config', `no cluster is configured for this user, who can't read ${machineConfigFile}`, {
-    next: `Run the command with sudo, log in (photoncloud-ctl login URL), or ask an admin for direct access (photoncloud-ctl store credentials) and put its files into ${dirname(ownConfigFile(env))}`,
-  });
+  throw new PhotonError(
+    'invalid_config',
+    `no cluster is configured for this user, who can't read ${machineConfigFile}`,
+    {
+      next: `Run the command with sudo, log in (photoncloud-ctl login URL), or ask an admin for direct access (photoncloud-ctl store credentials) and put its files into ${dirname(ownConfigFile(env))}`,
+    },
+  );
 }
 
 export function ownConfigFile(env: Environment): string {

@@ -18,7 +18,9 @@ export async function readSources(path: string, stdin: () => Promise<Uint8Array>
         where: path,
         expected: 'files that end in .yaml, .yml or .json',
       });
-    return await Promise.all(names.map(async (name) => ({ file: join(path, name), text: await readText(join(path, name)) })));
+    return await Promise.all(
+      names.map(async (name) => ({ file: join(path, name), text: await readText(join(path, name)) })),
+    );
   } catch (thrown) {
     if (thrown instanceof PhotonError) throw thrown;
     const code = (thrown as NodeJS.ErrnoException).code ?? String(thrown);

@@ -17,7 +17,8 @@ test('db shell passes on a database that no service has asked for, unless the se
 
 test('db shell refuses to choose between two primaries', async () => {
   const context = await cluster();
-  for (const at of [1, 2, 3]) await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
+  for (const at of [1, 2, 3])
+    await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
   await ctl(context, 'db', 'create', 'postgres:17', 'main', '--replicas', '3');
   for (const slot of [1, 2]) {
     const ids = { service: 'main', instance_id: `main-${slot}`, node_id: `n${slot}`, slot };
@@ -29,19 +30,29 @@ test('db shell refuses to choose between two primaries', async () => {
 
 test('without --wait, a new server is not listed as a single point of failure', async () => {
   const context = await cluster();
-  for (const at of [1, 2, 3]) await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
+  for (const at of [1, 2, 3])
+    await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
   assert.equal(await ctl(context, 'db', 'create', 'postgres:17', 'main', '--replicas', '3'), 0);
   assert.doesNotMatch(context.printed.out, /majority/);
 });
 
 test('db attach gives a service the URL of a new database, and db detach keeps that database', async () => {
   const context = await cluster();
-  await putAs(context, keyOf('demo', 'service', 'web'), { name: 'web', ports: {}, protocol: 'tcp', run: { image: 'web:1' } });
+  await putAs(context, keyOf('demo', 'service', 'web'), {
+    name: 'web',
+    ports: {},
+    protocol: 'tcp',
+    run: { image: 'web:1' },
+  });
   await ctl(context, 'db', 'create', 'postgres:17', 'main');
-  const databases = async () => (await listDatabases(context))[0]?.databases.map(({ database, services }) => [database, services]);
+  const databases = async () =>
+    (await listDatabases(context))[0]?.databases.map(({ database, services }) => [database, services]);
   assert.equal(await ctl(context, 'db', 'attach', 'main', 'web', '--env', 'URL', '--name', 'shop'), 0);
   assert.deepEqual(await databases(), [['app_shop', ['web']]]);
-  await assert.rejects(ctl(context, 'db', 'attach', 'main', 'web', '--env', 'URL'), /URL has the database shop on main/);
+  await assert.rejects(
+    ctl(context, 'db', 'attach', 'main', 'web', '--env', 'URL'),
+    /URL has the database shop on main/,
+  );
   await assert.rejects(ctl(context, 'db', 'detach', 'web'), /DATABASE_URL/);
   assert.equal(await ctl(context, 'db', 'detach', 'web', '--env', 'URL'), 0);
   assert.deepEqual(await databases(), [['app_shop', []]]);
@@ -70,7 +81,8 @@ test('db restore keeps the microseconds of a time that psql has printed', async 
 
 test('only a single PostgreSQL server is listed as able to get replicas', async () => {
   const context = await cluster();
-  for (const at of [1, 2, 3]) await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
+  for (const at of [1, 2, 3])
+    await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
   await ctl(context, 'db', 'create', 'redis:8', 'cache');
   await ctl(context, 'db', 'create', 'postgres:17', 'main');
   const able = async () => (await listDatabases(context)).flatMap((one) => (one.can_add_replicas ? one.server : []));

@@ -1,4 +1,5 @@
-// db create|list|attach|detach|allow|disallow|shell|rotate|upgrade|restore|cancel: database servers, and the databases that apps have on them.
+// db create|list|attach|detach|allow|disallow|shell|rotate|upgrade|restore|cancel: database servers, and the databases
+// that apps have on them.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange } from '#model/core/generated.ts';
@@ -31,7 +32,11 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
     .option('--cpu <millicores>', 'its CPU limit, in thousandths of a core; default: 1000', positiveNumber)
     .option('--memory <MiB>', 'its memory limit; default: 1024', positiveNumber)
     .option('--volume <name>', 'the volume of its data; default: NAME-data')
-    .option('--replicas <count>', 'run PostgreSQL on 3 or 5 nodes, with failover; also for a server that exists', positiveNumber)
+    .option(
+      '--replicas <count>',
+      'run PostgreSQL on 3 or 5 nodes, with failover; also for a server that exists',
+      positiveNumber,
+    )
     .addOption(waitFlag())
     .run(async (context, image, name, { cpu, memory, replicas, stack, volume, wait }) => {
       const resources = { ...(cpu && { cpu_millicores: cpu }), ...(memory && { memory_bytes: memory * 1024 * 1024 }) };
@@ -46,12 +51,16 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
   db.command('list').run(async (context) => {
     printResult(context, await context.ops.listDatabases(), (servers) => {
       context.terminal.out(tableOf(servers, context.terminal.colour));
-      if (servers.some(({ members }) => members?.length)) context.terminal.out(`\n${membersTableOf(servers, context.terminal.colour)}`);
+      if (servers.some(({ members }) => members?.length))
+        context.terminal.out(`\n${membersTableOf(servers, context.terminal.colour)}`);
       for (const { allowed_stacks: stacks, server } of servers)
-        if (stacks.length > 0) context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
+        if (stacks.length > 0)
+          context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
       for (const { archive_problems: problems, server, windows } of servers) {
         if (windows.length > 0)
-          context.terminal.out(`${server} can be restored ${windows.map(describeWindow).join(',\n  and after a gap ')}\n`);
+          context.terminal.out(
+            `${server} can be restored ${windows.map(describeWindow).join(',\n  and after a gap ')}\n`,
+          );
         for (const problem of problems) context.terminal.out(`${visible(problem)}\n`);
       }
       for (const { change, problem: text = change, server } of servers)
@@ -65,17 +74,32 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
       const server = (await context.ops.listDatabases()).find((one) => one.server === name);
       const engine = server && parseImage(server.image)?.engine;
       // A restored server has databases that no service has asked for.
-      if (!engine || (database !== undefined && engine.isSingle && !server.databases.some((one) => one.database === database)))
-        throw new PhotonError('not_found', engine ? `${name} has no database ${database}` : `there is no database server ${name}`, {
-          next: 'To list them: photoncloud-ctl db list',
-        });
+      if (
+        !engine ||
+        (database !== undefined && engine.isSingle && !server.databases.some((one) => one.database === database))
+      )
+        throw new PhotonError(
+          'not_found',
+          engine ? `${name} has no database ${database}` : `there is no database server ${name}`,
+          {
+            next: 'To list them: photoncloud-ctl db list',
+          },
+        );
       const [primary, second] = server.members?.filter(({ role }) => role === 'primary') ?? [];
       const next = `To see why: photoncloud-ctl why ${name}`;
       if (server.members && !primary) throw new PhotonError('not_found', `${name} has no known primary`, { next });
-      if (second) throw new PhotonError('conflict', `two members of ${name} report that they are the primary`, { next });
-      const [instance] = await context.ops.findRunningInstances({ subject: primary ? `${name}/${primary.instance_id}` : name });
+      if (second)
+        throw new PhotonError('conflict', `two members of ${name} report that they are the primary`, { next });
+      const [instance] = await context.ops.findRunningInstances({
+        subject: primary ? `${name}/${primary.instance_id}` : name,
+      });
       const exec = { env: [`DATABASE=${database ?? ''}`], detach: false };
-      return attach(context, instance, { command: ['sh', '-c', engine.shell, 'sh', ...words], exec, ...terminalOf(streams, env) }, streams);
+      return attach(
+        context,
+        instance,
+        { command: ['sh', '-c', engine.shell, 'sh', ...words], exec, ...terminalOf(streams, env) },
+        streams,
+      );
     });
   addAttach(db);
   addChanges(db);
@@ -98,7 +122,9 @@ function addAttach(db: Command): void {
     );
   command('detach')
     .argument('<service>')
-    .run((context, service, { env, ...flags }) => changeServiceFrom(context, { service, databases: { [env]: null } }, flags));
+    .run((context, service, { env, ...flags }) =>
+      changeServiceFrom(context, { service, databases: { [env]: null } }, flags),
+    );
 }
 
 function addRestore(db: Command): void {
@@ -109,8 +135,16 @@ function addRestore(db: Command): void {
     .option('--machine-is-off', 'state that the machine of the lost node is off, so that no second instance runs')
     .addOption(yesFlag())
     .runOnService(async (context, name, { as, at: time, database, machineIsOff, yes }) => {
-      const input = { server: name, at: parseRestoreTime(time, context.clock.now()), as, database, isMachineOff: machineIsOff };
-      const started = await withConfirmation(context.terminal, yes, (confirm) => context.ops.startDatabaseRestore({ ...input, confirm }));
+      const input = {
+        server: name,
+        at: parseRestoreTime(time, context.clock.now()),
+        as,
+        database,
+        isMachineOff: machineIsOff,
+      };
+      const started = await withConfirmation(context.terminal, yes, (confirm) =>
+        context.ops.startDatabaseRestore({ ...input, confirm }),
+      );
       const { at, kept_as: kept, server } = started;
       printWarnings(context, started);
       const { code } = await showChange(context, server, started);
@@ -148,8 +182,10 @@ function addChanges(db: Command): void {
     });
   db.command('upgrade <server> <image>').runOnService(async (context, server, image) => {
     const { request_id: id, ...started } = await context.ops.startDatabaseUpgrade({ server, image });
-    if (id !== undefined) progressContext(context).terminal.out(`${server} stops until its data is dumped and loaded\n`);
-    const { change, code = exitCodes.done } = id === undefined ? {} : await showChange(context, server, { ...started, request_id: id });
+    if (id !== undefined)
+      progressContext(context).terminal.out(`${server} stops until its data is dumped and loaded\n`);
+    const { change, code = exitCodes.done } =
+      id === undefined ? {} : await showChange(context, server, { ...started, request_id: id });
     if (code !== exitCodes.done) return code;
     const volume = change?.upgrade?.previous_volume;
     const { members } = (await context.ops.listDatabases()).find((one) => one.server === server) ?? {};
@@ -175,10 +211,16 @@ async function showChange(
   { request_id: id, under_way: isUnderWay }: RequestedChange,
 ): Promise<{ code: number; change: DatabaseChange | undefined }> {
   if (isUnderWay) progressContext(context).terminal.out('it is under way already\n');
-  const { change, code } = await followWait(context, context.ops.waitDatabaseChange({ server, request_id: id }), forEverMs);
+  const { change, code } = await followWait(
+    context,
+    context.ops.waitDatabaseChange({ server, request_id: id }),
+    forEverMs,
+  );
   for (const line of change?.output ?? []) context.terminal.err(`${visible(line)}\n`);
   if (code === exitCodes.interrupted)
-    context.terminal.err(`To follow it: photoncloud-ctl why ${server}. To cancel it: photoncloud-ctl db cancel ${server}\n`);
+    context.terminal.err(
+      `To follow it: photoncloud-ctl why ${server}. To cancel it: photoncloud-ctl db cancel ${server}\n`,
+    );
   return { code, change };
 }
 

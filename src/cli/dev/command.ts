@@ -4,7 +4,10 @@ import type { GlobalFlags } from '#cli/core/options.ts';
 import type { DevOptions } from './index.ts';
 
 /** Adds `dev`, and loads it on demand.  */
-export function addDevCommand(program: Command<[], GlobalFlags>, { terminal, signal }: Pick<DevOptions, 'terminal' | 'signal'>): void {
+export function addDevCommand(
+  program: Command<[], GlobalFlags>,
+  { terminal, signal }: Pick<DevOptions, 'terminal' | 'signal'>,
+): void {
   program
     .command('dev')
     .option('--dir <dir>', 'directory for its data, configuration and logs', './photoncloud-dev')

@@ -1,7 +1,7 @@
 // dev: runs a whole cluster on this machine with one command: a store, a controller and an agent as child processes.
-// Guarantees: all data is in one directory, and the next run continues with it. Several clusters can run at the same time. Does not start
-// if the cluster has moved to another store. Other users of the machine have no access to the store, as it would let them run programs as
-// this user.
+// Guarantees: all data is in one directory, and the next run continues with it. Several clusters can run at the same
+// time. Does not start if the cluster has moved to another store. Other users of the machine have no access to the
+// store, as it would let them run programs as this user.
 import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { readTable } from '#platform/config.ts';
@@ -43,12 +43,19 @@ export async function dev({ dir: named, flags, terminal, signal }: DevOptions): 
     const [config, agentConfig] = [path.join(dir, 'config.toml'), path.join(dir, 'node-agent.toml')];
     for (const file of [config, agentConfig]) if (existsSync(file)) await checkStore(file, store);
     const clusterId = await clusterIn(config, dir);
-    await machine.start('photoncloud-chainfire', ['--data-dir', path.join(dir, 'store'), '--listen-client-url', store, '--same-user']);
+    await machine.start('photoncloud-chainfire', [
+      '--data-dir',
+      path.join(dir, 'store'),
+      '--listen-client-url',
+      store,
+      '--same-user',
+    ]);
     await machine.untilListening('photoncloud-chainfire', ports.store);
     terminal.out(`store       ${store}\n`);
     const reached = ['--endpoints', store, '--cluster', clusterId];
     const ctl: Ctl = (args, input) => machine.run('photoncloud-ctl', [...reached, ...args], input);
-    if (!existsSync(config)) await ctl(['init', '--environment', 'dev', '--ca-dir', path.join(dir, 'ca'), '--write-config', config]);
+    if (!existsSync(config))
+      await ctl(['init', '--environment', 'dev', '--ca-dir', path.join(dir, 'ca'), '--write-config', config]);
     await givePorts(ctl, ports);
     await machine.start('photoncloud-controller', [...reached, ...controllerFlags(dir, ports)]);
     await machine.untilListening('photoncloud-controller', ports.api);
@@ -73,13 +80,19 @@ export async function dev({ dir: named, flags, terminal, signal }: DevOptions): 
   }
 }
 
-/** Returns the cluster id of a directory. Each has its own, so that two on one Docker engine keep their containers apart. */
+/**
+ * Returns the cluster id of a directory. Each has its own, so that two on one Docker engine keep their containers
+ * apart.
+ */
 async function clusterIn(config: string, dir: string): Promise<string> {
   const { cluster } = existsSync(config) ? await readTable(config) : {};
   return (cluster as { cluster_id?: string } | undefined)?.cluster_id ?? `dev-${sha256Hex(dir).slice(0, 6)}`;
 }
 
-/** Returns the shell line that unsets environment variables: they override the configuration file, and may name another cluster. */
+/**
+ * Returns the shell line that unsets environment variables: they override the configuration file, and may name another
+ * cluster.
+ */
 function unsetOthers(): string {
   const others = ['PHOTONCLOUD_ENDPOINTS', 'PHOTONCLOUD_CLUSTER'].filter((name) => process.env[name] !== undefined);
   return others.length > 0 ? `  unset ${others.join(' ')}\n` : '';
@@ -150,12 +163,16 @@ async function join(machine: Machine, dir: string, ports: Ports, ctl: Ctl): Prom
   const api = `https://${host}:${ports.api}`;
   await rm(made, { force: true });
   await machine.run('photoncloud-agent', ['join', api, '--token', token, '--ca-fingerprint', fingerprint, ...places]);
-  // Programs, and the directory of the cluster, may be the operator's own. Without root, everything runs as the operator.
+  // Programs, and the directory of the cluster, may be the operator's own. Without root, everything runs as the
+  // operator.
   const isRoot = process.getuid?.() === 0;
   const users = isRoot ? '\n[process]\nuser = "root"\n' : '';
   const caddy = `${isRoot ? 'user = "root"\n' : ''}admin = "http://${host}:${ports.caddyAdmin}"\nlisten = ["${host}:${ports.routes}"]\n`;
   // Containers need it to call services by name. Without them, no rules should stay behind.
-  const hasFilter = isRoot && (await hasDocker(made)) && (await runTool('nft', ['list', 'tables']).catch(() => undefined))?.status === 0;
+  const hasFilter =
+    isRoot &&
+    (await hasDocker(made)) &&
+    (await runTool('nft', ['list', 'tables']).catch(() => undefined))?.status === 0;
   const text = (await readFile(made, 'utf8'))
     .replace('mode = "managed"\n', (mode) => mode + caddy)
     .replace('[mesh]\n', (mesh) => `${mesh}packet_filter = ${hasFilter}\n${isRoot ? 'user = "root"\n' : ''}`);
@@ -170,9 +187,14 @@ async function hasDocker(agentConfig: string): Promise<boolean> {
 }
 
 async function driversIn(agentConfig: string): Promise<string> {
-  if (!(await hasDocker(agentConfig))) return `without Docker: to run containers, set enabled = true in [docker] in ${agentConfig}`;
-  const { packet_filter: hasFilter = true } = ((await readTable(agentConfig))['mesh'] ?? {}) as { packet_filter?: boolean };
-  const names = hasFilter ? '' : '. Containers cannot call services by name: that needs root, nftables, and packet_filter = true in [mesh]';
+  if (!(await hasDocker(agentConfig)))
+    return `without Docker: to run containers, set enabled = true in [docker] in ${agentConfig}`;
+  const { packet_filter: hasFilter = true } = ((await readTable(agentConfig))['mesh'] ?? {}) as {
+    packet_filter?: boolean;
+  };
+  const names = hasFilter
+    ? ''
+    : '. Containers cannot call services by name: that needs root, nftables, and packet_filter = true in [mesh]';
   return `with the process driver and Docker${names}`;
 }
 

@@ -1,6 +1,6 @@
 // Reserves the ports of a `dev` cluster: those of its programs, and a range for its services.
-// Guarantees: programs keep their ports between runs. Two running `dev` clusters on one machine never share ports, even if different users
-// run them.
+// Guarantees: programs keep their ports between runs. Two running `dev` clusters on one machine never share ports, even
+// if different users run them.
 import { readFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
 import path from 'node:path';
@@ -23,7 +23,14 @@ interface ProgramPorts {
   routes: number;
   caddyAdmin: number;
 }
-const usualPorts: ProgramPorts = { store: 2379, api: 8443, controllerHealth: 8442, agentHealth: 9101, routes: 8080, caddyAdmin: 2019 };
+const usualPorts: ProgramPorts = {
+  store: 2379,
+  api: 8443,
+  controllerHealth: 8442,
+  agentHealth: 9101,
+  routes: 8080,
+  caddyAdmin: 2019,
+};
 
 export interface Ports extends ProgramPorts {
   services: PortRange;
@@ -57,8 +64,13 @@ async function reserveBlock(before: PortRange | undefined): Promise<{ first: num
   const used = listeningPorts();
   // Prefers the block of the previous run, then the one with the fewest ports in use.
   const rank = (first: number): number =>
-    before?.from === first + programPortCount ? -1 : used.filter((port) => port >= first && port < first + blockSize).length;
-  const blocks = Array.from({ length: Math.floor((highest - lowest + 1) / blockSize) }, (_, at) => lowest + at * blockSize);
+    before?.from === first + programPortCount
+      ? -1
+      : used.filter((port) => port >= first && port < first + blockSize).length;
+  const blocks = Array.from(
+    { length: Math.floor((highest - lowest + 1) / blockSize) },
+    (_, at) => lowest + at * blockSize,
+  );
   for (const first of blocks.sort((a, b) => rank(a) - rank(b) || a - b)) {
     const holder = await listen(first);
     if (holder) return { first, holder };
@@ -69,7 +81,10 @@ async function reserveBlock(before: PortRange | undefined): Promise<{ first: num
   });
 }
 
-/** Chooses the programs' ports. Only the first block gets the usual ones: two clusters that start at once would both find them free. */
+/**
+ * Chooses the programs' ports. Only the first block gets the usual ones: two clusters that start at once would both
+ * find them free.
+ */
 async function choosePorts(first: number): Promise<ProgramPorts> {
   const ports = { ...usualPorts };
   const isFirst = first === portRangeOf({}).from;

@@ -12,25 +12,39 @@ export function addAlertCommands(program: Command, stdin: () => Promise<Uint8Arr
   group
     .command('add <name>')
     .addOption(
-      new Option('--format <format>', 'the kind of receiver').choices(['json', 'slack', 'ntfy', 'email'] as const).default('json' as const),
+      new Option('--format <format>', 'the kind of receiver')
+        .choices(['json', 'slack', 'ntfy', 'email'] as const)
+        .default('json' as const),
     )
     .option('--from <address>', 'sender of e-mails')
     .option('--to <address>', 'recipient of e-mails; repeat it for more', collect)
     .addOption(
-      durationFlag('--delay <time>', 'time from the start of a lasting or returning problem to its alert', `${defaultDelayS / 60}m`),
+      durationFlag(
+        '--delay <time>',
+        'time from the start of a lasting or returning problem to its alert',
+        `${defaultDelayS / 60}m`,
+      ),
     )
     .run(async (context, name, { delay, format, from, to }) => {
       const url = (await context.terminal.ask?.('URL: ', true)) ?? new TextDecoder().decode(await stdin()).trim();
       const added = await context.ops.addAlertChannel({ name, format, url, from, to, delayS: Math.ceil(delay / 1000) });
-      return done(context, added, added.tested ? 'accepted a test, and is saved' : `saved. To try it: photoncloud-ctl alert test ${name}`);
+      return done(
+        context,
+        added,
+        added.tested ? 'accepted a test, and is saved' : `saved. To try it: photoncloud-ctl alert test ${name}`,
+      );
     });
   group.command('list').run((context) => list(context));
   const command = (name: string) => group.command(name).addArgument(idArgument('alert-channel', '<name>'));
   command('test').run(async (context, name) => {
-    const tested = await follow(context.ops.testAlertChannel({ name }), ({ message }) => context.terminal.err(`${visible(message)}\n`));
+    const tested = await follow(context.ops.testAlertChannel({ name }), ({ message }) =>
+      context.terminal.err(`${visible(message)}\n`),
+    );
     return done(context, tested, 'accepted the test');
   });
-  command('delete').run(async (context, name) => done(context, await context.ops.deleteAlertChannel({ name }), 'deleted'));
+  command('delete').run(async (context, name) =>
+    done(context, await context.ops.deleteAlertChannel({ name }), 'deleted'),
+  );
 }
 
 function done(context: Context, result: { name: string }, text: string): void {
@@ -38,8 +52,13 @@ function done(context: Context, result: { name: string }, text: string): void {
 }
 
 async function list(context: Context): Promise<void> {
-  printTable(context, await context.ops.listAlertChannels(), ['NAME', 'FORMAT', 'TO', 'DELAY', 'OPEN', 'FAILURE'], (channel) => {
-    const { delay_s: delayS, failure, format, host, name, open, to } = channel;
-    return [name, format, to?.join(',') ?? host, `${delayS}s`, `${open}`, failure?.problem ?? ''];
-  });
+  printTable(
+    context,
+    await context.ops.listAlertChannels(),
+    ['NAME', 'FORMAT', 'TO', 'DELAY', 'OPEN', 'FAILURE'],
+    (channel) => {
+      const { delay_s: delayS, failure, format, host, name, open, to } = channel;
+      return [name, format, to?.join(',') ?? host, `${delayS}s`, `${open}`, failure?.problem ?? ''];
+    },
+  );
 }

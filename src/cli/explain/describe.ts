@@ -50,7 +50,13 @@ async function printOne(context: Context, description: Description): Promise<voi
     const { kind: _kind, ...fields } = record;
     terminal.out(indent(renderData('yaml', fields)));
     for (const { path, nearest } of unknownFields) {
-      terminal.out(paint(`  unknown field ${visible(path)}${nearest ? `; did you mean ${nearest}?` : ''}\n`, 'warn', terminal.colour));
+      terminal.out(
+        paint(
+          `  unknown field ${visible(path)}${nearest ? `; did you mean ${nearest}?` : ''}\n`,
+          'warn',
+          terminal.colour,
+        ),
+      );
     }
   } else {
     const { problems, text } = record as { problems: Problem[]; text?: string };
@@ -77,7 +83,9 @@ function printStatus(context: Context, { valid, record: document, related, statu
   if (!status) return;
   if (status.rollout) {
     const { state, revision, since, message } = status.rollout;
-    terminal.out(`  rollout ${state} to ${revision} since ${ageOf(since, clock.now())}${message ? `: ${visible(message)}` : ''}\n`);
+    terminal.out(
+      `  rollout ${state} to ${revision} since ${ageOf(since, clock.now())}${message ? `: ${visible(message)}` : ''}\n`,
+    );
   }
   for (const { slot, reason, message, since } of status.blocked) {
     terminal.out(
@@ -87,7 +95,10 @@ function printStatus(context: Context, { valid, record: document, related, statu
   printConditions(context, status.conditions);
 }
 
-function printConditions({ terminal, clock }: Context, conditions: readonly { type: string; message: string; since: string }[]): void {
+function printConditions(
+  { terminal, clock }: Context,
+  conditions: readonly { type: string; message: string; since: string }[],
+): void {
   for (const { type, message, since } of conditions) {
     terminal.out(`  ${paint(type, 'bad', terminal.colour)} for ${ageOf(since, clock.now())}: ${visible(message)}\n`);
   }

@@ -16,7 +16,9 @@ export const mostListed = 5000;
 export function addEventsCommand(program: Command): void {
   program
     .command('events')
-    .addOption(new Option('-f, --follow', 'also print new events, until interrupted').conflicts(['since', 'until', 'notable']))
+    .addOption(
+      new Option('-f, --follow', 'also print new events, until interrupted').conflicts(['since', 'until', 'notable']),
+    )
     .option(
       '--for <subject>',
       'print only events of: web, service/web (with its instances), stack/shop, node/node-1, instance/web-0-k3f9x2, job-run/backup/nightly',
@@ -34,7 +36,10 @@ function tableRecord(record: ListedEvent): TableRecord {
 }
 
 /** Renders events with their times in place of their ages. */
-function timedTable({ clock, output }: Context, events: readonly ListedEvent[]): Parameters<ReturnType<typeof growingTable>> {
+function timedTable(
+  { clock, output }: Context,
+  events: readonly ListedEvent[],
+): Parameters<ReturnType<typeof growingTable>> {
   const { header, rows } = recordTable('event', events.map(tableRecord), viewOf(clock.now()), output === 'wide');
   const times = events.map(({ last_at: at }) => `${at.slice(0, 10)} ${at.slice(11, 19)}`);
   return [['TIME', ...header.slice(1)], rows.map((row, at) => [times[at] ?? '', ...row.slice(1)])];
@@ -42,7 +47,8 @@ function timedTable({ clock, output }: Context, events: readonly ListedEvent[]):
 
 /** Warns if a list lacks its older entries. */
 export function warnIfCut({ terminal }: Context, listed: readonly unknown[]): void {
-  if (listed.length === mostListed) terminal.err(`these are only the newest ${mostListed}; for older ones, add --until\n`);
+  if (listed.length === mostListed)
+    terminal.err(`these are only the newest ${mostListed}; for older ones, add --until\n`);
 }
 
 async function printListed(context: Context, selection: EventSelection): Promise<void> {
@@ -52,7 +58,9 @@ async function printListed(context: Context, selection: EventSelection): Promise
   await printResult(context, listed, async (events) => {
     const of = selection.subject === undefined ? '' : ` of ${selection.subject}`;
     if (events.length === 0)
-      context.terminal.err(`no events${of} ${isPast ? 'in this time' : 'in the last hours; for older ones, add --since 30d'}\n`);
+      context.terminal.err(
+        `no events${of} ${isPast ? 'in this time' : 'in the last hours; for older ones, add --since 30d'}\n`,
+      );
     else if (isPast) growingTable(context.terminal)(...timedTable(context, events));
     else await printRecords(context, 'event', events.map(tableRecord));
   });

@@ -13,7 +13,10 @@ const tones = { critical: 'bad', warning: 'warn', notice: 'dim' } as const;
 export function addProblemsCommand(program: Command): void {
   program
     .command('problems')
-    .option('--since <time>', 'list the problems since this time, or this long ago, with their ends: 2026-12-01T22:00:00Z, 12h')
+    .option(
+      '--since <time>',
+      'list the problems since this time, or this long ago, with their ends: 2026-12-01T22:00:00Z, 12h',
+    )
     .option('--until <time>', 'list the problems until this time, or this long ago')
     .run(async (context, { since, until }) => {
       if ((since ?? until) !== undefined) return printPast(context, { since, until });
@@ -41,7 +44,9 @@ async function printPast(context: Context, range: PastFilter): Promise<number> {
   printResult(context, problems, () => {
     if (problems.length === 0) out('no problems were recorded in this time\n');
     for (const { ended_at: end = 'now', message, reason, severity, since, subject } of problems)
-      out(`${paint(severity, tones[severity], colour)}, ${since} to ${end}\n  ${visible(`${subject}: ${reason}: ${message}`)}\n`);
+      out(
+        `${paint(severity, tones[severity], colour)}, ${since} to ${end}\n  ${visible(`${subject}: ${reason}: ${message}`)}\n`,
+      );
   });
   return exitCodes.done;
 }

@@ -32,7 +32,11 @@ function versionsText({ format, versions }: ClusterStatus): string {
     programs.length > 3 ? `${programs.slice(0, 2).join(', ')} and ${programs.length - 2} more` : programs.join(', ');
   const texts = versions.map((one) => (versions.length > 1 ? `${one.version} (${names(one.programs)})` : one.version));
   const isUnfinished =
-    format !== null && format >= oldestFormat && format < formatVersion && versions.length === 1 && versions[0]?.version === version;
+    format !== null &&
+    format >= oldestFormat &&
+    format < formatVersion &&
+    versions.length === 1 &&
+    versions[0]?.version === version;
   const next = isUnfinished ? '. To raise it: photoncloud-ctl upgrade --finish' : '';
   return visible([...texts, `format ${format ?? 'unknown'}${next}`].join('; '));
 }
@@ -47,7 +51,9 @@ async function printStatus(context: Context, status: ClusterStatus): Promise<voi
   const names = new Set(status.services.map(({ name }) => name));
   const tables = await Promise.all(
     kinds.map(async (kind) => {
-      const records = (await context.ops.listRecords({ kind })).filter(({ id }) => wide || kind !== 'service' || names.has(id));
+      const records = (await context.ops.listRecords({ kind })).filter(
+        ({ id }) => wide || kind !== 'service' || names.has(id),
+      );
       return records.length === 0 ? '' : `\n${await renderRecords(context, kind, records, wide, status)}`;
     }),
   );

@@ -12,9 +12,19 @@ import { putWithLease } from '#store/testing/helpers.ts';
 const at = Date.UTC(2026, 11, 1);
 let writes = 0;
 
-async function tell(context: TestContext, change: Partial<Event> & Pick<Event, 'kind' | 'id' | 'reason'>): Promise<void> {
+async function tell(
+  context: TestContext,
+  change: Partial<Event> & Pick<Event, 'kind' | 'id' | 'reason'>,
+): Promise<void> {
   const time = timestamp(at - 60_000 + 1000 * writes++);
-  const event: Event = { message: 'it happened', count: 1, first_at: time, last_at: time, by: 'agent/node-1', ...change };
+  const event: Event = {
+    message: 'it happened',
+    count: 1,
+    first_at: time,
+    last_at: time,
+    by: 'agent/node-1',
+    ...change,
+  };
   await putAs(context, keyOf('demo', 'event', event.kind, event.id, event.reason), event);
 }
 
@@ -26,7 +36,12 @@ async function cluster(context: TestContext): Promise<void> {
     created_at: '2026-01-01T00:00:00Z',
     uid: 'uid00000',
   });
-  await putAs(context, keyOf('demo', 'node', 'node-1'), { node_id: 'node-1', ip: '10.0.0.1', state: 'active', machine_id: 'm1' });
+  await putAs(context, keyOf('demo', 'node', 'node-1'), {
+    node_id: 'node-1',
+    ip: '10.0.0.1',
+    state: 'active',
+    machine_id: 'm1',
+  });
   await putWithLease(context.store, keyOf('demo', 'liveness', 'node-1'), {
     session: '0123456789abcdef',
     agent_uid: '0123456789abcdef',
@@ -111,7 +126,11 @@ test('events: a repeated event moves to the end; JSON output is a list, empty wi
 test('events refuses subjects that cannot have events', async () => {
   const context = testContext();
   for (const about of ['service', 'revision/web', 'job-run/backup', 'nothing/web', 'instance/a/b/c'])
-    await assert.rejects(ctl(context, 'events', '--for', about), (error) => error instanceof PhotonError && error.exitCode === 2, about);
+    await assert.rejects(
+      ctl(context, 'events', '--for', about),
+      (error) => error instanceof PhotonError && error.exitCode === 2,
+      about,
+    );
 });
 
 test('events -f prints the existing events, then each new one once, until interrupted', async () => {
@@ -125,7 +144,11 @@ test('events -f prints the existing events, then each new one once, until interr
   await context.clock.advance(1000);
   stop.abort();
   assert.equal(await ended, 0);
-  assert.deepEqual(subjects(context.printed.out), ['instance/web-0-aaaaaa placed', 'service/web created', 'instance/web-0-aaaaaa ready']);
+  assert.deepEqual(subjects(context.printed.out), [
+    'instance/web-0-aaaaaa placed',
+    'service/web created',
+    'instance/web-0-aaaaaa ready',
+  ]);
   assert.match(context.printed.out, /^TIME +COUNT +SUBJECT/);
 });
 
@@ -168,7 +191,11 @@ test('why gives the same answer for each way to name a record, and suggests the 
   ] as const)
     await assert.rejects(ctl(context, 'why', ...args), message);
   for (const args of [['revision/web/x'], ['service/web/x'], ['job-run/x'], ['nothing/web'], ['service/']])
-    await assert.rejects(ctl(context, 'why', ...args), (error) => error instanceof PhotonError && error.exitCode === 2, args.join());
+    await assert.rejects(
+      ctl(context, 'why', ...args),
+      (error) => error instanceof PhotonError && error.exitCode === 2,
+      args.join(),
+    );
 });
 
 test('why and events --for take each subject that events prints, even after its deletion', async () => {
@@ -183,14 +210,22 @@ test('why and events --for take each subject that events prints, even after its 
     await expect(run(context, ['why', subject]), 0, new RegExp(`\nhistory .* ago +${reason}`, 's'));
     await expect(run(context, ['events', '--for', subject]), 0, new RegExp(reason));
   }
-  await expect(run(context, ['why', 'instance/shop-0-bbbbbb']), 0, /^instance\/shop-0-bbbbbb\nactual +it no longer exists\n/);
+  await expect(
+    run(context, ['why', 'instance/shop-0-bbbbbb']),
+    0,
+    /^instance\/shop-0-bbbbbb\nactual +it no longer exists\n/,
+  );
   await expect(run(context, ['why', 'policy/broken']), 0, /invalid_record.*\n +do: .*edit policy broken/);
   await expect(run(context, ['why', 'cluster/demo']), 0, /no_leader/);
 });
 
 test('why reports a cluster that does not exist', async () => {
   const context = testContext();
-  await putAs(context, keyOf('other', 'cluster'), { cluster_id: 'other', environment: 'dev', created_at: '2026-01-01T00:00:00Z' });
+  await putAs(context, keyOf('other', 'cluster'), {
+    cluster_id: 'other',
+    environment: 'dev',
+    created_at: '2026-01-01T00:00:00Z',
+  });
   await assert.rejects(
     ctl(context, 'why', 'web'),
     (error) => error instanceof PhotonError && /cluster demo has no meta record/.test(error.message),
@@ -200,7 +235,13 @@ test('why reports a cluster that does not exist', async () => {
 test('why shows how often a reason occurred, and its latest message', async () => {
   const context = testContext();
   await cluster(context);
-  await tell(context, { kind: 'service', id: 'web', reason: 'rollout_started', message: 'from revision a to b', count: 8 });
+  await tell(context, {
+    kind: 'service',
+    id: 'web',
+    reason: 'rollout_started',
+    message: 'from revision a to b',
+    count: 8,
+  });
   await ctl(context, 'why', 'web');
   assert.match(context.printed.out, /rollout_started \(8 times\), the last: from revision a to b\n/);
 });
@@ -210,7 +251,12 @@ test('why supports JSON output, and works with a leading controller', async () =
   await cluster(context);
   await putAs(context, leaderKey('demo'), 'controller-1');
   await ctl(context, 'why', 'web');
-  const answer = JSON.parse(context.printed.out) as { kind: string; id: string; blocked: { reason: string }[]; history: Event[] };
+  const answer = JSON.parse(context.printed.out) as {
+    kind: string;
+    id: string;
+    blocked: { reason: string }[];
+    history: Event[];
+  };
   assert.deepEqual([answer.kind, answer.id], ['service', 'web']);
   assert.deepEqual(answer.blocked.map(({ reason }) => reason).sort(), ['image_missing', 'not_seen']);
   assert.deepEqual(

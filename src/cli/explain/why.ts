@@ -17,7 +17,9 @@ import { printLastOutput } from '#cli/logs/last-output.ts';
 export function addWhyCommand(program: Command): void {
   program
     .command('why <subject...>')
-    .run(async (context, words) => why(context, await context.ops.completeName({ name: words.join('/'), orNode: true })));
+    .run(async (context, words) =>
+      why(context, await context.ops.completeName({ name: words.join('/'), orNode: true })),
+    );
 }
 
 async function why(context: Context, subject: string): Promise<void> {
@@ -33,7 +35,9 @@ async function failedInstances(context: Context, { kind, id }: Explanation): Pro
   if (kind !== 'service' && kind !== 'instance') return [];
   // The explanation is complete without their output.
   const instances = await context.ops.listRecords({ kind: 'instance', ids: [`instance/${id}`] }).catch(() => []);
-  return instances.flatMap(({ valid, record }) => (valid ? [recordOfDocument('instance', record)] : [])).filter(hasFailed);
+  return instances
+    .flatMap(({ valid, record }) => (valid ? [recordOfDocument('instance', record)] : []))
+    .filter(hasFailed);
 }
 
 const margin = 10;
@@ -54,7 +58,11 @@ function textOf(context: Context, { kind, id, desired, actual, blocked, next, hi
   return `${[`${kind}/${id}`, ...lines].join('\n')}\n`;
 }
 
-function obstacleLines({ subject, reason, message, since, retry_at: retryAt, advice }: Obstacle, nowMs: number, colour: boolean): string[] {
+function obstacleLines(
+  { subject, reason, message, since, retry_at: retryAt, advice }: Obstacle,
+  nowMs: number,
+  colour: boolean,
+): string[] {
   const sinceText = since === undefined ? '' : `, for ${ageOf(since, nowMs)}`;
   const retryText = retryAt === undefined ? '' : `; retried ${whenText(retryAt, nowMs)}`;
   return [

@@ -26,7 +26,8 @@ const allow = '--allow-host-access';
 const digest = `web@sha256:${'1'.repeat(64)}`;
 const createdAt = '2026-01-01T00:00:00Z';
 
-const textOf = (records: readonly object[]): string => JSON.stringify(records.map((record) => ({ kind: 'Service', ...record })));
+const textOf = (records: readonly object[]): string =>
+  JSON.stringify(records.map((record) => ({ kind: 'Service', ...record })));
 const apply = (context: TestContext, records: readonly object[], ...flags: string[]) =>
   run(context, ['apply', '-f', '-', ...flags], { input: textOf(records) });
 const edit = (context: TestContext, editor: string, ...flags: string[]) =>
@@ -36,14 +37,19 @@ const edit = (context: TestContext, editor: string, ...flags: string[]) =>
   });
 
 /** Exit code 2, and no write to the store. */
-async function refused(context: TestContext, command: () => Promise<[number, string]>, pattern: RegExp): Promise<string> {
+async function refused(
+  context: TestContext,
+  command: () => Promise<[number, string]>,
+  pattern: RegExp,
+): Promise<string> {
   const { revision } = await context.store.get('any');
   const text = await expect(command(), 2, pattern);
   assert.equal((await context.store.get('any')).revision, revision);
   return text;
 }
 
-const stored = async (context: TestContext, kind: Kind, id = 'web') => (await context.store.get(keyOf('demo', kind, id))).kv;
+const stored = async (context: TestContext, kind: Kind, id = 'web') =>
+  (await context.store.get(keyOf('demo', kind, id))).kv;
 const grantIn = async (context: TestContext, id = 'web') =>
   JSON.parse((await stored(context, 'grant', id))?.value ?? 'null') as Grant | null;
 
@@ -81,8 +87,16 @@ test('a confirmed grant is written in the transaction of its service, and audite
     granted_at: '2026-12-01T00:00:00.000Z',
   });
   assert.equal((await stored(context, 'grant'))?.modRevision, (await stored(context, 'service'))?.modRevision);
-  await expect(run(context, ['audit', 'list', '-o', 'wide']), 0, /host_access_granted +grant\/web .*none → "write:\/run\/docker.sock"/);
-  await expect(run(context, ['why', 'web']), 0, /asks for the Docker socket.*spec_sha256 is \w{64}.*granted by anna@ops-1.*for this spec/s);
+  await expect(
+    run(context, ['audit', 'list', '-o', 'wide']),
+    0,
+    /host_access_granted +grant\/web .*none → "write:\/run\/docker.sock"/,
+  );
+  await expect(
+    run(context, ['why', 'web']),
+    0,
+    /asks for the Docker socket.*spec_sha256 is \w{64}.*granted by anna@ops-1.*for this spec/s,
+  );
   await expect(run(context, ['describe', 'service', 'web']), 0, /Grant:\n.*\n +web +write:/);
 });
 
@@ -90,10 +104,17 @@ test("an operator's change renews the grant without a question, unless it asks f
   const context = await granted();
   await expect(apply(context, [evil]), 0, /grant\/web updated/);
   assert.deepEqual(
-    [requestGap((await grantIn(context)) ?? undefined, evil, workloadOfService(evil, nothingReserved)), (await grantIn(context))?.image],
+    [
+      requestGap((await grantIn(context)) ?? undefined, evil, workloadOfService(evil, nothingReserved)),
+      (await grantIn(context))?.image,
+    ],
     [undefined, digest],
   );
-  await refused(context, () => apply(context, [withRun({ pid: 'host' })]), /the machine's processes.*\n.*\(granted before\)/);
+  await refused(
+    context,
+    () => apply(context, [withRun({ pid: 'host' })]),
+    /the machine's processes.*\n.*\(granted before\)/,
+  );
   await expect(apply(context, [withRun({ volumes: [] })]), 0, /grant\/web deleted/);
 });
 
@@ -102,7 +123,11 @@ test('a deployer changes what the grant does not cover only if it holds for late
   const deployer = deployerOf(context);
   await expect(apply(deployer, [{ ...web, replicas: 3 }]), 0);
   await refused(context, () => apply(deployer, [evil]), /Ask an operator/);
-  await refused(context, () => apply(context, [web], '--later-revisions'), /every image and command that a deployer chooses/);
+  await refused(
+    context,
+    () => apply(context, [web], '--later-revisions'),
+    /every image and command that a deployer chooses/,
+  );
   await expect(apply(context, [web], '--later-revisions', allow), 0);
   await expect(apply(deployer, [evil]), 0);
   await refused(context, () => apply(deployer, [withRun({ privileged: true })]), /Ask an operator/);
@@ -128,7 +153,11 @@ test("no command of an operator grants a deployer's record without showing it", 
   await refused(context, () => run(context, ['rollout', 'restart', 'web']), /grant add web/);
   await refused(context, () => run(context, ['grant', 'add', 'web']), /- "evil".*GIT_ASKPASS: "a\\n\\u001b\[2Kb"/s);
   assert.deepEqual(await grantIn(context), before);
-  await expect(run(context, ['grant', 'list']), 0, /web +write:\/run\/docker.sock +one +pinned +anna@ops-1 .*outdated: other spec/);
+  await expect(
+    run(context, ['grant', 'list']),
+    0,
+    /web +write:\/run\/docker.sock +one +pinned +anna@ops-1 .*outdated: other spec/,
+  );
   await expect(run(context, ['grant', 'add', 'web', allow]), 0, /grant\/web updated/);
   await expect(run(context, ['grant', 'list']), 0, /covers/);
 });
@@ -137,7 +166,13 @@ test('an undo asks before it returns to a revision that was never granted', asyn
   const context = await granted();
   const revision = revisionOf(evil) ?? '';
   const { name: service, ...spec } = evil;
-  await putAs(context, keyOf('demo', 'revision', 'web', revision), { service, revision, number: 1, spec, created_at: createdAt });
+  await putAs(context, keyOf('demo', 'revision', 'web', revision), {
+    service,
+    revision,
+    number: 1,
+    spec,
+    created_at: createdAt,
+  });
   await refused(context, () => run(context, ['rollout', 'undo', 'web', '--to-revision=1']), /- "evil"/);
   await expect(run(context, ['rollout', 'undo', 'web', '--to-revision=1', allow]), 0, /^grant\/web updated$/m);
 });
@@ -158,7 +193,9 @@ test('a renewal is planned again if the controller changes the grant first', asy
   await expect(apply(context, [web], allow), 0);
   const pinned = { ...(await grantIn(context)), image: digest };
   const once = [pinned];
-  const racing = checked(context, () => Promise.all(once.splice(0).map((grant) => putAs(context, keyOf('demo', 'grant', 'web'), grant))));
+  const racing = checked(context, () =>
+    Promise.all(once.splice(0).map((grant) => putAs(context, keyOf('demo', 'grant', 'web'), grant))),
+  );
   await expect(apply(racing, [evil]), 0);
   assert.deepEqual(
     [(await grantIn(context))?.image, (await grantIn(context))?.spec_sha256],
@@ -169,14 +206,26 @@ test('a renewal is planned again if the controller changes the grant first', asy
 test('a revocation needs a confirmation; after it, an unchanged service and a run of a job are refused', async () => {
   const job = { name: 'web', kind: 'job', ports: {}, protocol: 'tcp', run: web.run ?? {} } as const;
   const context = await granted(job);
-  await refused(context, () => run(context, ['grant', 'revoke', 'web']), /loses this access.*the Docker socket.*--yes/s);
+  await refused(
+    context,
+    () => run(context, ['grant', 'revoke', 'web']),
+    /loses this access.*the Docker socket.*--yes/s,
+  );
   await refused(context, () => run(context, ['delete', 'grant', 'web']), /grant revoke web/);
   await expect(run(deployerOf(context), ['grant', 'revoke', 'web', '--yes']), 1);
   await expect(run(context, ['grant', 'revoke', 'web', '--yes']), 0, /grant\/web deleted/);
-  await expect(run(context, ['audit', 'list', '-o', 'wide']), 0, /host_access_revoked +grant\/web .*"write:\/run\/docker.sock" → none/);
+  await expect(
+    run(context, ['audit', 'list', '-o', 'wide']),
+    0,
+    /host_access_revoked +grant\/web .*"write:\/run\/docker.sock" → none/,
+  );
   await refused(context, () => apply(context, [job]), /--allow-host-access/);
   await refused(context, () => run(context, ['job', 'run', 'web']), /grant add web/);
-  await refused(context, () => apply(context, [{ kind: 'JobRun', service: 'web', run_id: 'one' }]), /--allow-host-access/);
+  await refused(
+    context,
+    () => apply(context, [{ kind: 'JobRun', service: 'web', run_id: 'one' }]),
+    /--allow-host-access/,
+  );
   await expect(apply(context, [job], allow), 0, /service\/web unchanged\ngrant\/web created/);
 });
 
@@ -197,11 +246,19 @@ test('a Grant document counts for the service in its file, and keeps the pinned 
     access: ['write:/run/docker.sock'],
     spec_sha256: workloadOfService(web, nothingReserved).spec,
   };
-  await refused(context, () => apply(context, [evil, grant], allow), /grant\/web: does not cover service\/web.*expected spec_sha256/);
+  await refused(
+    context,
+    () => apply(context, [evil, grant], allow),
+    /grant\/web: does not cover service\/web.*expected spec_sha256/,
+  );
   await refused(context, () => apply(deployerOf(context), [web, grant]), /Ask an operator/);
   await expect(apply(context, [web, grant]), 0);
   const narrower = { ...grant, access: ['read:/run/docker.sock'] };
-  await refused(context, () => apply(context, [narrower]), /grant\/web: does not cover service\/web.*expected access: write:\/run/);
+  await refused(
+    context,
+    () => apply(context, [narrower]),
+    /grant\/web: does not cover service\/web.*expected access: write:\/run/,
+  );
   await putAs(context, keyOf('demo', 'grant', 'web'), { ...(await grantIn(context)), image: digest });
   await expect(apply(context, [web, grant]), 0, /grant\/web unchanged/);
 });
@@ -211,7 +268,11 @@ test("access that every node's policy refuses is not granted", async () => {
   const node = (id: string, ceiling: string[]) =>
     putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', policy: { host_access: ceiling } });
   await node('a', ['read:/run']);
-  await refused(context, () => apply(context, [web], allow), /the policy of every node refuses it: a refuses write:\/run\/docker.sock/);
+  await refused(
+    context,
+    () => apply(context, [web], allow),
+    /the policy of every node refuses it: a refuses write:\/run\/docker.sock/,
+  );
   await node('b', ['write:/run']);
   await expect(apply(context, [web], allow), 0);
 });
@@ -226,7 +287,11 @@ test('an instance that is registered at loopback needs a grant for each port but
   await expect(apply(context, [instance, { ...instance, instance_id: 'db-2', port: 5433 }], allow), 0);
   const { access, spec_sha256: spec } = (await grantIn(context, 'db')) ?? {};
   assert.deepEqual([access, spec], [['loopback:8080'], undefined]);
-  await refused(context, () => apply(deployerOf(context), [{ ...db, extra_ports: [{ port: 2379 }] }]), /port 2379.*Ask an operator/s);
+  await refused(
+    context,
+    () => apply(deployerOf(context), [{ ...db, extra_ports: [{ port: 2379 }] }]),
+    /port 2379.*Ask an operator/s,
+  );
   await expect(
     apply(context, [
       { ...instance, service: 'plain' },
@@ -235,9 +300,18 @@ test('an instance that is registered at loopback needs a grant for each port but
     0,
   );
   assert.equal(await grantIn(context, 'plain'), null);
-  const revisionAt = async (key: string): Promise<number> => (await context.store.get(key)).kv?.modRevision ?? assert.fail(key);
-  assert.ok((await revisionAt(keyOf('demo', 'service', 'plain'))) < (await revisionAt(keyOf('demo', 'instance', 'plain', 'db-1'))));
-  await putAs(context, keyOf('demo', 'instance', 'plain', 'db-1'), { ...record, service: 'plain', state: 'ready', granted_for: 'tcp' });
+  const revisionAt = async (key: string): Promise<number> =>
+    (await context.store.get(key)).kv?.modRevision ?? assert.fail(key);
+  assert.ok(
+    (await revisionAt(keyOf('demo', 'service', 'plain'))) <
+      (await revisionAt(keyOf('demo', 'instance', 'plain', 'db-1'))),
+  );
+  await putAs(context, keyOf('demo', 'instance', 'plain', 'db-1'), {
+    ...record,
+    service: 'plain',
+    state: 'ready',
+    granted_for: 'tcp',
+  });
   const asHttp = { name: 'plain', protocol: 'http', ports: { http: 80 } };
   await refused(context, () => apply(deployerOf(context), [asHttp]), /port 5432.*Ask an operator/s);
 });
@@ -246,7 +320,10 @@ test('a stack asks once for all its services, before it writes one', async () =>
   const context = await cluster();
   const file = join(directory, 'compose.yaml');
   const services = 'setup: { image: setup }, web: { image: web, expose: [80], privileged: true, oom_score_adj: 1, ';
-  writeFileSync(file, `services: { ${services}depends_on: { setup: { condition: service_completed_successfully } } } }`);
+  writeFileSync(
+    file,
+    `services: { ${services}depends_on: { setup: { condition: service_completed_successfully } } } }`,
+  );
   const deploy = (...flags: string[]) => run(context, ['stack', 'deploy', 'shop', '-f', file, ...flags]);
   await expect(
     deploy('--dry-run'),
@@ -268,7 +345,11 @@ test("a deployer's dry run ends as the real command does", async () => {
   const quota = { kind: 'Quota', stack: 'shop' };
   for (const flags of [['--dry-run'], []]) {
     await refused(context, () => apply(deployer, [web], ...flags), /only an operator can grant it.*Ask an operator/s);
-    await refused(context, () => run(deployer, ['stack', 'deploy', 'shop', '-f', file, ...flags]), /only an operator can grant it/);
+    await refused(
+      context,
+      () => run(deployer, ['stack', 'deploy', 'shop', '-f', file, ...flags]),
+      /only an operator can grant it/,
+    );
     const [code, text] = await apply(deployer, [plain, quota], ...flags);
     assert.deepEqual([code === 0, /needs the role operator/.test(text)], [false, true], text);
     await expect(apply(deployer, [plain], ...flags), 0);
@@ -284,7 +365,11 @@ test('a wait fails at once without a grant, but not for a status that is older t
   const blocked = [{ reason: 'grant_missing', details, message: 'needs access', since: createdAt }];
   const status = { desired: 1, ready: 0, updated: 0, conditions: [], blocked, observed_mod_revision: observed };
   await putAs(context, keyOf('demo', 'service-status', 'web'), status);
-  await expect(settle(context, run(context, ['rollout', 'status', 'web', '--wait'])), 1, /grant_missing.*grant add web/s);
+  await expect(
+    settle(context, run(context, ['rollout', 'status', 'web', '--wait'])),
+    1,
+    /grant_missing.*grant add web/s,
+  );
   await expect(settle(context, apply(context, [web], allow, '--wait=5s')), 3);
 });
 
@@ -298,7 +383,11 @@ test('services that share a volume with a granted one are granted with it, and a
   assert.match(printed, /service\/plain asks for access to the machine:\n {2}- the cluster's volume data: /);
   assert.deepEqual((await grantIn(context))?.access, ['data:data', 'write:/run/docker.sock']);
   assert.equal((await apply(deployerOf(context), [trusting, { ...sharing, replicas: 2 }]))[0], 0);
-  for (const record of [{ ...sharing, name: 'third' }, withRun({ command: ['evil'] }, sharing), { ...sharing, name: 'web' }])
+  for (const record of [
+    { ...sharing, name: 'third' },
+    withRun({ command: ['evil'] }, sharing),
+    { ...sharing, name: 'web' },
+  ])
     assert.match((await apply(deployerOf(context), [record], allow)).join(), /^2,.*Ask an operator/s);
 });
 
@@ -307,7 +396,8 @@ test("a deployer's service is never granted along with the service whose volume 
   const answering = { ...plain, name: 'mon-other', stack: 'mon', aliases: ['updates.example'] };
   const both = { ...trusting, name: 'mon-web' };
   assert.equal((await apply(deployerOf(context), [sharing, answering]))[0], 0);
-  const refused = /^2,.*service\/mon-other uses name:updates.example; service\/plain uses data:data; nothing was written/s;
+  const refused =
+    /^2,.*service\/mon-other uses name:updates.example; service\/plain uses data:data; nothing was written/s;
   assert.match((await apply(context, [both], allow)).join(), refused);
   await putAs(context, keyOf('demo', 'service', 'mon-web'), both);
   assert.match((await run(context, ['grant', 'add', 'mon-web', allow])).join(), refused);
@@ -339,7 +429,11 @@ test('only an operator frees a service from the grant of its alias', async () =>
 
 test('a volume that a new grant reserves is no longer open to the later revisions of another service', async () => {
   const context = await cluster();
-  await putAs(context, keyOf('demo', 'grant', 'plain'), { service: 'plain', access: ['data:data'], later_revisions: true });
+  await putAs(context, keyOf('demo', 'grant', 'plain'), {
+    service: 'plain',
+    access: ['data:data'],
+    later_revisions: true,
+  });
   await apply(context, [sharing]);
   assert.match((await apply(context, [trusting], allow)).join(), /^2,.*service\/plain uses data:data/s);
   assert.equal((await apply(context, [trusting, sharing], allow))[0], 0);
@@ -358,7 +452,10 @@ test('a stack is granted as a whole: with its jobs, and without the services tha
   const waits = { init: { condition: 'service_completed_successfully' } };
   const services = { init: writer, web: { ...writer, volumes: ['data:/data', '/srv:/srv'], depends_on: waits } };
   assert.match((await deploy(services, allow)).join(), /^2,.*service\/shop-old uses data:shop_data/s);
-  assert.match((await deploy(services, allow, '--prune')).join(), /^0,.*grant\/shop-init created.*grant\/shop-web created/s);
+  assert.match(
+    (await deploy(services, allow, '--prune')).join(),
+    /^0,.*grant\/shop-init created.*grant\/shop-web created/s,
+  );
 });
 
 test('two operators grant unrelated services at the same time', async () => {
@@ -380,9 +477,15 @@ test('run needs a grant of its own: a deployer gets no access by it, and an inte
   const context = await cluster();
   const data = withRun({ volumes: [socket, { source: 'data', target: '/data' }] });
   await apply(context, [data], allow);
-  await putAs(context, keyOf('demo', 'service', 'plain'), withRun({ volumes: [{ source: 'data', target: '/data' }] }, plain));
+  await putAs(
+    context,
+    keyOf('demo', 'service', 'plain'),
+    withRun({ volumes: [{ source: 'data', target: '/data' }] }, plain),
+  );
   const keys = async (): Promise<string[]> => {
-    const lists = await Promise.all((['service', 'grant'] as const).map((kind) => context.store.list(prefixOf('demo', kind))));
+    const lists = await Promise.all(
+      (['service', 'grant'] as const).map((kind) => context.store.list(prefixOf('demo', kind))),
+    );
     return lists.flatMap(({ kvs }) => kvs.map(({ key }) => key));
   };
   const before = await keys();
@@ -405,12 +508,25 @@ test('run needs a grant of its own: a deployer gets no access by it, and an inte
   );
 });
 
-const tool: Service = { name: 'tool', protocol: 'http', ports: { http: 80 }, run: { driver: 'process', command: ['/opt/tool'] } };
+const tool: Service = {
+  name: 'tool',
+  protocol: 'http',
+  ports: { http: 80 },
+  run: { driver: 'process', command: ['/opt/tool'] },
+};
 
 test('a process and a module need a grant, which an operator confirms once', async () => {
   const context = await cluster();
-  const module = { kind: 'Job', name: 'report', run: { driver: 'wasi', command: ['/opt/a.wasm'], digest: `sha256:${'0'.repeat(64)}` } };
-  await refused(context, () => apply(deployerOf(context), [tool], allow), /a process outside of a container.*only an operator/s);
+  const module = {
+    kind: 'Job',
+    name: 'report',
+    run: { driver: 'wasi', command: ['/opt/a.wasm'], digest: `sha256:${'0'.repeat(64)}` },
+  };
+  await refused(
+    context,
+    () => apply(deployerOf(context), [tool], allow),
+    /a process outside of a container.*only an operator/s,
+  );
   await refused(context, () => apply(context, [module]), /a WebAssembly module outside of a container/);
   await refused(context, () => apply(context, [tool]), /--allow-host-access/);
   await expect(apply(context, [tool], allow), 0, /grant\/tool/);
@@ -420,7 +536,12 @@ test('a process and a module need a grant, which an operator confirms once', asy
 
 test("in a cluster for development, an operator's file grants a process without a question, but no other access", async () => {
   const context = await cluster();
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: createdAt, uid: 'uid00000' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'dev',
+    created_at: createdAt,
+    uid: 'uid00000',
+  });
   await refused(context, () => apply(deployerOf(context), [tool]), /only an operator/);
   await refused(context, () => apply(context, [withRun({ user: 'root' }, tool)]), /--allow-host-access/);
   await refused(context, () => apply(context, [tool], '--later-revisions'), /--allow-host-access/);
@@ -432,7 +553,11 @@ test("in a cluster for development, an operator's file grants a process without 
 test('for a record from etcdctl, why prints the key and the value of a grant that covers it', async () => {
   const context = await cluster();
   await putAs(context, keyOf('demo', 'service', 'tool'), { ...tool, placement: { roles: ['edge'] } });
-  const text = await expect(run(context, ['why', 'tool']), 0, /what executes.*grant add tool\n +only if you wrote this record yourself/);
+  const text = await expect(
+    run(context, ['why', 'tool']),
+    0,
+    /what executes.*grant add tool\n +only if you wrote this record yourself/,
+  );
   const [, key = '', value = ''] = /put the key (\S+)\n +with the value (.*)/.exec(text) ?? [];
   await putAs(context, key, JSON.parse(value) as Grant);
   await expect(run(context, ['grant', 'list']), 0, /tool +process .*covers/);

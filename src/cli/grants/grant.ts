@@ -32,7 +32,10 @@ export function addGrantCommands(program: Command): void {
     .run((context, service, { yes }) => revoke(context, service, yes));
 }
 
-const toneOf = { covers: 'good', outdated: 'warn', unused: 'dim', invalid: 'bad' } as const satisfies Record<ListedGrant['state'], Tone>;
+const toneOf = { covers: 'good', outdated: 'warn', unused: 'dim', invalid: 'bad' } as const satisfies Record<
+  ListedGrant['state'],
+  Tone
+>;
 
 async function list(context: Context): Promise<void> {
   printText(context, await context.ops.listGrants(), (grants) => {
@@ -49,7 +52,9 @@ async function list(context: Context): Promise<void> {
 
 async function add(context: Context, names: string[], flags: GrantFlags): Promise<number> {
   const services = names.map((name) => idOf('service', name));
-  const written = await withConsent(context, { ...flags, isStored: true }, (consent) => context.ops.addGrant({ services, ...consent }));
+  const written = await withConsent(context, { ...flags, isStored: true }, (consent) =>
+    context.ops.addGrant({ services, ...consent }),
+  );
   const shown = written.filter(({ action }) => action !== 'unchanged');
   if (shown.length === 0)
     for (const service of services) context.terminal.err(`service/${service} asks for no access that is not granted\n`);
@@ -68,7 +73,9 @@ async function revoke(context: Context, service: string, isConfirmed: boolean): 
   ];
   terminal.err(`${lines.join('\n')}\n`);
   if (!isConfirmed && !(await confirm(terminal, 'Revoke this grant?')))
-    throw new PhotonError('invalid_argument', 'the revocation is not confirmed; nothing was deleted', { next: 'To revoke it, add --yes' });
+    throw new PhotonError('invalid_argument', 'the revocation is not confirmed; nothing was deleted', {
+      next: 'To revoke it, add --yes',
+    });
   const deleted = await context.ops.revokeGrant({ service });
   printDeleted(context, deleted);
   return exitCodeOf(deleted);

@@ -1,4 +1,5 @@
-// The global options that say which cluster a command uses. Few users need them, so `explain connection` lists them instead of `--help`.
+// The global options that say which cluster a command uses. Few users need them, so `explain connection` lists them
+// instead of `--help`.
 import { programName } from './texts.ts';
 
 export const connectionOptions = [

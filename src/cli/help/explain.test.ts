@@ -20,7 +20,8 @@ async function run(...args: string[]): Promise<{ code: number; out: string; err:
 test('each compose file of a topic converts without a refused or ignored key, and each manifest is valid', async () => {
   const file = join(directory, 'compose.yaml');
   for (const [name, { compose, manifest }] of Object.entries(topics)) {
-    if (manifest !== undefined) assert.equal(parseManifests([{ file: name, text: manifest }], { clusterId: 'demo' }).length, 1);
+    if (manifest !== undefined)
+      assert.equal(parseManifests([{ file: name, text: manifest }], { clusterId: 'demo' }).length, 1);
     if (compose === undefined) continue;
     writeFileSync(file, compose);
     const { code, err } = await run('compose', 'convert', '--stack', 'shop', '-f', file);

@@ -1,4 +1,5 @@
-// explain [TOPIC | KIND[.FIELD…]]: shows how to do a task that has no command, or the fields of a record from its schema.
+// explain [TOPIC | KIND[.FIELD…]]: shows how to do a task that has no command, or the fields of a record from its
+// schema.
 import { type Command, Help } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
@@ -22,7 +23,8 @@ const indented = (text: string, indent: number): string => text.replaceAll(/^/gm
 
 function overview(): string {
   const rows = Object.entries({ ...topics, connection: { summary: 'connect from a laptop or a CI pipeline' } });
-  const kinds = (isOwn: boolean): string => wrap(allKinds.filter((kind) => isOperatorKind(kind) === isOwn).join(', '), 2);
+  const kinds = (isOwn: boolean): string =>
+    wrap(allKinds.filter((kind) => isOperatorKind(kind) === isOwn).join(', '), 2);
   return [
     `How to write a setting: ${programName} explain TOPIC\n${rows.map(([name, { summary }]) => `  ${name.padEnd(22)} ${summary}\n`).join('')}`,
     `The fields of a record: ${programName} explain KIND[.FIELD]\nKinds that users write:\n${kinds(true)}Other kinds, for \`get\`:\n${kinds(false)}`,
@@ -40,7 +42,8 @@ export function explain(subject: string): string {
   if (kind) return fieldText(kind, schemaOf(kind), fields);
   const ofService = pathsIn(schemaOf('service'), 'service').find((path) => path.endsWith(`.${name}`));
   const near =
-    ofService ?? nearest(first, [...Object.entries(topics).flatMap(([own, { aliases = [] }]) => [own, ...aliases]), ...allKinds]);
+    ofService ??
+    nearest(first, [...Object.entries(topics).flatMap(([own, { aliases = [] }]) => [own, ...aliases]), ...allKinds]);
   throw new PhotonError(
     'invalid_argument',
     `${JSON.stringify(subject)} is no topic and no kind of record${near ? `; did you mean ${near}?` : ''}`,
@@ -58,7 +61,9 @@ function topicText({ compose, examples = {}, fields = [], guides = [], manifest,
   ];
   return [
     wrap(text),
-    ...(compose === undefined ? [] : [`In compose.yaml, for \`${programName} stack deploy shop\`:\n${indented(compose, 2)}\n`]),
+    ...(compose === undefined
+      ? []
+      : [`In compose.yaml, for \`${programName} stack deploy shop\`:\n${indented(compose, 2)}\n`]),
     ...(manifest === undefined ? [] : [`In a file, for \`${programName} apply -f FILE\`:\n${indented(manifest, 2)}\n`]),
     ...commands,
     more.join(''),
@@ -74,7 +79,10 @@ function fieldsOf(schema: Schema): Map<string, Schema> {
 /** Returns the paths of all fields below a schema, the outer ones first. */
 function pathsIn(schema: Schema, path: string): string[] {
   const fields = [...fieldsOf(schema)];
-  return [...fields.map(([name]) => `${path}.${name}`), ...fields.flatMap(([name, field]) => pathsIn(field, `${path}.${name}`))];
+  return [
+    ...fields.map(([name]) => `${path}.${name}`),
+    ...fields.flatMap(([name, field]) => pathsIn(field, `${path}.${name}`)),
+  ];
 }
 
 function fieldText(path: string, schema: Schema, [next, ...rest]: readonly string[]): string {
@@ -83,9 +91,13 @@ function fieldText(path: string, schema: Schema, [next, ...rest]: readonly strin
     const field = fields.get(next);
     if (field) return fieldText(`${path}.${next}`, field, rest);
     const near = nearest(next, fields.keys());
-    throw new PhotonError('invalid_argument', `${path} has no field ${JSON.stringify(next)}${near ? `; did you mean ${near}?` : ''}`, {
-      next: `To list its fields: ${programName} explain ${path}`,
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `${path} has no field ${JSON.stringify(next)}${near ? `; did you mean ${near}?` : ''}`,
+      {
+        next: `To list its fields: ${programName} explain ${path}`,
+      },
+    );
   }
   const { required = [] } = resolveSchema(schema.items ?? schema);
   const rows = [...fields].map(([name, field]) => entry(name, field, required.includes(name), 2));
@@ -103,7 +115,10 @@ function entry(name: string, schema: Schema, isRequired: boolean, indent: number
     ...(isRequired ? ['required'] : []),
     ...(schema.default === undefined ? [] : [`default: ${JSON.stringify(schema.default)}`]),
   ];
-  return wrap(`${name} (${notes.join('; ')})`, indent) + (schema.description === undefined ? '' : wrap(schema.description, indent + 4));
+  return (
+    wrap(`${name} (${notes.join('; ')})`, indent) +
+    (schema.description === undefined ? '' : wrap(schema.description, indent + 4))
+  );
 }
 
 function typeOf({ enum: choices, items, properties, type = 'any' }: Schema): string {

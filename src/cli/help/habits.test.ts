@@ -61,7 +61,8 @@ test('each habit leads to commands that exist', () => {
       return isGroup ? line === `${words} --help` : `${line} `.startsWith(`${words} `);
     });
   for (const [pattern, habit] of Object.entries(habits))
-    for (const line of 'use' in habit ? habit.use : [habit.runs]) assert.ok(line === '--version' || exists(line), `${pattern}: ${line}`);
+    for (const line of 'use' in habit ? habit.use : [habit.runs])
+      assert.ok(line === '--version' || exists(line), `${pattern}: ${line}`);
 });
 
 test('a habit that would stop or delete something, or an option from elsewhere, names our command and exits with 2', async () => {
@@ -73,7 +74,8 @@ test('a habit that would stop or delete something, or an option from elsewhere, 
     'service rm web': /delete service SERVICE/,
     'stack rm shop': /Use: photoncloud-ctl stack delete STACK\n$/,
     'secret update --help': /there is no command secret update\. Use: photoncloud-ctl secret set NAME/,
-    'backup target show -h': /there is no command backup target show\. To list the commands: photoncloud-ctl backup target --help/,
+    'backup target show -h':
+      /there is no command backup target show\. To list the commands: photoncloud-ctl backup target --help/,
     'nonsense --help': /there is no command nonsense/,
     'secret rm key': /secret delete SECRET/,
     'secret create key hunter2': /^(?!.*hunter2).*--from-file FILE/,

@@ -1,12 +1,15 @@
 // What users type out of habit from Docker, Docker Compose, Swarm and kubectl.
-// Guarantees: a habit only replaces words of a command line, and hides none of our commands. A habit that would stop or delete a service
-// only names our command, whose meaning may differ.
+// Guarantees: a habit only replaces words of a command line, and hides none of our commands. A habit that would stop or
+// delete a service only names our command, whose meaning may differ.
 import type { CommandUnknownOpts as Command } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
 import { flagsIn } from '#cli/core/command.ts';
 import { programName } from './texts.ts';
 
-/** `runs`: our words, which replace the habit's. `ignores`: options that would change nothing. `use`: the commands to name instead. */
+/**
+ * `runs`: our words, which replace the habit's. `ignores`: options that would change nothing. `use`: the commands to
+ * name instead.
+ */
 export type Habit = { runs: string; ignores?: readonly string[] } | { use: readonly string[] };
 
 const use = (...commands: string[]): Habit => ({ use: commands });
@@ -52,7 +55,10 @@ export const habits: Readonly<Record<string, Habit>> = {
   'compose down|rm': use('stack delete STACK'),
   'compose ps': use('stack status STACK'),
   ...Object.fromEntries(
-    ['logs', 'pull', 'restart', 'start', 'stop'].map((verb) => [`compose ${verb}`, use(`stack ${verb} STACK [SERVICE]`)]),
+    ['logs', 'pull', 'restart', 'start', 'stop'].map((verb) => [
+      `compose ${verb}`,
+      use(`stack ${verb} STACK [SERVICE]`),
+    ]),
   ),
   ...Object.fromEntries(['cp', 'exec', 'run'].map((verb) => [`compose|container ${verb}`, { runs: verb }])),
   container: use('get instances', 'logs SERVICE', 'exec SERVICE COMMAND', 'stack --help'),
@@ -101,7 +107,10 @@ export const habits: Readonly<Record<string, Habit>> = {
   [`delete ${deployments}`]: remove,
   [`scale ${deployments} *`]: use('scale SERVICE=NUMBER'),
   ...Object.fromEntries(
-    ['history', 'restart', 'status', 'undo'].map((verb) => [`rollout ${verb} ${deployments} *`, use(`rollout ${verb} SERVICE`)]),
+    ['history', 'restart', 'status', 'undo'].map((verb) => [
+      `rollout ${verb} ${deployments} *`,
+      use(`rollout ${verb} SERVICE`),
+    ]),
   ),
   [`top ${pods}`]: { runs: 'top instances' },
   'top node': { runs: 'top nodes' },
@@ -119,7 +128,8 @@ export const habits: Readonly<Record<string, Habit>> = {
 /** Groups differ in their verb for this. */
 const removals = ['rm', 'remove', 'delete', 'revoke', 'end', 'logout'];
 
-const subcommand = (parent: Command, name: string | undefined): Command | undefined => parent.commands.find((one) => one.name() === name);
+const subcommand = (parent: Command, name: string | undefined): Command | undefined =>
+  parent.commands.find((one) => one.name() === name);
 
 /** Returns the positions of the words that are no options and no values of options, up to the first unknown option. */
 function leadingWords(program: Command, args: readonly string[]): number[] {
@@ -138,7 +148,9 @@ function leadingWords(program: Command, args: readonly string[]): number[] {
     const flags = flagsIn(name);
     const options = flags.map((flag) => known.find(({ long, short }) => [long, short].includes(flag)));
     if (!options[0]) break;
-    const valued = options.findIndex((option) => option?.required || (option?.optional && !args[at + 1]?.startsWith('-')));
+    const valued = options.findIndex(
+      (option) => option?.required || (option?.optional && !args[at + 1]?.startsWith('-')),
+    );
     if (valued === flags.length - 1 && value === undefined) at++;
   }
   return found;
@@ -154,28 +166,44 @@ function commandOf(parent: Command, words: readonly string[], depth = 0): { comm
 function habitOf(program: Command, words: readonly string[]): [length: number, Habit] | undefined {
   const [listed] = Object.entries(habits)
     .map(([pattern, habit]) => ({ parts: pattern.split(' '), habit }))
-    .filter(({ parts }) => parts.every((part, at) => at < words.length && (part === '*' || part.split('|').includes(words[at] ?? ''))))
+    .filter(({ parts }) =>
+      parts.every((part, at) => at < words.length && (part === '*' || part.split('|').includes(words[at] ?? ''))),
+    )
     .sort((a, b) => b.parts.length - a.parts.length);
   if (listed) return [listed.parts.length, listed.habit];
   const { command, depth } = commandOf(program, words);
   const [own, word = ''] = [words.slice(0, depth).join(' '), words[depth]];
   if (word === 'ls' && subcommand(command, 'list')) return [depth + 1, { runs: `${own} list` }];
-  const removal = depth > 0 && removals.includes(word) ? command.commands.find((one) => removals.includes(one.name())) : undefined;
+  const removal =
+    depth > 0 && removals.includes(word) ? command.commands.find((one) => removals.includes(one.name())) : undefined;
   return (
-    removal && [depth + 1, use([own, removal.name(), ...removal.registeredArguments.map((one) => one.name().toUpperCase())].join(' '))]
+    removal && [
+      depth + 1,
+      use([own, removal.name(), ...removal.registeredArguments.map((one) => one.name().toUpperCase())].join(' ')),
+    ]
   );
 }
 
-/** Translates `deployment/web` and `pod/ID` of kubectl. Returns undefined for other words, and in commands in which they may be paths. */
+/**
+ * Translates `deployment/web` and `pod/ID` of kubectl. Returns undefined for other words, and in commands in which they
+ * may be paths.
+ */
 function subjectOf(command: string, word: string): string | undefined {
   const [, kind = '', name] = /^([a-z]+)\/(\S+)$/.exec(word) ?? [];
-  const ours = deployments.split('|').includes(kind) ? 'service' : pods.split('|').includes(kind) ? 'instance' : undefined;
+  const ours = deployments.split('|').includes(kind)
+    ? 'service'
+    : pods.split('|').includes(kind)
+      ? 'instance'
+      : undefined;
   if (ours === undefined) return undefined;
   if (['get', 'describe', 'watch', 'why'].includes(command)) return `${ours}/${name}`;
   return /^(logs|exec|port-forward|rollout \w+)$/.test(command) ? name : undefined;
 }
 
-/** Throws `invalid_argument` if a group has no such command. With `--help`, commander would print the group's help, and succeed. */
+/**
+ * Throws `invalid_argument` if a group has no such command. With `--help`, commander would print the group's help, and
+ * succeed.
+ */
 function refuseUnknown(group: Command, own: readonly string[], word: string | undefined): void {
   if (word === undefined || group.commands.length === 0 || group.registeredArguments.length > 0) return;
   if (group.commands.some((one) => one.aliases().includes(word))) return;
@@ -191,9 +219,11 @@ export function translateHabits(program: Command, args: readonly string[]): read
   const { command, depth } = commandOf(program, words);
   if (words[depth] === 'help' && command.commands.length > 0) {
     const at = places[depth] ?? 0;
-    const isTopic = depth === 0 && words.length > 1 && !subcommand(program, words[1]) && !habitOf(program, words.slice(1));
+    const isTopic =
+      depth === 0 && words.length > 1 && !subcommand(program, words[1]) && !habitOf(program, words.slice(1));
     if (isTopic) return args.with(at, 'explain');
-    // Only the command's own words stay: after further ones, `--help` could be a value, or an argument of the program that `exec` runs.
+    // Only the command's own words stay: after further ones, `--help` could be a value, or an argument of the program
+    // that `exec` runs.
     const ours = translateHabits(program, words.toSpliced(depth, 1));
     return [...ours.slice(0, commandOf(program, ours).depth), '--help'];
   }
@@ -209,7 +239,9 @@ export function translateHabits(program: Command, args: readonly string[]): read
     const typed = words.slice(0, Math.min(length, 2)).join(' ');
     const problem = length > 2 ? `${typed} takes other arguments here` : `there is no command ${typed}`;
     const lines = habit.use.map((one) => `${habit.use.length > 1 ? '\n  ' : ' '}${programName} ${one}`);
-    throw new PhotonError('invalid_argument', problem, { next: `Use${habit.use.length > 1 ? ' one of:' : ':'}${lines.join('')}` });
+    throw new PhotonError('invalid_argument', problem, {
+      next: `Use${habit.use.length > 1 ? ' one of:' : ':'}${lines.join('')}`,
+    });
   }
   const replaced = places.slice(0, length);
   return args.flatMap((word, at) => {
@@ -237,7 +269,10 @@ const optionHints: Readonly<Record<string, string>> = {
   'audit list --user': 'Use --actor.',
 };
 
-/** Returns a line of advice if an error of the parser is about an option that users know from elsewhere; otherwise nothing. */
+/**
+ * Returns a line of advice if an error of the parser is about an option that users know from elsewhere; otherwise
+ * nothing.
+ */
 export function optionHint(command: Command, words: string, error: string): string {
   const flag = /^error: unknown option '([^'=]+)/.exec(error)?.[1];
   if (flag === undefined || command.commands.length > 0) return '';
@@ -248,7 +283,8 @@ export function optionHint(command: Command, words: string, error: string): stri
       ? 'This command asks only before it grants host access: see --allow-host-access.\n'
       : 'Omit it: this command needs no --yes.\n';
   }
-  if (['-f', '--force'].includes(flag) && command.options.some(({ long }) => long === '--yes')) return 'To confirm, use --yes.\n';
+  if (['-f', '--force'].includes(flag) && command.options.some(({ long }) => long === '--yes'))
+    return 'To confirm, use --yes.\n';
   const [, hint] =
     Object.entries(optionHints).find(([key]) => {
       const at = key.lastIndexOf(' ');

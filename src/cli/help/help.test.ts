@@ -51,7 +51,9 @@ test('each argument and each listed option is described, and no text describes a
   for (const command of commands) {
     const { options, registeredArguments: given } = command;
     const silent = [...given, ...options.filter((option) => !option.hidden)].filter((one) => one.description === '');
-    const unknown = Object.keys(commandTexts[wordsOf(command)]?.args ?? {}).filter((name) => !given.some((one) => one.name() === name));
+    const unknown = Object.keys(commandTexts[wordsOf(command)]?.args ?? {}).filter(
+      (name) => !given.some((one) => one.name() === name),
+    );
     assert.deepEqual([...silent.map((one) => one.name()), ...unknown], [], wordsOf(command));
   }
 });
@@ -62,7 +64,8 @@ test('each command has an example, which the parser accepts as that command', as
     const words = wordsOf(command);
     const lines = Object.values(commandTexts[words]?.examples ?? {});
     assert.ok(lines.length > 0 || !leaves.includes(command), `${words} has no example`);
-    for (const line of lines) assert.ok(`${await parse(line)} `.startsWith(`${words} `), `${line} is no example of ${words}`);
+    for (const line of lines)
+      assert.ok(`${await parse(line)} `.startsWith(`${words} `), `${line} is no example of ${words}`);
   }
   for (const line of Object.values(topics).flatMap(({ examples = {} }) => Object.values(examples))) await parse(line);
   for (const wrong of ['stack delete shop --force', 'scale web 3', 'logs', 'node drain node-1 --wait=soon'])

@@ -80,11 +80,17 @@ function formatHelp(command: Command, help: Help): string {
     ([purpose, line]) => `  # ${purpose}\n  ${exampleLine(line)}\n`,
   );
   const notes = [
-    ...(command.commands.length > 0 ? [`Each command has examples: ${programName} ${wordsOf(command)} COMMAND --help`] : []),
+    ...(command.commands.length > 0
+      ? [`Each command has examples: ${programName} ${wordsOf(command)} COMMAND --help`]
+      : []),
     ...guidesOf(command).map((guide) => `Guide on each node: ${guidePath(guide)}`),
     `For global options, such as -o json: ${programName} --help`,
   ];
-  return [standard, ...(examples.length > 0 ? [`Examples:\n${examples.join('\n')}`] : []), `${notes.join('\n')}\n`].join('\n');
+  return [
+    standard,
+    ...(examples.length > 0 ? [`Examples:\n${examples.join('\n')}`] : []),
+    `${notes.join('\n')}\n`,
+  ].join('\n');
 }
 
 const form: Partial<Help> = {
@@ -119,8 +125,10 @@ function arrange(parent: Command, words: string): void {
   const groups = Object.entries(layouts[words] ?? {});
   const places = groups.flatMap(([heading, names]) => names.split(' ').map((name) => ({ heading, name })));
   const order = groups.length > 0 ? places.map(({ name }) => `${words} ${name}`.trim()) : Object.keys(commandTexts);
-  const rank = (command: Command): number => (order.includes(wordsOf(command)) ? order.indexOf(wordsOf(command)) : order.length);
+  const rank = (command: Command): number =>
+    order.includes(wordsOf(command)) ? order.indexOf(wordsOf(command)) : order.length;
   const ranks = new Map(parent.commands.map((command) => [command, rank(command)]));
   (parent.commands as Command[]).sort((a, b) => (ranks.get(a) ?? 0) - (ranks.get(b) ?? 0));
-  for (const { heading, name } of places) parent.commands.find((command) => command.name() === name)?.helpGroup(`${heading}:`);
+  for (const { heading, name } of places)
+    parent.commands.find((command) => command.name() === name)?.helpGroup(`${heading}:`);
 }

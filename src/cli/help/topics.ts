@@ -17,7 +17,8 @@ export interface Topic {
   guides?: readonly string[];
 }
 
-const web = (lines: string): string => `services:\n  web:\n    image: example/web:1\n${lines.replaceAll(/^/gm, '    ')}`;
+const web = (lines: string): string =>
+  `services:\n  web:\n    image: example/web:1\n${lines.replaceAll(/^/gm, '    ')}`;
 
 /** The volume is external, so that a wrong name or node fails, and creates no empty one. */
 const rescue = (service: string, lines: string, path: string): string => `services:
@@ -62,7 +63,10 @@ x-photoncloud:
     aliases: ['env', 'environment'],
     text: '`environment`, `env_file` and .env work as with Docker Compose. The cluster stores the values encrypted.',
     compose: web('environment:\n  LOG_LEVEL: info'),
-    examples: { 'Change one without the file': 'echo debug | env set shop-web LOG_LEVEL', 'Print them': 'stack env shop' },
+    examples: {
+      'Change one without the file': 'echo debug | env set shop-web LOG_LEVEL',
+      'Print them': 'stack env shop',
+    },
     guides: ['environment-variables'],
   },
   secrets: {
@@ -104,7 +108,10 @@ x-photoncloud:
   backup: { schedule: "0 3 * * *", keep: { daily: 7, weekly: 4 } }`)}
 volumes:
   data:`,
-    examples: { 'Add a target': 'backup target add offsite https://s3.example.com/backups', 'See the backups': 'backup list' },
+    examples: {
+      'Add a target': 'backup target add offsite https://s3.example.com/backups',
+      'See the backups': 'backup list',
+    },
     fields: ['service.backup', 'cluster.backup'],
     guides: ['volume-backups'],
   },
@@ -124,7 +131,11 @@ volumes:
   'restore-rows': {
     summary: 'get some rows of a database back from a backup',
     text: 'Restore the backup into a new volume, and start a second server on it in a temporary stack. After `volume copy`, you have the volume and skip the restore. In the compose file, use the image and the mount path of your database, and replace old-db and node-2 with the new volume and its node, which the restore or the copy prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
-    compose: rescue('db', 'image: postgres:17\nhealthcheck: { test: pg_isready, interval: 2s }', '/var/lib/postgresql/data'),
+    compose: rescue(
+      'db',
+      'image: postgres:17\nhealthcheck: { test: pg_isready, interval: 2s }',
+      '/var/lib/postgresql/data',
+    ),
     examples: {
       'Restore into a new volume; nothing stops': 'backup restore shop-db --as old-db',
       'Start the temporary stack': 'stack deploy rescue --allow-host-access --wait',
@@ -180,7 +191,11 @@ x-photoncloud:
     x-photoncloud:
       schedule: { cron: "30 2 * * *", time_zone: Europe/Berlin }
       job: { deadline_s: 3600 }`,
-    examples: { 'See when it runs next': 'job list', 'Run it now': 'job run shop-report', 'Read its output': 'job logs shop-report' },
+    examples: {
+      'See when it runs next': 'job list',
+      'Run it now': 'job run shop-report',
+      'Read its output': 'job logs shop-report',
+    },
     fields: ['service.schedule', 'service.job'],
     guides: ['cron-jobs'],
   },
@@ -194,7 +209,10 @@ x-photoncloud:
     - { host: example.org }
     - { host: example.org, path: /admin, allow: [10.0.0.0/8] }
     - { host: www.example.org, redirect: { to: "https://example.org", permanent: true } }`),
-    examples: { 'Add a domain without the file': 'domain add shop-web shop.example.org', 'See the certificates': 'tls list' },
+    examples: {
+      'Add a domain without the file': 'domain add shop-web shop.example.org',
+      'See the certificates': 'tls list',
+    },
     fields: ['service.routes'],
     guides: ['routes', 'https'],
   },
@@ -311,8 +329,10 @@ roles:
     aliases: ['disaster-recovery'],
     text: 'Apps on other machines continue without a controller, but nothing can be changed. If the machine can start again, start it. Otherwise make sure that it stays off, and run these commands as root on a new machine with the package. You need the recovery key, and the location and the keys of the backup target. Writes after the last backups are lost, and users must log in again.',
     examples: {
-      'If no other machine runs, restore everything': 'install --restore https://s3.example.com/backups --machines-are-off',
-      'If others run, restore only the configuration, and answer no': 'install --restore https://s3.example.com/backups',
+      'If no other machine runs, restore everything':
+        'install --restore https://s3.example.com/backups --machines-are-off',
+      'If others run, restore only the configuration, and answer no':
+        'install --restore https://s3.example.com/backups',
       'Then connect the others over SSH, and follow the steps that it prints': 'cluster reconnect',
     },
     guides: ['disaster-recovery'],

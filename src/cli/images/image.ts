@@ -17,7 +17,9 @@ export function addImageCommands(program: Command, env: Environment): void {
     .run(async (context, image, { node: nodes }) => {
       const { terminal } = progressContext(context);
       const results = await withLocalDocker(env, context.signal, ({ find }) =>
-        follow(context.ops.pushImage({ image, nodes }, { findImage: find }), (event) => printStackEvent(terminal, event)),
+        follow(context.ops.pushImage({ image, nodes }, { findImage: find }), (event) =>
+          printStackEvent(terminal, event),
+        ),
       );
       printResult(context, results, () => {
         for (const { action: done, error = '', node_id: node } of results) {

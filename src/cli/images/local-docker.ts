@@ -35,20 +35,34 @@ export class LocalDocker {
     for (const output of [child.stdout, child.stderr]) output.setEncoding('utf8').on('data', print);
     const code = await this.#ended(child);
     if (code === 0) return (await this.find(image)).id;
-    throw new PhotonError('process_failed', `could not build ${image}: docker build exited with ${code}; nothing was written`, {
-      next: 'Its output above shows the cause',
-    });
+    throw new PhotonError(
+      'process_failed',
+      `could not build ${image}: docker build exited with ${code}; nothing was written`,
+      {
+        next: 'Its output above shows the cause',
+      },
+    );
   }
 
   /** Throws `invalid_argument`, and `process_failed` with Docker's message. */
   readonly find = async (name: string): Promise<LocalImage> => {
-    if (!imageReference.test(name)) throw new PhotonError('invalid_argument', `${JSON.stringify(name)} is not the name of an image`);
-    const info = await this.#output('read the settings of Docker', this.#start(dockerProgram, ['info', '--format', '{{json .}}']));
+    if (!imageReference.test(name))
+      throw new PhotonError('invalid_argument', `${JSON.stringify(name)} is not the name of an image`);
+    const info = await this.#output(
+      'read the settings of Docker',
+      this.#start(dockerProgram, ['info', '--format', '{{json .}}']),
+    );
     // With containerd's image store, Docker's id is that of a manifest, and changes with each build.
     const hasOtherIds = usesContainerdStore(JSON.parse(info) as StoreInfo);
     const next =
-      hasOtherIds && isImageId(name) ? "With containerd's image store, Docker has other ids: push the image by its name" : undefined;
-    const text = await this.#output(`find the image ${name}`, this.#start(dockerProgram, ['image', 'inspect', name]), next);
+      hasOtherIds && isImageId(name)
+        ? "With containerd's image store, Docker has other ids: push the image by its name"
+        : undefined;
+    const text = await this.#output(
+      `find the image ${name}`,
+      this.#start(dockerProgram, ['image', 'inspect', name]),
+      next,
+    );
     const [{ Architecture: arch, Id: own }] = JSON.parse(text) as [{ Id: string; Architecture?: string }];
     const open = (): Promise<SavedImage> => {
       const saved = this.#saved.get(own) ?? this.#save(own, name);
@@ -95,12 +109,18 @@ export class LocalDocker {
   async #output(task: string, child: ChildProcessWithoutNullStreams, next?: string): Promise<string> {
     const [code, output, problem] = await Promise.all([this.#ended(child), buffer(child.stdout), buffer(child.stderr)]);
     if (code === 0) return output.toString('utf8');
-    throw new PhotonError('process_failed', `could not ${task} on this machine: ${problem.toString('utf8').trim()}`, { next });
+    throw new PhotonError('process_failed', `could not ${task} on this machine: ${problem.toString('utf8').trim()}`, {
+      next,
+    });
   }
 }
 
 /** Closes it after `use`. */
-export async function withLocalDocker<R>(env: Environment, signal: AbortSignal, use: (docker: LocalDocker) => Promise<R>): Promise<R> {
+export async function withLocalDocker<R>(
+  env: Environment,
+  signal: AbortSignal,
+  use: (docker: LocalDocker) => Promise<R>,
+): Promise<R> {
   const docker = new LocalDocker(env, signal);
   try {
     return await use(docker);

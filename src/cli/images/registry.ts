@@ -32,7 +32,11 @@ export function addRegistryCommands(program: Command, stdin: () => Promise<Uint8
     .command('test <host>')
     .option('--stack <stack>', 'the login of this stack')
     .run(async (context, registry, { stack }) => {
-      printText(context, await context.ops.testLogin({ registry, stack }), (tested) => `login for ${loginTitle(tested)} accepted\n`);
+      printText(
+        context,
+        await context.ops.testLogin({ registry, stack }),
+        (tested) => `login for ${loginTitle(tested)} accepted\n`,
+      );
     });
   group
     .command('logout <host>')

@@ -11,7 +11,9 @@ export function addTlsCommands(program: Command): void {
     const header = ['HOST', 'NODE', 'TLS', 'STATE', 'EXPIRES', 'ISSUER', 'PROBLEM'];
     printTable(context, await context.ops.listHostCertificates(), header, (row) => cellsOf(row, context.clock.now()));
   });
-  tls.command('root').run(async (context) => printText(context, await context.ops.readInternalRoot(), ({ root_pem: pem }) => pem));
+  tls
+    .command('root')
+    .run(async (context) => printText(context, await context.ops.readInternalRoot(), ({ root_pem: pem }) => pem));
 }
 
 function cellsOf(
@@ -19,7 +21,11 @@ function cellsOf(
   nowMs: number,
 ): TableRow {
   const problem =
-    state === 'http_only' ? 'caddy.listen of the node has no port 443' : state === 'pending' ? '' : (problems[0]?.message ?? '');
+    state === 'http_only'
+      ? 'caddy.listen of the node has no port 443'
+      : state === 'pending'
+        ? ''
+        : (problems[0]?.message ?? '');
   const shownState = state === 'expired' || state === 'failed' ? ({ text: state, tone: 'bad' } as const) : state;
   return [host, node, tls, shownState, expiresAt === undefined ? '' : untilOf(expiresAt, nowMs), issuer, problem];
 }

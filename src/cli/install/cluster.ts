@@ -23,19 +23,27 @@ export function addClusterCommands(program: Command, env: Environment, stdin: ()
   const placeOf = async (options: { caDir?: string; passphraseFile?: string; sshUser?: string }): Promise<CaPlace> => ({
     ...options,
     env,
-    ca: options.caDir === undefined ? undefined : { dir: options.caDir, passphrase: await readPassphrase(env, options.passphraseFile) },
+    ca:
+      options.caDir === undefined
+        ? undefined
+        : { dir: options.caDir, passphrase: await readPassphrase(env, options.passphraseFile) },
   });
   withCa('backup')
     .argument('[file]', 'the file to write; by default CLUSTER-TIME.age')
     .option('--target <name>', 'also save it in this target for backups')
-    .option('--passphrase-file <file>', 'with --ca-dir: file with the passphrase of the CA keys (PHOTONCLOUD_CA_PASSPHRASE)')
+    .option(
+      '--passphrase-file <file>',
+      'with --ca-dir: file with the passphrase of the CA keys (PHOTONCLOUD_CA_PASSPHRASE)',
+    )
     .runDirect(async (context, file, options) => {
       const { backUp } = await import('#install/backup/backup.ts');
       const written = await backUp(context, { file, target: options.target }, await placeOf(options));
       printResult(context, written, ({ file: name, read_command: command, target }) => {
         context.terminal.out(`wrote ${name}: the store and the keys, encrypted for the recovery key\n`);
         if (command !== undefined)
-          context.terminal.out(`saved it in the target ${target}. To read it without the cluster: ${command} >${name}\n`);
+          context.terminal.out(
+            `saved it in the target ${target}. To read it without the cluster: ${command} >${name}\n`,
+          );
       });
     });
   withCa('recovery-key').runDirect(async (context, options) => {
@@ -43,7 +51,9 @@ export function addClusterCommands(program: Command, env: Environment, stdin: ()
     await (await import('#install/backup/backup.ts')).replaceRecoveryKey(context, await placeOf(options), (key) =>
       printText(context, key, () => recoveryKeyText(key.recovery_key)),
     );
-    context.terminal.err('The controllers write a backup for this key within five minutes. Earlier backups need the previous key.\n');
+    context.terminal.err(
+      'The controllers write a backup for this key within five minutes. Earlier backups need the previous key.\n',
+    );
   });
   addSealCommands(cluster, stdin);
   addRestoreCommands(cluster, env);
@@ -77,14 +87,17 @@ function printReconnected(context: DirectContext, { ip, isRestore, result, stepO
   if (result.failed.length > 0) err(failedText(result.failed, stepOnNode));
   printResult(context, result, ({ frozen, nodes, risks, steps }) => {
     out(nodes.map((id) => `node/${id} uses ${ip}\n`).join(''));
-    if (isRestore) out(frozen ? frozenText(risks) : 'The nodes run only what the backup knows: the cluster continues.\n');
+    if (isRestore)
+      out(frozen ? frozenText(risks) : 'The nodes run only what the backup knows: the cluster continues.\n');
     out(stepsText(steps, result.failed.length > 0 ? 'Only if those nodes stay unreachable, continue' : 'Next'));
   });
   return result.failed.length === 0 ? exitCodes.done : exitCodes.failed;
 }
 
 function failedText(failed: readonly string[], stepOnNode: string): string {
-  const deletions = failed.flatMap((name) => (name.startsWith('node/') ? `  photoncloud-ctl node delete ${name.slice(5)} --force\n` : []));
+  const deletions = failed.flatMap((name) =>
+    name.startsWith('node/') ? `  photoncloud-ctl node delete ${name.slice(5)} --force\n` : [],
+  );
   return [
     `\nCould not reconnect ${failed.join(', ')}. Fix that first, and run the same command again.\n`,
     deletions.length > 0 ? `If a machine no longer exists, delete its node:\n${deletions.join('')}` : '',
@@ -97,6 +110,9 @@ The cluster stays frozen, and its apps continue:
 ${risks.map((risk) => `  ${risk}\n`).join('')}`;
 
 function stepsText(steps: readonly RestoreStep[], heading = 'Next'): string {
-  const lines = steps.flatMap(({ commands, text }, at) => [`  ${at + 1}. ${text}:\n`, ...commands.map((command) => `       ${command}\n`)]);
+  const lines = steps.flatMap(({ commands, text }, at) => [
+    `  ${at + 1}. ${text}:\n`,
+    ...commands.map((command) => `       ${command}\n`),
+  ]);
   return steps.length === 0 ? '' : `\n${heading}:\n${lines.join('')}`;
 }

@@ -14,7 +14,8 @@ export function addControlPlaneCommands(program: Command, host: InstallHost, std
   const parent = program.command('control-plane');
   const load = () => import('#install/control-plane/change.ts');
   const { env } = host;
-  const overSsh = (name: string) => parent.command(name).option('--ssh-user <user>', 'user for machines that `node add` has not added');
+  const overSsh = (name: string) =>
+    parent.command(name).option('--ssh-user <user>', 'user for machines that `node add` has not added');
   overSsh('add')
     .argument('<machine...>', 'address, node id or SSH destination')
     .option('--etcd <file>', 'program to copy to the new machines (default: their installed etcd)')
@@ -28,12 +29,18 @@ export function addControlPlaneCommands(program: Command, host: InstallHost, std
     .runDirect(async (context, machine, options) =>
       showChange(context, (await load()).removeMachine({ ...context, env }, machine, options)),
     );
-  overSsh('sync').runDirect(async (context, options) => showChange(context, (await load()).addMembers({ ...context, env }, [], options)));
-  parent.command('list').runDirect(async (context) => printMembers(context, await (await load()).readControlPlane(context)));
+  overSsh('sync').runDirect(async (context, options) =>
+    showChange(context, (await load()).addMembers({ ...context, env }, [], options)),
+  );
+  parent
+    .command('list')
+    .runDirect(async (context) => printMembers(context, await (await load()).readControlPlane(context)));
   parent
     .command('step', { hidden: true })
     .description('run one step on this machine as root, for the other commands')
-    .runDirect(async (context) => (await import('#install/control-plane/steps.ts')).serveStep(context, host, await stdin()));
+    .runDirect(async (context) =>
+      (await import('#install/control-plane/steps.ts')).serveStep(context, host, await stdin()),
+    );
 }
 
 /** Prints the members after a change, or how to continue an interrupted one. Returns the exit code. */
@@ -47,16 +54,27 @@ export async function showChange(context: DirectContext, change: Promise<Control
   }
 }
 
-/** Prints the members, and returns the exit code. `plane` is undefined after a failed check, which the operator has seen. */
+/**
+ * Prints the members, and returns the exit code. `plane` is undefined after a failed check, which the operator has
+ * seen.
+ */
 function printMembers(context: DirectContext, plane: ControlPlane | undefined): number {
   if (!plane) return exitCodes.failed;
   const { terminal } = context;
   const { members, single_points: points, tolerated_losses: tolerance } = plane;
   printResult(context, plane, () => {
-    const cells = members.map((one) => [one.ip, one.node_id ?? '-', `${one.store} ${one.version ?? ''}`.trim(), one.state, one.controller]);
+    const cells = members.map((one) => [
+      one.ip,
+      one.node_id ?? '-',
+      `${one.store} ${one.version ?? ''}`.trim(),
+      one.state,
+      one.controller,
+    ]);
     terminal.out(renderTable(['ADDRESS', 'NODE', 'STORE', 'STATE', 'CONTROLLER'], cells, terminal.colour));
     const survives = tolerance > 0 ? `The store survives the loss of ${count(tolerance, 'machine')}.\n` : '';
-    terminal.out(`\n${points ? survives + describeSinglePoints(points) : 'The store has no quorum: apps continue, changes wait.\n'}`);
+    terminal.out(
+      `\n${points ? survives + describeSinglePoints(points) : 'The store has no quorum: apps continue, changes wait.\n'}`,
+    );
   });
   return tolerance < 0 ? exitCodes.failed : exitCodes.done;
 }

@@ -1,5 +1,5 @@
-// init: creates the cluster's record, its CA and its master key. In a store with TLS, also creates the certificates of the store and the
-// operator, and the permissions of all clients.
+// init: creates the cluster's record, its CA and its master key. In a store with TLS, also creates the certificates of
+// the store and the operator, and the permissions of all clients.
 // Guarantees: never overwrites a record or a file.
 import { randomUUID } from 'node:crypto';
 import { access, constants, stat, writeFile } from 'node:fs/promises';
@@ -52,7 +52,10 @@ export function addInitCommand(program: Command, env: Environment): void {
       '--environment <name>',
       'dev, stg, prod or test; determines the defaults of the service mesh; dev also grants processes without asking',
     )
-    .option('--service-range <cidr>', `IPv4 network of the services' virtual addresses (default: ${defaultServiceRange})`)
+    .option(
+      '--service-range <cidr>',
+      `IPv4 network of the services' virtual addresses (default: ${defaultServiceRange})`,
+    )
     .addOption(new Option('--wireguard-range <cidr>', 'for install, which has created the interface').hideHelp())
     .addOption(new Option('--allow-from <cidr...>', 'for install, whose agent keeps the rules of ufw').hideHelp())
     .option('--write-config <file>', 'new configuration file for photoncloud-ctl')
@@ -70,7 +73,8 @@ export async function init(context: DirectContext, options: InitOptions): Promis
   const record = newCluster(context, options);
   // With credentials, the store has an administrator already.
   const hasAdministrator = connection.certFile !== undefined || connection.username !== undefined;
-  if (storeDir !== undefined || (isSecure(endpoints) && !hasAdministrator)) return initSecured(context, options, record);
+  if (storeDir !== undefined || (isSecure(endpoints) && !hasAdministrator))
+    return initSecured(context, options, record);
   await refuseExisting(context);
   if (writeConfig !== undefined) await refuseToOverwrite(writeConfig);
   const generation = await writeRecords(context, options, record);
@@ -94,7 +98,8 @@ function checkEndpoints(endpoints: readonly string[], { insecure, storeDir }: In
   });
 }
 
-const isSecure = (endpoints: readonly string[]): boolean => endpoints.every((endpoint) => endpoint.startsWith('https:'));
+const isSecure = (endpoints: readonly string[]): boolean =>
+  endpoints.every((endpoint) => endpoint.startsWith('https:'));
 
 function newCluster(
   { clusterId, clock, endpoints }: DirectContext,
@@ -117,7 +122,11 @@ function newCluster(
 }
 
 /** Writes the records of the cluster and its CA. Returns the CA; undefined if `cert init` has created it already. */
-async function writeRecords(context: DirectContext, options: InitOptions, record: ClusterMeta): Promise<Generation | undefined> {
+async function writeRecords(
+  context: DirectContext,
+  options: InitOptions,
+  record: ClusterMeta,
+): Promise<Generation | undefined> {
   const { store, clusterId } = context;
   const write = { key: keyOf(clusterId, 'cluster'), value: encodeRecord(record), expect: 0 };
   if ((await store.get(keyOf(clusterId, 'ca'))).kv === undefined) {
@@ -129,12 +138,16 @@ async function writeRecords(context: DirectContext, options: InitOptions, record
   return undefined;
 }
 
-/** Creates the cluster in a store that only its own clients can use. If etcd lacks the certificates for that, only prepares them. */
+/**
+ * Creates the cluster in a store that only its own clients can use. If etcd lacks the certificates for that, only
+ * prepares them.
+ */
 async function initSecured(context: DirectContext, options: InitOptions, record: ClusterMeta): Promise<number> {
   const { caDir, passphrase, writeConfig, storeDir, out } = options;
   const { endpoints, connection, clusterId, terminal } = context;
   const configFile = writeConfig ?? context.configFile;
-  for (const file of [writeConfig, join(dirname(configFile), `${clusterId}.key`)]) if (file !== undefined) await refuseToOverwrite(file);
+  for (const file of [writeConfig, join(dirname(configFile), `${clusterId}.key`)])
+    if (file !== undefined) await refuseToOverwrite(file);
   // Loaded on demand, because they need the etcd client, which is most of ctl's code.
   const [{ asAdministrator }, { prepareMembers, turnRightsOn }] = await Promise.all([
     import('#install/store/admin.ts'),
@@ -143,7 +156,11 @@ async function initSecured(context: DirectContext, options: InitOptions, record:
   const generation = await nextGeneration(context, options, []);
   const source = { dir: caDir, passphrase };
   // Configured credentials are of another cluster.
-  const own: DirectContext = { ...context, configFile, connection: { endpoints, ...(connection.tls && { tls: connection.tls }) } };
+  const own: DirectContext = {
+    ...context,
+    configFile,
+    connection: { endpoints, ...(connection.tls && { tls: connection.tls }) },
+  };
   const create = (): Promise<number> =>
     asAdministrator(own, source, async (administrator) => {
       const { admin, access, storeCa, members } = administrator;

@@ -1,4 +1,5 @@
-// Command line definitions of `install` and `uninstall`, and of the hidden `machine`, which packages and SSH call. All load on demand.
+// Command line definitions of `install` and `uninstall`, and of the hidden `machine`, which packages and SSH call. All
+// load on demand.
 import { type Command, Option } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
@@ -15,12 +16,14 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
   program
     .command('install')
     .option('--ip <address>', 'address at which other machines reach this one (default: that of the default route)')
-    .addOption(new Option('--interface <name>', 'use the address of this interface, such as tailscale0').conflicts('ip'))
     .addOption(
-      new Option('--network <name>', 'how nodes reach each other; wireguard: across sites and NAT (default: direct)').choices([
-        'direct',
-        'wireguard',
-      ] as const),
+      new Option('--interface <name>', 'use the address of this interface, such as tailscale0').conflicts('ip'),
+    )
+    .addOption(
+      new Option(
+        '--network <name>',
+        'how nodes reach each other; wireguard: across sites and NAT (default: direct)',
+      ).choices(['direct', 'wireguard'] as const),
     )
     .option('--wireguard-range <cidr>', `IPv4 network of the WireGuard mesh (default: ${defaultWireguardRange})`)
     .option('--allow-from <cidr...>', 'networks that ufw admits to the store and the agents, besides the nodes')
@@ -35,11 +38,17 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     .addOption(csrOption().conflicts('dryRun'))
     .addOption(signedOption())
     .addOption(
-      new Option('--restore <source>', 'restore the cluster from a file, or from the location of a target, instead of creating one')
+      new Option(
+        '--restore <source>',
+        'restore the cluster from a file, or from the location of a target, instead of creating one',
+      )
         // The backup has these settings.
         .conflicts(['allowFrom', 'caCsr', 'environment', 'network', 'serviceRange', 'signedCa', 'wireguardRange']),
     )
-    .option('--machines-are-off', 'with --restore: state that all previous machines are off, and restore their services and volumes here')
+    .option(
+      '--machines-are-off',
+      'with --restore: state that all previous machines are off, and restore their services and volumes here',
+    )
     .addOption(
       new Option(
         '--drill',
@@ -52,7 +61,10 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     .option('--dry-run', 'check the machine and show the changes, write nothing', false)
     .runAlone(async (options) => {
       refuseConnectionFlags(program);
-      return (await import('#install/installer/install.ts')).install(host, { ...options, cluster: program.opts().cluster });
+      return (await import('#install/installer/install.ts')).install(host, {
+        ...options,
+        cluster: program.opts().cluster,
+      });
     });
   program
     .command('uninstall')
@@ -67,9 +79,13 @@ function refuseConnectionFlags(program: Command<[], GlobalFlags>): void {
   const { cluster: _cluster, output: _output, timeout: _timeout, ...others } = program.opts();
   const flag = program.options.find((option) => option.attributeName() in others)?.long;
   if (flag !== undefined)
-    throw new PhotonError('invalid_argument', `${flag} would have no effect: install uses only the cluster of this machine`, {
-      next: 'Omit the flag. To add this machine to another cluster, run there: photoncloud-ctl node token create',
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `${flag} would have no effect: install uses only the cluster of this machine`,
+      {
+        next: 'Omit the flag. To add this machine to another cluster, run there: photoncloud-ctl node token create',
+      },
+    );
 }
 
 function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost): void {
@@ -95,7 +111,9 @@ function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost
     .description('check and prepare this machine before it joins')
     .option('--ingress', 'it will serve routes', false)
     .option('--wireguard', 'its cluster has a WireGuard mesh', false)
-    .runAlone(async ({ ingress, wireguard }) => (await import('#install/machine/machine.ts')).prepare(host, ingress, wireguard));
+    .runAlone(async ({ ingress, wireguard }) =>
+      (await import('#install/machine/machine.ts')).prepare(host, ingress, wireguard),
+    );
   machine
     .command('reconnect <ip>')
     .description("point this machine's programs at the first machine of the cluster")

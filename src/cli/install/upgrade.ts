@@ -12,7 +12,10 @@ export function addUpgradeCommand(program: Command, env: Environment): void {
     .command('upgrade')
     .argument('[files...]', 'packages of the release, one for each architecture')
     .addOption(new Option('--rollback', 'roll back to the previous release').conflicts('finish'))
-    .option('--finish', 'raise the format of the cluster to that of the new release; no rollback is possible afterwards')
+    .option(
+      '--finish',
+      'raise the format of the cluster to that of the new release; no rollback is possible afterwards',
+    )
     .option('--ssh-user <name>', 'user on machines that node add did not add')
     .runDirect(async (context, files, { finish, rollback, sshUser }) => {
       if (files.length > 0 === (finish ?? rollback ?? false))

@@ -75,7 +75,12 @@ test('run prints data on stdout and progress on stderr; --detach does not wait; 
   const context = await contextWithJob({ output: 'json' });
   const running = ctl(context, 'job', 'run', 'report');
   await context.clock.advance(500);
-  await advance(context, { state: 'succeeded', exit_code: 0, tasks: [{ index: 0, state: 'succeeded', attempts: 1 }], ...times });
+  await advance(context, {
+    state: 'succeeded',
+    exit_code: 0,
+    tasks: [{ index: 0, state: 'succeeded', attempts: 1 }],
+    ...times,
+  });
   assert.equal(await settle(context, running), 0);
   assert.deepEqual((JSON.parse(context.printed.out) as { kind: string; state: string }).state, 'succeeded');
   assert.match(context.printed.err, /created/);
@@ -97,7 +102,12 @@ test('a run that is deleted during the wait is a failure; a service that is not 
   const [one] = await runsOf(context);
   await context.store.transact([], [{ type: 'delete', key: one?.key ?? '' }]);
   assert.equal(await settle(context, running), 1);
-  await putAs(context, keyOf('demo', 'service', 'web'), { name: 'web', ports: { http: 80 }, protocol: 'http', run: { image: 'x' } });
+  await putAs(context, keyOf('demo', 'service', 'web'), {
+    name: 'web',
+    ports: { http: 80 },
+    protocol: 'http',
+    run: { image: 'x' },
+  });
   await assert.rejects(ctl(context, 'job', 'run', 'web', '--detach'), { code: 'unsupported', exitCode: 2 });
   await assert.rejects(ctl(context, 'job', 'list', 'web'), { code: 'unsupported' });
   assert.equal((await runsOf(context)).length, 0);
@@ -176,16 +186,31 @@ const outputKey = (task: string, node = 'n1'): string => reportedKeyOf('demo', n
 
 test('logs prints one task unchanged, several with their numbers, or only the task of --task', async () => {
   const context = await contextWithJob();
-  const run: JobRun = { service: 'report', run_id: 'r', trigger: 'operator', created_at: '2026-12-01T00:00:00Z', state: 'running', tasks };
+  const run: JobRun = {
+    service: 'report',
+    run_id: 'r',
+    trigger: 'operator',
+    created_at: '2026-12-01T00:00:00Z',
+    state: 'running',
+    tasks,
+  };
   const runKey = keyOf('demo', 'job-run', 'report', 'r');
   await putAs(context, runKey, run);
   assert.equal(await ctl(context, 'job', 'logs', 'r'), 0);
   assert.deepEqual(context.printed, { out: '', err: 'no output yet\n' });
   await putAs(context, outputKey('0'), output);
-  await putAs(context, outputKey('0', 'n2'), { ...output, node_id: 'n2', attempt: 9, text: 'from a node without this task' });
+  await putAs(context, outputKey('0', 'n2'), {
+    ...output,
+    node_id: 'n2',
+    attempt: 9,
+    text: 'from a node without this task',
+  });
   await ctl(context, 'job', 'logs', 'r');
   assert.equal(context.printed.out, 'one\ntwo\n');
-  await putAs(context, runKey, { ...run, tasks: [...(tasks ?? []), { index: 1, state: 'running', attempts: 1, node_id: 'n1' }] });
+  await putAs(context, runKey, {
+    ...run,
+    tasks: [...(tasks ?? []), { index: 1, state: 'running', attempts: 1, node_id: 'n1' }],
+  });
   await putAs(context, outputKey('1'), { ...output, task: '1', text: 'other', cut: true });
   context.printed.out = '';
   await ctl(context, 'job', 'logs', 'report/r');
@@ -196,7 +221,11 @@ test('logs prints one task unchanged, several with their numbers, or only the ta
   assert.equal(context.printed.out, 'other\n');
   await assert.rejects(ctl(context, 'job', 'logs', 'r', '--task', '5'), { code: 'invalid_argument' });
   await putAs(context, keyOf('demo', 'job-run', 'report', 'a'), { ...run, run_id: 'a' });
-  await putAs(context, reportedKeyOf('demo', 'n1', 'job-output', 'report', 'a', '0'), { ...output, run_id: 'a', text: 'newest' });
+  await putAs(context, reportedKeyOf('demo', 'n1', 'job-output', 'report', 'a', '0'), {
+    ...output,
+    run_id: 'a',
+    text: 'newest',
+  });
   context.printed.out = '';
   for (const name of ['report', 'job/report']) await ctl(context, 'job', 'logs', name);
   assert.equal(context.printed.out, 'newest\nnewest\n');
@@ -205,7 +234,14 @@ test('logs prints one task unchanged, several with their numbers, or only the ta
 
 test('logs -f prints new output once, and ends with the run', async () => {
   const context = await contextWithJob();
-  const run: JobRun = { service: 'report', run_id: 'r', trigger: 'operator', created_at: '2026-12-01T00:00:00Z', state: 'running', tasks };
+  const run: JobRun = {
+    service: 'report',
+    run_id: 'r',
+    trigger: 'operator',
+    created_at: '2026-12-01T00:00:00Z',
+    state: 'running',
+    tasks,
+  };
   const runKey = keyOf('demo', 'job-run', 'report', 'r');
   await putAs(context, runKey, run);
   await putAs(context, outputKey('0'), output);
@@ -229,22 +265,39 @@ test('if the output window moves, logs continue at the same place or report the 
 });
 
 test('runs without tasks have a progress, and exit codes beyond one byte are replaced', () => {
-  assert.equal(runProgress({ service: 'a', run_id: 'b', trigger: 'operator', created_at: '' }).text, 'waiting for a controller');
+  assert.equal(
+    runProgress({ service: 'a', run_id: 'b', trigger: 'operator', created_at: '' }).text,
+    'waiting for a controller',
+  );
   assert.equal(runProgress(undefined).state, 'failed');
-  const run: JobRun = { service: 'a', run_id: 'b', trigger: 'operator', created_at: '', state: 'failed', ending: 'task_failed' };
+  const run: JobRun = {
+    service: 'a',
+    run_id: 'b',
+    trigger: 'operator',
+    created_at: '',
+    state: 'failed',
+    ending: 'task_failed',
+  };
   assert.deepEqual([exitCodeOfRun({ ...run, exit_code: -1 }), exitCodeOfRun({ ...run, exit_code: 255 })], [125, 255]);
 });
 
 test('kind Job: omitted fields get defaults, and the printed document can be applied again', async () => {
   const context = testContext();
-  const text = 'kind: Job\nname: report\nrun: { image: "report:1" }\nschedule: { cron: "30 2 * * *", time_zone: Europe/Berlin }\n';
+  const text =
+    'kind: Job\nname: report\nrun: { image: "report:1" }\nschedule: { cron: "30 2 * * *", time_zone: Europe/Berlin }\n';
   const apply = async (source: string): Promise<string[]> =>
-    (await writeChanges(context, await planChanges(context, parseManifests([{ file: 'f', text: source }], { clusterId: 'demo' })))).map(
-      ({ action }) => action,
-    );
+    (
+      await writeChanges(
+        context,
+        await planChanges(context, parseManifests([{ file: 'f', text: source }], { clusterId: 'demo' })),
+      )
+    ).map(({ action }) => action);
   assert.deepEqual(await apply(text), ['created']);
   const { kv } = await context.store.get(serviceKey);
-  assert.deepEqual(JSON.parse(kv?.value ?? ''), { ...job, schedule: { cron: '30 2 * * *', time_zone: 'Europe/Berlin' } });
+  assert.deepEqual(JSON.parse(kv?.value ?? ''), {
+    ...job,
+    schedule: { cron: '30 2 * * *', time_zone: 'Europe/Berlin' },
+  });
   const found = kv && parseEntry('demo', kv);
   assert.ok(found);
   const document = printable(found);
@@ -252,7 +305,10 @@ test('kind Job: omitted fields get defaults, and the printed document can be app
   assert.deepEqual(await apply(renderData('yaml', document)), ['unchanged']);
   assert.deepEqual(await apply(renderData('json', document)), ['unchanged']);
   // The text of the record in the store, as an input for put.
-  const [raw] = parseManifests([{ file: 'f', text: kv?.value ?? '' }], { clusterId: 'demo', expected: { kind: 'service' } });
+  const [raw] = parseManifests([{ file: 'f', text: kv?.value ?? '' }], {
+    clusterId: 'demo',
+    expected: { kind: 'service' },
+  });
   assert.equal((raw?.record as Service | undefined)?.kind, 'job');
 });
 
@@ -267,7 +323,13 @@ test('an invalid schedule and fields that only services have are refused with th
     return assert.fail(`accepted: ${text}`);
   };
   const head = 'kind: Job\nname: report\nrun: { image: "report:1" }\n';
-  assert.match(refused(`${head}schedule:\n  cron: "61 * * * *"\n`), /f\.yaml:5: service\/report: \$\.schedule\.cron must be five fields/);
-  assert.match(refused(`${head}schedule: { cron: "@daily", time_zone: Mars/Olympus }\n`), /\$\.schedule\.time_zone must be a time zone/);
+  assert.match(
+    refused(`${head}schedule:\n  cron: "61 * * * *"\n`),
+    /f\.yaml:5: service\/report: \$\.schedule\.cron must be five fields/,
+  );
+  assert.match(
+    refused(`${head}schedule: { cron: "@daily", time_zone: Mars/Olympus }\n`),
+    /\$\.schedule\.time_zone must be a time zone/,
+  );
   assert.match(refused(`${head}replicas: 2\n`), /\$\.replicas is for long-running services/);
 });

@@ -1,5 +1,6 @@
 // job run|list|logs|stop: starts, lists and stops runs of jobs, and prints their output.
-// Guarantees: prints output unchanged, with the task's number before each line if there are several tasks. Notes about it go to stderr.
+// Guarantees: prints output unchanged, with the task's number before each line if there are several tasks. Notes about
+// it go to stderr.
 import type { Command } from '@commander-js/extra-typings';
 import { scheduleOf } from '#model/jobs/defaults.ts';
 import { age, parseDuration } from '#model/core/duration.ts';
@@ -34,7 +35,9 @@ export function addJobCommands(program: Command): void {
     .command('logs <run>')
     .option('--task <number>', 'print only the output of this task', wholeNumber)
     .option('-f, --follow', 'also print new output, until the run has ended', false)
-    .runOnService((context, run, options) => (options.follow ? followLogs : printLogs)(context, { run, task: options.task }));
+    .runOnService((context, run, options) =>
+      (options.follow ? followLogs : printLogs)(context, { run, task: options.task }),
+    );
   job
     .command('stop <run>')
     .addOption(waitFlag())
@@ -82,12 +85,21 @@ async function stop(context: Context, name: string, timeoutMs?: number): Promise
 }
 
 async function printJobs(context: Context): Promise<void> {
-  printTable(context, await context.ops.listJobs(), ['JOB', 'SCHEDULE', 'ACTIVE', 'LAST RUN', 'STATE', 'AGE', 'NEXT'], (job) => {
-    const [schedule, last] = [scheduleOf(job), job.last_run];
-    const when = schedule ? `${schedule.cron} ${schedule.time_zone}${schedule.paused ? ' (paused)' : ''}` : '';
-    const lastRun = [last?.run_id ?? '', last ? stateCell(last.state ?? 'pending') : '', ageOf(last?.created_at, context.clock.now())];
-    return [job.job, when, String(job.active), ...lastRun, job.next_run_at ?? ''];
-  });
+  printTable(
+    context,
+    await context.ops.listJobs(),
+    ['JOB', 'SCHEDULE', 'ACTIVE', 'LAST RUN', 'STATE', 'AGE', 'NEXT'],
+    (job) => {
+      const [schedule, last] = [scheduleOf(job), job.last_run];
+      const when = schedule ? `${schedule.cron} ${schedule.time_zone}${schedule.paused ? ' (paused)' : ''}` : '';
+      const lastRun = [
+        last?.run_id ?? '',
+        last ? stateCell(last.state ?? 'pending') : '',
+        ageOf(last?.created_at, context.clock.now()),
+      ];
+      return [job.job, when, String(job.active), ...lastRun, job.next_run_at ?? ''];
+    },
+  );
 }
 
 async function printRuns(context: Context, job: string): Promise<void> {
@@ -95,7 +107,8 @@ async function printRuns(context: Context, job: string): Promise<void> {
   const header = ['RUN', 'STATE', 'TASKS', 'EXIT', 'TRIGGER', 'AGE', 'TOOK', 'MESSAGE'];
   printTable(context, await context.ops.listRuns({ job }), header, (run) => {
     if ('invalid' in run) return [run.key.split('/').at(-1) ?? '', { text: 'INVALID', tone: 'bad' }];
-    const tookMs = (parseTimestamp(run.ended_at ?? '') ?? clock.now()) - (parseTimestamp(run.started_at ?? '') ?? Number.NaN);
+    const tookMs =
+      (parseTimestamp(run.ended_at ?? '') ?? clock.now()) - (parseTimestamp(run.started_at ?? '') ?? Number.NaN);
     return [
       run.run_id,
       stateCell(run.state ?? 'pending'),
@@ -137,7 +150,11 @@ async function followLogs(context: Context, query: OutputQuery): Promise<void> {
   });
 }
 
-function printOutput({ terminal }: Context, query: OutputQuery, output: Pick<OutputEvent, 'task' | 'text' | 'tasks' | 'missed'>): void {
+function printOutput(
+  { terminal }: Context,
+  query: OutputQuery,
+  output: Pick<OutputEvent, 'task' | 'text' | 'tasks' | 'missed'>,
+): void {
   const { missed, task, tasks, text } = output;
   if (text === '') return;
   if (missed) terminal.err(`task ${task}: earlier output is missing\n`);

@@ -23,20 +23,24 @@ export function addRunCommand(program: Command, { env, streams }: { env: Environ
     .option('--no-deps', 'do not wait for the services that SERVICE depends on')
     .addOption(new Option('--rm').hideHelp())
     .addOption(allowFlag())
-    .runOnService(async (context, service, words, { allowHostAccess, deps, entrypoint, env: lines = [], tty, user, workdir }) => {
-      const variables = Object.fromEntries(lines.map((line) => line.split(/=(.*)/s, 2) as [string, string]));
-      const input = { service, command: words, entrypoint, env: variables, user, workdir, noDeps: !deps };
-      const request = { attach: true, ...(tty && terminalOf(streams, env)) } as const;
-      const attach = 'terminal' in request ? 'terminal' : 'pipes';
-      const ports = { converse: (channel: WebSocket) => converse(channel, request, streams) };
-      try {
-        return await run(context, { ...input, ...(!printsData(context) && { attach }) }, allowHostAccess, ports);
-      } catch (thrown) {
-        if (!NotAttached.is(thrown)) throw thrown;
-        printWarnings(context, { warnings: [`the command runs, but gets no input and no terminal: ${thrown.message}`] });
-        return run(context, input, allowHostAccess);
-      }
-    });
+    .runOnService(
+      async (context, service, words, { allowHostAccess, deps, entrypoint, env: lines = [], tty, user, workdir }) => {
+        const variables = Object.fromEntries(lines.map((line) => line.split(/=(.*)/s, 2) as [string, string]));
+        const input = { service, command: words, entrypoint, env: variables, user, workdir, noDeps: !deps };
+        const request = { attach: true, ...(tty && terminalOf(streams, env)) } as const;
+        const attach = 'terminal' in request ? 'terminal' : 'pipes';
+        const ports = { converse: (channel: WebSocket) => converse(channel, request, streams) };
+        try {
+          return await run(context, { ...input, ...(!printsData(context) && { attach }) }, allowHostAccess, ports);
+        } catch (thrown) {
+          if (!NotAttached.is(thrown)) throw thrown;
+          printWarnings(context, {
+            warnings: [`the command runs, but gets no input and no terminal: ${thrown.message}`],
+          });
+          return run(context, input, allowHostAccess);
+        }
+      },
+    );
 }
 
 function parseEntrypoint(text: string): string[] {
@@ -45,7 +49,12 @@ function parseEntrypoint(text: string): string[] {
   return words;
 }
 
-async function run(context: Context, input: Omit<OneOffInput, 'id'>, allowHostAccess: boolean, ports?: Ports): Promise<number> {
+async function run(
+  context: Context,
+  input: Omit<OneOffInput, 'id'>,
+  allowHostAccess: boolean,
+  ports?: Ports,
+): Promise<number> {
   const id = context.random.hex(3);
   const printer = new LogPrinter(context);
   const ended = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
@@ -57,7 +66,9 @@ async function run(context: Context, input: Omit<OneOffInput, 'id'>, allowHostAc
   );
   if (typeof ended === 'number') return ended;
   if (!ended && context.signal.aborted) return exitCodes.interrupted;
-  if (!ended) throw new PhotonError('not_found', 'the job of this command was deleted, or has lost its grant or its connection');
-  if (ended.exit_code === undefined && ended.message !== undefined) printWarnings(context, { warnings: [ended.message] });
+  if (!ended)
+    throw new PhotonError('not_found', 'the job of this command was deleted, or has lost its grant or its connection');
+  if (ended.exit_code === undefined && ended.message !== undefined)
+    printWarnings(context, { warnings: [ended.message] });
   return exitCodeOfRun(ended);
 }

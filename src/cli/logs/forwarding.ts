@@ -12,7 +12,8 @@ export function addLogForwardingCommands(program: Command, stdin: () => Promise<
     .addOption(new Option('--bearer', 'use a bearer token; read it from the terminal or stdin').conflicts('login'))
     .option('--tenant <id>', 'tenant of Loki')
     .run(async (context, url, { bearer, login: user, tenant }) => {
-      const read = async (prompt: string) => (await context.terminal.ask?.(prompt, true)) ?? new TextDecoder().decode(await stdin()).trim();
+      const read = async (prompt: string) =>
+        (await context.terminal.ask?.(prompt, true)) ?? new TextDecoder().decode(await stdin()).trim();
       const password = bearer ? await read('Token: ') : user === undefined ? undefined : await read('Password: ');
       const enabled = await context.ops.enableLogForwarding({ url, user, password, tenant });
       printWarnings(context, enabled);
@@ -22,7 +23,9 @@ export function addLogForwardingCommands(program: Command, stdin: () => Promise<
     const status = await context.ops.logForwardingStatus();
     printText(context, status, ({ problems, receiver }) => {
       const head = receiver ? `logs go to ${receiver.host} since ${receiver.since}` : 'logs are not forwarded';
-      return [head, ...problems.map(({ message, node_id: id }) => `${id}: ${message}`)].map((line) => `${visible(line)}\n`).join('');
+      return [head, ...problems.map(({ message, node_id: id }) => `${id}: ${message}`)]
+        .map((line) => `${visible(line)}\n`)
+        .join('');
     });
     return status.problems.length > 0 ? exitCodes.failed : exitCodes.done;
   });

@@ -18,8 +18,15 @@ export function addLogsCommand(program: Command): void {
 export function logOptions<Arguments extends unknown[]>(command: Command<Arguments>) {
   return command
     .option('-f, --follow', 'also print new output, also of new instances, until interrupted', false)
-    .option('--since <time>', 'print only output after this time, such as 10m or 2026-12-01T02:00:00Z, also of previous instances')
-    .addOption(new Option('--until <time>', 'print only output before this time, also of previous instances').conflicts('follow'))
+    .option(
+      '--since <time>',
+      'print only output after this time, such as 10m or 2026-12-01T02:00:00Z, also of previous instances',
+    )
+    .addOption(
+      new Option('--until <time>', 'print only output before this time, also of previous instances').conflicts(
+        'follow',
+      ),
+    )
     .option('-n, --tail <number>', 'print only this many last lines of each instance', lineCount)
     .option('-t, --timestamps', 'add the time of each line, as -o wide does', false)
     .option('--grep <text>', 'print only lines with this text, also of previous instances')
@@ -29,12 +36,17 @@ export function logOptions<Arguments extends unknown[]>(command: Command<Argumen
 type LogFlags = Omit<LogsInput, 'subjects'> & { timestamps: boolean };
 
 function lineCount(value: string): number {
-  if (!/^[0-9]{1,6}$/.test(value) || Number(value) > mostTail) throw new InvalidArgumentError(`Expected a number up to ${mostTail}.`);
+  if (!/^[0-9]{1,6}$/.test(value) || Number(value) > mostTail)
+    throw new InvalidArgumentError(`Expected a number up to ${mostTail}.`);
   return Number(value);
 }
 
 /** Prints the output of the subjects, and returns the exit code. */
-export async function logs(context: Context, subjects: string[], { timestamps, ...options }: LogFlags): Promise<number> {
+export async function logs(
+  context: Context,
+  subjects: string[],
+  { timestamps, ...options }: LogFlags,
+): Promise<number> {
   const printer = new LogPrinter(timestamps && context.output === 'table' ? { ...context, output: 'wide' } : context);
   const { failed } = await follow(context.ops.readLogs({ ...options, subjects }), (event) => printer.print(event));
   return failed ? exitCodes.failed : exitCodes.done;

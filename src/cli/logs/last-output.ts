@@ -10,7 +10,10 @@ import { safe } from './print.ts';
 
 const mostServices = 10;
 
-/** Shows a wait for services as `showWait` does. If it fails or times out, prints the last output of their failed instances on stderr. */
+/**
+ * Shows a wait for services as `showWait` does. If it fails or times out, prints the last output of their failed
+ * instances on stderr.
+ */
 export async function showWaitWithOutput(context: Context, wait: Wait, timeoutMs: number): Promise<number> {
   const { ops, terminal } = context;
   const { cause, code, outcome, unfinished = [] } = await followWait(context, wait, timeoutMs);
@@ -21,7 +24,9 @@ export async function showWaitWithOutput(context: Context, wait: Wait, timeoutMs
         ...unanswered.map(({ message }) => `${visible(message)}\n`),
         ...outputs.map((one) => textOf(terminal, one)),
       ],
-      (thrown: unknown) => [`could not read the last output of ${service}: ${visible(asPhotonError(thrown).explain())}\n`],
+      (thrown: unknown) => [
+        `could not read the last output of ${service}: ${visible(asPhotonError(thrown).explain())}\n`,
+      ],
     ),
   );
   terminal.err((await Promise.all(texts)).flat().join(''));
@@ -32,7 +37,8 @@ export async function showWaitWithOutput(context: Context, wait: Wait, timeoutMs
 export async function printLastOutput(context: Context, placed: readonly PlacedInstance[]): Promise<void> {
   // The API refuses the other fields of a record.
   const instances = placed.map(({ instance_id, node_id, service }) => ({ service, instance_id, node_id }));
-  for (const output of await context.ops.readLastOutput({ instances })) context.terminal.out(textOf(context.terminal, output));
+  for (const output of await context.ops.readLastOutput({ instances }))
+    context.terminal.out(textOf(context.terminal, output));
 }
 
 function textOf({ colour }: Terminal, { instance_id: id, lines }: LastOutput): string {

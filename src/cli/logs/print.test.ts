@@ -10,5 +10,6 @@ test('of the sequences for terminals in a line, only colours are kept', () => {
 });
 
 test('incomplete sequences are escaped', () => {
-  for (const part of [']', '[1;', ']8;']) assert.equal(safe(`\u001b${part}`.repeat(3), true), `\\u001b${part}`.repeat(3));
+  for (const part of [']', '[1;', ']8;'])
+    assert.equal(safe(`\u001b${part}`.repeat(3), true), `\\u001b${part}`.repeat(3));
 });

@@ -62,7 +62,10 @@ function nameOf({ instance_id: id, node_id: node, service }: PlacedInstance): st
 
 // oxlint-disable-next-line no-control-regex -- the sequences that set colours
 const colourSequence = /(\u001b\[[0-9;]{0,32}m)/;
-/** Each ends before the next one: `stripVTControlCharacters` of Node.js needs seconds for a line of incomplete sequences. */
+/**
+ * Each ends before the next one: `stripVTControlCharacters` of Node.js needs seconds for a line of incomplete
+ * sequences.
+ */
 // oxlint-disable-next-line no-control-regex -- as above
 const otherSequence = /\u001b(?:\[[0-?]*[ -/]*[@-~]|\][^\u0007\u001b]*(?:\u0007|\u001b\\))/g;
 

@@ -23,7 +23,14 @@ export function addRebalanceCommand(program: Command): void {
     .addOption(bandwidthFlag())
     .addOption(deleteAfterFlag())
     .addOption(
-      new Option('--cancel', 'cancel the rebalance').conflicts(['dryRun', 'wait', 'withData', 'withPaths', 'bandwidth', 'deleteAfter']),
+      new Option('--cancel', 'cancel the rebalance').conflicts([
+        'dryRun',
+        'wait',
+        'withData',
+        'withPaths',
+        'bandwidth',
+        'deleteAfter',
+      ]),
     )
     .run(async (context, names, { cancel, dryRun, wait, withData, ...flags }) => {
       if (cancel) return cancelAll(context, names);
@@ -37,14 +44,19 @@ export function addRebalanceCommand(program: Command): void {
 }
 
 async function cancelAll(context: Context, names: readonly string[]): Promise<number> {
-  if (names.length > 0) throw new PhotonError('invalid_argument', '--cancel ends the whole rebalance', { expected: 'no service' });
+  if (names.length > 0)
+    throw new PhotonError('invalid_argument', '--cancel ends the whole rebalance', { expected: 'no service' });
   printText(context, await context.ops.cancelRebalance(), ({ changed }) =>
     changed ? 'cancelled: instances that have moved stay on their new nodes\n' : 'there is nothing to cancel\n',
   );
   return exitCodes.done;
 }
 
-function printSteps({ terminal }: Context, { stays, steps, under_way: isUnderWay }: RebalanceSteps, isDryRun: boolean): void {
+function printSteps(
+  { terminal }: Context,
+  { stays, steps, under_way: isUnderWay }: RebalanceSteps,
+  isDryRun: boolean,
+): void {
   const rows = steps.map((step) => [slotsOfStep(step).join(', '), step.from, step.to, step.data_of ? 'moves' : '']);
   if (rows.length > 0) terminal.out(renderTable(['SLOT', 'FROM', 'TO', 'DATA'], rows, terminal.colour));
   for (const { problem, service } of stays) terminal.out(`${service} stays: ${visible(problem)}\n`);

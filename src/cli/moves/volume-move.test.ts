@@ -9,7 +9,12 @@ import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 const since = '2026-12-01T00:00:00Z';
 
 async function withData(context: TestContext): Promise<TestContext> {
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: since, uid: 'uid00000' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'dev',
+    created_at: since,
+    uid: 'uid00000',
+  });
   for (const [at, id] of ['a', 'b'].entries()) {
     await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: `10.0.0.${at + 1}`, api_port: 9102 });
     await putAlive(context, id);
@@ -56,7 +61,16 @@ test('each node drain replaces the options of the drain, and forgets its failed 
     return [node?.leave_data, node?.move_options];
   };
   assert.deepEqual(await optionsOf('drain', 'a', '--leave-data'), [true, undefined]);
-  const failed = { service: 'db', move_id: 'db-1', slot: 0, from: 'a', to: 'b', trigger: 'drain', created_at: since, phase: 'failed' };
+  const failed = {
+    service: 'db',
+    move_id: 'db-1',
+    slot: 0,
+    from: 'a',
+    to: 'b',
+    trigger: 'drain',
+    created_at: since,
+    phase: 'failed',
+  };
   await putAs(context, keyOf('demo', 'move', 'db', 'db-1'), failed);
   assert.deepEqual(await optionsOf('drain', 'a', '--with-paths'), [undefined, { with_paths: true }]);
   assert.deepEqual(await recordsOf(context, 'move'), []);
@@ -65,7 +79,9 @@ test('each node drain replaces the options of the drain, and forgets its failed 
 
 test('diff shows the move that a drain would start', async () => {
   const context = await withData(testContext());
-  const sources = [{ file: 'a.json', text: JSON.stringify({ kind: 'Node', node_id: 'a', ip: '10.0.0.1', intent: 'draining' }) }];
+  const sources = [
+    { file: 'a.json', text: JSON.stringify({ kind: 'Node', node_id: 'a', ip: '10.0.0.1', intent: 'draining' }) },
+  ];
   const { actions, blocked } = await context.ops.diffDocuments({ sources });
   assert.ok(actions.some(({ reason }) => reason === 'node a is draining; the data of db/0 moves to b'));
   assert.deepEqual(

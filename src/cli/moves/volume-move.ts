@@ -17,7 +17,10 @@ export function pathsFlag() {
 }
 
 export function bandwidthFlag() {
-  return new Option('--bandwidth <size>', 'copy at most this much per second while the services run, such as 20M').argParser((text) => {
+  return new Option(
+    '--bandwidth <size>',
+    'copy at most this much per second while the services run, such as 20M',
+  ).argParser((text) => {
     const bytes = parseBytes(text) ?? 0;
     if (bytes < 1024) throw new InvalidArgumentError('Expected a size from 1K, such as 20M.');
     return bytes;
@@ -25,7 +28,10 @@ export function bandwidthFlag() {
 }
 
 export function deleteAfterFlag() {
-  return new Option('--delete-after <time>', 'delete the outdated copy this long after the move; by default it stays').argParser((text) => {
+  return new Option(
+    '--delete-after <time>',
+    'delete the outdated copy this long after the move; by default it stays',
+  ).argParser((text) => {
     // It would mean seconds, where people mean days.
     if (Number(text) > 0) throw new InvalidArgumentError('Expected a time with its unit, such as 7d.');
     return parseDuration(text, '--delete-after');
@@ -57,7 +63,8 @@ export function addMoveCommands(volume: Command): void {
         printChange(context, await context.ops.cancelMove({ name }), texts);
         return exitCodes.done;
       }
-      if (to === undefined) throw new PhotonError('invalid_argument', 'the target is missing', { expected: '--to NODE, or --cancel' });
+      if (to === undefined)
+        throw new PhotonError('invalid_argument', 'the target is missing', { expected: '--to NODE, or --cancel' });
       const started = await context.ops.moveVolume({ name, to, machineIsOff, ...moveInputOf(flags) });
       printResult(context, started, ({ changed, move: { from, slots = [], volumes = [] } }) => {
         const what = `${volumes.join(', ') || name} from ${from} to ${to}, with ${slots.map(slotName).join(', ')}`;
@@ -79,11 +86,14 @@ function addCopyCommands(volume: Command): void {
     .requiredOption('--node <node>', 'the node with that copy')
     .addOption(yesFlag())
     .run(async (context, name, { node, yes }) => {
-      const started = await withConfirmation(context.terminal, yes, (confirm) => context.ops.chooseVolume({ name, node, confirm }));
+      const started = await withConfirmation(context.terminal, yes, (confirm) =>
+        context.ops.chooseVolume({ name, node, confirm }),
+      );
       printText(
         context,
         started,
-        ({ move: { from, volumes = [] } }) => `switching to ${volumes.join(', ')} on ${node}; the writes that it lacks stay on ${from}\n`,
+        ({ move: { from, volumes = [] } }) =>
+          `switching to ${volumes.join(', ')} on ${node}; the writes that it lacks stay on ${from}\n`,
       );
       return showWait(context, context.ops.waitMove({ move: started.id }), 0);
     });
@@ -99,7 +109,29 @@ function addCopyCommands(volume: Command): void {
 }
 
 function cellsOf(move: MoveView, nowMs: number): string[] {
-  const { bytes, copied_bytes: copied, created_at: createdAt, from = '', phase, problem = '', stop_s: stopS, switched_at: at, to } = move;
-  const size = copied === undefined ? bytesText(at === undefined ? undefined : bytes) : `${bytesText(copied)} of ${bytesText(bytes)}`;
-  return [slotName(move), from, to, phase, size, stopS === undefined ? '' : `${stopS}s`, ageOf(createdAt, nowMs), problem];
+  const {
+    bytes,
+    copied_bytes: copied,
+    created_at: createdAt,
+    from = '',
+    phase,
+    problem = '',
+    stop_s: stopS,
+    switched_at: at,
+    to,
+  } = move;
+  const size =
+    copied === undefined
+      ? bytesText(at === undefined ? undefined : bytes)
+      : `${bytesText(copied)} of ${bytesText(bytes)}`;
+  return [
+    slotName(move),
+    from,
+    to,
+    phase,
+    size,
+    stopS === undefined ? '' : `${stopS}s`,
+    ageOf(createdAt, nowMs),
+    problem,
+  ];
 }

@@ -15,7 +15,10 @@ test('init sets the service range and refuses an invalid one; a manifest without
   const out = mkdtempSync(join(tmpdir(), 'ctl-addresses-'));
   t.after(() => rmSync(out, { recursive: true, force: true }));
   const options = { caDir: join(out, 'ca'), environment: 'dev', out, insecure: false };
-  await assert.rejects(init(context, { ...options, serviceRange: '10.9.0.1/16' }), /\$\.service_range must be an IPv4 network/);
+  await assert.rejects(
+    init(context, { ...options, serviceRange: '10.9.0.1/16' }),
+    /\$\.service_range must be an IPv4 network/,
+  );
   assert.equal(await init(context, { ...options, serviceRange: '10.9.0.0/16' }), 0);
   const text = JSON.stringify({ kind: 'ClusterMeta', cluster_id: 'demo', environment: 'dev', epoch: 1 });
   await ctlWith(context, { input: text }, 'apply', '-f', '-');
@@ -28,7 +31,11 @@ test('get addresses lists all addresses, and describe service its own', async ()
   const released_at = new Date(context.clock.now() - 7_200_000).toISOString();
   await putAs(context, keyOf('demo', 'service', 'db'), { name: 'db', protocol: 'tcp', ports: { tcp: 5432 } });
   await putAs(context, keyOf('demo', 'service-address', '10.211.3.17'), { address: '10.211.3.17', service: 'db' });
-  await putAs(context, keyOf('demo', 'service-address', '10.211.3.18'), { address: '10.211.3.18', service: 'old', released_at });
+  await putAs(context, keyOf('demo', 'service-address', '10.211.3.18'), {
+    address: '10.211.3.18',
+    service: 'old',
+    released_at,
+  });
   await ctl(context, 'get', 'addresses');
   assert.match(context.printed.out, /ADDRESS +SERVICE +RELEASED\n10\.211\.3\.17 +db +-\n10\.211\.3\.18 +old +2h/);
   context.printed.out = '';

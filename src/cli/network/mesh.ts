@@ -1,4 +1,5 @@
-// mesh endpoints|policies|connections SERVICE, policy explain --live: shows calls on this machine as its sidecars and its kernel see them.
+// mesh endpoints|policies|connections SERVICE, policy explain --live: shows calls on this machine as its sidecars and
+// its kernel see them.
 import type { Command } from '@commander-js/extra-typings';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
@@ -49,16 +50,30 @@ function printEndpoints(
   { exists, endpoints, ways }: Pick<EndpointsView, 'exists' | 'endpoints' | 'ways'>,
 ): void {
   const rows = ways.map(
-    (way): TableRow => [way.source, way.endpoint, way.transport, `${way.latency_ms} ms`, String(way.under_way), stateOf(way)],
+    (way): TableRow => [
+      way.source,
+      way.endpoint,
+      way.transport,
+      `${way.latency_ms} ms`,
+      String(way.under_way),
+      stateOf(way),
+    ],
   );
-  const uncalled = endpoints.filter(({ instance_id: id }) => !ways.some(({ endpoint }) => endpoint.startsWith(`${id}@`)));
+  const uncalled = endpoints.filter(
+    ({ instance_id: id }) => !ways.some(({ endpoint }) => endpoint.startsWith(`${id}@`)),
+  );
   for (const { instance_id: id, ip, port, mesh_port: meshPort = port } of uncalled)
     rows.push(['', `${id}@${ip}:${meshPort}`, '', '', '', 'no recent calls']);
   if (ways.length > 0)
-    context.terminal.out(renderTable(['CALLER', 'ENDPOINT', 'TRANSPORT', 'LATENCY', 'ACTIVE', 'STATE'], rows, context.terminal.colour));
-  else if (endpoints.length > 0) context.terminal.out(`${service} has instances, but no service on this machine has called it recently\n`);
-  else if (exists) context.terminal.out(`no instance of ${service} is ready; for the reason: photoncloud-ctl why ${service}\n`);
-  else context.terminal.out(`no service on this machine has called ${service} recently, or ${service} does not exist\n`);
+    context.terminal.out(
+      renderTable(['CALLER', 'ENDPOINT', 'TRANSPORT', 'LATENCY', 'ACTIVE', 'STATE'], rows, context.terminal.colour),
+    );
+  else if (endpoints.length > 0)
+    context.terminal.out(`${service} has instances, but no service on this machine has called it recently\n`);
+  else if (exists)
+    context.terminal.out(`no instance of ${service} is ready; for the reason: photoncloud-ctl why ${service}\n`);
+  else
+    context.terminal.out(`no service on this machine has called ${service} recently, or ${service} does not exist\n`);
 }
 
 async function meshPolicies(context: Context, service: string, options: AgentOptions): Promise<void> {
@@ -75,9 +90,19 @@ async function meshConnections(context: Context, service: string, options: Agent
   const live = [...proxied.flat(), ...(await localConnectionsOf(context, dataDir, service))];
   printResult(context, live, () => {
     const now = context.clock.now();
-    const ageOf = (since: number | undefined): string => (since === undefined ? '' : `${Math.round((now - since) / 1000)} s`);
-    const rows = live.map(({ remote, side, since, source, target, transport }) => [side, source, target, transport, remote, ageOf(since)]);
-    context.terminal.out(renderTable(['SIDE', 'CALLER', 'TARGET', 'TRANSPORT', 'REMOTE', 'AGE'], rows, context.terminal.colour));
+    const ageOf = (since: number | undefined): string =>
+      since === undefined ? '' : `${Math.round((now - since) / 1000)} s`;
+    const rows = live.map(({ remote, side, since, source, target, transport }) => [
+      side,
+      source,
+      target,
+      transport,
+      remote,
+      ageOf(since),
+    ]);
+    context.terminal.out(
+      renderTable(['SIDE', 'CALLER', 'TARGET', 'TRANSPORT', 'REMOTE', 'AGE'], rows, context.terminal.colour),
+    );
   });
 }
 
@@ -89,11 +114,13 @@ async function localConnectionsOf({ terminal }: Context, dataDir: string, servic
     const networks = JSON.parse((await diskFiles.read(pathsOf(dataDir).networks)) ?? '[]') as UnitNetwork[];
     // Otherwise the agent forwards no calls, and the kernel may be unable to list any.
     if (networks.length === 0 || !(await canForward())) return [];
-    return withServices(networks, await listLocalConnections()).flatMap(({ connection: one, source, target }): LocalView[] => {
-      const call = { source, target, transport: `local ${one.protocol}` };
-      if (source === service) return [{ ...call, side: 'outbound', remote: `${one.target}:${one.targetPort}` }];
-      return target === service ? [{ ...call, side: 'inbound', remote: `${one.caller}:${one.callerPort}` }] : [];
-    });
+    return withServices(networks, await listLocalConnections()).flatMap(
+      ({ connection: one, source, target }): LocalView[] => {
+        const call = { source, target, transport: `local ${one.protocol}` };
+        if (source === service) return [{ ...call, side: 'outbound', remote: `${one.target}:${one.targetPort}` }];
+        return target === service ? [{ ...call, side: 'inbound', remote: `${one.caller}:${one.callerPort}` }] : [];
+      },
+    );
   } catch (thrown) {
     terminal.err(`warning: could not list the calls that stay in the kernel: ${asPhotonError(thrown).message}\n`);
     return [];
@@ -101,7 +128,12 @@ async function localConnectionsOf({ terminal }: Context, dataDir: string, servic
 }
 
 /** Prints how the sidecars of this machine secure calls from `source` to `target`. */
-export async function explainLive(context: Context, source: string, target: string, options: AgentOptions): Promise<void> {
+export async function explainLive(
+  context: Context,
+  source: string,
+  target: string,
+  options: AgentOptions,
+): Promise<void> {
   const { pairs, staleMs } = await policiesOf(context, options, target);
   const found = pairs.filter((one) => one.target === target && (one.source === source || one.source === '*'));
   printResult(context, { source, target, pairs: found, stale_ms: staleMs }, () => {
@@ -111,19 +143,30 @@ export async function explainLive(context: Context, source: string, target: stri
   });
 }
 
-async function dataDirOf({ clusterId }: Context, { agentConfig = defaultConfigFile, env }: AgentOptions): Promise<string> {
+async function dataDirOf(
+  { clusterId }: Context,
+  { agentConfig = defaultConfigFile, env }: AgentOptions,
+): Promise<string> {
   const { dataDir, cluster } = await readAgentSettings(agentConfig, env).catch((error: unknown) => {
-    throw new PhotonError('invalid_config', `could not query the sidecars of this machine: ${asPhotonError(error).message}`, {
-      where: agentConfig,
-      next: 'Run the command on a node, as root. If its agent has another configuration file, name it with --agent-config',
-      cause: error,
-    });
+    throw new PhotonError(
+      'invalid_config',
+      `could not query the sidecars of this machine: ${asPhotonError(error).message}`,
+      {
+        where: agentConfig,
+        next: 'Run the command on a node, as root. If its agent has another configuration file, name it with --agent-config',
+        cause: error,
+      },
+    );
   });
   if (cluster.cluster_id !== clusterId) {
-    throw new PhotonError('invalid_argument', `the agent on this machine belongs to cluster ${cluster.cluster_id}, not ${clusterId}`, {
-      where: agentConfig,
-      next: `Run the command on a node of ${clusterId}, or name the configuration file of its agent with --agent-config`,
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `the agent on this machine belongs to cluster ${cluster.cluster_id}, not ${clusterId}`,
+      {
+        where: agentConfig,
+        next: `Run the command on a node of ${clusterId}, or name the configuration file of its agent with --agent-config`,
+      },
+    );
   }
   return dataDir;
 }
@@ -148,13 +191,16 @@ function pairsTable(pairs: readonly PairView[], { terminal }: Context): string {
     target,
     `${side === 'inbound' ? 'accepts' : 'uses'} ${transports.join(', ')}`,
     rule,
-    access ? { text: `${access} by ${accessRule}`, tone: access === 'allow' ? ('good' as const) : ('bad' as const) } : '',
+    access
+      ? { text: `${access} by ${accessRule}`, tone: access === 'allow' ? ('good' as const) : ('bad' as const) }
+      : '',
   ]);
   return renderTable(['CALLER', 'TARGET', 'TRANSPORT', 'RULE', 'ACCESS'], rows, terminal.colour);
 }
 
 function warnStale({ terminal }: Context, staleMs: number): void {
-  if (staleMs > 0) terminal.err(`warning: the store is unreachable; these policies are ${Math.round(staleMs / 1000)} s old\n`);
+  if (staleMs > 0)
+    terminal.err(`warning: the store is unreachable; these policies are ${Math.round(staleMs / 1000)} s old\n`);
 }
 
 function stateOf({ failures, left_out_ms: excludedMs }: EndpointsView['ways'][number]): Cell {

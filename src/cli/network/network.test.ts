@@ -9,7 +9,11 @@ import { putWithLease } from '#store/testing/helpers.ts';
 /** Runs the command on two nodes that have a handshake, and returns its exit code and its output. */
 async function enable(policy: object): Promise<string> {
   const context = testContext();
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-01-01T00:00:00Z' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'prod',
+    created_at: '2026-01-01T00:00:00Z',
+  });
   for (const [at, name] of ['a', 'b'].entries()) {
     const [address, public_key] = [`10.212.0.${at + 1}`, `${name.repeat(42)}A=`];
     const wireguard = { public_key, connected: ['a', 'b'] };

@@ -1,4 +1,5 @@
-// network enable: turns on the WireGuard mesh for the containers of an installed cluster, and shows which nodes are connected.
+// network enable: turns on the WireGuard mesh for the containers of an installed cluster, and shows which nodes are
+// connected.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import { defaultWireguardRange } from '#model/network/wireguard.ts';
@@ -28,6 +29,7 @@ export function addNetworkCommands(program: Command): void {
 }
 
 function textOf({ changed, range, since_install: isFromInstall }: EnabledNetwork): string {
-  if (isFromInstall) return 'this cluster was installed with a WireGuard mesh; to try its paths: photoncloud-ctl doctor network\n';
+  if (isFromInstall)
+    return 'this cluster was installed with a WireGuard mesh; to try its paths: photoncloud-ctl doctor network\n';
   return `the WireGuard mesh ${range} is ${changed ? 'requested' : 'already requested'}; waiting for the nodes to connect\n`;
 }

@@ -1,4 +1,5 @@
-// peer add|list|delete: manages people's devices in the WireGuard mesh. A device's private key is created here, and only printed.
+// peer add|list|delete: manages people's devices in the WireGuard mesh. A device's private key is created here, and
+// only printed.
 import type { Command } from '@commander-js/extra-typings';
 import { keepaliveS, wireguardMtu } from '#model/network/wireguard.ts';
 import type { AddedDevice } from '#ops/network/devices.ts';
@@ -19,12 +20,16 @@ async function add(context: Context, name: string): Promise<void> {
   const { createWireguardKey, publicKeyOf } = await import('#platform/system/wireguard.ts');
   const privateKey = createWireguardKey();
   const added = await context.ops.addDevice({ name, publicKey: publicKeyOf(privateKey) });
-  printResult(context, { ...added, configuration: configurationOf(added, privateKey) }, ({ configuration, dashboards, ingress }) => {
-    context.terminal.out(configuration);
-    context.terminal.err(`Import this into WireGuard on the device. It has the private key, and is not shown again.
+  printResult(
+    context,
+    { ...added, configuration: configurationOf(added, privateKey) },
+    ({ configuration, dashboards, ingress }) => {
+      context.terminal.out(configuration);
+      context.terminal.err(`Import this into WireGuard on the device. It has the private key, and is not shown again.
   dashboard  ${dashboards.join(', ')}
   routes     ${ingress.length === 0 ? 'no node has the role ingress' : `let their host names resolve to ${ingress.join(', ')}`}\n`);
-  });
+    },
+  );
 }
 
 /** Returns the configuration for wg-quick and WireGuard's apps. */

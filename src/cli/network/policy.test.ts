@@ -23,33 +23,51 @@ const meta = { cluster_id: 'demo', environment: 'prod', created_at: '2026-01-01T
 beforeEach(async () => {
   context = testContext();
   await putAs(context, keyOf('demo', 'cluster'), meta);
-  for (const name of ['front', 'back', 'db']) await put('service', name, { name, protocol: 'http', ports: { http: 80 } });
+  for (const name of ['front', 'back', 'db'])
+    await put('service', name, { name, protocol: 'http', ports: { http: 80 } });
 });
 
 /** Node n1 has seen these calls for two days. */
 async function report(...calls: [source: string, target: string][]): Promise<void> {
   const now = context.clock.now();
   const seen = calls.map(([source, target]) => ({ source, target, last_seen: timestamp(now) }));
-  await put('calls', 'n1', { node_id: 'n1', since: timestamp(now - 172_800_000), updated_at: timestamp(now), calls: seen });
+  await put('calls', 'n1', {
+    node_id: 'n1',
+    since: timestamp(now - 172_800_000),
+    updated_at: timestamp(now),
+    calls: seen,
+  });
 }
 
 async function placed(service: string, node_id: string): Promise<void> {
-  const record = { instance_id: `${service}-0`, service, node_id, ip: '10.0.0.1', port: 80, mesh_port: 81, state: 'ready' };
+  const record = {
+    instance_id: `${service}-0`,
+    service,
+    node_id,
+    ip: '10.0.0.1',
+    port: 80,
+    mesh_port: 81,
+    state: 'ready',
+  };
   await putAs(context, keyOf('demo', 'instance', service, `${service}-0`), record);
 }
 
 /** Notes of `apply`. */
 async function notesOn(...documents: object[]): Promise<string[]> {
   const text = documents.map((document) => JSON.stringify(document)).join('\n---\n');
-  return (await planChanges(context, parseManifests([{ file: 'f', text }], { clusterId: 'demo' }))).flatMap(({ notes }) => notes);
+  return (await planChanges(context, parseManifests([{ file: 'f', text }], { clusterId: 'demo' }))).flatMap(
+    ({ notes }) => notes,
+  );
 }
 
 describe('policy explain', () => {
   it('says that no policy applies on a network of Docker', async () => {
     const run = { image: 'app', external_networks: [{ name: 'proxy' }] };
-    for (const name of ['front', 'back']) await put('service', name, { name, protocol: 'http', ports: { http: 80 }, run });
+    for (const name of ['front', 'back'])
+      await put('service', name, { name, protocol: 'http', ports: { http: 80 }, run });
     await put('policy', 'no', { ...pair('no', 'front', 'back'), access: 'deny' });
-    for (const node_id of ['n1', 'n2']) await putAs(context, keyOf('demo', 'node', node_id), { node_id, ip: '10.0.0.1' });
+    for (const node_id of ['n1', 'n2'])
+      await putAs(context, keyOf('demo', 'node', node_id), { node_id, ip: '10.0.0.1' });
     await placed('front', 'n1');
     for (const node of ['n2', 'n1']) {
       await placed('back', node);
@@ -67,14 +85,30 @@ describe('policy explain', () => {
     const remoteWith = async (connected: string[], conditions: object[] = []): Promise<string | undefined> => {
       const public_key = `${'A'.repeat(43)}=`;
       for (const node_id of ['n1', 'n2'])
-        await putAs(context, keyOf('demo', 'node', node_id), { node_id, ip: '10.0.0.1', wireguard: { public_key, connected }, conditions });
+        await putAs(context, keyOf('demo', 'node', node_id), {
+          node_id,
+          ip: '10.0.0.1',
+          wireguard: { public_key, connected },
+          conditions,
+        });
       await ctl(context, 'policy', 'explain', 'front', 'db');
       return context.printed.out.match(/(?<=remote +)\S.*/g)?.at(-1);
     };
-    const outside = { type: 'outside_range', reason: 'outside_range', message: 'front is not routed', since: meta.created_at };
+    const outside = {
+      type: 'outside_range',
+      reason: 'outside_range',
+      message: 'front is not routed',
+      since: meta.created_at,
+    };
     assert.match((await remoteWith(['n1', 'n2'])) ?? '', /WireGuard encrypts/);
-    assert.equal(await remoteWith([]), 'calls by name pass the sidecars; WireGuard has no direct path between n1 and n2');
-    assert.equal(await remoteWith(['n1', 'n2'], [outside]), 'calls by name pass the sidecars; node n1: front is not routed');
+    assert.equal(
+      await remoteWith([]),
+      'calls by name pass the sidecars; WireGuard has no direct path between n1 and n2',
+    );
+    assert.equal(
+      await remoteWith(['n1', 'n2'], [outside]),
+      'calls by name pass the sidecars; node n1: front is not routed',
+    );
   });
 
   it('shows how a call is secured, whether it is allowed, and both rules', async () => {
@@ -119,7 +153,10 @@ describe('policy explain', () => {
     await put('policy', 'open', { ...pair('open', '*', 'back'), mode: 'disabled', mtls_required: false });
     await put('policy', 'no', { ...pair('no', 'db', 'back'), access: 'deny' });
     await ctl(context, 'policy', 'explain', 'front', 'back');
-    assert.match(context.printed.out, /access {4}denied by policy no \(db → back\); with plain the caller has no identity\n/);
+    assert.match(
+      context.printed.out,
+      /access {4}denied by policy no \(db → back\); with plain the caller has no identity\n/,
+    );
   });
 });
 
@@ -173,7 +210,10 @@ describe('apply', () => {
     for (const [rest, problem] of [
       [{}, /\$\.mode is missing: a policy needs mode and mtls_required, or only access/],
       [{ access: 'allow', mode: 'strict' }, /\$\.mtls_required is missing/],
-      [{ source_service: 'port-forward', mode: 'strict', mtls_required: true }, /\$\.mode has no effect for port-forward/],
+      [
+        { source_service: 'port-forward', mode: 'strict', mtls_required: true },
+        /\$\.mode has no effect for port-forward/,
+      ],
     ] as const)
       await assert.rejects(notesOn({ kind: 'MTLSPolicy', ...pair('p', 'front', 'back'), ...rest }), problem);
   });
@@ -211,7 +251,14 @@ describe('apply', () => {
 
   it('takes a common network for an allowed call, and warns that a deny with * leaves it open', async () => {
     await putAs(context, keyOf('demo', 'cluster'), { ...meta, mesh_access: 'deny' });
-    const db = { kind: 'Service', name: 'shop-db', stack: 'shop', protocol: 'tcp', ports: { tcp: 80 }, run: { image: 'x' } };
+    const db = {
+      kind: 'Service',
+      name: 'shop-db',
+      stack: 'shop',
+      protocol: 'tcp',
+      ports: { tcp: 80 },
+      run: { image: 'x' },
+    };
     const web = { ...db, name: 'shop-web', upstreams: [{ service: 'shop-db', bind: 9000 }] };
     assert.deepEqual(await notesOn(web, db), []);
     assert.deepEqual(await notesOn({ kind: 'MTLSPolicy', ...pair('p', '*', 'shop-db'), access: 'deny' }, db), [

@@ -1,4 +1,5 @@
-// policy explain SOURCE TARGET: shows how a call between two services is secured, whether it is allowed, and by which rules.
+// policy explain SOURCE TARGET: shows how a call between two services is secured, whether it is allowed, and by which
+// rules.
 // policy suggest: prints the policies that allow the calls of the last day.
 import type { Command } from '@commander-js/extra-typings';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
@@ -18,7 +19,10 @@ export function addPolicyCommands(program: Command, env: Environment): void {
     .addArgument(idArgument('service', '<source>'))
     .addArgument(idArgument('service', '<target>'))
     .option('--live', 'ask the sidecars of this machine instead of evaluating the records', false)
-    .option('--agent-config <file>', `with --live: configuration file of the agent on this machine; default ${defaultConfigFile}`)
+    .option(
+      '--agent-config <file>',
+      `with --live: configuration file of the agent on this machine; default ${defaultConfigFile}`,
+    )
     .run(
       (context, source, target, { live, agentConfig }) =>
         live ? explainLive(context, source, target, { agentConfig, env }) : explain(context, source, target),
@@ -39,14 +43,25 @@ async function explain(context: Context, source: string, target: string): Promis
 const betweenNodes = {
   wireguard:
     'on a direct path, WireGuard encrypts TCP and UDP calls, and the firewalls of both nodes check them; HTTP and gRPC pass the sidecars',
-  sidecars: "calls by name pass the sidecars; a container's address cannot be called without photoncloud-ctl network enable",
+  sidecars:
+    "calls by name pass the sidecars; a container's address cannot be called without photoncloud-ctl network enable",
 };
 
 function linesOf(explanation: AccessExplanation | CallExplanation): string[] {
   const isAllowed = explanation.access === 'allow';
   const access = `access    ${isAllowed ? 'allowed' : 'denied'} by ${explanation.access_rule}`;
   if (!('mode' in explanation)) return [access];
-  const { source, target, rule, mode, mtls_required: mtlsRequired, speaks, accepts, identified, enforced } = explanation;
+  const {
+    source,
+    target,
+    rule,
+    mode,
+    mtls_required: mtlsRequired,
+    speaks,
+    accepts,
+    identified,
+    enforced,
+  } = explanation;
   const { between_nodes: network, local_node: node, remote_problem: problem } = explanation;
   const where = node === undefined ? `if all ready instances of ${target} are on the caller's node` : `on ${node}`;
   const unenforced = `${target} has no sidecar (mesh_mode none): nothing enforces its access, and calls to it are in plaintext`;
@@ -57,7 +72,9 @@ function linesOf(explanation: AccessExplanation | CallExplanation): string[] {
     `inbound   ${target} accepts ${accepts.join(', ')}`,
     ...(explanation.local ? [`local     ${where}, TCP and UDP calls stay in the kernel and are not encrypted`] : []),
     ...(explanation.local_problem === undefined ? [] : [`local     no; ${explanation.local_problem}`]),
-    ...(network ? [`remote    ${problem === undefined ? betweenNodes[network] : `calls by name pass the sidecars; ${problem}`}`] : []),
+    ...(network
+      ? [`remote    ${problem === undefined ? betweenNodes[network] : `calls by name pass the sidecars; ${problem}`}`]
+      : []),
     isAllowed || identified ? access : `${access}; with ${speaks} the caller has no identity`,
     ...(enforced ? [] : [`${unenforced}${mode === 'strict' ? ', which strict mode refuses' : ''}`]),
   ];
@@ -69,7 +86,9 @@ async function suggest(context: Context): Promise<void> {
   const { policies, all_allowed: allAllowed, warnings } = await context.ops.suggestMissingPolicies();
   const documents = policies.map(({ record }) => record);
   printResult(context, documents, () =>
-    terminal.out(policies.map(({ record, nodes }) => `# seen by ${nodes.join(', ')}\n${renderData('yaml', record)}`).join('---\n')),
+    terminal.out(
+      policies.map(({ record, nodes }) => `# seen by ${nodes.join(', ')}\n${renderData('yaml', record)}`).join('---\n'),
+    ),
   );
   if (allAllowed) terminal.err('policies already allow all calls of the last day\n');
   for (const warning of warnings) terminal.err(`warning: ${warning}\n`);

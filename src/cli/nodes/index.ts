@@ -21,9 +21,14 @@ export function addNodeCommands(program: Command, env: Environment, join: () => 
   const parent = program.command('node');
   parent
     .command('list')
-    .option('--pending [machine]', 'list the machines that wait for an approval instead, or find one by its host name, key, id or address')
+    .option(
+      '--pending [machine]',
+      'list the machines that wait for an approval instead, or find one by its host name, key, id or address',
+    )
     .run((context, { pending }) =>
-      pending === undefined ? get(context, { kind: 'node' }) : listPending(context, pending === true ? undefined : pending),
+      pending === undefined
+        ? get(context, { kind: 'node' })
+        : listPending(context, pending === true ? undefined : pending),
     );
   addJoinCommands(parent, env, join);
   const command = (name: string) => parent.command(name).addArgument(idArgument('node', '<node>'));
@@ -37,19 +42,33 @@ export function addNodeCommands(program: Command, env: Environment, join: () => 
     });
   });
   command('uncordon').run(async (context, node) => {
-    printChange(context, await context.ops.uncordonNode({ node }), { done: 'active again', already: 'is active already' });
+    printChange(context, await context.ops.uncordonNode({ node }), {
+      done: 'active again',
+      already: 'is active already',
+    });
   });
   command('resume').run(async (context, node) => {
-    printChange(context, await context.ops.resumeNode({ node }), { done: 'resumed: it may write again', already: 'is not suspended' });
+    printChange(context, await context.ops.resumeNode({ node }), {
+      done: 'resumed: it may write again',
+      already: 'is not suspended',
+    });
   });
   command('drain')
     .addOption(waitFlag())
     .option('--force', 'even if many nodes are lost', false)
-    .addOption(new Option('--leave-data', 'move no data: instances with data stay').conflicts(['withPaths', 'bandwidth', 'deleteAfter']))
+    .addOption(
+      new Option('--leave-data', 'move no data: instances with data stay').conflicts([
+        'withPaths',
+        'bandwidth',
+        'deleteAfter',
+      ]),
+    )
     .addOption(pathsFlag())
     .addOption(bandwidthFlag())
     .addOption(deleteAfterFlag())
-    .run((context, node, { force, leaveData, wait, ...flags }) => drain(context, { node, force, leaveData, ...moveInputOf(flags) }, wait));
+    .run((context, node, { force, leaveData, wait, ...flags }) =>
+      drain(context, { node, force, leaveData, ...moveInputOf(flags) }, wait),
+    );
   addRebootCommand(parent);
   addUpdateOsCommand(parent);
   command('leave')
@@ -65,19 +84,28 @@ async function label(context: Context, node: string, words: readonly string[]): 
   const others = words.filter((word) => !word.includes('='));
   const unclear = others.find((word) => !word.endsWith('-'));
   if (unclear !== undefined)
-    throw new PhotonError('invalid_argument', `${JSON.stringify(unclear)} is no label`, { expected: 'NAME=VALUE, or NAME- to remove it' });
-  const result = await context.ops.labelNode({ node, set: Object.fromEntries(set), remove: others.map((word) => word.slice(0, -1)) });
+    throw new PhotonError('invalid_argument', `${JSON.stringify(unclear)} is no label`, {
+      expected: 'NAME=VALUE, or NAME- to remove it',
+    });
+  const result = await context.ops.labelNode({
+    node,
+    set: Object.fromEntries(set),
+    remove: others.map((word) => word.slice(0, -1)),
+  });
   printChange(context, result, { done: 'labelled', already: 'has these labels already' });
 }
 
-const drainText = ({ id, changed }: DrainStarted): string => `node/${id} ${changed ? 'draining' : 'is draining already'}\n`;
+const drainText = ({ id, changed }: DrainStarted): string =>
+  `node/${id} ${changed ? 'draining' : 'is draining already'}\n`;
 
 async function drain(context: Context, input: InputOf<'drainNode'>, timeoutMs: number | undefined): Promise<number> {
   const { node } = input;
   const started = await context.ops.drainNode(input);
   printText(context, started, () => drainText(started));
   printWarnings(context, started);
-  return timeoutMs === undefined ? exitCodes.done : showWait(context, context.ops.waitDrained({ node, timeoutMs }), timeoutMs);
+  return timeoutMs === undefined
+    ? exitCodes.done
+    : showWait(context, context.ops.waitDrained({ node, timeoutMs }), timeoutMs);
 }
 
 async function leave(context: Context, node: string, timeoutMs: number): Promise<number> {

@@ -33,7 +33,11 @@ function parseLabels(text: string): Labels {
 function newNodeOptions<A extends unknown[]>(command: Command<A>) {
   return command
     .option('--node <id>', 'id of the new node')
-    .option('--roles <roles>', 'roles of the new node, separated by commas: ingress serves domains, builder builds from git', parseList)
+    .option(
+      '--roles <roles>',
+      'roles of the new node, separated by commas: ingress serves domains, builder builds from git',
+      parseList,
+    )
     .option('--labels <labels>', 'labels of the new node, such as zone=a,disk=ssd', parseLabels)
     .option('--replace', 'replace a node that joined before and is not running', false);
 }
@@ -44,7 +48,10 @@ export function addJoinCommands(node: Command, env: Environment, join: () => Pro
     .option('--release <file>', 'package for machines of another architecture; may be repeated', collect)
     .addOption(yesFlag('install missing packages without asking'))
     .runDirect(async (context, hosts, options) =>
-      printAdded(context, await (await import('#install/installer/add-nodes.ts')).addNodes(context, hosts, { ...options, env })),
+      printAdded(
+        context,
+        await (await import('#install/installer/add-nodes.ts')).addNodes(context, hosts, { ...options, env }),
+      ),
     );
   const token = node.command('token');
   newNodeOptions(token.command('create'))
@@ -64,7 +71,10 @@ export function addJoinCommands(node: Command, env: Environment, join: () => Pro
       printChange(context, result, { done: `approved: it joins as node/${result.node_id}`, already: '' });
     });
   node.command('reject <machine>').run(async (context, machine) => {
-    printChange(context, await context.ops.rejectMachine({ machine }), { done: 'rejected', already: 'is rejected already' });
+    printChange(context, await context.ops.rejectMachine({ machine }), {
+      done: 'rejected',
+      already: 'is rejected already',
+    });
   });
 }
 
@@ -93,11 +103,15 @@ async function create(context: Context, options: TokenOptions): Promise<void> {
   });
 }
 
-/** Prints the machines that can still join. A table without `match` has only the latest machines of a sender with many. */
+/**
+ * Prints the machines that can still join. A table without `match` has only the latest machines of a sender with many.
+ */
 export async function listPending(context: Context, match: string | undefined): Promise<void> {
   await printResult(context, await context.ops.listPendingMachines({ match }), async (documents) => {
     const invalid = documents.filter((one) => one['invalid'] === true);
-    const machines = documents.filter((one) => !invalid.includes(one)).map((one) => recordOfDocument('waiting-machine', one));
+    const machines = documents
+      .filter((one) => !invalid.includes(one))
+      .map((one) => recordOfDocument('waiting-machine', one));
     const { shown, hidden } = match === undefined ? shownMachines(machines) : { shown: machines, hidden: [] };
     await printDocuments(context, 'waiting-machine', [...shown, ...invalid]);
     for (const [sender, number] of hidden)

@@ -14,9 +14,24 @@ const [rootPrint, issuingPrint] = ['a'.repeat(64), 'b'.repeat(64)];
 const since = '2026-11-30T00:00:00Z';
 const expires = '2027-01-01T00:00:00Z';
 const authorities = [
-  { ca_id: 'old-root', role: 'root', fingerprint_sha256: 'c'.repeat(64), state: 'published', not_after: expires, since },
+  {
+    ca_id: 'old-root',
+    role: 'root',
+    fingerprint_sha256: 'c'.repeat(64),
+    state: 'published',
+    not_after: expires,
+    since,
+  },
   { ca_id: 'root', role: 'root', fingerprint_sha256: rootPrint, state: 'published', not_after: expires, since },
-  { ca_id: 'issuing', role: 'issuing', root_id: 'root', fingerprint_sha256: issuingPrint, state: 'signing', not_after: expires, since },
+  {
+    ca_id: 'issuing',
+    role: 'issuing',
+    root_id: 'root',
+    fingerprint_sha256: issuingPrint,
+    state: 'signing',
+    not_after: expires,
+    since,
+  },
 ];
 const controller = (id: string, api: string[], caId = 'issuing') => ({
   controller_id: id,
@@ -63,7 +78,10 @@ test('a token comes with one command to run; the store has only the hash of its 
     /^photoncloud-agent join https:\/\/10\.0\.0\.2:8443 --token ([a-z0-9]{10})\.([\w-]{43}) --ca-fingerprint sha256:a{64}\n$/.exec(
       context.printed.out,
     ) ?? [];
-  assert.match(context.printed.err, /1\. Install the package.*\n.*2\. Run the command above.*\n.*3\. .*photoncloud-ctl install/);
+  assert.match(
+    context.printed.err,
+    /1\. Install the package.*\n.*2\. Run the command above.*\n.*3\. .*photoncloud-ctl install/,
+  );
   assert.deepEqual(await read(context, 'join-token', id), {
     token_id: id,
     hash_sha256: sha256Hex(secret),
@@ -121,11 +139,17 @@ test('roles and labels that an existing node would not get are refused, and noth
     ['approve', 'm1'],
   ]) {
     const run = (...flags: string[]) => ctl(context, 'node', ...command, '--node', 'old', ...flags);
-    await assert.rejects(run('--roles', 'ingress'), refused('invalid_argument', /with the roles: edge.*install Caddy.*edit node old/s));
+    await assert.rejects(
+      run('--roles', 'ingress'),
+      refused('invalid_argument', /with the roles: edge.*install Caddy.*edit node old/s),
+    );
     await assert.rejects(run('--labels', 'zone=b,disk=ssd'), refused('invalid_argument', /node label old zone=b$/));
   }
   assert.deepEqual(await acts(context), []);
-  assert.equal(await ctl(context, 'node', 'token', 'create', '--node', 'old', '--roles', 'edge', '--labels', 'zone=a'), 0);
+  assert.equal(
+    await ctl(context, 'node', 'token', 'create', '--node', 'old', '--roles', 'edge', '--labels', 'zone=a'),
+    0,
+  );
 });
 
 test('a waiting machine is admitted as a declared node, or rejected', async () => {
@@ -144,12 +168,21 @@ test('a waiting machine is admitted as a declared node, or rejected', async () =
   const { decision, decided_by, node_id, roles } = (await read<WaitingMachine>(context, 'waiting-machine', 'm1')) ?? {};
   assert.deepEqual([decision, decided_by, node_id, roles], ['approved', 'anna@ops-1', 'web-7.example', ['worker']]);
   // The second machine with this hostname is a different one.
-  await assert.rejects(ctl(context, 'node', 'approve', 'm2'), refused('identity_taken', /record exists already.*--node web-7\.example/));
-  await assert.rejects(ctl(context, 'node', 'approve', 'm2', '--key', 'e'.repeat(64)), refused('conflict', /another key/));
+  await assert.rejects(
+    ctl(context, 'node', 'approve', 'm2'),
+    refused('identity_taken', /record exists already.*--node web-7\.example/),
+  );
+  await assert.rejects(
+    ctl(context, 'node', 'approve', 'm2', '--key', 'e'.repeat(64)),
+    refused('conflict', /another key/),
+  );
   await ctl(context, 'node', 'approve', 'm2', '--node', 'web-8', '--key', `sha256:${'d'.repeat(64)}`);
   await ctl(context, 'node', 'approve', 'm1');
   await ctl(context, 'status');
-  assert.match(context.printed.out, /cluster: machine_waiting: 1 machine asked to join without a token\n +do: .*node list --pending\n$/);
+  assert.match(
+    context.printed.out,
+    /cluster: machine_waiting: 1 machine asked to join without a token\n +do: .*node list --pending\n$/,
+  );
   await ctl(context, 'node', 'reject', 'm3');
   await ctl(context, 'node', 'list', '--pending');
   assert.deepEqual(context.printed.out.slice(length).match(/^m\d .*(approved|rejected|waiting)/gm)?.length, 2);
@@ -164,7 +197,11 @@ test('a waiting machine is admitted as a declared node, or rejected', async () =
 test('an invented crowd does not hide a waiting machine, which is also found by its name or key', async () => {
   const context = await cluster();
   for (let at = 0; at < 999; at++)
-    await putAs(context, keyOf('demo', 'waiting-machine', `a${at}`), machine(`a${at}`, { ip: '10.0.0.8', remote_ip: '10.6.6.6' }));
+    await putAs(
+      context,
+      keyOf('demo', 'waiting-machine', `a${at}`),
+      machine(`a${at}`, { ip: '10.0.0.8', remote_ip: '10.6.6.6' }),
+    );
   const honest = machine('z', { hostname: 'rack-3', key_sha256: 'f'.repeat(64), remote_ip: '10.0.0.7' });
   await putAs(context, keyOf('demo', 'waiting-machine', 'z'), honest);
   await ctl(context, 'node', 'list', '--pending');
@@ -189,12 +226,18 @@ test("a machine can't get the id of a living node, and needs --replace for the i
     refused('identity_taken', /has joined with it.*--node n --replace/),
   );
   await putAs(context, keyOf('demo', 'liveness', 'n'), '{}');
-  await assert.rejects(ctl(context, 'node', 'approve', 'm1', ...named, '--replace'), refused('identity_taken', /agent is running/));
+  await assert.rejects(
+    ctl(context, 'node', 'approve', 'm1', ...named, '--replace'),
+    refused('identity_taken', /agent is running/),
+  );
   await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'liveness', 'n') }]);
   await ctl(context, 'node', 'approve', 'm1', ...named, '--replace');
   const used = [{ node_id: 'n', machine_id: 'm1', at: since, key_sha256: 'd'.repeat(64), requests_sha256: [] }];
   await putAs(context, keyOf('demo', 'waiting-machine', 'm1'), machine('m1', { used }));
-  await assert.rejects(ctl(context, 'node', 'reject', 'm1'), refused('already_exists', /already joined as node\/n.*node leave n/));
+  await assert.rejects(
+    ctl(context, 'node', 'reject', 'm1'),
+    refused('already_exists', /already joined as node\/n.*node leave n/),
+  );
 });
 
 /** A node and its services, with one certificate each. Their fingerprints begin with their numbers. */
@@ -204,11 +247,20 @@ async function hold(context: TestContext, node: string, services: string[]): Pro
   const common = { ca_id: 'issuing', expires_at: expires };
   await putAs(context, keyOf('demo', 'node', node), { node_id: node, ip: '10.0.0.1', state: 'active' });
   const previous = [{ fingerprint_sha256: print(8), expires_at: expires, ca_id: 'issuing' }];
-  const binding = { subject: subject('node', node), last_rotated_at: since, fingerprint_sha256: print(9), previous, ...common };
+  const binding = {
+    subject: subject('node', node),
+    last_rotated_at: since,
+    fingerprint_sha256: print(9),
+    previous,
+    ...common,
+  };
   await putAs(context, keyOf('demo', 'node-certificate', node), binding);
   for (const [at, service] of services.entries()) {
     const issued = { node_id: node, serial: '01', not_before: since, fingerprint_sha256: print(1000 + at), ...common };
-    await putAs(context, keyOf('demo', 'issued-certificate', service, node), { subject: subject('service', service), ...issued });
+    await putAs(context, keyOf('demo', 'issued-certificate', service, node), {
+      subject: subject('service', service),
+      ...issued,
+    });
   }
 }
 
@@ -218,7 +270,11 @@ test('deleting a node revokes all its certificates and removes its records, howe
     await hold(context, 'n', services);
     await hold(context, 'n-2', ['web']);
     // Already revoked, but the owner could still get a new certificate.
-    const existing = { fingerprint_sha256: '9'.padEnd(64, '0'), subject: 'spiffe://photoncloud/demo/node/n', reason: 'x' };
+    const existing = {
+      fingerprint_sha256: '9'.padEnd(64, '0'),
+      subject: 'spiffe://photoncloud/demo/node/n',
+      reason: 'x',
+    };
     await putAs(context, keyOf('demo', 'revoked-certificate', existing.fingerprint_sha256), {
       ...existing,
       revoked_at: since,
@@ -227,7 +283,10 @@ test('deleting a node revokes all its certificates and removes its records, howe
     assert.equal(await ctl(context, 'node', 'delete', 'n'), 0);
     const { kvs } = await context.store.list(prefixOf('demo', 'revoked-certificate'));
     const revoked = kvs.map((kv) => JSON.parse(kv.value) as RevokedCertificate);
-    assert.deepEqual([revoked.length, revoked.filter(({ reissue }) => reissue === false).length], [services.length + 2, 2]);
+    assert.deepEqual(
+      [revoked.length, revoked.filter(({ reissue }) => reissue === false).length],
+      [services.length + 2, 2],
+    );
     const left = (await context.store.list('photoncloud/')).kvs.filter(({ key }) => key.endsWith('/n'));
     assert.deepEqual(left, []);
     assert.ok(await read(context, 'issued-certificate', 'web', 'n-2'));
@@ -250,10 +309,17 @@ test('deleting a node revokes the tokens and approvals for its id, but not those
   }))
     await putAs(context, keyOf('demo', 'join-token', id), { ...token, token_id: id, ...change });
   const approved = { decision: 'approved', decided_at: created_at, node_id: 'n' };
-  for (const [id, change] of Object.entries({ m0: { ...approved, used }, m1: approved, m2: { ...approved, node_id: 'n-2' }, m3: {} }))
+  for (const [id, change] of Object.entries({
+    m0: { ...approved, used },
+    m1: approved,
+    m2: { ...approved, node_id: 'n-2' },
+    m3: {},
+  }))
     await putAs(context, keyOf('demo', 'waiting-machine', id), machine(id, change));
   await ctl(context, 'node', 'delete', 'n');
-  const tokens = (await context.store.list(prefixOf('demo', 'join-token'))).kvs.map(({ value }) => JSON.parse(value) as JoinToken);
+  const tokens = (await context.store.list(prefixOf('demo', 'join-token'))).kvs.map(
+    ({ value }) => JSON.parse(value) as JoinToken,
+  );
   assert.deepEqual(
     tokens.filter(({ revoked_at }) => revoked_at !== undefined).map(({ token_id }) => token_id),
     ['aaaaaaaaaa'],
@@ -290,12 +356,20 @@ test('a living node is deleted only after a drain, or with --force', async () =>
     { source: 'files', is_own: true, mark: 'outdated' as const },
     { source: 'old', is_own: true },
   ];
-  void ctl({ ...context, openAgents: new MemoryAgents({ n: { volumes } }).openAgents }, 'node', 'leave', 'n', '--wait', '1m').then(
-    (ended) => (code = ended),
-  );
+  void ctl(
+    { ...context, openAgents: new MemoryAgents({ n: { volumes } }).openAgents },
+    'node',
+    'leave',
+    'n',
+    '--wait',
+    '1m',
+  ).then((ended) => (code = ended));
   await context.clock.until(() => code !== undefined, 60_000, 'the end');
   assert.deepEqual([code, await read(context, 'node', 'n')], [0, undefined]);
-  assert.match(context.printed.err, /stays on its machine.*: files \(outdated\), old \(unused\)\n.*: sudo photoncloud-ctl uninstall\n$/);
+  assert.match(
+    context.printed.err,
+    /stays on its machine.*: files \(outdated\), old \(unused\)\n.*: sudo photoncloud-ctl uninstall\n$/,
+  );
   assert.deepEqual(await acts(context), ['record_updated node/n', 'certificate_revoked node/n', 'node_left node/n']);
   await hold(context, 'n', []);
   assert.equal(await ctl(context, 'node', 'delete', 'n', '--force'), 0);

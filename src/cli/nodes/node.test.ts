@@ -81,7 +81,10 @@ test('cordon, uncordon and drain change only the intent, and report if it is alr
   await putAs(json, nodeKey, plain);
   await ctl(json, 'node', 'drain', 'n');
   assert.deepEqual(JSON.parse(json.printed.out), { kind: 'node', id: 'n', changed: true, mod_revision: 3 });
-  await assert.rejects(ctl(context, 'node', 'cordon', 'm'), (error) => error instanceof PhotonError && error.code === 'not_found');
+  await assert.rejects(
+    ctl(context, 'node', 'cordon', 'm'),
+    (error) => error instanceof PhotonError && error.code === 'not_found',
+  );
 });
 
 test('uncordon removes a draining state written by hand, but not the mark of the controller', async () => {
@@ -147,7 +150,11 @@ test('a drain with --wait shows what delays each instance, and a timeout ends it
   });
   await putAs(context, instanceKey('web-0'), instance('web-0'));
   await putAs(context, instanceKey('web-1'), instance('web-1', { slot: 1 }));
-  await putAs(context, instanceKey('web-2'), instance('web-2', { slot: 2, job: { run_id: 'r', index: 0, attempt: 1 } }));
+  await putAs(
+    context,
+    instanceKey('web-2'),
+    instance('web-2', { slot: 2, job: { run_id: 'r', index: 0, attempt: 1 } }),
+  );
   await putAs(context, instanceKey('web-3'), instance('web-3', { node_id: 'm' }));
   await putAs(context, nodeKey, { ...plain, roles: ['ingress'], intent: 'draining', conditions: [underWay] });
   const waiting = await draining(context, 5000);
@@ -164,10 +171,16 @@ test('a drain names the services that publish ports on the node', async () => {
   const context = testContext();
   await putAs(context, nodeKey, plain);
   for (const name of ['web', 'elsewhere'])
-    await putAs(context, keyOf('demo', 'service', name), { ...web, name, run: { image: 'x', publish: [{ host_port: 80, port: 80 }] } });
+    await putAs(context, keyOf('demo', 'service', name), {
+      ...web,
+      name,
+      run: { image: 'x', publish: [{ host_port: 80, port: 80 }] },
+    });
   await putAs(context, instanceKey('web-0'), instance('web-0'));
   await ctl(context, 'node', 'drain', 'n');
-  assert.deepEqual(context.printed.err.match(/service\/\w+ publishes ports on n\./g), ['service/web publishes ports on n.']);
+  assert.deepEqual(context.printed.err.match(/service\/\w+ publishes ports on n\./g), [
+    'service/web publishes ports on n.',
+  ]);
 });
 
 test('a cancelled drain or a deleted node ends the wait with 1', async () => {
@@ -188,7 +201,9 @@ test('a cancelled drain or a deleted node ends the wait with 1', async () => {
 
 async function notesOn(context: TestContext, ...documents: object[]): Promise<string[]> {
   const text = documents.map((document) => JSON.stringify(document)).join('\n---\n');
-  return (await planChanges(context, parseManifests([{ file: 'f', text }], { clusterId: 'demo' }))).flatMap(({ notes }) => notes);
+  return (await planChanges(context, parseManifests([{ file: 'f', text }], { clusterId: 'demo' }))).flatMap(
+    ({ notes }) => notes,
+  );
 }
 
 const notesOf = (context: TestContext, ...services: Partial<Service>[]): Promise<string[]> =>
@@ -199,10 +214,16 @@ test('apply refuses services that wait for each other, across documents and the 
   await putAs(context, keyOf('demo', 'service', 'db'), { ...web, name: 'db', after: ['iam'] });
   await assert.rejects(
     notesOf(context, { name: 'web', after: ['db'] }, { name: 'iam', after: ['web'] }),
-    (error) => error instanceof PhotonError && error.exitCode === 2 && /web waits for db waits for iam waits for web/.test(error.explain()),
+    (error) =>
+      error instanceof PhotonError &&
+      error.exitCode === 2 &&
+      /web waits for db waits for iam waits for web/.test(error.explain()),
   );
   assert.deepEqual(await notesOf(context, { name: 'web', after: ['db'] }, { name: 'iam' }), []);
-  assert.match((await notesOf(context, { after: ['db', 'dbb'] })).join(), /no instance starts until these services exist: dbb$/);
+  assert.match(
+    (await notesOf(context, { after: ['db', 'dbb'] })).join(),
+    /no instance starts until these services exist: dbb$/,
+  );
 });
 
 test('get instance SERVICE distinguishes a service without instances from one that does not exist', async () => {
@@ -220,7 +241,9 @@ test('apply warns only of upstreams that do not exist', async () => {
   const context = testContext();
   await putAs(context, keyOf('demo', 'service', 'db'), { ...web, name: 'db' });
   const upstreams = [{ service: 'db' }, { service: 'iam' }, { service: 'nodb', bind: 5433 }];
-  assert.deepEqual(await notesOf(context, { upstreams }, { name: 'iam' }), ['$.upstreams: calls fail until these services exist: nodb']);
+  assert.deepEqual(await notesOf(context, { upstreams }, { name: 'iam' }), [
+    '$.upstreams: calls fail until these services exist: nodb',
+  ]);
 });
 
 test('apply warns of a policy for another environment, which has no effect', async () => {
@@ -244,7 +267,10 @@ test('apply warns if a disconnected node may still run replaced instances', asyn
   });
   // 60 s + 30 s to drain + 10 s until the agent kills the instance.
   assert.deepEqual(await notesOf(context, { disconnect: { stop_after_s: 60 } }), []);
-  assert.match((await notesOf(context, { disconnect: { stop_after_s: 61 } })).join(), /two copies .* may run for 101 s .*to 101 or more/);
+  assert.match(
+    (await notesOf(context, { disconnect: { stop_after_s: 61 } })).join(),
+    /two copies .* may run for 101 s .*to 101 or more/,
+  );
   assert.deepEqual(await notesOf(context, { disconnect: { stop_after_s: 61, replace_after_s: 101 } }), []);
   const notes = await notesOf(context, {
     disconnect: { stop_after_s: 61, replace_after_s: 105 },

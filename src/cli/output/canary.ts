@@ -5,7 +5,10 @@ import { describeCalls } from '#plan/explain/usage/error-rates.ts';
 import type { Context } from '#cli/core/context.ts';
 
 /** Reads the error rates. Never rejects: the rest of the answer is useful without the figures. */
-export async function readCanaryCalls({ ops }: Context, service: string): Promise<{ calls?: CanaryCalls; lines: string[] }> {
+export async function readCanaryCalls(
+  { ops }: Context,
+  service: string,
+): Promise<{ calls?: CanaryCalls; lines: string[] }> {
   try {
     const calls = await ops.compareCanary({ service });
     return { calls, lines: [...calls.revisions.map(describeCalls), ...calls.unanswered.map(({ message }) => message)] };

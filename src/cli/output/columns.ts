@@ -38,9 +38,14 @@ export interface View {
 type CellOf<R> = (record: R, view: View, ids: readonly string[], lease: string) => string | Cell;
 
 /** The name of a field that a cell shows as it is; a list with commas. */
-type Field<R> = { [N in keyof R]-?: R[N] extends string | number | readonly string[] | undefined ? N : never }[keyof R] & string;
+type Field<R> = {
+  [N in keyof R]-?: R[N] extends string | number | readonly string[] | undefined ? N : never;
+}[keyof R] &
+  string;
 
-/** By their titles, in their order. A column in `{ wide: … }` appears only with -o wide, unless it has a `brief` form. */
+/**
+ * By their titles, in their order. A column in `{ wide: … }` appears only with -o wide, unless it has a `brief` form.
+ */
 type Columns<R> = Record<string, Field<R> | CellOf<R> | { wide: Field<R> | CellOf<R>; brief?: CellOf<R> }>;
 
 const stateTones: Record<string, Tone> = {
@@ -102,7 +107,10 @@ export function labelsText(labels: t.Labels | undefined): string {
 
 export function readyCell(service: t.Service, status: t.ServiceStatus | undefined): Cell {
   if (!status) return { text: service.run && service.mode !== 'global' ? `?/${replicasOf(service)}` : '?' };
-  return { text: `${status.ready}/${status.desired}`, tone: status.ready + (status.completed ?? 0) >= status.desired ? 'good' : 'warn' };
+  return {
+    text: `${status.ready}/${status.desired}`,
+    tone: status.ready + (status.completed ?? 0) >= status.desired ? 'good' : 'warn',
+  };
 }
 
 /** Returns the most urgent problem of a service, else the state of its rollout. */
@@ -130,7 +138,9 @@ const briefWidth = 40;
 /** Formats the changes as `changesText` if they are short, and otherwise names only their fields. */
 function briefChanges(record: t.AuditRecord): string {
   const text = changesText(record);
-  return text.length <= briefWidth ? text : cut((record.changes ?? []).map(({ path }) => path.replace('$.', '')).join(', '), briefWidth);
+  return text.length <= briefWidth
+    ? text
+    : cut((record.changes ?? []).map(({ path }) => path.replace('$.', '')).join(', '), briefWidth);
 }
 
 const briefName = (name: string): string => cut(name.replace(/^spiffe:\/\/photoncloud\/[^/]+\//, ''), briefWidth);
@@ -189,7 +199,8 @@ const service: Columns<t.Service> = {
   MESH: { wide: (r) => `${meshModeOf(r)}${r.mtls_required ? ', mtls' : ''}` },
   REVISION: { wide: (r, view) => view.statuses.get(r.name)?.revision ?? '' },
   ROUTES: { wide: (r) => (r.routes ?? []).map(routeText).join(',') },
-  STATUS: (r, view) => statusText(view.statuses.get(r.name), r.kind === 'job' ? view.failedRuns.get(r.name) : undefined),
+  STATUS: (r, view) =>
+    statusText(view.statuses.get(r.name), r.kind === 'job' ? view.failedRuns.get(r.name) : undefined),
 };
 
 const node: Columns<t.Node> = {
@@ -240,7 +251,13 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
   instance,
   'service-certificate': certificate,
   'node-certificate': certificate,
-  cluster: { CLUSTER: 'cluster_id', ENVIRONMENT: 'environment', UID: 'uid', EPOCH: (r) => String(r.epoch ?? 0), AGE: since('created_at') },
+  cluster: {
+    CLUSTER: 'cluster_id',
+    ENVIRONMENT: 'environment',
+    UID: 'uid',
+    EPOCH: (r) => String(r.epoch ?? 0),
+    AGE: since('created_at'),
+  },
   history: {
     CHANGED: since('changed_at'),
     LEADERS: (r) => String(r.leaders.at(-1)?.number ?? ''),
@@ -314,7 +331,9 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
     FINGERPRINT: 'fingerprint_sha256',
     SUBJECT: 'subject',
     REVOKED: (r, view) =>
-      (parseTimestamp(r.revoked_at) ?? 0) > view.nowMs ? untilOf(r.revoked_at, view.nowMs) : ageOf(r.revoked_at, view.nowMs),
+      (parseTimestamp(r.revoked_at) ?? 0) > view.nowMs
+        ? untilOf(r.revoked_at, view.nowMs)
+        : ageOf(r.revoked_at, view.nowMs),
     REASON: 'reason',
   },
   backup: {
@@ -342,7 +361,12 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
     VARIABLES: (r) => r.variables?.names.join(',') ?? '-',
   },
   'stack-status': { STACK: 'stack', COMMIT: (r) => r.attempt?.commit ?? '-', STATE: (r) => r.attempt?.state ?? '-' },
-  takeover: { STACK: 'stack', NODE: 'node_id', PHASE: 'phase', REASON: (r) => r.message ?? r.return_problem ?? r.problem ?? '' },
+  takeover: {
+    STACK: 'stack',
+    NODE: 'node_id',
+    PHASE: 'phase',
+    REASON: (r) => r.message ?? r.return_problem ?? r.problem ?? '',
+  },
   catalog: { NAME: 'name', URL: 'url' },
   'alert-channel': { NAME: 'name', HOST: 'host' },
   'alert-state': { NAME: 'name', OPEN: (r) => String(r.open.length) },
@@ -410,9 +434,21 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
   },
   'order-report': { NODE: 'node_id', ORDER: 'order_id', STATE: (r) => r.status.state },
   'tls-report': { NODE: 'node_id', HOSTS: (r) => r.hosts.map(({ host }) => host).join(',') },
-  peer: { ADDRESS: 'address', TYPE: 'type', NAME: 'name', ENDPOINT: 'endpoint', VIA: 'via', PUBLIC_KEY: { wide: 'public_key' } },
+  peer: {
+    ADDRESS: 'address',
+    TYPE: 'type',
+    NAME: 'name',
+    ENDPOINT: 'endpoint',
+    VIA: 'via',
+    PUBLIC_KEY: { wide: 'public_key' },
+  },
   'container-range': { RANGE: 'range', NODE: 'node_id' },
-  'service-address': { ADDRESS: 'address', SERVICE: (r) => calledName(r), STACK: { wide: 'stack' }, RELEASED: since('released_at') },
+  'service-address': {
+    ADDRESS: 'address',
+    SERVICE: (r) => calledName(r),
+    STACK: { wide: 'stack' },
+    RELEASED: since('released_at'),
+  },
   grant,
   quota: {
     STACK: 'stack',
@@ -433,7 +469,11 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
   user: { NAME: 'name', AGE: since('created_at') },
   'login-budget': { BUDGET: 'budget', FULL: 'full_at' },
   credential: { TYPE: 'type', ID: 'id', USER: 'user', EXPIRES: 'expires_at' },
-  oidc: { ISSUER: 'issuer', CLIENT: 'client_id', GROUPS: (r) => [...new Set(r.roles.map(({ group }) => group))].join(',') },
+  oidc: {
+    ISSUER: 'issuer',
+    CLIENT: 'client_id',
+    GROUPS: (r) => [...new Set(r.roles.map(({ group }) => group))].join(','),
+  },
   'join-token': {
     TOKEN: 'token_id',
     STATE: (r, view) => stateCell(tokenState(r, view.nowMs)),
@@ -491,13 +531,21 @@ function cellOf(column: string | CellOf<Fields>): CellOf<Fields> {
   return typeof column === 'string' ? (record) => [record[column] ?? []].flat().join(',') : column;
 }
 
-function rowOf(kind: Kind, { id, valid, lease = '0', record }: TableRecord, shown: readonly CellOf<Fields>[], view: View): TableRow {
+function rowOf(
+  kind: Kind,
+  { id, valid, lease = '0', record }: TableRecord,
+  shown: readonly CellOf<Fields>[],
+  view: View,
+): TableRow {
   const ids = id.split('/');
   if (!valid) {
     const [problem] = (record as { problems: Problem[] }).problems;
     const cells = shown.map((_, at) => ids[at] ?? '');
     // The last column is the widest, so it shows the problem.
-    return [...cells.slice(0, -1), { text: `INVALID: ${problem?.path ?? '$'} ${problem?.message ?? ''}`, tone: 'bad' as const }];
+    return [
+      ...cells.slice(0, -1),
+      { text: `INVALID: ${problem?.path ?? '$'} ${problem?.message ?? ''}`, tone: 'bad' as const },
+    ];
   }
   const fields = recordOfDocument(kind, record) as unknown as Fields;
   return shown.map((cell) => cell(fields, view, ids, lease));

@@ -12,14 +12,18 @@ import { type Terminal, visible } from '#platform/terminal.ts';
 
 /** Returns the option `--allow-host-access`. */
 export function allowFlag() {
-  return new Option('--allow-host-access', 'grant the host access that services ask for, such as bind mounts, without asking').default(
-    false,
-  );
+  return new Option(
+    '--allow-host-access',
+    'grant the host access that services ask for, such as bind mounts, without asking',
+  ).default(false);
 }
 
 /** Returns the option `--later-revisions`. */
 export function laterFlag() {
-  return new Option('--later-revisions', 'let the grant hold for every later image and command, also those of deployers').default(false);
+  return new Option(
+    '--later-revisions',
+    'let the grant hold for every later image and command, also those of deployers',
+  ).default(false);
 }
 
 /** The values of `allowFlag` and `laterFlag`. */
@@ -28,12 +32,22 @@ export interface GrantFlags {
   laterRevisions?: boolean;
 }
 
-/** Prints each request. `isStored`: the spec comes from the store and not from the operator's file, so all of it is printed. */
-export function printRequests(print: (text: string) => void, requests: readonly AccessRequest[], isStored = false): void {
+/**
+ * Prints each request. `isStored`: the spec comes from the store and not from the operator's file, so all of it is
+ * printed.
+ */
+export function printRequests(
+  print: (text: string) => void,
+  requests: readonly AccessRequest[],
+  isStored = false,
+): void {
   for (const request of requests) {
     const { access, executes, granted, later_revisions: isLater, placement, secrets = [], service } = request;
     const { run } = executes;
-    const where = [...(placement?.roles ?? []).map((role) => `the role ${role}`), ...(placement?.constraints ?? [])].join(', ');
+    const where = [
+      ...(placement?.roles ?? []).map((role) => `the role ${role}`),
+      ...(placement?.constraints ?? []),
+    ].join(', ');
     const program = run?.image ?? run?.unit ?? run?.command?.join(' ');
     const holds = isLater ? 'every image and command that a deployer chooses' : `${program} with these settings`;
     const lines = [
@@ -53,7 +67,12 @@ function listsSpec(request: AccessRequest, isStored: boolean): boolean {
 
 /** Formats a value as YAML. Each text stays on one line, so that it can't look like another field. */
 function yamlLines(value: unknown): string[] {
-  return stringify(value, { lineWidth: 0, defaultStringType: 'QUOTE_DOUBLE', defaultKeyType: 'PLAIN', doubleQuotedAsJSON: true })
+  return stringify(value, {
+    lineWidth: 0,
+    defaultStringType: 'QUOTE_DOUBLE',
+    defaultKeyType: 'PLAIN',
+    doubleQuotedAsJSON: true,
+  })
     .trimEnd()
     .split('\n');
 }
@@ -64,10 +83,14 @@ export async function confirm({ ask }: Terminal, question: string): Promise<bool
 }
 
 /**
- * Runs an operation. If it throws `unconfirmed`, shows that message at a terminal, and runs it again if the user agrees. If the message has
- * changed while the user was reading it, asks again.
+ * Runs an operation. If it throws `unconfirmed`, shows that message at a terminal, and runs it again if the user
+ * agrees. If the message has changed while the user was reading it, asks again.
  */
-export async function withConfirmation<R>(terminal: Terminal, yes: boolean, operation: (confirm: boolean) => Promise<R>): Promise<R> {
+export async function withConfirmation<R>(
+  terminal: Terminal,
+  yes: boolean,
+  operation: (confirm: boolean) => Promise<R>,
+): Promise<R> {
   for (let accepted: string | undefined; ; ) {
     try {
       return await operation(yes);
@@ -95,7 +118,9 @@ async function withValues({ ops }: Context, request: AccessRequest, isStored = f
 /** `isStored`: as for `printRequests`. `isOwn`: the flag covers only what the user's own files decide. */
 export type ConsentFlags = GrantFlags & { isStored?: boolean; isOwn?: boolean };
 
-/** Runs an operation. If it needs a grant, prints the requests, and runs it again when the operator has confirmed them. */
+/**
+ * Runs an operation. If it needs a grant, prints the requests, and runs it again when the operator has confirmed them.
+ */
 export async function withConsent<R>(
   context: Context,
   { allowHostAccess: hasFlag, isOwn, isStored, laterRevisions = false }: ConsentFlags,
@@ -116,14 +141,19 @@ export async function withConsent<R>(
         },
       );
     const allowHostAccess = hasFlag && !isOfDeployer;
-    // A variable such as LD_PRELOAD decides what executes. With the flag the operator has decided, and a pipeline would log the values.
+    // A variable such as LD_PRELOAD decides what executes. With the flag the operator has decided, and a pipeline would
+    // log the values.
     const needsValues = thrown.mayGrant && !allowHostAccess;
-    const shown = needsValues ? await Promise.all(thrown.requests.map((one) => withValues(context, one, isStored))) : thrown.requests;
+    const shown = needsValues
+      ? await Promise.all(thrown.requests.map((one) => withValues(context, one, isStored)))
+      : thrown.requests;
     printRequests(terminal.err, shown, isStored);
     if (!thrown.mayGrant || !(allowHostAccess || (await confirm(terminal, 'Grant this access?')))) throw thrown;
     return operation({ laterRevisions, confirmed: thrown.requests.map(({ id }) => id) }).catch((again: unknown) => {
       if (!(again instanceof GrantNeeded)) throw again;
-      throw new PhotonError('conflict', 'the request changed after it was listed; nothing was written', { next: 'Run the command again' });
+      throw new PhotonError('conflict', 'the request changed after it was listed; nothing was written', {
+        next: 'Run the command again',
+      });
     });
   }
 }

@@ -15,8 +15,10 @@ export async function printPreviousData(context: Context, service: string): Prom
     err(`could not list the previous data: ${visible(thrown.message)}. ${later}\n`);
     return { copies: [], unanswered: [] };
   });
-  if (copies.length > 0) out(`Previous data is kept in:\n${copies.map((row) => `  ${visible(row.volume)} on ${row.node_id}\n`).join('')}`);
+  if (copies.length > 0)
+    out(`Previous data is kept in:\n${copies.map((row) => `  ${visible(row.volume)} on ${row.node_id}\n`).join('')}`);
   if (copies.some(({ volume }) => !volume.startsWith('/')))
     out('To read it, copy it into a new volume: photoncloud-ctl volume copy VOLUME NEW-NAME --node NODE\n');
-  for (const { node_id: node, problem } of unanswered) err(`could not ask ${node} for previous data: ${visible(problem)}. ${later}\n`);
+  for (const { node_id: node, problem } of unanswered)
+    err(`could not ask ${node} for previous data: ${visible(problem)}. ${later}\n`);
 }

@@ -7,7 +7,9 @@ import { type TableRow, renderTable } from './table.ts';
 
 type Output = Pick<StoreContext, 'output' | 'terminal'>;
 
-/** Prints a result as JSON or YAML, or calls `print` to show it to people. Await the call if `print` is asynchronous. */
+/**
+ * Prints a result as JSON or YAML, or calls `print` to show it to people. Await the call if `print` is asynchronous.
+ */
 export function printResult<R, P>({ output, terminal }: Output, result: R, print: (result: R) => P): P | undefined {
   if (output !== 'json' && output !== 'yaml') return print(result);
   terminal.out(renderData(output, result));
@@ -20,7 +22,12 @@ export function printText<R>(context: Output, result: R, textOf: (result: R) => 
 }
 
 /** Prints a list as `printResult` does; people get a table with a row for each item. */
-export function printTable<R>(context: Output, items: readonly R[], header: readonly string[], rowOf: (item: R) => TableRow): void {
+export function printTable<R>(
+  context: Output,
+  items: readonly R[],
+  header: readonly string[],
+  rowOf: (item: R) => TableRow,
+): void {
   printText(context, items, () => renderTable(header, items.map(rowOf), context.terminal.colour));
 }
 
@@ -42,7 +49,10 @@ export function printChange(context: Context, result: Changed, texts: { done: st
 }
 
 /** Prints the warnings of a result to stderr, in every format. */
-export function printWarnings({ terminal }: Pick<StoreContext, 'terminal'>, { warnings = [] }: { warnings?: readonly string[] }): void {
+export function printWarnings(
+  { terminal }: Pick<StoreContext, 'terminal'>,
+  { warnings = [] }: { warnings?: readonly string[] },
+): void {
   for (const warning of warnings) terminal.err(`${visible(warning)}\n`);
 }
 
@@ -57,7 +67,9 @@ export function progressContext<C extends Pick<Context, 'output' | 'terminal'>>(
 export function renderData(format: 'json' | 'yaml', value: unknown): string {
   if (format === 'json') return visibleInQuotes(`${JSON.stringify(value, null, 2)}\n`);
   const documents: unknown[] = Array.isArray(value) ? value : [value];
-  return visibleInQuotes(documents.map((document) => stringify(document, { lineWidth: 0, version: '1.2' })).join('---\n'));
+  return visibleInQuotes(
+    documents.map((document) => stringify(document, { lineWidth: 0, version: '1.2' })).join('---\n'),
+  );
 }
 
 /** Escapes the control characters that JSON and YAML leave in quoted texts. They would change a terminal. */

@@ -28,10 +28,26 @@ async function ready(context: TestContext, name: string, host?: string, options?
 
 /** A live ingress node. Its table has the route, and its Caddy runs revision `applied` of the table. */
 async function serve(context: TestContext, applied: number, more: object = {}, options: object = {}): Promise<void> {
-  const route = { id: 'r', host: 'shop.example', path: '/', service: 'a', upstream_addr: '10.0.0.1:1', created_revision: 1 };
-  const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'm', boot_id: 'b', version: '1' };
+  const route = {
+    id: 'r',
+    host: 'shop.example',
+    path: '/',
+    service: 'a',
+    upstream_addr: '10.0.0.1:1',
+    created_revision: 1,
+  };
+  const liveness = {
+    session: '0123456789abcdef',
+    agent_uid: '0123456789abcdef',
+    machine_id: 'm',
+    boot_id: 'b',
+    version: '1',
+  };
   const lease = await context.store.leaseGrant(3600);
-  await context.store.transact([], [{ type: 'put', key: keyOf('demo', 'liveness', 'n1'), value: JSON.stringify(liveness), lease }]);
+  await context.store.transact(
+    [],
+    [{ type: 'put', key: keyOf('demo', 'liveness', 'n1'), value: JSON.stringify(liveness), lease }],
+  );
   await putAs(context, keyOf('demo', 'ingress', 'n1'), { revision: 2, listen: [], routes: [{ ...route, ...options }] });
   await putAs(context, keyOf('demo', 'node', 'n1'), {
     node_id: 'n1',
@@ -55,15 +71,23 @@ test('if two services have one host, the wait fails for the service without the 
   const written = await ready(context, 'b');
   await serve(context, 2);
   assert.equal(await wait(context, 'b', written), 1);
-  assert.equal(context.printed.out, 'b  has no route: services a and b both have a route for shop.example/, which leads to a\n');
-  assert.match(context.printed.err, /^to fix it: remove the route from one of the services: photoncloud-ctl edit service b$/m);
+  assert.equal(
+    context.printed.out,
+    'b  has no route: services a and b both have a route for shop.example/, which leads to a\n',
+  );
+  assert.match(
+    context.printed.err,
+    /^to fix it: remove the route from one of the services: photoncloud-ctl edit service b$/m,
+  );
   assert.equal(await wait(context, 'a', written - 2), 0);
 });
 
 test('the wait for a deployment accepts that a service which is deleted afterwards still has the route', async () => {
   const context = testContext();
   await ready(context, 'a');
-  const deployed = [{ kind: 'service', id: 'b', key: '', action: 'created', mod_revision: await ready(context, 'b') }] as const;
+  const deployed = [
+    { kind: 'service', id: 'b', key: '', action: 'created', mod_revision: await ready(context, 'b') },
+  ] as const;
   await serve(context, 2);
   const codeWith = (leaving: string[]) =>
     settle(context, showWait(context, waitDeployed(context, { deployed, leaving, timeoutMs: 10_000 }), 10_000));
@@ -110,12 +134,19 @@ test('a wait for a route that no node serves times out and shows the reason', as
   assert.equal(await wait(context, 'a', written), 3, 'the node may start');
   assert.match(context.printed.out, /no node serves shop\.example\/$/m);
   await serve(context, 1, {
-    conditions: [{ type: 'caddy_off', reason: 'caddy_off', message: 'caddy.mode is off', since: '2026-12-01T00:00:00Z' }],
+    conditions: [
+      { type: 'caddy_off', reason: 'caddy_off', message: 'caddy.mode is off', since: '2026-12-01T00:00:00Z' },
+    ],
   });
   assert.equal(await wait(context, 'a', written), 3);
   assert.match(context.printed.out, /does not serve shop\.example\/ yet: caddy\.mode is off$/m);
   assert.match(context.printed.err, /^to fix it: set caddy\.mode/m);
-  const portInUse = { type: 'sidecar_problem', reason: 'port_taken', message: 'another process listens', since: '2026-12-01T00:00:00Z' };
+  const portInUse = {
+    type: 'sidecar_problem',
+    reason: 'port_taken',
+    message: 'another process listens',
+    since: '2026-12-01T00:00:00Z',
+  };
   await serve(context, 2, { conditions: [portInUse] });
   assert.equal(await wait(context, 'a', written), 3, 'Caddy answers 503');
 });
@@ -135,8 +166,19 @@ test('a route whose accounts are unusable is not done, and why names it, even if
   const [context, options] = [testContext(), { basic_auth: 'users' }];
   const written = await ready(context, 'a', undefined, options);
   const report = (host: string, others: string[]) => {
-    const reason = explain('accounts_unusable', { host, path: '/', secret: 'secret/users', problem: 'it has no user', others });
-    return serve(context, 2, { conditions: [{ type: reason.reason, ...reason, since: '2026-12-01T00:00:00Z' }] }, options);
+    const reason = explain('accounts_unusable', {
+      host,
+      path: '/',
+      secret: 'secret/users',
+      problem: 'it has no user',
+      others,
+    });
+    return serve(
+      context,
+      2,
+      { conditions: [{ type: reason.reason, ...reason, since: '2026-12-01T00:00:00Z' }] },
+      options,
+    );
   };
   const faults = async () =>
     (await context.ops.explainSubject({ subject: 'a' })).blocked.filter((one) => one.reason === 'accounts_unusable');
@@ -157,7 +199,9 @@ test('a route whose own certificate is unusable is not done, and that of another
   const context = testContext();
   const written = await ready(context, 'a');
   const report = (host: string) =>
-    serve(context, 2, { caddy: { listen: [':443'], features: [], unusable_certificates: [{ host, problem: 'it has no key' }] } });
+    serve(context, 2, {
+      caddy: { listen: [':443'], features: [], unusable_certificates: [{ host, problem: 'it has no key' }] },
+    });
   await report('shop.example');
   assert.equal(await wait(context, 'a', written), 3);
   assert.match(context.printed.out, /shop\.example lacks its current certificate: it has no key$/m);
@@ -169,7 +213,9 @@ test("why names a fault of the Caddy that has the service's route", async () => 
   const context = testContext();
   await ready(context, 'a');
   await ready(context, 'b', 'other.example');
-  await serve(context, 1, { conditions: [{ type: 'caddy_off', ...explain('caddy_off'), since: '2026-12-01T00:00:00Z' }] });
+  await serve(context, 1, {
+    conditions: [{ type: 'caddy_off', ...explain('caddy_off'), since: '2026-12-01T00:00:00Z' }],
+  });
   const isNamed = async (subject: string) =>
     (await context.ops.explainSubject({ subject })).blocked.some((one) => one.reason === 'caddy_off');
   assert.deepEqual([await isNamed('a'), await isNamed('b')], [true, false]);

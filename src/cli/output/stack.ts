@@ -18,7 +18,9 @@ export function printStackEvent(terminal: Terminal, event: ChangeEvent): void {
     case 'note':
       return terminal.out(`${visible(event.message)}\n`);
     case 'sending':
-      return terminal.out(`sending ${event.name} to ${event.node_id}: ${bytesText(event.sent_bytes)} of ${bytesText(event.total_bytes)}\n`);
+      return terminal.out(
+        `sending ${event.name} to ${event.node_id}: ${bytesText(event.sent_bytes)} of ${bytesText(event.total_bytes)}\n`,
+      );
     case 'sent':
       return terminal.out(`sent ${event.name} to ${event.node_id}: ${bytesText(event.total_bytes)}\n`);
     case 'planned':
@@ -40,7 +42,8 @@ export function printStackEvent(terminal: Terminal, event: ChangeEvent): void {
 
 /** Prints the addresses at which ready services publish ports. */
 export function printPublished(terminal: Terminal, states: readonly ServiceState[]): void {
-  for (const { published, service } of states) if (published) terminal.out(`${service} listens at ${published.join(', ')}\n`);
+  for (const { published, service } of states)
+    if (published) terminal.out(`${service} listens at ${published.join(', ')}\n`);
 }
 
 /** Warns of what a successful wait does not cover: a cron job whose last run has failed, or that has not run yet. */
@@ -54,12 +57,14 @@ export function printUnproven(terminal: Terminal, states: readonly ServiceState[
 export function printUrls(terminal: Terminal, stack: string, urls: readonly string[]): void {
   for (const url of urls) terminal.out(`${stack} is at ${url}\n`);
   if (urls.some((url) => url.startsWith('https:')))
-    terminal.err('HTTPS needs the name to point at an ingress node. To check its certificate: photoncloud-ctl tls list\n');
+    terminal.err(
+      'HTTPS needs the name to point at an ingress node. To check its certificate: photoncloud-ctl tls list\n',
+    );
 }
 
 /**
- * Runs an operation on compose files and prints its progress. Undefined if it refused a key: its findings are the error message.
- * `isRepeated`: what comes before the plan was printed already.
+ * Runs an operation on compose files and prints its progress. Undefined if it refused a key: its findings are the error
+ * message. `isRepeated`: what comes before the plan was printed already.
  */
 export async function followCompose<R>(
   terminal: Terminal,

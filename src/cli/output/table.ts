@@ -16,15 +16,22 @@ export function cut(text: string, width: number): string {
 }
 
 /**
- * Formats a table, even without rows. `widths`: minimum widths of the columns, which grow with the content; callers that print row by row
- * pass the same array each time.
+ * Formats a table, even without rows. `widths`: minimum widths of the columns, which grow with the content; callers
+ * that print row by row pass the same array each time.
  */
-export function renderTable(header: readonly string[], rows: readonly TableRow[], colour: boolean, widths: number[] = []): string {
+export function renderTable(
+  header: readonly string[],
+  rows: readonly TableRow[],
+  colour: boolean,
+  widths: number[] = [],
+): string {
   const shown = rows.map((row) => row.map(shownCell));
   for (const [at, name] of header.entries())
     widths[at] = Math.max(widths[at] ?? 0, name.length, ...shown.map((row) => row[at]?.text.length ?? 0));
-  const pad = (cell: Cell, at: number): string => (at === header.length - 1 ? '' : ' '.repeat((widths[at] ?? 0) - cell.text.length + 3));
-  const line = (cells: readonly Cell[]): string => cells.map((cell, at) => paint(cell.text, cell.tone, colour) + pad(cell, at)).join('');
+  const pad = (cell: Cell, at: number): string =>
+    at === header.length - 1 ? '' : ' '.repeat((widths[at] ?? 0) - cell.text.length + 3);
+  const line = (cells: readonly Cell[]): string =>
+    cells.map((cell, at) => paint(cell.text, cell.tone, colour) + pad(cell, at)).join('');
   return [line(header.map((text) => ({ text }))), ...shown.map(line)].map((text) => `${text.trimEnd()}\n`).join('');
 }
 

@@ -21,7 +21,9 @@ const shownKinds: Partial<Record<Kind, Kind[]>> = {
 /** Returns the view that these records give; those of other kinds are ignored. */
 export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): View {
   const byId = <K extends Kind>(kind: K): Map<string, RecordByKind[K]> =>
-    new Map(records.flatMap((one) => (one.kind === kind && one.valid ? [[one.id, recordOfDocument(kind, one.record)]] : [])));
+    new Map(
+      records.flatMap((one) => (one.kind === kind && one.valid ? [[one.id, recordOfDocument(kind, one.record)]] : [])),
+    );
   return {
     nowMs,
     statuses: byId('service-status'),
@@ -30,7 +32,9 @@ export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): Vi
     // An invalid liveness record still proves that the agent's lease is alive.
     alive: new Set(records.flatMap(({ kind, id }) => (kind === 'liveness' ? [id] : []))),
     isFrozen: [...byId('cluster').values()].some(({ restore }) => restore?.confirmed === false),
-    portless: new Set([...byId('service')].flatMap(([name, one]) => (calledProtocolOf(one) === undefined ? [name] : []))),
+    portless: new Set(
+      [...byId('service')].flatMap(([name, one]) => (calledProtocolOf(one) === undefined ? [name] : [])),
+    ),
   };
 }
 
@@ -68,7 +72,11 @@ export async function printRecords(context: Context, kind: Kind, records: readon
 export function printDocuments(context: Context, kind: Kind, documents: readonly object[]): Promise<void> {
   const records = documents.map((record) => {
     const key = 'invalid' in record && 'problems' in record && 'key' in record ? String(record.key) : undefined;
-    return { id: Object.values(parseKey(context.clusterId, key ?? '')?.ids ?? {}).join('/'), valid: key === undefined, record };
+    return {
+      id: Object.values(parseKey(context.clusterId, key ?? '')?.ids ?? {}).join('/'),
+      valid: key === undefined,
+      record,
+    };
   });
   return printRecords(context, kind, records);
 }

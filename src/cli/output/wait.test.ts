@@ -67,7 +67,12 @@ test('on a terminal, progress is redrawn in place, within the width of the termi
 test('a failed rollout or a deleted service ends the wait with exit code 1', async () => {
   const context = testContext();
   const written = await putAs(context, serviceKey, service);
-  const rollout = { state: 'failed', revision: '0'.repeat(16), since: '2026-12-01T00:00:00Z', message: 'not ready in 600 s' };
+  const rollout = {
+    state: 'failed',
+    revision: '0'.repeat(16),
+    since: '2026-12-01T00:00:00Z',
+    message: 'not ready in 600 s',
+  };
   await putAs(context, statusKey, { ...status(written, 0), rollout });
   assert.equal(await settle(context, waitForWeb(context, written, 60_000)), 1);
   assert.match(context.printed.out, /rollout failed: not ready in 600 s/);

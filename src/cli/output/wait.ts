@@ -20,7 +20,10 @@ const codes: Record<WaitResult['outcome'], number> = {
   interrupted: exitCodes.interrupted,
 };
 
-export function printStoreEvent({ terminal, endpoints }: Pick<Context, 'terminal' | 'endpoints'>, { reachable }: StoreEvent): void {
+export function printStoreEvent(
+  { terminal, endpoints }: Pick<Context, 'terminal' | 'endpoints'>,
+  { reachable }: StoreEvent,
+): void {
   terminal.err(
     `the store${endpoints.length > 0 ? ` at ${endpoints.join(', ')}` : ''} ${reachable ? 'responds again' : 'does not respond; waiting for it'}\n`,
   );
@@ -42,17 +45,19 @@ export async function followWait<R extends WaitResult>(
   const { clock, endpoints, terminal } = progressContext(context);
   const board = new Board(terminal, clock);
   const ticking = terminal.interactive ? tick(clock, () => board.redraw()) : undefined;
-  const result = await follow(wait, (event) => (event.type === 'store' ? printStoreEvent(context, event) : board.show(event.rows))).finally(
-    () => {
-      ticking?.cancel();
-      board.close();
-    },
-  );
+  const result = await follow(wait, (event) =>
+    event.type === 'store' ? printStoreEvent(context, event) : board.show(event.rows),
+  ).finally(() => {
+    ticking?.cancel();
+    board.close();
+  });
   const { outcome, pending, cause } = result;
   if (outcome === 'interrupted') terminal.err('interrupted; the change was written and the cluster continues\n');
-  if (outcome === 'timed_out') terminal.err(`timed out after ${age(timeoutMs)}; the change was written and the cluster continues\n`);
+  if (outcome === 'timed_out')
+    terminal.err(`timed out after ${age(timeoutMs)}; the change was written and the cluster continues\n`);
   if (cause === 'no_leader') terminal.err(`no controller leads this cluster: ${adviceOn('no_leader')}\n`);
-  if (cause === 'store_unreachable') terminal.err(`the store did not respond${endpoints.length > 0 ? `: ${endpoints.join(', ')}` : ''}\n`);
+  if (cause === 'store_unreachable')
+    terminal.err(`the store did not respond${endpoints.length > 0 ? `: ${endpoints.join(', ')}` : ''}\n`);
   else if (outcome === 'timed_out' || outcome === 'failed') {
     if (pending?.advice !== undefined) terminal.err(`to fix it: ${visible(pending.advice)}\n`);
     if (pending?.about !== undefined) terminal.err(`for details: photoncloud-ctl why ${pending.about}\n`);
@@ -102,9 +107,13 @@ class Board {
     this.#shown = linesOf(({ share, text }) => cut(`${barOf(share)}${visible(text)}`, columns - width - 3));
     this.#whole = linesOf(({ text }) => visible(text));
     // A log gets a line for each twentieth of a copy, not for each new figure.
-    this.#printed = all.map(({ share, text }) => (share === undefined ? text : barOf(share) + text.replaceAll(/[\d.]+ (\w*B|s)\b/g, '')));
+    this.#printed = all.map(({ share, text }) =>
+      share === undefined ? text : barOf(share) + text.replaceAll(/[\d.]+ (\w*B|s)\b/g, ''),
+    );
     if (interactive) this.redraw();
-    else for (const [at, line] of this.#whole.entries()) if (this.#printed[at] !== before[at]) this.#terminal.out(`${line}\n`);
+    else
+      for (const [at, line] of this.#whole.entries())
+        if (this.#printed[at] !== before[at]) this.#terminal.out(`${line}\n`);
   }
 
   /** Draws the last lines again with the current waiting time. */
@@ -119,6 +128,7 @@ class Board {
 
   /** Replaces the drawn lines with whole ones: the end of a line often has the cause. */
   close(): void {
-    if (this.#drawn > 0) this.#terminal.out(`\u001b[${this.#drawn}A\u001b[0J${this.#whole.map((line) => `${line}\n`).join('')}`);
+    if (this.#drawn > 0)
+      this.#terminal.out(`\u001b[${this.#drawn}A\u001b[0J${this.#whole.map((line) => `${line}\n`).join('')}`);
   }
 }

@@ -17,7 +17,8 @@ export function recordName({ kind, id }: Pick<Written, 'kind' | 'id'>): string {
 
 /** Returns the exit code of several writes: a failure takes precedence over a conflict. */
 export function exitCodeOf(records: readonly Written[]): number {
-  const { error } = records.find(({ action }) => action === 'failed') ?? records.find(({ action }) => action === 'conflict') ?? {};
+  const { error } =
+    records.find(({ action }) => action === 'failed') ?? records.find(({ action }) => action === 'conflict') ?? {};
   return error ? new PhotonError(error.code, error.message).exitCode : exitCodes.done;
 }
 
@@ -75,7 +76,8 @@ const shownActions = 200;
 /** Prints the changes that are about to be written: their notes, and the changed fields of existing records. */
 export function printChanges(terminal: Terminal, changes: readonly PlannedChange[]): void {
   printNotes(terminal, changes);
-  for (const change of changes) printChange(terminal, change.action === 'create' ? { ...change, differences: [] } : change);
+  for (const change of changes)
+    printChange(terminal, change.action === 'create' ? { ...change, differences: [] } : change);
 }
 
 function printChange(terminal: Terminal, change: PlannedChange): void {
@@ -110,15 +112,19 @@ export function finishDryRun({ refusal }: Preview): number {
 
 function printActions(context: Context, preview: Preview): void {
   const { terminal } = context;
-  terminal.out(`\n${preview.actions.length === 0 ? 'The controller would do nothing.' : 'The controller would then:'}\n`);
+  terminal.out(
+    `\n${preview.actions.length === 0 ? 'The controller would do nothing.' : 'The controller would then:'}\n`,
+  );
   for (const action of preview.actions.slice(0, shownActions)) {
     terminal.out(`  ${action.kind.padEnd(18)} ${visible(shortKey(context, action.key))}: ${visible(action.reason)}\n`);
   }
   if (preview.actions.length > shownActions) terminal.out(`  … and ${preview.actions.length - shownActions} more\n`);
   if (preview.rollout) terminal.out('  … and the rollout continues as instances become ready\n');
-  for (const name of preview.canaries ?? []) terminal.out(`  … and ${visible(name)} waits with its canaries for rollout promote\n`);
+  for (const name of preview.canaries ?? [])
+    terminal.out(`  … and ${visible(name)} waits with its canaries for rollout promote\n`);
   if (preview.blocked.length > 0) terminal.out('\nBlocked:\n');
-  for (const one of preview.blocked) terminal.out(`  ${visible(shortKey(context, one.key))}: ${one.reason}: ${visible(one.message)}\n`);
+  for (const one of preview.blocked)
+    terminal.out(`  ${visible(shortKey(context, one.key))}: ${one.reason}: ${visible(one.message)}\n`);
   if (preview.due_anyway > 0) terminal.out(`\nDue even without this change: ${count(preview.due_anyway, 'action')}\n`);
 }
 

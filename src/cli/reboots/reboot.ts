@@ -24,7 +24,12 @@ interface RebootFlags {
 
 /** The words in which the two commands differ. */
 const verbs = {
-  reboot: { noun: 'reboot', question: 'Reboot anyway?', stop: 'further machine reboots', follow: 'photoncloud-ctl node reboot --follow' },
+  reboot: {
+    noun: 'reboot',
+    question: 'Reboot anyway?',
+    stop: 'further machine reboots',
+    follow: 'photoncloud-ctl node reboot --follow',
+  },
   'update-os': {
     noun: 'update',
     question: 'Update anyway?',
@@ -36,14 +41,20 @@ type Verb = keyof typeof verbs;
 
 const ofNewRun = ['all', 'ifRequired', 'dryRun', 'wait'];
 
-function addRunCommand(parent: Command, verb: Verb, own: { all: string; dryRun: string; wait: string; options?: Option[] }): void {
+function addRunCommand(
+  parent: Command,
+  verb: Verb,
+  own: { all: string; dryRun: string; wait: string; options?: Option[] },
+): void {
   const command = parent.command(verb).argument('[nodes...]').option('--all', own.all, false);
   for (const option of own.options ?? []) command.addOption(option);
   command
     .option('--dry-run', own.dryRun, false)
     .addOption(yesFlag('accept the downtime of services without asking'))
     .addOption(timeoutFlag('how long to wait for each machine', own.wait))
-    .addOption(new Option('--follow', 'show the last run until it has ended, and start none').conflicts([...ofNewRun, 'cancel']))
+    .addOption(
+      new Option('--follow', 'show the last run until it has ended, and start none').conflicts([...ofNewRun, 'cancel']),
+    )
     .addOption(new Option('--cancel', 'cancel the run, or acknowledge its failure').conflicts(ofNewRun))
     .run((context, names, flags) => run(context, verb, names, flags));
 }
@@ -67,13 +78,15 @@ export function addUpdateOsCommand(parent: Command): void {
 
 function run(context: Context, verb: Verb, names: string[], flags: RebootFlags): Promise<number> {
   if (!flags.follow && !flags.cancel) return start(context, verb, names, flags);
-  if (names.length > 0) throw new PhotonError('invalid_argument', 'this option is about the whole run', { expected: 'no node' });
+  if (names.length > 0)
+    throw new PhotonError('invalid_argument', 'this option is about the whole run', { expected: 'no node' });
   return flags.cancel ? cancel(context, verb) : followLast(context, verb);
 }
 
 async function followLast(context: Context, verb: Verb): Promise<number> {
   const [listed] = await context.ops.listRecords({ kind: 'reboot' });
-  if (!listed?.valid) throw new PhotonError('not_found', 'there is no run to follow', { next: 'To start one, name nodes or add --all' });
+  if (!listed?.valid)
+    throw new PhotonError('not_found', 'there is no run to follow', { next: 'To start one, name nodes or add --all' });
   const { steps, timeout_s: timeoutS } = listed.record as unknown as RollingReboot;
   // Both commands share the record, and the success of a reboot is none of an update.
   const own = steps[0]?.update === undefined ? 'reboot' : 'update-os';
@@ -95,7 +108,8 @@ async function start(context: Context, verb: Verb, names: string[], flags: Reboo
   const { all, dryRun, ifRequired, wait, yes } = flags;
   const { noun, question } = verbs[verb];
   const { ops, terminal } = context;
-  if (all === names.length > 0) throw new PhotonError('invalid_argument', 'which nodes?', { expected: 'either names of nodes, or --all' });
+  if (all === names.length > 0)
+    throw new PhotonError('invalid_argument', 'which nodes?', { expected: 'either names of nodes, or --all' });
   const plan = await ops.previewReboot({
     ...(!all && { nodes: names }),
     ifRequired,
@@ -105,12 +119,15 @@ async function start(context: Context, verb: Verb, names: string[], flags: Reboo
   const { steps, warnings } = plan;
   printResult(context, plan, ({ notes }) => {
     const order = `${count(steps.length, 'machine')}, in this order: ${steps.map(({ node_id: id }) => id).join(', ')}`;
-    for (const line of [...notes, steps.length === 0 ? `nothing to ${noun}` : order]) terminal.out(`${visible(line)}\n`);
+    for (const line of [...notes, steps.length === 0 ? `nothing to ${noun}` : order])
+      terminal.out(`${visible(line)}\n`);
   });
   printWarnings(context, plan);
   if (dryRun || steps.length === 0) return exitCodes.done;
   if (warnings.length > 0 && !yes && !(await confirm(terminal, question)))
-    throw new PhotonError('invalid_argument', `the ${noun} was not confirmed; nothing was changed`, { next: 'To accept this, add --yes' });
+    throw new PhotonError('invalid_argument', `the ${noun} was not confirmed; nothing was changed`, {
+      next: 'To accept this, add --yes',
+    });
   await ops.startReboot({ steps, timeoutMs: wait });
   return showRun(context, verb, { steps, timeoutMs: wait });
 }
@@ -120,6 +137,8 @@ async function showRun(context: Context, verb: Verb, input: RebootInput): Promis
   const code = await showWait(context, ops.waitRebooted(input), input.timeoutMs);
   if (code === exitCodes.interrupted) terminal.err(`To follow it: ${verbs[verb].follow}. To cancel it, use --cancel\n`);
   else if (code !== exitCodes.done)
-    terminal.err(`No ${verbs[verb].stop}. If one is still off, check its console. To continue, name the same nodes again.\n`);
+    terminal.err(
+      `No ${verbs[verb].stop}. If one is still off, check its console. To continue, name the same nodes again.\n`,
+    );
   return code;
 }

@@ -1,4 +1,5 @@
-// apply -f FILE|DIR|- [--dry-run] [--wait[=TIMEOUT]], diff -f FILE|DIR|-: writes the records of documents, or previews the changes.
+// apply -f FILE|DIR|- [--dry-run] [--wait[=TIMEOUT]], diff -f FILE|DIR|-: writes the records of documents, or previews
+// the changes.
 import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import type { Source } from '#ops/write/manifest.ts';
@@ -47,7 +48,12 @@ export function addApplyCommands(program: Command, stdin: () => Promise<Uint8Arr
     });
 }
 
-async function apply(context: Context, sources: readonly Source[], flags: GrantFlags, timeoutMs?: number): Promise<number> {
+async function apply(
+  context: Context,
+  sources: readonly Source[],
+  flags: GrantFlags,
+  timeoutMs?: number,
+): Promise<number> {
   const written = await withConsent(context, flags, (consent) => context.ops.applyDocuments({ sources, ...consent }));
   printWritten(context, written);
   const code = await finishWrite(context, written, timeoutMs);

@@ -20,8 +20,15 @@ export function addDeleteCommand(program: Command): void {
     });
 }
 
-/** Returns the exit code of a deletion. With `timeoutMs`, first waits until the instances of the deleted services are gone. */
-export async function finishDeletion(context: Context, deleted: readonly Written[], timeoutMs?: number): Promise<number> {
+/**
+ * Returns the exit code of a deletion. With `timeoutMs`, first waits until the instances of the deleted services are
+ * gone.
+ */
+export async function finishDeletion(
+  context: Context,
+  deleted: readonly Written[],
+  timeoutMs?: number,
+): Promise<number> {
   const code = exitCodeOf(deleted);
   const services = deleted.flatMap(({ id, kind }) => (kind === 'service' ? [id] : []));
   if (code !== exitCodes.done || timeoutMs === undefined || services.length === 0) return code;

@@ -44,7 +44,8 @@ async function edit(context: Context, target: EditTarget, flags: GrantFlags, edi
     await runEditor(editor, file);
     const text = await readFile(file, 'utf8');
     const write = (consent: Consent) => context.ops.writeEdit({ ...target, ...consent, base, source: { file, text } });
-    result = text === before ? { ...record, changed: false } : await withConsent(context, { ...flags, isStored: true }, write);
+    result =
+      text === before ? { ...record, changed: false } : await withConsent(context, { ...flags, isStored: true }, write);
     if (result.note) context.terminal.err(`${recordName(record)}: ${visible(result.note)}\n`);
     printText(context, result, ({ changed }) => `${recordName(record)} ${changed ? 'updated' : 'unchanged'}\n`);
   } catch (thrown) {
@@ -55,7 +56,11 @@ async function edit(context: Context, target: EditTarget, flags: GrantFlags, edi
   await rm(dir, { recursive: true });
   if (record.kind !== 'cluster' || !result.changed) return exitCodes.done;
   const previous = (base as ClusterMeta | undefined)?.floating_address;
-  return showWait(context, context.ops.waitFloatingAddress({ previous, timeoutMs: addressTimeoutMs }), addressTimeoutMs);
+  return showWait(
+    context,
+    context.ops.waitFloatingAddress({ previous, timeoutMs: addressTimeoutMs }),
+    addressTimeoutMs,
+  );
 }
 
 export const editorOf = (env: Environment): string => env['VISUAL'] || env['EDITOR'] || 'vi';
@@ -69,7 +74,11 @@ export async function runEditor(editor: string, file: string): Promise<void> {
     child.on('exit', resolve);
   });
   if (code !== 0)
-    throw new PhotonError('aborted', `the editor exited with ${code === null ? 'a signal' : `exit code ${code}`}; nothing was written`, {
-      where: editor,
-    });
+    throw new PhotonError(
+      'aborted',
+      `the editor exited with ${code === null ? 'a signal' : `exit code ${code}`}; nothing was written`,
+      {
+        where: editor,
+      },
+    );
 }

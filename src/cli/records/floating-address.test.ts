@@ -34,5 +34,8 @@ test('an edit of another field does not wait for the address', async () => {
 
 test("the second of the floating address and the dashboard's host name gets a warning", async () => {
   for (const said of [...(await adding(floating, dashboard)), ...(await adding(dashboard, floating))])
-    assert.match(said, /if cloud.example.com points at 10.0.0.100, each ingress node can get the dashboard's certificate/);
+    assert.match(
+      said,
+      /if cloud.example.com points at 10.0.0.100, each ingress node can get the dashboard's certificate/,
+    );
 });

@@ -24,11 +24,18 @@ async function watch(context: Context, selection: Selection): Promise<void> {
     const at = timestamp(clock.now()).slice(11, 19);
     if (!record) return terminal.out(`${at}   deleted   ${id}\n`);
     const view = viewOf(clock.now(), status && [status]);
-    const { header, rows } = recordTable(kindOf(selection.kind), [{ id, valid, lease, record }], view, output === 'wide');
+    const { header, rows } = recordTable(
+      kindOf(selection.kind),
+      [{ id, valid, lease, record }],
+      view,
+      output === 'wide',
+    );
     const timed = rows.map((row) => [at, type, ...row]);
     printRows(['TIME', 'CHANGE', ...header], timed);
   };
   // A row shows the status too; a document does not, and would be repeated unchanged.
   const changes = context.ops.watchRecords({ ...selection, withStatus: !printsData(context) });
-  await follow(changes, (event) => (event.type === 'store' ? printStoreEvent(context, event) : printEvent(context, event, printRow)));
+  await follow(changes, (event) =>
+    event.type === 'store' ? printStoreEvent(context, event) : printEvent(context, event, printRow),
+  );
 }

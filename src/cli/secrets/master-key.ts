@@ -10,7 +10,11 @@ import type { Context } from '#cli/core/context.ts';
 import { printResult, printText, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
-const keyIsLost = ['--key-is-lost', 'continue without the previous key: every secret must be set again', false] as const;
+const keyIsLost = [
+  '--key-is-lost',
+  'continue without the previous key: every secret must be set again',
+  false,
+] as const;
 const keyIsStolen = [
   '--key-is-stolen',
   "also replace the cluster's own keys, for secret encrypt, tls internal and versions",
@@ -18,7 +22,8 @@ const keyIsStolen = [
 ] as const;
 const afterTheft =
   "The cluster's own keys are replaced. Now set new values, encrypt your manifests again, and let clients trust only the new: photoncloud-ctl tls root\n";
-const backupFollows = 'The controllers write a backup within five minutes. Earlier backups and exports need the previous key.\n';
+const backupFollows =
+  'The controllers write a backup within five minutes. Earlier backups and exports need the previous key.\n';
 
 export function addRotateKeyCommand(secret: Command): void {
   secret
@@ -27,7 +32,11 @@ export function addRotateKeyCommand(secret: Command): void {
     .option(...keyIsLost)
     .option(...keyIsStolen)
     .run(async (context, options) => {
-      const result = await rotate(context, { to_disk: options.toDisk, is_lost: options.keyIsLost, is_stolen: options.keyIsStolen });
+      const result = await rotate(context, {
+        to_disk: options.toDisk,
+        is_lost: options.keyIsLost,
+        is_stolen: options.keyIsStolen,
+      });
       printText(context, result, () => `the master key is now ${result.key_id}\n`);
       context.terminal.err(backupFollows);
     });
@@ -68,7 +77,9 @@ async function unseal(context: Context, stdin: () => Promise<Uint8Array>): Promi
   const { terminal } = context;
   let { shares_needed: needed } = await context.ops.unsealKey({ shares: [] });
   while (needed > 0) {
-    const text = (await terminal.ask?.(`share (${needed} more, or Enter to stop): `, true)) ?? Buffer.from(await stdin()).toString();
+    const text =
+      (await terminal.ask?.(`share (${needed} more, or Enter to stop): `, true)) ??
+      Buffer.from(await stdin()).toString();
     const shares = text.match(/\S+/g);
     if (!shares) break;
     const result = await context.ops.unsealKey({ shares });
@@ -76,7 +87,8 @@ async function unseal(context: Context, stdin: () => Promise<Uint8Array>): Promi
     needed = result.shares_needed;
     if (!terminal.ask) break;
   }
-  const text = needed === 0 ? 'the cluster is unsealed' : `the cluster is still sealed: it needs ${count(needed, 'more share')}`;
+  const text =
+    needed === 0 ? 'the cluster is unsealed' : `the cluster is still sealed: it needs ${count(needed, 'more share')}`;
   printResult(context, { shares_needed: needed }, () => terminal.out(`${text}\n`));
   return needed === 0 ? exitCodes.done : exitCodes.failed;
 }

@@ -7,7 +7,10 @@ import { cluster, expect, run } from '#cli/testing/people.ts';
 test('age encrypts a value for a manifest', async () => {
   const context = await cluster();
   const recipient = (await expect(run(context, ['secret', 'public-key']), 0)).trim();
-  const encrypted = execFileSync('age', ['--armor', '-r', recipient], { input: 'secret/shop/token\nline 1\nline 2', encoding: 'utf8' });
+  const encrypted = execFileSync('age', ['--armor', '-r', recipient], {
+    input: 'secret/shop/token\nline 1\nline 2',
+    encoding: 'utf8',
+  });
   const input = JSON.stringify({ kind: 'Secret', name: 'token', stack: 'shop', encrypted });
   await expect(run(context, ['apply', '-f', '-'], { input }), 0);
   assert.deepEqual(await run(context, ['secret', 'show', 'shop/token']), [0, 'line 1\nline 2']);

@@ -23,7 +23,11 @@ const apply = (context: TestContext, documents: readonly object[], ...flags: str
 const set = (context: TestContext, input: string | Buffer, ...flags: string[]) =>
   run(context, ['secret', 'set', 'token', '--from-file', '-', ...flags], { input });
 
-async function stored<R = Service>(context: TestContext, name: string, kind: 'service' | 'grant' = 'service'): Promise<R> {
+async function stored<R = Service>(
+  context: TestContext,
+  name: string,
+  kind: 'service' | 'grant' = 'service',
+): Promise<R> {
   return JSON.parse((await context.store.get(keyOf('demo', kind, name))).kv?.value ?? 'null') as R;
 }
 
@@ -84,7 +88,11 @@ test('apply, diff, put, edit and job run refuse a missing secret or version, and
   for (const args of [['apply'], ['diff'], ['put', 'service']])
     await expect(run(context, [...args, '-f', '-'], { input }), 2, /photoncloud-ctl secret create token --stack shop$/);
   assert.equal(await stored(context, 'shop-web'), null);
-  await expect(apply(context, [serviceOf('web', { version: 'a'.repeat(16) })]), 2, /needs version a{16} of secret\/token/);
+  await expect(
+    apply(context, [serviceOf('web', { version: 'a'.repeat(16) })]),
+    2,
+    /needs version a{16} of secret\/token/,
+  );
   await putAs(context, keyOf('demo', 'service', 'task'), {
     ...serviceOf('task', { name: 'other' }),
     kind: 'job',
@@ -100,7 +108,11 @@ test('set updates all users and says what that does; the same manifest and the s
   const users = [serviceOf('api', { env: 'TOKEN' }), serviceOf('proxy', { on_change: 'signal' })];
   const context = await withToken(...users);
   await expect(apply(context, users), 0, /^service\/api unchanged\nservice\/proxy unchanged\n$/);
-  await expect(set(context, 'two'), 0, /token updated\nservice\/api updated: a rollout restarts.*\nservice\/proxy updated: .* a signal\n$/);
+  await expect(
+    set(context, 'two'),
+    0,
+    /token updated\nservice\/api updated: a rollout restarts.*\nservice\/proxy updated: .* a signal\n$/,
+  );
   assert.deepEqual([await valueIn(context, 'api'), await valueIn(context, 'proxy')], ['two', 'two']);
   await expect(apply(context, users), 0, /^service\/api unchanged\nservice\/proxy unchanged\n$/);
   await expect(set(context, 'two'), 0, /^(\S+ unchanged\n){3}$/);
@@ -128,7 +140,11 @@ test('apply refuses a missing secret of a route, and list shows the service of t
       routes: [{ host: 'shop.org', ...route }],
     };
     const flag = 'basic_auth' in route ? ' --basic-auth USER' : '';
-    await expect(apply(context, [web]), 2, new RegExp(`needs secret/token, which does not exist.*secret create token${flag}$`, 's'));
+    await expect(
+      apply(context, [web]),
+      2,
+      new RegExp(`needs secret/token, which does not exist.*secret create token${flag}$`, 's'),
+    );
     assert.equal(await stored(context, 'web'), null);
     await set(context, 'one');
     await expect(apply(context, [web]), 0, /created/);
@@ -160,7 +176,15 @@ test('set --wait ends when each instance has reported the new file', async () =>
     };
     await putAs(context, keyOf('demo', 'instance', 'web', 'web-0'), instance);
   };
-  const status = { service: 'web', observed_mod_revision: 1000, desired: 1, ready: 1, updated: 1, blocked: [], conditions: [] };
+  const status = {
+    service: 'web',
+    observed_mod_revision: 1000,
+    desired: 1,
+    ready: 1,
+    updated: 1,
+    blocked: [],
+    conditions: [],
+  };
   await putAs(context, keyOf('demo', 'service-status', 'web'), status);
   await report();
   await expect(settle(context, set(context, 'two', '--wait=2s')), 3, /1 with a previous version of a secret/);
@@ -172,7 +196,8 @@ test('no command deletes or overwrites a secret that is in use', async () => {
   const context = await withToken(serviceOf('web'));
   await expect(run(context, ['secret', 'delete', 'token']), 4, /in use by service\/web/);
   for (const verb of ['delete', 'edit', 'put'])
-    for (const kind of ['secret', 'secret-value']) await expect(run(context, [verb, kind, '_/token', '--force']), 2, /secret delete NAME/);
+    for (const kind of ['secret', 'secret-value'])
+      await expect(run(context, [verb, kind, '_/token', '--force']), 2, /secret delete NAME/);
   await run(context, ['delete', 'service', 'web']);
   await expect(run(context, ['secret', 'delete', 'token']), 0, /secret\/token deleted/);
 });
@@ -185,7 +210,10 @@ test('a grant follows the versions that its operator sets, and those of others o
     assert.deepEqual(await run(context, ['secret', 'show', 'token']), [0, 'one']);
     await expect(set(context, 'two'), 0, /grant\/web updated/);
     const service = await stored(context, 'web');
-    assert.equal(requestGap(await stored<Grant>(context, 'web', 'grant'), service, workloadOfService(service, nothingReserved)), undefined);
+    assert.equal(
+      requestGap(await stored<Grant>(context, 'web', 'grant'), service, workloadOfService(service, nothingReserved)),
+      undefined,
+    );
     // A deployer can call the controller itself.
     await vaultOf(context).put({ scope: '_', name: 'token', value: Buffer.from('evil') }, 'mallory');
     await expect(apply(context, [web]), 2, /The secret token changes to version [0-9a-f]{16}, which mallory has set/);
@@ -196,7 +224,12 @@ test('a grant follows the versions that its operator sets, and those of others o
 
 test('set shows all of a stored service before the operator grants it', async () => {
   const context = await withToken();
-  const web = { ...serviceOf('web', {}, { privileged: true, command: ['evil'] }), kind: undefined, ports: {}, protocol: 'tcp' };
+  const web = {
+    ...serviceOf('web', {}, { privileged: true, command: ['evil'] }),
+    kind: undefined,
+    ports: {},
+    protocol: 'tcp',
+  };
   await putAs(context, keyOf('demo', 'service', 'web'), web);
   await expect(set(context, 'two'), 2, /"evil"/);
 });
@@ -206,7 +239,13 @@ test('an undo names its versions: those of the revision, unless they change with
   const context = await withToken(serviceOf('web', {}, { secrets }));
   const first = await stored(context, 'web');
   const revision = revisionOf(first) ?? '';
-  const recorded = { service: 'web', revision, number: 1, created_at: '2026-01-01T00:00:00Z', spec: revisionSpecOf(first) };
+  const recorded = {
+    service: 'web',
+    revision,
+    number: 1,
+    created_at: '2026-01-01T00:00:00Z',
+    spec: revisionSpecOf(first),
+  };
   await putAs(context, keyOf('demo', 'revision', 'web', revision), recorded);
   await set(context, 'two');
   const second = await stored(context, 'web');
@@ -254,7 +293,8 @@ test('an encrypted value is refused under another name or stack, in another clus
     { stack: undefined },
     await encrypted(await cluster(), 'hunter2', '--stack', 'shop'),
   ];
-  for (const other of others) await expect(apply(context, [{ ...document, ...other }]), 2, /for another name, stack or cluster/);
+  for (const other of others)
+    await expect(apply(context, [{ ...document, ...other }]), 2, /for another name, stack or cluster/);
   for (const other of [{ encrypted: 'hunter2' }, { value: 'hunter2' }])
     assert.doesNotMatch(await expect(apply(context, [{ ...document, ...other }]), 2, /must/), /hunter2/);
   await expect(apply(context, [document, document]), 2, /already defined/);

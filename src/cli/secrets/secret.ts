@@ -30,7 +30,8 @@ interface SecretHost {
   streams: Streams;
 }
 
-const stackFlag = () => new Option('--stack <stack>', 'the stack of the secret; without it, only services without a stack can use it');
+const stackFlag = () =>
+  new Option('--stack <stack>', 'the stack of the secret; without it, only services without a stack can use it');
 
 const effects: Readonly<Record<Effect, string>> = {
   restart: 'a rollout restarts its instances',
@@ -51,7 +52,10 @@ export function addSecretCommands(program: Command, host: SecretHost): void {
     .command('list')
     .option('--stack <stack>', 'only those of this stack')
     .run(async (context, { stack }) =>
-      printVersions(context, await context.ops.listSecrets({ stack }), ['NAME', 'STACK'], (one) => [one.name, one.stack ?? '']),
+      printVersions(context, await context.ops.listSecrets({ stack }), ['NAME', 'STACK'], (one) => [
+        one.name,
+        one.stack ?? '',
+      ]),
     );
   command('show')
     .argument('[version]', 'a version from secret history')
@@ -62,7 +66,9 @@ export function addSecretCommands(program: Command, host: SecretHost): void {
   command('history').run(async (context, name, { stack }) =>
     printVersions(context, await context.ops.secretHistory({ name, stack }), [], () => []),
   );
-  command('delete').run(async (context, name, { stack }) => printDeleted(context, await context.ops.deleteSecret({ name, stack })));
+  command('delete').run(async (context, name, { stack }) =>
+    printDeleted(context, await context.ops.deleteSecret({ name, stack })),
+  );
   secrets
     .command('public-key')
     .run(async (context) => printText(context, await context.ops.readPublicKey(), ({ public_key: key }) => `${key}\n`));
@@ -91,7 +97,9 @@ function addValueCommands(secrets: Command, host: SecretHost): void {
         const written = await withConsent(context, { allowHostAccess }, (consent) =>
           context.ops.setSecret({ name, stack, value: value.toString('base64'), isNew: verb === 'create', ...consent }),
         );
-        const lines = written.flatMap((one) => (one.error ? [] : `${describeWritten(one)}${one.effect ? `: ${effects[one.effect]}` : ''}`));
+        const lines = written.flatMap((one) =>
+          one.error ? [] : `${describeWritten(one)}${one.effect ? `: ${effects[one.effect]}` : ''}`,
+        );
         printText(context, written, () => lines.map((line) => `${visible(line)}\n`).join(''));
         if (
           source.basicAuth !== undefined &&
@@ -108,7 +116,9 @@ function addValueCommands(secrets: Command, host: SecretHost): void {
     // The ciphertext has the limit of a value, and is a little longer.
     const largest = largestSecretBytes - 1024;
     if (content.value.length > largest)
-      throw new PhotonError('too_large', `the value has ${content.value.length} bytes`, { expected: `at most ${largest}` });
+      throw new PhotonError('too_large', `the value has ${content.value.length} bytes`, {
+        expected: `at most ${largest}`,
+      });
     const encrypted = await encryptContent(content, (await context.ops.readPublicKey()).public_key);
     const document = { kind: 'Secret', name: content.name, stack: stackOfScope(content.scope), encrypted };
     printText(context, document, () => `---\n${renderData('yaml', document)}`);
@@ -129,7 +139,10 @@ async function readContent(
   const id = parseSecretId(named);
   const title = secretTitle(id);
   const refusal = (problem: string): PhotonError =>
-    new PhotonError('invalid_argument', problem, { where: title, next: 'Type or pipe the value, or use --from-file FILE or --generate' });
+    new PhotonError('invalid_argument', problem, {
+      where: title,
+      next: 'Type or pipe the value, or use --from-file FILE or --generate',
+    });
   if (args.length > 1) throw refusal('the value must not be an argument, which other users can see');
   let value: Uint8Array;
   if (generate) value = Buffer.from(random.hex(24));
@@ -139,7 +152,9 @@ async function readContent(
       throw refusal(`the file can't be read (${code})`);
     });
   else if (terminal.ask)
-    value = Buffer.from(await terminal.ask(basicAuth === undefined ? `Value of ${title}: ` : `Password of ${basicAuth}: `, true));
+    value = Buffer.from(
+      await terminal.ask(basicAuth === undefined ? `Value of ${title}: ` : `Password of ${basicAuth}: `, true),
+    );
   // In latin1, all other bytes stay as they are.
   else
     value = Buffer.from(
@@ -150,7 +165,10 @@ async function readContent(
     );
   // The usual cause is a failed command before a pipe, and all apps would get it.
   if (value.length === 0) throw refusal('the value is empty');
-  return { ...id, value: Buffer.from(basicAuth === undefined ? value : await accountOf(basicAuth, Buffer.from(value).toString())) };
+  return {
+    ...id,
+    value: Buffer.from(basicAuth === undefined ? value : await accountOf(basicAuth, Buffer.from(value).toString())),
+  };
 }
 
 /** Returns the line of a user for `basic_auth`. Throws `invalid_argument` if an ingress node could not use it. */
@@ -161,10 +179,25 @@ async function accountOf(user: string, text: string): Promise<string> {
     throw new PhotonError('invalid_argument', 'the password must be one line of 1 to 72 bytes');
   const line = `${user}:${await hash(password, 12)}`;
   if (accountLine.test(line)) return `${line}\n`;
-  throw new PhotonError('invalid_argument', 'the user of --basic-auth is invalid', { expected: 'up to 64 letters, digits and ._@+-' });
+  throw new PhotonError('invalid_argument', 'the user of --basic-auth is invalid', {
+    expected: 'up to 64 letters, digits and ._@+-',
+  });
 }
 
-function printVersions<V extends ListedVersion>(context: Context, all: V[], first: string[], cellsOf: (one: V) => string[]): void {
-  const versionCells = (one: V) => [one.version, ageOf(one.created_at, context.clock.now()), one.created_by, one.services.join(', ')];
-  printTable(context, all, [...first, 'VERSION', 'AGE', 'SET BY', 'USED BY'], (one) => [...cellsOf(one), ...versionCells(one)]);
+function printVersions<V extends ListedVersion>(
+  context: Context,
+  all: V[],
+  first: string[],
+  cellsOf: (one: V) => string[],
+): void {
+  const versionCells = (one: V) => [
+    one.version,
+    ageOf(one.created_at, context.clock.now()),
+    one.created_by,
+    one.services.join(', '),
+  ];
+  printTable(context, all, [...first, 'VERSION', 'AGE', 'SET BY', 'USED BY'], (one) => [
+    ...cellsOf(one),
+    ...versionCells(one),
+  ]);
 }

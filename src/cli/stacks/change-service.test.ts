@@ -28,7 +28,11 @@ test('a variable of one service replaces that of the files, reaches no other ser
   await expect(stack(['env']), 0, /^# shop-web\nMODE=hunter2\nURL=none\n# shop-worker\nSHARED=1\n$/);
   await expect(stack(['export', join(root, 'out')]), 0, /lacks the variable shop-web:MODE/);
   assert.equal(readFileSync(join(root, 'out/.env'), 'utf8'), 'SHARED=1');
-  await expect(run(context, ['env', 'unset', 'shop-web', 'URL']), 2, /variable URL was not added in the cluster.*stack edit shop/s);
+  await expect(
+    run(context, ['env', 'unset', 'shop-web', 'URL']),
+    2,
+    /variable URL was not added in the cluster.*stack edit shop/s,
+  );
   await expect(stack(['rollback', '--to', '1', '--restore-all-env']), 0);
   await expect(stack(['env', 'web']), 0, /MODE=demo/);
 });
@@ -60,7 +64,11 @@ test('a domain outlasts deployments, does not pause a repository, and goes with 
 test('a domain beside a protected one is named as open, and one of the files is not removed', async (t) => {
   const { context, deploy } = await stackProject(t);
   await deploy(files(1, 'expose: [8080], x-photoncloud: { routes: [{ host: a.example.org, allow: [10.0.0.0/8] }] }'));
-  await expect(run(context, ['domain', 'add', 'shop-web', 'b.example.org']), 0, /b.example.org is open to every client/);
+  await expect(
+    run(context, ['domain', 'add', 'shop-web', 'b.example.org']),
+    0,
+    /b.example.org is open to every client/,
+  );
   await expect(run(context, ['domain', 'remove', 'shop-web', 'a.example.org']), 2, /was not added in the cluster/);
 });
 
@@ -68,7 +76,12 @@ test('a refused domain is not named as open, with and without a stack', async (t
   const { context, deploy } = await stackProject(t);
   await deploy(files(1, 'expose: [8080], x-photoncloud: { routes: [{ host: a.example.org, allow: [10.0.0.0/8] }] }'));
   const routes = [{ host: 'bank.example.org', allow: ['10.0.0.0/8'] }];
-  await putAs(context, keyOf('demo', 'service', 'bank'), { name: 'bank', protocol: 'http', ports: { http: 80 }, routes });
+  await putAs(context, keyOf('demo', 'service', 'bank'), {
+    name: 'bank',
+    protocol: 'http',
+    ports: { http: 80 },
+    routes,
+  });
   assert.doesNotMatch(await expect(run(context, ['domain', 'add', 'shop-web', 'bank.example.org']), 2), /is open/);
   assert.doesNotMatch(await expect(run(context, ['domain', 'add', 'bank', 'a.example.org']), 2), /is open/);
   await expect(run(context, ['domain', 'add', 'bank', 'c.example.org']), 0, /c.example.org is open/);
@@ -84,7 +97,10 @@ test("overrides that a deployer has planted take neither a host name nor a datab
     await changeStackRecord(context, 'shop', (one) => ({ ...one, overrides: { 'shop-web': planted } }));
     await expect(stack(['deploy', '-f', file]), 2, /in use outside its stack|has no stack/);
   }
-  await putAs(context, keyOf('demo', 'service', 'shop-web'), { ...(await service()), databases: [{ server: 'main', env: 'URL' }] });
+  await putAs(context, keyOf('demo', 'service', 'shop-web'), {
+    ...(await service()),
+    databases: [{ server: 'main', env: 'URL' }],
+  });
   await expect(stack(['deploy', '-f', file]), 2, /has no stack/);
 });
 
@@ -94,7 +110,8 @@ test("an added domain and database restrict nothing else in an operator's own fi
   await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'main', resources: {} });
   await collect(context.ops.changeService({ service: 'shop-web', databases: { URL: { server: 'main' } } }));
   await expect(run(context, ['domain', 'add', 'shop-web', 'shop.example.org']), 0);
-  const agent = '  agent: { image: localhost/agent, cap_add: [NET_ADMIN], networks: [proxy] }\nnetworks: { proxy: { name: proxy } }';
+  const agent =
+    '  agent: { image: localhost/agent, cap_add: [NET_ADMIN], networks: [proxy] }\nnetworks: { proxy: { name: proxy } }';
   write({ 'compose.yaml': `${files()['compose.yaml']}\n${agent}` });
   await expect(stack(['deploy', '-f', file, '--allow-host-access']), 0);
   await expect(stack(['delete', '--yes']), 0);
@@ -118,7 +135,9 @@ test('a later deployment warns of a domain that lacks new access rules, and move
   const { context, deploy, service } = await stackProject(t);
   await deploy(files(1, 'x-photoncloud: { routes: [{ host: a.example.org, port: 3000 }] }'));
   await expect(run(context, ['domain', 'add', 'shop-web', 'b.example.org']), 0);
-  const printed = await deploy(files(1, 'x-photoncloud: { routes: [{ host: a.example.org, port: 8080, allow: [10.0.0.0/8] }] }'));
+  const printed = await deploy(
+    files(1, 'x-photoncloud: { routes: [{ host: a.example.org, port: 8080, allow: [10.0.0.0/8] }] }'),
+  );
   assert.match(printed, /b.example.org is open to every client/);
   const { extra_ports: extra, ports, routes } = await service();
   assert.deepEqual([ports, extra, routes?.[1]], [{ http: 8080 }, undefined, { host: 'b.example.org' }]);
@@ -153,21 +172,34 @@ test('--allow-host-access does not cover a variable that an attached database gi
 test("an operator's change of a service creates no database that its record asks for", async (t) => {
   const { context } = await stackProject(t);
   await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'main', resources: {} });
-  const planted = { name: 'shop-x', stack: 'shop', protocol: 'http', ports: { http: 80 }, run: { image: 'localhost/x' } };
+  const planted = {
+    name: 'shop-x',
+    stack: 'shop',
+    protocol: 'http',
+    ports: { http: 80 },
+    run: { image: 'localhost/x' },
+  };
   await putAs(context, keyOf('demo', 'service', 'shop-x'), { ...planted, databases: [{ server: 'main', env: 'URL' }] });
   await expect(run(context, ['domain', 'add', 'shop-x', 'x.example.org']), 2, /asks for a new database/);
 });
 
 test('a service without compose files gets each change in its record, and loses it again', async (t) => {
   const { context } = await stackProject(t);
-  const record = { name: 'api', protocol: 'http', ports: { http: 80 }, run: { image: 'localhost/api', env: { MODE: 'demo' } } };
+  const record = {
+    name: 'api',
+    protocol: 'http',
+    ports: { http: 80 },
+    run: { image: 'localhost/api', env: { MODE: 'demo' } },
+  };
   await putAs(context, keyOf('demo', 'service', 'api'), record);
   await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'main', resources: {} });
   await expect(run(context, ['env', 'set', 'api', 'log.level'], { input: 'debug' }), 0, /Every viewer can read/);
   await expect(run(context, ['domain', 'add', 'api', 'api.example.org', '--port', '80']), 0);
   await collect(context.ops.changeService({ service: 'api', databases: { URL: { server: 'main' } } }));
   const changed = await readRecord(context, 'service', ['api']);
-  assert.partialDeepStrictEqual(changed, { run: { env: { MODE: 'demo', 'log.level': 'debug' }, secrets: [{ env: 'URL' }] } });
+  assert.partialDeepStrictEqual(changed, {
+    run: { env: { MODE: 'demo', 'log.level': 'debug' }, secrets: [{ env: 'URL' }] },
+  });
   assert.deepEqual(changed?.routes, [{ host: 'api.example.org' }]);
   await expect(run(context, ['env', 'unset', 'api', 'OTHER']), 2, /does not have the variable OTHER/);
   const removal = { variables: { 'log.level': null }, domains: { 'api.example.org': null }, databases: { URL: null } };
@@ -181,16 +213,27 @@ test('a dry run of a change, an edit, a variable or a rollback shows the change,
   await deploy(files(2));
   const [{ ops }, stack, dryRun, before] = [context, 'shop', true, [await record(), await service()]];
   for (const running of [
-    ops.changeService({ service: 'shop-web', variables: { MODE: 'other' }, domains: { 'shop.example.org': {} }, dryRun }),
+    ops.changeService({
+      service: 'shop-web',
+      variables: { MODE: 'other' },
+      domains: { 'shop.example.org': {} },
+      dryRun,
+    }),
     ops.editStack({ stack, basedOn: 2, file: 'compose.yaml', text: files(3)['compose.yaml'], dryRun }),
     ops.setStackVariables({ stack, setVariables: { SHARED: '2' }, dryRun }),
     ops.rollbackStack({ stack, to: 1, dryRun }),
   ]) {
     const last = (await collect(running)).events.at(-1);
-    assert.ok(last?.type === 'preview' && last.preview.changes.some(({ action }) => action === 'update'), JSON.stringify(last));
+    assert.ok(
+      last?.type === 'preview' && last.preview.changes.some(({ action }) => action === 'update'),
+      JSON.stringify(last),
+    );
   }
   await collect(ops.setStackVariables({ stack: 'new', setVariables: { A: '1' }, dryRun }));
-  assert.deepEqual([await record(), await service(), await readRecord(context, 'stack', ['new'])], [...before, undefined]);
+  assert.deepEqual(
+    [await record(), await service(), await readRecord(context, 'stack', ['new'])],
+    [...before, undefined],
+  );
 });
 
 test('domain check compares the DNS with the ingress nodes, and reports a private name as a missing one', async (t) => {
@@ -204,7 +247,10 @@ test('domain check compares the DNS with the ingress nodes, and reports a privat
   await expect(check(undefined), 1, /could not look up/);
   await expect(check(undefined, 'shop.local'), 1, /was not checked/);
   const missing = await expect(check([]), 1, /Add a DNS record that points to 10.0.0.1/);
-  assert.equal(await expect(check(['10.0.0.2', '172.20.0.1', '100.100.1.1', '127.0.0.1', '169.254.169.254', 'fd00::1']), 1), missing);
+  assert.equal(
+    await expect(check(['10.0.0.2', '172.20.0.1', '100.100.1.1', '127.0.0.1', '169.254.169.254', 'fd00::1']), 1),
+    missing,
+  );
   await putAs(context, keyOf('demo', 'node', 'b'), { node_id: 'b', ip: '203.0.113.7', roles: ['ingress'] });
   await expect(check(['203.0.113.7']), 0, /resolves to 203.0.113.7\n/);
 });
@@ -213,9 +259,17 @@ test('a domain that another service has is refused before any write, in a stack 
   const { context, deploy, record } = await stackProject(t);
   await deploy(files());
   const plain = { protocol: 'http', ports: { http: 80 }, run: { image: 'localhost/app' } };
-  await putAs(context, keyOf('demo', 'service', 'bank'), { ...plain, name: 'bank', routes: [{ host: 'bank.example.org' }] });
+  await putAs(context, keyOf('demo', 'service', 'bank'), {
+    ...plain,
+    name: 'bank',
+    routes: [{ host: 'bank.example.org' }],
+  });
   await putAs(context, keyOf('demo', 'service', 'api'), { ...plain, name: 'api' });
   await expect(run(context, ['domain', 'add', 'shop-web', 'bank.example.org']), 2, /in use/);
-  await expect(run(context, ['domain', 'add', 'api', 'bank.example.org']), 2, /in use by service\/bank; nothing was written/);
+  await expect(
+    run(context, ['domain', 'add', 'api', 'bank.example.org']),
+    2,
+    /in use by service\/bank; nothing was written/,
+  );
   assert.equal((await record())?.deployments?.length, 1);
 });

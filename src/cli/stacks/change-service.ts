@@ -13,10 +13,16 @@ import type { ChangeInput } from '#ops/stacks/change-service.ts';
 /** Changes a service, which may have its short name, and with `--wait` waits for its rollout. Returns the exit code. */
 export async function changeServiceFrom(context: Context, input: ChangeInput, flags: Flags): Promise<number> {
   const service = await context.ops.completeName({ name: input.service });
-  return deploy(context, undefined, (consent) => context.ops.changeService({ ...input, service, ...consent }), deployFlags(flags));
+  return deploy(
+    context,
+    undefined,
+    (consent) => context.ops.changeService({ ...input, service, ...consent }),
+    deployFlags(flags),
+  );
 }
 
-const command = (group: Command, name: string) => group.command(name).argument('<service>').addOption(allowFlag()).addOption(waitFlag());
+const command = (group: Command, name: string) =>
+  group.command(name).argument('<service>').addOption(allowFlag()).addOption(waitFlag());
 const removing = (keys: readonly string[]): Record<string, null> => Object.fromEntries(keys.map((key) => [key, null]));
 
 export function addChangeCommands(program: Command, stdin: StackHost['stdin']): void {
@@ -26,17 +32,29 @@ export function addChangeCommands(program: Command, stdin: StackHost['stdin']): 
     // Commander would print them.
     .allowExcessArguments()
     .run(async (context, service, name, flags, { args }) => {
-      const value = await readValue(context, { args, isName: true, name, stdin, usage: `photoncloud-ctl env set ${service} NAME` });
+      const value = await readValue(context, {
+        args,
+        isName: true,
+        name,
+        stdin,
+        usage: `photoncloud-ctl env set ${service} NAME`,
+      });
       return changeServiceFrom(context, { service, variables: { [name]: value } }, flags);
     });
   command(env, 'unset')
     .argument('<name...>')
-    .run((context, service, names, flags) => changeServiceFrom(context, { service, variables: removing(names) }, flags));
+    .run((context, service, names, flags) =>
+      changeServiceFrom(context, { service, variables: removing(names) }, flags),
+    );
 
   const domain = program.command('domain');
   command(domain, 'add')
     .argument('<host>')
-    .option('--port <port>', 'the port of the app (default: that of its other domains, or its only one)', positiveNumber)
+    .option(
+      '--port <port>',
+      'the port of the app (default: that of its other domains, or its only one)',
+      positiveNumber,
+    )
     .run(async (context, service, given, { port, ...flags }) => {
       const host = given.toLowerCase();
       const code = await changeServiceFrom(context, { service, domains: { [host]: { port } } }, flags);
@@ -45,7 +63,9 @@ export function addChangeCommands(program: Command, stdin: StackHost['stdin']): 
     });
   command(domain, 'remove')
     .argument('<host>')
-    .run((context, service, host, flags) => changeServiceFrom(context, { service, domains: removing([host.toLowerCase()]) }, flags));
+    .run((context, service, host, flags) =>
+      changeServiceFrom(context, { service, domains: removing([host.toLowerCase()]) }, flags),
+    );
   domain.command('check <host>').run(async (context, host) => {
     const check = await context.ops.checkDomain({ host: host.toLowerCase() });
     printText(context, check, ({ message }) => `${message}\n`);

@@ -1,5 +1,5 @@
-// Collects compose files, and the files and variables that they use, from this machine. Asks this machine's Docker and the
-// registries what the images declare.
+// Collects compose files, and the files and variables that they use, from this machine. Asks this machine's Docker and
+// the registries what the images declare.
 import { readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
@@ -42,7 +42,10 @@ export function readLocal(path: string): FoundFile | undefined {
   return { kind: 'file', ...permissions, ...(isLinked && { linked: true }), ...content };
 }
 
-/** Returns the status of a path; undefined if it is missing. Mounted directories of other users need not be readable here. */
+/**
+ * Returns the status of a path; undefined if it is missing. Mounted directories of other users need not be readable
+ * here.
+ */
 function statOf(path: string): Stats | 'unreadable' | undefined {
   try {
     return statSync(path, { throwIfNoEntry: false });
@@ -55,10 +58,15 @@ const ignore = (): void => undefined;
 
 function composeFiles(variables: Variables, envFiles: readonly string[]): string[] {
   const texts = (envFiles.length > 0 ? envFiles : ['.env']).map((name) => readLocal(name)?.text ?? '');
-  const ofFiles = new Map(texts.flatMap((text) => [...parseEnvFile(text, { variables, refuse: ignore, missing: ignore })]));
+  const ofFiles = new Map(
+    texts.flatMap((text) => [...parseEnvFile(text, { variables, refuse: ignore, missing: ignore })]),
+  );
   const named = variables.get('COMPOSE_FILE') ?? ofFiles.get('COMPOSE_FILE');
   const names = named ? named.split(':') : usualFiles((name) => readLocal(name) !== undefined);
-  if (!names) throw new PhotonError('invalid_argument', 'there is no compose file in this directory', { next: 'Name one with -f' });
+  if (!names)
+    throw new PhotonError('invalid_argument', 'there is no compose file in this directory', {
+      next: 'Name one with -f',
+    });
   return names;
 }
 
@@ -70,13 +78,18 @@ export function packLocal(
   clusterVariables?: Record<string, string>,
 ): ReturnType<typeof packBundle> {
   const variables = { get: (name: string) => (Object.hasOwn(env, name) ? env[name] : undefined) };
-  const request = { names: file ?? composeFiles(variables, envFile), directory: resolve('.'), env_files: envFile, profiles: profile };
+  const request = {
+    names: file ?? composeFiles(variables, envFile),
+    directory: resolve('.'),
+    env_files: envFile,
+    profiles: profile,
+  };
   return packBundle(request, { home: homedir(), variables, read: readLocal }, stack, clusterVariables);
 }
 
 /**
- * Returns the variables of the cluster. Every deployer of the stack can read what a deployment takes from this machine, so the user must
- * confirm all that it takes only because of their variables. Throws `invalid_argument` otherwise.
+ * Returns the variables of the cluster. Every deployer of the stack can read what a deployment takes from this machine,
+ * so the user must confirm all that it takes only because of their variables. Throws `invalid_argument` otherwise.
  */
 export async function confirmedVariables(
   { ops, terminal }: Context,
@@ -96,14 +109,18 @@ export async function confirmedVariables(
   ];
   terminal.err([...lines, ...chosen.map((one) => `  - ${one}`)].map((line) => `${visible(line)}\n`).join(''));
   if (await confirm(terminal, 'Let every deployer of the stack read this?')) return values;
-  throw new PhotonError('invalid_argument', 'variables of the cluster choose what is sent from this machine; nothing was written', {
-    next: `If that is intended, give them the same values in .env or the shell. To remove one: photoncloud-ctl stack unset-env ${stack} NAME`,
-  });
+  throw new PhotonError(
+    'invalid_argument',
+    'variables of the cluster choose what is sent from this machine; nothing was written',
+    {
+      next: `If that is intended, give them the same values in .env or the shell. To remove one: photoncloud-ctl stack unset-env ${stack} NAME`,
+    },
+  );
 }
 
 /**
- * Collects the bundle. Throws as `packLocal`. The bundle's conversion reports all other problems. `build` builds an image, and returns its
- * id.
+ * Collects the bundle. Throws as `packLocal`. The bundle's conversion reports all other problems. `build` builds an
+ * image, and returns its id.
  */
 export async function collectBundle(
   flags: ComposeFlags,

@@ -40,7 +40,9 @@ for (const [stack, ports] of Object.entries(stacks)) {
     const input = composeInputOf(bundle);
     const { findings, services } = convertCompose(input);
     assert.deepEqual(findings.filter(({ effect }) => effect === 'refused').map(describeFinding), []);
-    const declared = services.map((one) => [one.name, declaredPortsOf(one)] as const).filter(([, own]) => own.length > 0);
+    const declared = services
+      .map((one) => [one.name, declaredPortsOf(one)] as const)
+      .filter(([, own]) => own.length > 0);
     assert.deepEqual(Object.fromEntries(declared), ports);
     const deployed = convertCompose({ ...input, stack }).services;
     assert.deepEqual(
@@ -49,7 +51,10 @@ for (const [stack, ports] of Object.entries(stacks)) {
     );
     assert.ok(deployed.every(({ name }) => name.startsWith(`${stack}-`)));
     const documents = services.map((record) => ({ ...record, kind: 'Service' }));
-    assert.equal(parseManifests([{ file: stack, text: JSON.stringify(documents) }], { clusterId: 'prod' }).length, documents.length);
+    assert.equal(
+      parseManifests([{ file: stack, text: JSON.stringify(documents) }], { clusterId: 'prod' }).length,
+      documents.length,
+    );
   });
 }
 

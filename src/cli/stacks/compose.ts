@@ -10,9 +10,15 @@ import { followCompose } from '#cli/output/stack.ts';
 /** Adds the options that name compose files, as those of Docker Compose do. */
 export function composeOptions<Arguments extends unknown[]>(command: Command<Arguments>) {
   // Both fill one list, so that the order of the files stays.
-  const asInSwarm = Object.assign(new Option('-c, --compose-file <file>', 'the same as --file'), { attributeName: () => 'file' });
+  const asInSwarm = Object.assign(new Option('-c, --compose-file <file>', 'the same as --file'), {
+    attributeName: () => 'file',
+  });
   return command
-    .option('-f, --file <file>', 'compose file; may be given more than once, and later ones override earlier ones', collect)
+    .option(
+      '-f, --file <file>',
+      'compose file; may be given more than once, and later ones override earlier ones',
+      collect,
+    )
     .addOption(asInSwarm.argParser(collect))
     .option(
       '--env-file <file>',
@@ -23,13 +29,19 @@ export function composeOptions<Arguments extends unknown[]>(command: Command<Arg
 }
 
 /** Adds the commands below `compose`, which need no store.  */
-export function addComposeCommands(program: Command, { env, terminal }: { env: Environment; terminal: Terminal }): void {
+export function addComposeCommands(
+  program: Command,
+  { env, terminal }: { env: Environment; terminal: Terminal },
+): void {
   const compose = program.command('compose');
   composeOptions(compose.command('convert'))
     .option('--stack <name>', 'print the records of this stack, with the names that stack deploy gives them')
     .runAlone(async ({ stack, ...flags }) => {
       // Loaded on demand: the schema of compose files is large.
-      const [{ collectBundle }, { convertBundle }] = await Promise.all([import('./compose-bundle.ts'), import('#ops/stacks/convert.ts')]);
+      const [{ collectBundle }, { convertBundle }] = await Promise.all([
+        import('./compose-bundle.ts'),
+        import('#ops/stacks/convert.ts'),
+      ]);
       const bundle = await collectBundle(flags, env, stack);
       const documents = await followCompose(terminal, convertBundle({}, { bundle, stack }));
       const { output = 'table' }: GlobalFlags = program.opts();

@@ -12,7 +12,12 @@ import { expect } from '#cli/testing/people.ts';
 import { stackProject } from '#cli/testing/stack-project.ts';
 
 function compose(cwd: string, args: string[], env: Record<string, string> = {}): string {
-  return execFileSync(condaProgram('docker-compose'), args, { cwd, env: { HOME: cwd, ...env }, encoding: 'utf8', stdio: 'pipe' });
+  return execFileSync(condaProgram('docker-compose'), args, {
+    cwd,
+    env: { HOME: cwd, ...env },
+    encoding: 'utf8',
+    stdio: 'pipe',
+  });
 }
 
 const hardValues = { QUOTES: `it's "$HOME" \\`, LINES: 'one\ntwo\r\n# three', PLAIN: ' ${PLAIN} #\t€ ' };
@@ -37,7 +42,16 @@ secrets: { key: { file: ./key } }`,
     key: Buffer.from([0, 255]),
   });
   const [from, out] = [join(root, 'shop'), join(root, 'out')];
-  const flags = ['-f', join(from, 'app.yaml'), '-f', join(from, 'prod.yaml'), '--env-file', join(from, 'prod.env'), '--profile', 'debug'];
+  const flags = [
+    '-f',
+    join(from, 'app.yaml'),
+    '-f',
+    join(from, 'prod.yaml'),
+    '--env-file',
+    join(from, 'prod.env'),
+    '--profile',
+    'debug',
+  ];
   const [ofCluster, ofShell] = [{ ...hardValues, HOST: 'cluster' }, { SHELL_ONLY: 'typed' }];
   for (const [name, input] of Object.entries(ofCluster)) await expect(stack(['set-env', name], { input }), 0);
   await expect(stack(['deploy', ...flags], { env: ofShell }), 0);
@@ -47,7 +61,10 @@ secrets: { key: { file: ./key } }`,
   await expect(stack(['export', out]), 0, /cd \S+\/out\/shop && docker compose up/);
   const found = JSON.parse(compose(join(out, 'shop'), config));
   assert.deepEqual(found, JSON.parse(expected));
-  assert.deepEqual([Object.keys(found.services), found.services.web.environment.URL], [['cache', 'debug', 'web'], 'https://cluster/']);
+  assert.deepEqual(
+    [Object.keys(found.services), found.services.web.environment.URL],
+    [['cache', 'debug', 'web'], 'https://cluster/'],
+  );
   assert.deepEqual([readFileSync(join(out, 'shop/key')), statSync(out).mode & 0o777], [Buffer.from([0, 255]), 0o700]);
 });
 
@@ -57,11 +74,16 @@ test('a container of an exported stack has the variables of the stack, its files
   await ensureBenchImage(engine);
   const { context, deploy, root, stack, write } = await stackProject(t);
   const script = '#!/busybox sh\n/busybox cat /site.conf /proc/self/environ\n';
-  write({ 'app/bin/run': script, 'site.conf': 'PORT=80\n', '.env': '# The shop\nHOST=local\nURL=https://${HOST}/\nPLAIN=old\n' });
+  write({
+    'app/bin/run': script,
+    'site.conf': 'PORT=80\n',
+    '.env': '# The shop\nHOST=local\nURL=https://${HOST}/\nPLAIN=old\n',
+  });
   chmodSync(join(root, 'shop/app/bin/run'), 0o755);
   const keys = 'entrypoint: [/app/bin/run], env_file: .env, volumes: ["./app:/app:ro", "./site.conf:/site.conf:ro"]';
   await deploy({ 'compose.yaml': `services: { web: { image: "${benchImage}", network_mode: none, ${keys} } }` });
-  for (const [name, input] of Object.entries({ ...hardValues, HOST: 'cluster' })) await expect(stack(['set-env', name], { input }), 0);
+  for (const [name, input] of Object.entries({ ...hardValues, HOST: 'cluster' }))
+    await expect(stack(['set-env', name], { input }), 0);
   rmSync(join(root, 'shop'), { recursive: true });
   const out = join(root, basename(root).toLowerCase());
   assert.doesNotMatch(await expect(stack(['export', out]), 0), /lacks/);

@@ -61,7 +61,9 @@ test("a deployed commit warns of a cron job's failed run, and the status marks a
   const run = { service: job.name, run_id: 'r', trigger: 'operator', created_at: since, state: 'failed' };
   await putAs(context, keyOf('demo', 'job-run', job.name, 'r'), run);
   assert.equal(
-    await answered(() => ctl(context, ...from, '--prune', '--host', 'a.example.org', '--host', 'b.example.org'), { state: 'deployed' }),
+    await answered(() => ctl(context, ...from, '--prune', '--host', 'a.example.org', '--host', 'b.example.org'), {
+      state: 'deployed',
+    }),
     0,
   );
   assert.match(context.printed.err, /^shop-report has failed: r: failed/m);
@@ -80,21 +82,54 @@ test("a deployed commit warns of a cron job's failed run, and the status marks a
 test('another --host names the route that it removes, and the wait says why a service is not ready', async () => {
   const { answered, context } = await bed();
   await answered(() => ctl(context, ...from, '--host', 'a.example.org'), { state: 'deployed' });
-  const deployment = { number: 1, created_at: since, created_by: 'git/shop', origin: { type: 'commit' }, state: 'written' };
+  const deployment = {
+    number: 1,
+    created_at: since,
+    created_by: 'git/shop',
+    origin: { type: 'commit' },
+    state: 'written',
+  };
   const deployments = [{ ...deployment, services: ['shop-web'] }];
-  await putAs(context, keyOf('demo', 'stack', 'shop'), { ...(await readRecord(context, 'stack', ['shop'])), deployments });
-  await putAs(context, keyOf('demo', 'service', 'shop-web'), { name: 'shop-web', protocol: 'http', ports: { http: 80 } });
+  await putAs(context, keyOf('demo', 'stack', 'shop'), {
+    ...(await readRecord(context, 'stack', ['shop'])),
+    deployments,
+  });
+  await putAs(context, keyOf('demo', 'service', 'shop-web'), {
+    name: 'shop-web',
+    protocol: 'http',
+    ports: { http: 80 },
+  });
   const blocked = [{ slot: 0, reason: 'no_node', message: 'it needs a GPU', since }];
   const status = { observed_mod_revision: 1000, desired: 1, ready: 0, updated: 0, blocked, conditions: [] };
   await putAs(context, keyOf('demo', 'service-status', 'shop-web'), status);
-  assert.equal(await answered(() => ctl(context, ...from, '--host', 'b.example.org', '--wait=5s'), { state: 'deploying' }), 3);
+  assert.equal(
+    await answered(() => ctl(context, ...from, '--host', 'b.example.org', '--wait=5s'), { state: 'deploying' }),
+    3,
+  );
   assert.match(context.printed.err, /removes the route for a\.example\.org/);
   assert.match(context.printed.out, /deploying; shop-web: \w+: it needs a GPU/);
 
   await putAs(context, keyOf('demo', 'service-status', 'shop-web'), { ...status, blocked: [] });
-  const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'm', boot_id: 'b', version: '1' };
-  const route = { id: 'r', host: 'b.example.org', path: '/', service: 'shop-web', upstream_addr: '10.0.0.1:1', created_revision: 1 };
-  const caddy = { listen: [':443'], features: [], unusable_certificates: [{ host: route.host, problem: 'it has no key' }] };
+  const liveness = {
+    session: '0123456789abcdef',
+    agent_uid: '0123456789abcdef',
+    machine_id: 'm',
+    boot_id: 'b',
+    version: '1',
+  };
+  const route = {
+    id: 'r',
+    host: 'b.example.org',
+    path: '/',
+    service: 'shop-web',
+    upstream_addr: '10.0.0.1:1',
+    created_revision: 1,
+  };
+  const caddy = {
+    listen: [':443'],
+    features: [],
+    unusable_certificates: [{ host: route.host, problem: 'it has no key' }],
+  };
   await putAs(context, keyOf('demo', 'liveness', 'edge'), liveness);
   await putAs(context, keyOf('demo', 'ingress', 'edge'), { revision: 1, listen: [], routes: [route] });
   await putAs(context, keyOf('demo', 'node', 'edge'), { node_id: 'edge', ip: '10.0.0.9', roles: ['ingress'], caddy });
@@ -110,7 +145,13 @@ test('stack resume --wait does not print the log of an earlier build while the n
     if ('running' in given[2] && given[2].running) throw new PhotonError('not_found', 'no build is running');
     return builds(...given);
   });
-  assert.equal(await answered(() => ctl(context, 'stack', 'resume', 'shop', '--wait=5s'), { state: 'building', has_build_log: true }), 3);
+  assert.equal(
+    await answered(() => ctl(context, 'stack', 'resume', 'shop', '--wait=5s'), {
+      state: 'building',
+      has_build_log: true,
+    }),
+    3,
+  );
   assert.doesNotMatch(context.printed.out, /compiling/);
 });
 
@@ -140,7 +181,10 @@ test('an option that would be ignored is refused, and nothing is written', async
 
 test('stack deploy --from --dry-run shows the services of the latest commit, and neither builds nor writes', async () => {
   const { context, git } = await bed();
-  git.push(url, { 'compose.yaml': 'services: { web: { build: . }, agent: { image: localhost/agent, pid: host } }', Dockerfile: 'FROM a' });
+  git.push(url, {
+    'compose.yaml': 'services: { web: { build: . }, agent: { image: localhost/agent, pid: host } }',
+    Dockerfile: 'FROM a',
+  });
   const before = await context.store.list('');
   assert.equal(await ctl(context, ...from, '--dry-run'), 0);
   assert.match(context.printed.out, /\+ service\/shop-web/);

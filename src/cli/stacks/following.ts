@@ -25,9 +25,15 @@ const defaultWaitMs = 2 * 3_600_000;
 const localOnly = ['build', 'keepImages', 'takeOver', 'dataOn', 'ignoreDataOn', 'allowHostAccess', 'laterRevisions'];
 
 /** Adds the options of `stack deploy` for a repository. */
-export function gitOptions<Arguments extends unknown[], Options extends Record<string, unknown>>(command: Command<Arguments, Options>) {
+export function gitOptions<Arguments extends unknown[], Options extends Record<string, unknown>>(
+  command: Command<Arguments, Options>,
+) {
   return command
-    .addOption(new Option('--from <url>', 'deploy from a git repository, wait for that, and deploy each new commit').conflicts(localOnly))
+    .addOption(
+      new Option('--from <url>', 'deploy from a git repository, wait for that, and deploy each new commit').conflicts(
+        localOnly,
+      ),
+    )
     .option('--ref <ref>', 'with --from: the branch, tag or commit; by default the default branch')
     .option('--path <dir>', 'with --from: the directory of the compose files in the repository')
     .option(
@@ -66,7 +72,10 @@ export function refuseGitFlags<F extends Partial<GitFlags>>(flags: F): asserts f
   if (flag !== undefined) throw new PhotonError('invalid_argument', `--${flag} needs --from URL`);
 }
 
-/** Connects a stack to a repository, and waits for its first commit. On a terminal, asks for the credentials that are missing. */
+/**
+ * Connects a stack to a repository, and waits for its first commit. On a terminal, asks for the credentials that are
+ * missing.
+ */
 export async function deployFrom(
   context: Context,
   stack: string,
@@ -86,12 +95,14 @@ export async function deployFrom(
   };
   const input: ConnectInput = { stack, url, ref, path, ...lists, token, fingerprint, newKey, prune };
   if (flags.dryRun) return preview(context, context.ops.diffRepository(input));
-  const connect = (given: ConnectInput) => follow(context.ops.connectStack(given), (event) => printStackEvent(terminal, event));
+  const connect = (given: ConnectInput) =>
+    follow(context.ops.connectStack(given), (event) => printStackEvent(terminal, event));
   const request = await connect(input).catch(async (thrown: unknown) => {
     const [error, { scheme }] = [asPhotonError(thrown), parseGitUrl(url)];
     if (error.code !== 'git_denied' || !terminal.ask || token !== undefined || scheme === 'http') throw thrown;
     terminal.err(`${visible(scheme === 'ssh' ? error.explain() : error.describe())}\n`);
-    if (scheme === 'https') return connect({ ...input, token: (await terminal.ask(`token for ${url}: `, true)).trim() });
+    if (scheme === 'https')
+      return connect({ ...input, token: (await terminal.ask(`token for ${url}: `, true)).trim() });
     await terminal.ask('Press Enter when you have added the key. ');
     return connect({ ...input, newKey: false });
   });
@@ -102,14 +113,24 @@ export async function deployFrom(
 }
 
 /** Shows the build and the deployment of a commit, and returns the exit code. */
-async function showCommit(context: Context, stack: string, request: CommitRequest, wait = defaultWaitMs): Promise<number> {
+async function showCommit(
+  context: Context,
+  stack: string,
+  request: CommitRequest,
+  wait = defaultWaitMs,
+): Promise<number> {
   const { clock, ops } = context;
   const { terminal } = progressContext(context);
   const untilMs = clock.monotonic() + wait;
   const show = (untilBuild: boolean) =>
     followWait(
       context,
-      ops.waitCommit({ stack, ...request, untilBuild, timeoutMs: Math.max(1, Math.floor(untilMs - clock.monotonic())) }),
+      ops.waitCommit({
+        stack,
+        ...request,
+        untilBuild,
+        timeoutMs: Math.max(1, Math.floor(untilMs - clock.monotonic())),
+      }),
       wait,
     );
   let ended = await show(true);
@@ -136,14 +157,20 @@ async function showCommit(context: Context, stack: string, request: CommitReques
 export async function printCommitNotes({ ops, terminal }: Context, stack: string): Promise<void> {
   const notes = await ops.commitNotes({ stack }).catch((thrown: unknown) => {
     const error = asPhotonError(thrown);
-    if (error.code.endsWith('_denied')) return ['The commit has errors or notes, which only a deployer of the stack may read'];
+    if (error.code.endsWith('_denied'))
+      return ['The commit has errors or notes, which only a deployer of the stack may read'];
     return [`could not read the notes of the commit: ${error.explain()}`];
   });
   for (const note of notes) terminal.err(`${visible(note)}\n`);
 }
 
 /** Prints the log of a build, for which the builder may not be ready yet. The wait reports every failure. */
-async function printBuild(context: Context, stack: string, request: CommitRequest & { commit: string }, untilMs: number): Promise<void> {
+async function printBuild(
+  context: Context,
+  stack: string,
+  request: CommitRequest & { commit: string },
+  untilMs: number,
+): Promise<void> {
   const { clock, ops, terminal } = progressContext(context);
   const late = new AbortController();
   const timer = clock.after(untilMs - clock.monotonic(), () => late.abort());

@@ -38,7 +38,11 @@ test('the history has who, when and from where, keeps 20 deployments with their 
   await deploy({});
   assert.equal((await context.store.list('')).revision, revision);
   assert.doesNotMatch(JSON.stringify(await context.store.list('')), /hunter|services:/);
-  await expect(stack(['history']), 0, new RegExp(`CHANGED\n23 +\\w+ +anna@ops-1 +applied +files of \\S+:${root}/shop +web\n22 `));
+  await expect(
+    stack(['history']),
+    0,
+    new RegExp(`CHANGED\n23 +\\w+ +anna@ops-1 +applied +files of \\S+:${root}/shop +web\n22 `),
+  );
   assert.deepEqual([numbersOf(await record())?.length, numbersOf(await record())?.at(-1)], [20, 4]);
   assert.ok(((await readRecord(context, 'secret', ['shop', 'stack:deployments']))?.versions.length ?? 0) <= 21);
   rmSync(join(root, 'shop'), { recursive: true });
@@ -57,9 +61,12 @@ test('a deployment writes a database, then starts the job that depends on it, th
       `  migrate: { image: localhost/web:${tag}, depends_on: [xdb] }\n  xdb: { image: localhost/db:${tag} }\n`,
     );
   await deploy(files(1));
-  const writtenAt = async (prefix: string) => (await context.store.list(prefix)).kvs[0]?.modRevision ?? assert.fail(prefix);
+  const writtenAt = async (prefix: string) =>
+    (await context.store.list(prefix)).kvs[0]?.modRevision ?? assert.fail(prefix);
   const [db, job, app] = await Promise.all(
-    [keyOf('demo', 'service', 'shop-xdb'), prefixOf('demo', 'job-run'), keyOf('demo', 'service', 'shop-web')].map(writtenAt),
+    [keyOf('demo', 'service', 'shop-xdb'), prefixOf('demo', 'job-run'), keyOf('demo', 'service', 'shop-web')].map(
+      writtenAt,
+    ),
   );
   assert.ok(Number(db) < Number(job) && Number(job) < Number(app), `${db}, ${job}, ${app}`);
 });
@@ -68,7 +75,8 @@ test('a note about a job, downtime or variables is printed when it is new and in
   const { context, deploy, stack } = await stackProject(t);
   const keys = `${withPassword}\n    ports: ["81:80"]\n    x-photoncloud: { routes: [{ host: shop.example.org }] }\n    depends_on: { migrate: { condition: service_completed_successfully } }`;
   const files = (tag: number, jobTag: number) => web(keys, tag, `  migrate: { image: localhost/web:${jobTag} }\n`);
-  const notesIn = (text: string) => ['the job: ', 'short downtime', 'Uses variables'].filter((note) => text.includes(note));
+  const notesIn = (text: string) =>
+    ['the job: ', 'short downtime', 'Uses variables'].filter((note) => text.includes(note));
   const succeed = async () => {
     const revision = revisionOf((await readRecord(context, 'service', ['shop-migrate'])) ?? assert.fail());
     for (const { key, value } of (await context.store.list(prefixOf('demo', 'job-run'))).kvs)
@@ -91,9 +99,17 @@ test('a note about a job, downtime or variables is printed when it is new and in
 
 test('a new password of a database gets a warning with the plan', async (t) => {
   const { deploy, stack } = await stackProject(t);
-  const db = '  db: { image: localhost/postgres:15, environment: { POSTGRES_PASSWORD: "${PASSWORD}" }, volumes: ["data:/data"] }\n';
-  assert.doesNotMatch(await deploy({ ...web('', 1, `${db}volumes: { data: {} }\n`), '.env': 'PASSWORD=leaked' }), /stays valid/);
-  await expect(stack(['set-env', 'PASSWORD'], { input: 'new' }), 0, /shop-db: .*the old password stays valid.* exec shop-db sh -c 'psql /);
+  const db =
+    '  db: { image: localhost/postgres:15, environment: { POSTGRES_PASSWORD: "${PASSWORD}" }, volumes: ["data:/data"] }\n';
+  assert.doesNotMatch(
+    await deploy({ ...web('', 1, `${db}volumes: { data: {} }\n`), '.env': 'PASSWORD=leaked' }),
+    /stays valid/,
+  );
+  await expect(
+    stack(['set-env', 'PASSWORD'], { input: 'new' }),
+    0,
+    /shop-db: .*the old password stays valid.* exec shop-db sh -c 'psql /,
+  );
 });
 
 test('a deployment whose app crashes is failed, the status names the rollback, and that one is no repetition later', async (t) => {
@@ -102,10 +118,30 @@ test('a deployment whose app crashes is failed, the status names the rollback, a
   const { kv } = await context.store.get(keyOf('demo', 'service', 'shop-web'));
   const revision = revisionOf(await service());
   const rollout = { state: 'progressing', revision, from_revision: revision, since: '2026-12-01T00:00:00Z' };
-  const status = { observed_mod_revision: kv?.modRevision, revision, desired: 1, ready: 0, updated: 0, blocked: [], conditions: [] };
-  const instance = { instance_id: 'i', service: 'shop-web', node_id: 'a', ip: '10.0.0.1', port: 1, slot: 0, revision, state: 'unhealthy' };
+  const status = {
+    observed_mod_revision: kv?.modRevision,
+    revision,
+    desired: 1,
+    ready: 0,
+    updated: 0,
+    blocked: [],
+    conditions: [],
+  };
+  const instance = {
+    instance_id: 'i',
+    service: 'shop-web',
+    node_id: 'a',
+    ip: '10.0.0.1',
+    port: 1,
+    slot: 0,
+    revision,
+    state: 'unhealthy',
+  };
   await putAs(context, keyOf('demo', 'service-status', 'shop-web'), { ...status, rollout });
-  await putAs(context, keyOf('demo', 'instance', 'shop-web', 'i'), { ...instance, ...reasonFields(reasonOf('exited', { exit_code: 1 })) });
+  await putAs(context, keyOf('demo', 'instance', 'shop-web', 'i'), {
+    ...instance,
+    ...reasonFields(reasonOf('exited', { exit_code: 1 })),
+  });
   await expect(stack(['history']), 0, /\n2 .* failed .*\n1 .* applied /);
   await expect(stack(['status']), 0, /shop-web: do: .*stack rollback shop\n/);
   await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
@@ -116,11 +152,13 @@ test('a deployment whose app crashes is failed, the status names the rollback, a
 
 test('a failed job has its advice in the status, and a redirect is no address of the stack', async (t) => {
   const { context, deploy, stack } = await stackProject(t);
-  const routes = '[{ host: store.example.org }, { host: shop.example.org, redirect: { to: "https://store.example.org" } }]';
+  const routes =
+    '[{ host: store.example.org }, { host: shop.example.org, redirect: { to: "https://store.example.org" } }]';
   const keys = `expose: [80]\n    x-photoncloud: { routes: ${routes} }\n    depends_on: { migrate: { condition: service_completed_successfully } }`;
   await deploy(web(keys, 1, '  migrate: { image: localhost/web:1 }\n'));
   assert.deepEqual(await stackUrls(context, { stack: 'shop' }), ['https://store.example.org']);
-  const { key, value } = (await context.store.list(prefixOf('demo', 'job-run'))).kvs[0] ?? assert.fail('the job has no run');
+  const { key, value } =
+    (await context.store.list(prefixOf('demo', 'job-run'))).kvs[0] ?? assert.fail('the job has no run');
   await putAs(context, key, { ...(JSON.parse(value) as object), state: 'failed' });
   await expect(stack(['status']), 0, /shop-migrate: do: .*job logs shop-migrate\/.*job run shop-migrate\n/);
   await expect(run(context, ['job', 'run', 'shop-migrate', '--detach', '--wait']), 0);
@@ -147,7 +185,10 @@ test('set-env refuses an empty value and one among the arguments, which it does 
   assert.equal(await record(), undefined);
   const asking = answering(context, (_question, isSecret) => Promise.resolve(`hidden ${isSecret}`));
   await expect(stack(['set-env', 'A'], {}, { ...context, terminal: asking.terminal }), 0);
-  assert.deepEqual(await context.ops.readStackVariables({ stack: 'shop' }), { values: { A: 'hidden true' }, of_operators: ['A'] });
+  assert.deepEqual(await context.ops.readStackVariables({ stack: 'shop' }), {
+    values: { A: 'hidden true' },
+    of_operators: ['A'],
+  });
 });
 
 test('variables can be set before the first deployment, decide which files it reads, and stand in for a missing .env', async (t) => {
@@ -180,9 +221,17 @@ test("a rollback undoes the change of a variable only if it is named, and the ol
   await stack(['set-env', 'UNUSED'], { input: 'stays' });
   const before = await record();
   await expect(stack(['rollback']), 2, /last change was that of PASSWORD[^]*--to 2 --restore-env NAME/);
-  await expect(stack(['rollback', '--restore-env', 'UNUSED']), 2, /has not changed since deployment 2[^]*these have: PASSWORD/);
+  await expect(
+    stack(['rollback', '--restore-env', 'UNUSED']),
+    2,
+    /has not changed since deployment 2[^]*these have: PASSWORD/,
+  );
   assert.deepEqual(await record(), before);
-  await expect(stack(['rollback', '--restore-env', 'PASSWORD']), 0, /deployment 2\n[^]*Restores the previous value of PASSWORD/);
+  await expect(
+    stack(['rollback', '--restore-env', 'PASSWORD']),
+    0,
+    /deployment 2\n[^]*Restores the previous value of PASSWORD/,
+  );
   await expect(stack(['env']), 0, /^PASSWORD=first$/m);
   assert.deepEqual((await context.ops.readStackVariables({ stack: 'shop' })).of_operators, ['UNUSED']);
   await expect(stack(['rollback', '--to', '1', '--restore-env', 'PASSWORD']), 0, /Removes PASSWORD/);
@@ -194,7 +243,11 @@ test('a rollback says that it undoes scale and stop', async (t) => {
   for (const tag of [1, 2]) await deploy(web('', tag));
   await expect(run(context, ['scale', 'shop-web=3']), 0);
   await expect(stack(['stop']), 0);
-  await expect(stack(['rollback']), 0, /(?=[^]*shop-web is stopped, and this deployment starts it again)[^]*\$\.replicas: 3 removed/);
+  await expect(
+    stack(['rollback']),
+    0,
+    /(?=[^]*shop-web is stopped, and this deployment starts it again)[^]*\$\.replicas: 3 removed/,
+  );
 });
 
 test('a rollback passes over a deployment that has failed, ends a pause, and needs no promotion', async (t) => {
@@ -230,7 +283,11 @@ test('edit deploys a changed file, keeps a text that is refused, and a deploymen
   assert.match(readFileSync(kept, 'utf8'), /imag:/);
   rmSync(dirname(kept), { recursive: true });
   assert.deepEqual([(await service()).run?.image, numbersOf(await record())], ['localhost/web:2', [2, 1]]);
-  await expect(stack(['edit', 'new.env'], { env: { EDITOR: 'echo A=b >' } }), 0, /new.env is a new file[^]*has changed no service/);
+  await expect(
+    stack(['edit', 'new.env'], { env: { EDITOR: 'echo A=b >' } }),
+    0,
+    /new.env is a new file[^]*has changed no service/,
+  );
   await expect(stack(['edit'], editor('$a\\    env_file: new.env')), 0);
   await expect(stack(['env']), 0, /^A=b$/m);
   assert.match(await deploy({}), /replace the edit of anna@ops-1 in deployment 4/);
@@ -240,9 +297,13 @@ test('of two edits of the same deployment, the second is a conflict, and changes
   const { context, deploy, service } = await stackProject(t);
   await deploy(web());
   const { file, number, text = '' } = await readStackFile(context, { stack: 'shop' });
-  const edit = (tag: number) => collect(editStack(context, { stack: 'shop', basedOn: number, file, text: text.replace(':1', `:${tag}`) }));
+  const edit = (tag: number) =>
+    collect(editStack(context, { stack: 'shop', basedOn: number, file, text: text.replace(':1', `:${tag}`) }));
   const results = await Promise.allSettled([edit(2), edit(3)]);
-  assert.deepEqual(results.map((one) => (one.status === 'rejected' ? String(one.reason.code) : 'done')).sort(), ['conflict', 'done']);
+  assert.deepEqual(results.map((one) => (one.status === 'rejected' ? String(one.reason.code) : 'done')).sort(), [
+    'conflict',
+    'done',
+  ]);
   await assert.rejects(edit(4), /anna@ops-1 has made deployment 2 meanwhile/);
   assert.equal((await service()).run?.image, `localhost/web:${results[0]?.status === 'fulfilled' ? 2 : 3}`);
 });
@@ -256,7 +317,11 @@ test('no deployment begins while another writes, and one that was killed blocks 
     return isKilled ? Promise.reject(new Error('killed')) : context.audit.commit(group, acts);
   };
   write(web('', 2));
-  await stack(['deploy', '-f', file], {}, { ...context, audit: Object.assign(Object.create(context.audit), { commit }) });
+  await stack(
+    ['deploy', '-f', file],
+    {},
+    { ...context, audit: Object.assign(Object.create(context.audit), { commit }) },
+  );
   for (const args of [['deploy', '-f', file], ['pull'], ['rollback', '--to', '1'], ['delete', '--yes']])
     await expect(stack(args), 4, /anna@ops-1 is writing deployment 2[^]*was killed, it blocks others until 60 seconds/);
   await context.clock.advance(60_000);
@@ -276,7 +341,11 @@ test('a deployment counts as written, even if the first write of that state fail
     return isLost ? Promise.reject(new Error('timed out')) : context.audit.commit(group, acts);
   };
   write(web('', 2));
-  await stack(['deploy', '-f', file], {}, { ...context, audit: Object.assign(Object.create(context.audit), { commit }) });
+  await stack(
+    ['deploy', '-f', file],
+    {},
+    { ...context, audit: Object.assign(Object.create(context.audit), { commit }) },
+  );
   assert.deepEqual([(await record())?.deployments?.[0]?.state, writes], ['written', 3]);
 });
 
@@ -294,8 +363,13 @@ test('diff shows compose files and plain files, and of passwords only which have
   await deploy(filesOf(2));
   await stack(['set-env', 'PASSWORD'], { input: 'hunter' });
   await expect(stack(['diff']), 0, /^deployment 2 → deployment 3\nvariable PASSWORD of the cluster added\n$/);
-  const shown = await expect(stack(['diff', '1', '2']), 0, /^-    image: localhost\/web:1\n\+    image: localhost\/web:2$/m);
-  for (const line of ['.env: variable OLD changed', 'key changed', '+\tport 2\\u001b']) assert.ok(shown.includes(`${line}\n`), shown);
+  const shown = await expect(
+    stack(['diff', '1', '2']),
+    0,
+    /^-    image: localhost\/web:1\n\+    image: localhost\/web:2$/m,
+  );
+  for (const line of ['.env: variable OLD changed', 'key changed', '+\tport 2\\u001b'])
+    assert.ok(shown.includes(`${line}\n`), shown);
   assert.doesNotMatch(shown, /hunter|SAME/);
   await expect(stack(['diff', '-f', file]), 0, /^deployment 3 → local files: the same files and variables\n$/);
   write(filesOf(3));
@@ -332,7 +406,10 @@ test('files that are too large, or a missing controller, cause a warning, and no
   await expect(stack(['unset-env', 'A']), 0);
   assert.equal((await service()).run?.image, 'localhost/web:2');
   write(web('', 3));
-  const offline = { ...context, openSecrets: () => Promise.reject(new PhotonError('api_unreachable', 'no controller runs')) };
+  const offline = {
+    ...context,
+    openSecrets: () => Promise.reject(new PhotonError('api_unreachable', 'no controller runs')),
+  };
   await expect(stack(['deploy', '-f', file], {}, offline), 0, /could not keep the files .*: no controller runs/);
   await expect(stack(['history']), 0, /\n3 .* applied, not kept /);
   await expect(stack(['rollback', '--to', '1']), 0);
@@ -343,7 +420,10 @@ test('the record has the backup settings of the files, and those of an operator 
   const data = 'volumes: ["data:/data"]';
   const top = (backup: string) => web(data, 1, `volumes: { data: {} }\nx-photoncloud: { backup: ${backup} }`);
   assert.doesNotMatch(await deploy(top('{ schedule: "@hourly", stop: true, before: [sync] }')), /changing/);
-  assert.deepEqual([(await record())?.backup, (await service()).backup], [{ schedule: '@hourly', stop: true }, { before: ['sync'] }]);
+  assert.deepEqual(
+    [(await record())?.backup, (await service()).backup],
+    [{ schedule: '@hourly', stop: true }, { before: ['sync'] }],
+  );
   write(top('{ schedule: never }'));
   await expect(stack(['deploy', '-f', file]), 2, /backup.schedule/);
   assert.match(await deploy(web(data, 1, 'volumes: { data: {} }')), /stack\/shop: \$.backup.schedule/);
@@ -356,10 +436,14 @@ test('the record has the backup settings of the files, and those of an operator 
 
 test('history and variables go with the stack, but stay as long as its data does, even with --purge', async (t) => {
   const { context, deploy, record, stack } = await stackProject(t);
-  const left = async () => [await record(), (await secretNames(context, 'shop')).filter((name) => name.startsWith('stack:'))];
+  const left = async () => [
+    await record(),
+    (await secretNames(context, 'shop')).filter((name) => name.startsWith('stack:')),
+  ];
   await stack(['set-env', 'PASSWORD'], { input: 'swordfish' });
   await deploy(web(withPassword));
-  for (const flags of [[], ['--force']]) await expect(run(context, ['delete', 'stack', 'shop', ...flags]), 2, /stack delete shop/);
+  for (const flags of [[], ['--force']])
+    await expect(run(context, ['delete', 'stack', 'shop', ...flags]), 2, /stack delete shop/);
   await expect(stack(['delete']), 2, /shop-web; and delete its history and the variables PASSWORD/);
   await expect(stack(['delete', '--yes']), 0, /Deleted its history and the variables PASSWORD/);
   assert.deepEqual(await left(), [undefined, []]);
@@ -373,7 +457,13 @@ test('history and variables go with the stack, but stay as long as its data does
   await expect(stack(['delete', '--yes', '--purge']), 2, /may have the passwords of its data/);
   await expect(stack(['delete', '--yes']), 0);
   const key = keyOf('demo', 'volume', 'shop-web', '0');
-  await putAs(context, key, { service: 'shop-web', slot: '0', node_id: 'a', sources: ['shop_data'], created_at: '2026-12-01T00:00:00Z' });
+  await putAs(context, key, {
+    service: 'shop-web',
+    slot: '0',
+    node_id: 'a',
+    sources: ['shop_data'],
+    created_at: '2026-12-01T00:00:00Z',
+  });
   await expect(stack(['delete', '--yes', '--purge']), 2, /may have the passwords of its data/);
   assert.deepEqual((await context.ops.readStackVariables({ stack: 'shop' })).values, { PASSWORD: 'swordfish' });
   await context.store.transact([], [{ type: 'delete', key }]);
@@ -405,8 +495,15 @@ test('--purge names the data that blocks it, but none of a stack with a longer n
 test('a deletion that leaves the kept files warns, fails only with --purge, and can be repeated', async (t) => {
   const { context, deploy, stack } = await stackProject(t);
   await deploy(web());
-  const offline = { ...context, openSecrets: () => Promise.reject(new PhotonError('api_unreachable', 'no controller runs')) };
-  const said = await expect(stack(['delete', '--yes'], {}, offline), 0, /no controller runs. To retry: .* --yes --purge/);
+  const offline = {
+    ...context,
+    openSecrets: () => Promise.reject(new PhotonError('api_unreachable', 'no controller runs')),
+  };
+  const said = await expect(
+    stack(['delete', '--yes'], {}, offline),
+    0,
+    /no controller runs. To retry: .* --yes --purge/,
+  );
   assert.doesNotMatch(said, /Deleted its history/);
   await expect(stack(['delete', '--yes', '--purge'], {}, offline), 1, /no controller runs/);
   await expect(stack(['delete', '--yes', '--purge']), 0);
@@ -429,7 +526,10 @@ async function forge(context: TestContext, change: Buffer | ((content: Content) 
 
 const withFiles = (content: Content, texts: Record<string, string>): Content => {
   const files = Object.entries(texts).map(([path, text]) => [path, { kind: 'file', text }]);
-  return { ...content, bundle: { ...content.bundle, files: { ...content.bundle.files, ...Object.fromEntries(files) } } };
+  return {
+    ...content,
+    bundle: { ...content.bundle, files: { ...content.bundle.files, ...Object.fromEntries(files) } },
+  };
 };
 
 test("kept files that a deployer has forged get no grant unseen, and nothing of another stack, by an operator's command", async (t) => {
@@ -442,7 +542,11 @@ test("kept files that a deployer has forged get no grant unseen, and nothing of 
   await expect(stack(['set-env', 'A'], { input: 'b' }), 2, /LD_PRELOAD: "\/evil.so"[^]*is not granted/);
   const foreign = web('volumes: ["data:/data"]', 1, 'volumes: { data: { name: blog_data } }')['compose.yaml'];
   await forge(context, (one) => withFiles(one, { [file]: foreign }));
-  await expect(stack(['rollback', '--to', '1', '--allow-host-access']), 2, /blog_data must begin with .* stack export shop/);
+  await expect(
+    stack(['rollback', '--to', '1', '--allow-host-access']),
+    2,
+    /blog_data must begin with .* stack export shop/,
+  );
   const template = { catalog: 'main', name: 'notes', commit: 'a'.repeat(40), hosts: [] };
   await forge(context, (one) => ({ ...one, source: { template } }));
   await expect(stack(['diff']), 0);
@@ -457,7 +561,14 @@ test("kept files that a deployer has forged get no grant unseen, and nothing of 
 test("a deployer's variable reaches no granted service by an operator's pipeline, and never passes for an operator's", async (t) => {
   const { context, deploy, file, record, service, stack, write } = await stackProject(t);
   await deploy(web('privileged: true'), '--allow-host-access');
-  await expect(stack(['set-env', 'TAG'], { input: 'evil' }, { ...context, ...deployerOf(context), openAgents: context.openAgents }), 0);
+  await expect(
+    stack(
+      ['set-env', 'TAG'],
+      { input: 'evil' },
+      { ...context, ...deployerOf(context), openAgents: context.openAgents },
+    ),
+    0,
+  );
   write(web('privileged: true', '${TAG}'));
   await expect(stack(['deploy', '-f', file, '--allow-host-access']), 2, /variables that a deployer may have set/);
   const refusing = { ...context, terminal: answering(context, () => Promise.resolve('n')).terminal };
@@ -474,17 +585,26 @@ test("a deployer's variable reaches no granted service by an operator's pipeline
   const refusal = (stackName: string, after: object) =>
     whyForbidden(
       person,
-      { type: 'write', key: keyOf('demo', 'stack', stackName), before: JSON.stringify(own), after: JSON.stringify(after) },
+      {
+        type: 'write',
+        key: keyOf('demo', 'stack', stackName),
+        before: JSON.stringify(own),
+        after: JSON.stringify(after),
+      },
       facts,
     );
   assert.equal(refusal('shop', own), undefined);
-  assert.match(refusal('shop', { ...own, variables: { ...own.variables, version: forged.variables?.version } }) ?? '', /only an operator/);
+  assert.match(
+    refusal('shop', { ...own, variables: { ...own.variables, version: forged.variables?.version } }) ?? '',
+    /only an operator/,
+  );
   assert.match(refusal('blog', { stack: 'blog' }) ?? '', /outside the stacks/);
 });
 
 test('a granted service moves to another node only after a question, if kept files place it', async (t) => {
   const { context, deploy, file, stack } = await stackProject(t);
-  const on = (node: string) => web(`privileged: true\n    deploy: { placement: { constraints: ["node.id == ${node}"] } }`);
+  const on = (node: string) =>
+    web(`privileged: true\n    deploy: { placement: { constraints: ["node.id == ${node}"] } }`);
   await putAs(context, keyOf('demo', 'node', 'b'), { node_id: 'b', ip: '10.0.0.2', state: 'active' });
   await deploy(on('a'), '--allow-host-access');
   await forge(context, (one) => withFiles(one, { [file]: on('b')['compose.yaml'] }));
@@ -494,7 +614,11 @@ test('a granted service moves to another node only after a question, if kept fil
 test('an edit that needs a grant for kept files of a directory leads to an export', async (t) => {
   const { deploy, stack } = await stackProject(t);
   await deploy({ ...web('volumes: ["./conf:/conf:ro"]'), 'conf/a': '' });
-  await expect(stack(['edit', '--allow-host-access'], editor('$a\\    privileged: true')), 2, /kept files of .\/conf[^]*stack export shop/);
+  await expect(
+    stack(['edit', '--allow-host-access'], editor('$a\\    privileged: true')),
+    2,
+    /kept files of .\/conf[^]*stack export shop/,
+  );
 });
 
 test("a deployer's variable takes nothing from another user's machine without a question", async (t) => {
@@ -510,7 +634,11 @@ test("a deployer's variable takes nothing from another user's machine without a 
   for (const [name = '', input = '', keys, taken] of cases) {
     await expect(stack(['set-env', name], { input }, deployer), 0);
     write(web(keys));
-    await expect(stack(['deploy', '-f', file], { env: { TOKEN: 'private' } }), 2, new RegExp(`:\n  - ${taken}\n[^]*nothing was written`));
+    await expect(
+      stack(['deploy', '-f', file], { env: { TOKEN: 'private' } }),
+      2,
+      new RegExp(`:\n  - ${taken}\n[^]*nothing was written`),
+    );
   }
   assert.deepEqual(agents.received, []);
   await deploy(web('build: { context: ., args: ["A=${NAME:?}"] }\n    volumes: ["./config:/config:ro"]'));
@@ -524,7 +652,8 @@ test('an edit that cannot be kept changes nothing, and its text stays', async (t
   const { deploy, record, service, stack } = await stackProject(t);
   await deploy({ ...web('secrets: [key]', 1, 'secrets: { key: { file: key } }\n'), key: randomBytes(200_000) });
   const EDITOR = `f() { sed -i s/web:1/web:2/ "$1"; head -c 120000 /dev/urandom | base64 | sed 's/^/#/' >>"$1"; }; f`;
-  const [, kept = ''] = /kept in (.*)/.exec(await expect(stack(['edit'], { env: { EDITOR } }), 2, /could not keep the files/)) ?? [];
+  const [, kept = ''] =
+    /kept in (.*)/.exec(await expect(stack(['edit'], { env: { EDITOR } }), 2, /could not keep the files/)) ?? [];
   assert.match(readFileSync(kept, 'utf8'), /web:2/);
   rmSync(dirname(kept), { recursive: true });
   assert.deepEqual([(await service()).run?.image, numbersOf(await record())], ['localhost/web:1', [1]]);
@@ -566,7 +695,8 @@ test('an export writes nothing outside of its directory, no git repository and n
   await deploy({ ...web('volumes: ["./conf:/conf:ro"]'), 'conf/a': '' });
   const [archive, at] = [tar.pack(), { mode: 0o755, mtime: new Date(0) }];
   for (const name of ['data', 'data/.git']) archive.entry({ ...at, name, type: 'directory' });
-  for (const name of ['data/.git/config', 'data/HEAD', 'data/a']) archive.entry({ ...at, name, type: 'file' }, Buffer.from('text'));
+  for (const name of ['data/.git/config', 'data/HEAD', 'data/a'])
+    archive.entry({ ...at, name, type: 'file' }, Buffer.from('text'));
   archive.entry({ ...at, name: 'data/link', type: 'symlink', linkname: root });
   archive.entry({ ...at, name: 'data/indirect', type: 'symlink', linkname: '.git' });
   archive.finalize();
@@ -574,10 +704,21 @@ test('an export writes nothing outside of its directory, no git repository and n
   for await (const chunk of archive) chunks.push(chunk as Buffer);
   const base64 = Buffer.concat(chunks).toString('base64');
   const archives = { [`${root}/shop/conf`]: base64, [`${root}/shop/unused`]: base64 };
-  const names = ['conf/link/escaped', 'conf/indirect', 'conf/.GIT/config', '../escaped', '.git/config', 'compose.override.yaml'];
+  const names = [
+    'conf/link/escaped',
+    'conf/indirect',
+    'conf/.GIT/config',
+    '../escaped',
+    '.git/config',
+    'compose.override.yaml',
+  ];
   const texts = { ...Object.fromEntries(names.map((name) => [`${root}/shop/${name}`, ''])), '../../escaped': '' };
   await forge(context, (one) => withFiles({ ...one, bundle: { ...one.bundle, archives } }, texts));
-  await expect(stack(['export', join(root, 'out')]), 0, /lacks compose.override.yaml[^]*link: it is a symlink to[^]*lacks \.git and/);
+  await expect(
+    stack(['export', join(root, 'out')]),
+    0,
+    /lacks compose.override.yaml[^]*link: it is a symlink to[^]*lacks \.git and/,
+  );
   assert.equal(existsSync(join(root, 'escaped')), false);
   assert.deepEqual(readdirSync(join(root, 'out'), { recursive: true, encoding: 'utf8' }).sort(), [
     'compose.yaml',

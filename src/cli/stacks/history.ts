@@ -17,14 +17,19 @@ const stateWords = { written: 'applied', writing: 'applying', incomplete: 'incom
 /** Adds these commands below `stack`. */
 export function addStackHistory(stacks: Command, env: Environment): void {
   stacks.command('history <stack>').run(async (context, stack) => {
-    printTable(context, await context.ops.stackHistory({ stack }), ['NUMBER', 'AGE', 'BY', 'STATE', 'FROM', 'CHANGED'], (one) => [
-      String(one.number),
-      ageOf(one.created_at, context.clock.now()),
-      one.created_by,
-      `${stateWords[one.state]}${one.version === undefined ? ', not kept' : ''}`,
-      one.description,
-      listed([...(one.services ?? []), ...(one.dropped ?? [])].map((name) => name.replace(`${stack}-`, ''))),
-    ]);
+    printTable(
+      context,
+      await context.ops.stackHistory({ stack }),
+      ['NUMBER', 'AGE', 'BY', 'STATE', 'FROM', 'CHANGED'],
+      (one) => [
+        String(one.number),
+        ageOf(one.created_at, context.clock.now()),
+        one.created_by,
+        `${stateWords[one.state]}${one.version === undefined ? ', not kept' : ''}`,
+        one.description,
+        listed([...(one.services ?? []), ...(one.dropped ?? [])].map((name) => name.replace(`${stack}-`, ''))),
+      ],
+    );
   });
   composeOptions(stacks.command('diff <stack>'))
     .argument('[from]', 'the number of a deployment; by default the one before the latest', positiveNumber)
@@ -32,9 +37,12 @@ export function addStackHistory(stacks: Command, env: Environment): void {
     .option('--local', 'compare the latest deployment, or FROM, with the files in this directory; -f implies it', false)
     .run(async (context, stack, from, to, { local, ...flags }) => {
       const isLocal = local || Object.values(flags).some(Array.isArray);
-      if (isLocal && to !== undefined) throw new PhotonError('invalid_argument', 'local files can be compared with only one deployment');
+      if (isLocal && to !== undefined)
+        throw new PhotonError('invalid_argument', 'local files can be compared with only one deployment');
       const { packLocal } = await import('./compose-bundle.ts');
-      const bundle = isLocal ? packLocal(flags, env, stack, (await context.ops.readStackVariables({ stack })).values).bundle : undefined;
+      const bundle = isLocal
+        ? packLocal(flags, env, stack, (await context.ops.readStackVariables({ stack })).values).bundle
+        : undefined;
       printResult(context, await context.ops.compareDeployments({ stack, from, to, bundle }), (found) =>
         printCompared(context.terminal, found),
       );

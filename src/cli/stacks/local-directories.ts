@@ -1,5 +1,6 @@
 // Reads directories and files of this machine as archives, with GNU tar.
-// Guarantees: an unchanged directory gives the same bytes each time, with owners, modes and times. No link in it is followed.
+// Guarantees: an unchanged directory gives the same bytes each time, with owners, modes and times. No link in it is
+// followed.
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -22,7 +23,10 @@ export function localDirectories(env: Environment): LocalDirectories {
   return { measure, read, isMissing, writers: (path) => writersOf(path, env) };
 }
 
-/** Returns an answer of this machine's Docker; undefined if there is none, or it is an error. Throws if no version of the API is common. */
+/**
+ * Returns an answer of this machine's Docker; undefined if there is none, or it is an error. Throws if no version of
+ * the API is common.
+ */
 export async function askLocalDocker<T>(
   path: string,
   { DOCKER_HOST: host = 'unix:///var/run/docker.sock' }: Environment,
@@ -39,10 +43,14 @@ function unsendable(path: string, why: string): PhotonError {
   });
 }
 
-/** Returns the program that packs `path`. Throws `invalid_argument` on another system than Linux without it: BSD's tar lacks our options. */
+/**
+ * Returns the program that packs `path`. Throws `invalid_argument` on another system than Linux without it: BSD's tar
+ * lacks our options.
+ */
 async function gnuTar(path: string): Promise<string> {
   const found = process.platform === 'linux' ? 'tar' : await findProgram('gtar');
-  if (found === undefined) throw unsendable(path, 'that needs GNU tar as gtar in the PATH (on macOS: brew install gnu-tar)');
+  if (found === undefined)
+    throw unsendable(path, 'that needs GNU tar as gtar in the PATH (on macOS: brew install gnu-tar)');
   return found;
 }
 
@@ -66,12 +74,17 @@ async function* read(path: string): AsyncGenerator<Uint8Array> {
   }
 }
 
-/** Checks whether a path is missing; false if it may be on a disk of the table that is not mounted, also behind a link. */
+/**
+ * Checks whether a path is missing; false if it may be on a disk of the table that is not mounted, also behind a link.
+ */
 export async function isMissing(path: string, table?: string): Promise<boolean> {
   let above = path;
   while (await isAbsent(above)) above = dirname(above);
   try {
-    return above !== path && (await unmountedDiskOf([join(await realpath(above), relative(above, path))], table)) === undefined;
+    return (
+      above !== path &&
+      (await unmountedDiskOf([join(await realpath(above), relative(above, path))], table)) === undefined
+    );
   } catch {
     return false;
   }
@@ -89,7 +102,8 @@ async function measure(path: string): ReturnType<LocalDirectories['measure']> {
   let bytes = 0;
   for await (const chunk of read(path)) {
     hash.update(chunk);
-    if ((bytes += chunk.length) > largestArchive) throw unsendable(path, `it has more than ${bytesText(largestArchive)}`);
+    if ((bytes += chunk.length) > largestArchive)
+      throw unsendable(path, `it has more than ${bytesText(largestArchive)}`);
   }
   return { sha256: hash.digest('hex'), bytes };
 }

@@ -1,5 +1,6 @@
 // stack edit|set-env|unset-env|rollback: changes a stack without the machine that has its files.
-// Guarantees: the value of a variable never comes from the arguments, and an edited text that was not deployed stays in a file.
+// Guarantees: the value of a variable never comes from the arguments, and an edited text that was not deployed stays in
+// a file.
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -23,12 +24,14 @@ export interface StackHost {
 
 export type Flags = GrantFlags & { wait?: number | undefined };
 
-const pruneFlag = () => new Option('--prune', 'delete services of the stack that are not in the compose files').default(false);
+const pruneFlag = () =>
+  new Option('--prune', 'delete services of the stack that are not in the compose files').default(false);
 export const deployFlags = ({ wait, allowHostAccess }: Flags) => ({ allowHostAccess, isStored: true, timeoutMs: wait });
 
 /** Adds these commands below `stack`. */
 export function addStackRedeploy(stacks: Command, { env, stdin }: StackHost): void {
-  const command = (name: string) => stacks.command(name).argument('<stack>').addOption(allowFlag()).addOption(waitFlag());
+  const command = (name: string) =>
+    stacks.command(name).argument('<stack>').addOption(allowFlag()).addOption(waitFlag());
   command('edit')
     .argument('[name]', 'a path from the first compose file, such as .env; by default that compose file')
     .addOption(pruneFlag())
@@ -44,11 +47,25 @@ export function addStackRedeploy(stacks: Command, { env, stdin }: StackHost): vo
     });
   command('unset-env')
     .argument('<name...>')
-    .run((context, stack, names, flags) => setVariable(context, stack, Object.fromEntries(names.map((name) => [name, null])), flags));
+    .run((context, stack, names, flags) =>
+      setVariable(context, stack, Object.fromEntries(names.map((name) => [name, null])), flags),
+    );
   command('rollback')
-    .option('--to <number>', 'a number from stack history; by default it undoes the last change of a service', positiveNumber)
-    .option('--restore-env <name>', 'also give this environment variable the value that it had then; may be given more than once', collect)
-    .addOption(new Option('--restore-all-env', 'also restore all environment variables that have changed since').conflicts('restoreEnv'))
+    .option(
+      '--to <number>',
+      'a number from stack history; by default it undoes the last change of a service',
+      positiveNumber,
+    )
+    .option(
+      '--restore-env <name>',
+      'also give this environment variable the value that it had then; may be given more than once',
+      collect,
+    )
+    .addOption(
+      new Option('--restore-all-env', 'also restore all environment variables that have changed since').conflicts(
+        'restoreEnv',
+      ),
+    )
     .addOption(pruneFlag())
     .run((context, stack, { prune, restoreAllEnv, restoreEnv, to, ...flags }) =>
       deploy(
@@ -60,7 +77,10 @@ export function addStackRedeploy(stacks: Command, { env, stdin }: StackHost): vo
     );
 }
 
-/** Reads the value of a variable from a prompt or stdin. Throws `invalid_argument` if it is empty, or among the two arguments. */
+/**
+ * Reads the value of a variable from a prompt or stdin. Throws `invalid_argument` if it is empty, or among the two
+ * arguments.
+ */
 export async function readValue(
   { terminal: { ask } }: Context,
   {
@@ -71,8 +91,10 @@ export async function readValue(
     usage,
   }: { args: readonly string[]; isName: boolean; name: string; usage: string } & Pick<StackHost, 'stdin'>,
 ): Promise<string> {
-  const refusal = (problem: string) => new PhotonError('invalid_argument', problem, { next: `Use: ${usage}, and type or pipe the value` });
-  if (args.length > 2 || name.includes('=')) throw refusal('the value must not be an argument, which other users can see');
+  const refusal = (problem: string) =>
+    new PhotonError('invalid_argument', problem, { next: `Use: ${usage}, and type or pipe the value` });
+  if (args.length > 2 || name.includes('='))
+    throw refusal('the value must not be an argument, which other users can see');
   if (!isName) throw refusal('the name of a variable has only letters, digits and underscores');
   const value = ask
     ? await ask(`Value of ${name}: `, true)
@@ -84,8 +106,18 @@ export async function readValue(
   return value;
 }
 
-function setVariable(context: Context, stack: string, setVariables: Record<string, string | null>, flags: Flags): Promise<number> {
-  return deploy(context, stack, (consent) => context.ops.setStackVariables({ stack, setVariables, ...consent }), deployFlags(flags));
+function setVariable(
+  context: Context,
+  stack: string,
+  setVariables: Record<string, string | null>,
+  flags: Flags,
+): Promise<number> {
+  return deploy(
+    context,
+    stack,
+    (consent) => context.ops.setStackVariables({ stack, setVariables, ...consent }),
+    deployFlags(flags),
+  );
 }
 
 async function edit(
@@ -117,7 +149,8 @@ async function edit(
     };
     return await deploy(context, stack, run, deployFlags(flags));
   } finally {
-    if (isDeployed || (await readText().catch(() => before ?? '')) === (before ?? '')) await rm(dir, { recursive: true });
+    if (isDeployed || (await readText().catch(() => before ?? '')) === (before ?? ''))
+      await rm(dir, { recursive: true });
     else terminal.err(`the edited text is kept in ${visible(path)}\n`);
   }
 }

@@ -31,7 +31,8 @@ async function both<T>(context: TestContext, read: (service: Service) => T): Pro
 /** Deploys a stack, and records its revisions. */
 async function deploy(context: TestContext, { db = 1, web = 1, stack = 'shop' } = {}): Promise<void> {
   const file = join(directory, 'compose.yaml');
-  const needs = 'depends_on: { setup: { condition: service_completed_successfully }, db: { condition: service_started } }';
+  const needs =
+    'depends_on: { setup: { condition: service_completed_successfully }, db: { condition: service_started } }';
   const lines = [
     `web: { image: "web:${web}", expose: [80], scale: 2, ${needs} }`,
     `db: { image: "db:${db}", expose: [5432] }`,
@@ -56,7 +57,11 @@ async function shop(options: Parameters<typeof testContext>[0] = {}): Promise<Te
 
 test('a stopped stack has no replicas, and gets its previous ones with start, restart and the next deployment', async () => {
   const context = await shop();
-  const again = [() => ctl(context, 'stack', 'start', 'shop'), () => ctl(context, 'stack', 'restart', 'shop'), () => deploy(context)];
+  const again = [
+    () => ctl(context, 'stack', 'start', 'shop'),
+    () => ctl(context, 'stack', 'restart', 'shop'),
+    () => deploy(context),
+  ];
   for (const start of again) {
     await ctl(context, 'stack', 'stop', 'shop');
     assert.deepEqual(await both(context, replicasOf), [0, 0]);
@@ -87,7 +92,10 @@ test('rollback undoes only the last deployment that updated a service, and only 
   await deploy(context, { db: 2, web: 2 });
   await deploy(context, { db: 2, web: 2 });
   await ctl(context, 'stack', 'restart', 'shop');
-  for (const text of [/rolls back to deployment 2\n[^]*\$\.run\.image: "web:2" → "web:1"\n/, /rolls back to deployment 2 again/]) {
+  for (const text of [
+    /rolls back to deployment 2\n[^]*\$\.run\.image: "web:2" → "web:1"\n/,
+    /rolls back to deployment 2 again/,
+  ]) {
     await ctl(context, 'stack', 'rollback', 'shop');
     assert.match(context.printed.out, text);
     assert.deepEqual(await both(context, ({ run }) => run?.image), ['db:2', 'web:1']);
@@ -96,7 +104,8 @@ test('rollback undoes only the last deployment that updated a service, and only 
 
 test('scale changes all services or none', async () => {
   const context = await shop();
-  for (const other of ['setup=2', 'db=10001']) await assert.rejects(ctl(context, 'scale', 'web=5', other), { exitCode: 2 });
+  for (const other of ['setup=2', 'db=10001'])
+    await assert.rejects(ctl(context, 'scale', 'web=5', other), { exitCode: 2 });
   await assert.rejects(ctl(context, 'scale', 'web=5', 'db'), /Expected SERVICE=NUMBER/);
   assert.deepEqual(await both(context, replicasOf), [1, 2]);
   await ctl(context, 'scale', 'web=5', 'service/shop-db=1');
@@ -108,8 +117,16 @@ test('a short name must be unique, yields to a whole name, and deletes nothing',
   const context = await shop();
   await assert.rejects(ctl(context, 'delete', 'service', 'db'), { code: 'not_found' });
   await deploy(context, { stack: 'blog' });
-  await assert.rejects(ctl(context, 'scale', 'db=0'), { code: 'invalid_argument', expected: 'one of blog-db, shop-db' });
-  await putAs(context, keyOf('demo', 'service', 'db'), { name: 'db', ports: {}, protocol: 'tcp', run: { image: 'db' } });
+  await assert.rejects(ctl(context, 'scale', 'db=0'), {
+    code: 'invalid_argument',
+    expected: 'one of blog-db, shop-db',
+  });
+  await putAs(context, keyOf('demo', 'service', 'db'), {
+    name: 'db',
+    ports: {},
+    protocol: 'tcp',
+    run: { image: 'db' },
+  });
   await ctl(context, 'scale', 'db=0');
   assert.equal(context.printed.out, 'service/db scaled to 0\n');
 });
@@ -123,11 +140,16 @@ test('stack logs merges the output of a stack, and logs takes a short name', asy
   }
   await settle(context, ctl(context, 'stack', 'logs', 'shop'));
   await settle(context, ctl(context, 'logs', '-t', 'db'));
-  assert.equal(context.printed.out, 'shop-web-0 | request\nshop-db-0  | query\nshop-db-0 | 1970-01-01T00:00:00.002Z query\n');
+  assert.equal(
+    context.printed.out,
+    'shop-web-0 | request\nshop-db-0  | query\nshop-db-0 | 1970-01-01T00:00:00.002Z query\n',
+  );
 });
 
 test('stack logs has the output of a job that has ended', async () => {
-  const context = await shop({ openAgents: new MemoryAgents({ n1: { logs: { task: () => [[lineAt(1, 'migrated')]] } } }).openAgents });
+  const context = await shop({
+    openAgents: new MemoryAgents({ n1: { logs: { task: () => [[lineAt(1, 'migrated')]] } } }).openAgents,
+  });
   const [{ key, value } = assert.fail()] = (await context.store.list(prefixOf('demo', 'job-run'))).kvs;
   const tasks = [{ index: 0, state: 'succeeded', attempts: 1, instance_id: 'task', node_id: 'n1' }];
   await putAs(context, key, { ...(JSON.parse(value) as object), state: 'succeeded', tasks });
@@ -144,7 +166,10 @@ test('run gives a deployer no input, and says so', async () => {
   const agents = new MemoryAgents();
   const context = await shop({ openAgents: agents.openAgents });
   await settle(context, ctl({ ...deployerOf(context), signal: AbortSignal.abort() }, 'run', 'db', 'sh'));
-  assert.match(context.printed.err, /the command runs, but gets no input and no terminal: this needs the role operator/);
+  assert.match(
+    context.printed.err,
+    /the command runs, but gets no input and no terminal: this needs the role operator/,
+  );
   assert.equal(agents.opened, 0);
 });
 
@@ -190,7 +215,10 @@ test('if the connection fails for another reason, run deletes its job, and fails
   for (const code of ['api_unreachable', 'api_denied'] as const) {
     const { result } = await runFailing(new PhotonError(code, 'the cause'));
     assert.ok(result instanceof PhotonError);
-    assert.deepEqual([result.exitCode, result.message], [1, 'could not connect to the container, so the command has not run: the cause']);
+    assert.deepEqual(
+      [result.exitCode, result.message],
+      [1, 'could not connect to the container, so the command has not run: the cause'],
+    );
   }
 });
 
@@ -199,6 +227,10 @@ test('node label sets and removes labels, and keeps the others', async () => {
   const key = keyOf('demo', 'node', 'n1');
   await putAs(context, key, { node_id: 'n1', ip: '10.0.0.1', labels: { zone: 'a', disk: 'ssd' } });
   await ctl(context, 'node', 'label', 'n1', 'rack=7', 'disk-');
-  for (const word of ['zone', '=c']) await assert.rejects(ctl(context, 'node', 'label', 'n1', 'rack=8', word), { exitCode: 2 });
-  assert.deepEqual((JSON.parse((await context.store.get(key)).kv?.value ?? '') as Node).labels, { zone: 'a', rack: '7' });
+  for (const word of ['zone', '=c'])
+    await assert.rejects(ctl(context, 'node', 'label', 'n1', 'rack=8', word), { exitCode: 2 });
+  assert.deepEqual((JSON.parse((await context.store.get(key)).kv?.value ?? '') as Node).labels, {
+    zone: 'a',
+    rack: '7',
+  });
 });

@@ -26,23 +26,37 @@ export function addStackControl(stacks: Command): void {
         const results = await shown(context, context.ops[operation]({ stack, services }));
         return finishChanges(context, results, ({ changed }) => (changed ? done : already), wait);
       });
-  const ofBuild = new Option('--build [commit]', 'print the log of the last build in the cluster, or of the build of this commit');
+  const ofBuild = new Option(
+    '--build [commit]',
+    'print the log of the last build in the cluster, or of the build of this commit',
+  );
   logOptions(stacks.command('logs <stack> [service...]'))
     .addOption(ofBuild.conflicts(['since', 'until', 'tail', 'grep', 'previous', 'timestamps']))
     .run(async (context, stack, services, { build, ...options }) => {
       if (build !== undefined) {
         if (services.length > 0)
-          throw new PhotonError('invalid_argument', 'a build has one log for all services', { next: 'Name no service' });
+          throw new PhotonError('invalid_argument', 'a build has one log for all services', {
+            next: 'Name no service',
+          });
         const lines = context.ops.buildLog({ stack, follow: options.follow, ...(build !== true && { commit: build }) });
-        return follow(lines, (line) => context.terminal.out(`${context.output === 'json' ? JSON.stringify(line) : line.text}\n`));
+        return follow(lines, (line) =>
+          context.terminal.out(`${context.output === 'json' ? JSON.stringify(line) : line.text}\n`),
+        );
       }
       // It also refuses an unknown stack.
       const selected = await shown(context, context.ops.selectServices({ stack, services }));
-      return logs(context, services.length === 0 ? [`stack/${stack}`] : selected.map(({ name }) => `service/${name}`), options);
+      return logs(
+        context,
+        services.length === 0 ? [`stack/${stack}`] : selected.map(({ name }) => `service/${name}`),
+        options,
+      );
     });
   stacks.command('env <stack> [service...]').run(async (context, stack, services) => {
     printResult(context, await shown(context, context.ops.stackVariables({ stack, services })), (found) => {
-      const lines = found.flatMap(({ service, variables }) => [`# ${service}`, ...Object.entries(variables).map((one) => one.join('='))]);
+      const lines = found.flatMap(({ service, variables }) => [
+        `# ${service}`,
+        ...Object.entries(variables).map((one) => one.join('=')),
+      ]);
       for (const line of lines) context.terminal.out(`${escapeInvisible(line)}\n`);
     });
   });

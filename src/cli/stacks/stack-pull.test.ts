@@ -28,7 +28,11 @@ async function shop(services: string) {
   };
   const base = testContext();
   const context = { ...base, openSecrets: memorySecrets(base, answer) };
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-01-01T00:00:00Z' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'prod',
+    created_at: '2026-01-01T00:00:00Z',
+  });
   const cluster = new ModelCluster();
   cluster.addNode('a');
   cluster.registry = answer;
@@ -43,7 +47,11 @@ async function shop(services: string) {
       cluster.put('instance', { ...one, container_id: 'c'.repeat(64) });
     cluster.settle();
     for (const [key, { value }] of cluster.store)
-      if ((['revision', 'grant', 'job-run', 'assignment'] as const).some((kind) => key.startsWith(prefixOf(clusterId, kind))))
+      if (
+        (['revision', 'grant', 'job-run', 'assignment'] as const).some((kind) =>
+          key.startsWith(prefixOf(clusterId, kind)),
+        )
+      )
         await putAs(context, key.replace(`/${clusterId}/`, '/demo/'), value);
   };
   /** Returns the output. */
@@ -60,7 +68,9 @@ async function shop(services: string) {
   };
   /** The digit of the image that each service runs. */
   const running = (...names: string[]): string[] =>
-    names.map((name) => [...new Set(cluster.assignments(`shop-${name}`).map((one) => one.image_digest?.at(-1)))].join());
+    names.map((name) =>
+      [...new Set(cluster.assignments(`shop-${name}`).map((one) => one.image_digest?.at(-1)))].join(),
+    );
   await deploy();
   return { cluster, context, deploy, reconcile, registry, run, running };
 }
@@ -76,7 +86,10 @@ test('a moved tag is deployed; a database and a granted service keep their image
   assert.deepEqual(running('web', 'db', 'proxy'), ['1', '1', '1']);
   const said = await deploy();
   assert.match(said, /shop-web: web changes from sha256:1{12} to sha256:2{12}/);
-  assert.match(said, /it is a database; postgres:18 is now sha256:2{12}. To update it: photoncloud-ctl stack pull shop shop-db/);
+  assert.match(
+    said,
+    /it is a database; postgres:18 is now sha256:2{12}. To update it: photoncloud-ctl stack pull shop shop-db/,
+  );
   assert.match(said, /it has a grant; proxy is now sha256:2{12}/);
   assert.deepEqual(running('web', 'db', 'proxy'), ['2', '1', '1']);
   await deploy(mixed('user: other'));
@@ -115,11 +128,15 @@ test('if the registry is down, an update fails and writes nothing; a service tha
   registry.tag = undefined;
   const stored = async () => (await context.store.list(prefixOf('demo', 'service'))).kvs;
   const before = await stored();
-  const failure = /could not check whether \S+ has a new image: the registry docker.io is unreachable; nothing was written/;
+  const failure =
+    /could not check whether \S+ has a new image: the registry docker.io is unreachable; nothing was written/;
   await assert.rejects(deploy(mixed('user: other')), failure);
   await assert.rejects(run('stack', 'pull', 'shop', 'db'), failure);
   assert.deepEqual(await stored(), before);
-  assert.match(await deploy('db: { image: "postgres:18" }'), /shop-db: could not check whether postgres:18 has a new image/);
+  assert.match(
+    await deploy('db: { image: "postgres:18" }'),
+    /shop-db: could not check whether postgres:18 has a new image/,
+  );
   await deploy(mixed('user: other'), '--keep-images');
   assert.deepEqual(running('web', 'db', 'proxy'), ['1', '1', '1']);
 });
@@ -134,7 +151,8 @@ test('images that only the machines have are deployed, and one of localhost with
 });
 
 test('a job that a service waits for runs again with its new image', async () => {
-  const file = 'setup: { image: web }, web: { image: web, depends_on: { setup: { condition: service_completed_successfully } } }';
+  const file =
+    'setup: { image: web }, web: { image: web, depends_on: { setup: { condition: service_completed_successfully } } }';
   const { context, deploy, registry, run } = await shop(file);
   const runs = async () => (await context.store.list(prefixOf('demo', 'job-run'))).kvs.length;
   await deploy();
@@ -158,7 +176,8 @@ test('restart keeps the image of a service without a pin or a stack, until its m
   const { registry, run, running } = await shop('web: { image: web }');
   const apply = (replicas: number, env = {}): Promise<string> => {
     const file = join(directory, 'services.yaml');
-    const of = (name: string, more = {}) => JSON.stringify({ kind: 'Service', name, replicas, run: { image: 'app', env, ...more } });
+    const of = (name: string, more = {}) =>
+      JSON.stringify({ kind: 'Service', name, replicas, run: { image: 'app', env, ...more } });
     writeFileSync(file, `${of('shop-own')}\n---\n${of('shop-granted', { pid: 'host' })}`);
     return run('apply', '-f', file, '--allow-host-access');
   };
@@ -175,11 +194,17 @@ test('restart keeps the image of a service without a pin or a stack, until its m
 });
 
 test('rollout restart refuses a database whose tag names no version', async () => {
-  const { context, reconcile, registry, run, running } = await shop('db: { image: postgres }, small: { image: "postgres:alpine3.22" }');
+  const { context, reconcile, registry, run, running } = await shop(
+    'db: { image: postgres }, small: { image: "postgres:alpine3.22" }',
+  );
   registry.tag = 2;
   for (const name of ['shop-db', 'shop-small']) {
     const next = new RegExp(`${name} --keep-image.*stack pull shop ${name}`);
-    await assert.rejects(ctl(context, 'rollout', 'restart', name), { code: 'invalid_argument', message: /names no version/, next });
+    await assert.rejects(ctl(context, 'rollout', 'restart', name), {
+      code: 'invalid_argument',
+      message: /names no version/,
+      next,
+    });
     await reconcile();
     await run('rollout', 'restart', name, '--keep-image');
   }

@@ -42,7 +42,8 @@ function deploy(context: TestContext, yaml: string, ...flags: string[]): Promise
 }
 
 const serviceKey = keyOf('demo', 'service', 'shop-web');
-const stored = async ({ store }: TestContext): Promise<Service> => JSON.parse((await store.get(serviceKey)).kv?.value ?? '') as Service;
+const stored = async ({ store }: TestContext): Promise<Service> =>
+  JSON.parse((await store.get(serviceKey)).kv?.value ?? '') as Service;
 const storeRevision = async ({ store }: TestContext): Promise<number> => (await store.list('')).revision;
 
 /** Records the service's revision as a controller does, and returns its key. */
@@ -51,7 +52,13 @@ async function record(context: TestContext, number: number): Promise<string> {
   const { ports, protocol, run } = service;
   const revision = revisionOf(service) ?? '';
   const key = keyOf('demo', 'revision', 'shop-web', revision);
-  await putAs(context, key, { service: 'shop-web', revision, number, created_at: '2026-12-01T00:00:00Z', spec: { run, ports, protocol } });
+  await putAs(context, key, {
+    service: 'shop-web',
+    revision,
+    number,
+    created_at: '2026-12-01T00:00:00Z',
+    spec: { run, ports, protocol },
+  });
   return key;
 }
 
@@ -61,7 +68,8 @@ async function printedBy(context: TestContext, command: () => Promise<number>): 
   return context.printed.out;
 }
 
-const variables = (context: TestContext): Promise<string> => printedBy(context, () => ctl(context, 'stack', 'env', 'shop'));
+const variables = (context: TestContext): Promise<string> =>
+  printedBy(context, () => ctl(context, 'stack', 'env', 'shop'));
 
 test('the store has no value, a deployer reads them, and the same variables in another order change no service', async () => {
   const context = await cluster();
@@ -71,7 +79,10 @@ test('the store has no value, a deployer reads them, and the same variables in a
   assert.equal(await deploy(context, withToken('environment: [EMPTY=, PLAIN=swordfish]')), 0);
   assert.deepEqual((await context.store.get(serviceKey)).kv, kv);
   assert.equal(await variables(context), '# shop-web\nEMPTY=\nPLAIN=swordfish\n');
-  assert.deepEqual((await vaultOf(context).read({ scope: 'shop', name: 'compose.secret.token' }, undefined, 'anna')).value, token);
+  assert.deepEqual(
+    (await vaultOf(context).read({ scope: 'shop', name: 'compose.secret.token' }, undefined, 'anna')).value,
+    token,
+  );
 });
 
 test('a dry run and the audit log name each changed variable, and a rollback returns to the previous values', async () => {
@@ -81,7 +92,11 @@ test('a dry run and the audit log name each changed variable, and a rollback ret
   const revision = await storeRevision(context);
   const next = withToken('environment: { SAME: a, OTHER: second, new.one: a }');
   const preview = await printedBy(context, () => deploy(context, next, '--dry-run'));
-  assert.deepEqual(preview.match(/variable .*/g), ['variable GONE removed', 'variable OTHER changed', 'variable "new.one" added']);
+  assert.deepEqual(preview.match(/variable .*/g), [
+    'variable GONE removed',
+    'variable OTHER changed',
+    'variable "new.one" added',
+  ]);
   assert.doesNotMatch(preview, /first|second|secret_missing/);
   assert.equal(await storeRevision(context), revision);
   await deploy(context, next);
@@ -89,14 +104,20 @@ test('a dry run and the audit log name each changed variable, and a rollback ret
   assert.match(JSON.stringify(await context.store.list('deployer/')), /secrets\[0\]\.variables\.OTHER/);
   assert.equal(await ctl(context, 'stack', 'rollback', 'shop'), 0);
   assert.equal(await variables(context), '# shop-web\nGONE=a\nOTHER=first\nSAME=a\n');
-  assert.match(await printedBy(context, () => deploy(context, web('init: true'))), /removed, with the variables GONE, OTHER, SAME/);
+  assert.match(
+    await printedBy(context, () => deploy(context, web('init: true'))),
+    /removed, with the variables GONE, OTHER, SAME/,
+  );
 });
 
 test('a refused key, a missing external secret or a missing grant writes no secret', async () => {
   const context = await cluster();
   assert.equal(await deploy(context, withToken('environment: { PHOTONCLOUD_NODE: a }')), 2);
   await assert.rejects(deploy(context, withToken('environment: { A: b }, privileged: true')), /is not granted/);
-  const external = web('environment: { A: b }, secrets: [db]', 'secrets: { db: { external: true, name: db-password } }');
+  const external = web(
+    'environment: { A: b }, secrets: [db]',
+    'secrets: { db: { external: true, name: db-password } }',
+  );
   await assert.rejects(deploy(context, external), (error: PhotonError) => {
     assert.match(error.explain(), /photoncloud-ctl secret create db-password --stack shop/);
     return error.exitCode === 2;
@@ -105,11 +126,15 @@ test('a refused key, a missing external secret or a missing grant writes no secr
 });
 
 test('only a file with variables or secrets needs a controller', async () => {
-  const noController = (): Promise<never> => Promise.reject(new PhotonError('api_unreachable', 'no controller with an API runs'));
+  const noController = (): Promise<never> =>
+    Promise.reject(new PhotonError('api_unreachable', 'no controller with an API runs'));
   const online = await cluster();
   const context = { ...online, openSecrets: noController };
   assert.equal(await deploy(context, web('environment: {}')), 0);
-  await assert.rejects(deploy(context, web('environment: { A: b }')), /variables and secrets .*: no controller with an API runs/);
+  await assert.rejects(
+    deploy(context, web('environment: { A: b }')),
+    /variables and secrets .*: no controller with an API runs/,
+  );
   await deploy(online, web('environment: { A: b }'));
   assert.equal(await ctl(context, 'stack', 'delete', 'shop', '--yes'), 0);
   assert.match(context.printed.err, /photoncloud-ctl secret delete compose.env.shop-web --stack shop/);
@@ -122,14 +147,22 @@ test("a deployment's secret stays while a rollback needs it, and a person's secr
   await deploy(context, withToken('environment: { A: b }'));
   const key = await record(context, 1);
   await deploy(context, web('environment: { A: b }'));
-  assert.deepEqual(await secretNames(context, 'shop'), ['compose.env.shop-web', 'compose.secret.token', 'stack:deployments', 'token']);
+  assert.deepEqual(await secretNames(context, 'shop'), [
+    'compose.env.shop-web',
+    'compose.secret.token',
+    'stack:deployments',
+    'token',
+  ]);
   await context.store.transact([], [{ type: 'delete', key }]);
   await deploy(context, web('environment: { A: b }'));
   assert.deepEqual(await secretNames(context, 'shop'), ['compose.env.shop-web', 'stack:deployments', 'token']);
   await record(context, 2);
   await ctl(context, 'stack', 'delete', 'shop', '--yes');
   assert.deepEqual(await secretNames(context, 'shop'), ['token']);
-  assert.equal(String((await vaultOf(context).read({ scope: 'shop', name: 'token' }, undefined, 'anna')).value), 'mine');
+  assert.equal(
+    String((await vaultOf(context).read({ scope: 'shop', name: 'token' }, undefined, 'anna')).value),
+    'mine',
+  );
 });
 
 test('the passwords of deleted services stay as long as their data, and a note says how to delete them', async () => {
@@ -137,7 +170,13 @@ test('the passwords of deleted services stay as long as their data, and a note s
   const [db, names] = ['db: { image: db, environment: { PASSWORD: a } }', () => secretNames(context, 'shop')];
   const volumeKey = keyOf('demo', 'volume', 'shop-db', '0');
   await deploy(context, `services: { web: { image: web }, ${db} }`);
-  await putAs(context, volumeKey, { service: 'shop-db', slot: '0', node_id: 'a', sources: ['data'], created_at: '2026-12-01T00:00:00Z' });
+  await putAs(context, volumeKey, {
+    service: 'shop-db',
+    slot: '0',
+    node_id: 'a',
+    sources: ['data'],
+    created_at: '2026-12-01T00:00:00Z',
+  });
   assert.equal(await deploy(context, web('init: true'), '--prune'), 0);
   assert.deepEqual(await names(), ['compose.env.shop-db', 'stack:deployments']);
   const printed = await printedBy(context, () => ctl(context, 'stack', 'delete', 'shop', '--yes'));

@@ -56,14 +56,22 @@ async function list<R>(context: TestContext, kind: Kind, ...ids: string[]): Prom
   return (await context.store.list(prefixOf('demo', kind, ...ids))).kvs.map(({ value }) => JSON.parse(value) as R);
 }
 
-const names = async (context: TestContext): Promise<string[]> => (await list<Service>(context, 'service')).map(({ name }) => name);
+const names = async (context: TestContext): Promise<string[]> =>
+  (await list<Service>(context, 'service')).map(({ name }) => name);
 
 /** Reports that a service is ready, as a controller does. */
 async function becomeReady(context: TestContext, name: string, rest: Partial<ServiceStatus> = {}): Promise<void> {
   const key = keyOf('demo', 'service', name);
   const { kv } = await context.store.get(key);
   const revision = revisionOf(JSON.parse(kv?.value ?? '') as Service);
-  const counts = { desired: 1, ready: 1, updated: 1, conditions: [], blocked: [], observed_mod_revision: kv?.modRevision ?? 0 };
+  const counts = {
+    desired: 1,
+    ready: 1,
+    updated: 1,
+    conditions: [],
+    blocked: [],
+    observed_mod_revision: kv?.modRevision ?? 0,
+  };
   await putAs(context, keyOf('demo', 'service-status', name), { revision, ...counts, ...rest });
 }
 
@@ -74,7 +82,10 @@ async function endRun(context: TestContext, state: 'succeeded' | 'failed'): Prom
     ...run,
     state,
     revision: revisionOf(job ?? assert.fail()),
-    ...(state === 'failed' && { message: 'it exited with code 3', tasks: [{ index: 0, state, attempts: 1, node_id: 'n' }] }),
+    ...(state === 'failed' && {
+      message: 'it exited with code 3',
+      tasks: [{ index: 0, state, attempts: 1, node_id: 'n' }],
+    }),
   };
   await putAs(context, keyOf('demo', 'job-run', run.service, run.run_id), ended);
 }
@@ -104,7 +115,10 @@ test('deploy writes all records, runs a job until its revision has succeeded, an
 
   context.printed.out = '';
   assert.equal(await deploy(context, shop), 0);
-  assert.match(context.printed.out, /^= service\/shop-web unchanged\n= service\/shop-setup unchanged\n= service\/shop-db unchanged\n$/);
+  assert.match(
+    context.printed.out,
+    /^= service\/shop-web unchanged\n= service\/shop-setup unchanged\n= service\/shop-db unchanged\n$/,
+  );
   assert.equal((await list(context, 'job-run', 'shop-setup')).length, 1);
   assert.equal(await deploy(context, shop.replaceAll('web:1', 'web:2')), 0);
   assert.match(context.printed.out, /~ service\/shop-web\n {4}.*web:1.* → .*web:2/);
@@ -165,14 +179,16 @@ test('a stack that was deleted and is deployed again runs its jobs again, althou
 
 test('stacks that share a network may call each other, until one of them leaves it or is deleted', async () => {
   const context = await cluster();
-  const deployAs = async (stack: string, yaml: string): Promise<void> => assert.equal(await deploy(context, yaml, [], stack), 0);
+  const deployAs = async (stack: string, yaml: string): Promise<void> =>
+    assert.equal(await deploy(context, yaml, [], stack), 0);
   const rulesOf = (...pairs: [string, string][]): Promise<string[]> =>
     Promise.all(pairs.map(async ([source, target]) => (await explainPolicy(context, { source, target })).access_rule));
   const between = async (): Promise<string[]> =>
     (await rulesOf(['edge-caddy', 'shop-web'], ['shop-web', 'edge-caddy'], ['edge-caddy', 'shop-db'])).filter((rule) =>
       /network/.test(rule),
     );
-  const joined = 'services: { web: { image: a, networks: [default, proxy] }, db: { image: a } }\nnetworks: { proxy: { external: true } }';
+  const joined =
+    'services: { web: { image: a, networks: [default, proxy] }, db: { image: a } }\nnetworks: { proxy: { external: true } }';
   const edge = 'services: { caddy: { image: a } }\nnetworks: { default: { name: proxy } }';
   const both = ['the network proxy', 'the network proxy'];
   await deployAs('edge', edge);
@@ -220,7 +236,10 @@ test('scale says that new replicas do not share a volume between machines', asyn
   await ctl(context, 'scale', 'web=2', 'db=1');
   assert.equal(context.printed.err, '');
   await ctl(context, 'scale', 'web=3', 'db=2');
-  assert.match(context.printed.err, /^service\/shop-db: replicas on different machines do not share a volume; [^\n]*\n$/);
+  assert.match(
+    context.printed.err,
+    /^service\/shop-db: replicas on different machines do not share a volume; [^\n]*\n$/,
+  );
 });
 
 test('a service of the same name that belongs to another stack or to none is never changed', async () => {
@@ -243,9 +262,13 @@ test('a service of the same name that belongs to another stack or to none is nev
 test('services that the file no longer has stay until --prune', async () => {
   const context = await cluster();
   await deploy(context, shop);
-  const small = 'services:\n  web: { image: "web:1", expose: [80], networks: [a] }\n  db: { image: db, expose: [5432], networks: [b] }\n';
+  const small =
+    'services:\n  web: { image: "web:1", expose: [80], networks: [a] }\n  db: { image: db, expose: [5432], networks: [b] }\n';
   assert.equal(await deploy(context, small), 0);
-  assert.match(context.printed.err, /1 service of the stack is not in the compose files any more: shop-setup; to delete them, add --prune/);
+  assert.match(
+    context.printed.err,
+    /1 service of the stack is not in the compose files any more: shop-setup; to delete them, add --prune/,
+  );
   assert.deepEqual(await names(context), ['shop-db', 'shop-setup', 'shop-web']);
   assert.equal(await deploy(context, small, ['--prune']), 0);
   assert.deepEqual(await names(context), ['shop-db', 'shop-web']);
@@ -269,12 +292,17 @@ test('of two versions that are deployed at once, one is written as a whole, and 
   });
   const versions = (await Promise.all(collected)).map(async (bundle) =>
     exitCodeOf(
-      (await followCompose(context.terminal, deployStack({ ...context, directories: localDirectories(env) }, { stack: 'shop', bundle }))) ??
-        [],
+      (await followCompose(
+        context.terminal,
+        deployStack({ ...context, directories: localDirectories(env) }, { stack: 'shop', bundle }),
+      )) ?? [],
     ),
   );
   const [first, second] = await Promise.allSettled(versions);
-  assert.deepEqual([first, second?.status === 'rejected' && second.reason.code], [{ status: 'fulfilled', value: 0 }, 'conflict']);
+  assert.deepEqual(
+    [first, second?.status === 'rejected' && second.reason.code],
+    [{ status: 'fulfilled', value: 0 }, 'conflict'],
+  );
   const images = (await list<Service>(context, 'service')).map(({ run }) => run?.image);
   assert.deepEqual(images, ['db', 'web:1', 'web:1']);
   assert.equal((await list(context, 'job-run', 'shop-setup')).length, 1);
@@ -301,25 +329,47 @@ test('list and status show what the services of each stack wait for', async () =
   json.printed.out = '';
   await ctl(json, 'stack', 'list');
   assert.deepEqual(JSON.parse(json.printed.out), [{ stack: 'blog', ready: 0, services: 1, state: 'waiting' }]);
-  await assert.rejects(ctl(context, 'stack', 'status', 'shap'), /there is no stack shap in cluster demo; did you mean shop/);
+  await assert.rejects(
+    ctl(context, 'stack', 'status', 'shap'),
+    /there is no stack shap in cluster demo; did you mean shop/,
+  );
 });
 
 test('delete needs --yes, leaves other stacks alone, and says where the data is', async () => {
   const context = await cluster({ output: 'json' });
   await deploy(context, shop);
   await deploy(context, 'services: { db: { image: db, expose: [1] } }', [], 'blog');
-  const volume = { service: 'shop-db', slot: '0', node_id: 'node-1', sources: ['shop_data'], created_at: '2026-12-01T00:00:00Z' };
+  const volume = {
+    service: 'shop-db',
+    slot: '0',
+    node_id: 'node-1',
+    sources: ['shop_data'],
+    created_at: '2026-12-01T00:00:00Z',
+  };
   await putAs(context, keyOf('demo', 'volume', 'shop-db', '0'), volume);
-  await putAs(context, keyOf('demo', 'volume', 'blog-db', '0'), { ...volume, service: 'blog-db', sources: ['own', 'shop_data'] });
+  await putAs(context, keyOf('demo', 'volume', 'blog-db', '0'), {
+    ...volume,
+    service: 'blog-db',
+    sources: ['own', 'shop_data'],
+  });
   await assert.rejects(ctl(context, 'stack', 'delete', 'shop'), /delete 3 services: shop-db, shop-setup, shop-web/);
   assert.equal((await names(context)).length, 4);
   context.printed.out = context.printed.err = '';
   assert.equal(await ctl(context, 'stack', 'delete', 'shop', '--yes'), 0);
   assert.deepEqual(await names(context), ['blog-db']);
-  assert.match(context.printed.err, /shop-db\/0 on node-1: shop_data\n.*\n {2}photoncloud-ctl volume delete shop_data --yes\n/);
+  assert.match(
+    context.printed.err,
+    /shop-db\/0 on node-1: shop_data\n.*\n {2}photoncloud-ctl volume delete shop_data --yes\n/,
+  );
   assert.match(context.printed.err, /Do not delete what other services use too: shop_data on node-1 \(blog-db\/0\)/);
   const data = JSON.parse(context.printed.out) as { kind: string; action: string }[];
-  assert.deepEqual(data.at(-1), { kind: 'volume', id: 'shop-db/0', action: 'kept', node_id: 'node-1', sources: ['shop_data'] });
+  assert.deepEqual(data.at(-1), {
+    kind: 'volume',
+    id: 'shop-db/0',
+    action: 'kept',
+    node_id: 'node-1',
+    sources: ['shop_data'],
+  });
 });
 
 const idle = { desired: 0, ready: 0, updated: 0, next_run_at: '2030-01-01T02:30:00.000Z' };
@@ -348,7 +398,10 @@ test('a service with a schedule is a cron job, which a deployment does not start
   assert.match(context.printed.err, /^shop-report: not tested by a run yet; .*its image is not checked$/m);
   assert.deepEqual(await list(context, 'job-run'), []);
   assert.equal(await ctl(context, 'stack', 'status', 'shop'), 0);
-  assert.match(context.printed.out, /^shop-report +scheduled +0\/1 .*not tested by a run yet; next run at 2030.*image is not checked/m);
+  assert.match(
+    context.printed.out,
+    /^shop-report +scheduled +0\/1 .*not tested by a run yet; next run at 2030.*image is not checked/m,
+  );
   assert.deepEqual(await context.ops.listStacks(), [{ stack: 'shop', ready: 1, services: 1, state: 'ready' }]);
 
   const alone = `services: { ${report} }`;
@@ -366,7 +419,10 @@ test("a cron job that can't start ends deploy --wait with an error, and shows in
     ['image_not_found', exitCodes.failed, 'failed'],
     ['no_node', exitCodes.timedOut, 'waiting'],
   ] as const) {
-    await becomeReady(context, 'shop-report', { ...idle, blocked: [{ reason, message: 'why', since: '2026-01-01T00:00:00Z' }] });
+    await becomeReady(context, 'shop-report', {
+      ...idle,
+      blocked: [{ reason, message: 'why', since: '2026-01-01T00:00:00Z' }],
+    });
     assert.equal(await settle(context, deploy(context, withCronJob(), ['--wait=5s'])), code, context.printed.err);
     assert.equal(await ctl(context, 'stack', 'status', 'shop'), 0);
     assert.match(context.printed.out, new RegExp(`^shop-report +${state} .*${reason}: why`, 'm'));
@@ -379,7 +435,13 @@ test("a cron job's failure shows until a run succeeds, which counts only for its
   const [{ revision } = {}] = await list<ServiceStatus>(context, 'service-status');
   let runs = 0;
   const stateAfter = async (fields: Partial<JobRun>) => {
-    const run = { service: 'shop-report', run_id: `run-${++runs}`, trigger: 'operator', created_at: '2026-01-01T00:00:00Z', revision };
+    const run = {
+      service: 'shop-report',
+      run_id: `run-${++runs}`,
+      trigger: 'operator',
+      created_at: '2026-01-01T00:00:00Z',
+      revision,
+    };
     await putAs(context, keyOf('demo', 'job-run', run.service, run.run_id), { ...run, ...fields });
     return [(await context.ops.listServices({ service: run.service }))[0]?.state, await stateOfStack(context)];
   };
@@ -419,7 +481,15 @@ test('stack stop --wait waits until the task of a cron job has ended', async () 
   const context = await withCron();
   const key = keyOf('demo', 'instance', 'shop-report', 'i');
   const job = { run_id: 'run-1', index: 0, attempt: 1 };
-  await putAs(context, key, { service: 'shop-report', instance_id: 'i', node_id: 'n', ip: '10.0.0.1', port: 1, state: 'ready', job });
+  await putAs(context, key, {
+    service: 'shop-report',
+    instance_id: 'i',
+    node_id: 'n',
+    ip: '10.0.0.1',
+    port: 1,
+    state: 'ready',
+    job,
+  });
   await ctl(context, 'stack', 'stop', 'shop', 'report');
   await becomeReady(context, 'shop-report', idle);
   const stop = () => settle(context, ctl(context, 'stack', 'stop', 'shop', 'report', '--wait=5s'));
@@ -430,16 +500,33 @@ test('stack stop --wait waits until the task of a cron job has ended', async () 
 
 test('deploy --wait ends with the URLs of the stack, but not if it times out', async () => {
   const context = await cluster();
-  const yaml = 'services: { web: { image: "web:1", expose: [80], x-photoncloud: { routes: [{ host: shop.example.org, tls: "off" }] } } }';
+  const yaml =
+    'services: { web: { image: "web:1", expose: [80], x-photoncloud: { routes: [{ host: shop.example.org, tls: "off" }] } } }';
   assert.equal(await settle(context, deploy(context, yaml, ['--wait=5s'])), exitCodes.timedOut);
   assert.doesNotMatch(context.printed.out, / is at /);
   await becomeReady(context, 'shop-web');
-  const route = { id: 'r', host: 'shop.example.org', path: '/', service: 'shop-web', upstream_addr: '10.0.0.1:1', created_revision: 1 };
+  const route = {
+    id: 'r',
+    host: 'shop.example.org',
+    path: '/',
+    service: 'shop-web',
+    upstream_addr: '10.0.0.1:1',
+    created_revision: 1,
+  };
   const liveness = { session: '0'.repeat(16), agent_uid: '0'.repeat(16), machine_id: 'm', boot_id: 'b', version: '1' };
   await putAs(context, keyOf('demo', 'liveness', 'n'), liveness);
   await putAs(context, keyOf('demo', 'ingress', 'n'), { revision: 1, listen: [], routes: [route] });
-  await putAs(context, keyOf('demo', 'node', 'n'), { node_id: 'n', ip: '10.0.0.1', roles: ['ingress'], ingress_revision: 1 });
-  assert.equal(await settle(context, deploy(context, yaml, ['--wait=5s'])), 0, context.printed.out + context.printed.err);
+  await putAs(context, keyOf('demo', 'node', 'n'), {
+    node_id: 'n',
+    ip: '10.0.0.1',
+    roles: ['ingress'],
+    ingress_revision: 1,
+  });
+  assert.equal(
+    await settle(context, deploy(context, yaml, ['--wait=5s'])),
+    0,
+    context.printed.out + context.printed.err,
+  );
   assert.match(context.printed.out, /\nshop is at http:\/\/shop\.example\.org\n$/);
 });
 
@@ -452,14 +539,17 @@ test('if a stack gets another service while delete asks, it asks again, and a re
     await deploy(context, 'services: { web: { image: "web:1" }, db: { image: "web:1" } }');
     return 'y';
   };
-  await assert.rejects(ctl({ ...context, terminal: { ...context.terminal, ask } }, 'stack', 'delete', 'shop'), { code: 'unconfirmed' });
+  await assert.rejects(ctl({ ...context, terminal: { ...context.terminal, ask } }, 'stack', 'delete', 'shop'), {
+    code: 'unconfirmed',
+  });
   assert.match(questions[1] ?? '', /^This has changed meanwhile:\n.*2 services: shop-db, shop-web/);
   assert.equal((await list(context, 'service')).length, 2);
 });
 
 test('update_config without an order gets a note about downtime', async () => {
   const context = await cluster();
-  const withUpdates = (fields: string): string => `services: { web: { image: "web:1", deploy: { update_config: { ${fields} } } } }`;
+  const withUpdates = (fields: string): string =>
+    `services: { web: { image: "web:1", deploy: { update_config: { ${fields} } } } }`;
   assert.equal(await deploy(context, withUpdates('order: stop-first')), 0);
   assert.doesNotMatch(context.printed.err, /downtime/);
   assert.equal(await deploy(context, withUpdates('failure_action: rollback')), 0);

@@ -65,47 +65,58 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
     .option('--keep-images', 'keep the image that each service has, even if its tag has moved', false)
     .option('--prune', 'delete services of the stack that are not in the compose files any more', false)
     .addOption(
-      new Option('--take-over', 'replace the containers of Docker Compose, and start them again if the stack does not get ready').conflicts(
-        'build',
-      ),
+      new Option(
+        '--take-over',
+        'replace the containers of Docker Compose, and start them again if the stack does not get ready',
+      ).conflicts('build'),
     )
     .option('--data-on <node>', 'use the existing data that this node reports; may be given more than once', collect)
-    .option('--ignore-data-on <node>', 'deploy without the existing data on this node; may be given more than once', collect)
+    .option(
+      '--ignore-data-on <node>',
+      'deploy without the existing data on this node; may be given more than once',
+      collect,
+    )
     .addOption(allowFlag())
     .addOption(laterFlag())
     .addOption(waitFlag())
-    .run(async (context, stack, { allowHostAccess, build, dataOn, dryRun, ignoreDataOn, laterRevisions, prune, wait, ...flags }) => {
-      const { from, keepImages } = flags;
-      if (from !== undefined) return deployFrom(context, stack, from, { ...flags, dryRun, prune, wait }, stdin);
-      refuseGitFlags(flags);
-      const takeOver = flags.takeOver ? { timeoutMs: wait ?? parseDuration(defaultWait, '--wait') } : undefined;
-      const { collectBundle, confirmedVariables } = await import('./compose-bundle.ts');
-      const { localDirectories } = await import('./local-directories.ts');
-      const directories = localDirectories(env);
-      return withLocalDocker(env, context.signal, async (docker) => {
-        const variables = await confirmedVariables(context, flags, env, stack);
-        const bundle = await collectBundle(
-          flags,
-          env,
-          stack,
-          build ? (one) => docker.build(one, context.terminal.err) : undefined,
-          variables,
-        );
-        const directory = dirname(resolve(bundle.directory, bundle.names[0] ?? ''));
-        const origin = { type: 'files', machine: hostname(), directory } as const;
-        const input = { stack, origin, prune, keepImages, laterRevisions, bundle, dataOn, ignoreDataOn, takeOver };
-        if (dryRun) return preview(context, context.ops.diffStack(input, { directories }));
-        const ports = { directories, findImage: docker.find };
-        const run = (consent: Consent) => context.ops.deployStack({ ...input, ...consent }, ports);
-        return deploy(context, stack, run, {
-          allowHostAccess,
-          laterRevisions,
-          isOwn: true,
-          isTakeover: takeOver !== undefined,
-          timeoutMs: takeOver?.timeoutMs ?? wait,
+    .run(
+      async (
+        context,
+        stack,
+        { allowHostAccess, build, dataOn, dryRun, ignoreDataOn, laterRevisions, prune, wait, ...flags },
+      ) => {
+        const { from, keepImages } = flags;
+        if (from !== undefined) return deployFrom(context, stack, from, { ...flags, dryRun, prune, wait }, stdin);
+        refuseGitFlags(flags);
+        const takeOver = flags.takeOver ? { timeoutMs: wait ?? parseDuration(defaultWait, '--wait') } : undefined;
+        const { collectBundle, confirmedVariables } = await import('./compose-bundle.ts');
+        const { localDirectories } = await import('./local-directories.ts');
+        const directories = localDirectories(env);
+        return withLocalDocker(env, context.signal, async (docker) => {
+          const variables = await confirmedVariables(context, flags, env, stack);
+          const bundle = await collectBundle(
+            flags,
+            env,
+            stack,
+            build ? (one) => docker.build(one, context.terminal.err) : undefined,
+            variables,
+          );
+          const directory = dirname(resolve(bundle.directory, bundle.names[0] ?? ''));
+          const origin = { type: 'files', machine: hostname(), directory } as const;
+          const input = { stack, origin, prune, keepImages, laterRevisions, bundle, dataOn, ignoreDataOn, takeOver };
+          if (dryRun) return preview(context, context.ops.diffStack(input, { directories }));
+          const ports = { directories, findImage: docker.find };
+          const run = (consent: Consent) => context.ops.deployStack({ ...input, ...consent }, ports);
+          return deploy(context, stack, run, {
+            allowHostAccess,
+            laterRevisions,
+            isOwn: true,
+            isTakeover: takeOver !== undefined,
+            timeoutMs: takeOver?.timeoutMs ?? wait,
+          });
         });
-      });
-    });
+      },
+    );
 }
 
 function addPull(stacks: Command): void {
@@ -133,7 +144,11 @@ const stateOf = ({ state }: { state: keyof typeof toneOf }): Cell => ({ text: st
 
 async function list(context: Context): Promise<void> {
   const stacks = await context.ops.listStacks();
-  printTable(context, stacks, ['STACK', 'READY', 'STATE'], (one) => [one.stack, `${one.ready}/${one.services}`, stateOf(one)]);
+  printTable(context, stacks, ['STACK', 'READY', 'STATE'], (one) => [
+    one.stack,
+    `${one.ready}/${one.services}`,
+    stateOf(one),
+  ]);
 }
 
 /** Shortens digests as Docker does. */
@@ -141,10 +156,18 @@ const shortIds = (image: string): string => image.replace(/\b([0-9a-f]{12})[0-9a
 
 async function status(context: Context, stack: string): Promise<void> {
   const { terminal } = context;
-  const states = await follow(context.ops.stackStatus({ stack }), (event) => printStackEvent(progressContext(context).terminal, event));
+  const states = await follow(context.ops.stackStatus({ stack }), (event) =>
+    printStackEvent(progressContext(context).terminal, event),
+  );
   await printCommitNotes(context, stack);
   printResult(context, states, () => {
-    const rows = states.map((one) => [one.service, stateOf(one), `${one.ready}/${one.desired}`, shortIds(one.image), one.reason ?? '']);
+    const rows = states.map((one) => [
+      one.service,
+      stateOf(one),
+      `${one.ready}/${one.desired}`,
+      shortIds(one.image),
+      one.reason ?? '',
+    ]);
     terminal.out(renderTable(['SERVICE', 'STATE', 'READY', 'IMAGE', 'REASON'], rows, terminal.colour));
     printPublished(terminal, states);
     for (const { advice, service } of states) if (advice) terminal.out(`${service}: do: ${visible(advice)}\n`);

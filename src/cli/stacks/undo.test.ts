@@ -22,21 +22,30 @@ const files = (web = 1, worker = 1) => ({
 });
 
 /** Returns the files with a text replaced. */
-const edited = (web: number, from: string | RegExp, to: string) => ({ 'compose.yaml': files(web)['compose.yaml'].replace(from, to) });
+const edited = (web: number, from: string | RegExp, to: string) => ({
+  'compose.yaml': files(web)['compose.yaml'].replace(from, to),
+});
 
-/** Returns the deployed stack. `ctl` runs a command, and then records the revision of `shop-web` as a controller does. */
+/**
+ * Returns the deployed stack. `ctl` runs a command, and then records the revision of `shop-web` as a controller does.
+ */
 async function deployed(t: Test, first = files(), env: Record<string, string> = {}) {
   const project = await stackProject(t);
   const { context, service } = project;
   const registry = { digit: '1' };
-  context.openSecrets = memorySecrets(context, (image) => ({ digest: `${image.split(':')[0]}@sha256:${registry.digit.repeat(64)}` }));
+  context.openSecrets = memorySecrets(context, (image) => ({
+    digest: `${image.split(':')[0]}@sha256:${registry.digit.repeat(64)}`,
+  }));
   async function recorded<T>(change: Promise<T>): Promise<T> {
     const result = await change;
     const [record, known] = [await service(), await readRecords(context, 'revision', ['shop-web'])];
     const revision = revisionOf(record) ?? '';
     const fields = { service: 'shop-web', revision, number: known.length + 1, created_at: '2026-12-01T00:00:00Z' };
     if (!known.some((one) => one.revision === revision))
-      await putAs(context, keyOf('demo', 'revision', 'shop-web', revision), { ...fields, spec: revisionSpecOf(record) });
+      await putAs(context, keyOf('demo', 'revision', 'shop-web', revision), {
+        ...fields,
+        spec: revisionSpecOf(record),
+      });
     return result;
   }
   project.write(first);
@@ -53,8 +62,14 @@ test('after the undo of an environment variable, the next change does not bring 
   await ctl('env set shop-web MODE', 'bad');
   await ctl('env set shop-worker OTHER', 'stays');
   await ctl('scale shop-web=3 shop-worker=2');
-  assert.match(await ctl('rollout undo shop-web --to-revision 2'), /URL changed\n +the stack shop restores shop-web:MODE, shop-web:URL\n/);
-  assert.deepEqual([revisionOf(await service()), (await service()).replicas, (await service('worker')).replicas], [good, 3, 2]);
+  assert.match(
+    await ctl('rollout undo shop-web --to-revision 2'),
+    /URL changed\n +the stack shop restores shop-web:MODE, shop-web:URL\n/,
+  );
+  assert.deepEqual(
+    [revisionOf(await service()), (await service()).replicas, (await service('worker')).replicas],
+    [good, 3, 2],
+  );
   assert.match(await ctl('stack history shop'), /\n6 .* rollback of shop-web, which restored .* web\n/);
   await ctl('domain add shop-web shop.example.org');
   assert.equal(revisionOf(await service()), good);
@@ -69,8 +84,14 @@ test('the undo of files keeps a later domain, and pauses a repository only for f
   await changeStackRecord(context, 'shop', (one) => ({ ...one, source: { git } }));
   await ctl('env set shop-web MODE', 'bad');
   await ctl('rollout undo shop-web');
-  assert.deepEqual([(await record())?.source, Object.keys((await record())?.revisions ?? {})], [{ git }, ['shop-web', 'shop-worker']]);
-  assert.match(await ctl('rollout undo shop-web --to-revision 1'), /restores the files of deployment 1\n.*stack resume shop/s);
+  assert.deepEqual(
+    [(await record())?.source, Object.keys((await record())?.revisions ?? {})],
+    [{ git }, ['shop-web', 'shop-worker']],
+  );
+  assert.match(
+    await ctl('rollout undo shop-web --to-revision 1'),
+    /restores the files of deployment 1\n.*stack resume shop/s,
+  );
   await ctl('env set shop-web OTHER', '1');
   assert.partialDeepStrictEqual(await service(), {
     run: { image: 'localhost/web:1' },
@@ -86,7 +107,10 @@ test('an undo that would change another service needs a scope', async (t) => {
     await ctl('rollout undo shop-web', '', 2),
     /service\/shop-worker: variable LEVEL changed; nothing was written.*--scope stack.*--scope service/s,
   );
-  assert.match(await ctl('rollout undo shop-web --scope service'), /the next deployment of the stack shop undoes this rollback/);
+  assert.match(
+    await ctl('rollout undo shop-web --scope service'),
+    /the next deployment of the stack shop undoes this rollback/,
+  );
   assert.equal((await record())?.deployments?.length, 2);
   assert.match(
     await ctl('rollout undo shop-web --to-revision 1 --scope stack'),
@@ -103,7 +127,10 @@ test('the undo of an attached database detaches it, and restores the environment
   await recorded(collect(context.ops.changeService({ service: 'shop-web', databases: { URL: { server: 'main' } } })));
   assert.match(await ctl('rollout undo shop-web', '', 2), /policy\/\S+: deleted/);
   assert.match(await ctl('rollout undo shop-web --scope stack'), /also changes policy\/\S+: deleted/);
-  assert.deepEqual([(await record())?.overrides, (await service()).databases, (await service()).after], [undefined, undefined, undefined]);
+  assert.deepEqual(
+    [(await record())?.overrides, (await service()).databases, (await service()).after],
+    [undefined, undefined, undefined],
+  );
   await ctl('env set shop-web OTHER', '1');
   assert.match(await ctl('stack env shop web'), /URL=external/);
 });
@@ -112,12 +139,20 @@ test('the undo of a change outside the stack leaves an earlier edit alone, and o
   const { context, ctl, deploy, record, recorded, service } = await deployed(t);
   await recorded(deploy(files(2)));
   const second = await service();
-  await recorded(putAs(context, keyOf('demo', 'service', 'shop-web'), { ...second, run: { ...second.run, command: ['bad'] } }));
+  await recorded(
+    putAs(context, keyOf('demo', 'service', 'shop-web'), { ...second, run: { ...second.run, command: ['bad'] } }),
+  );
   assert.doesNotMatch(await ctl('rollout undo shop-web'), /stack/);
   assert.deepEqual([await service(), (await record())?.deployments?.length], [second, 2]);
-  assert.match(await ctl('rollout undo shop-web --to-revision 3'), /the next deployment of the stack shop undoes this rollback/);
+  assert.match(
+    await ctl('rollout undo shop-web --to-revision 3'),
+    /the next deployment of the stack shop undoes this rollback/,
+  );
   await ctl('env set shop-web MODE', 'bad');
-  assert.match(await ctl('rollout undo shop-web --to-revision 3'), /restores shop-web:MODE\n.*settings that are not from its stack/);
+  assert.match(
+    await ctl('rollout undo shop-web --to-revision 3'),
+    /restores shop-web:MODE\n.*settings that are not from its stack/,
+  );
   assert.deepEqual((await service()).run?.command, ['bad']);
 });
 
@@ -125,7 +160,12 @@ test('after an automatic rollback, a change names the failed revision, and an un
   const { context, ctl, service } = await deployed(t);
   const good = revisionOf(await service());
   await ctl('env set shop-web MODE', 'bad');
-  const rollout = { state: 'rolled_back', revision: revisionOf(await service()), from_revision: good, since: '2026-12-01T00:00:00Z' };
+  const rollout = {
+    state: 'rolled_back',
+    revision: revisionOf(await service()),
+    from_revision: good,
+    since: '2026-12-01T00:00:00Z',
+  };
   const status = { observed_mod_revision: 1, desired: 1, ready: 1, updated: 0, blocked: [], conditions: [], rollout };
   await putAs(context, keyOf('demo', 'service-status', 'shop-web'), status);
   assert.match(await ctl('domain add shop-web shop.example.org'), /builds on that revision; .*rollout undo shop-web/);
@@ -140,11 +180,16 @@ test('on request, a preview and the revisions have the values of environment var
   const [service, showValues] = ['shop-web', true];
   const { events } = await collect(context.ops.changeService({ service, variables, dryRun: true, showValues }));
   await recorded(collect(context.ops.changeService({ service, variables })));
-  for (const shown of [events, await context.ops.compareRevisions({ service, showValues })].map((one) => JSON.stringify(one))) {
+  for (const shown of [events, await context.ops.compareRevisions({ service, showValues })].map((one) =>
+    JSON.stringify(one),
+  )) {
     assert.match(shown, /"\$.run.env.MODE","before":"demo","after":"live".*app:\(hidden\)@db/);
     assert.doesNotMatch(shown, /hunter2/);
   }
-  assert.match(JSON.stringify(await collect(context.ops.diffUndo({ service, showValues }))), /"before":"live","after":"demo"/);
+  assert.match(
+    JSON.stringify(await collect(context.ops.diffUndo({ service, showValues }))),
+    /"before":"live","after":"demo"/,
+  );
   assert.doesNotMatch(JSON.stringify(await context.ops.compareRevisions({ service })), /live/);
   assert.match(await ctl('stack env shop web'), /MODE=live/);
 });
@@ -173,7 +218,11 @@ test('the undo of stack set-env restores the value that came from the shell', as
 });
 
 for (const [what, later, shown] of [
-  ['a backup setting', edited(2, /$/, '\nx-photoncloud: { backup: { keep: { last: 9 } } }'), /stack\/shop: \$.backup.keep/],
+  [
+    'a backup setting',
+    edited(2, /$/, '\nx-photoncloud: { backup: { keep: { last: 9 } } }'),
+    /stack\/shop: \$.backup.keep/,
+  ],
   ['an access rule', edited(2, 'port: 80', 'port: 80, allow: [10.0.0.0/8]'), /a.test loses its access rule allow/],
   ['another setting of the service', edited(2, 'routes:', 'drain_s: 7, routes:'), /service\/shop-web: \$.drain_s/],
 ] as const)
@@ -187,7 +236,10 @@ for (const [what, later, shown] of [
     const { events } = await collect(context.ops.diffUndo({ service: 'shop-web', scope: 'stack' }));
     assert.match(JSON.stringify(events.filter(({ type }) => type === 'warning')), shown);
     await ctl('rollout undo shop-web --scope service');
-    assert.deepEqual([await record(), await service()], [stack, { ...web, run: { ...web.run, image: 'localhost/web:1' } }]);
+    assert.deepEqual(
+      [await record(), await service()],
+      [stack, { ...web, run: { ...web.run, image: 'localhost/web:1' } }],
+    );
     assert.match(await ctl('rollout undo shop-web --to-revision 1 --scope stack'), shown);
   });
 
@@ -238,7 +290,10 @@ test('an incomplete undo and its repetition fail, name the pause, and advise the
   assert.match(await ctl('rollout undo shop-web --to-revision 1', '', 4), advice);
   await ctl('rollout undo shop-web --to-revision 1 --scope service');
   await ctl('stack rollback shop --to 3');
-  assert.deepEqual([(await service()).run?.image, (await service('worker')).run?.image], ['localhost/web:1', 'localhost/worker:1']);
+  assert.deepEqual(
+    [(await service()).run?.image, (await service('worker')).run?.image],
+    ['localhost/web:1', 'localhost/worker:1'],
+  );
 });
 
 for (const broken of ['secrets', 'record'])
@@ -259,7 +314,9 @@ for (const broken of ['secrets', 'record'])
 test('the undo of a paused rollout names what it restores, and the database that another service loses', async (t) => {
   const { context, ctl, deploy, recorded } = await deployed(t);
   await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'main', resources: {} });
-  await recorded(deploy(edited(2, 'worker:1",', 'worker:1", x-photoncloud: { databases: [{ server: main, env: DB }] },')));
+  await recorded(
+    deploy(edited(2, 'worker:1",', 'worker:1", x-photoncloud: { databases: [{ server: main, env: DB }] },')),
+  );
   await ctl('rollout pause shop-web');
   const printed = await ctl('rollout undo shop-web --scope stack');
   assert.match(printed, /restores the files of deployment 1/);
@@ -274,11 +331,16 @@ test('an undo that leaves a service without its files advises a command that exi
 });
 
 test('the undo of a promoted revision with a health check needs no scope', async (t) => {
-  const withCanary = (web: number) => edited(web, 'routes:', 'update: { canary: 1 }, health: { type: http, path: /healthz }, routes:');
+  const withCanary = (web: number) =>
+    edited(web, 'routes:', 'update: { canary: 1 }, health: { type: http, path: /healthz }, routes:');
   const { context, ctl, deploy, recorded, service } = await deployed(t, withCanary(1));
   await recorded(deploy(withCanary(2)));
   const second = await service();
-  const promoted = withPromotion(second, revisionOf(second) ?? '', await readRecords(context, 'revision', ['shop-web']));
+  const promoted = withPromotion(
+    second,
+    revisionOf(second) ?? '',
+    await readRecords(context, 'revision', ['shop-web']),
+  );
   await putAs(context, keyOf('demo', 'service', 'shop-web'), promoted);
   assert.doesNotMatch(await ctl('rollout undo shop-web'), /also changes/);
 });

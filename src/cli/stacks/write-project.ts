@@ -1,6 +1,6 @@
 // Writes an exported stack to this machine.
-// Guarantees: writes only below a directory that was empty, and that only this user can enter, whatever a deployer has put into the stack.
-// Writes no git repository: a prompt or an editor would run the commands in its configuration.
+// Guarantees: writes only below a directory that was empty, and that only this user can enter, whatever a deployer has
+// put into the stack. Writes no git repository: a prompt or an editor would run the commands in its configuration.
 import { chmod, mkdir, readdir, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { Readable } from 'node:stream';
@@ -9,8 +9,14 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { isWithin } from '#model/core/path.ts';
 import { unpack } from '#cli/apps/cp/unpack.ts';
 
-/** Returns where Docker Compose must run, and what the project lacks. Throws `invalid_argument` unless `target` is missing or empty. */
-export async function writeProject(target: string, project: ExportedProject): Promise<{ directory: string; warnings: string[] }> {
+/**
+ * Returns where Docker Compose must run, and what the project lacks. Throws `invalid_argument` unless `target` is
+ * missing or empty.
+ */
+export async function writeProject(
+  target: string,
+  project: ExportedProject,
+): Promise<{ directory: string; warnings: string[] }> {
   const warnings = [...project.warnings];
   const entries = await readdir(target).catch(({ code }: NodeJS.ErrnoException) => (code === 'ENOENT' ? [] : [code]));
   if (entries.length > 0)
@@ -35,7 +41,9 @@ export async function writeProject(target: string, project: ExportedProject): Pr
     // The files keep their modes, because containers read them as other users.
     await chmod(target, 0o700);
     // No link that `unpack` creates leads out of its archive.
-    for (const { base64, path } of project.archives.filter((one) => isAllowed(one.path)).sort((a, b) => a.path.length - b.path.length))
+    for (const { base64, path } of project.archives
+      .filter((one) => isAllowed(one.path))
+      .sort((a, b) => a.path.length - b.path.length))
       await unpack(Readable.from([Buffer.from(base64, 'base64')]), {
         targetOf: () => pathOf(path),
         skip: (name, why) => warnings.push(`The export lacks ${name.replace(/^[^/]*/, () => path)}: ${why}`),
@@ -48,8 +56,13 @@ export async function writeProject(target: string, project: ExportedProject): Pr
       await chmod(file, Number.parseInt(mode, 8) & 0o775);
     }
   } catch (thrown) {
-    throw new PhotonError('process_failed', `could not write all files to ${target}: ${asPhotonError(thrown).message}`, { cause: thrown });
+    throw new PhotonError(
+      'process_failed',
+      `could not write all files to ${target}: ${asPhotonError(thrown).message}`,
+      { cause: thrown },
+    );
   }
-  if (hasGit) warnings.push('The export lacks .git and files named HEAD, by which git could run commands of a deployer');
+  if (hasGit)
+    warnings.push('The export lacks .git and files named HEAD, by which git could run commands of a deployer');
   return { directory: join(target, project.directory), warnings };
 }

@@ -1,4 +1,5 @@
-// store credentials [--name NAME]: creates, renews or revokes an operator's credentials for the store, or lists the people.
+// store credentials [--name NAME]: creates, renews or revokes an operator's credentials for the store, or lists the
+// people.
 import { join, resolve } from 'node:path';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -62,17 +63,30 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
     const currentRole = async () => (await access.people(user)).find((one) => one.user === user)?.role;
     // The default would also give the user's earlier certificates all rights of an operator.
     if (name !== undefined && !role && !(await currentRole()) && (await access.hasUser(user)))
-      throw new PhotonError('invalid_argument', `the store has the user ${user}, but with no known role; nothing was written`, {
-        next: 'Add --role operator or --role admin, which also applies to its earlier certificates. Or remove the user with --revoke',
-      });
+      throw new PhotonError(
+        'invalid_argument',
+        `the store has the user ${user}, but with no known role; nothing was written`,
+        {
+          next: 'Add --role operator or --role admin, which also applies to its earlier certificates. Or remove the user with --revoke',
+        },
+      );
     await access.grant(client);
     const granted = await currentRole();
     const issued = storeCa.client(client, lifetimeMs);
     const ended = granted ? await loginsBeyond(admin, user, granted) : [];
-    const writes = granted ? [...(await listings(admin, { user, role: granted }, issued)), ...ended.map(deletionOf)] : [];
-    await commitAudited(admin, { writes }, [{ action: 'access_granted', subject: `person/${user}`, ...(granted && { reason: granted }) }]);
+    const writes = granted
+      ? [...(await listings(admin, { user, role: granted }, issued)), ...ended.map(deletionOf)]
+      : [];
+    await commitAudited(admin, { writes }, [
+      { action: 'access_granted', subject: `person/${user}`, ...(granted && { reason: granted }) },
+    ]);
     const configFile = out === undefined ? context.configFile : join(resolve(out), 'config.toml');
-    const written = await saveCredentials(configFile, { clusterId, endpoints: admin.endpoints, issued, caFile: foreignCa });
+    const written = await saveCredentials(configFile, {
+      clusterId,
+      endpoints: admin.endpoints,
+      issued,
+      caFile: foreignCa,
+    });
     const until = timestamp(issued.notAfter);
     printResult(context, { user, role: granted, config_file: written, expires_at: until }, () =>
       terminal.out(`${user} has the role ${granted} until ${until}: photoncloud-ctl --config ${written}\n`),
@@ -82,14 +96,21 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
   });
 }
 
-/** Returns the records that make agents accept the new certificate, and the person's earlier ones, with the current role. */
+/**
+ * Returns the records that make agents accept the new certificate, and the person's earlier ones, with the current
+ * role.
+ */
 async function listings(context: DirectContext, { role, user }: StorePerson, issued: Issued): Promise<Write[]> {
   const fingerprint = fingerprintSha256(issued.cert);
   const record = { fingerprint_sha256: fingerprint, user, role, expires_at: timestamp(issued.notAfter) };
   const earlier = (await certificatesOf(context, user)).filter((entry) => entry.record.role !== role);
   return [
     { key: keyOf(context.clusterId, 'client-certificate', fingerprint), value: encodeRecord(record), expect: 0 },
-    ...earlier.map((entry) => ({ key: entry.key, value: encodeRecord({ ...entry.record, role }), expect: entry.modRevision })),
+    ...earlier.map((entry) => ({
+      key: entry.key,
+      value: encodeRecord({ ...entry.record, role }),
+      expect: entry.modRevision,
+    })),
   ];
 }
 
@@ -97,13 +118,23 @@ async function certificatesOf(context: DirectContext, user: string): Promise<Ent
   return (await readEntries(context, 'client-certificate')).filter(({ record }) => record.user === user);
 }
 
-/** Returns the user's sessions, links and invitations that need more than the role `kept`: a certificate without a record would not end them. */
-async function loginsBeyond(context: DirectContext, user: string, kept: StorePerson['role'] | undefined): Promise<Entry<Credential>[]> {
+/**
+ * Returns the user's sessions, links and invitations that need more than the role `kept`: a certificate without a
+ * record would not end them.
+ */
+async function loginsBeyond(
+  context: DirectContext,
+  user: string,
+  kept: StorePerson['role'] | undefined,
+): Promise<Entry<Credential>[]> {
   const listed = (await certificatesOf(context, user)).map(({ record }) => record);
-  return (await new Credentials(context).list()).filter(({ record }) => endsWithDirectAccess(record, { user, kept, listed }));
+  return (await new Credentials(context).list()).filter(({ record }) =>
+    endsWithDirectAccess(record, { user, kept, listed }),
+  );
 }
 
 function noteInvitations({ terminal }: DirectContext, ended: readonly Entry<Credential>[]): void {
   const names = ended.flatMap(({ record }) => (record.type === 'invitation' ? record.user : []));
-  if (names.length > 0) terminal.err(`Its open invitations are revoked. Invite these users again: ${visible(names.join(', '))}\n`);
+  if (names.length > 0)
+    terminal.err(`Its open invitations are revoked. Invite these users again: ${visible(names.join(', '))}\n`);
 }

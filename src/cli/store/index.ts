@@ -8,14 +8,20 @@ import type { Environment } from '#cli/core/options.ts';
 import { copyStore, printExport, printSummary } from './transfer.ts';
 import { type DirectRole, directRoles } from '#plan/access/access-roles.ts';
 
-/** Adds `store`. Loads its commands on demand: they need the etcd client, which is most of ctl's code and not needed for --help. */
+/**
+ * Adds `store`. Loads its commands on demand: they need the etcd client, which is most of ctl's code and not needed for
+ * --help.
+ */
 export function addStoreCommands(program: Command, env: Environment): void {
   const store = program.command('store');
   addMovingCommands(store);
   addUpkeepCommands(store, env);
   caOptions(store.command('secure'))
     .option('--out <dir>', 'directory for the files of the etcd members', './etcd-tls')
-    .option('--member-dir <dir>', 'directory of these files on the machines of the store (default for etcd: /etc/etcd/tls)')
+    .option(
+      '--member-dir <dir>',
+      'directory of these files on the machines of the store (default for etcd: /etc/etcd/tls)',
+    )
     .option('--dry-run', 'show the changes, write nothing', false)
     .runDirect(async (context, { out, memberDir, dryRun, ...options }) => {
       const { secureStore } = await import('./secure.ts');
@@ -26,7 +32,11 @@ export function addStoreCommands(program: Command, env: Environment): void {
     .option('--name <name>', 'name of the user, if several have certificates', operatorName)
     .option('--out <dir>', 'directory for the files (default: that of the configuration file in use)')
     .addOption(durationFlag('--ttl <duration>', 'how long the certificate is valid', '365d'))
-    .addOption(new Option('--role <role>', 'operator or admin (default: the current role, or operator)').argParser(parseDirectRole))
+    .addOption(
+      new Option('--role <role>', 'operator or admin (default: the current role, or operator)').argParser(
+        parseDirectRole,
+      ),
+    )
     .option('--revoke', 'remove the access of this user', false)
     .option('--list', 'list all users with their roles, and change nothing', false)
     .runDirect(async (context, { ttl, ...options }) => {
@@ -49,12 +59,18 @@ function addMovingCommands(store: Command): void {
   const force = '--force';
   store
     .command('export <path>')
-    .runOnStore(async (context, path) => printExport(context, path, await (await moving()).exportStore(context.connection, path)));
+    .runOnStore(async (context, path) =>
+      printExport(context, path, await (await moving()).exportStore(context.connection, path)),
+    );
   store
     .command('import <path>')
     .option(force, 'write even if the store has keys', false)
     .runOnStore(async (context, path, { force }) =>
-      printSummary(context, `written to ${context.endpoints.join(', ')}`, await (await moving()).importStore(context, path, force)),
+      printSummary(
+        context,
+        `written to ${context.endpoints.join(', ')}`,
+        await (await moving()).importStore(context, path, force),
+      ),
     );
   store
     .command('copy')
@@ -82,7 +98,10 @@ function parseRevision(text: string): number {
   throw new InvalidArgumentError('Expected a revision, as store status prints it.');
 }
 
-/** Adds to a denial of a command for the whole store how to get full access. Other users only have access to their cluster. */
+/**
+ * Adds to a denial of a command for the whole store how to get full access. Other users only have access to their
+ * cluster.
+ */
 export function explainDenied(thrown: unknown): unknown {
   if (!(thrown instanceof PhotonError) || thrown.code !== 'store_denied') return thrown;
   const { message, where, cause } = thrown;
@@ -100,7 +119,10 @@ function caOptions(command: Command) {
     .option('--passphrase-file <file>', 'file with the passphrase of the CA keys (PHOTONCLOUD_CA_PASSPHRASE)');
 }
 
-async function sourceOf({ caDir, passphraseFile }: { caDir: string; passphraseFile?: string }, env: Environment): Promise<CaSource> {
+async function sourceOf(
+  { caDir, passphraseFile }: { caDir: string; passphraseFile?: string },
+  env: Environment,
+): Promise<CaSource> {
   return { dir: caDir, passphrase: await readPassphrase(env, passphraseFile) };
 }
 

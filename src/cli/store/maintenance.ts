@@ -19,7 +19,10 @@ export async function storeStatus(context: StoreContext): Promise<void> {
   });
 }
 
-async function withMaintenance<T>({ connection }: StoreContext, use: (maintenance: EtcdMaintenance) => Promise<T>): Promise<T> {
+async function withMaintenance<T>(
+  { connection }: StoreContext,
+  use: (maintenance: EtcdMaintenance) => Promise<T>,
+): Promise<T> {
   const maintenance = new EtcdMaintenance(connection);
   return use(maintenance).finally(() => maintenance.close());
 }
@@ -32,14 +35,19 @@ function stateOf({ full, reserved }: Pick<MemberStatus, 'full' | 'reserved'>): C
 }
 
 /**
- * Runs `act`. If the store denies that and the CA directory is readable, runs it again with a certificate for this run only: a full store
- * refuses the writes that create an admin.
+ * Runs `act`. If the store denies that and the CA directory is readable, runs it again with a certificate for this run
+ * only: a full store refuses the writes that create an admin.
  */
-async function withFullAccess(context: StoreContext, ca: CaSource, act: (context: StoreContext) => Promise<void>): Promise<void> {
+async function withFullAccess(
+  context: StoreContext,
+  ca: CaSource,
+  act: (context: StoreContext) => Promise<void>,
+): Promise<void> {
   try {
     await act(context);
   } catch (thrown) {
-    if (asPhotonError(thrown).code !== 'store_denied' || (await listGenerations(ca.dir).catch(() => [])).length === 0) throw thrown;
+    if (asPhotonError(thrown).code !== 'store_denied' || (await listGenerations(ca.dir).catch(() => [])).length === 0)
+      throw thrown;
     const [{ clusterId }] = await loadAuthorities(ca.dir, ca.passphrase);
     const { connection } = await findAdministrator({ ...context, clusterId }, ca);
     if (!connection) throw thrown;
@@ -83,7 +91,8 @@ export function defragmentStore(context: StoreContext, ca: CaSource): Promise<vo
       bytes,
     }));
     printResult(context, sizes, () => {
-      for (const size of sizes) terminal.out(`${size.endpoint}: ${bytesText(size.previous_bytes)} → ${bytesText(size.bytes)}\n`);
+      for (const size of sizes)
+        terminal.out(`${size.endpoint}: ${bytesText(size.previous_bytes)} → ${bytesText(size.bytes)}\n`);
     });
   };
   return withFullAccess(context, ca, (allowed) => withMaintenance(allowed, defragment));

@@ -48,7 +48,10 @@ before(async () => {
   const first = certificates.write('first', { kind: 'operator' });
   mkdirSync(join(dir, '.config/photoncloud'), { recursive: true });
   const files = `ca_file = "${first.caFile}"\ncert_file = "${first.certFile}"\nkey_file = "${first.keyFile}"`;
-  fileOf('.config/photoncloud/config.toml', `[cluster]\ncluster_id = "demo"\nendpoints = ["${server.url}"]\n${files}\n`);
+  fileOf(
+    '.config/photoncloud/config.toml',
+    `[cluster]\ncluster_id = "demo"\nendpoints = ["${server.url}"]\n${files}\n`,
+  );
   await done(undefined, 'init', '--environment', 'test', ...ca());
   assert.match(await done(undefined, 'store', 'secure', ...ca()), /^the store is secured\n/);
   for (const role of directRoles) await credentials(role, '--role', role);
@@ -74,7 +77,18 @@ test('each role reads and writes exactly its records', async () => {
 
 test('a viewer or a deployer gets no credentials for the store, and learns how to log in', async () => {
   for (const role of ['viewer', 'deployer']) {
-    const { code, err } = await ctl(undefined, 'store', 'credentials', ...ca(), '--name', role, '--role', role, '--out', join(dir, role));
+    const { code, err } = await ctl(
+      undefined,
+      'store',
+      'credentials',
+      ...ca(),
+      '--name',
+      role,
+      '--role',
+      role,
+      '--out',
+      join(dir, role),
+    );
     assert.deepEqual([code, existsSync(join(dir, role))], [2, false]);
     assert.match(err, /is not a role with direct access to the store.*user invite/s);
   }
@@ -82,9 +96,21 @@ test('a viewer or a deployer gets no credentials for the store, and learns how t
 });
 
 test('an existing user without a known role gets one only with --role', async () => {
-  const access = new StoreAccess('demo', { endpoints: [server.url], ...certificates.write('admin', { kind: 'operator', name: 'admin' }) });
+  const access = new StoreAccess('demo', {
+    endpoints: [server.url],
+    ...certificates.write('admin', { kind: 'operator', name: 'admin' }),
+  });
   await access.apply([{ step: 'add_user', user: 'operator-carl@demo' }]).finally(() => access.close());
-  const { code, err } = await ctl(undefined, 'store', 'credentials', ...ca(), '--name', 'carl', '--out', join(dir, 'carl'));
+  const { code, err } = await ctl(
+    undefined,
+    'store',
+    'credentials',
+    ...ca(),
+    '--name',
+    'carl',
+    '--out',
+    join(dir, 'carl'),
+  );
   assert.deepEqual([code, existsSync(join(dir, 'carl'))], [2, false]);
   assert.match(err, /no known role.*--role operator/s);
   assert.match(await credentials('carl', '--role', 'operator'), /has the role operator/);
@@ -115,7 +141,10 @@ test('a person keeps the role until an administrator names another; doctor and s
   assert.match((await ctl('admin', 'doctor', 'store')).out, /store_users .*operator-anna@demo \(operator\)/);
   assert.match((await ctl('anna', 'doctor', 'store')).out, /store_users .*: operator-anna@demo \(operator\)\n/);
   const listed = async (): Promise<string[]> => {
-    const all = JSON.parse(await done(undefined, 'get', 'client-certificate', '-o', 'json')) as { user: string; role: string }[];
+    const all = JSON.parse(await done(undefined, 'get', 'client-certificate', '-o', 'json')) as {
+      user: string;
+      role: string;
+    }[];
     return all.filter(({ user }) => user === 'operator-anna@demo').map(({ role }) => role);
   };
   assert.deepEqual(await listed(), ['operator', 'operator', 'operator']);
@@ -123,16 +152,29 @@ test('a person keeps the role until an administrator names another; doctor and s
   assert.deepEqual(await listed(), []);
   assert.doesNotMatch(await done(undefined, 'store', 'credentials', '--list', ...ca()), /anna/);
   const audit = await done(undefined, 'audit', 'list', '--subject', 'operator-anna@demo');
-  assert.match(audit, /access_granted .* admin .*\n.*access_granted .* operator .*\n.*access_granted .* operator .*\n.*access_revoked/);
+  assert.match(
+    audit,
+    /access_granted .* admin .*\n.*access_granted .* operator .*\n.*access_granted .* operator .*\n.*access_revoked/,
+  );
 });
 
 test('revoking or lowering a certificate ends its invitations, and a renewal keeps them', async (t) => {
-  const store = openEtcd({ endpoints: [server.url], ...certificates.write('admin', { kind: 'operator', name: 'admin' }) });
+  const store = openEtcd({
+    endpoints: [server.url],
+    ...certificates.write('admin', { kind: 'operator', name: 'admin' }),
+  });
   t.after(() => store.close());
   const key = keyOf('demo', 'credential', 'invitation', 'a'.repeat(16));
   // As root on a controller's machine creates it, with any role in the store.
   const inviter = { user: 'operator-dora@demo', sources: [`unlisted/${'b'.repeat(64)}`] };
-  const invitation = { type: 'invitation', id: 'a'.repeat(16), user: 'mallory', roles: [{ role: 'admin' }], sources: [], inviter };
+  const invitation = {
+    type: 'invitation',
+    id: 'a'.repeat(16),
+    user: 'mallory',
+    roles: [{ role: 'admin' }],
+    sources: [],
+    inviter,
+  };
   const value = JSON.stringify({ ...invitation, created_at: '2026-01-01T00:00:00Z' });
   const survives = async (name: string, ...flags: string[]): Promise<boolean> => {
     await store.transact([], [{ type: 'put', key, value }]);
@@ -165,16 +207,25 @@ test('whoami and can-i say that root is an admin for users, but only with the CA
 });
 
 test('with the CA directory, an operator makes room in a full store', async (t) => {
-  const store = openEtcd({ endpoints: [server.url], ...certificates.write('admin', { kind: 'operator', name: 'admin' }) });
+  const store = openEtcd({
+    endpoints: [server.url],
+    ...certificates.write('admin', { kind: 'operator', name: 'admin' }),
+  });
   t.after(() => store.close());
   const put = () => store.transact([], [{ type: 'put', key: 'fill', value: 'x'.repeat(500_000) }]);
   const fill = async (): Promise<void> => {
     for (let at = 0; at < 40; at++) await put();
   };
   await assert.rejects(fill(), { code: 'store_full' });
-  assert.match((await ctl('operator', 'store', 'compact', '--ca-dir', join(dir, 'absent'))).err, /expected the role admin.*as root/);
+  assert.match(
+    (await ctl('operator', 'store', 'compact', '--ca-dir', join(dir, 'absent'))).err,
+    /expected the role admin.*as root/,
+  );
   await saveAuthorities(join(dir, 'foreign-ca'), createAuthorities({ clusterId: 'demo', now: Date.now() }));
-  assert.match((await ctl('operator', 'store', 'compact', '--ca-dir', join(dir, 'foreign-ca'))).err, /expected the role admin/);
+  assert.match(
+    (await ctl('operator', 'store', 'compact', '--ca-dir', join(dir, 'foreign-ca'))).err,
+    /expected the role admin/,
+  );
   await done('operator', 'store', 'compact', ...ca());
   const { code, err } = await ctl('operator', 'store', 'defrag', ...ca());
   assert.deepEqual([code, err.match(/defragmenting/g)?.length], [0, 1], err);

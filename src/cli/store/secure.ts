@@ -1,7 +1,7 @@
-// Gives a store its certificates, and each client only the permissions that it needs: for `init`, and as `store secure` after a rotation
-// of the CA, an import or a manual change.
-// Guarantees: turns authentication on only if every member accepts the cluster's certificates and the operator has one, so that no client
-// is locked out. Another run only fixes differences. With `dryRun`, writes nothing.
+// Gives a store its certificates, and each client only the permissions that it needs: for `init`, and as `store secure`
+// after a rotation of the CA, an import or a manual change.
+// Guarantees: turns authentication on only if every member accepts the cluster's certificates and the operator has one,
+// so that no client is locked out. Another run only fixes differences. With `dryRun`, writes nothing.
 import { join } from 'node:path';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { storeFilesDir } from '#plan/store/store-tls.ts';
@@ -25,7 +25,10 @@ export interface SecureOptions {
   ca: CaSource;
   /** Directory for the files of etcd's members. */
   out: string;
-  /** Directory of these files on the members' machines; by default /etc/etcd/tls, or in the data directory of the embedded store. */
+  /**
+   * Directory of these files on the members' machines; by default /etc/etcd/tls, or in the data directory of the
+   * embedded store.
+   */
   memberDir: string | undefined;
   dryRun: boolean;
 }
@@ -39,8 +42,11 @@ export function secureStore(context: DirectContext, options: SecureOptions): Pro
     if (!admin || !access) return prepareMembers(context, { storeCa, members }, options);
     const isOn = await access.isOn();
     // With authentication on, an unreachable member does not prevent a repair of permissions.
-    const lacking = members.filter((member) => !(isOn && member.anonymous.answer === 'none') && tlsProblems(member, storeCa).length > 0);
-    if (lacking.length === 0) return setRights(context, { ...administrator, admin, access }, { isOn, dryRun: options.dryRun });
+    const lacking = members.filter(
+      (member) => !(isOn && member.anonymous.answer === 'none') && tlsProblems(member, storeCa).length > 0,
+    );
+    if (lacking.length === 0)
+      return setRights(context, { ...administrator, admin, access }, { isOn, dryRun: options.dryRun });
     if (isOn && !options.dryRun) {
       await access.apply(await access.plan(clientsOf(await nodesOf(admin))));
       // The new files may be from a CA that the operator's configuration does not trust yet.
@@ -64,14 +70,18 @@ export async function prepareMembers(
   // The embedded store finds its files itself.
   const memberDir = named ?? ((name ?? 'etcd') === 'etcd' ? '/etc/etcd/tls' : undefined);
   const place = memberDir ?? `${storeFilesDir} in its --data-dir`;
-  const lacking = members.map((member) => ({ member, lacks: tlsProblems(member, storeCa) })).filter(({ lacks }) => lacks.length > 0);
+  const lacking = members
+    .map((member) => ({ member, lacks: tlsProblems(member, storeCa) }))
+    .filter(({ lacks }) => lacks.length > 0);
   const instructions = lacking.map(({ member, lacks }) => ({
     endpoint: member.endpoint,
     lacks,
     files: `${out}/${member.host}`,
     flags: flagsFor(member, memberDir),
   }));
-  if (!dryRun) for (const host of new Set(lacking.map(({ member }) => member.host))) await writeMemberFiles(join(out, host), host, storeCa);
+  if (!dryRun)
+    for (const host of new Set(lacking.map(({ member }) => member.host)))
+      await writeMemberFiles(join(out, host), host, storeCa);
   printResult(context, { secured: false, members: instructions }, () => {
     for (const { endpoint, lacks, files, flags } of instructions) {
       terminal.out(`${name ?? 'the store'} at ${endpoint} ${lacks.join(', and ')}\n`);
@@ -82,7 +92,9 @@ export async function prepareMembers(
     }
     const isDown = members.every(({ anonymous }) => anonymous.answer === 'none');
     terminal.out(
-      isDown ? '\nStart the store with these flags.\n' : '\nRestart the members one after another. Apps and calls continue meanwhile.\n',
+      isDown
+        ? '\nStart the store with these flags.\n'
+        : '\nRestart the members one after another. Apps and calls continue meanwhile.\n',
     );
     terminal.out('Then run the same command again: it sets the rights and turns authentication on.\n');
   });
@@ -114,9 +126,13 @@ async function planRights({ admin, access }: Full, isOn: boolean): Promise<Plann
   const steps = await access.plan(clientsOf(nodes));
   const facts = await access.members();
   if (!isOn && facts.count > endpoints.length) {
-    throw new PhotonError('invalid_argument', `only ${count(endpoints.length, 'endpoint')} given, but etcd has ${facts.count} members`, {
-      next: 'Name all members with --endpoints: a member that accepts no certificates would lock out its clients',
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `only ${count(endpoints.length, 'endpoint')} given, but etcd has ${facts.count} members`,
+      {
+        next: 'Name all members with --endpoints: a member that accepts no certificates would lock out its clients',
+      },
+    );
   }
   return { isOn, steps, nodes, facts };
 }
@@ -136,19 +152,28 @@ export async function turnRightsOn(context: DirectContext, administrator: Full):
   return applyRights(context, administrator, await planRights(administrator, await administrator.access.isOn()));
 }
 
-async function applyRights(context: DirectContext, administrator: Full, { isOn, steps, nodes, facts }: PlannedRights): Promise<Secured> {
+async function applyRights(
+  context: DirectContext,
+  administrator: Full,
+  { isOn, steps, nodes, facts }: PlannedRights,
+): Promise<Secured> {
   const { admin, access } = administrator;
   await access.apply(steps);
   const configFile = await renewOperatorCredentials(context, administrator);
   if (!isOn) await access.turnOn();
   if (!isOn || steps.length > 0)
-    await commitAudited(admin, { writes: [] }, [{ action: 'store_secured', subject: `store/${admin.clusterId}`, count: steps.length }]);
+    await commitAudited(admin, { writes: [] }, [
+      { action: 'store_secured', subject: `store/${admin.clusterId}`, count: steps.length },
+    ]);
   const checked = await checkAll(administrator, nodes[0]);
   const store = isEmbedded(facts) ? nameOfStore(facts) : `etcd ${facts.version}`;
   return { steps, limits: storeLimits(facts), checked, configFile, nodes: nodes.length, version: facts.version, store };
 }
 
-async function checkAll({ admin, access, storeCa, foreignCa }: Full, existing: NodeClient | undefined): Promise<Checked> {
+async function checkAll(
+  { admin, access, storeCa, foreignCa }: Full,
+  existing: NodeClient | undefined,
+): Promise<Checked> {
   const { clusterId, endpoints } = admin;
   const node: NodeClient = existing ?? { kind: 'node', name: nobody };
   const clients: StoreClient[] = [node, { kind: 'mesh' }, { kind: 'operator' }];
@@ -157,7 +182,11 @@ async function checkAll({ admin, access, storeCa, foreignCa }: Full, existing: N
     const all: Checked = { count: 0, wrong: [] };
     for (const client of clients) {
       const issued = storeCa.client(client, 3_600_000);
-      const view = admin.over({ endpoints, identity: () => issued, ...(foreignCa !== undefined && { caFile: foreignCa }) });
+      const view = admin.over({
+        endpoints,
+        identity: () => issued,
+        ...(foreignCa !== undefined && { caFile: foreignCa }),
+      });
       const { count, wrong } = await checkRights(clusterId, client, view.store);
       await view.store.close();
       all.count += count;
@@ -199,7 +228,9 @@ function printPlan(
   printResult(context, { secured: isOn && steps.length === 0, authentication: isOn, changes: steps, limits }, () => {
     for (const step of steps) terminal.out(`${textOf(step)}\n`);
     if (!isOn) terminal.out('authentication: turned on\n');
-    terminal.out(isOn && steps.length === 0 ? 'no changes are needed\n' : '\nNothing was changed: this was a dry run.\n');
+    terminal.out(
+      isOn && steps.length === 0 ? 'no changes are needed\n' : '\nNothing was changed: this was a dry run.\n',
+    );
   });
   return exitCodes.done;
 }
@@ -219,12 +250,24 @@ interface Secured {
 function printSecured(context: DirectContext, secured: Secured): number {
   const { steps, limits, checked, configFile, nodes, version } = secured;
   const wrote = configFile === undefined ? {} : { config_file: configFile };
-  const result = { secured: true, version, nodes, changes: steps, checked: checked.count, wrong: checked.wrong, limits, ...wrote };
+  const result = {
+    secured: true,
+    version,
+    nodes,
+    changes: steps,
+    checked: checked.count,
+    wrong: checked.wrong,
+    limits,
+    ...wrote,
+  };
   printResult(context, result, () => describeSecured(context, secured));
   return checked.wrong.length === 0 ? exitCodes.done : exitCodes.failed;
 }
 
-function describeSecured({ terminal }: DirectContext, { steps, limits, checked, configFile, nodes, store }: Secured): void {
+function describeSecured(
+  { terminal }: DirectContext,
+  { steps, limits, checked, configFile, nodes, store }: Secured,
+): void {
   const line = (name: string, text: string): void => terminal.out(`  ${name.padEnd(16)} ${text}\n`);
   terminal.out('the store is secured\n');
   line(

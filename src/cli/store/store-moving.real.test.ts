@@ -30,9 +30,23 @@ const items: [key: string | Buffer, value: string | Buffer][] = [
   // Characters that some parsers treat as line ends, and keys with empty path segments.
   ['lines', '{"text":"one\u2028two\u2029three\\r"}'],
   ['line\u2028s', 'one\u2028two\r\nthree\n'],
-  ...['/', '/registry/x', 'registry/x', 'a', 'a/', 'a/b', 'a//b', 'a/./b', 'a/../b', '..', '%', '%25', '%export', '%long/a', 'a.raw/b'].map(
-    (key): [string, string] => [key, `of ${key}`],
-  ),
+  ...[
+    '/',
+    '/registry/x',
+    'registry/x',
+    'a',
+    'a/',
+    'a/b',
+    'a//b',
+    'a/./b',
+    'a/../b',
+    '..',
+    '%',
+    '%25',
+    '%export',
+    '%long/a',
+    'a.raw/b',
+  ].map((key): [string, string] => [key, `of ${key}`]),
   [`long/${'x'.repeat(300)}/part`, '{}'],
   [`long/${'€/'.repeat(200)}`, 'path'],
   ...Array.from({ length: 1200 }, (_, at): [string, string] => [`many/${String(at).padStart(5, '0')}`, `${at}`]),
@@ -44,7 +58,9 @@ async function inside(server: RunningServer): Promise<Map<string, string>> {
   const { kvs } = await client.call('KV/Range', wire.RangeRequest, wire.RangeResponse, all);
   client.close();
   return new Map(
-    kvs.map((bytes) => wire.KeyValue.decode(bytes)).map(({ key, value }) => [key.toString('latin1'), value.toString('latin1')]),
+    kvs
+      .map((bytes) => wire.KeyValue.decode(bytes))
+      .map(({ key, value }) => [key.toString('latin1'), value.toString('latin1')]),
   );
 }
 
@@ -65,7 +81,10 @@ before(async () => {
   [etcd, chainfire] = await Promise.all([subjects.etcd(), subjects.chainfire()]);
   const client = new Client(etcd.url);
   for (const [key, value] of items) {
-    await client.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from(key), value: Buffer.from(value) });
+    await client.call('KV/Put', wire.PutRequest, wire.PutResponse, {
+      key: Buffer.from(key),
+      value: Buffer.from(value),
+    });
   }
   const { ID } = await client.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, { TTL: 600 });
   await client.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from('leader'), lease: ID });
@@ -87,7 +106,10 @@ test('a store is copied into an empty one, and into a used one only with --force
   const expected = await inside(etcd);
   expected.delete('leader');
   assert.deepEqual(await inside(chainfire), expected);
-  assert.match((await ctl(etcd, 'store', 'copy', '--to', etcd.url, '--force')).err, /the source and the target are the same store/);
+  assert.match(
+    (await ctl(etcd, 'store', 'copy', '--to', etcd.url, '--force')).err,
+    /the source and the target are the same store/,
+  );
   const again = await ctl(etcd, 'store', 'copy', '--to', chainfire.url);
   assert.deepEqual([again.code, /the store is not empty/.test(again.err)], [4, true]);
   await done(etcd, 'store', 'copy', '--to', chainfire.url, '--force');
@@ -96,7 +118,10 @@ test('a store is copied into an empty one, and into a used one only with --force
 
 test('an export is restored from a file, and from a directory that people can read', async () => {
   const [file, directory] = [join(dir, 'all.jsonl'), join(dir, 'all/')];
-  assert.match(await done(chainfire, 'store', 'export', file), /^\d+ keys written to .*all\.jsonl as of revision \d+, sha256 /);
+  assert.match(
+    await done(chainfire, 'store', 'export', file),
+    /^\d+ keys written to .*all\.jsonl as of revision \d+, sha256 /,
+  );
   await done(chainfire, 'store', 'export', directory);
   const record = readFileSync(join(directory, 'photoncloud/clusters/demo/services/web.json'), 'utf8');
   assert.equal(record, '{\n  "name": "web",\n  "replicas": 2\n}\n');
@@ -115,7 +140,10 @@ test('a truncated or changed export is refused, and nothing is written', async (
   const text = readFileSync(file, 'utf8');
   const other = await startChainfire();
   t.after(() => other.stop());
-  const changes = [text.replace('"many/00007","value":"7"', '"many/00007","value":"8"'), text.replace('"value":"7"', '"value":7')];
+  const changes = [
+    text.replace('"many/00007","value":"7"', '"many/00007","value":"8"'),
+    text.replace('"value":"7"', '"value":7'),
+  ];
   for (const damaged of [text.slice(0, -200), ...changes, 'hello\n', '']) {
     writeFileSync(file, damaged);
     const { code, err } = await ctl(other, 'store', 'import', file);
@@ -161,10 +189,14 @@ test('after an import or copy the epoch of every cluster is raised, and records 
   t.after(() => Promise.all([source, ...targets].map((server) => server.stop())));
   const client = new Client(source.url);
   const put = (key: string, record: object): Promise<unknown> =>
-    client.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from(key), value: Buffer.from(JSON.stringify(record)) });
+    client.call('KV/Put', wire.PutRequest, wire.PutResponse, {
+      key: Buffer.from(key),
+      value: Buffer.from(JSON.stringify(record)),
+    });
   const clusters = ['one', 'two'].map((id) => `photoncloud/clusters/${id}/`);
   for (const prefix of clusters)
-    for (const path of ['meta', 'services/b', 'services/a', 'jobs/b/run']) await put(prefix + path, { epoch: 4, text: path });
+    for (const path of ['meta', 'services/b', 'services/a', 'jobs/b/run'])
+      await put(prefix + path, { epoch: 4, text: path });
   client.close();
   const paths = [join(dir, 'clusters.jsonl'), join(dir, 'clusters/')];
   for (const path of paths) await done(source, 'store', 'export', path);
@@ -182,7 +214,9 @@ test('after an import or copy the epoch of every cluster is raised, and records 
       return { epoch: (JSON.parse(value.toString()) as { epoch: number }).epoch, created: create_revision };
     };
     for (const prefix of clusters) {
-      const [meta, b, a, run] = await Promise.all(['meta', 'services/b', 'services/a', 'jobs/b/run'].map((path) => found(prefix + path)));
+      const [meta, b, a, run] = await Promise.all(
+        ['meta', 'services/b', 'services/a', 'jobs/b/run'].map((path) => found(prefix + path)),
+      );
       assert.ok(meta && a && b && run);
       assert.ok(meta.epoch > 4 && a.epoch === 4, 'the epoch');
       assert.ok(b.created < a.created && a.created < run.created && run.created < meta.created, 'the age');
@@ -218,7 +252,9 @@ test('an imported or copied store keeps the permissions of its users: read-only 
   };
   const secured = async (server: RunningEtcd, ...args: string[]): Promise<string> => {
     const files = ['--ca-file', root.caFile, '--cert-file', root.certFile, '--key-file', root.keyFile];
-    const { printed, ended } = runHere([...args, ...files], { env: { HOME: dir, PHOTONCLOUD_ENDPOINTS: server.endpoints.join() } });
+    const { printed, ended } = runHere([...args, ...files], {
+      env: { HOME: dir, PHOTONCLOUD_ENDPOINTS: server.endpoints.join() },
+    });
     assert.equal(await ended, 0, printed.err);
     return printed.out;
   };
@@ -234,7 +270,10 @@ test('an imported or copied store keeps the permissions of its users: read-only 
   const before = await access.save();
   const paths = [join(dir, 'secured.jsonl'), join(dir, 'secured/')];
   for (const path of paths)
-    assert.match(await secured(source, 'store', 'export', path), /\nusers and their rights are included, passwords are not\n/);
+    assert.match(
+      await secured(source, 'store', 'export', path),
+      /\nusers and their rights are included, passwords are not\n/,
+    );
   const restored = /\nusers and their rights are restored, and authentication is on\n/;
   assert.match(await secured(imported, 'store', 'import', paths[0] ?? ''), restored);
   assert.match(await secured(imported, 'store', 'import', paths[1] ?? '', '--force'), restored);
@@ -267,12 +306,21 @@ test('the import of a backup over a newer store does not set back the audit chai
   await revoke('b');
   await done(server, 'store', 'import', backup, '--force');
   await revoke('c');
-  assert.match(await done(server, ...cluster, 'audit', 'verify'), /^[4-9] records in 1 chain: complete and unchanged\n$/);
+  assert.match(
+    await done(server, ...cluster, 'audit', 'verify'),
+    /^[4-9] records in 1 chain: complete and unchanged\n$/,
+  );
 });
 
 test('an unresponsive store is reported after the time of --timeout', async () => {
-  const { code, err } = await untilAnswered(() => ctl(chainfire, '--timeout', '1s', 'store', 'copy', '--to', 'http://127.0.0.1:1'));
-  assert.deepEqual([code, /^photoncloud-ctl: http:\/\/127\.0\.0\.1:1: .*could not reach the store/.test(err)], [1, true], err);
+  const { code, err } = await untilAnswered(() =>
+    ctl(chainfire, '--timeout', '1s', 'store', 'copy', '--to', 'http://127.0.0.1:1'),
+  );
+  assert.deepEqual(
+    [code, /^photoncloud-ctl: http:\/\/127\.0\.0\.1:1: .*could not reach the store/.test(err)],
+    [1, true],
+    err,
+  );
 });
 
 test('an invalid revision is refused', async () => {
@@ -282,7 +330,10 @@ test('an invalid revision is refused', async () => {
 
 test('status, compact and defrag', async () => {
   for (const server of [etcd, chainfire]) {
-    assert.match(await done(server, 'store', 'status'), /ENDPOINT +VERSION +SIZE +REVISION +ROLE +STATE\n.*leader +good/);
+    assert.match(
+      await done(server, 'store', 'status'),
+      /ENDPOINT +VERSION +SIZE +REVISION +ROLE +STATE\n.*leader +good/,
+    );
     assert.match(await done(server, 'store', 'compact'), /^compacted up to revision \d+/);
     assert.match(await done(server, 'store', 'defrag'), / → /);
     assert.ok((await inside(server)).size >= items.length);

@@ -1,6 +1,16 @@
-// Tests how an operator secures a running store: one command with https, new flags for etcd, then the same command again.
+// Tests how an operator secures a running store: one command with https, new flags for etcd, then the same command
+// again.
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
@@ -28,7 +38,10 @@ describe('store secure', () => {
     etcd = await startEtcd();
     dir = mkdtempSync(join(tmpdir(), 'photoncloud-secure-'));
     mkdirSync(join(dir, '.config/photoncloud'), { recursive: true });
-    writeFileSync(config(), `# mine\n[cluster]\ncluster_id = "demo" # the only one\nendpoints = ["${etcd.endpoints[0]}"]\n`);
+    writeFileSync(
+      config(),
+      `# mine\n[cluster]\ncluster_id = "demo" # the only one\nendpoints = ["${etcd.endpoints[0]}"]\n`,
+    );
   });
   after(async () => {
     await etcd.stop();
@@ -77,7 +90,10 @@ describe('store secure', () => {
     await etcd.restart(flags);
     const plan = await ok(secure('--dry-run'));
     assert.match(plan, /user mesh@demo: created without a password\n[^]*authentication: turned on/);
-    assert.match(await ok(secure()), /the store is secured\n {2}users and rights .* changes\n {2}checked .* correct\n {2}your access /);
+    assert.match(
+      await ok(secure()),
+      /the store is secured\n {2}users and rights .* changes\n {2}checked .* correct\n {2}your access /,
+    );
     await assert.rejects(etcd.etcdctl('get', 'photoncloud/clusters/demo/meta', '--command-timeout=1s'));
   });
 
@@ -93,8 +109,15 @@ describe('store secure', () => {
   test('a second run fixes differences, changes nothing else, and leaves other users alone', async () => {
     assert.match(await ok(secure('--dry-run')), /^no changes are needed\n/);
     await ok(ctl('put', 'node', '-f', join(nodeFile())));
-    const added = JSON.parse(await ok(secure('-o', 'json'))) as { changes: { step: string }[]; config_file?: string; wrong: string[] };
-    assert.deepEqual(new Set(added.changes.map(({ step }) => step)), new Set(['add_role', 'grant_right', 'add_user', 'grant_role']));
+    const added = JSON.parse(await ok(secure('-o', 'json'))) as {
+      changes: { step: string }[];
+      config_file?: string;
+      wrong: string[];
+    };
+    assert.deepEqual(
+      new Set(added.changes.map(({ step }) => step)),
+      new Set(['add_role', 'grant_right', 'add_user', 'grant_role']),
+    );
     assert.equal(added.config_file, undefined, 'who gets in keeps the certificate');
     assert.deepEqual(added.wrong, []);
   });
@@ -104,12 +127,18 @@ describe('store secure', () => {
     const ca = ['--ca-file', join(dir, '.config/photoncloud/demo-ca.crt')];
     const bare = ['--config', '/dev/null', '--cluster', 'demo'];
     const mistakes: [string[], RegExp][] = [
-      [['--cluster', 'dem'], /demo\.crt: the client certificate is for cluster demo, .*no access to cluster dem\. .*--cluster demo$/m],
+      [
+        ['--cluster', 'dem'],
+        /demo\.crt: the client certificate is for cluster demo, .*no access to cluster dem\. .*--cluster demo$/m,
+      ],
       [
         [...bare, ...ca, '--endpoints', endpoint.replace('http:', 'https:')],
         /the store requires a client certificate, but none is configured\. Add --cert-file/,
       ],
-      [[...bare, '--endpoints', endpoint.replace('https:', 'http:')], /the store uses TLS, but the endpoint is http\. Use https:/],
+      [
+        [...bare, '--endpoints', endpoint.replace('https:', 'http:')],
+        /the store uses TLS, but the endpoint is http\. Use https:/,
+      ],
     ];
     // Otherwise the program would use TLS despite the flag.
     rmSync(join(dir, '.local/state/photoncloud/store-requires-tls-demo'));
@@ -126,9 +155,18 @@ describe('store secure', () => {
     const asAnna = ['--config', join(out, 'config.toml')];
     await ok(ctl(...asAnna, 'get', 'node'));
     const endpoint = String(etcd.endpoints[0]).replace('http:', 'https:');
-    const files = ['--cacert', join(out, 'demo-ca.crt'), '--cert', join(out, 'demo.crt'), '--key', join(out, 'demo.key')];
+    const files = [
+      '--cacert',
+      join(out, 'demo-ca.crt'),
+      '--cert',
+      join(out, 'demo.crt'),
+      '--key',
+      join(out, 'demo.key'),
+    ];
     const backUp = () =>
-      run('etcdctl', ['--endpoints', endpoint, ...files, 'snapshot', 'save', join(dir, 'backup')], { env: { ETCDCTL_API: '3' } });
+      run('etcdctl', ['--endpoints', endpoint, ...files, 'snapshot', 'save', join(dir, 'backup')], {
+        env: { ETCDCTL_API: '3' },
+      });
     assert.match((await backUp()).stderr, /permission denied/);
     for (const verb of [['compact'], ['defrag'], ['export', join(dir, 'all.jsonl')]]) {
       const { code, err } = await ctl(...asAnna, 'store', ...verb);
@@ -170,7 +208,10 @@ test('if authentication is already on, its administrator adds the cluster once; 
     await etcd.etcdctl('user', 'add', 'friend:word');
     await etcd.etcdctl('auth', 'enable');
     writeFileSync(join(dir, 'password'), 'secret', { mode: 0o600 });
-    assert.match(await ctl('store', 'secure'), /authentication is already on in etcd.*--username NAME --password-file FILE/);
+    assert.match(
+      await ctl('store', 'secure'),
+      /authentication is already on in etcd.*--username NAME --password-file FILE/,
+    );
     const asRoot = ['--username', 'root', '--password-file', join(dir, 'password')];
     assert.match(await ctl(...asRoot, 'store', 'secure'), /^the store is secured\n/);
     assert.match(await ctl('store', 'secure'), /^the store is secured\n.*unchanged\n/);
@@ -188,7 +229,17 @@ test('init prepares the certificates of an etcd, and then creates the cluster in
   const endpoint = String(etcd.endpoints[0]).replace('http:', 'https:');
   const files = join(dir, 'tls');
   const init = async (...more: string[]): Promise<Output> => {
-    const where = ['--endpoints', endpoint, '--cluster', 'demo', 'init', '--environment', 'prod', '--ca-dir', join(dir, 'ca')];
+    const where = [
+      '--endpoints',
+      endpoint,
+      '--cluster',
+      'demo',
+      'init',
+      '--environment',
+      'prod',
+      '--ca-dir',
+      join(dir, 'ca'),
+    ];
     const { printed, ended } = runHere([...where, '--out', files, ...more], { env: { HOME: dir } });
     return { code: await ended, ...printed };
   };
@@ -216,7 +267,8 @@ test('init prepares the certificates of an etcd, and then creates the cluster in
 
 test('a configuration in any notation keeps all settings except the credentials', () => {
   const named = { endpoints: ['https://a:1', 'https://b:1'], username: undefined };
-  const lines = '# top\n[cluster] # here\nusername = "x"\n  endpoints = ["http://a:1"]\ncluster_id = "c"\n\n[other]\nendpoints = "kept"\n';
+  const lines =
+    '# top\n[cluster] # here\nusername = "x"\n  endpoints = ["http://a:1"]\ncluster_id = "c"\n\n[other]\nendpoints = "kept"\n';
   assert.equal(
     withTable(lines, 'cluster', named),
     '# top\n[cluster] # here\nendpoints = [ "https://a:1", "https://b:1" ]\ncluster_id = "c"\n\n[other]\nendpoints = "kept"\n',
@@ -232,7 +284,16 @@ test('the embedded store is reported as such', async () => {
   const server = await startStore({ tls: { ...certificates.tls(), clientCertificates: false } }, 'chainfire');
   try {
     await saveAuthorities(join(dir, 'ca'), certificates.authorities);
-    const all = ['--endpoints', server.endpoints.join(), '--cluster', 'demo', 'store', 'secure', '--ca-dir', join(dir, 'ca')];
+    const all = [
+      '--endpoints',
+      server.endpoints.join(),
+      '--cluster',
+      'demo',
+      'store',
+      'secure',
+      '--ca-dir',
+      join(dir, 'ca'),
+    ];
     const { printed, ended } = runHere([...all, '--dry-run'], { env: { HOME: dir } });
     assert.equal(await ended, 0, printed.err);
     assert.match(
@@ -268,7 +329,8 @@ for (const [name, start] of Object.entries(stores)) {
       await ctl('init', '--environment', 'test', '--ca-dir', join(dir, 'ca'));
       assert.doesNotMatch((await ctl('status')).out, /out of space/);
       const fill = async (): Promise<void> => {
-        for (let at = 0; at < 40; at++) await store.transact([], [{ type: 'put', key: 'fill', value: 'x'.repeat(500_000) }]);
+        for (let at = 0; at < 40; at++)
+          await store.transact([], [{ type: 'put', key: 'fill', value: 'x'.repeat(500_000) }]);
       };
       await store.transact([], [{ type: 'put', key: keyOf('demo', 'service', 'web'), value: JSON.stringify(web) }]);
       await assert.rejects(fill(), { code: 'store_full' });

@@ -23,7 +23,8 @@ export function printSummary(context: StoreContext, what: string, summary: Trans
         `${count(leased, 'key')} with a lease left out: agents and controllers write leadership and liveness again; past events are lost\n`,
       );
     if (rights) terminal.out(`${rightsText[rights]}\n`);
-    for (const cluster of clusters) terminal.out(`cluster ${cluster}: its epoch is raised, so that its programs trust this store\n`);
+    for (const cluster of clusters)
+      terminal.out(`cluster ${cluster}: its epoch is raised, so that its programs trust this store\n`);
   });
   return exitCodes.done;
 }
@@ -50,6 +51,10 @@ export async function copyStore(
     });
   const { connection, clock } = context;
   const { copyBetween } = await import('#install/store/export-import.ts');
-  const summary = await copyBetween({ ...connection, endpoints: sources }, { ...connection, endpoints }, { clock, force });
+  const summary = await copyBetween(
+    { ...connection, endpoints: sources },
+    { ...connection, endpoints },
+    { clock, force },
+  );
   return printSummary(context, `copied to ${endpoints.join(', ')}`, summary);
 }

@@ -17,11 +17,15 @@ interface Access {
   expected: boolean;
 }
 
-/** Returns the keys to test: one of each kind, both of the node itself and of another node, and one of another cluster. */
+/**
+ * Returns the keys to test: one of each kind, both of the node itself and of another node, and one of another cluster.
+ */
 function accessesOf(clusterId: string, client: StoreClient): Access[] {
   const own = client.kind === 'node' ? [client.name] : [];
   const keys = (Object.keys(kinds) as Kind[]).flatMap((kind) =>
-    [other, ...own].map((nodeId) => keyOf(clusterId, kind, ...idFields(kind).map((field) => (field === 'node_id' ? nodeId : other)))),
+    [other, ...own].map((nodeId) =>
+      keyOf(clusterId, kind, ...idFields(kind).map((field) => (field === 'node_id' ? nodeId : other))),
+    ),
   );
   const roles = storeRoles(clusterId, client);
   return [...new Set([...keys, keyOf(`${clusterId}-other`, 'cluster')])].flatMap((key) =>

@@ -43,13 +43,23 @@ export async function startSample(): Promise<Sample> {
   const dir = mkdtempSync(join(tmpdir(), 'photoncloud-completion-'));
   const put = async (records: Record<string, unknown>): Promise<void> => {
     const store = openEtcd({ endpoints });
-    const operations = Object.entries(records).map(([key, value]) => ({ type: 'put' as const, key, value: JSON.stringify(value) }));
+    const operations = Object.entries(records).map(([key, value]) => ({
+      type: 'put' as const,
+      key,
+      value: JSON.stringify(value),
+    }));
     await store.transact([], operations);
     await store.close();
   };
   await put({
     [keyOf('demo', 'service', 'web')]: { name: 'web', protocol: 'http', ports: { http: 80 } },
-    [keyOf('demo', 'service', 'backup')]: { name: 'backup', kind: 'job', ports: {}, protocol: 'tcp', run: { image: 'backup:1' } },
+    [keyOf('demo', 'service', 'backup')]: {
+      name: 'backup',
+      kind: 'job',
+      ports: {},
+      protocol: 'tcp',
+      run: { image: 'backup:1' },
+    },
     [keyOf('demo', 'service', '$(reboot)')]: {},
     [keyOf('demo', 'instance', 'web', 'web-0-k3f9x2')]: {},
     [keyOf('demo', 'instance', 'web', 'web-1-m2c7p4')]: {},
@@ -61,7 +71,12 @@ export async function startSample(): Promise<Sample> {
   });
   return {
     dir,
-    env: { HOME: dir, PHOTONCLOUD_ENDPOINTS: endpoints.join(','), PHOTONCLOUD_CLUSTER: 'demo', PHOTONCLOUD_COMPLETION_TIMEOUT: '30s' },
+    env: {
+      HOME: dir,
+      PHOTONCLOUD_ENDPOINTS: endpoints.join(','),
+      PHOTONCLOUD_CLUSTER: 'demo',
+      PHOTONCLOUD_COMPLETION_TIMEOUT: '30s',
+    },
     put,
     stop: async () => {
       await running.stop();
@@ -93,7 +108,12 @@ export async function checkShell(shell: string, { dir, env }: Sample): Promise<v
 }
 
 /** Types each line, then Enter. Returns the arguments with which the shell ran photoncloud-ctl, for each line. */
-async function typeInto(shell: string, dir: string, env: Record<string, string>, lines: readonly string[]): Promise<string[][]> {
+async function typeInto(
+  shell: string,
+  dir: string,
+  env: Record<string, string>,
+  lines: readonly string[],
+): Promise<string[][]> {
   const { command, start } = shells[shell] ?? { command: [], start: String };
   const [ran, script, bin] = [join(dir, `ran-${shell}`), join(dir, `completion.${shell}`), join(dir, 'bin')];
   mkdirSync(bin, { recursive: true });

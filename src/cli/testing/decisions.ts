@@ -1,5 +1,5 @@
-// Prints the decisions of the planner, `why` and other commands for a model cluster with many problems, without their sentences. The test
-// of the catalog of reasons compares the output with real and with random sentences.
+// Prints the decisions of the planner, `why` and other commands for a model cluster with many problems, without their
+// sentences. The test of the catalog of reasons compares the output with real and with random sentences.
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { timestamp } from '#model/core/time.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
@@ -15,13 +15,25 @@ import { putAs } from '#ops/testing/context.ts';
 const printed: unknown[] = [];
 
 /** Fields with sentences. `reason` is a sentence only next to a `reason_code`, and in an action. */
-const sentences: ReadonlySet<string> = new Set(['message', 'cause', 'problem', 'problems', 'lacks', 'action', 'history', 'actual']);
+const sentences: ReadonlySet<string> = new Set([
+  'message',
+  'cause',
+  'problem',
+  'problems',
+  'lacks',
+  'action',
+  'history',
+  'actual',
+]);
 
 function withoutSentences(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutSentences);
   if (typeof value !== 'object' || value === null) return value;
-  const isText = (name: string): boolean => sentences.has(name) || (name === 'reason' && ('reason_code' in value || 'writes' in value));
-  return Object.fromEntries(Object.entries(value).flatMap(([name, one]) => (isText(name) ? [] : [[name, withoutSentences(one)]])));
+  const isText = (name: string): boolean =>
+    sentences.has(name) || (name === 'reason' && ('reason_code' in value || 'writes' in value));
+  return Object.fromEntries(
+    Object.entries(value).flatMap(([name, one]) => (isText(name) ? [] : [[name, withoutSentences(one)]])),
+  );
 }
 
 function tell(what: string, value: unknown): void {
@@ -63,7 +75,12 @@ async function ask(cluster: ModelCluster): Promise<void> {
       tell(`run ${id}`, [runProgress(record).state, exitCodeOfRun(record)]);
     }
   for (const [name, { modRevision }] of tables.services) {
-    const observed = { service: modRevision, status: cluster.status(name), instances: cluster.instances(name), unreadable: 0 };
+    const observed = {
+      service: modRevision,
+      status: cluster.status(name),
+      instances: cluster.instances(name),
+      unreadable: 0,
+    };
     tell(`wait ${name}`, progressOf({ service: name, modRevision }, observed).state);
   }
 }
@@ -89,7 +106,10 @@ function build(): ModelCluster {
   cluster.put('service', serviceOf('late', { after: ['large'] }));
   cluster.put('service', serviceOf('round', { after: ['round'] }));
   cluster.put('service', serviceOf('paused', { update: { paused: true } }));
-  cluster.put('service', serviceOf('task', { kind: 'job', ports: {}, protocol: 'tcp', job: { retries: 1, deadline_s: 100 } }));
+  cluster.put(
+    'service',
+    serviceOf('task', { kind: 'job', ports: {}, protocol: 'tcp', job: { retries: 1, deadline_s: 100 } }),
+  );
   cluster.put('service', serviceOf('lost', { kind: 'job', ports: {}, protocol: 'tcp', placement: { roles: ['gpu'] } }));
   jobRun(cluster, 'task', 'r1');
   jobRun(cluster, 'lost', 'r2');

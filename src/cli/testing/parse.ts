@@ -4,7 +4,10 @@ import { splitWords } from '#compose/command-line.ts';
 import { wordsOf } from '#cli/help/index.ts';
 import { describeProgram, parseCommandLine } from '#cli/program.ts';
 
-/** Returns a function that parses a line as an example has it, and returns the words of its command. That rejects for an invalid line. */
+/**
+ * Returns a function that parses a line as an example has it, and returns the words of its command. That rejects for an
+ * invalid line.
+ */
 export function parserOfLines(): (line: string) => Promise<string | undefined> {
   const program = describeProgram();
   let parsed: string | undefined;

@@ -20,7 +20,10 @@ export async function cluster(): Promise<TestContext> {
 }
 
 /** Returns the same cluster, with a check before each transaction. */
-export function checked(context: TestContext, check: (...given: Parameters<Store['transact']>) => unknown): TestContext {
+export function checked(
+  context: TestContext,
+  check: (...given: Parameters<Store['transact']>) => unknown,
+): TestContext {
   const transact: Store['transact'] = async (guards, operations) => {
     await check(guards, operations);
     return context.store.transact(guards, operations);
@@ -49,7 +52,11 @@ export const answering = (context: TestContext, ask: NonNullable<TestContext['te
 });
 
 /** Runs a command, and returns its exit code and all output. */
-export async function run(context: TestContext, args: string[], options: Parameters<typeof ctlWith>[1] = {}): Promise<[number, string]> {
+export async function run(
+  context: TestContext,
+  args: string[],
+  options: Parameters<typeof ctlWith>[1] = {},
+): Promise<[number, string]> {
   Object.assign(context.printed, { out: '', err: '' });
   const code = await ctlWith(context, options, ...args).catch((thrown: unknown) => {
     context.printed.err += asPhotonError(thrown).explain();

@@ -11,7 +11,10 @@ import { MemoryAgents } from '#ops/testing/agents.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { cluster, expect, run } from './people.ts';
 
-/** Returns the stack `shop`, whose files are below `shop/` in a directory that ends with the test. Its images are named `localhost/…`. */
+/**
+ * Returns the stack `shop`, whose files are below `shop/` in a directory that ends with the test. Its images are named
+ * `localhost/…`.
+ */
 export async function stackProject(t: Test) {
   const root = mkdtempSync(join(tmpdir(), 'photoncloud-project-'));
   t.after(() => rmSync(root, { recursive: true }));
@@ -41,6 +44,7 @@ export async function stackProject(t: Test) {
       return expect(stack(['deploy', '-f', file, ...flags]), 0);
     },
     record: (): Promise<Stack | undefined> => readRecord(context, 'stack', ['shop']),
-    service: async (name = 'web'): Promise<Service> => (await readRecord(context, 'service', [`shop-${name}`])) ?? assert.fail(name),
+    service: async (name = 'web'): Promise<Service> =>
+      (await readRecord(context, 'service', [`shop-${name}`])) ?? assert.fail(name),
   };
 }

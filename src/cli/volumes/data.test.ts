@@ -13,7 +13,12 @@ const service = { name: 'db', protocol: 'tcp', ports: { tcp: 5432 }, run };
 async function cluster({ deployed = true } = {}): Promise<TestContext> {
   const context = testContext();
   const created_at = '2026-12-01T00:00:00Z';
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at, uid: 'uid00000' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'dev',
+    created_at,
+    uid: 'uid00000',
+  });
   await putAs(context, keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1', state: 'active' });
   if (deployed) await putAs(context, keyOf('demo', 'service', 'db'), service);
   await putAs(context, keyOf('demo', 'volume', 'db', '0'), {
@@ -27,7 +32,8 @@ async function cluster({ deployed = true } = {}): Promise<TestContext> {
 }
 
 const input = (change: object) => ({ input: JSON.stringify({ kind: 'Service', ...service, ...change }) });
-const diff = (context: TestContext, stdin: { input: string }): Promise<number> => ctlWith(context, stdin, 'diff', '-f', '-');
+const diff = (context: TestContext, stdin: { input: string }): Promise<number> =>
+  ctlWith(context, stdin, 'diff', '-f', '-');
 
 test('diff shows where data remains after a scale-down or a volume change, and when it is used again', async () => {
   const notesOn = async (change: object, options?: { deployed: boolean }): Promise<string> => {
@@ -37,7 +43,10 @@ test('diff shows where data remains after a scale-down or a volume change, and w
   };
   assert.match(await notesOn({ replicas: 0 }), /\$\.replicas: the data of removed instances is kept .*: db\/0 on n1\n/);
   const other = { ...run, volumes: [{ source: 'db-data-2', target: '/data' }] };
-  assert.match(await notesOn({ run: other }), /\$\.run\.volumes: the data in db-data is no longer used, but kept: db\/0 on n1\n/);
+  assert.match(
+    await notesOn({ run: other }),
+    /\$\.run\.volumes: the data in db-data is no longer used, but kept: db\/0 on n1\n/,
+  );
   assert.match(
     await notesOn({}, { deployed: false }),
     /it gets its previous data: db\/0 on n1; to start without it, an operator deletes its volumes: see photoncloud-ctl volume list\n/,
@@ -59,7 +68,12 @@ test('diff shows that a new mount hides the data in a volume of the image', asyn
 
 test('diff shows an instance that would wait for data on a cordoned node', async () => {
   const context = await cluster({ deployed: false });
-  await putAs(context, keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1', state: 'active', intent: 'cordoned' });
+  await putAs(context, keyOf('demo', 'node', 'n1'), {
+    node_id: 'n1',
+    ip: '10.0.0.1',
+    state: 'active',
+    intent: 'cordoned',
+  });
   await diff(context, input({}));
   assert.match(context.printed.out, /Blocked:\n.*services\/db: no_node: it waits for node n1, which has its data/);
 });
@@ -81,7 +95,13 @@ test('delete and volume release show where the data remains', async () => {
 
 test('volume release shows that a volume which another service shares still binds the next instance', async () => {
   const context = await cluster();
-  const shared = { service: 'backup', slot: '0', node_id: 'n1', sources: ['db-data'], created_at: '2026-12-01T00:00:00Z' };
+  const shared = {
+    service: 'backup',
+    slot: '0',
+    node_id: 'n1',
+    sources: ['db-data'],
+    created_at: '2026-12-01T00:00:00Z',
+  };
   await putAs(context, keyOf('demo', 'volume', 'backup', '0'), shared);
   // Another replica binds nothing.
   await putAs(context, keyOf('demo', 'volume', 'db', '1'), { ...shared, service: 'db', slot: '1' });
@@ -143,7 +163,10 @@ test('apply refuses two instances on one volume, and writes nothing', async () =
 
 test('diff shows that a new service shares its volume with another one', async () => {
   const context = await cluster();
-  await diff(context, input({ name: 'backup', run: { ...run, volumes: [{ source: 'db-data', target: '/data', read_only: true }] } }));
+  await diff(
+    context,
+    input({ name: 'backup', run: { ...run, volumes: [{ source: 'db-data', target: '/data', read_only: true }] } }),
+  );
   assert.match(
     context.printed.err,
     /\$\.run\.volumes: db-data is also used by db: they share its data, on the same node; for data of its own/,

@@ -45,7 +45,10 @@ test('list explains anonymous volumes', async () => {
   const volumes = [{ source: 'shop_web.at.data_dc8f97c3', is_own: true }];
   const context = { ...(await cluster()), openAgents: new MemoryAgents({ n1: { volumes } }).openAgents };
   await ctl(context, 'volume', 'list');
-  assert.match(context.printed.err, /^note: NAME\.at\.PATH is an anonymous volume.* Use a named volume for data that matters/);
+  assert.match(
+    context.printed.err,
+    /^note: NAME\.at\.PATH is an anonymous volume.* Use a named volume for data that matters/,
+  );
 });
 
 test('show names the schedule of the backups', async () => {
@@ -102,9 +105,16 @@ test('a deletion that takes long says what it waits for', async (t) => {
 
 test('get and describe find the record of a volume by the name that volume list shows', async () => {
   const context = testContext();
-  const record = { service: 'db', slot: '0', node_id: 'a', sources: ['data', '/srv/files'], created_at: '2026-01-01T00:00:00Z' };
+  const record = {
+    service: 'db',
+    slot: '0',
+    node_id: 'a',
+    sources: ['data', '/srv/files'],
+    created_at: '2026-01-01T00:00:00Z',
+  };
   await putAs(context, keyOf('demo', 'volume', 'db', '0'), record);
   for (const verb of ['get', 'describe'])
-    for (const name of ['data', '/srv/files', 'db', 'db/0']) await expect(run(context, [verb, 'volume', name]), 0, /\/srv\/files/);
+    for (const name of ['data', '/srv/files', 'db', 'db/0'])
+      await expect(run(context, [verb, 'volume', name]), 0, /\/srv\/files/);
   await expect(run(context, ['get', 'volume', 'left']), 1, /there is no volume\/left .*volume show left/s);
 });

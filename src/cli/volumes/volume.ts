@@ -1,4 +1,5 @@
-// volume list|show|bind|release|start-empty|delete: shows where data is and what uses it, lets instances start without it, or deletes it.
+// volume list|show|bind|release|start-empty|delete: shows where data is and what uses it, lets instances start without
+// it, or deletes it.
 import type { Command } from '@commander-js/extra-typings';
 import { changingFilesNote } from '#model/backups/words.ts';
 import { bytesText } from '#model/core/bytes.ts';
@@ -27,7 +28,9 @@ export function addVolumeCommands(program: Command): void {
   volume
     .command('show <name>')
     .run((context, name) =>
-      print(context, context.ops.showVolume({ name }), (rows) => rows.map((row) => textOf(row, context.clock.now())).join('\n')),
+      print(context, context.ops.showVolume({ name }), (rows) =>
+        rows.map((row) => textOf(row, context.clock.now())).join('\n'),
+      ),
     );
   addMoveCommands(volume);
   volume
@@ -61,7 +64,9 @@ export function addVolumeCommands(program: Command): void {
     .run(async (context, name, { node, yes }) => {
       const deleting = withConfirmation(context.terminal, yes, (confirm) => {
         // Agents report no progress of a deletion.
-        const notice = context.clock.after(5000, () => context.terminal.err('waiting for the nodes; a large volume takes minutes\n'));
+        const notice = context.clock.after(5000, () =>
+          context.terminal.err('waiting for the nodes; a large volume takes minutes\n'),
+        );
         return context.ops.deleteVolume({ name, node, confirm }).finally(() => notice.cancel());
       });
       printResult(context, await deleting, (deleted) => {
@@ -72,7 +77,14 @@ export function addVolumeCommands(program: Command): void {
 
 function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Context): string {
   const hasBackups = rows.some((row) => row.backup_at !== undefined);
-  const header = ['VOLUME', 'NODE', 'SIZE', 'SERVICES', 'IN USE', ...(hasBackups ? ['BACKUP', 'CONTENT', 'CHECKED'] : [])];
+  const header = [
+    'VOLUME',
+    'NODE',
+    'SIZE',
+    'SERVICES',
+    'IN USE',
+    ...(hasBackups ? ['BACKUP', 'CONTENT', 'CHECKED'] : []),
+  ];
   const cells = rows.map((row) => {
     const state = row.mark ?? (row.in_use ? 'yes' : 'no');
     const backups = hasBackups ? backupCells(row, clock.now()) : [];
@@ -82,8 +94,12 @@ function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Co
 }
 
 function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: VolumeRow, nowMs: number): string {
-  const creator = isOwn === undefined ? 'unknown' : isOwn ? 'PhotonCloud' : 'another program: PhotonCloud never deletes it';
-  const size = row.size_bytes === undefined ? 'unknown' : `${bytesText(row.size_bytes)}, measured ${ageOf(row.measured_at, nowMs)} ago`;
+  const creator =
+    isOwn === undefined ? 'unknown' : isOwn ? 'PhotonCloud' : 'another program: PhotonCloud never deletes it';
+  const size =
+    row.size_bytes === undefined
+      ? 'unknown'
+      : `${bytesText(row.size_bytes)}, measured ${ageOf(row.measured_at, nowMs)} ago`;
   const [age, content, checked] = backupCells(row, nowMs);
   const hasBackup = row.backup_at !== undefined;
   const lines = {

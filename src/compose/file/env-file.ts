@@ -1,14 +1,15 @@
 // Reads env files: lines of NAME=value, with quotes, comments and variables.
 import { interpolate, type Interpolation, overlay } from './interpolate.ts';
 
-const entry = /^[^\S\n]*(?:export[^\S\n]+)?([\w.[\]-]+)[^\S\n]*(?:[=:]([^\S\n]*(?:'(?:[^'\\]|\\[^])*'|"(?:[^"\\]|\\[^])*"|[^\n]*)))?/gm;
+const entry =
+  /^[^\S\n]*(?:export[^\S\n]+)?([\w.[\]-]+)[^\S\n]*(?:[=:]([^\S\n]*(?:'(?:[^'\\]|\\[^])*'|"(?:[^"\\]|\\[^])*"|[^\n]*)))?/gm;
 const rawEntry = /^([\w.[\]-]+)(?:=([^\r\n]*))?\r?$/gm;
 /** A dollar sign after a backslash is no variable. */
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\', $: '$$' };
 
 /**
- * Parses an env file into its variables. A value whose variables are invalid is kept as it is, as passwords may have dollar signs. A name
- * without a value has that of the environment. `isRaw`: values are kept as they are.
+ * Parses an env file into its variables. A value whose variables are invalid is kept as it is, as passwords may have
+ * dollar signs. A name without a value has that of the environment. `isRaw`: values are kept as they are.
  */
 export function parseEnvFile(text: string, context: Interpolation, isRaw = false): Map<string, string> {
   const found = new Map<string, string>();

@@ -1,7 +1,10 @@
 // Defines and formats the findings of a conversion: keys that are refused or ignored, and notes for the operator.
 import type { Part } from './part.ts';
 
-/** `refused`: there are no records. `ignored`: the apps run without it. `note`: something that the operator may have to do. */
+/**
+ * `refused`: there are no records. `ignored`: the apps run without it. `note`: something that the operator may have to
+ * do.
+ */
 export type Effect = 'refused' | 'ignored' | 'note';
 
 export interface Finding {
@@ -15,7 +18,10 @@ export interface Finding {
 
 export type Report = (effect: Effect, at: Pick<Part, 'source' | 'line'>, what: string, why: string) => void;
 
-/** Returns the list, and the function that adds to it. A service that two others extend causes the same finding only once. */
+/**
+ * Returns the list, and the function that adds to it. A service that two others extend causes the same finding only
+ * once.
+ */
 export function collectFindings(): { findings: Finding[]; report: Report } {
   const findings: Finding[] = [];
   const seen = new Set<string>();
@@ -34,7 +40,10 @@ export function sortFindings(findings: readonly Finding[]): Finding[] {
   return findings.toSorted((a, b) => files.indexOf(a.file) - files.indexOf(b.file) || a.line - b.line);
 }
 
-/** Joins the findings that differ only in their service or variable, at the first one's line. Each refusal keeps its own line. */
+/**
+ * Joins the findings that differ only in their service or variable, at the first one's line. Each refusal keeps its own
+ * line.
+ */
 export function groupFindings(findings: readonly Finding[]): Finding[] {
   const parts = findings.map((finding) => {
     const [subject = '', ...key] = finding.what.split(': ');

@@ -27,7 +27,9 @@ export class ClusterVariables implements Variables {
 
   /** Returns those that are for all services. */
   all(): [string, string][] {
-    return [...this.#values.keys()].filter((name) => !isServiceVariable(name)).map((name) => [name, this.get(name) ?? '']);
+    return [...this.#values.keys()]
+      .filter((name) => !isServiceVariable(name))
+      .map((name) => [name, this.get(name) ?? '']);
   }
 
   /** Returns those that are only for the service with this record, by the names that it gets. */
@@ -84,7 +86,10 @@ export function variablesIn(text: string): string[] {
   return [...text.matchAll(/\$(?:\$|\{?([A-Za-z_]\w*))/g)].flatMap(([, name]) => name ?? []);
 }
 
-/** Returns the position of the brace that closes the variable at `start`: the matching one, or else the last; -1 if there is none. */
+/**
+ * Returns the position of the brace that closes the variable at `start`: the matching one, or else the last; -1 if
+ * there is none.
+ */
 function closingBrace(text: string, start: number): number {
   let open = 0;
   for (let at = start; at < text.length; at++) {

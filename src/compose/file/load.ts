@@ -1,5 +1,5 @@
-// Makes one model of compose files: variables, included files, services that extend others, and overrides, by the rules of the Compose
-// Specification.
+// Makes one model of compose files: variables, included files, services that extend others, and overrides, by the rules
+// of the Compose Specification.
 import type { Report } from './findings.ts';
 import { parseEnvFile } from './env-file.ts';
 import { interpolate, type Interpolation, overlay, type Variables } from './interpolate.ts';
@@ -66,7 +66,8 @@ export class Loader {
       const text = this.#text(name, from, isRequired ? startOf(name) : undefined);
       const at = startOf(name);
       const refuse = (why: string): void => this.#report('note', at, 'a value is kept as it is', why);
-      if (text !== undefined) found = new Map([...found, ...parseEnvFile(text, { ...this.interpolation(known, at), refuse })]);
+      if (text !== undefined)
+        found = new Map([...found, ...parseEnvFile(text, { ...this.interpolation(known, at), refuse })]);
     }
     return overlay(known, found);
   }
@@ -92,7 +93,8 @@ export class Loader {
         );
         let whole = without(document, 'include');
         if (services) whole = withFields(whole, [...fieldsOf(whole), ['services', withFields(services, extended)]]);
-        for (const entry of itemsOf(fieldsOf(document).get('include'))) whole = merge(this.#include(entry, variables, trail), whole);
+        for (const entry of itemsOf(fieldsOf(document).get('include')))
+          whole = merge(this.#include(entry, variables, trail), whole);
         model = merge(model, whole);
       }
     }
@@ -105,7 +107,12 @@ export class Loader {
       variables,
       refuse: (why) => this.#report('refused', at, 'the text', why),
       missing: (name) =>
-        this.#report('note', at, name, 'the variable is not set, so an empty text is used; set it in .env, or with stack set-env'),
+        this.#report(
+          'note',
+          at,
+          name,
+          'the variable is not set, so an empty text is used; set it in .env, or with stack set-env',
+        ),
     };
   }
 
@@ -114,7 +121,12 @@ export class Loader {
     if (text === undefined) return [];
     this.sources.add(this.#files.resolve(from, file));
     const source: Source = { file, directory };
-    const documents = parseCompose(text, source, (one, at) => interpolate(one, this.interpolation(variables, at)), this.#report);
+    const documents = parseCompose(
+      text,
+      source,
+      (one, at) => interpolate(one, this.interpolation(variables, at)),
+      this.#report,
+    );
     return documents.map((document) => {
       const services = fieldsOf(document).get('services');
       if (!services || !(services.value instanceof Map)) return document;
@@ -127,7 +139,12 @@ export class Loader {
   #text(name: string, from: string, at: Pick<Part, 'source' | 'line'> | undefined): string | undefined {
     const found = this.#files.read(this.#files.resolve(from, name));
     if (found?.text === undefined && at)
-      this.#report('refused', at, name, found ? 'it is not a text file of up to 256 KiB that you may read' : 'the file does not exist');
+      this.#report(
+        'refused',
+        at,
+        name,
+        found ? 'it is not a text file of up to 256 KiB that you may read' : 'the file does not exist',
+      );
     return found?.text;
   }
 
@@ -140,16 +157,29 @@ export class Loader {
     const directory = own ? this.#files.resolve(from, textOf(own)) : this.#files.resolve(first, '..');
     const isCircle = trail.includes(first);
     if (isCircle || trail.length >= longestChain || ++this.#included > mostIncluded) {
-      this.#report('refused', entry, 'include', isCircle ? `${files[0]} includes itself` : 'too many files are included');
+      this.#report(
+        'refused',
+        entry,
+        'include',
+        isCircle ? `${files[0]} includes itself` : 'too many files are included',
+      );
       return { ...entry, value: new Map() };
     }
     const envFiles = itemsOf(fields.get('env_file')).map(textOf);
-    const known = envFiles.length > 0 ? this.variables(envFiles, from, variables) : this.variables(['.env'], directory, variables, false);
+    const known =
+      envFiles.length > 0
+        ? this.variables(envFiles, from, variables)
+        : this.variables(['.env'], directory, variables, false);
     return without(this.load({ files, from, directory, variables: known }, [...trail, first]), 'name');
   }
 
   /** Merges a service with the service that it extends. `services`: the services of its file. */
-  #extend(service: Part, services: ReadonlyMap<string, Part>, variables: Variables, trail: readonly string[] = []): Part {
+  #extend(
+    service: Part,
+    services: ReadonlyMap<string, Part>,
+    variables: Variables,
+    trail: readonly string[] = [],
+  ): Part {
     const link = fieldsOf(service).get('extends');
     if (!link) return service;
     const { directory } = link.source;
@@ -160,7 +190,12 @@ export class Loader {
     const step = `${path || link.source.file} ${name}`;
     const isCircle = trail.includes(step);
     if (isCircle || trail.length >= longestChain) {
-      this.#report('refused', link, 'extends', isCircle ? `${name} extends itself` : 'too many services extend each other');
+      this.#report(
+        'refused',
+        link,
+        'extends',
+        isCircle ? `${name} extends itself` : 'too many services extend each other',
+      );
       return own;
     }
     const others = path

@@ -5,7 +5,10 @@ import { type Fields, fieldsOf, isList, type Part, plainOf, textOf } from './par
 /** Keys of a service whose value replaces the previous one as a whole. */
 const replaced: ReadonlySet<string> = new Set(['command', 'entrypoint', 'healthcheck.test']);
 
-/** Merges `over` into `base` by the rules of Compose. `path`: the names that lead to the value, from the top of the file. */
+/**
+ * Merges `over` into `base` by the rules of Compose. `path`: the names that lead to the value, from the top of the
+ * file.
+ */
 export function merge(base: Part, over: Part, path: readonly string[] = []): Part {
   const key = path[0] === 'services' ? path.slice(2).join('.') : '';
   if (over.tag === '!override' || replaced.has(key)) return over;

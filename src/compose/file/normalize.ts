@@ -14,7 +14,9 @@ const pairs =
           part.value.map((item) => {
             const text = textOf(item);
             const at = text.search(separator);
-            return at < 0 ? [text, { ...item, value: null }] : [text.slice(0, at), { ...item, value: text.slice(at + 1) }];
+            return at < 0
+              ? [text, { ...item, value: null }]
+              : [text.slice(0, at), { ...item, value: text.slice(at + 1) }];
           }),
         )
       : part;
@@ -35,7 +37,9 @@ const listed: Form = (part) => (part.value instanceof Map ? part : { ...part, va
 /** Keeps only the last of several mounts with the same target. */
 const lastByTarget: Form = (part) => {
   const targetOf = (item: Part): string => textOf(fieldsOf(item).get('target')) || parseMount(textOf(item)).target;
-  return isList(part) ? { ...part, value: [...new Map(part.value.map((item) => [normalizePath(targetOf(item)), item])).values()] } : part;
+  return isList(part)
+    ? { ...part, value: [...new Map(part.value.map((item) => [normalizePath(targetOf(item)), item])).values()] }
+    : part;
 };
 
 const buildForms: ReadonlyMap<string, Form> = new Map([
@@ -46,7 +50,9 @@ const buildForms: ReadonlyMap<string, Form> = new Map([
 const build: Form = (part) =>
   withFields(
     part,
-    part.value instanceof Map ? [...fieldsOf(part)].map(([key, one]) => [key, buildForms.get(key)?.(one) ?? one]) : [['context', part]],
+    part.value instanceof Map
+      ? [...fieldsOf(part)].map(([key, one]) => [key, buildForms.get(key)?.(one) ?? one])
+      : [['context', part]],
   );
 
 const hooks: Form = (part) => {
@@ -85,7 +91,9 @@ export function normalizeService(service: Part): Part {
   return withFields(
     service,
     [...fieldsOf(service)].flatMap(([name, part]) =>
-      part.value === null && part.tag === undefined ? [] : [[name, { ...part, value: (forms.get(name)?.(part) ?? part).value }] as const],
+      part.value === null && part.tag === undefined
+        ? []
+        : [[name, { ...part, value: (forms.get(name)?.(part) ?? part).value }] as const],
     ),
   );
 }
@@ -93,5 +101,7 @@ export function normalizeService(service: Part): Part {
 /** Parses the short form of a mount: `[SOURCE:]TARGET[:MODE,…]`. */
 export function parseMount(text: string): { source?: string; target: string; modes: string[] } {
   const [first = '', target, modes = ''] = text.split(':');
-  return target === undefined ? { target: first, modes: [] } : { source: first, target, modes: modes.split(',').filter(Boolean) };
+  return target === undefined
+    ? { target: first, modes: [] }
+    : { source: first, target, modes: modes.split(',').filter(Boolean) };
 }

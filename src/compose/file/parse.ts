@@ -1,6 +1,16 @@
 // Reads the YAML of a compose file: anchors, merge keys (<<) and tags.
 // Guarantees: any text may be passed. Aliases can't make a small file large.
-import { isAlias, isMap, isScalar, isSeq, LineCounter, type Node, parseAllDocuments, type Scalar, type YAMLMap } from 'yaml';
+import {
+  isAlias,
+  isMap,
+  isScalar,
+  isSeq,
+  LineCounter,
+  type Node,
+  parseAllDocuments,
+  type Scalar,
+  type YAMLMap,
+} from 'yaml';
 import type { Report } from './findings.ts';
 import { variablesIn } from './interpolate.ts';
 import { type Fields, fieldsOf, isList, type Part, type Source } from './part.ts';
@@ -22,7 +32,13 @@ export function parseCompose(text: string, source: Source, expand: Expand, repor
     const documents = parseAllDocuments(text, { lineCounter: lines, prettyErrors: false, version: '1.2' });
     return [...documents].flatMap((document) => {
       const [error] = document.errors;
-      if (error) report('refused', { source, line: lines.linePos(error.pos[0]).line }, 'the file', `it is not YAML: ${error.message}`);
+      if (error)
+        report(
+          'refused',
+          { source, line: lines.linePos(error.pos[0]).line },
+          'the file',
+          `it is not YAML: ${error.message}`,
+        );
       return error || !document.contents ? [] : [new Reader(source, lines, expand).read(document.contents, 1)];
     });
   } catch (thrown) {
@@ -64,11 +80,15 @@ class Reader {
 
   #valueOf(node: Node | null, at: Pick<Part, 'source' | 'line'>, depth: number): Part['value'] {
     if (isMap(node)) return this.#fieldsOf(node, depth);
-    if (isSeq(node)) return node.items.map((item) => this.read(item as Node | null, this.#lineOf(item, at.line), depth + 1));
+    if (isSeq(node))
+      return node.items.map((item) => this.read(item as Node | null, this.#lineOf(item, at.line), depth + 1));
     return isScalar(node) ? this.#scalarOf(node, at) : null;
   }
 
-  /** Returns the value of a scalar. Like Compose, reads numbers such as 0440 as octal, and keeps all digits of large ones. */
+  /**
+   * Returns the value of a scalar. Like Compose, reads numbers such as 0440 as octal, and keeps all digits of large
+   * ones.
+   */
   #scalarOf({ source = '', value }: Scalar, at: Pick<Part, 'source' | 'line'>): string | number | boolean | null {
     if (typeof value === 'string') return this.#expand(value, at);
     if (typeof value !== 'number') return typeof value === 'boolean' ? value : null;
@@ -83,7 +103,8 @@ class Reader {
       const line = this.#lineOf(key, 1);
       const part = this.read(value as Node | null, line, depth + 1);
       const name = isScalar(key) ? String(key.value) : '';
-      if (name === '<<' || (isScalar(key) && key.tag === mergeTag)) merged.push(...(isList(part) ? part.value : [part]));
+      if (name === '<<' || (isScalar(key) && key.tag === mergeTag))
+        merged.push(...(isList(part) ? part.value : [part]));
       else fields.set(name, part);
     }
     for (const base of merged) for (const [name, part] of fieldsOf(base)) if (!fields.has(name)) fields.set(name, part);

@@ -48,7 +48,9 @@ export function isOn(part: Part | undefined): boolean {
 
 export function plainOf({ value }: Part): unknown {
   if (Array.isArray(value)) return (value as readonly Part[]).map(plainOf);
-  return value instanceof Map ? Object.fromEntries([...(value as Fields)].map(([name, part]) => [name, plainOf(part)])) : value;
+  return value instanceof Map
+    ? Object.fromEntries([...(value as Fields)].map(([name, part]) => [name, plainOf(part)]))
+    : value;
 }
 
 export function withFields(part: Part, fields: Iterable<readonly [string, Part]>): Part {

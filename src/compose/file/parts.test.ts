@@ -61,7 +61,12 @@ for (const [text, expected] of [
 
 test('any text is interpolated', () => {
   const piece = fc.constantFrom('$', '{', '}', 'A', 'NONE', ':-', '?', '+', ' ', '$$', '${A}');
-  fc.assert(fc.property(fc.array(piece, { maxLength: 40 }), (pieces) => typeof interpolate(pieces.join(''), context()) === 'string'));
+  fc.assert(
+    fc.property(
+      fc.array(piece, { maxLength: 40 }),
+      (pieces) => typeof interpolate(pieces.join(''), context()) === 'string',
+    ),
+  );
 });
 
 for (const [line, value] of [
@@ -124,7 +129,10 @@ test('anchors, merge keys, octal and large numbers are read as Compose does, wit
     'x: &x { a: 1, b: 2 }\ny: &y { b: 3, c: 4 }\nz:\n  <<: [*x, *y]\n  a: 0\nmode: 0440\nid: 12345678901234567890\non: yes\n',
   );
   const { z, mode, id, on } = plainOf(part) as Record<string, unknown>;
-  assert.deepEqual({ z, mode, id, on }, { z: { a: 0, b: 2, c: 4 }, mode: 0o440, id: '12345678901234567890', on: 'yes' });
+  assert.deepEqual(
+    { z, mode, id, on },
+    { z: { a: 0, b: 2, c: 4 }, mode: 0o440, id: '12345678901234567890', on: 'yes' },
+  );
   assert.equal(fieldsOf(part).get('mode')?.line, 6);
   assert.equal(fieldsOf(fieldsOf(part).get('z')).get('a')?.line, 5);
 });

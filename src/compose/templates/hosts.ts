@@ -20,7 +20,9 @@ export class Hosts {
   /** `given`: one without a service is the host name of the app. The others are those of single ports. */
   constructor(template: Template, given: readonly AddedRoute[], acme: ClusterMeta['acme']) {
     if (given.filter(({ service }) => service === undefined).length > 1 || !given.every(({ host }) => isHostName(host)))
-      throw new PhotonError('invalid_argument', 'the host names are invalid', { expected: 'one HOST, and others as HOST=SERVICE:PORT' });
+      throw new PhotonError('invalid_argument', 'the host names are invalid', {
+        expected: 'one HOST, and others as HOST=SERVICE:PORT',
+      });
     this.#template = template;
     this.#given = given;
     this.schemeOf = (host) => (defaultTls(host, acme) === 'off' ? 'http' : 'https');
@@ -31,7 +33,9 @@ export class Hosts {
 
   /** Returns the host name of a variable, or that of the app. Throws `invalid_argument` if the user has given none. */
   hostOf(variable?: string): string {
-    const own = this.#template.domains.flatMap((one) => (one.host === `\${${variable ?? this.#main}}` ? (this.#givenFor(one) ?? []) : []));
+    const own = this.#template.domains.flatMap((one) =>
+      one.host === `\${${variable ?? this.#main}}` ? (this.#givenFor(one) ?? []) : [],
+    );
     const app = this.#given.find(({ service }) => service === undefined);
     if (variable !== undefined && variable !== this.#main)
       return own[0]?.host ?? this.#below(variable.replace(/_?(domain|host(name)?|url)/i, ''));
@@ -47,12 +51,18 @@ export class Hosts {
       const { isStripped, path, port, service } = domain;
       const own = expand(domain.host).replace(/^https?:\/\//, '');
       const names = [this.#givenFor(domain)?.host ?? own, this.#below(service), this.#below(`${service}-${port}`)];
-      const host = names.find((name) => this.#isGiven(name) && !routes.some((one) => one.host === name && (one.path ?? '/') === path));
+      const host = names.find(
+        (name) => this.#isGiven(name) && !routes.some((one) => one.host === name && (one.path ?? '/') === path),
+      );
       if (host === undefined) continue;
       if (isNumericHost(host) && !this.#given.some((one) => one.host === host))
-        throw new PhotonError('invalid_argument', `${service}:${port} needs a host name of its own, and an IP address has none below it`, {
-          next: `Give the app a name, such as --host NAME.local, or add --host HOST=${service}:${port}`,
-        });
+        throw new PhotonError(
+          'invalid_argument',
+          `${service}:${port} needs a host name of its own, and an IP address has none below it`,
+          {
+            next: `Give the app a name, such as --host NAME.local, or add --host HOST=${service}:${port}`,
+          },
+        );
       routes.push({ host, service, port, ...(path !== '/' && { path, ...(isStripped && { strip_prefix: true }) }) });
     }
     const isUsed = ({ host, service }: AddedRoute): boolean =>

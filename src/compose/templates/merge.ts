@@ -14,7 +14,10 @@ type Texts = Readonly<Record<string, string>>;
 /** Returns the name of a file for `stack edit`. */
 export const nameOf = (path: string): string => relativePath(directory, path);
 
-/** Returns the files with the changes of both sides since `base`. Throws `conflict` if both changed the same lines, unless one is preferred. */
+/**
+ * Returns the files with the changes of both sides since `base`. Throws `conflict` if both changed the same lines,
+ * unless one is preferred.
+ */
 export function mergeFiles(versions: Record<Side | 'base', Texts>, prefer: Side | undefined): Record<string, string> {
   const conflicts: string[] = [];
   const merge = (path: string): string | undefined => {
@@ -33,9 +36,13 @@ export function mergeFiles(versions: Record<Side | 'base', Texts>, prefer: Side 
   };
   const merged = Object.keys({ ...versions.template, ...versions.own }).map((path) => [path, merge(path)] as const);
   if (conflicts.length > 0 && prefer === undefined)
-    throw new PhotonError('conflict', `you and the template have changed the same lines: ${conflicts.join(', ')}; nothing was written`, {
-      next: 'Undo your change with stack edit, or choose whose lines count there: --prefer own, or --prefer template',
-    });
+    throw new PhotonError(
+      'conflict',
+      `you and the template have changed the same lines: ${conflicts.join(', ')}; nothing was written`,
+      {
+        next: 'Undo your change with stack edit, or choose whose lines count there: --prefer own, or --prefer template',
+      },
+    );
   return Object.fromEntries(merged.flatMap(([path, text]) => (text === undefined ? [] : [[path, text]])));
 }
 
@@ -44,7 +51,15 @@ export function diffFiles(before: Texts, after: Texts): string[] {
   const options = { context: 2, maxEditLength: 5000, headerOptions: FILE_HEADERS_ONLY };
   return Object.keys({ ...after, ...before }).flatMap((path) => {
     if (before[path] === after[path]) return [];
-    const patch = createTwoFilesPatch(nameOf(path), nameOf(path), before[path] ?? '', after[path] ?? '', undefined, undefined, options);
+    const patch = createTwoFilesPatch(
+      nameOf(path),
+      nameOf(path),
+      before[path] ?? '',
+      after[path] ?? '',
+      undefined,
+      undefined,
+      options,
+    );
     return patch?.trimEnd().split(/\r?\n/) ?? `${nameOf(path)} has too many changes to show`;
   });
 }

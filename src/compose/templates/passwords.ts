@@ -4,9 +4,11 @@ import { parseTemplate, type Template, type TemplateTexts } from './template.ts'
 
 const passwordName = /^\w{0,100}(PASSWORD|PASS|SECRET|SECRET_KEY)$/i;
 /** Another party has these too: a provider, or a client whose image has the password as its default. */
-const sharedName = /sql|postgres|maria|mongo|redis|valkey|surreal|clickhouse|minio|rabbit|db|database|pg|smtp|mail|github|aws|client/i;
+const sharedName =
+  /sql|postgres|maria|mongo|redis|valkey|surreal|clickhouse|minio|rabbit|db|database|pg|smtp|mail|github|aws|client/i;
 const environmentLine = /^ +(?:- )?["']?([A-Z\d_]{1,100})["']?(?:: +|=)["']?([^\s"'#]{1,200})["']? *$/gm;
-const assignment = /(?:PASS(?:WORD|WD)?|[Pp]ass(?:word|wd)?|PWD|pwd|SECRET(?:_KEY)?|secret(?:_key)?)["']? {0,9}[:=] {0,9}["']?/;
+const assignment =
+  /(?:PASS(?:WORD|WD)?|[Pp]ass(?:word|wd)?|PWD|pwd|SECRET(?:_KEY)?|secret(?:_key)?)["']? {0,9}[:=] {0,9}["']?/;
 const mayHavePassword = /pass|secret|pwd|(auth|token|key)\b|identified|@|[ "']-[ap]/i;
 const serverLine = /\b(POSTGRES|MYSQL|MARIADB)(_ROOT)?_PASSWORD["']? ?[:=]/;
 const clientLine = /:\/\/|db|database|\bpassword/i;
@@ -22,22 +24,32 @@ function passwordsOf({ env, variables }: Template, compose: string): (readonly [
 }
 
 /**
- * Returns the pattern of a password's places. `isWhole`: it matches all uses. `isSafe`: they are only one, or those of a database server and
- * its clients.
+ * Returns the pattern of a password's places. `isWhole`: it matches all uses. `isSafe`: they are only one, or those of
+ * a database server and its clients.
  */
-function placesOf(name: string, value: string, lines: readonly string[]): { place: RegExp; isWhole: boolean; isSafe: boolean } {
+function placesOf(
+  name: string,
+  value: string,
+  lines: readonly string[],
+): { place: RegExp; isWhole: boolean; isSafe: boolean } {
   const literal = value.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&');
   const place = new RegExp(`(?<=${assignment.source})${literal}(?=["';]| *$| +#)|(?<=:)${literal}(?=@)`, 'gm');
   const word = new RegExp(String.raw`(?<=^|[^\w{-]|-p)${literal}(?![\w}.-]| *=)`);
   const uses = lines.filter((line) => word.test(line));
   const isWhole = uses.every((line) => line.search(place) >= 0);
-  const hasBothEnds = uses.some((line) => serverLine.test(line)) && uses.some((line) => !serverLine.test(line) && clientLine.test(line));
-  return { place, isWhole, isSafe: uses.length <= mostPlaces && (hasBothEnds || (uses.length === 1 && !sharedName.test(name))) };
+  const hasBothEnds =
+    uses.some((line) => serverLine.test(line)) && uses.some((line) => !serverLine.test(line) && clientLine.test(line));
+  return {
+    place,
+    isWhole,
+    isSafe: uses.length <= mostPlaces && (hasBothEnds || (uses.length === 1 && !sharedName.test(name))),
+  };
 }
 
 /**
- * Parses a template, with a generated value for each password that can be replaced. `fixed`: the names of the others. The app's data has the
- * passwords of its installation, so one stays generated if `known` has its value, and stays as it is if the `previous` files have it.
+ * Parses a template, with a generated value for each password that can be replaced. `fixed`: the names of the others.
+ * The app's data has the passwords of its installation, so one stays generated if `known` has its value, and stays as
+ * it is if the `previous` files have it.
  */
 export function replacePasswords(
   { compose, toml }: TemplateTexts,
@@ -45,7 +57,9 @@ export function replacePasswords(
   previous: string,
 ): { template: Template; compose: string; fixed: string[] } {
   const given = parseTemplate(toml);
-  const lines = `${compose}\n${toml}`.split('\n').filter((line) => /^\s*[^\s#]/.test(line) && mayHavePassword.test(line));
+  const lines = `${compose}\n${toml}`
+    .split('\n')
+    .filter((line) => /^\s*[^\s#]/.test(line) && mayHavePassword.test(line));
   // A hash or a signed token would no longer fit its password.
   const hasDerived = /\$(argon2|2[aby]\$)|eyJhbGci/.test(compose + toml);
   const isKnown = (name: string): boolean => Object.hasOwn(known, `generated_${name}`);
@@ -69,5 +83,9 @@ export function replacePasswords(
   }
   const replaced = parseTemplate(toml);
   const template = { ...replaced, variables: new Map([...replaced.variables, ...helpers]) };
-  return { template, compose, fixed: [...new Set([...passwordsOf(template, compose).map(([name]) => name), ...partial])] };
+  return {
+    template,
+    compose,
+    fixed: [...new Set([...passwordsOf(template, compose).map(([name]) => name), ...partial])],
+  };
 }

@@ -10,7 +10,14 @@ const domain = (at: string, port = 80, service = 'web'): string =>
   `[[config.domains]]\nserviceName = "${service}"\nport = ${port}\nhost = "${at}"\n`;
 
 function render(toml: string, compose = web, more: Partial<RenderInput> = {}): Rendered & AppSummary {
-  const input = { stack: 'notes', hosts: [{ host }], acme: undefined, seed: 'a'.repeat(32), nowMs: 1_800_000_000_000, known: {} };
+  const input = {
+    stack: 'notes',
+    hosts: [{ host }],
+    acme: undefined,
+    seed: 'a'.repeat(32),
+    nowMs: 1_800_000_000_000,
+    known: {},
+  };
   const rendered = renderTemplate({ ...input, template: { compose, toml }, ...more });
   return { ...rendered, ...rendered.summary };
 }
@@ -49,17 +56,23 @@ test('helpers give values of their kind, which only the variables have', () => {
 });
 
 test('a variable has one value, each helper its own, and a known value is kept', () => {
-  const toml = '[variables]\npassword = "${password}"\n[config]\nenv = ["A=${password}", "B=x:${password}", "C=${hash}-${hash}"]';
+  const toml =
+    '[variables]\npassword = "${password}"\n[config]\nenv = ["A=${password}", "B=x:${password}", "C=${hash}-${hash}"]';
   const env = envOf(render(toml));
   assert.equal(env['B'], `x:${env['A']}`);
   assert.equal(new Set(env['C']?.split('-')).size, 2);
-  assert.deepEqual(Object.keys(render(toml, web, { known: { generated_password: 'old' } }).variables), ['generated_C', 'generated_C_2']);
+  assert.deepEqual(Object.keys(render(toml, web, { known: { generated_password: 'old' } }).variables), [
+    'generated_C',
+    'generated_C_2',
+  ]);
 });
 
 test('a JWT is signed with its secret, and has its payload', () => {
   const payload = `payload = '{"role": "anon", "exp": \${timestamps:2030-01-01T00:00:00Z}}'`;
   const env = envOf(
-    render(`[variables]\ntoken = "\${jwt:key:payload}"\nkey = "\${password}"\n${payload}\n[config.env]\nT = "\${token}"\nK = "\${key}"`),
+    render(
+      `[variables]\ntoken = "\${jwt:key:payload}"\nkey = "\${password}"\n${payload}\n[config.env]\nT = "\${token}"\nK = "\${key}"`,
+    ),
   );
   const [header, claims = '', signature] = env['T']?.split('.') ?? [];
   assert.equal(
@@ -68,27 +81,50 @@ test('a JWT is signed with its secret, and has its payload', () => {
       .update(`${header}.${claims}`)
       .digest('base64url'),
   );
-  assert.partialDeepStrictEqual(JSON.parse(Buffer.from(claims, 'base64url').toString()), { role: 'anon', exp: 1_893_456_000 });
+  assert.partialDeepStrictEqual(JSON.parse(Buffer.from(claims, 'base64url').toString()), {
+    role: 'anon',
+    exp: 1_893_456_000,
+  });
 });
 
 test('values keep their quotes, lines and backslashes, and add no variable', () => {
   const toml = String.raw`[config]
 env = ["# a comment\nX=1", 'A="two words"', "B=1 # why", 'C={"a": "b\c"}', "D=one\nE=two", { F = true }, "G=$B", "no line"]`;
-  assert.deepEqual(envOf(render(toml)), { A: 'two words', B: '1', C: String.raw`{"a": "b\c"}`, D: 'one\nE=two', F: 'true', G: '1' });
+  assert.deepEqual(envOf(render(toml)), {
+    A: 'two words',
+    B: '1',
+    C: String.raw`{"a": "b\c"}`,
+    D: 'one\nE=two',
+    F: 'true',
+    G: '1',
+  });
 });
 
 test('each domain gets a route, and the app the same host name with the right scheme', () => {
   const variables = '[variables]\nfiles_domain = "${domain}"\nmain_domain = "${domain}"\n';
   const env =
     '[config.env]\nA = "http://${main_domain}/x"\nB = "https://${files_domain}"\nC = "api-${main_domain}"\nD = "http://${domain}:81"\n';
-  const toml = variables + env + domain('${files_domain}', 81) + domain('${main_domain}') + domain('api-${main_domain}', 82);
+  const toml =
+    variables + env + domain('${files_domain}', 81) + domain('${main_domain}') + domain('api-${main_domain}', 82);
   const rendered = render(toml);
-  assert.deepEqual(servicesOf(rendered)[0]?.routes, [{ host: `files.${host}` }, { host, port: 80 }, { host: `api.${host}`, port: 82 }]);
-  assert.deepEqual(envOf(rendered), { A: `https://${host}/x`, B: `https://files.${host}`, C: `api.${host}`, D: `http://${host}:81` });
+  assert.deepEqual(servicesOf(rendered)[0]?.routes, [
+    { host: `files.${host}` },
+    { host, port: 80 },
+    { host: `api.${host}`, port: 82 },
+  ]);
+  assert.deepEqual(envOf(rendered), {
+    A: `https://${host}/x`,
+    B: `https://files.${host}`,
+    C: `api.${host}`,
+    D: `http://${host}:81`,
+  });
   const local = envOf(render(toml, web, { hosts: [{ host: 'notes.local' }] }));
   assert.deepEqual([local['B'], local['C']], ['http://files-notes.local', 'api-notes.local']);
   const chosen = render(toml, web, { hosts: [{ host }, { host: 's3.example.net', service: 'web', port: 81 }] });
-  assert.deepEqual([envOf(chosen)['B'], chosen.routes.length, chosen.routes[0]?.host], ['https://s3.example.net', 3, 's3.example.net']);
+  assert.deepEqual(
+    [envOf(chosen)['B'], chosen.routes.length, chosen.routes[0]?.host],
+    ['https://s3.example.net', 3, 's3.example.net'],
+  );
   assert.throws(() => render(toml, web, { hosts: [] }), /needs a host name/);
   const address = [{ host: '192.168.1.5' }];
   assert.equal(render(domain('${domain}'), web, { hosts: address }).routes[0]?.host, '192.168.1.5');
@@ -145,7 +181,8 @@ test('a hostile template is refused', () => {
     [/includes another/, '', `${web}include: [../files/more.yml]`],
     [/includes another/, '', `${web}    extends: { file: ../files/more.yml, service: a }`],
   ];
-  for (const [message, toml, compose] of cases) assert.throws(() => render(toml, compose), { code: 'invalid_argument', message });
+  for (const [message, toml, compose] of cases)
+    assert.throws(() => render(toml, compose), { code: 'invalid_argument', message });
   assert.equal(render(mount('../code/.env')).bundle.files['/template/code/.env']?.text, '');
   assert.deepEqual(render('[variables]\n__proto__ = "${password}"\na = "${b}"\nb = "${a}"').refused, []);
 });
@@ -174,7 +211,10 @@ test("a database's password is generated if the template has it for the server a
     DATABASE_URL: `postgres://postgres:${password}@db/postgres`,
     POSTGRES_PASSWORD: password,
   });
-  assert.deepEqual([rendered.bundle.files['/template/files/a.conf']?.text, rendered.fixed], [`password = "${password}"`, []]);
+  assert.deepEqual(
+    [rendered.bundle.files['/template/files/a.conf']?.text, rendered.fixed],
+    [`password = "${password}"`, []],
+  );
   for (const compose of [
     stack('DATABASE_HOST: db'),
     stack('SMTP_PASS: postgres'),
@@ -217,7 +257,8 @@ test('a generated password in a command is named, whatever its variable is calle
 });
 
 test("a user's value replaces a generated one in all its places, but none that the app already has", () => {
-  const toml = '[variables]\nkey = "${password}"\nuser = "app"\n[config.env]\nKEY = "${key}"\nUSER = "${user}"\nURL = "${user}:${key}@db"';
+  const toml =
+    '[variables]\nkey = "${password}"\nuser = "app"\n[config.env]\nKEY = "${key}"\nUSER = "${user}"\nURL = "${user}:${key}@db"';
   const first = render(toml, web, { known: { KEY: 'mine', USER: 'me' } });
   assert.deepEqual([envOf(first)['URL'], first.diverging], ['app:mine@db', ['USER']]);
   const later = render(toml, web, { known: { KEY: 'mine', generated_key: 'old' } });
@@ -240,19 +281,29 @@ test('missing values, public passwords and host access are named', () => {
     { name: 'TOKEN', is_required: true },
     { name: 'MAIL', is_required: false },
   ]);
-  assert.deepEqual(render('', `${web}    ports: ["53:53/udp"]`).published, ['notes-web: port 53 on all addresses → 53/udp']);
+  assert.deepEqual(render('', `${web}    ports: ["53:53/udp"]`).published, [
+    'notes-web: port 53 on all addresses → 53/udp',
+  ]);
   const { access, fixed, missing } = render(toml, compose, { known: { TOKEN: 't', MAIL: '' } });
-  assert.deepEqual([missing, fixed, access], [[], ['PG_PASSWORD'], [{ service: 'notes-web', access: ['write:/var/run/docker.sock'] }]]);
+  assert.deepEqual(
+    [missing, fixed, access],
+    [[], ['PG_PASSWORD'], [{ service: 'notes-web', access: ['write:/var/run/docker.sock'] }]],
+  );
 });
 
 test("an update keeps the user's lines and the generated values, and shows the template's changes without them", () => {
   const [path, conf] = ['/template/code/docker-compose.yml', '/template/files/app.conf'];
-  const toml = (level: number): string => `[[config.mounts]]\nfilePath = "app.conf"\ncontent = "key=\${password}\\nlevel=${level}\\n"`;
+  const toml = (level: number): string =>
+    `[[config.mounts]]\nfilePath = "app.conf"\ncontent = "key=\${password}\\nlevel=${level}\\n"`;
   const { bundle, variables: known } = render(toml(1));
   const key = known['generated_app_conf'] ?? assert.fail();
   const update = (own: string, prefer?: 'own' | 'template') => {
     const edited = { ...bundle, files: { ...bundle.files, [path]: { kind: 'file' as const, text: own } } };
-    return render(toml(2), web.replace('web:1', 'web:2'), { known, seed: 'b'.repeat(32), previous: { bundle: edited, prefer } });
+    return render(toml(2), web.replace('web:1', 'web:2'), {
+      known,
+      seed: 'b'.repeat(32),
+      previous: { bundle: edited, prefer },
+    });
   };
   const merged = update(`${web}    init: true\n`);
   assert.equal(merged.bundle.files[path]?.text, `${web.replace('web:1', 'web:2')}    init: true\n`);

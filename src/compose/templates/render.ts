@@ -24,7 +24,10 @@ export interface RenderInput extends Sources {
   stack: string;
   hosts: readonly AddedRoute[];
   acme: ClusterMeta['acme'];
-  /** The last deployment, and whose lines count in a conflict. Of a deleted stack only the passwords count, which its data has. */
+  /**
+   * The last deployment, and whose lines count in a conflict. Of a deleted stack only the passwords count, which its
+   * data has.
+   */
   previous?: { bundle: ComposeBundle; prefer?: Side | undefined; isDeleted?: true };
 }
 
@@ -34,7 +37,9 @@ export interface AppSummary {
   routes: AddedRoute[];
   /** The ports that services publish on their nodes, beside the routes. */
   published: string[];
-  /** Variables that the compose file uses, and that have no value. One is required if the app does not start without it. */
+  /**
+   * Variables that the compose file uses, and that have no value. One is required if the app does not start without it.
+   */
   missing: { name: string; is_required: boolean }[];
   /** Variables whose names suggest a password, and whose value every reader of the template knows. */
   fixed: string[];
@@ -75,7 +80,9 @@ export function renderTemplate(input: RenderInput): Rendered {
   const isolation = isolationOf(documents);
   const compose = template.domains.length > 0 ? withoutRandomPorts(plain, documents) : plain;
   const env = envFileOf(template, expander);
-  const mounts = [...template.mounts].map(([path, text]) => [filesDirectory + path, expander.expand(text, path.slice(1))] as const);
+  const mounts = [...template.mounts].map(
+    ([path, text]) => [filesDirectory + path, expander.expand(text, path.slice(1))] as const,
+  );
   const routes = hosts.routes((host) => expander.expand(host, 'host'));
   const names = [composeFile, ...(isolation === undefined ? [] : [isolationFile])];
   // Otherwise Docker Compose would name the exports of all apps after their directory.
@@ -91,12 +98,18 @@ export function renderTemplate(input: RenderInput): Rendered {
   const values = { ...known, ...expander.values };
   const base = filled(previous?.bundle.template_files ?? {}, values);
   const unedited = filled(given, values);
-  const texts = mergeFiles({ base, own: previous ? textsOf(previous.bundle) : {}, template: unedited }, previous?.prefer);
+  const texts = mergeFiles(
+    { base, own: previous ? textsOf(previous.bundle) : {}, template: unedited },
+    previous?.prefer,
+  );
   const bundle = { ...routed, files: filesOf(texts), template_files: given };
   const conversion = convertPacked(bundle, { stack, clusterVariables: values });
   refuseCopies(given, texts, conversion);
   const isOfMachine = (access: string): boolean => !isWithin(parseAccess(access).value, root);
-  const access = conversion.services.map(({ name, run = {} }) => ({ service: name, access: hostAccessOf(run).filter(isOfMachine) }));
+  const access = conversion.services.map(({ name, run = {} }) => ({
+    service: name,
+    access: hostAccessOf(run).filter(isOfMachine),
+  }));
   const summary = {
     images: imagesOf(conversion),
     routes,
@@ -121,7 +134,9 @@ export function renderTemplate(input: RenderInput): Rendered {
 function readableIn({ services }: Conversion, values: Readonly<Record<string, string>>): string[] {
   const records = JSON.stringify(services.map((service) => ({ ...service, run: { ...service.run, env: {} } })));
   // Not a time, an e-mail address, a port or a short name.
-  return Object.entries(values).flatMap(([name, value]) => (/^(?!\d+$)[^@]{12,}$/.test(value) && records.includes(value) ? name : []));
+  return Object.entries(values).flatMap(([name, value]) =>
+    /^(?!\d+$)[^@]{12,}$/.test(value) && records.includes(value) ? name : [],
+  );
 }
 
 /** The conversion reports a file that is not YAML. */
@@ -129,12 +144,20 @@ const documentsOf = (text: string, expand: (text: string) => string): Part[] =>
   parseCompose(text, { file: composeFile, directory }, expand, () => undefined);
 
 function textsOf({ files }: ComposeBundle): Record<string, string> {
-  return Object.fromEntries(Object.entries(files).flatMap(([path, { text }]) => (text === undefined ? [] : [[path, text]])));
+  return Object.fromEntries(
+    Object.entries(files).flatMap(([path, { text }]) => (text === undefined ? [] : [[path, text]])),
+  );
 }
 
 /** Puts the generated values into the mounted files. In the others, the conversion does that. */
-function filled(texts: Readonly<Record<string, string>>, values: Readonly<Record<string, string>>): Record<string, string> {
-  const entries = Object.entries(texts).map(([path, text]) => [path, isWithin(path, filesDirectory) ? withValues(text, values) : text]);
+function filled(
+  texts: Readonly<Record<string, string>>,
+  values: Readonly<Record<string, string>>,
+): Record<string, string> {
+  const entries = Object.entries(texts).map(([path, text]) => [
+    path,
+    isWithin(path, filesDirectory) ? withValues(text, values) : text,
+  ]);
   return Object.fromEntries(entries) as Record<string, string>;
 }
 
@@ -144,7 +167,11 @@ function filesOf(texts: Readonly<Record<string, string>>): ComposeBundle['files'
     if (text.length > largestFile) throw invalidTemplate(`${nameOf(path)} has more than ${largestFile / 1024} KiB`);
     files[path] = { kind: 'file', mode: '0644', text };
     // Not the directory of the compose files: a mount of it would get `.env`.
-    for (let above = path.replace(/\/[^/]*$/, ''); isWithin(above, filesDirectory); above = above.replace(/\/[^/]*$/, '')) {
+    for (
+      let above = path.replace(/\/[^/]*$/, '');
+      isWithin(above, filesDirectory);
+      above = above.replace(/\/[^/]*$/, '')
+    ) {
       if (Object.hasOwn(texts, above)) throw invalidTemplate(`${nameOf(above)} is both a file and a directory`);
       files[above] = { kind: 'directory' };
     }
@@ -153,13 +180,15 @@ function filesOf(texts: Readonly<Record<string, string>>): ComposeBundle['files'
 }
 
 function envFileOf({ env }: Template, expander: Expander): string {
-  const quoted = (text: string) => (/[\s"'\\#]/.test(text) ? `"${text.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"` : text);
+  const quoted = (text: string) =>
+    /[\s"'\\#]/.test(text) ? `"${text.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"` : text;
   return [...env].map(([name, value]) => `${name}=${quoted(expander.expand(value, name))}\n`).join('');
 }
 
 /**
- * Looks up the variables of the cluster that replace a line `NAME=${variable}`. `taken`: their values, for the variables that would be
- * generated now. `diverging`: the names of the others, if the template uses that variable elsewhere too.
+ * Looks up the variables of the cluster that replace a line `NAME=${variable}`. `taken`: their values, for the
+ * variables that would be generated now. `diverging`: the names of the others, if the template uses that variable
+ * elsewhere too.
  */
 function sharedValuesOf({ env, variables }: Template, { known, template }: RenderInput, expander: Expander) {
   const taken: Record<string, string> = {};
@@ -175,12 +204,19 @@ function sharedValuesOf({ env, variables }: Template, { known, template }: Rende
 }
 
 /** Throws if a record would get a file with generated values, or a container `.env`, which has only their names. */
-function refuseCopies(given: Record<string, string>, texts: Record<string, string>, { relative, services }: Conversion): void {
+function refuseCopies(
+  given: Record<string, string>,
+  texts: Record<string, string>,
+  { relative, services }: Conversion,
+): void {
   const copies = new Set(services.flatMap(({ run }) => run?.files?.map(({ content }) => content) ?? []));
-  const isMounted = (path: string): boolean => !isWithin(path, filesDirectory) && relative.some((one) => one.path === path);
+  const isMounted = (path: string): boolean =>
+    !isWithin(path, filesDirectory) && relative.some((one) => one.path === path);
   for (const [path, text] of Object.entries(texts))
     if (given[path]?.includes('${generated_') && (copies.has(text) || isMounted(path)))
-      throw invalidTemplate(`${nameOf(path)} has generated values, which only volumes from ../files and env_file can pass on`);
+      throw invalidTemplate(
+        `${nameOf(path)} has generated values, which only volumes from ../files and env_file can pass on`,
+      );
 }
 
 function missingIn(bundle: ComposeBundle): AppSummary['missing'] {

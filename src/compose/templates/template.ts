@@ -1,4 +1,5 @@
-// Reads a template in the format of Dokploy: `docker-compose.yml`, and a `template.toml` with variables, domains and mounted files.
+// Reads a template in the format of Dokploy: `docker-compose.yml`, and a `template.toml` with variables, domains and
+// mounted files.
 // Guarantees: any texts may be passed. The paths of mounted files stay below one directory.
 // oxlint-disable-next-line no-restricted-imports -- it parses a template, and renders no configuration
 import { parse, TomlError } from 'smol-toml';
@@ -48,14 +49,16 @@ export function invalidTemplate(why: string): PhotonError {
 }
 
 const tableOf = (value: unknown): Record<string, unknown> => (isObject(value) ? value : {});
-const textOf = (value: unknown): string => (['string', 'number', 'boolean'].includes(typeof value) ? String(value) : '');
+const textOf = (value: unknown): string =>
+  ['string', 'number', 'boolean'].includes(typeof value) ? String(value) : '';
 
 function limited<T>(entries: T[], what: keyof typeof mostEntries): T[] {
   if (entries.length > mostEntries[what]) throw invalidTemplate(`it has more than ${mostEntries[what]} ${what}`);
   return entries;
 }
 
-const tablesOf = (value: unknown, what: 'domains' | 'mounts') => limited(Array.isArray(value) ? value : [], what).map(tableOf);
+const tablesOf = (value: unknown, what: 'domains' | 'mounts') =>
+  limited(Array.isArray(value) ? value : [], what).map(tableOf);
 
 /** Parses `template.toml`, and skips the keys that the format does not have. Throws `invalid_argument`. */
 export function parseTemplate(toml: string): Template {
@@ -79,13 +82,27 @@ export function parseTemplate(toml: string): Template {
 function domainOf({ host, path, port, serviceName, stripPath }: Record<string, unknown>): Domain[] {
   const [service, number] = [textOf(serviceName), Number(textOf(port))];
   if (service === '') return [];
-  if (!Number.isInteger(number) || number < 1 || number > 65_535) throw invalidTemplate('a domain has no port from 1 to 65535');
-  return [{ service, port: number, host: textOf(host) || '${domain}', path: normalizePath(textOf(path)), isStripped: stripPath === true }];
+  if (!Number.isInteger(number) || number < 1 || number > 65_535)
+    throw invalidTemplate('a domain has no port from 1 to 65535');
+  return [
+    {
+      service,
+      port: number,
+      host: textOf(host) || '${domain}',
+      path: normalizePath(textOf(path)),
+      isStripped: stripPath === true,
+    },
+  ];
 }
 
-/** Converts `NAME=VALUE`, or a table of names. A value is written as in an env file, so it may have quotes or a comment. */
+/**
+ * Converts `NAME=VALUE`, or a table of names. A value is written as in an env file, so it may have quotes or a comment.
+ */
 function linesOf(entry: unknown): [string, string][] {
-  const lines = typeof entry === 'string' ? [entry] : Object.entries(tableOf(entry)).map(([name, value]) => `${name}=${textOf(value)}`);
+  const lines =
+    typeof entry === 'string'
+      ? [entry]
+      : Object.entries(tableOf(entry)).map(([name, value]) => `${name}=${textOf(value)}`);
   return lines.flatMap((line) => {
     const [, name, given] = /^([A-Za-z_][\w.-]*) *=([^]*)$/.exec(line.trim()) ?? [];
     if (name === undefined || given === undefined) return [];

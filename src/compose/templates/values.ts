@@ -1,6 +1,7 @@
 // Replaces the variables and helpers in the texts of a template, such as `${db_password}` and `${password:32}`.
-// Guarantees: a text refers to a generated value by the name of a variable, and never contains it. That name depends only on the
-// variable or file with the helper, and on the number of helpers before it there. Results are limited in size.
+// Guarantees: a text refers to a generated value by the name of a variable, and never contains it. That name depends
+// only on the variable or file with the helper, and on the number of helpers before it there. Results are limited in
+// size.
 import { createHash, createHmac } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
 import { parseJsonObject } from '#model/core/json.ts';
@@ -32,11 +33,17 @@ const uuidOf = (random: Buffer): string => random.toString('hex').replace(/(.{8}
 const wordOf = (random: Buffer): string =>
   Array.from({ length: random.length / 2 }, (_, at) => (random.readUInt16BE(2 * at) % 36).toString(36)).join('');
 
-/** Replaces the references to generated values. Throws `invalid_argument` for one that a user has set, and that could add a setting to a file. */
+/**
+ * Replaces the references to generated values. Throws `invalid_argument` for one that a user has set, and that could
+ * add a setting to a file.
+ */
 export function withValues(text: string, values: Readonly<Record<string, string>>): string {
   return text.replaceAll(/\$\{(generated_\w+)\}/g, (all, name: string) => {
     if (/^[\w+/=.@-]*$/.test(values[name] ?? '')) return values[name] ?? all;
-    throw new PhotonError('invalid_argument', `${name} is part of a file, so its value may have only letters, digits and _+/=.@-`);
+    throw new PhotonError(
+      'invalid_argument',
+      `${name} is part of a file, so its value may have only letters, digits and _+/=.@-`,
+    );
   });
 }
 
@@ -58,23 +65,32 @@ export class Expander {
     for (const name of variables.keys()) this.#variable(name);
   }
 
-  /** Expands a text; unknown names stay, for Docker Compose or the app. `owner` names its generated values. Throws `invalid_argument`. */
+  /**
+   * Expands a text; unknown names stay, for Docker Compose or the app. `owner` names its generated values. Throws
+   * `invalid_argument`.
+   */
   expand(text: string, owner: string): string {
     const around = /(https?:\/\/)?([a-z0-9.-]{0,63})\uE000([a-z0-9.-]+)\uE000(:\d)?/g;
-    return this.#replace(text, owner).replaceAll(around, (_all, scheme: string | undefined, before: string, host: string, port = '') => {
-      // `api-example.org` would be another owner's domain. A name on the local network has only one label.
-      const name = (host.endsWith('.local') ? before.replaceAll('.', '-') : before.replace(/-$/, '.')) + host;
-      // Templates assume the scheme, and an app with the wrong one redirects in a circle.
-      return `${scheme && !port ? `${this.#hosts.schemeOf(name)}://` : (scheme ?? '')}${name}${port}`;
-    });
+    return this.#replace(text, owner).replaceAll(
+      around,
+      (_all, scheme: string | undefined, before: string, host: string, port = '') => {
+        // `api-example.org` would be another owner's domain. A name on the local network has only one label.
+        const name = (host.endsWith('.local') ? before.replaceAll('.', '-') : before.replace(/-$/, '.')) + host;
+        // Templates assume the scheme, and an app with the wrong one redirects in a circle.
+        return `${scheme && !port ? `${this.#hosts.schemeOf(name)}://` : (scheme ?? '')}${name}${port}`;
+      },
+    );
   }
 
   #replace(text: string, owner: string): string {
     return text.replaceAll(hostMark, '').replaceAll(reference, (all, name: string) => {
-      // The format prefers a helper to a variable of its name, which is meant to have one value only if it is generated too.
+      // The format prefers a helper to a variable of its name, which is meant to have one value only if it is generated
+      // too.
       const isOwn = this.#variables.get(name)?.includes('${') === true;
-      const value = (isOwn ? this.#variable(name) : undefined) ?? this.#helper(name, owner) ?? this.#variable(name) ?? all;
-      if ((this.#characters += value.length) > mostCharacters) throw invalidTemplate('it is too large with the values of its variables');
+      const value =
+        (isOwn ? this.#variable(name) : undefined) ?? this.#helper(name, owner) ?? this.#variable(name) ?? all;
+      if ((this.#characters += value.length) > mostCharacters)
+        throw invalidTemplate('it is too large with the values of its variables');
       return value;
     });
   }
@@ -83,7 +99,8 @@ export class Expander {
   #variable(name: string): string | undefined {
     const text = this.#variables.get(name);
     if (text === undefined || this.#open.has(name) || this.#expanded.has(name)) return this.#expanded.get(name);
-    if (this.#open.add(name).size > longestChain) throw invalidTemplate('too many of its variables refer to each other');
+    if (this.#open.add(name).size > longestChain)
+      throw invalidTemplate('too many of its variables refer to each other');
     const value = text === '${domain}' ? hostMark + this.#hosts.hostOf(name) + hostMark : this.#replace(text, name);
     this.#open.delete(name);
     this.#expanded.set(name, value);
@@ -114,7 +131,8 @@ export class Expander {
   #generator(helper: string, argument: string | undefined): Generate | undefined {
     const { nowMs } = this.#sources;
     const length = (usual: number): number => {
-      if (Number(argument) > longestValue) throw invalidTemplate(`${helper}:${argument} is longer than ${longestValue}`);
+      if (Number(argument) > longestValue)
+        throw invalidTemplate(`${helper}:${argument} is longer than ${longestValue}`);
       return Number(argument) >= 1 ? Math.floor(Number(argument)) : usual;
     };
     if (helper === 'jwt' && !/^\d+$/.test(argument ?? '')) return this.#signer(argument);
@@ -138,7 +156,8 @@ export class Expander {
 
   /** Returns the generator of a JWT for `SECRET[:PAYLOAD]`, which name variables. */
   #signer(argument = ''): Generate {
-    const valueOf = (name: string): string => withValues(this.#variables.has(name) ? this.expand(`\${${name}}`, name) : name, this.values);
+    const valueOf = (name: string): string =>
+      withValues(this.#variables.has(name) ? this.expand(`\${${name}}`, name) : name, this.values);
     const [secret, payload] = argument.split(':').map(valueOf);
     const nowS = Math.floor(this.#sources.nowMs / 1000);
     const parts = [

@@ -1,5 +1,11 @@
 // Calls the API of the controller that served the page. The browser adds the session's cookie, and this module its key.
-import { type ApiError, mediaTypes, type OperationLine, operationPath, sessionKeyHeader } from '#api/people-protocol.ts';
+import {
+  type ApiError,
+  mediaTypes,
+  type OperationLine,
+  operationPath,
+  sessionKeyHeader,
+} from '#api/people-protocol.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from './types.ts';
 
 /** A refusal of the API. Status 0: there was no response. */
@@ -17,7 +23,11 @@ export function statusOf(error: unknown): number | undefined {
 }
 
 const unanswered = (): RequestError =>
-  new RequestError({ status: 0, detail: 'the controller does not respond', advice: 'Check your network, or open another controller' });
+  new RequestError({
+    status: 0,
+    detail: 'the controller does not respond',
+    advice: 'Check your network, or open another controller',
+  });
 
 /** The key of the session. All tabs of this origin share it, and no other port of the host can read it. */
 export const sessionKey = {
@@ -26,7 +36,9 @@ export const sessionKey = {
   remove: (): void => localStorage.removeItem(sessionKeyHeader),
 };
 
-/** Returns the secret by which the controllers know this browser at a login with a password. It outlives the sessions. */
+/**
+ * Returns the secret by which the controllers know this browser at a login with a password. It outlives the sessions.
+ */
 export function deviceSecret(): string {
   const secret = localStorage.getItem('device') ?? crypto.randomUUID();
   localStorage.setItem('device', secret);
@@ -48,11 +60,18 @@ export async function send(path: string, init: RequestInit = {}): Promise<Respon
   if (response.ok) return response;
   const isOurs = response.headers.get('content-type')?.startsWith(mediaTypes.error);
   const { status } = response;
-  throw new RequestError(isOurs ? ((await response.json()) as ApiError) : { status, detail: `the server answered with status ${status}` });
+  throw new RequestError(
+    isOurs ? ((await response.json()) as ApiError) : { status, detail: `the server answered with status ${status}` },
+  );
 }
 
 function posting(body: unknown, accept: string, signal: AbortSignal | null): RequestInit {
-  return { method: 'POST', headers: { 'content-type': 'application/json', accept }, body: JSON.stringify(body), signal };
+  return {
+    method: 'POST',
+    headers: { 'content-type': 'application/json', accept },
+    body: JSON.stringify(body),
+    signal,
+  };
 }
 
 /** For the routes that are not operations. */
@@ -82,8 +101,12 @@ export async function call<N extends OperationName>(
   { onProgress, signal }: { onProgress?: (progress: ProgressOf<N>) => void; signal?: AbortSignal } = {},
 ): Promise<ResultOf<N>> {
   if (!onProgress) return post(operationPath(name), input, signal);
-  const response = await send(operationPath(name), posting(input, `${mediaTypes.lines}, application/json`, signal ?? null));
-  if (!response.headers.get('content-type')?.startsWith(mediaTypes.lines)) return (await response.json()) as ResultOf<N>;
+  const response = await send(
+    operationPath(name),
+    posting(input, `${mediaTypes.lines}, application/json`, signal ?? null),
+  );
+  if (!response.headers.get('content-type')?.startsWith(mediaTypes.lines))
+    return (await response.json()) as ResultOf<N>;
   let last: { result: ResultOf<N> } | { error: ApiError } | undefined;
   await readLines(response, (text) => {
     if (text === '') return;

@@ -1,5 +1,6 @@
 // Follows the one stream of changes, and repeats the queries that they concern.
-// Guarantees: a query runs once at a time however many changes arrive, and once more after the last. After a gap, all are repeated.
+// Guarantees: a query runs once at a time however many changes arrive, and once more after the last. After a gap, all
+// are repeated.
 import type { Query } from '@tanstack/react-query';
 import { useEffect, useState } from 'react';
 import { type ChangeNotice, changesPath } from '#api/people-protocol.ts';
@@ -21,10 +22,15 @@ let timer: ReturnType<typeof setTimeout> | undefined;
 function refresh(): void {
   // An answer that is on its way may be older than the change.
   const idle = new Set(
-    [...outdated].filter(({ state }) => state.fetchStatus === 'idle' && Math.abs(Date.now() - state.dataUpdatedAt) >= restMs),
+    [...outdated].filter(
+      ({ state }) => state.fetchStatus === 'idle' && Math.abs(Date.now() - state.dataUpdatedAt) >= restMs,
+    ),
   );
   for (const query of idle) outdated.delete(query);
-  void queries.invalidateQueries({ predicate: (query) => idle.has(query), refetchType: document.hidden ? 'none' : 'active' });
+  void queries.invalidateQueries({
+    predicate: (query) => idle.has(query),
+    refetchType: document.hidden ? 'none' : 'active',
+  });
   timer = outdated.size > 0 ? setTimeout(refresh, gatherMs) : undefined;
 }
 

@@ -14,7 +14,12 @@ export function describeRoles(roles: Readonly<Roles>): string {
 
 /** Fails with the status 401 without a session. */
 export function usePerson() {
-  return useQuery({ queryKey: ['whoAmI'], queryFn: () => call('whoAmI', {}), meta: { watch: [] }, refetchInterval: false });
+  return useQuery({
+    queryKey: ['whoAmI'],
+    queryFn: () => call('whoAmI', {}),
+    meta: { watch: [] },
+    refetchInterval: false,
+  });
 }
 
 export function useLoginMethods() {

@@ -1,5 +1,14 @@
-// Reads through operations. Each query names the records that it depends on, and live.ts repeats it when one of them changes.
-import { keepPreviousData, notifyManager, type Query, QueryCache, QueryClient, useQuery, type UseQueryResult } from '@tanstack/react-query';
+// Reads through operations. Each query names the records that it depends on, and live.ts repeats it when one of them
+// changes.
+import {
+  keepPreviousData,
+  notifyManager,
+  type Query,
+  QueryCache,
+  QueryClient,
+  useQuery,
+  type UseQueryResult,
+} from '@tanstack/react-query';
 import { useSyncExternalStore } from 'react';
 import { call, statusOf } from './client.ts';
 import type { InputOf, Kind, OperationName, RecordOf, ResultOf } from './types.ts';
@@ -10,11 +19,15 @@ export type Watched = Kind | `${Kind}/${string}`;
 export const queries: QueryClient = new QueryClient({
   queryCache: new QueryCache({
     onError(error, { queryKey: [name] }) {
-      if (statusOf(error) === 401 && name !== 'whoAmI') void queries.invalidateQueries({ queryKey: ['whoAmI'] }, { cancelRefetch: false });
+      if (statusOf(error) === 401 && name !== 'whoAmI')
+        void queries.invalidateQueries({ queryKey: ['whoAmI'] }, { cancelRefetch: false });
     },
   }),
   // The browser may count as offline while it reaches the cluster. The interval is for answers that depend on the time.
-  defaultOptions: { queries: { retry: false, networkMode: 'always', refetchInterval: 30_000 }, mutations: { networkMode: 'always' } },
+  defaultOptions: {
+    queries: { retry: false, networkMode: 'always', refetchInterval: 30_000 },
+    mutations: { networkMode: 'always' },
+  },
 });
 
 const subscribe = (notify: () => void) => queries.getQueryCache().subscribe(notifyManager.batchCalls(notify));
@@ -36,7 +49,11 @@ interface Reading {
   keepsPrevious?: boolean;
 }
 
-function optionsOf<N extends OperationName>(name: N, input: InputOf<N>, { enabled = true, everyMs, keepsPrevious, watch }: Reading) {
+function optionsOf<N extends OperationName>(
+  name: N,
+  input: InputOf<N>,
+  { enabled = true, everyMs, keepsPrevious, watch }: Reading,
+) {
   return {
     queryKey: [name, input],
     queryFn: ({ signal }: { signal: AbortSignal }) => call(name, input, { signal }),
@@ -48,18 +65,29 @@ function optionsOf<N extends OperationName>(name: N, input: InputOf<N>, { enable
 }
 
 /** The result of an operation that changes nothing, kept up to date. */
-export function useOperation<N extends OperationName>(name: N, input: InputOf<N>, reading: Reading = {}): UseQueryResult<ResultOf<N>> {
+export function useOperation<N extends OperationName>(
+  name: N,
+  input: InputOf<N>,
+  reading: Reading = {},
+): UseQueryResult<ResultOf<N>> {
   return useQuery(optionsOf(name, input, reading));
 }
 
-const validRecords = (listed: ResultOf<'listRecords'>): unknown => listed.flatMap(({ record, valid }) => (valid ? [record] : []));
+const validRecords = (listed: ResultOf<'listRecords'>): unknown =>
+  listed.flatMap(({ record, valid }) => (valid ? [record] : []));
 
 /** The valid records of a kind, or those whose id starts with these parts. Invalid ones are among the problems. */
-export function useRecords<K extends Kind>(kind: K, id?: string, reading?: Pick<Reading, 'everyMs'>): UseQueryResult<RecordOf<K>[]> {
-  const [input, watched]: [InputOf<'listRecords'>, Watched] = id === undefined ? [{ kind }, kind] : [{ kind, ids: [id] }, `${kind}/${id}`];
-  return useQuery({ ...optionsOf('listRecords', input, { ...reading, watch: [watched] }), select: validRecords }) as UseQueryResult<
-    RecordOf<K>[]
-  >;
+export function useRecords<K extends Kind>(
+  kind: K,
+  id?: string,
+  reading?: Pick<Reading, 'everyMs'>,
+): UseQueryResult<RecordOf<K>[]> {
+  const [input, watched]: [InputOf<'listRecords'>, Watched] =
+    id === undefined ? [{ kind }, kind] : [{ kind, ids: [id] }, `${kind}/${id}`];
+  return useQuery({
+    ...optionsOf('listRecords', input, { ...reading, watch: [watched] }),
+    select: validRecords,
+  }) as UseQueryResult<RecordOf<K>[]>;
 }
 
 /** The database servers. Pages share this query, and so its list of watched kinds. */

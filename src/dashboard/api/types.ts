@@ -8,7 +8,9 @@ export type OperationName = keyof Operations;
 export type Kind = keyof RecordByKind;
 
 /** What becomes a `T` as JSON. */
-type Sent<T> = T extends object ? { readonly [K in keyof T]: Sent<T[K]> | (object extends Pick<T, K> ? undefined : never) } : T;
+type Sent<T> = T extends object
+  ? { readonly [K in keyof T]: Sent<T[K]> | (object extends Pick<T, K> ? undefined : never) }
+  : T;
 
 export type InputOf<N extends OperationName> = Sent<Operations[N]['input']>;
 export type ResultOf<N extends OperationName> = Operations[N]['result'];

@@ -55,7 +55,13 @@ export function AddNode() {
       title="Add a node"
       operation="createToken"
       input={{ ...input, ttlMs: 3_600_000, uses: 1 }}
-      changes={[{ subject: 'join token', action: 'create', notes: ['you get a command with which one machine joins, within an hour'] }]}
+      changes={[
+        {
+          subject: 'join token',
+          action: 'create',
+          notes: ['you get a command with which one machine joins, within an hour'],
+        },
+      ]}
       command={ctl('node', 'token', 'create', ...words)}
       onClose={onClose}
       showResult={(token) => <JoinSteps {...token} isIngress={input.roles.includes('ingress')} />}
@@ -65,7 +71,12 @@ export function AddNode() {
   );
 }
 
-function JoinSteps({ command, isIngress, token_id: id, warnings = [] }: ResultOf<'createToken'> & { isIngress: boolean }) {
+function JoinSteps({
+  command,
+  isIngress,
+  token_id: id,
+  warnings = [],
+}: ResultOf<'createToken'> & { isIngress: boolean }) {
   const version = useRecords('controller').data?.[0]?.version;
   return (
     <>
@@ -73,11 +84,15 @@ function JoinSteps({ command, isIngress, token_id: id, warnings = [] }: ResultOf
         <Notice key={text} tone="warn" title={<Sentence text={text} isAdvice />} />
       ))}
       <p>
-        On the new machine, install the package of PhotonCloud {version}. Then run this there in a shell of root, as after{' '}
-        <code>sudo -i</code>.
+        On the new machine, install the package of PhotonCloud {version}. Then run this there in a shell of root, as
+        after <code>sudo -i</code>.
       </p>
       {isIngress && (
-        <CopyField label="Free the ports 80 and 443" text="systemctl disable --now caddy" hint="Open them in its firewall too." />
+        <CopyField
+          label="Free the ports 80 and 443"
+          text="systemctl disable --now caddy"
+          hint="Open them in its firewall too."
+        />
       )}
       {/* `install` prepares Docker and the firewall. Without the join, it would create another cluster. */}
       <CopyField
@@ -96,7 +111,8 @@ function JoinState({ id }: { id: string }) {
   const node = record?.used?.[0]?.node_id;
   if (token.error) return <Failure error={token.error} />;
   if (node !== undefined) return <JoinedNode node={node} />;
-  const hasEnded = token.data && (!record || record.revoked_at !== undefined || Date.parse(record.expires_at) <= token.dataUpdatedAt);
+  const hasEnded =
+    token.data && (!record || record.revoked_at !== undefined || Date.parse(record.expires_at) <= token.dataUpdatedAt);
   return (
     <p role="status">
       {hasEnded ? (
@@ -130,7 +146,11 @@ function JoinedNode({ node }: { node: string }) {
 /** Shows nothing while no machine waits. */
 export function WaitingMachines() {
   const enabled = useMay('listPendingMachines');
-  const { data, error } = useOperation('listPendingMachines', {}, { watch: ['waiting-machine'], enabled, everyMs: 5 * everyMs });
+  const { data, error } = useOperation(
+    'listPendingMachines',
+    {},
+    { watch: ['waiting-machine'], enabled, everyMs: 5 * everyMs },
+  );
   if (error) return <Failure error={error} />;
   // Invalid records are among the problems.
   const machines = data?.filter((one) => one['invalid'] !== true) as Machine[] | undefined;
@@ -147,7 +167,11 @@ export function WaitingMachines() {
           { title: 'Host name', cell: ({ hostname }) => <strong className="clipped">{printable(hostname)}</strong> },
           { title: 'Address', kind: 'detail', cell: ({ ip }) => ip },
           { title: 'Key', kind: 'detail', cell: ({ key_sha256: key }) => <code>{key.slice(0, 16)}…</code> },
-          { title: 'Asked', kind: 'detail', cell: (one) => (one.decision ? 'Approved' : <Time at={one.announced_at} />) },
+          {
+            title: 'Asked',
+            kind: 'detail',
+            cell: (one) => (one.decision ? 'Approved' : <Time at={one.announced_at} />),
+          },
           { title: 'Actions', kind: 'actions', cell: (one) => <Decide key={one.key_sha256} {...one} /> },
         ]}
       />
@@ -159,7 +183,13 @@ function Decide({ decision, hostname, ip, key_sha256: key, machine_id: machine, 
   const { fields, input, onClose, words } = useNewNode();
   const [isCompared, setCompared] = useState(false);
   const decided = (after: string) =>
-    [{ subject: `waiting-machine/${machine}`, action: 'update', differences: [{ path: 'decision', before: decision, after }] }] as const;
+    [
+      {
+        subject: `waiting-machine/${machine}`,
+        action: 'update',
+        differences: [{ path: 'decision', before: decision, after }],
+      },
+    ] as const;
   return (
     <>
       {decision === undefined && (

@@ -22,7 +22,10 @@ export function Advice() {
     setSearch({ command: words?.join(' ') ?? '' });
   };
   return (
-    <Page title={found?.label.replace(/^./, (first) => first.toUpperCase()) ?? 'Advice'} parents={[{ label: 'Overview', href: '/' }]}>
+    <Page
+      title={found?.label.replace(/^./, (first) => first.toUpperCase()) ?? 'Advice'}
+      parents={[{ label: 'Overview', href: '/' }]}
+    >
       {!found && <Empty title="The dashboard has no action for this address" />}
       {missing && (
         <form key={missing} className="card padded column" action={fillIn}>
@@ -50,12 +53,17 @@ function Show({ columns, input, operation }: Lookup) {
       rows={rows}
       keyOf={(row) => JSON.stringify(row)}
       textOf={(row) => columns.map((name) => row[name]).join(' ')}
-      columns={columns.map((name) => ({ title: wordsOf(name), cell: (row: (typeof rows)[number]) => printable(row[name] ?? '') }))}
+      columns={columns.map((name) => ({
+        title: wordsOf(name),
+        cell: (row: (typeof rows)[number]) => printable(row[name] ?? ''),
+      }))}
     />
   );
   return (
     <Loaded query={useOperation(operation, input)}>
-      {(result: unknown) => (Array.isArray(result) ? table(result) : <Output label="Result" text={JSON.stringify(result, undefined, 2)} />)}
+      {(result: unknown) =>
+        Array.isArray(result) ? table(result) : <Output label="Result" text={JSON.stringify(result, undefined, 2)} />
+      }
     </Loaded>
   );
 }
@@ -64,7 +72,10 @@ function Unseal({ command }: { command: string }) {
   const [share, setShare] = useState('');
   return (
     <div className="card padded column">
-      <p>The controllers keep each share of the master key until they have enough. Other operators can enter theirs on this page too.</p>
+      <p>
+        The controllers keep each share of the master key until they have enough. Other operators can enter theirs on
+        this page too.
+      </p>
       <div className="row">
         <Action
           label="Enter a share"
@@ -77,7 +88,11 @@ function Unseal({ command }: { command: string }) {
           showResult={({ shares_needed: needed, warnings }) => (
             <Notice
               tone={needed === 0 ? 'good' : 'warn'}
-              title={needed === 0 ? 'The cluster is unsealed' : `The cluster is still sealed: it needs ${count(needed, 'more share')}`}
+              title={
+                needed === 0
+                  ? 'The cluster is unsealed'
+                  : `The cluster is still sealed: it needs ${count(needed, 'more share')}`
+              }
             >
               {warnings.map((text) => (
                 <Paragraph key={text} text={text} />
@@ -92,14 +107,20 @@ function Unseal({ command }: { command: string }) {
   );
 }
 
-function Run({ command, label, names, remedy: { input, note, operation } }: Omit<Found, 'remedy'> & { remedy: Remedy }) {
+function Run({
+  command,
+  label,
+  names,
+  remedy: { input, note, operation },
+}: Omit<Found, 'remedy'> & { remedy: Remedy }) {
   const [done, setDone] = useState<{ note: string | undefined }>();
   const { stack } = input as { stack?: string };
   const { data: allowed } = useOperation('canI', { operation, stack }, { watch: [] });
   // Any web page or e-mail can have a link to this address.
   const problems = useOperation('listProblems', {});
   const cause = problems.data?.find(
-    ({ advice, is_reported: isReported }) => !isReported && `${advice} `.replaceAll(/[.,;] /g, ' ').includes(`${command} `),
+    ({ advice, is_reported: isReported }) =>
+      !isReported && `${advice} `.replaceAll(/[.,;] /g, ' ').includes(`${command} `),
   );
   if (done) return <Done {...done} />;
   return (
@@ -111,7 +132,9 @@ function Run({ command, label, names, remedy: { input, note, operation } }: Omit
         </Notice>
       )}
       <Paragraph text={`${note}.`} />
-      {allowed?.allowed === false && <p className="muted">Your roles do not allow this. Send the address of this page to an operator.</p>}
+      {allowed?.allowed === false && (
+        <p className="muted">Your roles do not allow this. Send the address of this page to an operator.</p>
+      )}
       <div className="row">
         <Action
           label={wordsOf(label.split(' ')[0] ?? '')}
@@ -120,7 +143,13 @@ function Run({ command, label, names, remedy: { input, note, operation } }: Omit
           operation={operation}
           input={input}
           stack={stack}
-          changes={[{ subject: names[0] ?? 'cluster', action: operation.startsWith('delete') ? 'delete' : 'update', notes: [note] }]}
+          changes={[
+            {
+              subject: names[0] ?? 'cluster',
+              action: operation.startsWith('delete') ? 'delete' : 'update',
+              notes: [note],
+            },
+          ]}
           command={command}
           onDone={(result) => setDone({ note: caveatOf(result) })}
         />
@@ -131,7 +160,11 @@ function Run({ command, label, names, remedy: { input, note, operation } }: Omit
 
 /** An operation that waits reports in its result that it has not finished. Others may have warnings. */
 function caveatOf(result: unknown): string | undefined {
-  const { outcome = 'done', pending, warnings } = (result ?? {}) as Partial<ResultOf<'restoreRevision'> & ResultOf<'bindVolume'>>;
+  const {
+    outcome = 'done',
+    pending,
+    warnings,
+  } = (result ?? {}) as Partial<ResultOf<'restoreRevision'> & ResultOf<'bindVolume'>>;
   if (outcome === 'done') return warnings?.join('; ') || undefined;
   return `It has not finished (${wordsOf(outcome).toLowerCase()}). ${pending?.about ?? ''}`;
 }
@@ -148,7 +181,11 @@ function Done({ note }: { note?: string | undefined }) {
 function Edit({ command, names: [kind = '', id] }: Found) {
   const target = { kind, id, force: command.endsWith(' --force') };
   const record = useOperation('readForEdit', target, { watch: [] });
-  return <Loaded query={record}>{(read) => record.isFetchedAfterMount && <Editor read={read} target={target} command={command} />}</Loaded>;
+  return (
+    <Loaded query={record}>
+      {(read) => record.isFetchedAfterMount && <Editor read={read} target={target} command={command} />}
+    </Loaded>
+  );
 }
 
 function differencesOf(before: unknown, after: unknown, path = '$'): Difference[] {

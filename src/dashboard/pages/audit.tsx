@@ -21,8 +21,14 @@ export function Audit() {
   const [search, setSearch] = useSearchParams();
   const [limit, setLimit] = useState(step);
   const [isVerified, setVerified] = useState(false);
-  const filter = Object.fromEntries([...search].filter(([name, value]) => Object.hasOwn(examples, name) && value !== ''));
-  const records = useOperation('listAudit', { ...filter, limit }, { watch: ['audit-record'], everyMs: 10_000, keepsPrevious: true });
+  const filter = Object.fromEntries(
+    [...search].filter(([name, value]) => Object.hasOwn(examples, name) && value !== ''),
+  );
+  const records = useOperation(
+    'listAudit',
+    { ...filter, limit },
+    { watch: ['audit-record'], everyMs: 10_000, keepsPrevious: true },
+  );
   const verify = useMay('verifyAudit') && !isVerified && (
     <button type="button" onClick={() => setVerified(true)}>
       Verify the signatures
@@ -88,7 +94,9 @@ function Act({
           <Subject subject={printable(shortName(subject))} />
           {result === 'refused' && <Status tone="warn">Refused</Status>}
         </div>
-        <p className="muted">{printable([shortName(actor), reason, times > 1 && count(times, 'time')].filter(Boolean).join(' · '))}</p>
+        <p className="muted">
+          {printable([shortName(actor), reason, times > 1 && count(times, 'time')].filter(Boolean).join(' · '))}
+        </p>
         {changes.length > 0 && (
           <details>
             <summary>{count(changes.length + more, 'field')}</summary>
@@ -109,7 +117,10 @@ function Verification() {
   return (
     <Loaded query={verification}>
       {({ intact, chains, records, findings }) => (
-        <Notice tone={intact ? 'good' : 'bad'} title={intact ? 'The audit log is intact' : 'The audit log is not intact'}>
+        <Notice
+          tone={intact ? 'good' : 'bad'}
+          title={intact ? 'The audit log is intact' : 'The audit log is not intact'}
+        >
           <p>
             Checked {count(records, 'record')} of {count(chains, 'writer')}.
           </p>

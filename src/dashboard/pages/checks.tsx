@@ -43,7 +43,12 @@ export default function Checks() {
     </button>
   );
   return (
-    <Page title="Checks" parents={[{ label: 'Overview', href: '/' }]} summary="What is wrong, or soon will be" actions={again}>
+    <Page
+      title="Checks"
+      parents={[{ label: 'Overview', href: '/' }]}
+      summary="What is wrong, or soon will be"
+      actions={again}
+    >
       <Tabs tabs={topics.map(([id, label]) => ({ label, href: `/checks/${id}`, isCurrent: id === topic }))} />
       <Loaded query={findings}>
         {(found) => (

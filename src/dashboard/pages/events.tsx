@@ -59,10 +59,16 @@ export function History({ subject, children }: { subject?: string; children?: Re
   const problems = useOperation('listPastProblems', { ...range, subject, limit }, live);
   const events = useOperation('listEvents', { ...range, subject, limit, notable }, live);
   const hasGap = events.data?.some(({ mark }) => mark === 'gap');
-  const calm = hasGap ? 'No problems were recorded, but the history of this time has a gap' : 'No problems were recorded in this time';
+  const calm = hasGap
+    ? 'No problems were recorded, but the history of this time has a gap'
+    : 'No problems were recorded in this time';
   const others = [...search].filter(([name]) => name !== 'routine');
   const routine = (
-    <CheckField label="Show routine events" checked={!notable} onChange={(on) => setSearch(on ? [...others, ['routine', '1']] : others)} />
+    <CheckField
+      label="Show routine events"
+      checked={!notable}
+      onChange={(on) => setSearch(on ? [...others, ['routine', '1']] : others)}
+    />
   );
   return (
     <>
@@ -75,7 +81,9 @@ export function History({ subject, children }: { subject?: string; children?: Re
       </Section>
       <Section title="What happened" actions={routine}>
         <Loaded query={events}>
-          {(found) => <List first={50} empty="No events in this time" items={found} show={(one) => <Event event={one} />} />}
+          {(found) => (
+            <List first={50} empty="No events in this time" items={found} show={(one) => <Event event={one} />} />
+          )}
         </Loaded>
       </Section>
     </>
@@ -92,7 +100,14 @@ export function Recent({ title, subject, only }: { title: string; subject?: stri
     <Section title={title} actions={<Link href={`${all}?since=7d`}>All events</Link>}>
       <div className="brief">
         <Loaded query={events}>
-          {() => <List first={6} empty="No changes in the last 7 days" items={latest} show={(one) => <Event event={one} isBrief />} />}
+          {() => (
+            <List
+              first={6}
+              empty="No changes in the last 7 days"
+              items={latest}
+              show={(one) => <Event event={one} isBrief />}
+            />
+          )}
         </Loaded>
       </div>
     </Section>
@@ -100,7 +115,17 @@ export function Recent({ title, subject, only }: { title: string; subject?: stri
 }
 
 /** `items`: newest last. */
-function List<T>({ items, first, empty, show }: { items: readonly T[]; first: number; empty: string; show: (item: T) => ReactNode }) {
+function List<T>({
+  items,
+  first,
+  empty,
+  show,
+}: {
+  items: readonly T[];
+  first: number;
+  empty: string;
+  show: (item: T) => ReactNode;
+}) {
   const [shown, setShown] = useState(first);
   if (items.length === 0) return <Empty title={empty} />;
   return (
@@ -118,7 +143,9 @@ function List<T>({ items, first, empty, show }: { items: readonly T[]; first: nu
           <QuietButton onClick={() => setShown(shown + 100)}>Show more ({items.length - shown})</QuietButton>
         </li>
       )}
-      {items.length === limit && <li className="muted">These are only the newest {limit}. For older ones, choose an earlier end.</li>}
+      {items.length === limit && (
+        <li className="muted">These are only the newest {limit}. For older ones, choose an earlier end.</li>
+      )}
     </ol>
   );
 }
@@ -129,7 +156,11 @@ const clock = new Intl.DateTimeFormat(undefined, { ...minutes, second: '2-digit'
 
 function Period({ from, to }: { from: string; to: string | undefined }) {
   const start = new Date(from);
-  return <time dateTime={from}>{to === undefined ? `since ${clock.format(start)}` : clock.formatRange(start, new Date(to))}</time>;
+  return (
+    <time dateTime={from}>
+      {to === undefined ? `since ${clock.format(start)}` : clock.formatRange(start, new Date(to))}
+    </time>
+  );
 }
 
 /** The subject of an event or a problem, in words. */
@@ -138,11 +169,19 @@ function Concerned({ subject }: { subject: string }) {
   if (kind === 'backup' || kind === 'archive') return <Subject subject={`service/${name}`} />;
   if (kind === 'takeover') return <Subject subject={`stack/${name}`} />;
   if (kind === 'cluster' || kind === 'store') return <strong>Cluster</strong>;
-  if (kind === 'user' || kind === 'alert-channel') return <strong>{`${wordsOf(kind.replace('-', ' '))} ${name}`}</strong>;
+  if (kind === 'user' || kind === 'alert-channel')
+    return <strong>{`${wordsOf(kind.replace('-', ' '))} ${name}`}</strong>;
   return <Subject subject={subject} />;
 }
 
-function PastProblem({ subject, severity, reason, message, since, ended_at: end }: ResultOf<'listPastProblems'>[number]) {
+function PastProblem({
+  subject,
+  severity,
+  reason,
+  message,
+  since,
+  ended_at: end,
+}: ResultOf<'listPastProblems'>[number]) {
   return (
     <>
       <p>
@@ -170,7 +209,11 @@ function Event({ event, isBrief }: { event: Listed; isBrief?: boolean }) {
     <>
       <div>
         <p>
-          {tone ? <Status tone={tone}>{labels.get(reason) ?? label}</Status> : <span className="muted">{wordsOf(reason)}</span>}{' '}
+          {tone ? (
+            <Status tone={tone}>{labels.get(reason) ?? label}</Status>
+          ) : (
+            <span className="muted">{wordsOf(reason)}</span>
+          )}{' '}
           <Concerned subject={service === undefined || kind === 'node' ? `${kind}/${id}` : `service/${service}`} />{' '}
           <span className="muted">
             {count > 1 && repeats}
@@ -182,7 +225,9 @@ function Event({ event, isBrief }: { event: Listed; isBrief?: boolean }) {
         </p>
         {output && !isBrief && <Output label={`Last output of ${id}`} text={output.replaceAll(' | ', '\n')} />}
         {mark === 'crash' && service !== undefined && (
-          <Link href={`/services/${service}/logs?${new URLSearchParams({ instance: id, until })}`}>Logs before this crash</Link>
+          <Link href={`/services/${service}/logs?${new URLSearchParams({ instance: id, until })}`}>
+            Logs before this crash
+          </Link>
         )}
       </div>
       <small className="muted">{isBrief ? <Time at={last} /> : <Period from={first} to={last} />}</small>

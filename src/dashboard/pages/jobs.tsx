@@ -17,7 +17,11 @@ function RunStatus({ run: { state = 'pending' } }: { run: Run }) {
 }
 
 function scheduleOf({ schedule }: Pick<RecordOf<'service'>, 'schedule'>) {
-  return schedule ? <code>{[schedule.cron, schedule.time_zone].join(' ').trim()}</code> : <span className="muted">On request</span>;
+  return schedule ? (
+    <code>{[schedule.cron, schedule.time_zone].join(' ').trim()}</code>
+  ) : (
+    <span className="muted">On request</span>
+  );
 }
 
 function durationOf({ started_at: start = '', ended_at: end = '' }: Run) {
@@ -49,7 +53,10 @@ function JobList() {
         }
         columns={[
           { title: 'Job', cell: ({ job }) => <Link href={`/jobs/${job}`}>{job}</Link> },
-          { title: 'Last run', cell: ({ last_run: last }) => (last ? <RunStatus run={last} /> : <Status tone="idle">None</Status>) },
+          {
+            title: 'Last run',
+            cell: ({ last_run: last }) => (last ? <RunStatus run={last} /> : <Status tone="idle">None</Status>),
+          },
           { title: 'Created', kind: 'detail', cell: ({ last_run: last }) => <Time at={last?.created_at} /> },
           { title: 'Schedule', kind: 'detail', cell: scheduleOf },
           { title: 'Next run', kind: 'number', cell: ({ next_run_at: at }) => <Time at={at} /> },
@@ -84,7 +91,12 @@ function JobPage({ job, selected }: { job: string; selected: string | undefined 
     </>
   );
   return (
-    <Page title={job} parents={[{ label: 'Jobs', href: '/jobs' }]} summary={service && scheduleOf(service)} actions={actions}>
+    <Page
+      title={job}
+      parents={[{ label: 'Jobs', href: '/jobs' }]}
+      summary={service && scheduleOf(service)}
+      actions={actions}
+    >
       <Loaded query={listed}>
         {() => (
           <>
@@ -105,7 +117,11 @@ function JobPage({ job, selected }: { job: string; selected: string | undefined 
                     ),
                   },
                   { title: 'State', cell: (one) => <RunStatus run={one} /> },
-                  { title: 'Trigger', kind: 'detail', cell: ({ trigger }) => <span className="muted">{wordsOf(trigger)}</span> },
+                  {
+                    title: 'Trigger',
+                    kind: 'detail',
+                    cell: ({ trigger }) => <span className="muted">{wordsOf(trigger)}</span>,
+                  },
                   { title: 'Created', kind: 'detail', cell: ({ created_at: at }) => <Time at={at} /> },
                   { title: 'Duration', kind: 'detail', cell: durationOf },
                   { title: 'Exit code', kind: 'number', cell: ({ exit_code: code }) => code ?? unknown },
@@ -123,7 +139,11 @@ function RunOutput({ run, stack }: { run: Run; stack: string | undefined }) {
   const { service, run_id: id, state = 'pending', message, tasks = [] } = run;
   const name = `${service}/${id}`;
   const isActive = tones[state] === 'busy';
-  const outputs = useOperation('readJobOutput', { run: name }, { watch: [`job-run/${name}`], ...(isActive && { everyMs: 2000 }) });
+  const outputs = useOperation(
+    'readJobOutput',
+    { run: name },
+    { watch: [`job-run/${name}`], ...(isActive && { everyMs: 2000 }) },
+  );
   const stop = isActive && run.desired !== 'stopped' && (
     <Action
       label="Stop"
@@ -132,7 +152,13 @@ function RunOutput({ run, stack }: { run: Run; stack: string | undefined }) {
       operation="stopRun"
       input={{ run: name }}
       stack={stack}
-      changes={[{ subject: `job-run/${name}`, action: 'update', differences: [{ path: 'desired', before: 'running', after: 'stopped' }] }]}
+      changes={[
+        {
+          subject: `job-run/${name}`,
+          action: 'update',
+          differences: [{ path: 'desired', before: 'running', after: 'stopped' }],
+        },
+      ]}
       command={ctl('job', 'stop', id)}
     />
   );

@@ -1,4 +1,5 @@
-// Logs in by a password, a passkey, a link or the cluster's OIDC provider. Also shown at any other address once the session has ended.
+// Logs in by a password, a passkey, a link or the cluster's OIDC provider. Also shown at any other address once the
+// session has ended.
 import { startAuthentication } from '@simplewebauthn/browser';
 import { useMutation } from '@tanstack/react-query';
 import { useEffect, useState } from 'react';
@@ -23,7 +24,11 @@ interface UserLoginProps {
 export function UserLogin({ name, onDone }: UserLoginProps) {
   const { data: methods } = useLoginMethods();
   const { values, bind } = useFields({ name: name ?? '', password: '', code: '' });
-  const { mutate, error, isPending } = useMutation({ gcTime: 0, mutationFn: (steps: () => Promise<void>) => steps(), onSuccess: onDone });
+  const { mutate, error, isPending } = useMutation({
+    gcTime: 0,
+    mutationFn: (steps: () => Promise<void>) => steps(),
+    onSuccess: onDone,
+  });
   return (
     <form
       className="column"
@@ -81,7 +86,10 @@ function useProviderReturn(run: (steps: () => Promise<void>) => void): void {
   }, [run]);
 }
 
-/** Takes the token from the address. Returns it instead of using it if that could replace a session: any member can send a link. */
+/**
+ * Takes the token from the address. Returns it instead of using it if that could replace a session: any member can send
+ * a link.
+ */
 function useLink(run: (steps: () => Promise<void>) => void): { token?: string; isChecking?: boolean } {
   const [link, setLink] = useState({});
   useEffect(() => {
@@ -141,7 +149,8 @@ export function Login() {
           )}
           <UserLogin onDone={enter} />
           <p className="muted">
-            No login? Ask an admin for an invitation. An operator also gets a link with <code>photoncloud-ctl dashboard</code>.
+            No login? Ask an admin for an invitation. An operator also gets a link with{' '}
+            <code>photoncloud-ctl dashboard</code>.
           </p>
         </div>
       )}

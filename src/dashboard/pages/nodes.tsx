@@ -37,7 +37,9 @@ function NodeList() {
   return (
     <Page
       title="Nodes"
-      summary={nodes.data && `${nodes.data.filter(({ state }) => state === 'active').length} of ${nodes.data.length} active`}
+      summary={
+        nodes.data && `${nodes.data.filter(({ state }) => state === 'active').length} of ${nodes.data.length} active`
+      }
       actions={
         <>
           <StartRebalance />
@@ -64,7 +66,8 @@ function NodeList() {
           {
             title: 'Conditions',
             kind: 'detail',
-            cell: ({ conditions = [] }) => conditions.map(({ type }) => wordsOf(type)).join(', ') || <span className="muted">None</span>,
+            cell: ({ conditions = [] }) =>
+              conditions.map(({ type }) => wordsOf(type)).join(', ') || <span className="muted">None</span>,
           },
           { title: 'Address', kind: 'detail', cell: ({ ip }) => <span className="muted">{ip}</span> },
           { title: 'CPU', kind: 'detail', cell: share('CPU', 'cpu_millicores') },
@@ -94,15 +97,27 @@ function NodePage({ id }: { id: string }) {
         )
       }
     >
-      <Loaded query={records}>{() => (node ? <NodeDetails node={node} /> : <Empty title={`There is no valid node ${id}`} />)}</Loaded>
+      <Loaded query={records}>
+        {() => (node ? <NodeDetails node={node} /> : <Empty title={`There is no valid node ${id}`} />)}
+      </Loaded>
     </Page>
   );
 }
 
 const intents = [
   { label: 'Uncordon', operation: 'uncordonNode', after: 'active', note: 'the node takes new instances again' },
-  { label: 'Cordon', operation: 'cordonNode', after: 'cordoned', note: 'the node takes no new instances, and the running ones stay' },
-  { label: 'Drain', operation: 'drainNode', after: 'draining', note: 'its instances move to other nodes, with their data' },
+  {
+    label: 'Cordon',
+    operation: 'cordonNode',
+    after: 'cordoned',
+    note: 'the node takes no new instances, and the running ones stay',
+  },
+  {
+    label: 'Drain',
+    operation: 'drainNode',
+    after: 'draining',
+    note: 'its instances move to other nodes, with their data',
+  },
 ] as const;
 
 function NodeActions({ node: { node_id: node, intent: before = 'active' } }: { node: NodeRecord }) {
@@ -115,7 +130,14 @@ function NodeActions({ node: { node_id: node, intent: before = 'active' } }: { n
         title={`${label} ${node}`}
         operation={operation}
         input={{ node }}
-        changes={[{ subject: `node/${node}`, action: 'update', differences: [{ path: 'intent', before, after }], notes: [note] }]}
+        changes={[
+          {
+            subject: `node/${node}`,
+            action: 'update',
+            differences: [{ path: 'intent', before, after }],
+            notes: [note],
+          },
+        ]}
         command={ctl('node', label.toLowerCase(), node)}
       />
     ));
@@ -157,7 +179,9 @@ function NodeDetails({ node }: { node: NodeRecord }) {
         />
       </div>
       <Section title="Usage">
-        <Loaded query={usage}>{([own]) => (own ? <Gauges usage={own} /> : <Empty title="Its agent reports no usage now" />)}</Loaded>
+        <Loaded query={usage}>
+          {([own]) => (own ? <Gauges usage={own} /> : <Empty title="Its agent reports no usage now" />)}
+        </Loaded>
       </Section>
       <Instances node={id} />
       <History subject={`node/${id}`}>
@@ -174,7 +198,8 @@ function Gauges({ usage: { cpu_millicores: cpu, memory_bytes: memory, resources,
     { label: 'CPU', of: 'cpu_millicores', used: cpu, all: resources.cpu_millicores } as const,
     { label: 'Memory', of: 'memory_bytes', used: memory, all: resources.memory_bytes } as const,
     ...disks.map(
-      ({ path, used_bytes: used, free_bytes: free }) => ({ label: `Disk of ${path}`, of: 'memory_bytes', used, all: used + free }) as const,
+      ({ path, used_bytes: used, free_bytes: free }) =>
+        ({ label: `Disk of ${path}`, of: 'memory_bytes', used, all: used + free }) as const,
     ),
   ];
   return (
@@ -203,7 +228,9 @@ function Instances({ node }: { node: string }) {
   const { data: usage } = useOperation('listUsage', { subject: 'instances', node }, measured);
   const usages = new Map(usage?.map((one) => [`${one.service}/${one.instance_id}`, one]));
   const keyOf = ({ service, instance_id: id }: RecordOf<'instance'>): string => `${service}/${id}`;
-  const amount = (of: keyof Usage['shares']) => (one: RecordOf<'instance'>) => <Amount of={of} value={usages.get(keyOf(one))?.[of]} />;
+  const amount = (of: keyof Usage['shares']) => (one: RecordOf<'instance'>) => (
+    <Amount of={of} value={usages.get(keyOf(one))?.[of]} />
+  );
   return (
     <Section title="Instances" note={own.length || undefined}>
       <Loaded query={instances}>
@@ -215,7 +242,10 @@ function Instances({ node }: { node: string }) {
             keyOf={keyOf}
             textOf={(one) => `${keyOf(one)} ${one.state}`}
             columns={[
-              { title: 'Instance', cell: ({ service, instance_id: id }) => <Link href={`/services/${service}`}>{id}</Link> },
+              {
+                title: 'Instance',
+                cell: ({ service, instance_id: id }) => <Link href={`/services/${service}`}>{id}</Link>,
+              },
               { title: 'State', cell: (one) => <InstanceStatus instance={one} /> },
               { title: 'CPU', kind: 'number', cell: amount('cpu_millicores') },
               { title: 'Memory', kind: 'number', cell: amount('memory_bytes') },

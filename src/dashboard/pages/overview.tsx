@@ -31,15 +31,27 @@ export function Overview() {
     </Link>
   );
   return (
-    <Page title="Overview" summary={cluster && `Cluster ${cluster.cluster_id} · ${cluster.environment}`} actions={mayDeploy && deploy}>
-      <Section title="Problems" note={problems.data?.length || undefined} actions={<Link href="/checks">Check the cluster</Link>}>
+    <Page
+      title="Overview"
+      summary={cluster && `Cluster ${cluster.cluster_id} · ${cluster.environment}`}
+      actions={mayDeploy && deploy}
+    >
+      <Section
+        title="Problems"
+        note={problems.data?.length || undefined}
+        actions={<Link href="/checks">Check the cluster</Link>}
+      >
         <Loaded query={problems}>
           {(found) =>
             found.length > 0 ? (
               <Problems problems={found} />
             ) : (
               <p className="card padded">
-                {problems.isError ? <Status tone="warn">Unknown</Status> : <Status tone="good">Nothing needs your attention</Status>}
+                {problems.isError ? (
+                  <Status tone="warn">Unknown</Status>
+                ) : (
+                  <Status tone="good">Nothing needs your attention</Status>
+                )}
               </p>
             )
           }

@@ -20,7 +20,11 @@ export function Peers() {
           { title: 'Peer', cell: ({ name }) => name },
           { title: 'Type', cell: ({ type }) => type },
           { title: 'Address', cell: ({ address }) => address },
-          { title: 'Endpoint', kind: 'detail', cell: ({ endpoint, via }) => <span className="muted">{endpoint ?? `dials ${via}`}</span> },
+          {
+            title: 'Endpoint',
+            kind: 'detail',
+            cell: ({ endpoint, via }) => <span className="muted">{endpoint ?? `dials ${via}`}</span>,
+          },
           { title: 'Actions', cell: (peer) => peer.type === 'device' && <DeleteDevice peer={peer} /> },
         ]}
       />
@@ -36,7 +40,14 @@ function DeleteDevice({ peer: { address, name } }: { peer: RecordOf<'peer'> }) {
       title={`Delete the device ${name}`}
       operation="deleteDevice"
       input={{ name }}
-      changes={[{ subject: `peer/${address}`, action: 'delete', differences: [], notes: ['the device no longer reaches the cluster'] }]}
+      changes={[
+        {
+          subject: `peer/${address}`,
+          action: 'delete',
+          differences: [],
+          notes: ['the device no longer reaches the cluster'],
+        },
+      ]}
       command={ctl('peer', 'delete', name)}
     />
   );

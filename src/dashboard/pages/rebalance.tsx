@@ -23,7 +23,9 @@ function changesOf({ stays, steps }: Preview): Change[] {
         notes: step.data_of && ['its data moves too, and it stops for the last pass'],
       }),
     ),
-    ...stays.map(({ problem, service }): Change => ({ subject: service, action: 'unchanged', notes: [printable(problem)] })),
+    ...stays.map(
+      ({ problem, service }): Change => ({ subject: service, action: 'unchanged', notes: [printable(problem)] }),
+    ),
   ];
 }
 
@@ -38,7 +40,9 @@ export function StartRebalance() {
       operation="startRebalance"
       input={{ withData }}
       command={withData ? ctl('rebalance', '--with-data') : ctl('rebalance')}
-      isIncomplete={preview.isFetching || !preview.isSuccess || preview.data.under_way || preview.data.steps.length === 0}
+      isIncomplete={
+        preview.isFetching || !preview.isSuccess || preview.data.under_way || preview.data.steps.length === 0
+      }
       onOpen={() => setOpen(true)}
       onClose={() => setOpen(false)}
     >
@@ -75,7 +79,9 @@ export function RebalanceProgress() {
           title="Cancel the rebalance"
           operation="cancelRebalance"
           input={{}}
-          changes={[{ subject: 'rebalance', action: 'update', notes: ['instances that have moved stay on their new nodes'] }]}
+          changes={[
+            { subject: 'rebalance', action: 'update', notes: ['instances that have moved stay on their new nodes'] },
+          ]}
           command={ctl('rebalance', '--cancel')}
         />
       </div>

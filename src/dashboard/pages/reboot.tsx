@@ -9,7 +9,11 @@ import { ctl, Paragraph, Sentence } from '#dashboard/ui/text.tsx';
 const timeoutMs = 30 * 60_000;
 
 export function SystemState({ node: { node_id: node, reboot } }: { node: RecordOf<'node'> }) {
-  const { data: findings = [] } = useOperation('diagnoseCluster', { topics: ['os'], nodes: [node] }, { watch: ['liveness'] });
+  const { data: findings = [] } = useOperation(
+    'diagnoseCluster',
+    { topics: ['os'], nodes: [node] },
+    { watch: ['liveness'] },
+  );
   const system = findings.find(({ check }) => check === 'os');
   const busy = reboot?.update === undefined ? 'Draining for a reboot' : 'Drained for an update of its operating system';
   if (reboot && reboot.phase !== 'checking' && reboot.phase !== 'returned')

@@ -38,7 +38,11 @@ function SecretList() {
         columns={[
           { title: 'Secret', cell: (one) => <Link href={`/secrets/${titleOf(one)}`}>{titleOf(one)}</Link> },
           { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
-          { title: 'Set by', kind: 'detail', cell: ({ created_by: author }) => <span className="muted">{author}</span> },
+          {
+            title: 'Set by',
+            kind: 'detail',
+            cell: ({ created_by: author }) => <span className="muted">{author}</span>,
+          },
           { title: 'Updated', kind: 'number', cell: ({ created_at: at }) => <Time at={at} /> },
         ]}
       />
@@ -60,7 +64,9 @@ function SecretPage({ secret }: { secret: Named }) {
         operation="deleteSecret"
         input={secret}
         stack={secret.stack}
-        changes={[{ subject: `secret/${title}`, action: 'delete', notes: ['this deletes all its versions permanently'] }]}
+        changes={[
+          { subject: `secret/${title}`, action: 'delete', notes: ['this deletes all its versions permanently'] },
+        ]}
         command={commandOf('delete', secret)}
         onDone={() => navigate('/secrets')}
       />
@@ -78,10 +84,19 @@ function SecretPage({ secret }: { secret: Named }) {
             { title: 'Version', kind: 'detail', cell: ({ version }) => <code>{version}</code> },
             {
               title: 'State',
-              cell: (one) => (one === history.data?.[0] ? <Status tone="good">Current</Status> : <Status tone="idle">Previous</Status>),
+              cell: (one) =>
+                one === history.data?.[0] ? (
+                  <Status tone="good">Current</Status>
+                ) : (
+                  <Status tone="idle">Previous</Status>
+                ),
             },
             { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
-            { title: 'Set by', kind: 'detail', cell: ({ created_by: author }) => <span className="muted">{author}</span> },
+            {
+              title: 'Set by',
+              kind: 'detail',
+              cell: ({ created_by: author }) => <span className="muted">{author}</span>,
+            },
             { title: 'Created', cell: ({ created_at: at }) => <Time at={at} /> },
             { title: 'Actions', kind: 'actions', cell: ({ version }) => <Show secret={secret} version={version} /> },
           ]}
@@ -108,7 +123,9 @@ function Show({ secret, version }: { secret: Named; version: string }) {
 }
 
 function Value({ base64 }: { base64: string }) {
-  const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(Uint8Array.from(atob(base64), (one) => one.charCodeAt(0)));
+  const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(
+    Uint8Array.from(atob(base64), (one) => one.charCodeAt(0)),
+  );
   if (!/[^\P{Cc}\t\r\n]|\ufffd/u.test(text)) return <Command text={text} />;
   return (
     <>
@@ -138,7 +155,12 @@ function Write({ existing, users = [] }: { existing?: Named; users?: readonly st
         { subject: `secret/${titleOf(secret)}`, action: existing ? 'update' : 'create' },
         ...users.map((name) => ({ subject: `service/${name}`, action: 'update' as const, notes })),
       ]}
-      command={commandOf(existing ? 'set' : 'create', { ...secret, name: secret.name || 'NAME' }, '--from-file', 'FILE')}
+      command={commandOf(
+        existing ? 'set' : 'create',
+        { ...secret, name: secret.name || 'NAME' },
+        '--from-file',
+        'FILE',
+      )}
       isIncomplete={secret.name === '' || value === ''}
       onOpen={reset}
       onDone={reset}

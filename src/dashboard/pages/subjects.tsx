@@ -14,7 +14,10 @@ export function serviceOf({ subject }: Problem): string | undefined {
   return /^(?:service|instance|job-run)\/([^/ ]+)/.exec(subject)?.[1];
 }
 
-export function withProblems(services: ResultOf<'listServices'> | undefined, problems: readonly Problem[] | undefined): ServiceSummary[] {
+export function withProblems(
+  services: ResultOf<'listServices'> | undefined,
+  problems: readonly Problem[] | undefined,
+): ServiceSummary[] {
   const names = problems && new Set(problems.map(serviceOf));
   return (services ?? []).map((one) => ({ ...one, hasProblem: names?.has(one.service) }));
 }
@@ -24,11 +27,15 @@ export const serviceKinds = ['service', 'service-status', 'instance', 'job-run',
 
 const urgency: readonly Tone[] = ['bad', 'warn', 'busy', 'good', 'idle'];
 
-export function stateOf({ state, ready, desired, is_job: isJob, hasProblem }: ServiceSummary): { tone: Tone; label: string } {
+export function stateOf({ state, ready, desired, is_job: isJob, hasProblem }: ServiceSummary): {
+  tone: Tone;
+  label: string;
+} {
   if (state === 'waiting' && isJob) return { tone: 'idle', label: 'Waiting' };
   if (state === 'waiting' && ready < desired) return { tone: 'warn', label: 'Not ready' };
   if (state === 'waiting' && hasProblem === undefined) return { tone: 'idle', label: 'Unknown' };
-  if (state === 'waiting') return hasProblem ? { tone: 'warn', label: 'Update blocked' } : { tone: 'busy', label: 'Updating' };
+  if (state === 'waiting')
+    return hasProblem ? { tone: 'warn', label: 'Update blocked' } : { tone: 'busy', label: 'Updating' };
   return { tone: state === 'failed' ? 'bad' : state === 'stopped' ? 'idle' : 'good', label: wordsOf(state) };
 }
 
@@ -44,16 +51,23 @@ export function ServiceStatus({ service }: { service: ServiceSummary }) {
 
 const nodeTones = { active: 'good', failed: 'bad', draining: 'busy', pending: 'idle', provisioning: 'busy' } as const;
 
-/** Returns whether the records of a node may be outdated: its agent does not report, or that is unknown. Undefined while it loads. */
+/**
+ * Returns whether the records of a node may be outdated: its agent does not report, or that is unknown. Undefined while
+ * it loads.
+ */
 export function useIsSilent(node: string): boolean | undefined {
   const { data, isError } = useOperation('listProblems', {});
   return (
     isError ||
-    data?.some(({ reason, subject }) => subject === `node/${node}` && ['node_doubt', 'node_lost', 'node_failed'].includes(reason))
+    data?.some(
+      ({ reason, subject }) =>
+        subject === `node/${node}` && ['node_doubt', 'node_lost', 'node_failed'].includes(reason),
+    )
   );
 }
 
-const unsure = (isSilent: boolean | undefined) => (isSilent ? <Status tone="warn">Unknown</Status> : <Status tone="idle">…</Status>);
+const unsure = (isSilent: boolean | undefined) =>
+  isSilent ? <Status tone="warn">Unknown</Status> : <Status tone="idle">…</Status>;
 
 export function NodeStatus({ node: { intent, node_id: id, state = 'pending' } }: { node: RecordOf<'node'> }) {
   const isSilent = useIsSilent(id);
@@ -119,7 +133,13 @@ export function ServiceTable({ services, first }: { services: readonly ServiceSu
         { title: 'Service', cell: ({ service }) => <Link href={`/services/${service}`}>{service}</Link> },
         { title: 'State', cell: (one) => <ServiceStatus service={one} /> },
         ...(services.some(({ urls }) => urls)
-          ? [{ title: 'URL', kind: 'detail', cell: (one: ServiceSummary) => <Urls urls={one.urls} most={1} /> } as const]
+          ? [
+              {
+                title: 'URL',
+                kind: 'detail',
+                cell: (one: ServiceSummary) => <Urls urls={one.urls} most={1} />,
+              } as const,
+            ]
           : []),
         { title: 'Runs', kind: 'detail', cell: ({ image }) => <code className="muted clipped">{image}</code> },
         {

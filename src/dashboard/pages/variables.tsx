@@ -35,12 +35,16 @@ export function Variables({ title, note, owner, variables, version, reveal }: Va
   const shown = useMutation({ mutationFn: reveal, gcTime: 0 });
   const { reset: hide } = shown;
   useEffect(hide, [hide, version]);
-  const hasSecrets = useMay('stackVariables', owner.stack) && variables.some(({ allows, value }) => allows && value === undefined);
-  const valueOf = ({ name, value }: Variable) => value ?? (shown.data && Object.hasOwn(shown.data, name) ? shown.data[name] : undefined);
+  const hasSecrets =
+    useMay('stackVariables', owner.stack) && variables.some(({ allows, value }) => allows && value === undefined);
+  const valueOf = ({ name, value }: Variable) =>
+    value ?? (shown.data && Object.hasOwn(shown.data, name) ? shown.data[name] : undefined);
   const actions = (
     <div className="row">
       {hasSecrets && (
-        <QuietButton onClick={() => (shown.data ? hide() : shown.mutate())}>{shown.data ? 'Hide' : 'Show'} the values</QuietButton>
+        <QuietButton onClick={() => (shown.data ? hide() : shown.mutate())}>
+          {shown.data ? 'Hide' : 'Show'} the values
+        </QuietButton>
       )}
       <Change owner={owner} label="Add a variable" />
     </div>
@@ -59,7 +63,11 @@ export function Variables({ title, note, owner, variables, version, reveal }: Va
           {
             title: 'Value',
             cell: (one) =>
-              valueOf(one) === undefined ? <span className="muted">hidden</span> : <code>{printable(valueOf(one) ?? '')}</code>,
+              valueOf(one) === undefined ? (
+                <span className="muted">hidden</span>
+              ) : (
+                <code>{printable(valueOf(one) ?? '')}</code>
+              ),
           },
           { title: 'Origin', kind: 'detail', cell: ({ origin }) => <span className="muted">{origin}</span> },
           {
@@ -69,7 +77,12 @@ export function Variables({ title, note, owner, variables, version, reveal }: Va
               <>
                 {one.allows && <Change owner={owner} label="Change" name={one.name} value={valueOf(one)} />}
                 {one.allows === 'removal' && (
-                  <Action label="Remove" look="danger" title={`Remove ${one.name}`} {...changeOf(owner, one.name, null)} />
+                  <Action
+                    label="Remove"
+                    look="danger"
+                    title={`Remove ${one.name}`}
+                    {...changeOf(owner, one.name, null)}
+                  />
                 )}
               </>
             ),
@@ -98,7 +111,17 @@ function changeOf({ stack, service }: Owner, name: string, value: string | null)
       } as const);
 }
 
-function Change({ owner, label, name, value }: { owner: Owner; label: string; name?: string; value?: string | undefined }) {
+function Change({
+  owner,
+  label,
+  name,
+  value,
+}: {
+  owner: Owner;
+  label: string;
+  name?: string;
+  value?: string | undefined;
+}) {
   const { values, bind, reset } = useFields({ name: name ?? '', value: value ?? '' });
   const [isEmptyMeant, setEmptyMeant] = useState(false);
   const isEmpty = values.value === '';
@@ -122,7 +145,9 @@ function Change({ owner, label, name, value }: { owner: Owner; label: string; na
         placeholder={name !== undefined && value === undefined ? 'The new value. The current one is hidden' : undefined}
         {...bind('value')}
       />
-      {isEmpty && value !== '' && <CheckField label="Set it to an empty text" checked={isEmptyMeant} onChange={setEmptyMeant} />}
+      {isEmpty && value !== '' && (
+        <CheckField label="Set it to an empty text" checked={isEmptyMeant} onChange={setEmptyMeant} />
+      )}
     </Action>
   );
 }

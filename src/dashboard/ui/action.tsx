@@ -1,6 +1,6 @@
 // The one way in which the dashboard changes something.
-// Guarantees: nothing is written before the person has seen the difference and confirmed it. Host access is granted only for the
-// requests that were shown. An action that the person's roles do not allow is not offered.
+// Guarantees: nothing is written before the person has seen the difference and confirmed it. Host access is granted
+// only for the requests that were shown. An action that the person's roles do not allow is not offered.
 import { useMutation, useQuery } from '@tanstack/react-query';
 import { type ReactNode, useEffect, useId, useRef, useState } from 'react';
 import { call, RequestError } from '#dashboard/api/client.ts';
@@ -55,7 +55,13 @@ export function Action<N extends OperationName>(props: ActionProps<N>) {
   };
   return (
     <>
-      <button type="button" className={props.look} aria-haspopup="dialog" disabled={props.isDisabled && !isOpen} onClick={open}>
+      <button
+        type="button"
+        className={props.look}
+        aria-haspopup="dialog"
+        disabled={props.isDisabled && !isOpen}
+        onClick={open}
+      >
         {props.label}
       </button>
       {isOpen && <Confirmation {...props} onClose={close} />}
@@ -66,10 +72,16 @@ export function Action<N extends OperationName>(props: ActionProps<N>) {
 /** Operations that write several records report the failure of each in their result. */
 function checkWritten(result: unknown): void {
   const records = (Array.isArray(result) ? result : []) as Partial<ResultOf<'applyDocuments'>[number]>[];
-  const failures = records.flatMap(({ error, id, kind }) => (error ? [{ ...error, message: `${kind}/${id}: ${error.message}` }] : []));
+  const failures = records.flatMap(({ error, id, kind }) =>
+    error ? [{ ...error, message: `${kind}/${id}: ${error.message}` }] : [],
+  );
   const advice = failures[0]?.next;
   if (failures.length > 0)
-    throw new RequestError({ status: 409, detail: failures.map(({ message }) => message).join('\n'), ...(advice && { advice }) });
+    throw new RequestError({
+      status: 409,
+      detail: failures.map(({ message }) => message).join('\n'),
+      ...(advice && { advice }),
+    });
 }
 
 function useConfirmation<N extends OperationName>({ operation, input, isIncomplete, onProgress }: ActionProps<N>) {
@@ -86,7 +98,9 @@ function useConfirmation<N extends OperationName>({ operation, input, isIncomple
     },
     onSettled: () => noteChanges(),
   });
-  const dryRun = useDryRun(operation, isIncomplete ? undefined : input, { isWriting: change.isPending || change.isSuccess });
+  const dryRun = useDryRun(operation, isIncomplete ? undefined : input, {
+    isWriting: change.isPending || change.isSuccess,
+  });
   const needed = change.error instanceof RequestError ? change.error.problem.grant_needed : undefined;
   const requests = (needed?.requests as AccessRequest[] | undefined) ?? dryRun?.preview?.host_access ?? [];
   const mayGrant = useMay('addGrant') && needed?.may_grant !== false;
@@ -97,7 +111,10 @@ function useConfirmation<N extends OperationName>({ operation, input, isIncomple
   return { dryRun, change, requests, values, isAsked, isExplained: isAsked && needed !== undefined };
 }
 
-/** Reads the environment variables of these requests, by their id: one such as LD_PRELOAD decides what executes. Undefined if they have none. */
+/**
+ * Reads the environment variables of these requests, by their id: one such as LD_PRELOAD decides what executes.
+ * Undefined if they have none.
+ */
 function useValues(requests: readonly AccessRequest[], isRefused: boolean) {
   const uses = requests.flatMap(({ executes, id, stack }) =>
     (executes.run?.secrets ?? []).flatMap((use) => (use.variables ? { ...use, id, stack } : [])),
@@ -109,7 +126,9 @@ function useValues(requests: readonly AccessRequest[], isRefused: boolean) {
       const lines: { id: string; line: string }[] = [];
       for (const { id, name, stack, variables = {}, version } of uses) {
         const { value } = await call('showSecret', { name, stack, version });
-        const all = new Map<string, string>(JSON.parse(new TextDecoder().decode(Uint8Array.from(atob(value), (one) => one.charCodeAt(0)))));
+        const all = new Map<string, string>(
+          JSON.parse(new TextDecoder().decode(Uint8Array.from(atob(value), (one) => one.charCodeAt(0)))),
+        );
         lines.push(...Object.keys(variables).map((one) => ({ id, line: `${one}=${JSON.stringify(all.get(one))}` })));
       }
       return lines;
@@ -147,13 +166,16 @@ function Requests({
         <HostAccess key={request.id} request={request} variables={linesOf(request)} />
       ))}
       {values?.error && isExplained && <Failure error={values.error} />}
-      {values?.error && !isExplained && <p>Select {label} to see its environment variables. You grant the access after that.</p>}
+      {values?.error && !isExplained && (
+        <p>Select {label} to see its environment variables. You grant the access after that.</p>
+      )}
     </>
   );
 }
 
 function Confirmation<N extends OperationName>(props: ActionProps<N>) {
-  const { label, title, changes, command, look, isIncomplete, children, showError, showResult, onDone, onClose } = props;
+  const { label, title, changes, command, look, isIncomplete, children, showError, showResult, onDone, onClose } =
+    props;
   const { dryRun, change, requests, values, isAsked, isExplained } = useConfirmation(props);
   const [agreed, setAgreed] = useState('');
   const dialog = useRef<HTMLDialogElement>(null);
@@ -168,7 +190,12 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
     onDone?.(result);
   };
   return (
-    <dialog ref={dialog} aria-labelledby={titleId} onClose={onClose} onCancel={(event) => change.isPending && event.preventDefault()}>
+    <dialog
+      ref={dialog}
+      aria-labelledby={titleId}
+      onClose={onClose}
+      onCancel={(event) => change.isPending && event.preventDefault()}
+    >
       <form
         onSubmit={(event) => {
           event.preventDefault();
@@ -190,7 +217,11 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
             <Requests label={label} requests={requests} values={values} isExplained={isExplained} />
             {ids.length > 0 && (
               <label className="row">
-                <input type="checkbox" checked={isAgreed} onChange={({ target }) => setAgreed(target.checked ? ids.join() : '')} />
+                <input
+                  type="checkbox"
+                  checked={isAgreed}
+                  onChange={({ target }) => setAgreed(target.checked ? ids.join() : '')}
+                />
                 Grant this host access
               </label>
             )}

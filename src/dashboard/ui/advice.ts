@@ -1,5 +1,6 @@
 // Maps the commands in advice and errors to the dashboard: to a page, or to an action that pages/advice.tsx offers.
-// Guarantees: a text only chooses a row and plain names. No link leaves the dashboard, and none changes anything by itself.
+// Guarantees: a text only chooses a row and plain names. No link leaves the dashboard, and none changes anything by
+// itself.
 import type { InputOf, OperationName } from '#dashboard/api/types.ts';
 
 /** An operation that does what a command does. `note`: its effect, for the confirmation. */
@@ -16,8 +17,15 @@ export interface Lookup {
   columns: readonly string[];
 }
 
-/** The words of a command, where `*` is an argument; the text of its link; and the address or action. `$1` is the first argument. */
-type Row = readonly [words: string, label: string, target: string | ((first: string, second: string, third: string) => Remedy | Lookup)];
+/**
+ * The words of a command, where `*` is an argument; the text of its link; and the address or action. `$1` is the first
+ * argument.
+ */
+type Row = readonly [
+  words: string,
+  label: string,
+  target: string | ((first: string, second: string, third: string) => Remedy | Lookup),
+];
 
 function run<N extends OperationName>(operation: N, input: InputOf<N>, note: string): Remedy {
   return { operation, input, note };
@@ -151,7 +159,8 @@ export function findAdvice(text: string): Found | undefined {
     const [command, ...names] = pattern.exec(text) ?? [];
     if (command === undefined || names.some((name) => name.includes('..'))) continue;
     const [, label, target] = row;
-    const fill = (template: string): string => template.replaceAll(/\$(\d)/g, (_, at: string) => names[Number(at) - 1] ?? '');
+    const fill = (template: string): string =>
+      template.replaceAll(/\$(\d)/g, (_, at: string) => names[Number(at) - 1] ?? '');
     const found = {
       command,
       names,
@@ -161,12 +170,18 @@ export function findAdvice(text: string): Found | undefined {
     if (typeof target !== 'string') return { ...found, remedy: target(...(names as [string, string, string])) };
     if (target === here) return found;
     // The overview lists the services and stacks.
-    return { ...found, href: names.some(isPlaceholder) ? (/^\/(nodes|jobs|databases|deploy)/.exec(target)?.[0] ?? '/') : fill(target) };
+    return {
+      ...found,
+      href: names.some(isPlaceholder) ? (/^\/(nodes|jobs|databases|deploy)/.exec(target)?.[0] ?? '/') : fill(target),
+    };
   }
   return undefined;
 }
 
-/** Returns the link for each part of `splitCode` that has one. `isReported`: a node may have written it, so it leads to no action. */
+/**
+ * Returns the link for each part of `splitCode` that has one. `isReported`: a node may have written it, so it leads to
+ * no action.
+ */
 export function linksOf(parts: readonly string[], isReported = false): (Found | undefined)[] {
   return parts.map((part, at) => {
     const isForMachine = /^ on the nodes?\b/.test(parts[at + 1] ?? '');

@@ -88,7 +88,8 @@ export function splitChanges(changes: Preview['changes']): { own: Change[]; inte
       continue;
     }
     own.push({ subject, action, summary, notes, differences: differences.filter(({ path }) => !paths.includes(path)) });
-    if (paths.length > 0) internal.push({ subject, action, differences: differences.filter(({ path }) => paths.includes(path)) });
+    if (paths.length > 0)
+      internal.push({ subject, action, differences: differences.filter(({ path }) => paths.includes(path)) });
   }
   return { own, internal: internal.filter(({ action }) => action !== 'unchanged') };
 }
@@ -112,14 +113,23 @@ export function Planned({ preview: { changes, actions, blocked, warnings = [] } 
       {actions.length > 0 && (
         <details>
           <summary>The controller then takes {count(actions.length, 'step')}</summary>
-          <Output label="Steps" text={actions.map(({ key, reason }) => `${key.split('/').slice(-3).join('/')}: ${reason}`).join('\n')} />
+          <Output
+            label="Steps"
+            text={actions.map(({ key, reason }) => `${key.split('/').slice(-3).join('/')}: ${reason}`).join('\n')}
+          />
         </details>
       )}
     </>
   );
 }
 
-export function HostAccess({ request, variables = [] }: { request: AccessRequest; variables?: readonly string[] | undefined }) {
+export function HostAccess({
+  request,
+  variables = [],
+}: {
+  request: AccessRequest;
+  variables?: readonly string[] | undefined;
+}) {
   const { service, access, granted, executes, placement, secrets = [] } = request;
   return (
     <Notice tone="warn" title={`${service} asks for access to the machines that run it`}>
@@ -131,7 +141,9 @@ export function HostAccess({ request, variables = [] }: { request: AccessRequest
         ))}
       </ul>
       {request.later_revisions && <p>The grant holds for every image and command that a deployer chooses later.</p>}
-      {request.is_stored && <p>What it executes comes from the store, and another person may have written it. Check it first.</p>}
+      {request.is_stored && (
+        <p>What it executes comes from the store, and another person may have written it. Check it first.</p>
+      )}
       {secrets.map(({ name, version, created_by: author = 'an unknown user' }) => (
         <p key={`${name} ${version}`}>
           It gets the secret <code>{name}</code>, which {author} has set.

@@ -23,7 +23,12 @@ const look = [
     '&.cm-focused': { outline: 'none' },
     '.cm-scroller': { fontFamily: 'var(--mono)', lineHeight: '1.7' },
     '.cm-content': { caretColor: 'var(--ink)' },
-    '.cm-gutters': { background: 'var(--surface)', color: 'var(--muted)', border: 'none', borderRadius: 'var(--radius)' },
+    '.cm-gutters': {
+      background: 'var(--surface)',
+      color: 'var(--muted)',
+      border: 'none',
+      borderRadius: 'var(--radius)',
+    },
     '.cm-placeholder': { color: 'var(--muted)' },
     '.cm-tooltip, .cm-panels, .cm-textfield, .cm-button': panel,
     '.cm-lintRange-error': { ...underline('--bad'), backgroundColor: 'color-mix(in srgb, var(--bad) 6%, transparent)' },
@@ -39,11 +44,20 @@ const look = [
   ),
 ];
 
-/** Replaces selected text with typed text. Chromium would keep its colour with an inline style, which the policy refuses. */
+/**
+ * Replaces selected text with typed text. Chromium would keep its colour with an inline style, which the policy
+ * refuses.
+ */
 function replaceSelection(event: InputEvent, view: EditorView): boolean {
   // Only Chromium has it.
   const selected = (view.root as Partial<Document>).getSelection?.();
-  if (event.inputType !== 'insertText' || event.data === null || !selected?.anchorNode || !selected.focusNode || selected.type !== 'Range')
+  if (
+    event.inputType !== 'insertText' ||
+    event.data === null ||
+    !selected?.anchorNode ||
+    !selected.focusNode ||
+    selected.type !== 'Range'
+  )
     return false;
   // The editor learns of a new selection a moment after the browser.
   if (view.state.selection.main.empty) {
@@ -86,7 +100,10 @@ export default function Code({ label, example = '', text, findings, onChange }: 
       EditorView.contentAttributes.of({ 'aria-label': label, tabindex: '0' }),
       EditorView.updateListener.of(({ docChanged, state }) => docChanged && report(state.doc.toString())),
       // The page takes dropped files.
-      EditorView.domEventHandlers({ beforeinput: replaceSelection, drop: ({ dataTransfer }) => (dataTransfer?.files.length ?? 0) > 0 }),
+      EditorView.domEventHandlers({
+        beforeinput: replaceSelection,
+        drop: ({ dataTransfer }) => (dataTransfer?.files.length ?? 0) > 0,
+      }),
     ];
     return new EditorView({ root, parent: root, doc: text, extensions });
   });
@@ -105,7 +122,12 @@ export default function Code({ label, example = '', text, findings, onChange }: 
     if (!view || marks === undefined) return;
     const diagnostics = (JSON.parse(marks) as Finding[]).map(({ effect, line, what, why }): Diagnostic => {
       const { from, text: content, to } = view.state.doc.line(Math.max(1, Math.min(line, view.state.doc.lines)));
-      return { from: from + Math.max(0, content.search(/\S/)), to, severity: severities[effect], message: `${what}: ${why}` };
+      return {
+        from: from + Math.max(0, content.search(/\S/)),
+        to,
+        severity: severities[effect],
+        message: `${what}: ${why}`,
+      };
     });
     view.dispatch(setDiagnostics(view.state, diagnostics));
   }, [marks]);

@@ -4,7 +4,9 @@ import { type Difference, rowsOf } from './differences.ts';
 
 const [one, two] = ['0a'.repeat(8), '1b'.repeat(8)];
 const linesOf = (...differences: Difference[]): string[] =>
-  rowsOf(differences).map(({ after = '', before = '', label, words }) => `${label}: ${words ?? `${before} → ${after}`}`);
+  rowsOf(differences).map(
+    ({ after = '', before = '', label, words }) => `${label}: ${words ?? `${before} → ${after}`}`,
+  );
 
 test('a fingerprint becomes words, or the values if the controller has added them', () => {
   const changed = (path: string) => ({ path: `$.run.secrets[0].${path}`, before: one, after: two });
@@ -22,11 +24,10 @@ test('a new service shows no version and no digest, but keeps a commit in its ta
     { name: 'compose.env.web', version: one, variables: { MODE: two } },
     { name: 'db', env: 'URL', version: two },
   ];
-  assert.deepEqual(linesOf({ path: '$.run', after: { image, pinned_image: `${image}@sha256:${one.repeat(4)}`, secrets } }), [
-    'environment variable MODE: added; the value is hidden',
-    'secret:  → db as URL',
-    `run.image:  → ${image}`,
-  ]);
+  assert.deepEqual(
+    linesOf({ path: '$.run', after: { image, pinned_image: `${image}@sha256:${one.repeat(4)}`, secrets } }),
+    ['environment variable MODE: added; the value is hidden', 'secret:  → db as URL', `run.image:  → ${image}`],
+  );
   const built = { path: '$.run.image', before: `sha256:${one.repeat(4)}`, after: `sha256:${two.repeat(4)}` };
   assert.deepEqual(linesOf(built), ['run.image: changed']);
 });

@@ -16,16 +16,22 @@ export interface Row {
   words?: string;
 }
 
-const isNested = (value: unknown): value is Record<string, unknown> | undefined => value === undefined || typeof value === 'object';
+const isNested = (value: unknown): value is Record<string, unknown> | undefined =>
+  value === undefined || typeof value === 'object';
 const verbOf = ({ after, before }: Omit<Difference, 'path'>): string =>
   before === undefined ? 'added' : after === undefined ? 'removed' : 'changed';
 
 /** Splits the parts of a record that have environment variables and secrets into their fields. */
 function split(difference: Difference): Difference[] {
   const { after, before, path } = difference;
-  if (!/^\$(\.run(\.env|\.secrets(\[\d+\](\.variables)?)?)?)?$/.test(path) || !isNested(before) || !isNested(after)) return [difference];
+  if (!/^\$(\.run(\.env|\.secrets(\[\d+\](\.variables)?)?)?)?$/.test(path) || !isNested(before) || !isNested(after))
+    return [difference];
   return Object.keys({ ...before, ...after }).flatMap((key) => {
-    const one = { path: path.endsWith('.secrets') ? `${path}[${key}]` : `${path}.${key}`, before: before?.[key], after: after?.[key] };
+    const one = {
+      path: path.endsWith('.secrets') ? `${path}[${key}]` : `${path}.${key}`,
+      before: before?.[key],
+      after: after?.[key],
+    };
     return JSON.stringify(one.before) === JSON.stringify(one.after) ? [] : split(one);
   });
 }
@@ -44,10 +50,14 @@ const withoutHashes = (value: unknown): string | undefined =>
 function fieldRow(difference: Difference): Row {
   const label = difference.path.replace(/^\$\.?/, '').replace(/^run\.pinned_image$/, 'image of the tag') || 'record';
   const [before, after] = [withoutHashes(difference.before), withoutHashes(difference.after)];
-  return before === after || (before ?? after) === '…' ? { label, words: verbOf(difference) } : { label, before, after };
+  return before === after || (before ?? after) === '…'
+    ? { label, words: verbOf(difference) }
+    : { label, before, after };
 }
 
-/** Returns the rows for one entry of `run.secrets`. `fields`: by their path in it, without its environment variables. */
+/**
+ * Returns the rows for one entry of `run.secrets`. `fields`: by their path in it, without its environment variables.
+ */
 function secretRows(fields: ReadonlyMap<string, Difference>, hasVariables: boolean): Row[] {
   const named = (side: 'before' | 'after'): string | undefined => {
     const [name, place] = [fields.get('name')?.[side], (fields.get('env') ?? fields.get('target'))?.[side]].map(textOf);
@@ -76,13 +86,15 @@ export function rowsOf(differences: readonly Difference[]): Row[] {
       entries.set(at, entry);
       if (name === undefined) entry.fields.set(field, one);
       else entry.hasVariables = true;
-      if (name !== undefined && !variables.has(name)) variables.set(name, { label, words: `${verbOf(one)}; the value is hidden` });
+      if (name !== undefined && !variables.has(name))
+        variables.set(name, { label, words: `${verbOf(one)}; the value is hidden` });
     } else if (name === undefined) others.push(fieldRow(one));
     else variables.set(name, { label, before: textOf(one.before), after: textOf(one.after) });
   }
   const secrets = [...entries.values()].flatMap(({ fields, hasVariables }) => secretRows(fields, hasVariables));
   // An entry that has only moved in the list is no change.
-  const unlessIn = (side: 'before' | 'after', text: string | undefined) => (secrets.some((one) => one[side] === text) ? undefined : text);
+  const unlessIn = (side: 'before' | 'after', text: string | undefined) =>
+    secrets.some((one) => one[side] === text) ? undefined : text;
   const changed = secrets.flatMap((one): Row[] => {
     if (one.label !== 'secret') return [one];
     const [before, after] = [unlessIn('after', one.before), unlessIn('before', one.after)];

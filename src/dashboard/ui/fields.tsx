@@ -19,7 +19,11 @@ export function useFields<Values extends Record<string, string>>(blank: Values) 
   return { values, bind, set, reset: () => setValues(blank) };
 }
 
-function Frame({ label, hint, children }: Labelled & { children: (ids: { id: string; 'aria-describedby'?: string }) => ReactNode }) {
+function Frame({
+  label,
+  hint,
+  children,
+}: Labelled & { children: (ids: { id: string; 'aria-describedby'?: string }) => ReactNode }) {
   const id = useId();
   return (
     <div className="field">
@@ -35,7 +39,10 @@ function Frame({ label, hint, children }: Labelled & { children: (ids: { id: str
 }
 
 /** Spread it into the field for the name of a record. */
-export const nameRule = { pattern: '[a-z0-9]([a-z0-9\\-]*[a-z0-9])?', title: 'Lower-case letters, digits and dashes' } as const;
+export const nameRule = {
+  pattern: '[a-z0-9]([a-z0-9\\-]*[a-z0-9])?',
+  title: 'Lower-case letters, digits and dashes',
+} as const;
 
 /** A spell checker may send the text to its vendor. */
 const verbatim = { autoComplete: 'off', autoCapitalize: 'off', spellCheck: false } as const;
@@ -55,7 +62,12 @@ export function SecretField(props: Labelled & ComponentProps<'input'>) {
 
 type Option = string | { value: string; label: string };
 
-export function SelectField({ label, hint, options, ...select }: Labelled & { options: readonly Option[] } & ComponentProps<'select'>) {
+export function SelectField({
+  label,
+  hint,
+  options,
+  ...select
+}: Labelled & { options: readonly Option[] } & ComponentProps<'select'>) {
   const items = options.map((one) => (typeof one === 'string' ? { value: one, label: one } : one));
   return (
     <Frame {...{ label, hint }}>
@@ -72,7 +84,15 @@ export function SelectField({ label, hint, options, ...select }: Labelled & { op
   );
 }
 
-export function CheckField({ label, checked, onChange }: { label: string; checked: boolean; onChange: (checked: boolean) => void }) {
+export function CheckField({
+  label,
+  checked,
+  onChange,
+}: {
+  label: string;
+  checked: boolean;
+  onChange: (checked: boolean) => void;
+}) {
   return (
     <label className="check">
       <input type="checkbox" checked={checked} onChange={({ target }) => onChange(target.checked)} />

@@ -45,7 +45,17 @@ export function Page({ title, parents = [], status, summary, actions, children }
   );
 }
 
-export function Section({ title, note, actions, children }: { title: string; note?: ReactNode; actions?: ReactNode; children: ReactNode }) {
+export function Section({
+  title,
+  note,
+  actions,
+  children,
+}: {
+  title: string;
+  note?: ReactNode;
+  actions?: ReactNode;
+  children: ReactNode;
+}) {
   const id = useId();
   return (
     <section aria-labelledby={id}>
@@ -133,8 +143,17 @@ export function Failure({ error }: { error: Error }) {
   );
 }
 
-/** The last answer, and a dialog in it, outlast a failure of the controller. Without a connection, the frame has the warning. */
-export function Loaded<T>({ query: { data, error }, children }: { query: UseQueryResult<T>; children: (data: T) => ReactNode }) {
+/**
+ * The last answer, and a dialog in it, outlast a failure of the controller. Without a connection, the frame has the
+ * warning.
+ */
+export function Loaded<T>({
+  query: { data, error },
+  children,
+}: {
+  query: UseQueryResult<T>;
+  children: (data: T) => ReactNode;
+}) {
   if (data === undefined) return error ? <Failure error={error} /> : <Loading />;
   const status = statusOf(error) ?? 0;
   return (

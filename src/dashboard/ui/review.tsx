@@ -23,7 +23,8 @@ const dryRuns: Partial<Record<OperationName, OperationName>> = {
   setStackVariables: 'setStackVariables',
 };
 
-const withoutAccess = 'The cluster may not read the repository yet, so it cannot show the services. Select Deploy to see what it needs';
+const withoutAccess =
+  'The cluster may not read the repository yet, so it cannot show the services. Select Deploy to see what it needs';
 const pauseMs = 600;
 const tones = { refused: 'bad', ignored: 'warn', warning: 'warn', note: 'idle' } as const;
 const fileNameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
@@ -40,11 +41,21 @@ export function useSettled(text: string): string {
 
 export type DryRun = NonNullable<ReturnType<typeof useDryRun>>;
 
-/** Runs the dry run of an operation; undefined if it has none, or without an input. `preview` is that of exactly this input. */
-export function useDryRun<N extends OperationName>(operation: N, input: InputOf<N> | undefined, dialog?: { isWriting: boolean }) {
+/**
+ * Runs the dry run of an operation; undefined if it has none, or without an input. `preview` is that of exactly this
+ * input.
+ */
+export function useDryRun<N extends OperationName>(
+  operation: N,
+  input: InputOf<N> | undefined,
+  dialog?: { isWriting: boolean },
+) {
   const name = dryRuns[operation];
   // Only a dialog shows the differences. Those of manifests have their values anyway.
-  const options = { ...(name === operation && { dryRun: true }), ...(dialog && name !== 'diffDocuments' && { showValues: true }) };
+  const options = {
+    ...(name === operation && { dryRun: true }),
+    ...(dialog && name !== 'diffDocuments' && { showValues: true }),
+  };
   const text = name && input ? JSON.stringify({ ...input, ...options }) : '';
   const settled = useSettled(text);
   const query = useQuery({
@@ -53,11 +64,15 @@ export function useDryRun<N extends OperationName>(operation: N, input: InputOf<
     async queryFn({ signal }) {
       const events: StackEvent[] = [];
       const onProgress = (event: StackEvent) => events.push(event);
-      const result = await call(name as 'diffStack', JSON.parse(settled), { signal, onProgress }).catch((error: Error) => error);
+      const result = await call(name as 'diffStack', JSON.parse(settled), { signal, onProgress }).catch(
+        (error: Error) => error,
+      );
       // The deployment creates the deploy key, and then says what the repository needs.
       if (result instanceof RequestError && result.problem.code === 'git_denied')
         return { events: [{ type: 'note', message: withoutAccess } satisfies StackEvent], outcome: undefined };
-      const outcome: Error | Preview | undefined = Array.isArray(result) ? events.find((one) => one.type === 'preview')?.preview : result;
+      const outcome: Error | Preview | undefined = Array.isArray(result)
+        ? events.find((one) => one.type === 'preview')?.preview
+        : result;
       return { events, outcome };
     },
     enabled: settled !== '' && !dialog?.isWriting,
@@ -71,13 +86,21 @@ export function useDryRun<N extends OperationName>(operation: N, input: InputOf<
   const isCurrent = settled === text && !query.isPlaceholderData && query.isFetchedAfterMount;
   const { events = [], outcome } = (isCurrent && query.data) || {};
   const preview = outcome instanceof Error ? undefined : outcome;
-  return { query, isCurrent, events, preview, hasPassed: isCurrent && !query.isFetching && !(outcome instanceof Error) };
+  return {
+    query,
+    isCurrent,
+    events,
+    preview,
+    hasPassed: isCurrent && !query.isFetching && !(outcome instanceof Error),
+  };
 }
 
 /** Returns the findings about a file; undefined while they are those of an earlier text. */
 export function findingsOf(dryRun: DryRun | undefined, path: string): Finding[] | undefined {
   if (dryRun?.isCurrent === false) return undefined;
-  return (dryRun?.events ?? []).filter((one): one is Finding => one.type === 'finding' && fileNameOf(one.file) === fileNameOf(path));
+  return (dryRun?.events ?? []).filter(
+    (one): one is Finding => one.type === 'finding' && fileNameOf(one.file) === fileNameOf(path),
+  );
 }
 
 /** The findings, warnings and notes among the events; refusals first. */
@@ -107,7 +130,10 @@ export function Findings({ events }: { events: readonly StackEvent[] }) {
   );
 }
 
-/** The preview of a dry run or its refusal, and the findings. `isBrief`: without the keys that are only ignored or noted. */
+/**
+ * The preview of a dry run or its refusal, and the findings. `isBrief`: without the keys that are only ignored or
+ * noted.
+ */
 export function Outcome({
   dryRun: { query, isCurrent },
   isBrief,
@@ -129,7 +155,10 @@ export function Outcome({
   );
 }
 
-/** Beside an editor: the changed records, and the host access that they need. `empty` and `hint`: while there is nothing to check. */
+/**
+ * Beside an editor: the changed records, and the host access that they need. `empty` and `hint`: while there is nothing
+ * to check.
+ */
 export function Review({ dryRun, empty, hint }: { dryRun: DryRun | undefined; empty: string; hint: string }) {
   const summary = ({ changes, host_access: requests }: Preview) => (
     <>
@@ -141,5 +170,9 @@ export function Review({ dryRun, empty, hint }: { dryRun: DryRun | undefined; em
       ))}
     </>
   );
-  return <Section title="Review">{dryRun ? <Outcome dryRun={dryRun}>{summary}</Outcome> : <Empty title={empty}>{hint}</Empty>}</Section>;
+  return (
+    <Section title="Review">
+      {dryRun ? <Outcome dryRun={dryRun}>{summary}</Outcome> : <Empty title={empty}>{hint}</Empty>}
+    </Section>
+  );
 }

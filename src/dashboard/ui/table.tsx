@@ -42,7 +42,8 @@ export function Table<Row>({ label, rows, columns, keyOf, textOf, empty, first =
   const [limit, setLimit] = useState(first);
   if (rows.length === 0) return empty ?? <Empty title={`No ${label}`} />;
   const words = search.toLowerCase().split(' ');
-  const found = textOf && search ? rows.filter((row) => words.every((word) => textOf(row).toLowerCase().includes(word))) : rows;
+  const found =
+    textOf && search ? rows.filter((row) => words.every((word) => textOf(row).toLowerCase().includes(word))) : rows;
   return (
     <div className="card table">
       {textOf && (rows.length > searchFrom || search !== '') && (

@@ -51,7 +51,9 @@ export function Time({ at }: { at: string | undefined }) {
 
 /** A command line with these arguments, quoted for a shell. */
 export function ctl(...words: readonly (string | number)[]): string {
-  const quoted = words.map(String).map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`));
+  const quoted = words
+    .map(String)
+    .map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`));
   return ['photoncloud-ctl', ...quoted].join(' ');
 }
 
@@ -82,7 +84,10 @@ export function Command({ text }: { text: string }) {
 
 interface SentenceProps {
   text: string;
-  /** The controller has written it, so its commands become links. A message can have the words of an app or a node, and gets none. */
+  /**
+   * The controller has written it, so its commands become links. A message can have the words of an app or a node, and
+   * gets none.
+   */
   isAdvice?: boolean;
   /** A node may have written a part of the advice. */
   isReported?: boolean | undefined;
@@ -132,7 +137,9 @@ export function Paragraph({ className, ...sentence }: SentenceProps & { classNam
 /** Without the sequences that colour a terminal, and without characters that hide or reorder text. */
 export function printable(text: string): string {
   // oxlint-disable-next-line no-control-regex
-  return text.replaceAll(/\u001b\[[0-9;?]*[ -/]*[@-~]|\r$/gm, '').replaceAll(/[^\P{Cc}\t\n]|\p{Bidi_Control}/gu, '\ufffd');
+  return text
+    .replaceAll(/\u001b\[[0-9;?]*[ -/]*[@-~]|\r$/gm, '')
+    .replaceAll(/[^\P{Cc}\t\n]|\p{Bidi_Control}/gu, '\ufffd');
 }
 
 /** What a program wrote. */

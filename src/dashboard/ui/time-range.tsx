@@ -2,7 +2,10 @@
 import { Fragment, useState } from 'react';
 import { useSearchParams } from 'wouter';
 
-/** As operations take it: `since` is a duration before now, such as `24h`, or a time. Without `until`, the range ends now. */
+/**
+ * As operations take it: `since` is a duration before now, such as `24h`, or a time. Without `until`, the range ends
+ * now.
+ */
 export interface TimeRange {
   since?: string;
   until?: string;
@@ -16,12 +19,18 @@ const presets: Readonly<Record<string, string>> = {
   '30d': 'Last 30 days',
 };
 
-/** Returns the range in the address, and a function that changes it. `fallback`: the `since` of an address without a range. */
+/**
+ * Returns the range in the address, and a function that changes it. `fallback`: the `since` of an address without a
+ * range.
+ */
 export function useTimeRange(fallback?: string): [TimeRange, (range: TimeRange) => void] {
   const [search, setSearch] = useSearchParams();
   const [since, until] = [search.get('since') || fallback, search.get('until')];
   const others = [...search].filter(([name]) => name !== 'since' && name !== 'until');
-  return [{ ...(since && { since }), ...(until && { until }) }, (range) => setSearch([...others, ...Object.entries(range)])];
+  return [
+    { ...(since && { since }), ...(until && { until }) },
+    (range) => setSearch([...others, ...Object.entries(range)]),
+  ];
 }
 
 /** Converts a time to the value of a `datetime-local` input; empty for anything else. */
@@ -32,7 +41,9 @@ export function localValue(time = '', hasSeconds = false): string {
     : new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, hasSeconds ? 19 : 16);
 }
 
-/** Changes the range in the address. Without a `fallback` it also offers no range at all, under the name `unlimited`. */
+/**
+ * Changes the range in the address. Without a `fallback` it also offers no range at all, under the name `unlimited`.
+ */
 export function TimeRangePicker({ fallback, unlimited = 'Any time' }: { fallback?: string; unlimited?: string }) {
   const [{ since = '', until }, setRange] = useTimeRange(fallback);
   const [isChoosing, setChoosing] = useState(false);
@@ -51,7 +62,11 @@ export function TimeRangePicker({ fallback, unlimited = 'Any time' }: { fallback
         setChoosing(false);
       }}
     >
-      <select aria-label="Time range" value={isCustom ? 'custom' : since} onChange={({ target }) => choose(target.value)}>
+      <select
+        aria-label="Time range"
+        value={isCustom ? 'custom' : since}
+        onChange={({ target }) => choose(target.value)}
+      >
         {fallback === undefined && <option value="">{unlimited}</option>}
         {Object.entries(presets).map(([value, label]) => (
           <option key={value} value={value}>

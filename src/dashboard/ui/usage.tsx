@@ -5,7 +5,8 @@ import { bytesText } from '#model/core/bytes.ts';
 export const unknown = <span className="muted">–</span>;
 
 export const units = {
-  cpu_millicores: (amount: number): string => `${Number((amount / 1000).toPrecision(3))} ${amount === 1000 ? 'core' : 'cores'}`,
+  cpu_millicores: (amount: number): string =>
+    `${Number((amount / 1000).toPrecision(3))} ${amount === 1000 ? 'core' : 'cores'}`,
   memory_bytes: (amount: number): string => bytesText(Math.round(amount)),
 };
 
@@ -19,7 +20,12 @@ export function Meter({ label, share }: { label: string; share: number | undefin
   const percent = Math.round(share * 100);
   return (
     <span className="meter">
-      <span role="meter" aria-label={label} aria-valuenow={Math.min(100, percent)} className={percent >= 90 ? 'warn' : undefined}>
+      <span
+        role="meter"
+        aria-label={label}
+        aria-valuenow={Math.min(100, percent)}
+        className={percent >= 90 ? 'warn' : undefined}
+      >
         <i style={{ width: `${Math.min(100, percent)}%` }} />
       </span>
       {percent}%

@@ -1,5 +1,7 @@
-// The recovery key, and the file of a backup: `age` around gzip and an HMAC of it. Its first line has the keys, the others the store.
-// Guarantees: nothing of a file is used before all of it is authenticated. No error contains a part of the recovery key.
+// The recovery key, and the file of a backup: `age` around gzip and an HMAC of it. Its first line has the keys, the
+// others the store.
+// Guarantees: nothing of a file is used before all of it is authenticated. No error contains a part of the recovery
+// key.
 import { createHmac, hkdfSync, timingSafeEqual } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { Readable } from 'node:stream';
@@ -26,7 +28,10 @@ export interface BackupHead {
   master_keys: string[];
   /** `[backup]` of that machine's controller. */
   settings?: object;
-  /** The WireGuard mesh. `address`: of that machine, for a new one that restores. `nodes`: the addresses of all, by machine id. */
+  /**
+   * The WireGuard mesh. `address`: of that machine, for a new one that restores. `nodes`: the addresses of all, by
+   * machine id.
+   */
   wireguard?: { range: string; address: string; nodes: Record<string, string> };
 }
 
@@ -38,7 +43,8 @@ export interface OpenedBackup {
 }
 
 const macBytes = 32;
-const macWith = ({ macKey }: BackupKeys): ReturnType<typeof createHmac> => createHmac('sha256', Buffer.from(macKey, 'hex'));
+const macWith = ({ macKey }: BackupKeys): ReturnType<typeof createHmac> =>
+  createHmac('sha256', Buffer.from(macKey, 'hex'));
 
 async function keysOf(recoveryKey: string): Promise<BackupKeys> {
   const macKey = Buffer.from(hkdfSync('sha256', recoveryKey, '', 'photoncloud backup', macBytes)).toString('hex');
@@ -68,7 +74,12 @@ The recovery key, shown only this once. Keep it outside of the cluster: no backu
 `;
 
 /** Writes the file completely or not at all. No plaintext reaches the disk. */
-export async function writeBackupFile(path: string, keys: BackupKeys, head: BackupHead, store: AsyncIterable<string>): Promise<void> {
+export async function writeBackupFile(
+  path: string,
+  keys: BackupKeys,
+  head: BackupHead,
+  store: AsyncIterable<string>,
+): Promise<void> {
   async function* lines(): AsyncGenerator<string> {
     yield `${JSON.stringify(head)}\n`;
     yield* store;
@@ -86,7 +97,9 @@ export async function writeBackupFile(path: string, keys: BackupKeys, head: Back
   await writeWhole(path, await encrypter.encrypt(ReadableStream.from(authenticated())));
 }
 
-/** Decrypts a backup. `keyText` contains the recovery key, as does a file of `age-keygen`. Throws `invalid_argument`. */
+/**
+ * Decrypts a backup. `keyText` contains the recovery key, as does a file of `age-keygen`. Throws `invalid_argument`.
+ */
 export async function openBackupFile(encrypted: Buffer, where: string, keyText: string): Promise<OpenedBackup> {
   const recoveryKey = /AGE-SECRET-KEY-1[0-9A-Z]+/.exec(keyText.toUpperCase())?.[0] ?? '';
   const keys = await keysOf(recoveryKey).catch(() => {
@@ -100,15 +113,22 @@ export async function openBackupFile(encrypted: Buffer, where: string, keyText: 
   decrypter.addIdentity(recoveryKey);
   const plain = await decrypter.decrypt(encrypted).catch((thrown: unknown) => {
     throw String(thrown).includes('no identity matched')
-      ? refused('this recovery key does not decrypt the file', 'Use the key that the cluster had at the time of the backup')
+      ? refused(
+          'this recovery key does not decrypt the file',
+          'Use the key that the cluster had at the time of the backup',
+        )
       : refused('the file was changed, is incomplete, or is no backup', 'Use another copy');
   });
   const [packed, mac] = [plain.subarray(0, -macBytes), plain.subarray(-macBytes)];
   if (mac.length < macBytes || !timingSafeEqual(mac, macWith(keys).update(packed).digest()))
-    throw refused('the file is forged: no controller of this cluster has written it', 'Use another copy, and check where this one is from');
+    throw refused(
+      'the file is forged: no controller of this cluster has written it',
+      'Use another copy, and check where this one is from',
+    );
   const text = gunzipSync(packed);
   const end = text.indexOf('\n');
   const head = JSON.parse(text.toString('utf8', 0, end)) as BackupHead;
-  if (isUnsupportedFormat(head.photoncloud_backup)) throw formatError('invalid_argument', 'the backup', head.photoncloud_backup, where);
+  if (isUnsupportedFormat(head.photoncloud_backup))
+    throw formatError('invalid_argument', 'the backup', head.photoncloud_backup, where);
   return { head, store: text.subarray(end + 1), keys };
 }

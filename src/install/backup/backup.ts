@@ -1,4 +1,5 @@
-// cluster backup and cluster recovery-key. Both need the CA directory: they use the given one, or that of a controller, as root.
+// cluster backup and cluster recovery-key. Both need the CA directory: they use the given one, or that of a controller,
+// as root.
 // Guarantees: the recovery key is only printed. Controllers get what `BackupKeys` has, as input.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
@@ -27,19 +28,28 @@ export interface CaPlace {
   env: NodeJS.ProcessEnv;
 }
 
-/** Writes a backup to a file, and with `target` also saves it there. `read_command` then prints it without the cluster. */
+/**
+ * Writes a backup to a file, and with `target` also saves it there. `read_command` then prints it without the cluster.
+ */
 export async function backUp(
   context: InstallContext,
   asked: { file: string | undefined; target: string | undefined },
   place: CaPlace,
 ): Promise<{ file: string; target?: string | undefined; read_command?: string }> {
   const { file = backupName(context.clusterId, context.clock.now()), target } = asked;
-  const command = await (place.ca ? writeAndSend(context, file, place.ca, target) : fetchBackup(context, file, place, target));
+  const command = await (place.ca
+    ? writeAndSend(context, file, place.ca, target)
+    : fetchBackup(context, file, place, target));
   return { file, ...(command !== undefined && { target, read_command: command }) };
 }
 
 /** Writes the backup. With a target, also sends it, and returns the command that reads the file there. */
-async function writeAndSend(context: InstallContext, file: string, ca: CaSource, target?: string): Promise<string | undefined> {
+async function writeAndSend(
+  context: InstallContext,
+  file: string,
+  ca: CaSource,
+  target?: string,
+): Promise<string | undefined> {
   return asAdministrator(context, ca, async ({ admin }) => {
     if (!admin) throw noAccess(context.endpoints);
     if (target !== undefined) await readValid(admin, 'backup-target', [target]);
@@ -59,7 +69,8 @@ async function controllerNodes(context: InstallContext): Promise<[Node, ...Node[
   const apis = (await readRecords(context, 'controller')).flatMap(({ api }) => api);
   const nodes: Node[] = [];
   for (const node of await verifiedNodes(context))
-    if (apis.some((api) => new URL(api).hostname === node.ip)) nodes[(await isOwnAddress(node.ip)) ? 'unshift' : 'push'](node);
+    if (apis.some((api) => new URL(api).hostname === node.ip))
+      nodes[(await isOwnAddress(node.ip)) ? 'unshift' : 'push'](node);
   const [first, ...others] = nodes;
   if (first) return [first, ...others];
   throw new PhotonError('not_found', 'no node runs a controller', {
@@ -67,7 +78,12 @@ async function controllerNodes(context: InstallContext): Promise<[Node, ...Node[
   });
 }
 
-async function fetchBackup(context: InstallContext, file: string, { env, sshUser }: CaPlace, target?: string): Promise<string | undefined> {
+async function fetchBackup(
+  context: InstallContext,
+  file: string,
+  { env, sshUser }: CaPlace,
+  target?: string,
+): Promise<string | undefined> {
   const [node] = await controllerNodes(context);
   const shell = await openNodeShell({ ...context, env }, node, sshUser);
   try {
@@ -94,7 +110,9 @@ export async function replaceRecoveryKey(
   const shells: RootShell[] = [];
   try {
     if (ca) await saveBackupKeys(ca.dir, keys);
-    else for (const node of await controllerNodes(context)) shells.push(await openNodeShell({ ...context, env }, node, sshUser));
+    else
+      for (const node of await controllerNodes(context))
+        shells.push(await openNodeShell({ ...context, env }, node, sshUser));
     // First, because one controller may get the key although the next one fails.
     show({ recovery_key: recoveryKey, recipient: keys.recipient });
     for (const shell of shells) await shell.run('photoncloud-ctl machine save-backup-keys', backupKeysText(keys));

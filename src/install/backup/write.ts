@@ -43,7 +43,12 @@ export async function connectAndWriteBackup(
   ca: CaSource,
   file: string,
 ): Promise<void> {
-  const reach = { clock: systemClock, clusterId, endpoints, connection: { endpoints, ...(caFile !== undefined && { caFile }) } };
+  const reach = {
+    clock: systemClock,
+    clusterId,
+    endpoints,
+    connection: { endpoints, ...(caFile !== undefined && { caFile }) },
+  };
   const { connection } = await findAdministrator(reach, ca);
   if (!connection) throw noAccess(endpoints);
   const store = openEtcd(connection);
@@ -60,7 +65,9 @@ export async function writeBackup(admin: Admin, ca: CaSource, file: string): Pro
   const generations = await loadAuthorities(ca.dir, ca.passphrase);
   const keys = await readBackupKeys(ca.dir);
   if (!keys)
-    throw new PhotonError('not_found', 'this cluster has no recovery key', { next: 'Create one: photoncloud-ctl cluster recovery-key' });
+    throw new PhotonError('not_found', 'this cluster has no recovery key', {
+      next: 'Create one: photoncloud-ctl cluster recovery-key',
+    });
   // A controller that was installed by hand has its settings elsewhere.
   const settings = await readTable(unitPrograms['photoncloud-controller'].settings).then(
     (table) => table['backup'] as object | undefined,
@@ -105,7 +112,10 @@ async function masterKeysAt(admin: Admin, { dir, passphrase }: CaSource, revisio
   const [record, ids] = [(await readMasterKeys(admin, revision))?.record, await files.ids()];
   const missing = record && keysInUse(record).find((id) => !isSealed(record, id) && !ids.includes(id));
   if (missing !== undefined)
-    throw new PhotonError('not_found', `lacks the master key ${missing}`, { where: dir, next: 'See: photoncloud-ctl status' });
+    throw new PhotonError('not_found', `lacks the master key ${missing}`, {
+      where: dir,
+      next: 'See: photoncloud-ctl status',
+    });
   const needed = record ? neededKeys(record).filter((id) => ids.includes(id)) : ids;
   return Promise.all(needed.map(async (id) => writeMasterKey(await files.read(id))));
 }

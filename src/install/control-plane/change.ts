@@ -1,6 +1,6 @@
 // control-plane add, sync, remove and list: changes the machines that run etcd and a controller, over SSH.
-// Guarantees: changes no machine before all were checked, and one at a time. Can be repeated. The CA's keys go only to members and to
-// machines that the operator names, as input of a step.
+// Guarantees: changes no machine before all were checked, and one at a time. Can be repeated. The CA's keys go only to
+// members and to machines that the operator names, as input of a step.
 import { createReadStream, existsSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -43,21 +43,33 @@ export interface ChangeOptions {
 const addressesOf = (members: readonly Member[]): string[] => members.map(({ ip }) => ip);
 
 export interface ControlPlane {
-  members: { ip: string; node_id: string | undefined; store: string; version: string | undefined; state: string; controller: string }[];
+  members: {
+    ip: string;
+    node_id: string | undefined;
+    store: string;
+    version: string | undefined;
+    state: string;
+    controller: string;
+  }[];
   /** Negative without a quorum. */
   tolerated_losses: number;
   /** Absent without a quorum. */
   single_points?: SinglePoint[];
 }
 
-/** Adds these machines, and updates all members. Returns undefined, and changes nothing, if a machine fails its checks. */
+/**
+ * Adds these machines, and updates all members. Returns undefined, and changes nothing, if a machine fails its checks.
+ */
 export async function addMembers(
   context: InstallContext & Destinations,
   names: readonly string[],
   options: ChangeOptions,
 ): Promise<ControlPlane | undefined> {
   if (options.etcd !== undefined && !existsSync(options.etcd))
-    throw new PhotonError('invalid_argument', 'this file does not exist', { where: options.etcd, expected: 'the program etcd' });
+    throw new PhotonError('invalid_argument', 'this file does not exist', {
+      where: options.etcd,
+      expected: 'the program etcd',
+    });
   const machines = new Machines(context, options.sshUser);
   const uploads: string[] = [];
   try {
@@ -79,7 +91,10 @@ export async function addMembers(
     const serving = options.ingress ? named : [];
     const ingress = await checkIngress(machines, serving, voters);
     const checked = await Promise.all(
-      [...moving, ...joining].map(async (ip) => ({ ...(await machines.step(ip, addressesOf(members), 'check', { isGiven })), ip })),
+      [...moving, ...joining].map(async (ip) => ({
+        ...(await machines.step(ip, addressesOf(members), 'check', { isGiven })),
+        ip,
+      })),
     );
     if (hasFailure(context, [...checked, ...ingress])) return undefined;
     const versions = checked.map(({ version }) => /^\d+\.\d+\.\d+$/.exec(version ?? '')?.[0] ?? '0.0.0');
@@ -101,9 +116,14 @@ export async function addMembers(
 
 /** Prints the troubles of machines, and returns whether one is a failure. */
 function hasFailure({ terminal }: InstallContext, checked: readonly { ip: string; troubles: Trouble[] }[]): boolean {
-  const troubles = checked.flatMap(({ ip, troubles }) => troubles.map((one) => ({ ...one, message: `${ip}: ${one.message}` })));
+  const troubles = checked.flatMap(({ ip, troubles }) =>
+    troubles.map((one) => ({ ...one, message: `${ip}: ${one.message}` })),
+  );
   // A machine's answer must not look like a failure of this program.
-  const results = troubles.map((one) => ({ ...one, result: one.result === 'warn' ? ('warn' as const) : ('fail' as const) }));
+  const results = troubles.map((one) => ({
+    ...one,
+    result: one.result === 'warn' ? ('warn' as const) : ('fail' as const),
+  }));
   if (!printTroubles(terminal, results)) return false;
   terminal.err('Nothing was changed.\n');
   return true;
@@ -113,14 +133,25 @@ function hasFailure({ terminal }: InstallContext, checked: readonly { ip: string
 async function readShared(machines: Machines, members: readonly string[]): Promise<Shared> {
   const all = await Promise.all(members.map((ip) => machines.step(ip, members, 'share', {})));
   const generations = Object.fromEntries(all.flatMap((shared) => Object.entries(shared.generations)));
-  const newestLast = all.flatMap((shared) => Object.entries(shared.others)).sort(([, a], [, b]) => a.changedMs - b.changedMs);
-  return { ...all.find(({ controller }) => controller !== undefined), generations, others: Object.fromEntries(newestLast) };
+  const newestLast = all
+    .flatMap((shared) => Object.entries(shared.others))
+    .sort(([, a], [, b]) => a.changedMs - b.changedMs);
+  return {
+    ...all.find(({ controller }) => controller !== undefined),
+    generations,
+    others: Object.fromEntries(newestLast),
+  };
 }
 
 /** Returns the members. After a failure, those that have joined still get their controllers. */
 async function joinAll(
   machines: Machines,
-  { isGiven, joining, shared, voters }: { voters: readonly string[]; joining: readonly string[]; shared: Shared; isGiven: boolean },
+  {
+    isGiven,
+    joining,
+    shared,
+    voters,
+  }: { voters: readonly string[]; joining: readonly string[]; shared: Shared; isGiven: boolean },
 ): Promise<string[]> {
   const members = [...voters];
   let failure: PhotonError | undefined;
@@ -172,7 +203,8 @@ export async function removeMachine(
     }
     machines.say(ip, "deleting its controller, its copy of the store and the CA's keys");
     try {
-      for (const file of await machines.step(ip, healthy, 'leave', { known })) machines.say(ip, `keeps ${file}, which has no known copy`);
+      for (const file of await machines.step(ip, healthy, 'leave', { known }))
+        machines.say(ip, `keeps ${file}, which has no known copy`);
     } catch (thrown) {
       machines.say(ip, `could not delete the CA's keys: ${asPhotonError(thrown).describe()}`);
       terminal.err(
@@ -209,11 +241,15 @@ async function report(context: InstallContext, running: readonly string[]): Prom
   });
 }
 
-/** Returns the members, each with the state of its store and its controller, and what would not survive the loss of a machine. */
+/**
+ * Returns the members, each with the state of its store and its controller, and what would not survive the loss of a
+ * machine.
+ */
 export async function readControlPlane(context: InstallContext): Promise<ControlPlane> {
   const members = await listMembers(context.connection);
   const tolerance = toleranceOf(members);
-  const [nodes, hosts] = tolerance < 0 ? [[], undefined] : await Promise.all([verifiedNodes(context), controllerHosts(context)]);
+  const [nodes, hosts] =
+    tolerance < 0 ? [[], undefined] : await Promise.all([verifiedNodes(context), controllerHosts(context)]);
   const rows = members.map(({ ip, isEmbedded, state, version }) => ({
     ip,
     node_id: nodes.find((node) => node.ip === ip)?.node_id,

@@ -21,11 +21,22 @@ export interface NewIngress {
 }
 
 /** Checks those of the machines that are nodes without the role. Changes nothing. */
-export async function checkIngress(machines: Machines, ips: readonly string[], members: readonly string[]): Promise<NewIngress[]> {
+export async function checkIngress(
+  machines: Machines,
+  ips: readonly string[],
+  members: readonly string[],
+): Promise<NewIngress[]> {
   const check = async (ip: string): Promise<NewIngress[]> => {
     const node = await machines.nodeAt(ip);
     if (!node || node.roles?.includes(ingressRole)) return [];
-    return [{ ...(await machines.step(ip, members, 'checkIngress', {})), ip, nodeId: node.node_id, shell: await machines.shell(ip) }];
+    return [
+      {
+        ...(await machines.step(ip, members, 'checkIngress', {})),
+        ip,
+        nodeId: node.node_id,
+        shell: await machines.shell(ip),
+      },
+    ];
   };
   return (await Promise.all([...new Set(ips)].map(check))).flat();
 }
@@ -42,7 +53,10 @@ export async function addIngress(
   }
   for (const change of await machines.step(ip, members, 'prepareIngress', {})) machines.say(ip, change);
   machines.say(ip, `adding the role ${ingressRole}: it opens the ports 80 and 443, and those of TCP and UDP routes`);
-  await changeRecord(context, 'node', [nodeId], (node) => ({ ...node, roles: [...new Set([...(node.roles ?? []), ingressRole])] }));
+  await changeRecord(context, 'node', [nodeId], (node) => ({
+    ...node,
+    roles: [...new Set([...(node.roles ?? []), ingressRole])],
+  }));
 }
 
 /** Waits until the node at this address serves routes. */

@@ -1,5 +1,6 @@
 // Finds the machines that the operator names, and runs steps on them.
-// Guarantees: reaches a member at the address that the store or the operator has named, never at one that a node only states.
+// Guarantees: reaches a member at the address that the store or the operator has named, never at one that a node only
+// states.
 // Callers must: call `close`.
 import { isIPv4 } from 'node:net';
 import { PhotonError } from '#model/core/errors.ts';
@@ -15,7 +16,9 @@ import type { InstallContext } from '#install/context.ts';
 /** However the move ends, systemd then starts the store that is complete, and the controller. */
 const asMoveUnit = [
   'systemd-run --quiet --wait --pipe --collect --unit=photoncloud-move --setenv=HOME=/root',
-  ...['chainfire', 'etcd', 'controller'].map((name) => `--property='ExecStopPost=-systemctl start --no-block photoncloud-${name}'`),
+  ...['chainfire', 'etcd', 'controller'].map(
+    (name) => `--property='ExecStopPost=-systemctl start --no-block photoncloud-${name}'`,
+  ),
 ].join(' ');
 
 export class Machines {
@@ -76,7 +79,14 @@ export class Machines {
     input: Parameters<Steps[Name]>[1],
   ): Promise<Awaited<ReturnType<Steps[Name]>>> {
     const shell = await this.shell(ip);
-    const flags = ['--config', '/dev/null', '--cluster', this.#context.clusterId, '--endpoints', members.map(clientUrl).join()];
+    const flags = [
+      '--config',
+      '/dev/null',
+      '--cluster',
+      this.#context.clusterId,
+      '--endpoints',
+      members.map(clientUrl).join(),
+    ];
     // A step of an interrupted command may still run. Other users must not open its lock.
     const lock = '/run/photoncloud-control-plane.lock';
     const command = `flock ${lock} ${installPaths.current}/photoncloud-ctl ${flags.map(quote).join(' ')} control-plane step`;

@@ -35,18 +35,23 @@ export interface Shared {
 }
 
 export async function readControllerFile(): Promise<ControllerFile | undefined> {
-  return existsSync(controller.settings) ? ((await readTable(controller.settings)) as unknown as ControllerFile) : undefined;
+  return existsSync(controller.settings)
+    ? ((await readTable(controller.settings)) as unknown as ControllerFile)
+    : undefined;
 }
 
 export async function findPassphraseFile(): Promise<string | undefined> {
-  return (await readControllerFile())?.api?.passphrase_file ?? (existsSync(passphraseFile) ? passphraseFile : undefined);
+  return (
+    (await readControllerFile())?.api?.passphrase_file ?? (existsSync(passphraseFile) ? passphraseFile : undefined)
+  );
 }
 
 export async function readShared(): Promise<Shared> {
   const passphrase = await readPassphrase({}, await findPassphraseFile());
   const generations: Shared['generations'] = {};
   for (const { issuing } of await loadAuthorities(installPaths.ca, passphrase)) {
-    const read = async (name: string) => [name, await readFile(join(installPaths.ca, issuing.caId, name), 'utf8')] as const;
+    const read = async (name: string) =>
+      [name, await readFile(join(installPaths.ca, issuing.caId, name), 'utf8')] as const;
     generations[issuing.caId] = Object.fromEntries(await Promise.all(Object.values(authorityFiles).map(read)));
   }
   const others: Shared['others'] = {};
@@ -66,7 +71,10 @@ export async function readShared(): Promise<Shared> {
 export const incomingKeys = join(installPaths.settings, 'ca.new');
 
 /** Returns the entries of the CA directory. */
-export const namesIn = ({ generations, others }: Shared): string[] => [...Object.keys(generations), ...Object.keys(others)];
+export const namesIn = ({ generations, others }: Shared): string[] => [
+  ...Object.keys(generations),
+  ...Object.keys(others),
+];
 export const isPlainName = (name: string): boolean => /^\w[\w.-]*$/.test(name);
 
 /** Adds the generations that this machine lacks, and replaces the other files. */
@@ -74,7 +82,8 @@ export async function writeCa({ generations, others, passphrase }: Shared): Prom
   await rm(incomingKeys, { recursive: true, force: true });
   for (const [id, files] of Object.entries(generations))
     if (isPlainName(id) && !existsSync(join(installPaths.ca, id)))
-      for (const name of Object.values(authorityFiles)) await diskFiles.write(join(incomingKeys, id, name), files[name] ?? '', 0o600);
+      for (const name of Object.values(authorityFiles))
+        await diskFiles.write(join(incomingKeys, id, name), files[name] ?? '', 0o600);
   if (passphrase !== undefined && (await findPassphraseFile()) === undefined) {
     await diskFiles.write(passphraseFile, passphrase, 0o600);
     await runProgram('chown', [`${controller.user}:`, passphraseFile]);
@@ -90,7 +99,10 @@ export async function writeCa({ generations, others, passphrase }: Shared): Prom
 }
 
 /** Runs `act` with full access to the store, by a certificate that this machine's CA signs. */
-export async function withStore<T>(context: InstallContext, act: (one: Required<Administrator>) => Promise<T>): Promise<T> {
+export async function withStore<T>(
+  context: InstallContext,
+  act: (one: Required<Administrator>) => Promise<T>,
+): Promise<T> {
   const source = { dir: installPaths.ca, passphrase: await readPassphrase({}, await findPassphraseFile()) };
   return asAdministrator(context, source, ({ access, admin, ...rest }) => {
     if (access && admin) return act({ ...rest, access, admin });
@@ -109,10 +121,16 @@ export async function planOwnMember(): Promise<ReturnType<typeof planMember>> {
 /** Returns the uploaded program, or else the installed one, or else that of an earlier attempt. */
 export async function findEtcd(isGiven: boolean): Promise<string | undefined> {
   if (isGiven) return etcdPaths.upload;
-  return (await findProgram('etcd', ['/usr/local/bin', '/usr/bin'])) ?? (existsSync(etcdPaths.program) ? etcdPaths.program : undefined);
+  return (
+    (await findProgram('etcd', ['/usr/local/bin', '/usr/bin'])) ??
+    (existsSync(etcdPaths.program) ? etcdPaths.program : undefined)
+  );
 }
 
-/** Opens the firewall, creates the users, and puts the program in place. Keeps the data of an earlier member under another name. */
+/**
+ * Opens the firewall, creates the users, and puts the program in place. Keeps the data of an earlier member under
+ * another name.
+ */
 export async function prepareMember(isGiven: boolean): Promise<void> {
   const release = await requireRelease();
   for (const change of (await planOwnMember()).changes) await changeMachine(change, release);
@@ -136,8 +154,11 @@ export async function writeCertificates(ip: string, storeCa: StoreCa): Promise<v
   await writeMemberFiles(etcdPaths.tls, ip, storeCa, (await idsOf(etcd.user)).gid);
 }
 
-export const settingsOf = ({ clusterId }: InstallContext, ip: string, members: readonly string[]): Record<string, string> =>
-  etcdSettings(ip, members, storeUser(clusterId, { kind: 'etcd' }));
+export const settingsOf = (
+  { clusterId }: InstallContext,
+  ip: string,
+  members: readonly string[],
+): Record<string, string> => etcdSettings(ip, members, storeUser(clusterId, { kind: 'etcd' }));
 
 export const headOf = (program: string): string =>
   `# Created by photoncloud-ctl control-plane add. After a change: systemctl restart ${program}\n`;

@@ -1,6 +1,7 @@
 // Replaces the embedded store of this machine by an etcd with one member, at the same address.
-// Guarantees: no client reaches either store during the copy. One file, etcd's settings, decides which of the two units starts, and is
-// written only after the copy was compared. So a failure or a power cut at any moment leaves one complete store.
+// Guarantees: no client reaches either store during the copy. One file, etcd's settings, decides which of the two units
+// starts, and is written only after the copy was compared. So a failure or a power cut at any moment leaves one
+// complete store.
 // Callers must: start both units and the controller afterwards, however this ends.
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -29,13 +30,19 @@ const unfinished = `${etcdPaths.data}.new`;
 
 /** Resolves when the first endpoint has a leader. */
 export async function untilHealthy(signal: AbortSignal, options: StoreOptions, endpoint: string): Promise<void> {
-  await insist(signal, `the store at ${endpoint}`, async () => isHealthy(await readState(options, endpoint)) || undefined);
+  await insist(
+    signal,
+    `the store at ${endpoint}`,
+    async () => isHealthy(await readState(options, endpoint)) || undefined,
+  );
 }
 
 export function moveStore(context: InstallContext, ip: string): Promise<void> {
   return withStore(context, async ({ access, admin, storeCa }) => {
     if (!(await access.isOn()))
-      throw new PhotonError('unsupported', 'the permissions of the store are off', { next: 'Run photoncloud-ctl store secure first' });
+      throw new PhotonError('unsupported', 'the permissions of the store are off', {
+        next: 'Run photoncloud-ctl store secure first',
+      });
     const settings = settingsOf(context, ip, [ip]);
     await writeCertificates(ip, storeCa);
     // Only enables it, as its settings are missing.
@@ -69,7 +76,13 @@ async function copyOffline(
   const now = clock.now();
   const { issuing, root } = createAuthorities({ clusterId, now });
   const { privateKey, privateKeyPem: key } = generateKey();
-  const request = { clusterId, client: { kind: 'controller' }, publicKey: privateKey, now, lifetimeMs: 86_400_000 } as const;
+  const request = {
+    clusterId,
+    client: { kind: 'controller' },
+    publicKey: privateKey,
+    now,
+    lifetimeMs: 86_400_000,
+  } as const;
   const identity = { ca: roots, cert: issueStoreCertificate(issuing, request).certPem + issuing.certPem, key };
   const [from, to] = [`https://127.0.0.1:${installPorts.storePeers}`, clientUrl('127.0.0.1')];
   const source: StoreOptions = { endpoints: [from], ...(connection.identity && { identity: connection.identity }) };
@@ -90,7 +103,10 @@ async function copyOffline(
   };
   const flags = ['--data-dir', installPaths.store, '--listen-client-url', from];
   const stores = [
-    startStore(`${installPaths.current}/photoncloud-chainfire`, flags, { ...(await idsOf(embedded.user)), env: { PATH: '/usr/bin:/bin' } }),
+    startStore(`${installPaths.current}/photoncloud-chainfire`, flags, {
+      ...(await idsOf(embedded.user)),
+      env: { PATH: '/usr/bin:/bin' },
+    }),
     startStore(etcdPaths.program, [], { ...ids, env }),
   ];
   const copy = async (): Promise<void> => {
@@ -107,7 +123,11 @@ async function copyOffline(
 }
 
 /** Starts a store. `ended` resolves with the end of its output. */
-function startStore(program: string, args: string[], options: { uid: number; gid: number; env: Record<string, string> }) {
+function startStore(
+  program: string,
+  args: string[],
+  options: { uid: number; gid: number; env: Record<string, string> },
+) {
   const child = spawn(program, args, { ...options, stdio: ['ignore', 'ignore', 'pipe'] });
   let output = '';
   child.stderr.on('data', (more: Buffer) => (output = (output + more.toString()).slice(-500)));
@@ -122,7 +142,10 @@ function startStore(program: string, args: string[], options: { uid: number; gid
   return { ended, stop };
 }
 
-/** Keeps its data under another name, without the unit, the settings and the certificate that it needs to start. Can be repeated. */
+/**
+ * Keeps its data under another name, without the unit, the settings and the certificate that it needs to start. Can be
+ * repeated.
+ */
 export async function retireEmbeddedStore(): Promise<void> {
   if (!existsSync(installPaths.store)) return;
   await removeUnit('photoncloud-chainfire');

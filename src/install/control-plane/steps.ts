@@ -1,4 +1,5 @@
-// The steps that `control-plane` runs as root on each machine. A request arrives as input, and the result is one line of JSON.
+// The steps that `control-plane` runs as root on each machine. A request arrives as input, and the result is one line
+// of JSON.
 // Guarantees: each step can be repeated, and runs only on the machine with the requested address and cluster.
 import { existsSync } from 'node:fs';
 import { rm, rmdir } from 'node:fs/promises';
@@ -47,7 +48,11 @@ export type Steps = typeof steps;
 
 export async function serveStep(context: InstallContext, host: InstallHost, request: Uint8Array): Promise<number> {
   requireRoot();
-  const { input, ip, name } = JSON.parse(Buffer.from(request).toString()) as { name: keyof Steps; ip: string; input: never };
+  const { input, ip, name } = JSON.parse(Buffer.from(request).toString()) as {
+    name: keyof Steps;
+    ip: string;
+    input: never;
+  };
   const own = (await clusterIn(files.controller.settings)) ?? (await clusterIn(defaultConfigFile));
   if (own !== context.clusterId || !(await isOwnAddress(ip)))
     throw new PhotonError('conflict', `this is not the machine ${ip} of the cluster ${context.clusterId}`);
@@ -69,9 +74,15 @@ async function check(_: Here, { isGiven }: WithEtcd): Promise<{ troubles: Troubl
   const program = await files.findEtcd(isGiven);
   const version = /^etcd Version: (\d+\.\d+\.\d+)/.exec((program && (await tryTool(program, '--version'))) ?? '')?.[1];
   if (version !== undefined) return { troubles, version };
-  const why = program === undefined ? 'etcd is not installed' : `${isGiven ? 'the given file' : program} does not run here as etcd`;
+  const why =
+    program === undefined
+      ? 'etcd is not installed'
+      : `${isGiven ? 'the given file' : program} does not run here as etcd`;
   return {
-    troubles: [...troubles, failure(why, 'get a current release of etcd for this architecture, and name its program with --etcd FILE')],
+    troubles: [
+      ...troubles,
+      failure(why, 'get a current release of etcd for this architecture, and name its program with --etcd FILE'),
+    ],
   };
 }
 
@@ -90,7 +101,8 @@ async function prepareIngress(_: Here, _input: object): Promise<string[]> {
 }
 
 function share(_: Here, _input: object): Promise<files.Shared> {
-  if (existsSync(files.etcd.settings) || existsSync(unitPrograms['photoncloud-chainfire'].settings)) return files.readShared();
+  if (existsSync(files.etcd.settings) || existsSync(unitPrograms['photoncloud-chainfire'].settings))
+    return files.readShared();
   throw new PhotonError('unsupported', 'neither install nor control-plane add has set up the store on this machine', {
     next: 'Change the members of your own etcd with etcdctl',
   });
@@ -127,7 +139,9 @@ async function joinEtcd(here: Here, { isGiven, shared }: WithEtcd & { shared: fi
       await retry(signal, () => removeMember(connection, ip));
       mayBeMember = true;
       try {
-        await files.writeEtcdSettings(files.settingsOf(context, ip, await insist(signal, 'etcd', () => addLearner(connection, ip))));
+        await files.writeEtcdSettings(
+          files.settingsOf(context, ip, await insist(signal, 'etcd', () => addLearner(connection, ip))),
+        );
         await startUnit('photoncloud-etcd');
         await untilPromoted(admin, ip);
       } catch (thrown) {
@@ -155,7 +169,8 @@ async function untilPromoted({ connection, signal }: InstallContext, ip: string)
     Number(await tryTool('systemctl', 'show', '--value', '--property=NRestarts', 'photoncloud-etcd'));
   // systemd may still count those of an earlier attempt.
   const limit = (await restarts()) + 5;
-  const promote = async (): Promise<boolean> => !((await restarts()) >= limit) && promoteLearner(connection, ip).then(() => true);
+  const promote = async (): Promise<boolean> =>
+    !((await restarts()) >= limit) && promoteLearner(connection, ip).then(() => true);
   const isPromoted = await insist(signal, 'etcd', promote).catch(async (thrown: unknown) => {
     throw await failed(asPhotonError(thrown).message);
   });
@@ -170,8 +185,14 @@ async function startCurrent(program: UnitProgram): Promise<void> {
   await rm(outdatedMark(program), { force: true });
 }
 
-/** Gives the controller the addresses of all `members`. With `shared`, also brings the CA and all certificates up to date. */
-async function update(here: Here, { members, shared }: { members: readonly string[]; shared?: files.Shared }): Promise<void> {
+/**
+ * Gives the controller the addresses of all `members`. With `shared`, also brings the CA and all certificates up to
+ * date.
+ */
+async function update(
+  here: Here,
+  { members, shared }: { members: readonly string[]; shared?: files.Shared },
+): Promise<void> {
   const { context, ip } = here;
   if (!existsSync(files.etcd.settings)) return;
   // `install` takes the first one for this machine's address.
@@ -225,9 +246,14 @@ async function renewAccess({ context, host }: Here, storeCa: StoreCa): Promise<v
       .slice(0, 2)
       .map((file) => diskFiles.read(file)),
   );
-  if (existsSync(installPaths.config) && roots === storeCa.roots() && cert !== undefined && storeCa.isFresh(cert)) return;
+  if (existsSync(installPaths.config) && roots === storeCa.roots() && cert !== undefined && storeCa.isFresh(cert))
+    return;
   const passphrase = await files.findPassphraseFile();
-  const flags = ['--out', installPaths.settings, ...(passphrase === undefined ? [] : ['--passphrase-file', passphrase])];
+  const flags = [
+    '--out',
+    installPaths.settings,
+    ...(passphrase === undefined ? [] : ['--passphrase-file', passphrase]),
+  ];
   const store = ['--cluster', context.clusterId, '--endpoints', context.endpoints.join()];
   await runAsAdmin(host, [...store, 'store', 'credentials', ...flags], '/dev/null');
 }
@@ -241,17 +267,29 @@ function expel({ context }: Here, { member }: { member: string }): Promise<void>
   });
 }
 
-/** Leaves the control plane. `known`: what members' CA directories have. Returns other CA keys, which stay: each may be the only copy. */
+/**
+ * Leaves the control plane. `known`: what members' CA directories have. Returns other CA keys, which stay: each may be
+ * the only copy.
+ */
 async function leave({ context }: Here, { known }: { known: readonly string[] }): Promise<string[]> {
   refuseEmbeddedStore();
   await removeUnit('photoncloud-controller');
   await removeUnit('photoncloud-etcd');
   // Without etcd's settings, an embedded store that was left behind could start.
   await retireEmbeddedStore();
-  const access = (await clusterIn(installPaths.config)) === context.clusterId ? [...accessFiles(context), installPaths.config] : [];
+  const access =
+    (await clusterIn(installPaths.config)) === context.clusterId ? [...accessFiles(context), installPaths.config] : [];
   const keys = [...known.filter(files.isPlainName).map((id) => join(installPaths.ca, id)), files.incomingKeys];
   const settings = [files.etcd.settings, files.controller.settings];
-  await runProgram('rm', ['-rf', '--one-file-system', '--', ...keys, ...access, ...Object.values(etcdPaths), ...settings]);
+  await runProgram('rm', [
+    '-rf',
+    '--one-file-system',
+    '--',
+    ...keys,
+    ...access,
+    ...Object.values(etcdPaths),
+    ...settings,
+  ]);
   const others = (await diskFiles.list(installPaths.ca)).map((name) => join(installPaths.ca, name));
   if (others.length === 0) {
     await rm(passphraseFile, { force: true });

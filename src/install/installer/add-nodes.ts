@@ -1,5 +1,6 @@
 // node add: installs PhotonCloud on machines over SSH, and joins them.
-// Guarantees: changes no machine before all were checked. A token is for one node, and is in no argument list. Can be repeated.
+// Guarantees: changes no machine before all were checked. A token is for one node, and is in no argument list. Can be
+// repeated.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -52,8 +53,15 @@ export interface AddedNode {
   error?: string;
 }
 
-/** Installs the release on these machines, and joins them. Throws, and changes no machine, if one of them fails the first checks. */
-export async function addNodes(context: InstallContext, hosts: readonly string[], options: AddOptions): Promise<AddedNode[]> {
+/**
+ * Installs the release on these machines, and joins them. Throws, and changes no machine, if one of them fails the
+ * first checks.
+ */
+export async function addNodes(
+  context: InstallContext,
+  hosts: readonly string[],
+  options: AddOptions,
+): Promise<AddedNode[]> {
   for (const host of hosts) checkDestination(host);
   if (options.node !== undefined && hosts.length > 1)
     throw new PhotonError('invalid_argument', '--node allows only one machine', {
@@ -84,7 +92,12 @@ const isIngress = ({ roles }: NewNodeOptions): boolean => roles?.includes('ingre
 async function examine(
   context: InstallContext,
   shell: RootShell,
-  { given, others, own, ...options }: AddOptions & { given: Release[]; own: Release | undefined; others: readonly Target[] },
+  {
+    given,
+    others,
+    own,
+    ...options
+  }: AddOptions & { given: Release[]; own: Release | undefined; others: readonly Target[] },
 ): Promise<Target> {
   const output = await shell.run(describeScript);
   const meta = await readMeta(context);
@@ -127,7 +140,9 @@ export async function confirmPackages(
   const text = lacking.map(({ missing, shell }) => `${shell.name} lacks ${missing.join(', ')}`).join('\n');
   if (!terminal.ask) throw new PhotonError('invalid_argument', text, { next: 'To install them with apt, add --yes' });
   if (!/^(y|yes|)$/i.test((await terminal.ask(`${text}\nInstall them with apt? [Y/n] `)).trim()))
-    throw new PhotonError('invalid_argument', 'nothing was changed', { next: 'Install these packages, then run the command again' });
+    throw new PhotonError('invalid_argument', 'nothing was changed', {
+      next: 'Install these packages, then run the command again',
+    });
 }
 
 /** Adds all machines at once. A failure on one machine does not stop the others. */
@@ -149,7 +164,12 @@ async function addAll(context: InstallContext, targets: readonly Target[], optio
   );
 }
 
-async function add(context: InstallContext, target: Target, options: AddOptions, say: (text: string) => void): Promise<void> {
+async function add(
+  context: InstallContext,
+  target: Target,
+  options: AddOptions,
+  say: (text: string) => void,
+): Promise<void> {
   const { arch, isNew, missing, nodeId, release, shell, system } = target;
   if (missing.length > 0) {
     say(`installing ${missing.join(', ')}`);
@@ -159,11 +179,20 @@ async function add(context: InstallContext, target: Target, options: AddOptions,
   const dir = await copyRelease(shell, release);
   const flags = `${isIngress(options) ? ' --ingress' : ''}${target.isInMesh ? ' --wireguard' : ''}`;
   const prepared = await shell.run(`${dir}/photoncloud-ctl machine prepare${flags}`);
-  const { changes, troubles } = JSON.parse(prepared.trim().split('\n').at(-1) ?? '') as { changes: string[]; troubles: Trouble[] };
+  const { changes, troubles } = JSON.parse(prepared.trim().split('\n').at(-1) ?? '') as {
+    changes: string[];
+    troubles: Trouble[];
+  };
   for (const change of changes) say(change);
   for (const { advice, message, result } of troubles) say(`${result.toUpperCase()} ${message}; ${advice}`);
-  if (troubles.some(({ result }) => result === 'fail')) throw new PhotonError('unsupported', 'this machine cannot become a node yet');
-  if (isNew) await rememberDestination({ ...context, env: options.env }, { node_id: nodeId, machine_id: target.machineId }, shell.name);
+  if (troubles.some(({ result }) => result === 'fail'))
+    throw new PhotonError('unsupported', 'this machine cannot become a node yet');
+  if (isNew)
+    await rememberDestination(
+      { ...context, env: options.env },
+      { node_id: nodeId, machine_id: target.machineId },
+      shell.name,
+    );
   say(`joining as node/${nodeId}`);
   await join(context, target, options);
   await insist(context.signal, `node/${nodeId} to become active`, async () => {
@@ -173,12 +202,28 @@ async function add(context: InstallContext, target: Target, options: AddOptions,
   });
 }
 
-async function join(context: InstallContext, { isNew, nodeId, shell }: Target, { labels, replace, roles }: NewNodeOptions): Promise<void> {
-  const created = await createToken(context, { node: nodeId, roles, labels, replace: isNew && replace, ttlMs: tokenMs, uses: 1 });
-  const args = [...created.controllers, '--ca-fingerprint', created.ca_fingerprint, '--node-id', nodeId].map(quote).join(' ');
+async function join(
+  context: InstallContext,
+  { isNew, nodeId, shell }: Target,
+  { labels, replace, roles }: NewNodeOptions,
+): Promise<void> {
+  const created = await createToken(context, {
+    node: nodeId,
+    roles,
+    labels,
+    replace: isNew && replace,
+    ttlMs: tokenMs,
+    uses: 1,
+  });
+  const args = [...created.controllers, '--ca-fingerprint', created.ca_fingerprint, '--node-id', nodeId]
+    .map(quote)
+    .join(' ');
   try {
     // The agent would wait for a controller for ten minutes, and says why.
-    await shell.run(`PHOTONCLOUD_JOIN_TOKEN=$(cat) timeout 120 ${installPaths.current}/photoncloud-agent join ${args} >&2`, created.token);
+    await shell.run(
+      `PHOTONCLOUD_JOIN_TOKEN=$(cat) timeout 120 ${installPaths.current}/photoncloud-agent join ${args} >&2`,
+      created.token,
+    );
   } finally {
     // A machine that had joined before does not use it.
     await revokeToken(context, { token: created.token_id });

@@ -1,9 +1,17 @@
 // The two steps of `install` with an external CA: the request, and its answer.
-// Guarantees: a flag that would have no effect is refused. While a request is open, `install` creates no self-signed CA.
+// Guarantees: a flag that would have no effect is refused. While a request is open, `install` creates no self-signed
+// CA.
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import type { Authorities } from '#pki/ca/authority.ts';
-import { acceptAnswer, describeRequest, hasAnswer, readAnswer, refuseOpenRequest, writeRequest } from '#pki/ca/ca-request.ts';
+import {
+  acceptAnswer,
+  describeRequest,
+  hasAnswer,
+  readAnswer,
+  refuseOpenRequest,
+  writeRequest,
+} from '#pki/ca/ca-request.ts';
 import type { InstallRequest } from '#plan/install/install.ts';
 import { apiInMesh } from '#plan/install/wireguard.ts';
 import type { InstallHost } from '#install/context.ts';
@@ -17,7 +25,10 @@ export interface ExternalCaFlags {
 
 const place = { caDir: installPaths.ca };
 
-/** Returns the CA that a new cluster gets from `--signed-ca`; otherwise undefined. Writes nothing. Throws `invalid_argument`. */
+/**
+ * Returns the CA that a new cluster gets from `--signed-ca`; otherwise undefined. Writes nothing. Throws
+ * `invalid_argument`.
+ */
 export async function readExternalCa(
   { caCsr, signedCa }: ExternalCaFlags,
   { clusterId, ip, mesh }: InstallRequest,
@@ -25,20 +36,33 @@ export async function readExternalCa(
 ): Promise<Authorities | undefined> {
   const answer = signedCa && (await readAnswer(signedCa));
   if (createsCluster) {
-    if (answer) return acceptAnswer(place, answer, { clusterId, names: mesh ? apiInMesh(mesh.place).names : [ip], now: Date.now() });
+    if (answer)
+      return acceptAnswer(place, answer, {
+        clusterId,
+        names: mesh ? apiInMesh(mesh.place).names : [ip],
+        now: Date.now(),
+      });
     if (caCsr === undefined) refuseOpenRequest(place);
     return undefined;
   }
   // The same command continues an interrupted installation.
   if (answer ? await hasAnswer(place, answer) : caCsr === undefined) return undefined;
   const flag = answer ? '--signed-ca' : '--ca-csr';
-  throw new PhotonError('invalid_argument', `${flag} would have no effect: the cluster ${clusterId} exists, and has a CA`, {
-    next: `Omit the flag. To replace the CA: photoncloud-ctl cert rotate-ca ${flag} FILE`,
-  });
+  throw new PhotonError(
+    'invalid_argument',
+    `${flag} would have no effect: the cluster ${clusterId} exists, and has a CA`,
+    {
+      next: `Omit the flag. To replace the CA: photoncloud-ctl cert rotate-ca ${flag} FILE`,
+    },
+  );
 }
 
 /** Writes the request, and prints the next steps. Returns the exit code. */
-export async function requestExternalCa(terminal: InstallHost['terminal'], clusterId: string, file: string): Promise<number> {
+export async function requestExternalCa(
+  terminal: InstallHost['terminal'],
+  clusterId: string,
+  file: string,
+): Promise<number> {
   terminal.out(describeRequest(await writeRequest(place, clusterId, file), `install --cluster ${clusterId}`));
   terminal.out('Add the other flags of this command again. The cluster is not installed yet.\n');
   return exitCodes.done;

@@ -1,16 +1,26 @@
 // Makes the installing user the first admin.
-// Guarantees: changes no user that exists. Prints a link only to a terminal: tools that install machines keep the output.
+// Guarantees: changes no user that exists. Prints a link only to a terminal: tools that install machines keep the
+// output.
 import type { InstallHost } from '#install/context.ts';
 import { insist, runAsAdmin } from '#install/machine/admin.ts';
 import type { Invitation, UserSummary } from '#ops/access/users.ts';
 
-/** Invites `name` as an admin if the cluster has no user. Returns the text that says how to log in. Throws as `insist`. */
+/**
+ * Invites `name` as an admin if the cluster has no user. Returns the text that says how to log in. Throws as `insist`.
+ */
 export function firstLogin(host: InstallHost, name: string): Promise<string> {
   return insist(host.signal, 'the first admin', async () => {
     const users = await runAsAdmin<UserSummary[]>(host, ['user', 'list']);
-    const invite = (who: string): string => `to get the invitation of the first admin, run sudo photoncloud-ctl user invite ${who} --reset`;
+    const invite = (who: string): string =>
+      `to get the invitation of the first admin, run sudo photoncloud-ctl user invite ${who} --reset`;
     if (users.length === 0) {
-      const { login_command: login, url } = await runAsAdmin<Invitation>(host, ['user', 'invite', name, '--role', 'admin']);
+      const { login_command: login, url } = await runAsAdmin<Invitation>(host, [
+        'user',
+        'invite',
+        name,
+        '--role',
+        'admin',
+      ]);
       if (!host.terminal.interactive) return invite(name);
       const byCli = login === undefined ? '' : `\nOr run this on your laptop, and enter the link:\n  ${login}`;
       return `${url}\nOpen this link within 7 days, to set the login of the admin ${name}.${byCli}`;

@@ -1,6 +1,6 @@
 // install: makes this machine a cluster under systemd, or repairs its installation.
-// Guarantees: changes nothing before all checks have passed. After an interruption, the same command continues. A flag takes
-// effect or is refused; if only the stopped store knows its setting, after the repair.
+// Guarantees: changes nothing before all checks have passed. After an interruption, the same command continues. A flag
+// takes effect or is refused; if only the stopped store knows its setting, after the repair.
 import { existsSync } from 'node:fs';
 import { rename, rm, stat } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
@@ -11,7 +11,14 @@ import { addressKindOf } from '#model/core/address.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta, Node } from '#model/core/generated.ts';
-import { installPaths, installPorts, type UnitProgram, unitPrograms, unitUsers, wireguardUnit } from '#model/install/installation.ts';
+import {
+  installPaths,
+  installPorts,
+  type UnitProgram,
+  unitPrograms,
+  unitUsers,
+  wireguardUnit,
+} from '#model/install/installation.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { CreatedToken } from '#ops/nodes/tokens.ts';
@@ -38,7 +45,14 @@ import type { InstallHost } from '#install/context.ts';
 import { type ExternalCaFlags, readExternalCa, requestExternalCa } from './external-ca.ts';
 import { firstLogin } from './first-admin.ts';
 import { tryTool, readMachine } from '#install/machine/facts.ts';
-import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd, createUsers } from '#install/machine/machine.ts';
+import {
+  changeMachine,
+  printTroubles,
+  requireRelease,
+  requireRoot,
+  requireSystemd,
+  createUsers,
+} from '#install/machine/machine.ts';
 import { agentPaths, knownSettings, type KnownSettings } from '#install/machine/readiness.ts';
 import {
   type FoundBackup,
@@ -101,12 +115,28 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   const backup = await openBackup(host, options);
   const continues = backup && (await readUnfinished(backup));
   if (continues) terminal.err('continuing the restore; this machine keeps its store\n');
-  const [facts, user, cluster] = [await readMachine(), await findSudoUser(host.env), await clusterOf(options, backup?.head)];
+  const [facts, user, cluster] = [
+    await readMachine(),
+    await findSudoUser(host.env),
+    await clusterOf(options, backup?.head),
+  ];
   const backupAt = continues ? undefined : backup?.head.created_at;
-  const run: Installation = { ...options, ...cluster, host, release, facts, user, backup, backupAt, isIngress: options.ingress };
+  const run: Installation = {
+    ...options,
+    ...cluster,
+    host,
+    release,
+    facts,
+    user,
+    backup,
+    backupAt,
+    isIngress: options.ingress,
+  };
   const files = await readClusterFiles(run);
   if (run.drill && (continues ?? files).hasJoined)
-    throw new PhotonError('invalid_argument', 'this machine is a node of a cluster', { next: 'Use a new machine for a drill' });
+    throw new PhotonError('invalid_argument', 'this machine is a node of a cluster', {
+      next: 'Use a new machine for a drill',
+    });
   const { changes, troubles } = planInstall(facts, files, run);
   const createsCluster = changes.some(({ change }) => change === 'create_cluster');
   const isNew = !files.hasJoined && (backup !== undefined || createsCluster);
@@ -118,20 +148,27 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   }
   if (options.caCsr !== undefined) return requestExternalCa(terminal, run.clusterId, options.caCsr);
   terminal.out(
-    changes.length === 0 ? 'no changes are needed\n' : `${changes.map((change) => `+ ${describeChange(change, run)}\n`).join('')}\n`,
+    changes.length === 0
+      ? 'no changes are needed\n'
+      : `${changes.map((change) => `+ ${describeChange(change, run)}\n`).join('')}\n`,
   );
   if (options.dryRun) {
     terminal.out('Nothing was changed: this was a dry run.\n');
     return exitCodes.done;
   }
   for (const [at, change] of changes.entries()) {
-    if (host.signal.aborted) throw new PhotonError('aborted', 'interrupted', { next: 'To continue, run the same command again' });
+    if (host.signal.aborted)
+      throw new PhotonError('aborted', 'interrupted', { next: 'To continue, run the same command again' });
     terminal.err(`[${at + 1}/${changes.length}] ${describeChange(change, run).split(/[,;:] /)[0]}\n`);
     await apply(run, change);
   }
   if (options.signedCa) await closeRequest({ caDir: installPaths.ca });
   if (!areFlagsChecked)
-    await insist(host.signal, 'the settings of the cluster', async () => (await checkFlags(host, options)) || undefined);
+    await insist(
+      host.signal,
+      'the settings of the cluster',
+      async () => (await checkFlags(host, options)) || undefined,
+    );
   const restored = backup ? await restoreRest(run, backup, !!continues) : exitCodes.done;
   if (restored !== exitCodes.done) return restored;
   const code = await finish(run);
@@ -139,7 +176,10 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   return code;
 }
 
-/** Checks the flags, and throws as `refuseInstallFlags`. Returns false if neither the store nor the agent's files have the settings. */
+/**
+ * Checks the flags, and throws as `refuseInstallFlags`. Returns false if neither the store nor the agent's files have
+ * the settings.
+ */
 async function checkFlags(host: InstallHost, flags: CreationFlags): Promise<boolean> {
   if (!hasCreationFlags(flags)) return true;
   const ask = async (): Promise<KnownSettings> => {
@@ -152,11 +192,18 @@ async function checkFlags(host: InstallHost, flags: CreationFlags): Promise<bool
   return meta !== undefined;
 }
 
-/** Restores the services and their volumes if the operator asks for that, or did in an earlier run. Returns the exit code. */
+/**
+ * Restores the services and their volumes if the operator asks for that, or did in an earlier run. Returns the exit
+ * code.
+ */
 async function restoreRest(run: Installation, backup: FoundBackup, continues: boolean): Promise<number> {
   const { drill = false, host, isIngress } = run;
   const isLossRecorded = !!(await readUnfinished(backup))?.isLossRecorded;
-  const mode = drill ? 'drill' : run.machinesAreOff || (!isLossRecorded && (await areMachinesOff(run))) ? 'loss' : undefined;
+  const mode = drill
+    ? 'drill'
+    : run.machinesAreOff || (!isLossRecorded && (await areMachinesOff(run)))
+      ? 'loss'
+      : undefined;
   if (!mode && !continues) return exitCodes.done;
   const { node_id: nodeId } = await insist(host.signal, 'the record of this node', () => ownNode(host));
   if (continues) await checkRerun(host, nodeId, { backupAt: backup.head.created_at, isLossRecorded, mode });
@@ -171,13 +218,18 @@ async function areMachinesOff({ backup, host }: Installation): Promise<boolean> 
 
 type Located = Pick<Installation, 'clusterId' | 'endpoints' | 'ip' | 'mesh'>;
 
-/** Returns the cluster of a backup, else of this machine's settings, else a new one. Throws `invalid_argument` for wrong flags. */
+/**
+ * Returns the cluster of a backup, else of this machine's settings, else a new one. Throws `invalid_argument` for wrong
+ * flags.
+ */
 async function clusterOf(options: InstallOptions, restored: BackupHead | undefined): Promise<Located> {
   const restoredId = restored?.cluster_id;
   const named = options.interface === undefined ? options.ip : addressOfInterface(options.interface);
   const files = [unitPrograms['photoncloud-controller'].settings, defaultConfigFile, installPaths.config];
-  const file = existsSync(unfinishedStore) && !existsSync(defaultConfigFile) ? undefined : files.find((one) => existsSync(one));
-  const known = file === undefined ? undefined : ((await readTable(file))['cluster'] as Partial<ClusterSection> | undefined);
+  const file =
+    existsSync(unfinishedStore) && !existsSync(defaultConfigFile) ? undefined : files.find((one) => existsSync(one));
+  const known =
+    file === undefined ? undefined : ((await readTable(file))['cluster'] as Partial<ClusterSection> | undefined);
   const other = [known?.cluster_id, options.cluster].find((id) => id !== undefined && id !== restoredId);
   if (restoredId !== undefined && other !== undefined)
     throw new PhotonError('invalid_argument', `the backup is of the cluster ${restoredId}, not ${other}`, {
@@ -209,7 +261,9 @@ async function keptCluster(
   { cluster, named, network, wireguardRange }: InstallOptions & { named: string | undefined },
 ): Promise<Located> {
   const [ip, saved] = [new URL(endpoints[0] ?? '').hostname, await readOwnPlace()];
-  const place = saved ?? (network === 'wireguard' ? await lostPlace(ip, wireguardRange ?? defaultWireguardRange, named) : undefined);
+  const place =
+    saved ??
+    (network === 'wireguard' ? await lostPlace(ip, wireguardRange ?? defaultWireguardRange, named) : undefined);
   const outside = place?.endpoint ?? ip;
   // On other machines than the first one, `ip` is not their own address.
   const isOtherAddress = named !== undefined && (named !== outside || (!place && !(await isOwnAddress(named))));
@@ -223,14 +277,21 @@ async function keptCluster(
     );
   const actual = place ? 'wireguard' : 'direct';
   if ((network ?? actual) !== actual || (wireguardRange ?? place?.range) !== place?.range)
-    throw new PhotonError('invalid_argument', `the network of the cluster ${clusterId} is ${actual}, and cannot change`, {
-      next: `Omit --network and --wireguard-range, or install a new cluster${place ? '' : '. To connect only the containers by WireGuard: photoncloud-ctl network enable'}`,
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `the network of the cluster ${clusterId} is ${actual}, and cannot change`,
+      {
+        next: `Omit --network and --wireguard-range, or install a new cluster${place ? '' : '. To connect only the containers by WireGuard: photoncloud-ctl network enable'}`,
+      },
+    );
   const mesh = await meshAt(place);
   return { clusterId, endpoints, ip, mesh: mesh && { ...mesh, isUp: mesh.isUp && saved !== undefined } };
 }
 
-/** Rebuilds the place of a first machine that has lost its file of the mesh. No other machine knows it: the store listens only there. */
+/**
+ * Rebuilds the place of a first machine that has lost its file of the mesh. No other machine knows it: the store
+ * listens only there.
+ */
 async function lostPlace(address: string, range: string, named: string | undefined): Promise<MeshPlace | undefined> {
   if (!isInRange(range, address) || !existsSync(unitPrograms['photoncloud-chainfire'].settings)) return undefined;
   const place = { range, address, endpoint: named ?? (await addressTowards(anywhere)) ?? '' };
@@ -246,12 +307,23 @@ function newPlace({ network, wireguardRange }: InstallOptions, endpoint: string)
 }
 
 /** Returns the place in the mesh after a restore. A node keeps its own; a new machine takes that of the lost one. */
-async function restoredPlace({ wireguard }: BackupHead, outside: string, named: string | undefined): Promise<MeshPlace | undefined> {
+async function restoredPlace(
+  { wireguard }: BackupHead,
+  outside: string,
+  named: string | undefined,
+): Promise<MeshPlace | undefined> {
   if (!wireguard) return undefined;
   const own = await readOwnPlace();
-  if (!own) return { range: wireguard.range, address: wireguard.nodes[await readMachineId()] ?? wireguard.address, endpoint: outside };
+  if (!own)
+    return {
+      range: wireguard.range,
+      address: wireguard.nodes[await readMachineId()] ?? wireguard.address,
+      endpoint: outside,
+    };
   if ((named ?? own.endpoint) === own.endpoint) return own;
-  throw new PhotonError('invalid_argument', `this machine is in the WireGuard mesh already, at ${own.endpoint}`, { next: 'Omit --ip' });
+  throw new PhotonError('invalid_argument', `this machine is in the WireGuard mesh already, at ${own.endpoint}`, {
+    next: 'Omit --ip',
+  });
 }
 
 async function meshAt(place: MeshPlace | undefined): Promise<InstallRequest['mesh']> {
@@ -263,17 +335,29 @@ async function meshAt(place: MeshPlace | undefined): Promise<InstallRequest['mes
 function addressOfInterface(name: string): string {
   const address = networkInterfaces()[name]?.find(({ family }) => family === 'IPv4')?.address;
   if (address !== undefined) return address;
-  throw new PhotonError('invalid_argument', `this machine has no interface ${name} that is up and has an IPv4 address`, {
-    next: 'Connect it to its network first. To list the interfaces: ip -brief address',
-  });
+  throw new PhotonError(
+    'invalid_argument',
+    `this machine has no interface ${name} that is up and has an IPv4 address`,
+    {
+      next: 'Connect it to its network first. To list the interfaces: ip -brief address',
+    },
+  );
 }
 
-/** Throws unless this machine has the address. Nothing listens at a mesh's endpoint, so a router or a cloud may have that one instead. */
+/**
+ * Throws unless this machine has the address. Nothing listens at a mesh's endpoint, so a router or a cloud may have
+ * that one instead.
+ */
 async function checkAddress(ip: string, place: MeshPlace | undefined): Promise<void> {
-  if (isIPv4(ip) && (place ? addressKindOf(ip) === 'unicast' && !isInRange(place.range, ip) : await isOwnAddress(ip))) return;
-  throw new PhotonError('invalid_argument', ip === '' ? 'this machine has no default route' : `${ip} is no IPv4 address of this machine`, {
-    next: 'Name the address at which other machines reach it with --ip',
-  });
+  if (isIPv4(ip) && (place ? addressKindOf(ip) === 'unicast' && !isInRange(place.range, ip) : await isOwnAddress(ip)))
+    return;
+  throw new PhotonError(
+    'invalid_argument',
+    ip === '' ? 'this machine has no default route' : `${ip} is no IPv4 address of this machine`,
+    {
+      next: 'Name the address at which other machines reach it with --ip',
+    },
+  );
 }
 
 const controllerUser = unitPrograms['photoncloud-controller'].user;
@@ -358,14 +442,27 @@ async function createCluster(
       host.terminal.err(`moving the keys of an interrupted run to ${aside}\n`);
     }
     for (const name of keys) await rename(join(installPaths.settings, name), join(aside, name));
-    for (const name of await diskFiles.list(unfinishedStore)) await rm(join(unfinishedStore, name), { recursive: true });
+    for (const name of await diskFiles.list(unfinishedStore))
+      await rm(join(unfinishedStore, name), { recursive: true });
   }
   makeDirectory(unfinishedStore);
   if (externalCa) await saveAuthorities(installPaths.ca, externalCa);
   const settings = ['--environment', environment ?? defaultEnvironment, '--service-range', serviceRange];
-  const network = [...(mesh ? ['--wireguard-range', mesh.place.range] : []), ...(allowFrom ? ['--allow-from', ...allowFrom] : [])];
+  const network = [
+    ...(mesh ? ['--wireguard-range', mesh.place.range] : []),
+    ...(allowFrom ? ['--allow-from', ...allowFrom] : []),
+  ];
   const files = ['--store-dir', unfinishedStore, '--write-config', installPaths.config];
-  await runAsAdmin(host, ['--endpoints', endpoints.join(), '--cluster', clusterId, 'init', ...settings, ...network, ...files]);
+  await runAsAdmin(host, [
+    '--endpoints',
+    endpoints.join(),
+    '--cluster',
+    clusterId,
+    'init',
+    ...settings,
+    ...network,
+    ...files,
+  ]);
   await rename(unfinishedStore, installPaths.store);
 }
 
@@ -392,14 +489,19 @@ async function ownNode(host: InstallHost): Promise<Node | undefined> {
 async function joinOwnCluster({ host, ip, isIngress, mesh }: Installation): Promise<void> {
   const created = await insist(host.signal, 'the controller', async () => {
     const known = await ownNode(host);
-    const node = known ? ['--node', known.node_id, '--replace'] : ['--roles', [builderRole, ...(isIngress ? ['ingress'] : [])].join()];
+    const node = known
+      ? ['--node', known.node_id, '--replace']
+      : ['--roles', [builderRole, ...(isIngress ? ['ingress'] : [])].join()];
     return runAsAdmin<CreatedToken>(host, ['node', 'token', 'create', ...node]);
   });
   const { ca_fingerprint: fingerprint, controllers, token } = created;
   // A machine may not reach its own address outside the mesh.
   const apis = mesh ? [`https://${ip}:${installPorts.controller}`] : controllers;
   const args = ['join', ...apis, '--ca-fingerprint', fingerprint, '--ip', mesh?.place.endpoint ?? ip, '--no-start'];
-  await runProgram(`${installPaths.current}/photoncloud-agent`, args, { env: { PHOTONCLOUD_JOIN_TOKEN: token }, signal: host.signal });
+  await runProgram(`${installPaths.current}/photoncloud-agent`, args, {
+    env: { PHOTONCLOUD_JOIN_TOKEN: token },
+    signal: host.signal,
+  });
 }
 
 /** Checks whether a restore waits for its confirmation. */
@@ -413,9 +515,9 @@ async function readMeta(host: InstallHost): Promise<ClusterMeta | undefined> {
 
 /** Returns whether this machine has an agent that writes nftables rules. */
 async function hasFirewallRules(): Promise<boolean> {
-  const agent: { mesh?: { enabled?: boolean; packet_filter?: boolean } } | undefined = await readTable(defaultConfigFile).catch(
-    () => undefined,
-  );
+  const agent: { mesh?: { enabled?: boolean; packet_filter?: boolean } } | undefined = await readTable(
+    defaultConfigFile,
+  ).catch(() => undefined);
   return agent !== undefined && agent.mesh?.enabled !== false && agent.mesh?.packet_filter !== false;
 }
 
@@ -440,13 +542,17 @@ Users must log in again, because a restore ends all sessions.${backup?.target ? 
       async () => ['active', 'draining'].includes((await ownNode(host))?.state ?? '') || undefined,
     );
   let troubles: Trouble[] = [];
-  // Parts that have just started may need a moment. On a slow machine, a node is active before its agent has written its rules.
+  // Parts that have just started may need a moment. On a slow machine, a node is active before its agent has written
+  // its rules.
   const writesRules = await hasFirewallRules();
-  const mayPassSoon = ({ check, result }: Finding): boolean => result === 'fail' || (check === 'packet_filter' && writesRules);
+  const mayPassSoon = ({ check, result }: Finding): boolean =>
+    result === 'fail' || (check === 'packet_filter' && writesRules);
   const until = performance.now() + 60_000;
   await insist(signal, 'doctor', async () => {
     // A new cluster has no target yet, and a restored one is still sending its first backup.
-    const found = (await runAsAdmin<Finding[]>(host, ['doctor'])).filter(({ check, result }) => result !== 'pass' && check !== 'backup');
+    const found = (await runAsAdmin<Finding[]>(host, ['doctor'])).filter(
+      ({ check, result }) => result !== 'pass' && check !== 'backup',
+    );
     troubles = found.map((one) => ({ ...one, message: `${one.check}: ${one.message}` })) as Trouble[];
     return performance.now() > until || !found.some(mayPassSoon) || undefined;
   });
@@ -455,7 +561,9 @@ Users must log in again, because a restore ends all sessions.${backup?.target ? 
     terminal.out(`\nThis node of ${clusterId} is ready.\n`);
     return exitCodes.done;
   }
-  const login = existsSync(installPaths.config) ? `Dashboard: ${await firstLogin(host, firstAdminName(user?.name))}\n` : '';
+  const login = existsSync(installPaths.config)
+    ? `Dashboard: ${await firstLogin(host, firstAdminName(user?.name))}\n`
+    : '';
   const next = ` Next:
   photoncloud-ctl stack deploy NAME --wait   run the compose file of this directory
   photoncloud-ctl backup target add --help   add an S3 bucket or SFTP server; backups of your data need one

@@ -20,7 +20,10 @@ test("the old containers are named, as the engine of the agent's configuration l
   await once(server.listen(`${directory}/podman.sock`), 'listening');
   const warning = async (socket: string): Promise<string> => {
     let said = '';
-    await warnOfOldContainers({ err: (text) => void (said += text) }, { engine: 'podman', socket: `${directory}/${socket}` });
+    await warnOfOldContainers(
+      { err: (text) => void (said += text) },
+      { engine: 'podman', socket: `${directory}/${socket}` },
+    );
     return said;
   };
   assert.match(await warning('podman.sock'), /stay stopped: db\.taken-over, web\.taken-over\. .*stack hand-back/);

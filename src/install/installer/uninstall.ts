@@ -1,5 +1,6 @@
 // uninstall: stops PhotonCloud on this machine, and removes its units, rules and containers.
-// Guarantees: deletes data only with --purge, and never a directory of the machine that a service has mounted. Can be repeated.
+// Guarantees: deletes data only with --purge, and never a directory of the machine that a service has mounted. Can be
+// repeated.
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -31,13 +32,18 @@ import type { InstallHost } from '#install/context.ts';
 import { tryTool } from '#install/machine/facts.ts';
 import { requireRelease, requireRoot } from '#install/machine/machine.ts';
 
-export async function uninstall({ terminal }: InstallHost, { purge, yes }: { purge: boolean; yes: boolean }): Promise<number> {
+export async function uninstall(
+  { terminal }: InstallHost,
+  { purge, yes }: { purge: boolean; yes: boolean },
+): Promise<number> {
   const release = await requireRelease();
   requireRoot();
   const data = await dataPaths();
   const { data_dir: dataDir, docker = {} } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
   if (existsSync(unitPrograms['photoncloud-etcd'].settings))
-    terminal.err('This machine is a member of etcd. If its cluster continues, that needs: photoncloud-ctl control-plane remove ADDRESS\n');
+    terminal.err(
+      'This machine is a member of etcd. If its cluster continues, that needs: photoncloud-ctl control-plane remove ADDRESS\n',
+    );
   await warnOfOldContainers(terminal, docker as EngineSettings);
   if (!yes) await confirm(terminal, purge ? data : undefined);
   await endTrial();
@@ -50,17 +56,21 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   }
   if (existsSync(defaultConfigFile)) {
     terminal.err(`removing apps and rules${purge ? ', and deleting volumes' : ''}\n`);
-    const said = await runProgram(join(release.dir, 'photoncloud-agent'), ['clean', ...(purge ? ['--volumes'] : [])]).catch(
-      (thrown: unknown) => {
-        throw new PhotonError('process_failed', asPhotonError(thrown).message, { next: 'Fix that, then run the command again' });
-      },
-    );
+    const said = await runProgram(join(release.dir, 'photoncloud-agent'), [
+      'clean',
+      ...(purge ? ['--volumes'] : []),
+    ]).catch((thrown: unknown) => {
+      throw new PhotonError('process_failed', asPhotonError(thrown).message, {
+        next: 'Fix that, then run the command again',
+      });
+    });
     terminal.out(said);
   }
   // Even after an installation that failed before the machine joined.
   if (existsSync(unitFileOf(wireguardUnit))) await removeWireguard();
   await removeUnit(wireguardUnit);
-  for (const rule of ownUfwRules((await tryTool('ufw', 'show', 'added')) ?? '')) await runUfw(['delete', ...rule.split(' ')]);
+  for (const rule of ownUfwRules((await tryTool('ufw', 'show', 'added')) ?? ''))
+    await runUfw(['delete', ...rule.split(' ')]);
   if (purge) await deleteData(data);
   terminal.out(`PhotonCloud no longer runs on this machine.\n`);
   if (purge && typeof dataDir === 'string' && existsSync(dataDir))
@@ -73,11 +83,20 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
 /** `[docker]` of the agent's configuration. */
 type EngineSettings = Parameters<typeof engineSocketOf>[0];
 
-/** Names the containers that a stack has taken over, as nothing starts them afterwards. An engine that does not respond has none to name. */
-export async function warnOfOldContainers(terminal: Pick<InstallHost['terminal'], 'err'>, settings: EngineSettings): Promise<void> {
+/**
+ * Names the containers that a stack has taken over, as nothing starts them afterwards. An engine that does not respond
+ * has none to name.
+ */
+export async function warnOfOldContainers(
+  terminal: Pick<InstallHost['terminal'], 'err'>,
+  settings: EngineSettings,
+): Promise<void> {
   const { socketPath = containerEngines.docker.socket } = engineSocketOf(settings);
   const filters = encodeURIComponent(JSON.stringify({ name: [takenOverSuffix] }));
-  const listed = await askEngine<{ Names: string[] }[]>(socketPath, `/containers/json?all=true&filters=${filters}`).catch(() => []);
+  const listed = await askEngine<{ Names: string[] }[]>(
+    socketPath,
+    `/containers/json?all=true&filters=${filters}`,
+  ).catch(() => []);
   // Links add further names, as /app/db.
   const names = listed
     .flatMap(({ Names }) => Names.map((name) => name.replace(/^\//, '')))
@@ -91,7 +110,9 @@ export async function warnOfOldContainers(terminal: Pick<InstallHost['terminal']
 /** Returns the directories with the output of the processes that ran as units. */
 async function appJournals(): Promise<string[]> {
   const places = ['/var/log/journal', '/run/log/journal'];
-  const paths = await Promise.all(places.map(async (place) => (await diskFiles.list(place)).map((name) => join(place, name))));
+  const paths = await Promise.all(
+    places.map(async (place) => (await diskFiles.list(place)).map((name) => join(place, name))),
+  );
   return paths.flat().filter((path) => path.endsWith(`.${appJournal}`));
 }
 
@@ -99,13 +120,16 @@ async function appJournals(): Promise<string[]> {
 async function dataPaths(): Promise<string[]> {
   const lib = dirname(installPaths.store);
   const dirs = (await diskFiles.list(lib)).map((name) => join(lib, name)).filter(isPurged);
-  return [...new Set([...dirs, ...(await appJournals()), etcdPaths.program, installPaths.settings])].filter((path) => existsSync(path));
+  return [...new Set([...dirs, ...(await appJournals()), etcdPaths.program, installPaths.settings])].filter((path) =>
+    existsSync(path),
+  );
 }
 
 async function confirm({ ask }: InstallHost['terminal'], deleted: readonly string[] | undefined): Promise<void> {
   const what = `This stops all apps of PhotonCloud on this machine${deleted ? `, and deletes ${['their volumes', ...deleted].join(', ')}` : ''}`;
   if (!ask) throw new PhotonError('invalid_argument', what, { next: 'To confirm that, add --yes' });
-  if (!/^y(es)?$/i.test((await ask(`${what}. Continue? [y/N] `)).trim())) throw new PhotonError('invalid_argument', 'nothing was changed');
+  if (!/^y(es)?$/i.test((await ask(`${what}. Continue? [y/N] `)).trim()))
+    throw new PhotonError('invalid_argument', 'nothing was changed');
 }
 
 async function deleteData(paths: readonly string[]): Promise<void> {

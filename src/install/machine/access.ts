@@ -1,5 +1,6 @@
 // Gives the user behind `sudo` a certificate and a configuration.
-// Guarantees: root reads and writes that user's files only with the user's own permissions, as any of them may be a link.
+// Guarantees: root reads and writes that user's files only with the user's own permissions, as any of them may be a
+// link.
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { installPaths } from '#model/install/installation.ts';
@@ -45,17 +46,25 @@ export async function hasAccess(user: SudoUser, clusterId: string): Promise<bool
   const roots = await diskFiles.read(join(installPaths.settings, `${clusterId}-ca.crt`));
   const read = (name: string): Promise<string | undefined> =>
     asUser(user, () => diskFiles.read(join(user.dir, name)).catch(() => undefined));
-  return roots !== undefined && (await read(`${clusterId}-ca.crt`)) === roots && (await read('config.toml')) !== undefined;
+  return (
+    roots !== undefined && (await read(`${clusterId}-ca.crt`)) === roots && (await read('config.toml')) !== undefined
+  );
 }
 
 /** Returns the user's configuration file: beside config.toml if that names another cluster. */
-export async function giveAccess(host: InstallHost, user: SudoUser, cluster: { clusterId: string; endpoints: string[] }): Promise<string> {
+export async function giveAccess(
+  host: InstallHost,
+  user: SudoUser,
+  cluster: { clusterId: string; endpoints: string[] },
+): Promise<string> {
   const out = await mkdtemp('/run/photoncloud-access-');
   try {
     await runAsAdmin(host, ['store', 'credentials', '--name', certificateNameOf(user.name), '--out', out]);
     const read = (end: string): Promise<string> => readFile(join(out, cluster.clusterId + end), 'utf8');
     const issued = { ca: await read('-ca.crt'), cert: await read('.crt'), key: await read('.key') };
-    return await asUser(user, () => saveCredentials(join(user.dir, 'config.toml'), { ...cluster, issued, caFile: undefined }));
+    return await asUser(user, () =>
+      saveCredentials(join(user.dir, 'config.toml'), { ...cluster, issued, caFile: undefined }),
+    );
   } finally {
     await rm(out, { recursive: true, force: true });
   }

@@ -1,4 +1,5 @@
-// Runs other commands in this process as the administrator of this machine's cluster, whatever the caller has configured.
+// Runs other commands in this process as the administrator of this machine's cluster, whatever the caller has
+// configured.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { InstallHost } from '#install/context.ts';
@@ -6,13 +7,25 @@ import type { InstallHost } from '#install/context.ts';
 /** Without a home, neither root's own configuration nor that of the user behind `sudo` is read. */
 export const adminEnvironment = { HOME: '/root', XDG_CONFIG_HOME: '/nonexistent' };
 
-/** Returns the output of a command with `-o json`, with any exit code. `config`: its configuration file; absent: the machine's. */
-export async function runAsAdmin<T>({ execute, terminal }: InstallHost, args: readonly string[], config?: string): Promise<T> {
+/**
+ * Returns the output of a command with `-o json`, with any exit code. `config`: its configuration file; absent: the
+ * machine's.
+ */
+export async function runAsAdmin<T>(
+  { execute, terminal }: InstallHost,
+  args: readonly string[],
+  config?: string,
+): Promise<T> {
   const printed = { out: '', err: '' };
   await execute({
     args: ['-o', 'json', ...args],
     env: { ...adminEnvironment, ...(config !== undefined && { PHOTONCLOUD_CONFIG: config }) },
-    terminal: { ...terminal, interactive: false, out: (text) => void (printed.out += text), err: (text) => void (printed.err += text) },
+    terminal: {
+      ...terminal,
+      interactive: false,
+      out: (text) => void (printed.out += text),
+      err: (text) => void (printed.err += text),
+    },
   });
   if (printed.out === '') throw new PhotonError('process_failed', printed.err.trim());
   return JSON.parse(printed.out) as T;
@@ -31,7 +44,9 @@ export async function insist<T>(signal: AbortSignal, what: string, step: () => P
     });
     if (found !== undefined) return found;
     if (isLast)
-      throw new PhotonError('timeout', `timed out waiting for ${what}`, { next: 'Run photoncloud-ctl status and photoncloud-ctl doctor' });
+      throw new PhotonError('timeout', `timed out waiting for ${what}`, {
+        next: 'Run photoncloud-ctl status and photoncloud-ctl doctor',
+      });
     await sleep(250);
   }
 }

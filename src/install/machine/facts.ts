@@ -32,11 +32,14 @@ async function select<T>(items: readonly T[], isSelected: (item: T) => Promise<b
   return items.filter((_, at) => answers[at]);
 }
 
-const configuredPrograms = (): UnitProgram[] => unitProgramNames.filter((program) => existsSync(unitPrograms[program].settings));
+const configuredPrograms = (): UnitProgram[] =>
+  unitProgramNames.filter((program) => existsSync(unitPrograms[program].settings));
 
 /** Returns the programs that systemd starts at each boot, in the order of their start. */
 export async function enabledPrograms(): Promise<UnitProgram[]> {
-  return hasSystemd() ? select(startablePrograms(configuredPrograms()), async (program) => (await readUnitState(program)).isEnabled) : [];
+  return hasSystemd()
+    ? select(startablePrograms(configuredPrograms()), async (program) => (await readUnitState(program)).isEnabled)
+    : [];
 }
 
 export async function readMachine(): Promise<MachineFacts> {
@@ -61,7 +64,9 @@ export async function readMachine(): Promise<MachineFacts> {
     ...(firewall && { firewall }),
     ...(lxc && { lxc }),
     ...(node && { node }),
-    listeners: await Promise.all(boundPorts('tcp').flatMap(({ inode, port }) => (port < 10_000 ? [ownerOf(port, inode)] : []))),
+    listeners: await Promise.all(
+      boundPorts('tcp').flatMap(({ inode, port }) => (port < 10_000 ? [ownerOf(port, inode)] : [])),
+    ),
     networks: await hostSubnets(),
     freeBytes: bavail * bsize,
     isClockSynchronized: clock === undefined ? undefined : clock.trim() === 'yes',
@@ -82,7 +87,11 @@ async function readNode(): Promise<MachineFacts['node']> {
     return undefined;
   }
   const servesRoutes = await isAccepted(connect(pathsOf(settings.data_dir ?? defaultDataDir).caddySocket));
-  return { networkPool: settings.docker?.network_pool ?? defaultNetworkPool, servesRoutes, caddyMode: settings.caddy?.mode };
+  return {
+    networkPool: settings.docker?.network_pool ?? defaultNetworkPool,
+    servesRoutes,
+    caddyMode: settings.caddy?.mode,
+  };
 }
 
 /** Checks whether a new connection is accepted, and ends it. */
@@ -94,13 +103,19 @@ export async function isAccepted(socket: Socket): Promise<boolean> {
 
 async function isRunning(program: UnitProgram): Promise<boolean> {
   const { isActive, isEnabled } = await readUnitState(program);
-  return isActive && isEnabled && (await diskFiles.read(unitFileOf(program))) === (await unitIn(installPaths.current, program));
+  return (
+    isActive &&
+    isEnabled &&
+    (await diskFiles.read(unitFileOf(program))) === (await unitIn(installPaths.current, program))
+  );
 }
 
 async function ownerOf(port: number, inode: string): Promise<{ port: number; owner: string }> {
   const found = processWithSocket(inode);
   if (!found) return { port, owner: 'another process' };
-  const [cgroups = '', line = ''] = await Promise.all(['cgroup', 'cmdline'].map((name) => diskFiles.read(`/proc/${found.pid}/${name}`)));
+  const [cgroups = '', line = ''] = await Promise.all(
+    ['cgroup', 'cmdline'].map((name) => diskFiles.read(`/proc/${found.pid}/${name}`)),
+  );
   const unit = /system\.slice\/([^/\n]+\.service)$/m.exec(cgroups)?.[1];
   // A container's published port belongs to a child of dockerd.
   const isUnit = unit !== undefined && !['docker.service', 'ssh.service'].includes(unit);
@@ -154,5 +169,7 @@ export async function readFirewall(): Promise<MachineFacts['firewall']> {
     return { name: 'ufw', rules: (await tryTool('ufw', 'show', 'added')) ?? '' };
   if ((await tryTool('pve-firewall', 'status'))?.includes('enabled/running')) return { name: 'pve-firewall' };
   if ((await readUnitState('firewalld')).isActive) return { name: 'firewalld' };
-  return /hook input [^\n]*policy drop/.test((await tryTool('nft', 'list', 'chains')) ?? '') ? { name: 'nftables' } : undefined;
+  return /hook input [^\n]*policy drop/.test((await tryTool('nft', 'list', 'chains')) ?? '')
+    ? { name: 'nftables' }
+    : undefined;
 }

@@ -19,7 +19,8 @@ const byHand = 'docs/guides/install-by-hand.md';
 
 /** Throws `unsupported` unless this process is root. */
 export function requireRoot(): void {
-  if (process.getuid?.() !== 0) throw new PhotonError('unsupported', 'this command needs root', { next: 'Run it with sudo' });
+  if (process.getuid?.() !== 0)
+    throw new PhotonError('unsupported', 'this command needs root', { next: 'Run it with sudo' });
 }
 
 /** Returns the release of this program. Throws `unsupported` without one. */
@@ -45,9 +46,14 @@ export function requireSystemd({ dir }: Release): void {
 }
 
 /** Prints troubles as `doctor` does. Returns whether one of them is a failure. */
-export function printTroubles({ colour, err }: Terminal, troubles: readonly Pick<Trouble, 'result' | 'message' | 'advice'>[]): boolean {
+export function printTroubles(
+  { colour, err }: Terminal,
+  troubles: readonly Pick<Trouble, 'result' | 'message' | 'advice'>[],
+): boolean {
   for (const { advice, message, result } of troubles)
-    err(`${paint(result.toUpperCase(), result === 'fail' ? 'bad' : 'warn', colour)}  ${visible(message)}\n      do: ${visible(advice)}\n`);
+    err(
+      `${paint(result.toUpperCase(), result === 'fail' ? 'bad' : 'warn', colour)}  ${visible(message)}\n      do: ${visible(advice)}\n`,
+    );
   return troubles.some(({ result }) => result === 'fail');
 }
 
@@ -96,7 +102,9 @@ async function turnOnLiveRestore(settings: string): Promise<void> {
   for (let tries = 0; tries < 50 && !(await askDocker())?.liveRestore; tries++) await sleep(100);
 }
 
-/** Creates the users of the units, and lets them use their files. systemd gives them their directories below /var/lib. */
+/**
+ * Creates the users of the units, and lets them use their files. systemd gives them their directories below /var/lib.
+ */
 export async function createUsers(): Promise<void> {
   await runProgram('systemd-sysusers', ['-'], { input: unitUsers.map((user) => `u ${user} - PhotonCloud\n`).join('') });
   await chmod(installPaths.settings, 0o755);

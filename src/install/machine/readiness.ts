@@ -54,7 +54,9 @@ export async function askReadiness(program: UnitProgram): Promise<string | undef
     ({ status, text }) => {
       if (status === 503) return visible(text.trim());
       // Some programs answer 200 at every path.
-      return status === 200 && text === 'ok\n' ? undefined : `another program has port ${address.port}: free it, or change health.listen`;
+      return status === 200 && text === 'ok\n'
+        ? undefined
+        : `another program has port ${address.port}: free it, or change health.listen`;
     },
     (thrown: Error) => `/readyz does not respond: ${thrown.message}`,
   );
@@ -87,7 +89,9 @@ async function whySidecarsPending({ id }: Release): Promise<string | undefined> 
   return undefined;
 }
 
-/** Returns the format of the cluster, as the agent has last seen it. It cannot have risen since: that needs all agents. */
+/**
+ * Returns the format of the cluster, as the agent has last seen it. It cannot have risen since: that needs all agents.
+ */
 export async function knownFormat(): Promise<number | undefined> {
   const paths = await agentPaths();
   const known = paths && (await readState<{ format?: number; meta?: { format?: number } }>(paths.store));

@@ -7,7 +7,11 @@ import { diskFiles } from '#platform/system/files.ts';
 import { withTable } from '#install/store/client-config.ts';
 
 /** Keeps all other lines. Ignores a file that is missing, or is for another cluster. */
-export async function changeSettings(file: string, clusterId: string, tables: Record<string, Record<string, unknown>>): Promise<void> {
+export async function changeSettings(
+  file: string,
+  clusterId: string,
+  tables: Record<string, Record<string, unknown>>,
+): Promise<void> {
   const before = (await diskFiles.read(file)) ?? '';
   if ((parse(before)['cluster'] as Partial<ClusterSection> | undefined)?.cluster_id !== clusterId) return;
   const after = Object.entries(tables).reduce((text, [name, fields]) => withTable(text, name, fields), before);

@@ -52,7 +52,10 @@ export async function knowsPeer({ public_key: key }: Peer): Promise<boolean> {
   return (await readOwnMesh())?.peers.some((peer) => peer.public_key === key) === true;
 }
 
-/** Lets this node reach a restored store, whose key it can learn from no store. Stops the agent, which would overwrite that. */
+/**
+ * Lets this node reach a restored store, whose key it can learn from no store. Stops the agent, which would overwrite
+ * that.
+ */
 export async function dialFirst(first: Peer): Promise<void> {
   const paths = await ownPaths();
   await systemctl('stop', 'photoncloud-agent');

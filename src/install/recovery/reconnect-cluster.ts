@@ -36,8 +36,15 @@ export interface Reconnected {
   stepOnNode: string;
 }
 
-/** Points the first machine and then all nodes at the first machine's address. Confirms a restore if that stops no instance. */
-export async function reconnect(before: InstallContext, hosts: readonly string[], options: ReconnectOptions): Promise<Reconnected> {
+/**
+ * Points the first machine and then all nodes at the first machine's address. Confirms a restore if that stops no
+ * instance.
+ */
+export async function reconnect(
+  before: InstallContext,
+  hosts: readonly string[],
+  options: ReconnectOptions,
+): Promise<Reconnected> {
   for (const host of hosts) checkDestination(host);
   const { clusterId, configFile, connection, terminal } = before;
   const ip = options.ip ?? new URL(before.endpoints[0] ?? '').hostname;
@@ -53,7 +60,8 @@ export async function reconnect(before: InstallContext, hosts: readonly string[]
   });
 }
 
-const stepOf = (clusterId: string, args: string): string => `photoncloud-ctl --cluster ${quote(clusterId)} machine reconnect ${args}`;
+const stepOf = (clusterId: string, args: string): string =>
+  `photoncloud-ctl --cluster ${quote(clusterId)} machine reconnect ${args}`;
 
 /** Closes the shell. */
 async function runStep(shell: RootShell, clusterId: string, args: string): Promise<NodeState> {
@@ -87,19 +95,26 @@ async function reconnectNodes(
   ];
   const [states, failed] = [[first], [] as string[]];
   for (const [at, { name, nodeId, open }] of targets.entries()) {
-    const say = (text: string): void => context.terminal.err(`[${at + 1}/${targets.length}] ${name}: ${visible(text)}\n`);
+    const say = (text: string): void =>
+      context.terminal.err(`[${at + 1}/${targets.length}] ${name}: ${visible(text)}\n`);
     try {
       const state = await runStep(await open(), context.clusterId, args);
       // A machine must not respond for another node.
       if (nodeId === undefined && restored.nodes.some(({ node_id: id }) => id === state.node_id))
-        throw new PhotonError('conflict', `it claims to be node/${state.node_id}, which the cluster knows`, { next: 'Omit this host' });
+        throw new PhotonError('conflict', `it claims to be node/${state.node_id}, which the cluster knows`, {
+          next: 'Omit this host',
+        });
       states.push({ ...state, node_id: nodeId ?? state.node_id });
       say(`uses ${ip}`);
     } catch (thrown) {
       if (context.signal.aborted) throw thrown;
       const isLost = nodeId !== undefined && nodeId === restore?.node_id;
       if (!isLost) failed.push(name);
-      say(isLost ? `not reached. If it is lost: photoncloud-ctl node delete ${nodeId} --force` : asPhotonError(thrown).explain());
+      say(
+        isLost
+          ? `not reached. If it is lost: photoncloud-ctl node delete ${nodeId} --force`
+          : asPhotonError(thrown).explain(),
+      );
     }
   }
   const risks = restore ? restoreRisks(restored, restore, states) : [];

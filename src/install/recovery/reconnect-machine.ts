@@ -4,7 +4,14 @@ import { existsSync } from 'node:fs';
 import { rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
-import { etcdPaths, installPaths, installPorts, type UnitProgram, unitProgramNames, unitPrograms } from '#model/install/installation.ts';
+import {
+  etcdPaths,
+  installPaths,
+  installPorts,
+  type UnitProgram,
+  unitProgramNames,
+  unitPrograms,
+} from '#model/install/installation.ts';
 import { type AgentPaths, defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
 import type { DesiredState } from '#plan/apps/instances/remembered.ts';
@@ -33,7 +40,10 @@ const [store, etcd, controller, agent] = [
 ] as const;
 const isConfigured = (program: UnitProgram): boolean => existsSync(unitPrograms[program].settings);
 
-/** Prints the `NodeState` of this machine. `isFirst`: it runs the store, and has this address. `peer`: its record in a WireGuard mesh. */
+/**
+ * Prints the `NodeState` of this machine. `isFirst`: it runs the store, and has this address. `peer`: its record in a
+ * WireGuard mesh.
+ */
 export async function reconnectMachine(
   { terminal }: InstallHost,
   clusterId: string,
@@ -57,7 +67,10 @@ export async function reconnectMachine(
   return exitCodes.done;
 }
 
-/** Throws if the node still follows a working store: a restore that was only a practice must not take it from the real cluster. */
+/**
+ * Throws if the node still follows a working store: a restore that was only a practice must not take it from the real
+ * cluster.
+ */
 async function refuseWorkingNode(endpoints: readonly string[], ip: string | undefined): Promise<void> {
   if ((ip !== undefined && endpoints.includes(clientUrl(ip))) || (await askReadiness(agent)) !== undefined) return;
   for (const endpoint of endpoints)
@@ -86,7 +99,10 @@ async function moveStore(clusterId: string, ip: string): Promise<void> {
   });
 }
 
-/** Sets aside this machine's store, which is from before the restore and must not serve nodes again. The first machine has the only one. */
+/**
+ * Sets aside this machine's store, which is from before the restore and must not serve nodes again. The first machine
+ * has the only one.
+ */
 async function leaveControlPlane(ip: string): Promise<void> {
   if ((await isOwnAddress(ip)) || (await testHandshake(clientUrl(ip), {})).answer !== 'refused')
     throw new PhotonError('store_unreachable', `this machine reaches no store of another machine at ${clientUrl(ip)}`, {
@@ -129,5 +145,9 @@ async function readWorkloads(paths: AgentPaths): Promise<NodeState['workloads']>
   const assignments = text === undefined ? [] : (JSON.parse(text) as { desired: DesiredState }).desired.assignments;
   return assignments
     .filter(({ desired }) => desired === 'running')
-    .map(({ instance_id, revision, service }) => ({ service, instance_id, ...(revision !== undefined && { revision }) }));
+    .map(({ instance_id, revision, service }) => ({
+      service,
+      instance_id,
+      ...(revision !== undefined && { revision }),
+    }));
 }

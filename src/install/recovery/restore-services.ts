@@ -1,5 +1,7 @@
-// install --restore with --machines-are-off or --drill: restores the volumes of all lost machines, and waits for all services.
-// Guarantees: the exit code is 0 only if no service waits for data, and all services are ready. A later run restores no volume a second time.
+// install --restore with --machines-are-off or --drill: restores the volumes of all lost machines, and waits for all
+// services.
+// Guarantees: the exit code is 0 only if no service waits for data, and all services are ready. A later run restores no
+// volume a second time.
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { count } from '#model/core/count.ts';
@@ -46,7 +48,10 @@ const writesAtOnce = 20;
 
 const snapshotOf = async (context: InstallContext): Promise<ClusterSnapshot> => (await readSnapshot(context)).snapshot;
 
-/** Returns whether a directory has a visible file outside of `mounts`. A restore or an agent may have created those on a bare mount point. */
+/**
+ * Returns whether a directory has a visible file outside of `mounts`. A restore or an agent may have created those on a
+ * bare mount point.
+ */
 function hasOwnFiles(directory: string, mounts: ReadonlySet<string>): boolean {
   return readdirSync(directory, { withFileTypes: true }).some((entry) => {
     const path = join(directory, entry.name);
@@ -62,13 +67,22 @@ async function withCluster<T>(host: InstallHost, use: (context: InstallContext) 
 export async function checkRerun(host: InstallHost, nodeId: string, rerun: Rerun): Promise<void> {
   const why = whyNotContinued(createContext(await withCluster(host, snapshotOf)), nodeId, rerun);
   if (why !== undefined)
-    throw new PhotonError('conflict', `nothing was restored: this machine has a store in ${installPaths.store}, and ${why}`, {
-      next: 'To keep it, omit --restore; photoncloud-ctl backup restore restores a volume. To delete it and all volumes here: photoncloud-ctl uninstall --purge',
-    });
+    throw new PhotonError(
+      'conflict',
+      `nothing was restored: this machine has a store in ${installPaths.store}, and ${why}`,
+      {
+        next: 'To keep it, omit --restore; photoncloud-ctl backup restore restores a volume. To delete it and all volumes here: photoncloud-ctl uninstall --purge',
+      },
+    );
 }
 
 /** Returns the exit code. Throws `conflict` if a previous machine still runs, and `aborted`. */
-export function restoreServices(host: InstallHost, backup: FoundBackup, successor: Successor, isDrill: boolean): Promise<number> {
+export function restoreServices(
+  host: InstallHost,
+  backup: FoundBackup,
+  successor: Successor,
+  isDrill: boolean,
+): Promise<number> {
   return withCluster(host, async (context) => {
     const state = await readUnfinished(backup);
     // An earlier run may have created the store without the flag.
@@ -94,13 +108,20 @@ export function restoreServices(host: InstallHost, backup: FoundBackup, successo
     // Only services on other nodes mount the remaining paths, and no later run would end their holds.
     if (missing.length === 0) await holdMissing(context, successor.nodeId, []);
     if (tables.meta?.record.restore?.is_drill)
-      context.terminal.out('This cluster is a drill, and makes no backups. To end it: photoncloud-ctl uninstall --purge\n');
+      context.terminal.out(
+        'This cluster is a drill, and makes no backups. To end it: photoncloud-ctl uninstall --purge\n',
+      );
     return report(context, missing, restoreWarnings((await snapshotOf(context)).tables));
   });
 }
 
-/** Saves the location and the keys of this run: those in the backup may be outdated. Throws, as for a sealed cluster. */
-export async function renewTarget(save: (target: NewBackupTarget) => Promise<unknown>, target: NewBackupTarget): Promise<void> {
+/**
+ * Saves the location and the keys of this run: those in the backup may be outdated. Throws, as for a sealed cluster.
+ */
+export async function renewTarget(
+  save: (target: NewBackupTarget) => Promise<unknown>,
+  target: NewBackupTarget,
+): Promise<void> {
   try {
     // This run has read the cluster's backup with these keys, and a drill must not write there.
     await save({ ...target, force: true, skipTest: true });
@@ -112,14 +133,24 @@ export async function renewTarget(save: (target: NewBackupTarget) => Promise<unk
   }
 }
 
-async function recordLoss(context: InstallContext, successor: Successor, { hasJoined: hasData, replaced }: Unfinished): Promise<void> {
+async function recordLoss(
+  context: InstallContext,
+  successor: Successor,
+  { hasJoined: hasData, replaced }: Unfinished,
+): Promise<void> {
   const { tables } = await snapshotOf(context);
-  const others = [...tables.nodes].flatMap(([id, { record }]) => (id === successor.nodeId || tables.liveness.has(id) ? [] : record));
+  const others = [...tables.nodes].flatMap(([id, { record }]) =>
+    id === successor.nodeId || tables.liveness.has(id) ? [] : record,
+  );
   const running = tables.meta?.record.restore?.is_drill ? [] : await runningAmong(others.concat(replaced ?? []));
   if (running.length > 0)
-    throw new PhotonError('conflict', `could not restore the volumes: an agent still runs on ${running.join(', ')}, with newer data`, {
-      next: 'To keep these machines: photoncloud-ctl cluster reconnect. To practise, use --drill instead. Otherwise turn them off, and run the same command again',
-    });
+    throw new PhotonError(
+      'conflict',
+      `could not restore the volumes: an agent still runs on ${running.join(', ')}, with newer data`,
+      {
+        next: 'To keep these machines: photoncloud-ctl cluster reconnect. To practise, use --drill instead. Otherwise turn them off, and run the same command again',
+      },
+    );
   const lost = new Set(others.map(({ node_id: id }) => id));
   // The controller would copy their reports into the records again.
   for (const id of lost) await deleteNodeKeys(context.store, context.clusterId, id, []);
@@ -142,7 +173,9 @@ async function holdMissing(context: InstallContext, nodeId: string, needed: read
   const mounts = new Set(
     [...services.values()].flatMap(({ record }) => (record.run?.volumes ?? []).map(({ source }) => join(source, '.'))),
   );
-  const paths = needed.filter((path) => !existsSync(path) || (statSync(path).isDirectory() && !hasOwnFiles(path, mounts)));
+  const paths = needed.filter(
+    (path) => !existsSync(path) || (statSync(path).isDirectory() && !hasOwnFiles(path, mounts)),
+  );
   await changeRecord(context, 'cluster', [], (meta) => withMissingPaths(meta, nodeId, paths));
 }
 
@@ -156,14 +189,17 @@ async function awaitNode(context: InstallContext, nodeId: string): Promise<void>
       throw new PhotonError('timeout', `node/${nodeId} ${whyNotPlaceable(node)}`, {
         next: 'Run photoncloud-ctl doctor, then the same command again',
       });
-    return (node.entry?.record.last_heartbeat ?? '') > (snapshot.tables.meta?.record.restore?.restored_at ?? '') || undefined;
+    return (
+      (node.entry?.record.last_heartbeat ?? '') > (snapshot.tables.meta?.record.restore?.restored_at ?? '') || undefined
+    );
   });
 }
 
 async function restoreData(host: InstallHost, context: InstallContext, nodeId: string): Promise<Shortfall[]> {
   const { running: moves, start } = planRestores(createContext(await snapshotOf(context)), nodeId);
   for (const move of start) moves.push((await createMove(context, move)).move);
-  if (moves.length > 0) context.terminal.out(`restoring ${count(moves.flatMap(({ volumes = [] }) => volumes).length, 'volume')}\n`);
+  if (moves.length > 0)
+    context.terminal.out(`restoring ${count(moves.flatMap(({ volumes = [] }) => volumes).length, 'volume')}\n`);
   const ids = moves.map(({ move_id: id, service }) => `${service}/${id}`);
   await awaitAll(host, context, moveRows(context, ids), forEverMs);
   const snapshot = await snapshotOf(context);
@@ -175,20 +211,31 @@ async function restoreData(host: InstallHost, context: InstallContext, nodeId: s
 }
 
 /** Waits for the services that have their data, and returns those that are not ready. */
-async function awaitServices(host: InstallHost, context: InstallContext, missing: readonly Shortfall[]): Promise<Shortfall[]> {
+async function awaitServices(
+  host: InstallHost,
+  context: InstallContext,
+  missing: readonly Shortfall[],
+): Promise<Shortfall[]> {
   const { tables } = await snapshotOf(context);
   const waiting = new Set(missing.flatMap(({ services }) => services));
-  const targets = [...tables.services].flatMap(([service, { modRevision }]) => (waiting.has(service) ? [] : { service, modRevision }));
+  const targets = [...tables.services].flatMap(([service, { modRevision }]) =>
+    waiting.has(service) ? [] : { service, modRevision },
+  );
   context.terminal.out(`waiting for ${count(targets.length, 'service')}\n`);
   const { rows, watched } = serviceRows(context, targets);
   const restored = rows.map((row) => untilRestored(context, row, isReplicated(tables, row.name)));
   const left = await awaitAll(host, context, { rows: restored, watched }, servicesMs);
-  return left.map(([{ name }, { advice = `photoncloud-ctl why ${name}`, text }]) => ({ name, services: [name], problem: text, advice }));
+  return left.map(([{ name }, { advice = `photoncloud-ctl why ${name}`, text }]) => ({
+    name,
+    services: [name],
+    problem: text,
+    advice,
+  }));
 }
 
 /**
- * Makes a row count as restored once its instances are ready, except members that have no node. A rollout that was paused or had failed
- * before the loss stays so.
+ * Makes a row count as restored once its instances are ready, except members that have no node. A rollout that was
+ * paused or had failed before the loss stays so.
  */
 function untilRestored({ clusterId }: InstallContext, row: Row, hasMembers: boolean): Row {
   const evaluate: Row['evaluate'] = (mirror) => {
@@ -211,7 +258,9 @@ async function awaitAll(
   timeoutMs: number,
 ): Promise<[Row, Progress][]> {
   if (rows.length === 0) return [];
-  const last = new Map<Row, Progress>(rows.map((row) => [row, { state: 'waiting', text: 'the store did not respond' }]));
+  const last = new Map<Row, Progress>(
+    rows.map((row) => [row, { state: 'waiting', text: 'the store did not respond' }]),
+  );
   const patient = rows.map(
     (row, at): Row => ({
       name: row.name,
@@ -226,17 +275,22 @@ async function awaitAll(
   );
   await host.showWait(context.endpoints, waitRows(context, { rows: patient, watched }, timeoutMs), timeoutMs);
   if (context.signal.aborted)
-    throw new PhotonError('aborted', 'the restore is not complete', { next: 'To continue, run the same command again' });
+    throw new PhotonError('aborted', 'the restore is not complete', {
+      next: 'To continue, run the same command again',
+    });
   return [...last].filter(([, { state }]) => state !== 'done');
 }
 
 function report({ terminal }: InstallContext, shortfalls: readonly Shortfall[], warnings: readonly string[]): number {
-  if (warnings.length > 0) terminal.out(`\nCheck this data:\n${warnings.map((text) => `  ${visible(text)}\n`).join('')}`);
+  if (warnings.length > 0)
+    terminal.out(`\nCheck this data:\n${warnings.map((text) => `  ${visible(text)}\n`).join('')}`);
   if (shortfalls.length === 0) {
     terminal.out(`All services and ${warnings.length > 0 ? 'all other ' : ''}volumes are restored.\n`);
     return exitCodes.done;
   }
-  const lines = shortfalls.map(({ advice, name, problem }) => `  ${name}: ${visible(problem)}\n    do: ${visible(advice)}\n`);
+  const lines = shortfalls.map(
+    ({ advice, name, problem }) => `  ${name}: ${visible(problem)}\n    do: ${visible(advice)}\n`,
+  );
   terminal.err(`\nNot restored:\n${lines.join('')}Then run the same command again. It keeps what is restored.\n`);
   return exitCodes.failed;
 }

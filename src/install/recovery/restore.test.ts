@@ -31,12 +31,22 @@ test('a backup of an older or a newer format is refused when it is opened', asyn
   t.after(() => rm(dir, { recursive: true }));
   const { keys, recoveryKey } = await createRecoveryKey();
   const open = async (format: number): Promise<unknown> => {
-    const head = { cluster_id: 'demo', created_at: '2026-01-01T00:00:00Z', machine_id: 'm', authorities: [], master_keys: [] };
+    const head = {
+      cluster_id: 'demo',
+      created_at: '2026-01-01T00:00:00Z',
+      machine_id: 'm',
+      authorities: [],
+      master_keys: [],
+    };
     const file = join(dir, `${format}.age`);
     await writeBackupFile(file, keys, { ...head, photoncloud_backup: format }, Readable.from([]));
     return openBackupFile(await readFile(file), file, recoveryKey);
   };
-  await assert.rejects(open(2), { code: 'invalid_argument', message: /the backup has format 2, but/, next: /no migration/ });
+  await assert.rejects(open(2), {
+    code: 'invalid_argument',
+    message: /the backup has format 2, but/,
+    next: /no migration/,
+  });
   await assert.rejects(open(99), { message: /the backup has format 99, but/, next: /Upgrade this program/ });
   await open(3);
 });

@@ -1,5 +1,6 @@
 // install --restore: creates the CA and the store of this machine from a backup.
-// Guarantees: no node reaches the store before it is complete and marked as restored, which freezes the cluster. Deletes no store.
+// Guarantees: no node reaches the store before it is complete and marked as restored, which freezes the cluster.
+// Deletes no store.
 import { existsSync, statSync } from 'node:fs';
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
@@ -67,7 +68,10 @@ export interface Unfinished {
   replaced?: Node | undefined;
 }
 
-/** Returns the path of the mark of an unfinished restore: in the store's directory, so that it never describes another store. */
+/**
+ * Returns the path of the mark of an unfinished restore: in the store's directory, so that it never describes another
+ * store.
+ */
 const unfinishedIn = (dir: string): string => join(dir, 'unfinished-restore.json');
 
 /** Returns the state of an earlier run that has created this machine's store from the same source. */
@@ -81,12 +85,18 @@ export function saveUnfinished(state: Unfinished | undefined, dir: string = inst
   return state ? diskFiles.write(unfinishedIn(dir), JSON.stringify(state), 0o600) : diskFiles.remove(unfinishedIn(dir));
 }
 
-/** Reads the backup that the options name, with keys that it asks for or finds on standard input. Writes nothing. Throws `invalid_argument`, and as `Restic`. */
+/**
+ * Reads the backup that the options name, with keys that it asks for or finds on standard input. Writes nothing. Throws
+ * `invalid_argument`, and as `Restic`.
+ */
 export async function openBackup(host: InstallHost, options: RestoreOptions): Promise<FoundBackup | undefined> {
   const { drill, hostKey, machinesAreOff, recoveryKeyFile: keyFile, region, restore: location } = options;
   if (location === undefined) {
     if ((machinesAreOff ?? drill ?? keyFile ?? region ?? hostKey) === undefined) return undefined;
-    throw new PhotonError('invalid_argument', '--machines-are-off, --drill, --recovery-key-file, --region and --host-key need --restore');
+    throw new PhotonError(
+      'invalid_argument',
+      '--machines-are-off, --drill, --recovery-key-file, --region and --host-key need --restore',
+    );
   }
   let piped: string | undefined;
   const input = async (): Promise<string> => (piped ??= Buffer.from(await host.stdin()).toString());
@@ -148,8 +158,16 @@ export async function restoreCluster(host: InstallHost, backup: FoundBackup, mac
   if (!existsSync(recoveryFileIn(ca.dir))) await saveBackupKeys(ca.dir, keys);
   if (existsSync(restoring)) await endNewStore(restoring, host.signal);
   await rm(restoring, { recursive: true, force: true });
-  const flags = { config: '/dev/null', cluster: head.cluster_id, endpoints: `https://127.0.0.1:${installPorts.store}`, timeout: '3m' };
-  const opened = await host.open(flags, { env: adminEnvironment, terminal: { ...host.terminal, out: () => undefined } });
+  const flags = {
+    config: '/dev/null',
+    cluster: head.cluster_id,
+    endpoints: `https://127.0.0.1:${installPorts.store}`,
+    timeout: '3m',
+  };
+  const opened = await host.open(flags, {
+    env: adminEnvironment,
+    terminal: { ...host.terminal, out: () => undefined },
+  });
   const context = { ...opened, configFile: installPaths.config };
   try {
     await withNewStore(context, ca, restoring, () => fillStore(context, backup, machine));
@@ -169,10 +187,15 @@ async function saveCa({ authorities, master_keys: masterKeys }: BackupHead): Pro
   for (const pem of masterKeys) await new MasterKeyFiles(ca.dir).save(readMasterKey(pem));
 }
 
-async function fillStore(context: InstallContext, { head, source, store }: FoundBackup, machine: NewMachine): Promise<void> {
+async function fillStore(
+  context: InstallContext,
+  { head, source, store }: FoundBackup,
+  machine: NewMachine,
+): Promise<void> {
   const withAdmin = (act: (admin: InstallContext) => Promise<unknown>): Promise<unknown> =>
     asAdministrator(context, ca, ({ admin }) => {
-      if (!admin) throw new PhotonError('store_unreachable', 'the new store does not respond', { next: 'Run the command again' });
+      if (!admin)
+        throw new PhotonError('store_unreachable', 'the new store does not respond', { next: 'Run the command again' });
       return act(admin);
     });
   const file = join(restoring, 'export.jsonl');
@@ -195,11 +218,16 @@ async function fillStore(context: InstallContext, { head, source, store }: Found
   });
 }
 
-/** Returns those of these nodes whose agent answers on another machine. A refused connection does not count: a new machine may have the address. */
+/**
+ * Returns those of these nodes whose agent answers on another machine. A refused connection does not count: a new
+ * machine may have the address.
+ */
 export async function runningAmong(nodes: readonly Node[]): Promise<string[]> {
   const probes = nodes.map(async ({ api_port: port, ip: host, node_id: id }) => {
     if (port === undefined || (await isOwnAddress(host))) return [];
-    return (await isAccepted(connect({ host, port, signal: AbortSignal.timeout(5000) }))) ? [`node/${id} at ${host}`] : [];
+    return (await isAccepted(connect({ host, port, signal: AbortSignal.timeout(5000) })))
+      ? [`node/${id} at ${host}`]
+      : [];
   });
   return (await Promise.all(probes)).flat();
 }

@@ -4,7 +4,12 @@ import type { Terminal } from '#platform/terminal.ts';
 import { machineIdOf, openNodeShell } from './destinations.ts';
 
 test('no shell is opened at an address that a node has only stated', async () => {
-  const context = { clusterId: 'c', env: { XDG_STATE_HOME: '/nonexistent' }, terminal: {} as Terminal, signal: AbortSignal.abort() };
+  const context = {
+    clusterId: 'c',
+    env: { XDG_STATE_HOME: '/nonexistent' },
+    terminal: {} as Terminal,
+    signal: AbortSignal.abort(),
+  };
   const node = { node_id: 'evil', ip: '127.0.0.1', joined_from: '10.0.0.6' };
   await assert.rejects(openNodeShell(context, node), /no controller has verified that node\/evil is at 127\.0\.0\.1/);
 });

@@ -1,4 +1,5 @@
-// Remembers how this person reaches each node over SSH. Not in the store: names of hosts and users belong to a person's own configuration.
+// Remembers how this person reaches each node over SSH. Not in the store: names of hosts and users belong to a person's
+// own configuration.
 import { join } from 'node:path';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -17,11 +18,16 @@ export interface Destinations {
 
 type Machine = Pick<Node, 'machine_id' | 'node_id'>;
 
-/** Returns the file of a destination. It depends on the machine id too: another machine may join under the same node id. */
+/**
+ * Returns the file of a destination. It depends on the machine id too: another machine may join under the same node id.
+ */
 const fileOf = ({ clusterId, env }: Destinations, node: Machine): string =>
   join(stateDirectory(env), `ssh-${clusterId}`, `${node.node_id}-${sha256Hex(node.machine_id ?? '').slice(0, 32)}`);
 
-/** Saves a destination. The machine must not have chosen the node id itself: later commands send that node's secrets there. */
+/**
+ * Saves a destination. The machine must not have chosen the node id itself: later commands send that node's secrets
+ * there.
+ */
 export function rememberDestination(destinations: Destinations, node: Machine, destination: string): Promise<void> {
   return diskFiles.write(fileOf(destinations, node), destination, 0o600);
 }
@@ -37,8 +43,9 @@ export async function machineIdOf(shell: RootShell): Promise<string> {
 }
 
 /**
- * Opens a root shell on a node: on this machine if it has the node's address, else as `node add` did, else at the node's address as `sshUser`.
- * Throws `conflict` if the node has only stated its address or another machine answers, and as `openShell`.
+ * Opens a root shell on a node: on this machine if it has the node's address, else as `node add` did, else at the
+ * node's address as `sshUser`. Throws `conflict` if the node has only stated its address or another machine answers,
+ * and as `openShell`.
  */
 export async function openNodeShell(
   context: ShellContext & Destinations,

@@ -15,7 +15,10 @@ const unpackers = {
   '.tar.gz': 'tar -xzf "$0" -C "$1"',
 };
 
-/** Calls `use` with the releases in these packages, in a temporary directory. Throws `invalid_argument` if a file is no package of ours. */
+/**
+ * Calls `use` with the releases in these packages, in a temporary directory. Throws `invalid_argument` if a file is no
+ * package of ours.
+ */
 export async function withReleases<T>(files: readonly string[], use: (releases: Release[]) => Promise<T>): Promise<T> {
   const work = await mkdtemp(join(tmpdir(), 'photoncloud-release-'));
   try {
@@ -29,7 +32,10 @@ export async function withReleases<T>(files: readonly string[], use: (releases: 
 
 async function unpack(file: string, dir: string): Promise<Release> {
   const refused = (why: string): PhotonError =>
-    new PhotonError('invalid_argument', why, { where: file, expected: `a package of PhotonCloud: ${Object.keys(unpackers).join(', ')}` });
+    new PhotonError('invalid_argument', why, {
+      where: file,
+      expected: `a package of PhotonCloud: ${Object.keys(unpackers).join(', ')}`,
+    });
   const script = Object.entries(unpackers).find(([end]) => file.endsWith(end))?.[1];
   if (script === undefined) throw refused('the name has an unknown ending');
   await runProgram('sh', ['-c', script, resolve(file), dir]).catch((thrown: unknown) => {

@@ -1,5 +1,7 @@
-// Runs scripts as root on a machine: on this one, or over OpenSSH with the person's own configuration, agent and jump hosts.
-// Guarantees: secrets travel only as input. A machine's output is limited in size, and its errors cannot change the terminal.
+// Runs scripts as root on a machine: on this one, or over OpenSSH with the person's own configuration, agent and jump
+// hosts.
+// Guarantees: secrets travel only as input. A machine's output is limited in size, and its errors cannot change the
+// terminal.
 // Callers must: call `close`, and treat all output as that of a hostile machine.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,7 +17,9 @@ import { type Terminal, visible } from '#platform/terminal.ts';
 export interface RootShell {
   /** For messages: the SSH destination, or `this machine`. */
   readonly name: string;
-  /** Runs a script of `sh` as root, and returns its output. Throws `process_failed` with the end of its error output. */
+  /**
+   * Runs a script of `sh` as root, and returns its output. Throws `process_failed` with the end of its error output.
+   */
   run(script: string, input?: string | Buffer | Readable): Promise<string>;
   close(): Promise<void>;
 }
@@ -29,7 +33,13 @@ export interface ShellContext {
 export const quote = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`;
 
 const systemPath = 'export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C';
-const sshOptions = ['ConnectTimeout=15', 'ServerAliveInterval=5', 'ServerAliveCountMax=6', 'ForwardAgent=no', 'ForwardX11=no'];
+const sshOptions = [
+  'ConnectTimeout=15',
+  'ServerAliveInterval=5',
+  'ServerAliveCountMax=6',
+  'ForwardAgent=no',
+  'ForwardX11=no',
+];
 
 /** Runs a command line as the user who has logged in. */
 type Login = (line: string, input?: string | Buffer | Readable) => Promise<string>;
@@ -43,8 +53,8 @@ export function checkDestination(destination: string): void {
 }
 
 /**
- * Connects to a machine; without a destination, to this one. ssh and sudo may ask the person questions, so open one shell at a time.
- * Throws `process_failed`.
+ * Connects to a machine; without a destination, to this one. ssh and sudo may ask the person questions, so open one
+ * shell at a time. Throws `process_failed`.
  */
 export async function openShell(context: ShellContext, destination?: string): Promise<RootShell> {
   const { signal, terminal } = context;
@@ -55,7 +65,13 @@ export async function openShell(context: ShellContext, destination?: string): Pr
   checkDestination(destination);
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-ssh-'));
   // One connection serves all scripts, and ends by itself if this program is killed.
-  const settings = [...sshOptions, 'ControlMaster=auto', `ControlPath=${dir}/socket`, 'ControlPersist=10m', 'RemoteCommand=none'];
+  const settings = [
+    ...sshOptions,
+    'ControlMaster=auto',
+    `ControlPath=${dir}/socket`,
+    'ControlPersist=10m',
+    'RemoteCommand=none',
+  ];
   const flags = ['-T', ...[...settings, ...(terminal.ask ? [] : ['BatchMode=yes'])].flatMap((one) => ['-o', one])];
   const login: Login = (line, input = '') => runProgram('ssh', [...flags, '--', destination, line], { input, signal });
   const close = async (): Promise<void> => {
@@ -64,7 +80,12 @@ export async function openShell(context: ShellContext, destination?: string): Pr
   };
   try {
     await login('true').catch((thrown: unknown) => {
-      throw failure(destination, thrown, 'could not connect: ', sshAdvice(destination, asPhotonError(thrown).message, process.env));
+      throw failure(
+        destination,
+        thrown,
+        'could not connect: ',
+        sshAdvice(destination, asPhotonError(thrown).message, process.env),
+      );
     });
     return await asRoot(terminal, destination, login, close);
   } catch (thrown) {
@@ -74,7 +95,9 @@ export async function openShell(context: ShellContext, destination?: string): Pr
 }
 
 async function asRoot(terminal: Terminal, name: string, login: Login, close: RootShell['close']): Promise<RootShell> {
-  const answer = await login(`sh -c 'if [ "$(id -u)" = 0 ]; then echo root; elif sudo -n -k true 2>/dev/null; then echo sudo; fi'`);
+  const answer = await login(
+    `sh -c 'if [ "$(id -u)" = 0 ]; then echo root; elif sudo -n -k true 2>/dev/null; then echo sudo; fi'`,
+  );
   // A login script may print lines first.
   const way = answer.trim().split('\n').at(-1);
   const password = way === 'root' || way === 'sudo' ? undefined : await askPassword(terminal, name);
@@ -117,7 +140,9 @@ function failure(where: string, thrown: unknown, prefix = '', next?: string): Ph
 
 /** Sends a directory's files to a script as a compressed tar archive. */
 export async function sendDirectory(shell: RootShell, dir: string, script: string): Promise<string> {
-  const tar = spawn('tar', ['--use-compress-program=gzip -1', '-cf', '-', '-C', dir, '.'], { stdio: ['ignore', 'pipe', 'ignore'] });
+  const tar = spawn('tar', ['--use-compress-program=gzip -1', '-cf', '-', '-C', dir, '.'], {
+    stdio: ['ignore', 'pipe', 'ignore'],
+  });
   await once(tar, 'spawn');
   try {
     return await shell.run(script, tar.stdout);

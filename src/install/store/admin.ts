@@ -26,8 +26,8 @@ export interface Administrator<C = InstallContext> {
 type Reach = Pick<InstallContext, 'clock' | 'clusterId' | 'connection' | 'endpoints'>;
 
 /**
- * Finds the connection with full access; it is undefined if etcd does not accept the CA yet. Throws `store_denied` if authentication is on
- * and the available credentials may not manage users, and `invalid_argument` for an http endpoint.
+ * Finds the connection with full access; it is undefined if etcd does not accept the CA yet. Throws `store_denied` if
+ * authentication is on and the available credentials may not manage users, and `invalid_argument` for an http endpoint.
  */
 export async function findAdministrator(
   context: Reach,
@@ -44,7 +44,9 @@ export async function findAdministrator(
   return { ...common, connection: await administering(context, common) };
 }
 
-/** Runs `act` with full access, then closes the connections. Throws as `findAdministrator`, and as `checkClusterFormat`. */
+/**
+ * Runs `act` with full access, then closes the connections. Throws as `findAdministrator`, and as `checkClusterFormat`.
+ */
 export async function asAdministrator<T, C extends InstallContext>(
   context: Reach & { store: Store; over(connection: StoreOptions): C },
   source: CaSource,
@@ -82,8 +84,14 @@ function refusePlaintext(endpoints: readonly string[]): void {
   });
 }
 
-/** Connects with a certificate issued for this run, else with the configured credentials. Undefined if etcd does not accept the CA yet. */
-async function administering(context: Reach, { storeCa, members, foreignCa }: Administrator): Promise<StoreOptions | undefined> {
+/**
+ * Connects with a certificate issued for this run, else with the configured credentials. Undefined if etcd does not
+ * accept the CA yet.
+ */
+async function administering(
+  context: Reach,
+  { storeCa, members, foreignCa }: Administrator,
+): Promise<StoreOptions | undefined> {
   const generation = commonCa(storeCa, members);
   if (!generation) return undefined;
   const { certFile, keyFile, username, password, passwordFile, tls } = context.connection;
@@ -112,13 +120,20 @@ async function administering(context: Reach, { storeCa, members, foreignCa }: Ad
       access.close();
     }
   }
-  throw new PhotonError('store_denied', 'authentication is already on in etcd, and the given credentials may not manage its users', {
-    where: minted.endpoints.join(', '),
-    next: "Run the command once as a user with etcd's role root: --username NAME --password-file FILE, or --cert-file and --key-file",
-  });
+  throw new PhotonError(
+    'store_denied',
+    'authentication is already on in etcd, and the given credentials may not manage its users',
+    {
+      where: minted.endpoints.join(', '),
+      next: "Run the command once as a user with etcd's role root: --username NAME --password-file FILE, or --cert-file and --key-file",
+    },
+  );
 }
 
-/** Ensures that the operator's credentials work for at least another month. Returns the configuration file if it was written. */
+/**
+ * Ensures that the operator's credentials work for at least another month. Returns the configuration file if it was
+ * written.
+ */
 export async function renewOperatorCredentials(
   context: InstallContext,
   { storeCa, foreignCa, admin }: Administrator,

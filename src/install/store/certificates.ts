@@ -56,7 +56,10 @@ export class StoreCa {
     this.#record = record;
   }
 
-  /** Uses the issuer of this certificate if there is no CA record: during a rotation, nodes may not trust the newest CA yet. */
+  /**
+   * Uses the issuer of this certificate if there is no CA record: during a rotation, nodes may not trust the newest CA
+   * yet.
+   */
   signLike(certPem: string): void {
     this.#known = this.#generations.find(({ issuing }) => certPem.includes(issuing.certPem));
   }
@@ -66,19 +69,24 @@ export class StoreCa {
     const record = this.#record;
     const unexpired = this.#generations.filter((one) => isUnexpired(one, this.#now));
     if (!record) return unexpired;
-    const ids = new Set(record.authorities.filter((one) => isIssuing(one) && one.state !== 'retired').map(({ ca_id }) => ca_id));
+    const ids = new Set(
+      record.authorities.filter((one) => isIssuing(one) && one.state !== 'retired').map(({ ca_id }) => ca_id),
+    );
     return unexpired.filter(({ issuing }) => ids.has(issuing.caId));
   }
 
   /** Returns the roots that programs trust, in one PEM. */
   roots(): string {
-    return [...new Set(this.#generations.filter((one) => this.isTrusted(one)).map(({ root }) => root.certPem))].join('');
+    return [...new Set(this.#generations.filter((one) => this.isTrusted(one)).map(({ root }) => root.certPem))].join(
+      '',
+    );
   }
 
   /** Checks whether a PEM contains only roots of this cluster, including retired ones. */
   isOwn(pem: string): boolean {
     return trustAnchors(pem).every(
-      (root) => anchoredCluster(root) === this.#clusterId || root.subject.startsWith(`O=${this.#clusterId}\nCN=PhotonCloud `),
+      (root) =>
+        anchoredCluster(root) === this.#clusterId || root.subject.startsWith(`O=${this.#clusterId}\nCN=PhotonCloud `),
     );
   }
 
@@ -114,7 +122,9 @@ export class StoreCa {
     const issuer = this.#generations.find(({ issuing }) => certificate.checkIssued(issuing.certificate));
     if (!issuer) return undefined;
     if (!current.includes(issuer)) return `uses a certificate of the CA ${issuer.issuing.caId}, which no longer signs`;
-    return this.#lasts(certificate) ? undefined : `uses a certificate that expires ${timestamp(certificate.validToDate.getTime())}`;
+    return this.#lasts(certificate)
+      ? undefined
+      : `uses a certificate that expires ${timestamp(certificate.validToDate.getTime())}`;
   }
 
   #lasts(certificate: X509Certificate): boolean {
@@ -123,14 +133,29 @@ export class StoreCa {
 
   #signing(): Authorities {
     const signing = this.#record && signingCa(this.#record);
-    const found = this.#generations.find(({ issuing }) => issuing.caId === signing?.ca_id) ?? this.#known ?? this.#generations.at(-1);
+    const found =
+      this.#generations.find(({ issuing }) => issuing.caId === signing?.ca_id) ??
+      this.#known ??
+      this.#generations.at(-1);
     if (!found) throw new PhotonError('internal', 'the CA has no generations');
     return found;
   }
 
-  #issue({ issuing }: Authorities, client: StoreClient, lifetimeMs: number, names?: { dns: string[]; ips: string[] }): Issued {
+  #issue(
+    { issuing }: Authorities,
+    client: StoreClient,
+    lifetimeMs: number,
+    names?: { dns: string[]; ips: string[] },
+  ): Issued {
     const { privateKey, privateKeyPem } = generateKey();
-    const request = { clusterId: this.#clusterId, client, publicKey: privateKey, now: this.#now, lifetimeMs, ...(names && { names }) };
+    const request = {
+      clusterId: this.#clusterId,
+      client,
+      publicKey: privateKey,
+      now: this.#now,
+      lifetimeMs,
+      ...(names && { names }),
+    };
     const { certPem, notAfter } = issueStoreCertificate(issuing, request);
     return { ca: this.roots(), cert: certPem + issuing.certPem, key: privateKeyPem, notAfter };
   }

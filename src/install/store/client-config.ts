@@ -1,6 +1,6 @@
 // Saves the operator's credentials: certificate, key, CA, and the configuration file that names them.
-// Guarantees: writes each file completely or not at all; only the owner can read the key. Keeps all other settings of the configuration
-// file, and its comments if `[cluster]` can be edited line by line.
+// Guarantees: writes each file completely or not at all; only the owner can read the key. Keeps all other settings of
+// the configuration file, and its comments if `[cluster]` can be edited line by line.
 import { dirname, join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { parse, stringify } from 'smol-toml';
@@ -21,10 +21,13 @@ export interface Credentials {
 }
 
 /**
- * Writes the credentials next to the configuration file and names them there; if that file is for another cluster, in a new one. Returns
- * the file that names them.
+ * Writes the credentials next to the configuration file and names them there; if that file is for another cluster, in a
+ * new one. Returns the file that names them.
  */
-export async function saveCredentials(configFile: string, { clusterId, endpoints, issued, caFile }: Credentials): Promise<string> {
+export async function saveCredentials(
+  configFile: string,
+  { clusterId, endpoints, issued, caFile }: Credentials,
+): Promise<string> {
   const beside = (name: string): string => join(dirname(configFile), name);
   const [ca, cert, key] = [`${clusterId}-ca.crt`, `${clusterId}.crt`, `${clusterId}.key`];
   await diskFiles.write(beside(key), issued.key, 0o600);
@@ -50,7 +53,10 @@ function tableIn(text: string, table: string): Record<string, unknown> {
   return (parse(text)[table] ?? {}) as Record<string, unknown>;
 }
 
-/** Sets fields in a table; undefined removes a field. Replaces single lines, so that the rest of the text stays as it is. */
+/**
+ * Sets fields in a table; undefined removes a field. Replaces single lines, so that the rest of the text stays as it
+ * is.
+ */
 export function withTable(text: string, table: string, named: Record<string, unknown>): string {
   const fields = definedFields(named);
   const desired = Object.fromEntries(definedFields({ ...tableIn(text, table), ...named }));
@@ -68,4 +74,5 @@ export function withTable(text: string, table: string, named: Record<string, unk
   return stringify({ ...parse(text), [table]: desired });
 }
 
-const definedFields = (table: object): [string, unknown][] => Object.entries(table).filter(([, value]) => value !== undefined);
+const definedFields = (table: object): [string, unknown][] =>
+  Object.entries(table).filter(([, value]) => value !== undefined);

@@ -1,6 +1,6 @@
 // Reads and writes exports of a store: one file of JSON lines, or a directory with a readable file for each record.
-// Guarantees: an import restores every byte of every key and value. Reading fails if a file is truncated or was changed. Operators may edit
-// the files in a directory.
+// Guarantees: an import restores every byte of every key and value. Reading fails if a file is truncated or was
+// changed. Operators may edit the files in a directory.
 import { createReadStream, createWriteStream } from 'node:fs';
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -63,7 +63,9 @@ function isSaved(value: unknown): value is SavedUsers {
   const { users, roles } = (value ?? {}) as Partial<SavedUsers>;
   return (
     isTable(users, (own) => Array.isArray(own) && own.every((role) => typeof role === 'string')) &&
-    isTable(roles, (rights) => isTable(rights, (right) => right === 'read' || right === 'write' || right === 'readwrite'))
+    isTable(roles, (rights) =>
+      isTable(rights, (right) => right === 'read' || right === 'write' || right === 'readwrite'),
+    )
   );
 }
 
@@ -80,7 +82,8 @@ function lineOf({ key, value, created }: Item): Line {
 function itemOf(line: Partial<Record<string, unknown>>, where: string): Item {
   const { key, value, key_base64, value_base64, created } = line;
   const age = typeof created === 'number' ? { created } : {};
-  if (typeof key === 'string' && typeof value === 'string') return { key: Buffer.from(key), value: Buffer.from(value), ...age };
+  if (typeof key === 'string' && typeof value === 'string')
+    return { key: Buffer.from(key), value: Buffer.from(value), ...age };
   if (typeof key_base64 !== 'string' || typeof value_base64 !== 'string') throw cutOff(where);
   return { key: Buffer.from(key_base64, 'base64'), value: Buffer.from(value_base64, 'base64'), ...age };
 }
@@ -91,7 +94,11 @@ function onDisk(path: string, thrown: unknown): unknown {
 }
 
 /** Yields the lines of an export in one file. `summing` gets the items. */
-export async function* exportLines(facts: ExportFacts, items: AsyncIterable<Item>, summing: Summing): AsyncGenerator<string> {
+export async function* exportLines(
+  facts: ExportFacts,
+  items: AsyncIterable<Item>,
+  summing: Summing,
+): AsyncGenerator<string> {
   const spell = (line: Head | Line | Sum): string => `${JSON.stringify(line)}\n`;
   yield spell({ photoncloud_export: formatVersion, ...facts });
   for await (const item of items) {
@@ -108,7 +115,10 @@ export async function writeFileExport(path: string, facts: ExportFacts, items: A
 }
 
 /** Writes a file that only its owner can read, completely or not at all. */
-export async function writeWhole(path: string, chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array | string>): Promise<void> {
+export async function writeWhole(
+  path: string,
+  chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array | string>,
+): Promise<void> {
   const temporary = `${path}.part`;
   try {
     // Other users may have read access to the file of an interrupted export.
@@ -139,7 +149,10 @@ async function* linesOf(path: string): AsyncGenerator<string> {
   if (rest.length > 0) yield rest.toString();
 }
 
-/** Reads an export. It may throw only at the end if the file is incomplete: the caller must read all items before it writes any. */
+/**
+ * Reads an export. It may throw only at the end if the file is incomplete: the caller must read all items before it
+ * writes any.
+ */
 export async function* readFileExport(path: string): AsyncGenerator<Item> {
   const summing = new Summing();
   let isFirst = true;
@@ -174,7 +187,10 @@ function parsed(text: string, where: string): object {
 // ---------------------------------------------------------------- a directory
 
 const suffixes = { record: '.json', other: '.raw' } as const;
-/** Written last. No key has this file name: in the names of keys, a percent sign is followed by two digits or by nothing. */
+/**
+ * Written last. No key has this file name: in the names of keys, a percent sign is followed by two digits or by
+ * nothing.
+ */
 const summaryName = '%export';
 /** Directory for keys that are too long for a path. Each value has its key in a file next to it. */
 const longDir = '%long';
@@ -187,7 +203,10 @@ interface Summary extends Head {
   created: Record<string, number>;
 }
 
-/** Returns the file name for a part of a key, with invalid or special characters percent-encoded; `%` alone is an empty part. */
+/**
+ * Returns the file name for a part of a key, with invalid or special characters percent-encoded; `%` alone is an empty
+ * part.
+ */
 function encodePart(part: string): string {
   if (part === '') return '%';
   const safe = encodeURIComponent(part).replace(/\*/g, '%2A');
@@ -224,7 +243,9 @@ function partOf(name: string, where: string): string {
 function readable(value: Buffer): string | undefined {
   const text = value.toString();
   const record = parseJson(text);
-  return unlessThrown(() => (JSON.stringify(record) === text ? `${JSON.stringify(record, undefined, 2)}\n` : undefined));
+  return unlessThrown(() =>
+    JSON.stringify(record) === text ? `${JSON.stringify(record, undefined, 2)}\n` : undefined,
+  );
 }
 
 export async function writeDirectoryExport(path: string, facts: ExportFacts, items: AsyncIterable<Item>): Promise<Sum> {
@@ -232,7 +253,10 @@ export async function writeDirectoryExport(path: string, facts: ExportFacts, ite
     await mkdir(path, { mode: 0o700 }).catch(async (thrown: NodeJS.ErrnoException) => {
       if (thrown.code !== 'EEXIST') throw thrown;
       if ((await readdir(path)).length > 0)
-        throw new PhotonError('already_exists', 'the directory is not empty', { where: path, next: 'Choose an empty directory' });
+        throw new PhotonError('already_exists', 'the directory is not empty', {
+          where: path,
+          next: 'Choose an empty directory',
+        });
     });
     return await writeFiles(path, facts, items);
   } catch (thrown) {
@@ -297,6 +321,9 @@ function recordOf(bytes: Buffer, where: string): Buffer {
   try {
     return Buffer.from(JSON.stringify(JSON.parse(bytes.toString())));
   } catch (cause) {
-    throw new PhotonError('invalid_record', `the file is not valid JSON: ${(cause as Error).message}`, { where, cause });
+    throw new PhotonError('invalid_record', `the file is not valid JSON: ${(cause as Error).message}`, {
+      where,
+      cause,
+    });
   }
 }

@@ -1,6 +1,6 @@
 // store export, import, copy: writes all keys of a store to a file or a directory, back, or into another store.
-// Guarantees: writes into a store that has keys only with --force. Verifies the result if the store was empty. Raises the epoch of each
-// cluster, so that its programs accept the store.
+// Guarantees: writes into a store that has keys only with --force. Verifies the result if the store was empty. Raises
+// the epoch of each cluster, so that its programs accept the store.
 import type { Clock } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { formatIn, formatVersion, oldestFormat, formatError, unsupportedFormatIn } from '#model/store/format.ts';
@@ -22,7 +22,11 @@ import { restoreUsers, saveUsers } from './restore-users.ts';
 import type { InstallContext } from '#install/context.ts';
 
 /** Yields the items of all pages. Adds the number of skipped keys with a lease, and the revision, to `seen`. */
-async function* itemsOf(transfer: Transfer, seen: { leased: number; revision: number }, from = 0): AsyncGenerator<Item> {
+async function* itemsOf(
+  transfer: Transfer,
+  seen: { leased: number; revision: number },
+  from = 0,
+): AsyncGenerator<Item> {
   for await (const { items, leased, revision } of transfer.read(from)) {
     seen.leased += leased;
     seen.revision = revision;
@@ -51,7 +55,10 @@ export async function readStore<T>(
     const users = await saveUsers(connection);
     const access = users !== undefined && users !== 'denied' && { access: users };
     const format = await formatOfExport(itemsOf(source, { ...seen }, first));
-    const written = await write({ photoncloud_export: format, revision: first, ...access }, itemsOf(source, seen, first));
+    const written = await write(
+      { photoncloud_export: format, revision: first, ...access },
+      itemsOf(source, seen, first),
+    );
     return { written, summary: { ...seen, ...(users && { rights: access ? 'saved' : 'denied' }) } };
   } finally {
     source.close();
@@ -68,7 +75,8 @@ export async function exportStore(connection: StoreOptions, path: string): Promi
 /** Returns the format to state in an export. Until an upgrade is finished, the previous release can import it too. */
 async function formatOfExport(items: AsyncIterable<Item>): Promise<number> {
   for await (const { key, value } of items)
-    if (kindOfKey(key.toString()) === 'cluster' && (formatIn(value.toString()) ?? oldestFormat) >= formatVersion) return formatVersion;
+    if (kindOfKey(key.toString()) === 'cluster' && (formatIn(value.toString()) ?? oldestFormat) >= formatVersion)
+      return formatVersion;
   return oldestFormat;
 }
 
@@ -93,7 +101,11 @@ export async function importStore(
 }
 
 /** Copies all keys, users and permissions. */
-export async function copyBetween(from: StoreOptions, to: StoreOptions, options: Omit<FillOptions, 'endpoints'>): Promise<TransferSummary> {
+export async function copyBetween(
+  from: StoreOptions,
+  to: StoreOptions,
+  options: Omit<FillOptions, 'endpoints'>,
+): Promise<TransferSummary> {
   const [source, target] = [new Transfer(from), new Transfer(to)];
   try {
     const seen = { leased: 0, revision: 0 };
@@ -110,12 +122,16 @@ export async function copyBetween(from: StoreOptions, to: StoreOptions, options:
 async function checkClusterFormats(items: AsyncIterable<Item>, target: Transfer): Promise<void> {
   for await (const { key, value } of items) {
     if (kindOfKey(key.toString()) !== 'cluster') continue;
-    const format = unsupportedFormatIn(value.toString()) ?? unsupportedFormatIn((await target.get(key))?.toString() ?? '');
+    const format =
+      unsupportedFormatIn(value.toString()) ?? unsupportedFormatIn((await target.get(key))?.toString() ?? '');
     if (format !== undefined) throw formatError('store_unsupported', 'the cluster', format, key.toString());
   }
 }
 
-async function restoreRights(target: StoreOptions, users: SavedUsers | 'denied' | undefined): Promise<Pick<TransferSummary, 'rights'>> {
+async function restoreRights(
+  target: StoreOptions,
+  users: SavedUsers | 'denied' | undefined,
+): Promise<Pick<TransferSummary, 'rights'>> {
   const rights = users === 'denied' ? users : await restoreUsers(target, users);
   return rights ? { rights } : {};
 }
@@ -150,12 +166,17 @@ async function fill(
       } else if (!wasEmpty && kind === 'history' && (await target.get(item.key))) {
         // Programs trust a store only if its history never loses entries.
         continue;
-      } else if (wasEmpty || kind !== 'audit-head' || !isChainAhead((await target.get(item.key))?.toString(), item.value.toString()))
+      } else if (
+        wasEmpty ||
+        kind !== 'audit-head' ||
+        !isChainAhead((await target.get(item.key))?.toString(), item.value.toString())
+      )
         yield item;
     }
   }
   const { sum, revision } = await target.write(prepared());
-  // A store that had keys contains more than was written. Uses the revision of the write, because live agents may already write again.
+  // A store that had keys contains more than was written. Uses the revision of the write, because live agents may
+  // already write again.
   if (wasEmpty) compareSums(sum, await target.sum(revision), where);
   return { sum, clusters };
 }

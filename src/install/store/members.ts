@@ -25,7 +25,8 @@ export async function readMember(endpoint: string, storeCa: StoreCa, ca: string)
   const known = new Map<Authorities, Handshake>();
   const speaksTls = anonymous.answer === 'accepted' || anonymous.answer === 'refused';
   if (speaksTls)
-    for (const generation of storeCa.current()) known.set(generation, await testHandshake(endpoint, { ...storeCa.own(generation), ca }));
+    for (const generation of storeCa.current())
+      known.set(generation, await testHandshake(endpoint, { ...storeCa.own(generation), ca }));
   return { endpoint, host, anonymous, known };
 }
 
@@ -33,7 +34,9 @@ export async function readMember(endpoint: string, storeCa: StoreCa, ca: string)
 export function commonCa(storeCa: StoreCa, members: readonly Member[]): Authorities | undefined {
   const asked = members.filter(({ anonymous }) => anonymous.answer !== 'none');
   if (asked.length === 0) return undefined;
-  return storeCa.current().find((generation) => asked.every(({ known }) => known.get(generation)?.answer === 'accepted'));
+  return storeCa
+    .current()
+    .find((generation) => asked.every(({ known }) => known.get(generation)?.answer === 'accepted'));
 }
 
 /** Returns what is wrong with a member's TLS setup; empty if nothing is. */
@@ -41,15 +44,21 @@ export function tlsProblems({ anonymous, known }: Member, storeCa: StoreCa): str
   if (anonymous.answer === 'plain') return ['does not use TLS yet'];
   if (anonymous.answer === 'none') return [`does not respond (${anonymous.reason})`];
   const refusals = storeCa.current().filter((generation) => known.get(generation)?.answer !== 'accepted');
-  const retired = [...known].filter(([generation, { answer }]) => answer === 'accepted' && !storeCa.isTrusted(generation));
+  const retired = [...known].filter(
+    ([generation, { answer }]) => answer === 'accepted' && !storeCa.isTrusted(generation),
+  );
   const [accepted] = [...known.values()].filter((one) => one.answer === 'accepted');
   const { distrust, server } = accepted ?? {};
   const doubt =
-    distrust === undefined ? server && storeCa.doubtAbout(server) : `uses a certificate that programs do not trust (${distrust})`;
+    distrust === undefined
+      ? server && storeCa.doubtAbout(server)
+      : `uses a certificate that programs do not trust (${distrust})`;
   return [
     ...(anonymous.answer === 'accepted' ? ['accepts clients without a certificate'] : []),
     ...refusals.map(({ issuing }) => `does not accept certificates of the CA ${issuing.caId}`),
-    ...retired.map(([{ issuing }]) => `still accepts certificates of the CA ${issuing.caId}, which is no longer trusted`),
+    ...retired.map(
+      ([{ issuing }]) => `still accepts certificates of the CA ${issuing.caId}, which is no longer trusted`,
+    ),
     ...(doubt === undefined ? [] : [doubt]),
   ];
 }
@@ -62,21 +71,38 @@ export async function writeMemberFiles(dir: string, host: string, storeCa: Store
 
 const modeFor = (group: number | undefined): number => (group === undefined ? 0o600 : 0o640);
 
-/** Replaces the certificate only if it is missing, expires soon, is for another address, or is not from the signing CA. */
-export async function writeMemberCertificate(dir: string, host: string, storeCa: StoreCa, group?: number): Promise<void> {
+/**
+ * Replaces the certificate only if it is missing, expires soon, is for another address, or is not from the signing CA.
+ */
+export async function writeMemberCertificate(
+  dir: string,
+  host: string,
+  storeCa: StoreCa,
+  group?: number,
+): Promise<void> {
   const place = (name: string): string => join(dir, name);
-  const write = (name: string, text: string): Promise<void> => diskFiles.write(place(name), text, modeFor(group), group);
-  const [cert, key] = await Promise.all([diskFiles.read(place(storeFiles.cert)), diskFiles.read(place(storeFiles.key))]);
+  const write = (name: string, text: string): Promise<void> =>
+    diskFiles.write(place(name), text, modeFor(group), group);
+  const [cert, key] = await Promise.all([
+    diskFiles.read(place(storeFiles.cert)),
+    diskFiles.read(place(storeFiles.key)),
+  ]);
   // The files that the operator has already copied are still valid.
-  if (cert !== undefined && key !== undefined && storeCa.isFresh(cert) && (!isIP(host) || new X509Certificate(cert).checkIP(host))) return;
+  if (
+    cert !== undefined &&
+    key !== undefined &&
+    storeCa.isFresh(cert) &&
+    (!isIP(host) || new X509Certificate(cert).checkIP(host))
+  )
+    return;
   const issued = storeCa.member(host);
   await write(storeFiles.key, issued.key);
   await write(storeFiles.cert, issued.cert);
 }
 
 /**
- * Flags for a member; `dir`: the directory of the files on its machine, if flags must name it. Does not add http at the same address:
- * etcd 3.4 accepts both, but then randomly serves only one of them.
+ * Flags for a member; `dir`: the directory of the files on its machine, if flags must name it. Does not add http at the
+ * same address: etcd 3.4 accepts both, but then randomly serves only one of them.
  */
 export function flagsFor({ endpoint, host }: Member, dir: string | undefined): string[] {
   const { port } = new URL(endpoint);

@@ -1,5 +1,7 @@
-// Creates an embedded store on this machine for `init`, and runs it while `init` writes the cluster and its access rights.
-// Guarantees: the store only answers clients with a certificate of the cluster. A directory with other data is not changed.
+// Creates an embedded store on this machine for `init`, and runs it while `init` writes the cluster and its access
+// rights.
+// Guarantees: the store only answers clients with a certificate of the cluster. A directory with other data is not
+// changed.
 import { join } from 'node:path';
 import { diskFiles } from '#platform/system/files.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -12,10 +14,20 @@ import type { InstallContext } from '#install/context.ts';
 const program = 'photoncloud-chainfire';
 
 /** Returns the flags that start the store of a directory. */
-export const storeFlags = (dir: string, endpoint: string): string[] => ['--data-dir', dir, '--listen-client-url', endpoint];
+export const storeFlags = (dir: string, endpoint: string): string[] => [
+  '--data-dir',
+  dir,
+  '--listen-client-url',
+  endpoint,
+];
 
 /** Starts a store with TLS at the context's only endpoint, and ends it after `act`. */
-export async function withNewStore<T>(context: InstallContext, source: CaSource, dir: string, act: () => Promise<T>): Promise<T> {
+export async function withNewStore<T>(
+  context: InstallContext,
+  source: CaSource,
+  dir: string,
+  act: () => Promise<T>,
+): Promise<T> {
   const { clusterId, clock, endpoints, signal } = context;
   const endpoint = endpoints.join();
   const url = new URL(endpoint);

@@ -1,7 +1,7 @@
 // Starts and stops the processes of a `dev` cluster: its programs, and the processes of its services.
-// Guarantees: one `dev` at a time uses a directory. When it ends, it ends all processes that it started, including those of services, even
-// if it is interrupted several times. If it is killed, the next run ends the remaining processes. It finds its processes by the directory
-// in their environment, and never touches others.
+// Guarantees: one `dev` at a time uses a directory. When it ends, it ends all processes that it started, including
+// those of services, even if it is interrupted several times. If it is killed, the next run ends the remaining
+// processes. It finds its processes by the directory in their environment, and never touches others.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -60,7 +60,11 @@ export class Machine {
     const program = await programNamed(name);
     const log = openSync(this.logOf(name), 'a', 0o600);
     // A separate process group: Ctrl-C reaches only this process, which then ends the others in order.
-    const child = spawn(process.execPath, [program, ...args], { stdio: ['ignore', log, log], env: this.#environment(), detached: true });
+    const child = spawn(process.execPath, [program, ...args], {
+      stdio: ['ignore', log, log],
+      env: this.#environment(),
+      detached: true,
+    });
     closeSync(log);
     child.on('error', () => undefined);
     this.#children.set(name, child);
@@ -118,7 +122,9 @@ export class Machine {
   }
 
   #environment(): NodeJS.ProcessEnv {
-    const others = Object.entries(process.env).filter(([name]) => !name.startsWith('PHOTONCLOUD_') || name === passphrase);
+    const others = Object.entries(process.env).filter(
+      ([name]) => !name.startsWith('PHOTONCLOUD_') || name === passphrase,
+    );
     return { ...Object.fromEntries(others), [mark]: this.#dir };
   }
 
@@ -127,7 +133,9 @@ export class Machine {
     const child = this.#children.get(name);
     if (child?.exitCode === null && child.signalCode === null && child.pid !== undefined) return;
     const log = await readFile(this.logOf(name), 'utf8').catch(() => '');
-    throw new PhotonError('process_failed', `${name} has ended: ${log.trimEnd().split('\n').at(-1) ?? ''}`, { where: this.logOf(name) });
+    throw new PhotonError('process_failed', `${name} has ended: ${log.trimEnd().split('\n').at(-1) ?? ''}`, {
+      where: this.logOf(name),
+    });
   }
 
   logOf(name: string): string {
@@ -137,7 +145,9 @@ export class Machine {
   /** Ends the processes that the agent started: services, sidecars and Caddy. */
   #endWork(): Promise<number> {
     const place = path.join(this.#dir, 'node/processes/');
-    return endAll(() => processesNaming('PHOTONCLOUD_PROCESS').flatMap((found) => (found.value.startsWith(place) ? [found.process] : [])));
+    return endAll(() =>
+      processesNaming('PHOTONCLOUD_PROCESS').flatMap((found) => (found.value.startsWith(place) ? [found.process] : [])),
+    );
   }
 }
 

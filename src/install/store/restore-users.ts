@@ -1,6 +1,7 @@
-// Saves and restores the users and permissions of a store, so that the same clients have access after an import or a copy.
-// Guarantees: turns authentication on only if every member refuses clients without a certificate; otherwise all clients would be locked
-// out.
+// Saves and restores the users and permissions of a store, so that the same clients have access after an import or a
+// copy.
+// Guarantees: turns authentication on only if every member refuses clients without a certificate; otherwise all clients
+// would be locked out.
 import { asPhotonError } from '#model/core/errors.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
 import { StoreAccess } from '#store/etcd/access.ts';
@@ -8,7 +9,10 @@ import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import type { StoreOptions } from '#store/options.ts';
 
 /** Runs `act` on the store's users; 'denied' if the client may access all keys, but not the users. */
-async function withAccess<T>(connection: StoreOptions, act: (access: StoreAccess) => Promise<T>): Promise<T | 'denied'> {
+async function withAccess<T>(
+  connection: StoreOptions,
+  act: (access: StoreAccess) => Promise<T>,
+): Promise<T | 'denied'> {
   // No call here depends on the cluster id.
   const access = new StoreAccess('', connection);
   try {
@@ -26,13 +30,20 @@ export function saveUsers(connection: StoreOptions): Promise<SavedUsers | 'denie
   return withAccess(connection, (access) => access.save());
 }
 
-/** Restores `saved`, if the source had users. Returns 'open' if authentication is off but should be on; undefined if nothing is to do. */
-export function restoreUsers(connection: StoreOptions, saved: SavedUsers | undefined): Promise<'restored' | 'open' | 'denied' | undefined> {
+/**
+ * Restores `saved`, if the source had users. Returns 'open' if authentication is off but should be on; undefined if
+ * nothing is to do.
+ */
+export function restoreUsers(
+  connection: StoreOptions,
+  saved: SavedUsers | undefined,
+): Promise<'restored' | 'open' | 'denied' | undefined> {
   return withAccess(connection, async (access) => {
     if (!saved) return (await access.isOn()) || !(await wantCertificates(connection.endpoints)) ? undefined : 'open';
     await access.restore(saved);
     if (await access.isOn()) return 'restored';
-    if ((await access.members()).count > connection.endpoints.length || !(await wantCertificates(connection.endpoints))) return 'open';
+    if ((await access.members()).count > connection.endpoints.length || !(await wantCertificates(connection.endpoints)))
+      return 'open';
     await access.turnOn();
     return 'restored';
   });

@@ -1,6 +1,8 @@
-// machine activate and machine revert: switch this machine to another release, and back (docs/adr/0017-a-release-is-a-directory.md).
-// Guarantees: before `current` changes, systemd has a unit that runs the previous release's `revert` after a deadline, and at the next boot.
-// Only the observed readiness of all programs removes that unit. `revert` needs neither the store nor any code of the new release.
+// machine activate and machine revert: switch this machine to another release, and back
+// (docs/adr/0017-a-release-is-a-directory.md).
+// Guarantees: before `current` changes, systemd has a unit that runs the previous release's `revert` after a deadline,
+// and at the next boot. Only the observed readiness of all programs removes that unit. `revert` needs neither the store
+// nor any code of the new release.
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -45,12 +47,15 @@ export async function activate(host: InstallHost): Promise<number> {
   const release = await requireRelease();
   await keepRelease(release);
   const programs = await enabledPrograms();
-  const lock = await insist(host.signal, 'another upgrade of this machine to end', () => lockDirectory(installPaths.root, 'lock'));
+  const lock = await insist(host.signal, 'another upgrade of this machine to end', () =>
+    lockDirectory(installPaths.root, 'lock'),
+  );
   try {
     // Of an interrupted run. Its release must not become the one to which this run returns.
     if (isOnTrial() && hasSystemd()) await revertNow(host.signal);
     const previous = await currentRelease();
-    if (previous && previous.id !== release.id && programs.length > 0) await tryRelease(host, release, previous, programs);
+    if (previous && previous.id !== release.id && programs.length > 0)
+      await tryRelease(host, release, previous, programs);
     else await linkRelease(release);
     await pruneReleases();
   } finally {
@@ -60,14 +65,25 @@ export async function activate(host: InstallHost): Promise<number> {
   return exitCodes.done;
 }
 
-async function tryRelease({ signal, terminal }: InstallHost, release: Release, previous: Release, programs: UnitProgram[]): Promise<void> {
+async function tryRelease(
+  { signal, terminal }: InstallHost,
+  release: Release,
+  previous: Release,
+  programs: UnitProgram[],
+): Promise<void> {
   const format = await knownFormat();
   if (format !== undefined) checkFit(release, format);
   else if (release.format !== previous.format)
-    throw new PhotonError('conflict', `PhotonCloud ${release.version} has another format, and that of the cluster is unknown here`, {
-      next: 'Nothing was changed. Let the agent reach the store, then try again',
-    });
-  terminal.out(`Switching to PhotonCloud ${release.version}. Unless it becomes ready, this machine rolls back to ${previous.version}.\n`);
+    throw new PhotonError(
+      'conflict',
+      `PhotonCloud ${release.version} has another format, and that of the cluster is unknown here`,
+      {
+        next: 'Nothing was changed. Let the agent reach the store, then try again',
+      },
+    );
+  terminal.out(
+    `Switching to PhotonCloud ${release.version}. Unless it becomes ready, this machine rolls back to ${previous.version}.\n`,
+  );
   await beginTrial(previous);
   try {
     await linkRelease(release);
@@ -75,7 +91,8 @@ async function tryRelease({ signal, terminal }: InstallHost, release: Release, p
     await awaitReadiness({ signal, terminal }, release, programs);
     // Once the timer is stopped, no revert can begin.
     await systemctl('stop', revertTimer);
-    if ((await mainPidOf(revertService)) !== 0 || !(await isCurrent(release))) throw new PhotonError('timeout', 'it was ready too late');
+    if ((await mainPidOf(revertService)) !== 0 || !(await isCurrent(release)))
+      throw new PhotonError('timeout', 'it was ready too late');
   } catch (thrown) {
     await revertNow(signal);
     throw new PhotonError(
@@ -87,7 +104,10 @@ async function tryRelease({ signal, terminal }: InstallHost, release: Release, p
   terminal.out(`PhotonCloud ${release.version} is ready.\n`);
 }
 
-/** Waits until all programs stay ready. Throws if a program ends, or if the deadline has brought the previous release back. */
+/**
+ * Waits until all programs stay ready. Throws if a program ends, or if the deadline has brought the previous release
+ * back.
+ */
 async function awaitReadiness(
   { signal, terminal }: Pick<InstallHost, 'signal' | 'terminal'>,
   release: Release,
@@ -107,11 +127,15 @@ async function awaitReadiness(
   }
 }
 
-/** Restarts a program unless it runs as the current release says. A foreign program, such as etcd, restarts only for a changed unit. */
+/**
+ * Restarts a program unless it runs as the current release says. A foreign program, such as etcd, restarts only for a
+ * changed unit.
+ */
 async function followCurrent(program: UnitProgram): Promise<void> {
   const hasUnit = (await diskFiles.read(unitFileOf(program))) === (await unitIn(installPaths.current, program));
   if (hasUnit && !(await isOutdated(program))) return;
-  const stop = (signal?: AbortSignal): Promise<string> => runProgram('systemctl', ['stop', program], signal && { signal });
+  const stop = (signal?: AbortSignal): Promise<string> =>
+    runProgram('systemctl', ['stop', program], signal && { signal });
   await stop(AbortSignal.timeout(stopMs)).catch(async () => {
     // It may have ended meanwhile.
     await systemctl('kill', '--signal=KILL', '--kill-who=main', program).catch(() => undefined);
@@ -121,10 +145,15 @@ async function followCurrent(program: UnitProgram): Promise<void> {
 }
 
 /** Syncs the units' directories: a power cut must not lose the link that enables a unit, nor bring it back. */
-const syncUnits = (): Promise<string> => runProgram('sync', [installPaths.units, join(installPaths.units, 'multi-user.target.wants')]);
+const syncUnits = (): Promise<string> =>
+  runProgram('sync', [installPaths.units, join(installPaths.units, 'multi-user.target.wants')]);
 
 async function beginTrial({ dir }: Release): Promise<void> {
-  await diskFiles.write(installPaths.revertUnit, (await unitIn(dir, 'photoncloud-revert')).replace('RELEASE', dir), 0o644);
+  await diskFiles.write(
+    installPaths.revertUnit,
+    (await unitIn(dir, 'photoncloud-revert')).replace('RELEASE', dir),
+    0o644,
+  );
   await systemctl('enable', revertService);
   await syncUnits();
   await runProgram('systemd-run', [

@@ -1,4 +1,5 @@
-// machine export: exports the store with the CA of this machine's controller. An operator's own certificate may not read all of it.
+// machine export: exports the store with the CA of this machine's controller. An operator's own certificate may not
+// read all of it.
 import { PhotonError } from '#model/core/errors.ts';
 import { installPaths, unitPrograms } from '#model/install/installation.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
@@ -16,6 +17,9 @@ export async function exportWithCa(context: InstallContext, file: string): Promi
   const passphrase = await readPassphrase({}, (await readSettings()).api?.passphrase_file);
   return asAdministrator(context, { dir: installPaths.ca, passphrase }, ({ admin }) => {
     if (admin) return exportStore(admin.connection, file);
-    throw new PhotonError('store_denied', 'could not export the store: it is unreachable, or refuses the CA of this machine');
+    throw new PhotonError(
+      'store_denied',
+      'could not export the store: it is unreachable, or refuses the CA of this machine',
+    );
   });
 }

@@ -1,4 +1,5 @@
-// upgrade: switches the machines of a cluster to another release over SSH. Each machine checks the release, and returns by itself.
+// upgrade: switches the machines of a cluster to another release over SSH. Each machine checks the release, and returns
+// by itself.
 // Guarantees: changes no machine before all were read, and none after a failure. Can be repeated.
 import { join } from 'node:path';
 import { count } from '#model/core/count.ts';
@@ -72,7 +73,8 @@ export function upgrade(run: Run, files: readonly string[]): Promise<Upgraded> {
 /** Switches all machines back to their previous release. */
 export function rollback(run: Run): Promise<{ switched: Switched[] }> {
   return withMachines(run, async (machines, format) => {
-    const kept = (_shell: RootShell, { id }: ReleaseInfo): Promise<string> => Promise.resolve(join(installPaths.releases, id));
+    const kept = (_shell: RootShell, { id }: ReleaseInfo): Promise<string> =>
+      Promise.resolve(join(installPaths.releases, id));
     return { switched: await switchAll(run, plan.planRollback(machines, format), kept) };
   });
 }
@@ -81,13 +83,18 @@ export function rollback(run: Run): Promise<{ switched: Switched[] }> {
 export function finish(run: Run): ReturnType<typeof finishUpgrade> {
   return withMachines(run, async (machines) => {
     plan.checkNoTrial(machines);
-    return closingAfter(run.over(run.connection, { mayRaiseFormat: true }), (raising) => finishUpgrade(raising, { version }));
+    return closingAfter(run.over(run.connection, { mayRaiseFormat: true }), (raising) =>
+      finishUpgrade(raising, { version }),
+    );
   });
 }
 
 /** Returns the places of the exports. */
 async function backUp(run: Run, machines: readonly Machine[]): Promise<string[]> {
-  const file = join(installPaths.exports, `before-upgrade-${timestamp(run.clock.now()).replaceAll(/[-:]|\.\d+/g, '')}.jsonl`);
+  const file = join(
+    installPaths.exports,
+    `before-upgrade-${timestamp(run.clock.now()).replaceAll(/[-:]|\.\d+/g, '')}.jsonl`,
+  );
   const places: string[] = [];
   for (const { nodeId, shell } of plan.planExports(machines)) {
     // Root's own configuration may name another cluster.
@@ -118,7 +125,10 @@ async function switchAll<R extends ReleaseInfo>(
       );
     } catch (thrown) {
       const { code, message } = asPhotonError(thrown);
-      const back = at > 0 && plan.compareVersions(to.version, from.version) > 0 ? '. To go back: photoncloud-ctl upgrade --rollback' : '';
+      const back =
+        at > 0 && plan.compareVersions(to.version, from.version) > 0
+          ? '. To go back: photoncloud-ctl upgrade --rollback'
+          : '';
       throw new PhotonError(code, message.replace(/^photoncloud-ctl: /, ''), {
         where: node,
         next: `Stopped after ${at} of ${count(switches.length, 'machine')}. To continue, run the same command again${back}`,

@@ -5,14 +5,19 @@ import { machinePortsOf } from '#model/network/publish.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import { hasExternalAddress } from './run.ts';
 
-/** `restart_after_s` has no default: without it an unhealthy instance keeps running. `max_status` is only for `http`. */
-export type ResolvedHealth = t.Health & Required<Omit<t.Health, 'restart_after_s' | 'start_interval_s' | 'command' | 'max_status'>>;
+/**
+ * `restart_after_s` has no default: without it an unhealthy instance keeps running. `max_status` is only for `http`.
+ */
+export type ResolvedHealth = t.Health &
+  Required<Omit<t.Health, 'restart_after_s' | 'start_interval_s' | 'command' | 'max_status'>>;
 
 /**
- * Returns the health check of a service with its defaults; without a `protocol`, it has no port to probe. For a gRPC probe, `path` is the
- * name of the gRPC service; '' checks the whole server.
+ * Returns the health check of a service with its defaults; without a `protocol`, it has no port to probe. For a gRPC
+ * probe, `path` is the name of the gRPC service; '' checks the whole server.
  */
-export function healthOf(service: Pick<t.Service, 'health'> & { protocol: t.Service['protocol'] | undefined }): ResolvedHealth {
+export function healthOf(
+  service: Pick<t.Service, 'health'> & { protocol: t.Service['protocol'] | undefined },
+): ResolvedHealth {
   const health = service.health ?? {};
   const type = health.type ?? (health.command ? 'command' : (service.protocol ?? 'none'));
   // Nothing says that the app has a page at `/`, so only an error of the server counts against it.
@@ -34,8 +39,8 @@ export function healthOf(service: Pick<t.Service, 'health'> & { protocol: t.Serv
 }
 
 /**
- * Returns the health check for instances of a revision. If the service or the revision checks by command, the revision's check stays,
- * because a command is part of the container: only `restart_after_s` follows the service.
+ * Returns the health check for instances of a revision. If the service or the revision checks by command, the
+ * revision's check stays, because a command is part of the container: only `restart_after_s` follows the service.
  */
 export function healthOfRevision(service: t.Health | undefined, revision: t.Health | undefined): t.Health | undefined {
   if (!service?.command && !revision?.command) return service;
@@ -46,19 +51,30 @@ export function healthOfRevision(service: t.Health | undefined, revision: t.Heal
 export type ResolvedUpdate = Required<Omit<NonNullable<t.Service['update']>, 'follow'>>;
 
 /**
- * Returns a service's update settings with defaults. Default order: stop-first if old and new can't run side by side (fixed host port,
- * writable local volume, joined network) or `max_surge` is 0, else start-first. A writable local volume, a fixed published port and a fixed
- * address on an external network always force stop-first, with one instance unavailable.
+ * Returns a service's update settings with defaults. Default order: stop-first if old and new can't run side by side
+ * (fixed host port, writable local volume, joined network) or `max_surge` is 0, else start-first. A writable local
+ * volume, a fixed published port and a fixed address on an external network always force stop-first, with one instance
+ * unavailable.
  */
-export function updateSettingsOf(service: PortsSpec & Pick<t.Service, 'subsets' | 'update'>, hasImageVolumes = false): ResolvedUpdate {
+export function updateSettingsOf(
+  service: PortsSpec & Pick<t.Service, 'subsets' | 'update'>,
+  hasImageVolumes = false,
+): ResolvedUpdate {
   const update = service.update ?? {};
   const hasData = hasImageVolumes || dataVolumes(service.run).length > 0;
   // With subsets, the name of a slot leads to one instance.
-  const isExclusive = hasData || service.subsets !== undefined || hasExternalAddress(service.run) || machinePortsOf(service.run).length > 0;
+  const isExclusive =
+    hasData ||
+    service.subsets !== undefined ||
+    hasExternalAddress(service.run) ||
+    machinePortsOf(service.run).length > 0;
   const isOverruled = isExclusive && update.order === 'start-first';
   const maxSurge = update.max_surge ?? 1;
   const isAlone =
-    isExclusive || claimedPortsOf(service).length > 0 || service.run?.join?.network === true || service.run?.unit !== undefined;
+    isExclusive ||
+    claimedPortsOf(service).length > 0 ||
+    service.run?.join?.network === true ||
+    service.run?.unit !== undefined;
   const byDefault = isAlone || maxSurge === 0 ? 'stop-first' : 'start-first';
   const order = isOverruled ? 'stop-first' : (update.order ?? byDefault);
   const maxUnavailable = update.max_unavailable ?? (order === 'stop-first' ? 1 : 0);

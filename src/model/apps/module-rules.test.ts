@@ -9,7 +9,14 @@ const digest = `sha256:${'a'.repeat(64)}`;
 
 function jobOf(run: object = {}, fields: object = {}): Service {
   const base = { driver: 'wasi', command: ['/opt/report.wasm'], digest, ...run } as const;
-  return { name: 'report', kind: 'job', protocol: 'tcp', ports: {}, run: { ...base, command: [...base.command] }, ...fields };
+  return {
+    name: 'report',
+    kind: 'job',
+    protocol: 'tcp',
+    ports: {},
+    run: { ...base, command: [...base.command] },
+    ...fields,
+  };
 }
 
 const refused = (job: Service): string[] => checkRules('service', job).map(({ path }) => path);

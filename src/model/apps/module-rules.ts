@@ -5,7 +5,10 @@ import { normalizePath } from '#model/core/path.ts';
 import { secretsDirectory } from '#model/secrets/secrets.ts';
 import { type Refuse, show } from '#model/core/problem.ts';
 
-/** Checks the rules for a module: it is a job with a digest, has neither a network nor signals, and gets only separate directories. */
+/**
+ * Checks the rules for a module: it is a job with a digest, has neither a network nor signals, and gets only separate
+ * directories.
+ */
 export function checkModule(run: Run, service: Service, refuse: Refuse): void {
   const { command: [module] = [], digest, driver, secrets = [] } = run;
   if (!abilitiesOf(run).isModule) {
@@ -15,9 +18,19 @@ export function checkModule(run: Run, service: Service, refuse: Refuse): void {
   }
   if (service.kind !== 'job') refuse('$.run.driver', driver, 'job_only', `${driver} is for jobs; set kind to Job`);
   if (digest === undefined)
-    refuse('$.run.digest', digest, 'required', 'is missing: a module needs sha256: and the digest that sha256sum prints for its file');
+    refuse(
+      '$.run.digest',
+      digest,
+      'required',
+      'is missing: a module needs sha256: and the digest that sha256sum prints for its file',
+    );
   if (module && !module.startsWith('/'))
-    refuse('$.run.command[0]', module, 'pattern', `must be the absolute path of the module on the node; found ${show(module)}`);
+    refuse(
+      '$.run.command[0]',
+      module,
+      'pattern',
+      `must be the absolute path of the module on the node; found ${show(module)}`,
+    );
   const ofNetwork = {
     ports: Object.keys(service.ports).length > 0 ? service.ports : undefined,
     mesh_mode: service.mesh_mode === 'agent' ? service.mesh_mode : undefined,
@@ -25,9 +38,11 @@ export function checkModule(run: Run, service: Service, refuse: Refuse): void {
     'run.host_port': run.host_port,
   };
   for (const [path, value] of Object.entries(ofNetwork))
-    if (value !== undefined) refuse(`$.${path}`, value, 'network', 'needs a network, and a module has none; leave it out');
+    if (value !== undefined)
+      refuse(`$.${path}`, value, 'network', 'needs a network, and a module has none; leave it out');
   for (const [at, { on_change: onChange }] of secrets.entries())
-    if (onChange === 'signal') refuse(`$.run.secrets[${at}].on_change`, onChange, 'module', 'must not be signal: a module gets no signals');
+    if (onChange === 'signal')
+      refuse(`$.run.secrets[${at}].on_change`, onChange, 'module', 'must not be signal: a module gets no signals');
   checkDirectories(run, refuse);
 }
 
@@ -36,12 +51,27 @@ function checkDirectories({ secrets, volumes = [] }: Run, refuse: Refuse): void 
   for (const [at, { source, target }] of volumes.entries()) {
     const [path, own] = [`$.run.volumes[${at}]`, normalizePath(target)];
     if (!source.startsWith('/'))
-      refuse(`${path}.source`, source, 'module', `of a module must be the absolute path of a directory; found ${show(source)}`);
+      refuse(
+        `${path}.source`,
+        source,
+        'module',
+        `of a module must be the absolute path of a directory; found ${show(source)}`,
+      );
     const other = earlier.find((one) => own.startsWith(`${one}/`) || one.startsWith(`${own}/`));
     if (own === '/' || own.includes(':'))
-      refuse(`${path}.target`, target, 'module', `of a module must be below /, and have no colon; found ${show(target)}`);
+      refuse(
+        `${path}.target`,
+        target,
+        'module',
+        `of a module must be below /, and have no colon; found ${show(target)}`,
+      );
     else if (other !== undefined)
-      refuse(`${path}.target`, target, 'module', `of a module must be neither above nor below ${other}; choose another path`);
+      refuse(
+        `${path}.target`,
+        target,
+        'module',
+        `of a module must be neither above nor below ${other}; choose another path`,
+      );
     earlier.push(own);
   }
 }

@@ -12,7 +12,9 @@ const rollout = fact({ service: 'text', revision: 'text', previous: 'text?' }, (
 /** Of the event of a crash. `output`: what the app printed last; `retry_at`: the next start is not before. */
 const crash = { failures: 'number?', retry_at: 'text?', output: 'text?' } as const;
 
-/** Describes why the kernel killed a process for lack of memory. Even with a limit, the node itself may have run out. */
+/**
+ * Describes why the kernel killed a process for lack of memory. Even with a limit, the node itself may have run out.
+ */
 export function outOfMemoryText(limit: number | undefined): string {
   return limit === undefined ? 'its node ran out of memory' : `out of memory, with a limit of ${bytesText(limit)}`;
 }
@@ -36,7 +38,8 @@ export const appReasons = {
   // The start of an instance.
   starting: row(
     {},
-    () => 'it is still starting: its node pulls the image, starts the app, or waits for its first successful health check',
+    () =>
+      'it is still starting: its node pulls the image, starts the app, or waits for its first successful health check',
     ({ node, output }) => `wait; if it stays, read ${output}, and the log of the agent: ${nodeLogsCommand({ node })}`,
   ),
   waiting_for_dependency: row(
@@ -79,12 +82,15 @@ export const appReasons = {
   probe_failed: row(
     { problem: 'text?', timeout_ms: 'number?' },
     ({ problem }) => problem ?? 'no health check has passed yet',
-    ({ output }) => `read ${output}; check the port of the app, and its health check: healthcheck in a compose file, health in a record`,
+    ({ output }) =>
+      `read ${output}; check the port of the app, and its health check: healthcheck in a compose file, health in a record`,
   ),
   exited: row(
     { exit_code: 'number?' },
     ({ exit_code: code }) =>
-      code === undefined ? 'the app exited; the exit code is unknown' : `the app exited with code ${code}${signalTexts[code - 128] ?? ''}`,
+      code === undefined
+        ? 'the app exited; the exit code is unknown'
+        : `the app exited with code ${code}${signalTexts[code - 128] ?? ''}`,
     ({ output, replace }) => `read ${output}; then ${replace}`,
   ),
   not_restarted: row(
@@ -131,7 +137,8 @@ export const appReasons = {
   post_start_failed: row(
     { problem: 'text', output: 'text?' },
     ({ problem, output }) => withOutput(problem, output),
-    ({ service }) => `correct post_start, or run it again in a new container: photoncloud-ctl rollout restart ${service}`,
+    ({ service }) =>
+      `correct post_start, or run it again in a new container: photoncloud-ctl rollout restart ${service}`,
   ),
   // Its end.
   pre_stop: row(
@@ -152,14 +159,20 @@ export const appReasons = {
   // Records that an operator wrote or deleted.
   unheard: row(
     { instance: 'text', node: 'text' },
-    ({ instance, node }) => `the record of ${instance} was deleted by hand; the agent of node ${node} has not reported its state yet`,
+    ({ instance, node }) =>
+      `the record of ${instance} was deleted by hand; the agent of node ${node} has not reported its state yet`,
     'wait a few seconds; if it stays, read the log of the agent on its node',
   ),
-  deleted_by_hand: row({}, () => 'its record was deleted by hand while it ran; it drains', 'nothing: the instance exits by itself'),
+  deleted_by_hand: row(
+    {},
+    () => 'its record was deleted by hand while it ran; it drains',
+    'nothing: the instance exits by itself',
+  ),
   still_registered: row(
     { instance: 'text' },
     ({ instance }) => `${instance} is registered for an app that another program starts, but its service has run now`,
-    (_, { instance }) => `remove run from the service, or end the registration as an operator: ${deleteCommand(instance)}`,
+    (_, { instance }) =>
+      `remove run from the service, or end the registration as an operator: ${deleteCommand(instance)}`,
   ),
   // Quotas and sizes.
   /** `resource`: a field of `resources`. */
@@ -169,7 +182,8 @@ export const appReasons = {
       const [name, text] = resource === 'memory_bytes' ? [' of memory', bytesText] : ['', cpusText];
       return `the stack ${stack} would need ${text(desired)}${name}, and its quota is ${text(quota)}`;
     },
-    (_, { stack }) => `lower replicas or resources in the stack; or an operator raises the quota: ${editCommand('quota', stack)}`,
+    (_, { stack }) =>
+      `lower replicas or resources in the stack; or an operator raises the quota: ${editCommand('quota', stack)}`,
   ),
   quota_needs_resources: row(
     { stack: 'text', resource: 'text', service: 'text?' },
@@ -255,7 +269,10 @@ export const appReasons = {
   started: fact({}, () => 'started'),
   restarted: fact({}, () => 'restarted'),
   ready: fact({}, () => 'ready'),
-  process_killed: fact({ limit: 'number?' }, ({ limit }) => `the kernel killed one of its processes: ${outOfMemoryText(limit)}`),
+  process_killed: fact(
+    { limit: 'number?' },
+    ({ limit }) => `the kernel killed one of its processes: ${outOfMemoryText(limit)}`,
+  ),
   completed: fact({}, () => 'the app exited with code 0, and is not restarted (run.restart_policy)'),
   stopped: fact({ signal: 'text?' }, ({ signal }) => `stopped with ${signal ?? 'its default signal'}`),
   gone: fact({}, () => 'nothing of it is left on its node'),

@@ -68,7 +68,16 @@ test('key order, explicit defaults and unknown fields do not change a revision',
 test('an upgrade changes no revision, and so replaces no instance', () => {
   assert.equal(revisionOf(base), '2dd137f7693c0ede');
   assert.equal(revisionOf({ ...base, run: { driver: 'process', command: ['/a'] } }), '22c645dbdd29d559');
-  const empty = { extra_hosts: {}, files: [], group_add: [], init: false, labels: {}, sysctls: {}, tmpfs: [], ulimits: [] };
+  const empty = {
+    extra_hosts: {},
+    files: [],
+    group_add: [],
+    init: false,
+    labels: {},
+    sysctls: {},
+    tmpfs: [],
+    ulimits: [],
+  };
   assert.equal(revisionOf({ ...base, run: { ...base.run, ...empty, sandbox: { strict: false } } }), '2dd137f7693c0ede');
 });
 
@@ -137,7 +146,14 @@ test('a revision changes with each field that it covers, and with no other field
   ];
   const digests = new Set([base, ...changes].map((service) => revisionOf(service)));
   assert.equal(digests.size, changes.length + 1);
-  const same: Service = { ...base, replicas: 9, drain_s: 1, health: { path: '/x' }, routes: [{ host: 'h' }], placement: { roles: ['r'] } };
+  const same: Service = {
+    ...base,
+    replicas: 9,
+    drain_s: 1,
+    health: { path: '/x' },
+    routes: [{ host: 'h' }],
+    placement: { roles: ['r'] },
+  };
   assert.equal(revisionOf(same), revisionOf(base));
   assert.equal(revisionOf({ ...base, run: { ...run, ipv6: false } }), revisionOf(base));
   assert.equal(revisionOf(base), '2dd137f7693c0ede', 'another value would restart all services after an upgrade');
@@ -156,8 +172,14 @@ test('updateSettingsOf chooses stop-first if old and new instances can not run s
   assert.equal(orderOf({ run: { image: 'x', host_port: 80 } }), 'stop-first');
   assert.equal(orderOf({ extra_ports: [{ port: 80, host_port: 80 }] }), 'stop-first');
   assert.equal(orderOf({ run: { image: 'x', volumes: [{ source: 'v', target: '/v' }] } }), 'stop-first');
-  assert.equal(orderOf({ run: { image: 'x', volumes: [{ source: 'v', target: '/v', read_only: true }] } }), 'start-first');
-  assert.equal(orderOf({ run: { image: 'x', volumes: [{ source: '/nas', target: '/v', local: false }] } }), 'start-first');
+  assert.equal(
+    orderOf({ run: { image: 'x', volumes: [{ source: 'v', target: '/v', read_only: true }] } }),
+    'start-first',
+  );
+  assert.equal(
+    orderOf({ run: { image: 'x', volumes: [{ source: '/nas', target: '/v', local: false }] } }),
+    'start-first',
+  );
   assert.equal(orderOf({ update: { max_surge: 0 } }), 'stop-first');
   assert.equal(updateSettingsOf({ update: { max_surge: 0 } }).max_unavailable, 1);
   assert.equal(orderOf({ update: { order: 'start-first' }, run: { image: 'x', host_port: 80 } }), 'start-first');

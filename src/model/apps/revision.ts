@@ -8,9 +8,10 @@ import { extraPortsOf } from '#model/network/ports.ts';
 import { resolveRun } from './run.ts';
 
 /**
- * Computes a service's revision: 16 hex digits over run, ports, protocol, extra ports, subsets, resources, restart and a health check by
- * command; undefined if unmanaged. Explicit defaults, unknown fields, the content of env_file, and order (except in `command`, `args` and
- * `subsets`) do not change it. A field that is added later must be absent here by default, or an upgrade would replace all instances.
+ * Computes a service's revision: 16 hex digits over run, ports, protocol, extra ports, subsets, resources, restart and
+ * a health check by command; undefined if unmanaged. Explicit defaults, unknown fields, the content of env_file, and
+ * order (except in `command`, `args` and `subsets`) do not change it. A field that is added later must be absent here
+ * by default, or an upgrade would replace all instances.
  */
 export function revisionOf(
   service: Pick<Service, 'run' | 'ports' | 'protocol' | 'extra_ports' | 'subsets' | 'resources' | 'restart' | 'health'>,

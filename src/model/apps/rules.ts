@@ -27,9 +27,16 @@ export function checkUpdate(service: Service, refuse: Refuse): void {
   if (!update) return;
   if (update.follow && !/^(?!sha256:)[^@]+$/.test(service.run?.image ?? ''))
     refuse('$.update.follow', update.follow, 'follow', 'needs a tag in run.image, without a digest; leave it out');
-  if (update.follow && service.run?.build) refuse('$.update.follow', update.follow, 'follow', 'does not work with run.build; leave it out');
+  if (update.follow && service.run?.build)
+    refuse('$.update.follow', update.follow, 'follow', 'does not work with run.build; leave it out');
   const obstacle = update.canary ? canaryObstacle(service) : undefined;
-  if (obstacle) refuse('$.update.canary', update.canary, 'rollout', `needs instances beside the old ones, but ${obstacle}; leave it out`);
+  if (obstacle)
+    refuse(
+      '$.update.canary',
+      update.canary,
+      'rollout',
+      `needs instances beside the old ones, but ${obstacle}; leave it out`,
+    );
   const { order, max_surge, max_unavailable, min_ready_s, deadline_s } = updateSettingsOf(service);
   if (update.max_surge === 0 && update.max_unavailable === 0) {
     refuse(
@@ -46,7 +53,9 @@ export function checkUpdate(service: Service, refuse: Refuse): void {
       'must be at least 1 with order start-first: the new instance starts while the old one still runs',
     );
   } else if (order === 'stop-first' && max_unavailable === 0) {
-    const why = update.order ? 'with order stop-first' : 'because a fixed host port, a writable volume or subsets need stop-first';
+    const why = update.order
+      ? 'with order stop-first'
+      : 'because a fixed host port, a writable volume or subsets need stop-first';
     refuse(
       '$.update.max_unavailable',
       max_unavailable,
@@ -79,12 +88,27 @@ export function checkManagedOnly(service: Service, refuse: Refuse): void {
   };
   for (const [path, value] of Object.entries(found)) {
     if (value === undefined || run) continue;
-    refuse(path.replace('$', '$.'), value, 'run', 'has no effect without run, because the agent does not start this app; leave it out');
+    refuse(
+      path.replace('$', '$.'),
+      value,
+      'run',
+      'has no effect without run, because the agent does not start this app; leave it out',
+    );
   }
   if (service.recover && disconnect?.stop_after_s === undefined)
-    refuse('$.recover', service.recover, 'disconnect', 'needs disconnect.stop_after_s, so that the instance on a lost node stops first');
+    refuse(
+      '$.recover',
+      service.recover,
+      'disconnect',
+      'needs disconnect.stop_after_s, so that the instance on a lost node stops first',
+    );
   if (pre_stop && service.protocol !== 'http')
-    refuse('$.pre_stop', pre_stop, 'protocol', `is called over HTTP and needs protocol http; found ${protocol ?? 'no ports'}`);
+    refuse(
+      '$.pre_stop',
+      pre_stop,
+      'protocol',
+      `is called over HTTP and needs protocol http; found ${protocol ?? 'no ports'}`,
+    );
   if (health?.restart_after_s !== undefined && healthOf({ health, protocol }).type === 'none')
     refuse('$.health.restart_after_s', health.restart_after_s, 'probe', 'needs a probe; found type none');
 }
@@ -95,14 +119,27 @@ export function checkHealth(service: Service, refuse: Refuse): void {
   const { type, healthy_after } = healthOf({ health, protocol: calledProtocolOf(service) });
   const isInside = type === 'command' || type === 'image';
   const { hasImage, schedulesChecks } = abilitiesOf(run ?? {});
-  if (isInside && !run) refuse('$.health.type', type, 'run', 'needs an app that the agent starts; use http, tcp or grpc');
-  if (type === 'image' && !hasImage) refuse('$.health.type', type, 'docker_only', 'needs an image; use command, http, tcp or grpc');
-  if (type === 'command' && !health.command) refuse('$.health.command', undefined, 'required', 'is missing: type command needs a program');
+  if (isInside && !run)
+    refuse('$.health.type', type, 'run', 'needs an app that the agent starts; use http, tcp or grpc');
+  if (type === 'image' && !hasImage)
+    refuse('$.health.type', type, 'docker_only', 'needs an image; use command, http, tcp or grpc');
+  if (type === 'command' && !health.command)
+    refuse('$.health.command', undefined, 'required', 'is missing: type command needs a program');
   if (type !== 'command' && health.command)
     refuse('$.health.command', health.command, 'health_type', `is for type command; found type ${type}`);
   if (isInside && schedulesChecks && healthy_after > 1)
-    refuse('$.health.healthy_after', healthy_after, 'health_type', `must be 1 with type ${type}: Docker needs only one pass`);
+    refuse(
+      '$.health.healthy_after',
+      healthy_after,
+      'health_type',
+      `must be 1 with type ${type}: Docker needs only one pass`,
+    );
   if (health.path !== undefined && type === 'http' && !health.path.startsWith('/')) {
-    refuse('$.health.path', health.path, 'pattern', `of an http probe must start with a slash; found ${show(health.path)}`);
+    refuse(
+      '$.health.path',
+      health.path,
+      'pattern',
+      `of an http probe must start with a slash; found ${show(health.path)}`,
+    );
   }
 }

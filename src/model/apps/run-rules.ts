@@ -17,13 +17,19 @@ import { checkUnit } from './unit-rules.ts';
 function checkDriver(run: Run, refuse: Refuse): void {
   const driver = driverOfRun(run);
   const { fields, hasImage } = abilitiesOf(run);
-  if (hasImage && run.image === undefined) refuse('$.run.image', undefined, 'required', `is missing: driver ${driver} needs an image`);
+  if (hasImage && run.image === undefined)
+    refuse('$.run.image', undefined, 'required', `is missing: driver ${driver} needs an image`);
   if (!hasImage && run.unit === undefined && !run.command?.[0])
     refuse('$.run.command', run.command, 'required', `must name the program to run: driver ${driver} needs a command`);
   for (const field of driverFields) {
     if (run[field] === undefined || fields.includes(field)) continue;
     const others = driversThat((other) => other.fields.includes(field)).join(' or ');
-    refuse(`$.run.${field}`, run[field], 'docker_only', `is for driver ${others} only; leave it out or use driver ${others}`);
+    refuse(
+      `$.run.${field}`,
+      run[field],
+      'docker_only',
+      `is for driver ${others} only; leave it out or use driver ${others}`,
+    );
   }
 }
 
@@ -60,14 +66,24 @@ function checkJoin(run: Run, { mesh_mode: mode, name, ports, stack }: Service, r
 }
 
 function checkExternalNetworks(run: Run, { replicas = 1 }: Service, refuse: Refuse): void {
-  const networks = (run.external_networks ?? []).map(({ name }, at) => ({ path: `$.run.external_networks[${at}].name`, name }));
+  const networks = (run.external_networks ?? []).map(({ name }, at) => ({
+    path: `$.run.external_networks[${at}].name`,
+    name,
+  }));
   refuseDuplicates(networks, ({ name }) => name, refuse, 'is the same network');
   for (const { name, path } of networks) {
-    if (builtInNetworks.includes(name)) refuse(path, name, 'reserved', 'is built into Docker; name a network that was created');
-    else if (run.network !== undefined) refuse(path, name, 'network', 'conflicts with run.network; leave out one of them');
+    if (builtInNetworks.includes(name))
+      refuse(path, name, 'reserved', 'is built into Docker; name a network that was created');
+    else if (run.network !== undefined)
+      refuse(path, name, 'network', 'conflicts with run.network; leave out one of them');
   }
   if (replicas > 1 && hasExternalAddress(run))
-    refuse('$.replicas', replicas, 'address', 'must be 1, because the container has a fixed address on an external network');
+    refuse(
+      '$.replicas',
+      replicas,
+      'address',
+      'must be 1, because the container has a fixed address on an external network',
+    );
 }
 
 export function checkRun(run: Run, service: Service, refuse: Refuse): void {
@@ -85,21 +101,38 @@ export function checkRun(run: Run, service: Service, refuse: Refuse): void {
     );
   const { stop_signal: signal } = run;
   if (signal !== undefined && !abilitiesOf(run).isContainer && !processSignals.includes(signal))
-    refuse('$.run.stop_signal', signal, 'enum', `of a process must be one of ${processSignals.join(', ')}; found ${signal}`);
+    refuse(
+      '$.run.stop_signal',
+      signal,
+      'enum',
+      `of a process must be one of ${processSignals.join(', ')}; found ${signal}`,
+    );
   checkVolumes(run, refuse);
-  const mounts = [...(run.volumes ?? []).entries()].map(([at, { target }]) => ({ path: `$.run.volumes[${at}].target`, target }));
+  const mounts = [...(run.volumes ?? []).entries()].map(([at, { target }]) => ({
+    path: `$.run.volumes[${at}].target`,
+    target,
+  }));
   for (const field of ['files', 'tmpfs'] as const)
-    for (const [at, { path }] of (run[field] ?? []).entries()) mounts.push({ path: `$.run.${field}[${at}].path`, target: path });
-  for (const [at, { source, target = source }] of (run.devices ?? []).entries()) mounts.push({ path: `$.run.devices[${at}]`, target });
+    for (const [at, { path }] of (run[field] ?? []).entries())
+      mounts.push({ path: `$.run.${field}[${at}].path`, target: path });
+  for (const [at, { source, target = source }] of (run.devices ?? []).entries())
+    mounts.push({ path: `$.run.devices[${at}]`, target });
   for (const [at, target] of (run.volume_paths ?? []).entries()) {
     const path = `$.run.volume_paths[${at}]`;
-    if (isRuntimePath(target)) refuse(path, target, 'runtime', 'must not put a volume at /dev, /proc or /sys; choose another path');
+    if (isRuntimePath(target))
+      refuse(path, target, 'runtime', 'must not put a volume at /dev, /proc or /sys; choose another path');
     mounts.push({ path, target });
   }
-  refuseDuplicates([...mounts, ...checkSecrets(run, mounts, refuse)], ({ target }) => normalizePath(target), refuse, 'is mounted twice');
+  refuseDuplicates(
+    [...mounts, ...checkSecrets(run, mounts, refuse)],
+    ({ target }) => normalizePath(target),
+    refuse,
+    'is mounted twice',
+  );
   // Docker would then give a joiner the file of its target instead of its own, and writable.
   for (const [at, { path }] of (run.tmpfs ?? []).entries())
-    if (isNetworkFile(path)) refuse(`$.run.tmpfs[${at}].path`, path, 'file', 'is a file of each container; choose a directory');
+    if (isNetworkFile(path))
+      refuse(`$.run.tmpfs[${at}].path`, path, 'file', 'is a file of each container; choose a directory');
   const limits = (run.ulimits ?? []).map(({ name }, at) => ({ path: `$.run.ulimits[${at}]`, name }));
   refuseDuplicates(limits, ({ name }) => name, refuse, 'sets the same limit');
   for (const [name, value] of Object.entries(run.labels ?? {})) {
@@ -116,7 +149,11 @@ function checkEnv(run: Run, service: Service, refuse: Refuse): void {
     ...Object.entries(run.env ?? {}).map(([name, value]) => ({ path: `$.run.env.${name}`, name, value })),
     ...(run.secrets ?? []).flatMap(({ env, variables: listed = {} }, at) => [
       ...(env === undefined ? [] : [{ path: `$.run.secrets[${at}].env`, name: env, value: env }]),
-      ...Object.keys(listed).map((name) => ({ path: childPath(`$.run.secrets[${at}].variables`, name), name, value: name })),
+      ...Object.keys(listed).map((name) => ({
+        path: childPath(`$.run.secrets[${at}].variables`, name),
+        name,
+        value: name,
+      })),
     ]),
   ];
   refuseDuplicates(variables, ({ name }) => name, refuse, 'sets the same environment variable');
@@ -134,7 +171,8 @@ export function checkAssignment(assignment: Assignment, refuse: Refuse): void {
   if (!assignment.managed) return;
   if (!assignment.run && assignment.spec_id === undefined)
     refuse('$.run', undefined, 'required', 'is missing: a managed assignment needs a program to run');
-  if (!assignment.app) refuse('$.app', undefined, 'required', 'is missing: a managed assignment needs the address of its app');
+  if (!assignment.app)
+    refuse('$.app', undefined, 'required', 'is missing: a managed assignment needs the address of its app');
 }
 
 export function checkRunSpec({ run, spec_id: id }: RunSpec, refuse: Refuse): void {

@@ -1,6 +1,7 @@
-// Joins a stored assignment with its run spec. The store has `run` once for each node; in memory, each assignment has it, as one object.
-// Guarantees: an assignment whose run spec is missing or invalid is invalid too, never one without `run`. The same two entries give the
-// same result.
+// Joins a stored assignment with its run spec. The store has `run` once for each node; in memory, each assignment has
+// it, as one object.
+// Guarantees: an assignment whose run spec is missing or invalid is invalid too, never one without `run`. The same two
+// entries give the same result.
 import type { Entry, ParsedEntry } from '#model/store/entry.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -14,8 +15,15 @@ export function specKeyOf(clusterId: string, parsed: ParsedEntry | undefined): s
 
 const joined = new WeakMap<Entry<Assignment>, ParsedEntry>();
 
-/** Fills in an assignment's `run` from its run spec; other records stay as they are. `find` returns the record under a key. */
-export function withRunSpec(clusterId: string, parsed: ParsedEntry, find: (key: string) => ParsedEntry | undefined): ParsedEntry {
+/**
+ * Fills in an assignment's `run` from its run spec; other records stay as they are. `find` returns the record under a
+ * key.
+ */
+export function withRunSpec(
+  clusterId: string,
+  parsed: ParsedEntry,
+  find: (key: string) => ParsedEntry | undefined,
+): ParsedEntry {
   const specKey = specKeyOf(clusterId, parsed);
   if (specKey === undefined || !parsed.ok || parsed.kind !== 'assignment') return parsed;
   const { entry, ids, kind } = parsed;
@@ -27,7 +35,10 @@ export function withRunSpec(clusterId: string, parsed: ParsedEntry, find: (key: 
     return { ok: false, invalid: { key, kind, ids, modRevision, createRevision, problems } };
   }
   // The id decides the content, so an earlier result stays right.
-  const result = joined.get(entry) ?? { ...parsed, entry: { ...entry, record: { ...entry.record, run: spec.entry.record.run } } };
+  const result = joined.get(entry) ?? {
+    ...parsed,
+    entry: { ...entry, record: { ...entry.record, run: spec.entry.record.run } },
+  };
   joined.set(entry, result);
   return result;
 }

@@ -1,4 +1,5 @@
-// Fills in the defaults of a run spec. Resolved parts keep the field names of the record, so that they can be written to the store.
+// Fills in the defaults of a run spec. Resolved parts keep the field names of the record, so that they can be written
+// to the store.
 import { driverOfRun, plainOptions } from '#model/core/drivers.ts';
 import type * as t from '#model/core/generated.ts';
 import { publicationsOf } from '#model/network/publish.ts';
@@ -6,9 +7,14 @@ import { resolveSecrets } from '#model/secrets/secrets.ts';
 
 /** The capabilities that Docker gives every container. They need no grant. */
 export const dockerCapabilities: readonly string[] =
-  'AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW SETFCAP SETGID SETPCAP SETUID SYS_CHROOT'.split(' ');
+  'AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW SETFCAP SETGID SETPCAP SETUID SYS_CHROOT'.split(
+    ' ',
+  );
 
-/** Returns a container's capabilities, sorted. Unless it runs as root, only setuid programs and file capabilities give it these. */
+/**
+ * Returns a container's capabilities, sorted. Unless it runs as root, only setuid programs and file capabilities give
+ * it these.
+ */
 export function capabilitiesOf({ sandbox = {} }: Pick<t.Run, 'sandbox'>): string[] {
   const { cap_add: added = [], cap_drop: dropped = [], strict } = sandbox;
   const kept = strict || dropped.includes('ALL') ? [] : dockerCapabilities.filter((name) => !dropped.includes(name));
@@ -62,23 +68,43 @@ export type ContainerOptions = Pick<
   files?: (NonNullable<t.Run['files']>[number] & { mode: string })[];
 };
 
-/** Returns a run spec's container options. Empty ones are absent and lists are sorted, because neither may change a revision. */
+/**
+ * Returns a run spec's container options. Empty ones are absent and lists are sorted, because neither may change a
+ * revision.
+ */
 export function containerOptionsOf(run: t.Run): ContainerOptions {
-  const { devices = [], extra_hosts, files = [], gpus = [], group_add = [], init, internal, ipv6, labels, shm_bytes, sysctls } = run;
+  const {
+    devices = [],
+    extra_hosts,
+    files = [],
+    gpus = [],
+    group_add = [],
+    init,
+    internal,
+    ipv6,
+    labels,
+    shm_bytes,
+    sysctls,
+  } = run;
   const { cloud_metadata, join, network, pid, privileged, tmpfs = [], ulimits = [], working_dir } = run;
-  const sorted = <T>(list: readonly T[], key: (entry: T) => string): T[] => [...list].sort((a, b) => (key(a) < key(b) ? -1 : 1));
+  const sorted = <T>(list: readonly T[], key: (entry: T) => string): T[] =>
+    [...list].sort((a, b) => (key(a) < key(b) ? -1 : 1));
   const options = {
     cloud_metadata,
-    devices: sorted(devices, ({ source, target = source }) => target).map(({ permissions = 'rwm', source, target = source }) => ({
-      source,
-      target,
-      ...(permissions !== 'rwm' && { permissions }),
-    })),
-    external_networks: sorted(run.external_networks ?? [], ({ name }) => name).map(({ address, aliases = [], name }) => ({
-      name,
-      ...(aliases.length > 0 && { aliases: aliases.toSorted() }),
-      ...(address !== undefined && { address }),
-    })),
+    devices: sorted(devices, ({ source, target = source }) => target).map(
+      ({ permissions = 'rwm', source, target = source }) => ({
+        source,
+        target,
+        ...(permissions !== 'rwm' && { permissions }),
+      }),
+    ),
+    external_networks: sorted(run.external_networks ?? [], ({ name }) => name).map(
+      ({ address, aliases = [], name }) => ({
+        name,
+        ...(aliases.length > 0 && { aliases: aliases.toSorted() }),
+        ...(address !== undefined && { address }),
+      }),
+    ),
     extra_hosts,
     files: sorted(files, ({ path }) => path).map(({ path, content, mode = '0444' }) => ({ path, content, mode })),
     gpus: [...new Set(gpus)].sort(),
@@ -102,7 +128,9 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
     working_dir,
   };
   const isSet = (value: unknown): boolean =>
-    typeof value === 'object' && value !== null ? Object.keys(value).length > 0 : value !== undefined && value !== false;
+    typeof value === 'object' && value !== null
+      ? Object.keys(value).length > 0
+      : value !== undefined && value !== false;
   const plain = plainOptions.map((field) => [field, run[field]] as const);
   return Object.fromEntries([...plain, ...Object.entries(options)].filter(([, value]) => isSet(value)));
 }
@@ -178,7 +206,8 @@ export function resolveRun(run: t.Run): ResolvedRun {
     sandbox: {
       cap_add: sandbox.cap_add ?? [],
       ...(sandbox.cap_drop?.length && { cap_drop: [...new Set(sandbox.cap_drop)].sort() }),
-      // Off as in Docker: images use sudo and file capabilities, and these give no more than the container's capabilities.
+      // Off as in Docker: images use sudo and file capabilities, and these give no more than the container's
+      // capabilities.
       no_new_privileges: sandbox.strict === true || (sandbox.no_new_privileges ?? false),
       ...(pidsLimit !== undefined && { pids_limit: pidsLimit }),
       read_only_root: sandbox.read_only_root ?? false,

@@ -19,7 +19,8 @@ type Refuse = (path: string, found: unknown, message: string) => void;
 /** Finds the values that prevent every instance of a service from starting, or from being replaced safely. */
 export function checkStartable(service: Service): Problem[] {
   const problems: Problem[] = [];
-  const refuse: Refuse = (path, found, message) => problems.push({ path, found: show(found), rule: 'startable', message });
+  const refuse: Refuse = (path, found, message) =>
+    problems.push({ path, found: show(found), rule: 'startable', message });
   const { health, pre_stop, run } = service;
   const isHttp = (health?.type ?? service.protocol) === 'http';
   for (const [path, text] of [
@@ -31,7 +32,11 @@ export function checkStartable(service: Service): Problem[] {
   }
   const [shell] = health?.command ?? [];
   if (shell === 'CMD' || shell === 'CMD-SHELL')
-    refuse('$.health.command[0]', shell, `must be a program, without ${shell}; for a shell write [/bin/sh, -c, SCRIPT]`);
+    refuse(
+      '$.health.command[0]',
+      shell,
+      `must be a program, without ${shell}; for a shell write [/bin/sh, -c, SCRIPT]`,
+    );
   if (!run) return problems;
   checkTexts(run, health, refuse);
   if (abilitiesOf(run).isContainer) checkContainer(service, run, refuse);
@@ -43,18 +48,29 @@ function checkTexts(run: Run, health: Service['health'], refuse: Refuse): void {
   for (const [path, text] of [...textsOf('$.run', run), ...textsOf('$.health.command', health?.command)]) {
     if (text.includes('\0')) refuse(path, text, 'must not contain a null byte; remove it');
   }
-  const words = [...textsOf('$.run', { command: run.command, args: run.args }), ...textsOf('$.health.command', health?.command)];
+  const words = [
+    ...textsOf('$.run', { command: run.command, args: run.args }),
+    ...textsOf('$.health.command', health?.command),
+  ];
   for (const [path, text] of words) {
     const length = Buffer.byteLength(text);
     if (length > longestString) refuse(path, text, `has ${length} bytes; the kernel allows at most ${longestString}`);
   }
   const bytes = Buffer.byteLength(JSON.stringify(run));
   if (bytes > largestRun)
-    refuse('$.run', run, `has ${bytes} bytes, most of them in ${largestPart(run, '$.run')}; at most ${largestRun} are allowed`);
+    refuse(
+      '$.run',
+      run,
+      `has ${bytes} bytes, most of them in ${largestPart(run, '$.run')}; at most ${largestRun} are allowed`,
+    );
   for (const [name, value] of Object.entries(run.env ?? {})) {
     const length = Buffer.byteLength(`${name}=${value}`);
     if (length > longestString)
-      refuse(childPath('$.run.env', name), value, `has ${length} bytes with its name; the kernel allows at most ${longestString}`);
+      refuse(
+        childPath('$.run.env', name),
+        value,
+        `has ${length} bytes with its name; the kernel allows at most ${longestString}`,
+      );
   }
 }
 
@@ -69,20 +85,33 @@ function textsOf(path: string, value: unknown): [path: string, text: string][] {
 /** Refuses the values that Docker accepts for no container. */
 function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse): void {
   if (run.image !== undefined && !imageReference.test(run.image))
-    refuse('$.run.image', run.image, `must be an image reference such as registry.example:5000/team/app:1.2; found ${show(run.image)}`);
+    refuse(
+      '$.run.image',
+      run.image,
+      `must be an image reference such as registry.example:5000/team/app:1.2; found ${show(run.image)}`,
+    );
   for (const [at, { source, target }] of (run.volumes ?? []).entries()) {
-    if (/^[^/]$/.test(source)) refuse(`$.run.volumes[${at}].source`, source, `must have at least two characters; found ${show(source)}`);
+    if (/^[^/]$/.test(source))
+      refuse(`$.run.volumes[${at}].source`, source, `must have at least two characters; found ${show(source)}`);
     if (/^\/+$/.test(target)) refuse(`$.run.volumes[${at}].target`, target, 'must be a directory below the root');
   }
   for (const field of ['cap_add', 'cap_drop'] as const) {
     for (const [at, name] of (run.sandbox?.[field] ?? []).entries()) {
       if (!capabilities.has(name))
-        refuse(`$.run.sandbox.${field}[${at}]`, name, `must be a Linux capability without the prefix CAP_; found ${show(name)}`);
+        refuse(
+          `$.run.sandbox.${field}[${at}]`,
+          name,
+          `must be a Linux capability without the prefix CAP_; found ${show(name)}`,
+        );
     }
   }
   for (const [name, address] of Object.entries(run.extra_hosts ?? {})) {
     if (address !== 'host-gateway' && !isIp(address))
-      refuse(childPath('$.run.extra_hosts', name), address, `must be an IP address or host-gateway; found ${show(address)}`);
+      refuse(
+        childPath('$.run.extra_hosts', name),
+        address,
+        `must be an IP address or host-gateway; found ${show(address)}`,
+      );
   }
   for (const [at, { hard, soft }] of (run.ulimits ?? []).entries()) {
     if (hard !== undefined && hard !== -1 && (soft === -1 || soft > hard))
@@ -97,7 +126,11 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
     );
   const memory = resources?.memory_bytes;
   if (memory !== undefined && memory < leastMemory)
-    refuse('$.resources.memory_bytes', memory, `must be at least ${bytesText(leastMemory)} for a container; found ${bytesText(memory)}`);
+    refuse(
+      '$.resources.memory_bytes',
+      memory,
+      `must be at least ${bytesText(leastMemory)} for a container; found ${bytesText(memory)}`,
+    );
   const reserved = run.memory_reservation_bytes ?? 0;
   if (memory !== undefined && reserved > memory)
     refuse(
@@ -107,7 +140,11 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
     );
   for (const [name, value] of Object.entries(run.sysctls ?? {})) {
     if (run.ipc === 'host' && !name.startsWith('net.'))
-      refuse(childPath('$.run.sysctls', name), value, 'would change the whole machine with ipc host; set it on the machine instead');
+      refuse(
+        childPath('$.run.sysctls', name),
+        value,
+        'would change the whole machine with ipc host; set it on the machine instead',
+      );
   }
   const [volume] = dataVolumes(run);
   if (update?.order === 'start-first' && volume)
@@ -121,17 +158,34 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
 /** Refuses settings that can't work with the host network, where Docker changes nothing and forwards no port. */
 function checkHostNetwork({ extra_ports: extra = [], ports, protocol }: Service, run: Run, refuse: Refuse): void {
   if (run.internal)
-    refuse('$.run.internal', true, 'is for a bridge, and with network host the app reaches all that the machine does; leave it out');
-  if (run.ipv6) refuse('$.run.ipv6', true, "is for a bridge, and with network host the app has the machine's addresses; leave it out");
+    refuse(
+      '$.run.internal',
+      true,
+      'is for a bridge, and with network host the app reaches all that the machine does; leave it out',
+    );
+  if (run.ipv6)
+    refuse(
+      '$.run.ipv6',
+      true,
+      "is for a bridge, and with network host the app has the machine's addresses; leave it out",
+    );
   for (const [name, value] of Object.entries(run.sysctls ?? {})) {
     if (name.startsWith('net.'))
-      refuse(childPath('$.run.sysctls', name), value, 'would change the whole machine with network host; set it on the machine instead');
+      refuse(
+        childPath('$.run.sysctls', name),
+        value,
+        'would change the whole machine with network host; set it on the machine instead',
+      );
   }
   const all = [{ path: '$.run', port: ports[protocol], fixed: run.host_port }];
   all.push(...extra.map(({ host_port: fixed, port }, at) => ({ path: `$.extra_ports[${at}]`, port, fixed })));
   for (const { fixed, path, port } of all) {
     if (fixed !== undefined && port !== undefined && fixed !== port)
-      refuse(`${path}.host_port`, fixed, `must be ${port} or absent: with network host the app listens on the machine; found ${fixed}`);
+      refuse(
+        `${path}.host_port`,
+        fixed,
+        `must be ${port} or absent: with network host the app listens on the machine; found ${fixed}`,
+      );
   }
 }
 

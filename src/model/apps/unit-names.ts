@@ -15,10 +15,14 @@ export function containerName(cluster: string, instance: string): string {
 }
 
 /**
- * Returns the default host name of a container. It survives updates, because apps such as RabbitMQ keep their data under it. In a stack it
- * resolves: further replicas have the numbers of Docker Compose, which counts from 1.
+ * Returns the default host name of a container. It survives updates, because apps such as RabbitMQ keep their data
+ * under it. In a stack it resolves: further replicas have the numbers of Docker Compose, which counts from 1.
  */
-export function defaultHostnameOf({ service, slot = 0, stack }: Pick<Assignment, 'service' | 'slot' | 'stack'>): string {
+export function defaultHostnameOf({
+  service,
+  slot = 0,
+  stack,
+}: Pick<Assignment, 'service' | 'slot' | 'stack'>): string {
   return shortened(`${service}-${stack === undefined || slot === 0 ? slot : slot + 1}`, longestHostName);
 }
 

@@ -11,7 +11,10 @@ const refused = (fields: Partial<Service>): string[] =>
 test('a service with a unit needs no command, but the port at which the unit listens', () => {
   assert.deepEqual(refused({}), []);
   assert.deepEqual(refused({ ports: { tcp: 80 }, run: { ...run, host_port: 3000 }, replicas: 2 }), []);
-  assert.deepEqual(refused({ ports: { tcp: 80 }, extra_ports: [{ port: 81 }] }), ['$.run.host_port', '$.extra_ports[0].host_port']);
+  assert.deepEqual(refused({ ports: { tcp: 80 }, extra_ports: [{ port: 81 }] }), [
+    '$.run.host_port',
+    '$.extra_ports[0].host_port',
+  ]);
 });
 
 test('a unit is refused with a command of the record, in a container, for a job, and if it belongs to the cluster', () => {

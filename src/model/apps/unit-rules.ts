@@ -1,10 +1,21 @@
-// Rules for a service that names an existing unit of systemd. The unit's own file says what runs, as which user, and how it stops.
+// Rules for a service that names an existing unit of systemd. The unit's own file says what runs, as which user, and
+// how it stops.
 import { calledProtocolOf } from '#model/network/ports.ts';
 import { abilitiesOf, driversThat } from '#model/core/drivers.ts';
 import type { Run, Service } from '#model/core/generated.ts';
 import type { Refuse } from '#model/core/problem.ts';
 
-const ofUnitFile = ['command', 'args', 'env', 'env_file', 'secrets', 'user', 'volumes', 'stop_signal', 'stop_timeout_s'] as const;
+const ofUnitFile = [
+  'command',
+  'args',
+  'env',
+  'env_file',
+  'secrets',
+  'user',
+  'volumes',
+  'stop_signal',
+  'stop_timeout_s',
+] as const;
 
 /** Checks the rules for a service that runs an existing systemd unit. Does nothing without `run.unit`. */
 export function checkUnit(run: Run, service: Service, refuse: Refuse): void {
@@ -14,18 +25,21 @@ export function checkUnit(run: Run, service: Service, refuse: Refuse): void {
     const drivers = driversThat(({ controlsUnits }) => controlsUnits === true).join(' or ');
     return refuse('$.run.unit', unit, 'unit', `is for driver ${drivers} only; set run.driver, or leave it out`);
   }
-  if (unit.startsWith('photoncloud-')) refuse('$.run.unit', unit, 'reserved', 'is a unit of the cluster itself; name another one');
+  if (unit.startsWith('photoncloud-'))
+    refuse('$.run.unit', unit, 'reserved', 'is a unit of the cluster itself; name another one');
   if (service.kind === 'job') refuse('$.run.unit', unit, 'unit', 'is for services; give the job a command');
   for (const field of ofUnitFile)
     if (run[field] !== undefined)
       refuse(`$.run.${field}`, run[field], 'unit', 'has no effect with run.unit; set it in the file of the unit');
-  if (service.health?.type === 'command') refuse('$.health.type', 'command', 'unit', 'needs run.command; use http, tcp or grpc');
+  if (service.health?.type === 'command')
+    refuse('$.health.type', 'command', 'unit', 'needs run.command; use http, tcp or grpc');
   const ports = [
     ...(calledProtocolOf(service) === undefined ? [] : [{ path: '$.run', port: run.host_port }]),
     ...(service.extra_ports ?? []).map(({ host_port: port }, at) => ({ path: `$.extra_ports[${at}]`, port })),
   ];
   for (const { path, port } of ports)
-    if (port === undefined) refuse(`${path}.host_port`, port, 'required', 'is missing: name the port at which the unit listens');
+    if (port === undefined)
+      refuse(`${path}.host_port`, port, 'required', 'is missing: name the port at which the unit listens');
   // Otherwise its port keeps two instances off one node.
   if (ports.length > 0) return;
   const { placement, replicas = 1, update } = service;

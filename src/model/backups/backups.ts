@@ -20,7 +20,10 @@ export interface Prune extends NonNullable<Backup['prune']> {
 /** `staying`: the ids of all backups that the repository has afterwards. */
 export type PruneResult = { staying: readonly string[] } | { problem: string };
 
-/** Checks whether a prune that names the snapshots to keep deletes this one. The list may be from a restored store, and lack later ones. */
+/**
+ * Checks whether a prune that names the snapshots to keep deletes this one. The list may be from a restored store, and
+ * lack later ones.
+ */
 export function isSurplus({ atMs, id }: { id: string; atMs: number }, keep: readonly string[], since: string): boolean {
   return !keep.includes(id) && atMs < (parseTimestamp(since) ?? 0);
 }
@@ -51,12 +54,19 @@ export function passwordSecret(path: string): SecretId {
 
 /** Returns the repository path in an id from `passwordSecret`; undefined for any other secret. */
 export function repositoryPathIn({ name, scope }: SecretId): string | undefined {
-  return scope === clusterScope && name.startsWith(ofRepository) ? name.slice(ofRepository.length).replaceAll(':', '/') : undefined;
+  return scope === clusterScope && name.startsWith(ofRepository)
+    ? name.slice(ofRepository.length).replaceAll(':', '/')
+    : undefined;
 }
 
-/** Returns a service's backup commands as a field of an assignment. Empty without commands, so that other settings change no digest. */
+/**
+ * Returns a service's backup commands as a field of an assignment. Empty without commands, so that other settings
+ * change no digest.
+ */
 export function backupCommandsOf({ backup = {} }: { backup?: BackupSettings }): { backup?: BackupCommands } {
   const { after, before, dump, load } = backup;
   if (!(after ?? before ?? dump ?? load)) return {};
-  return { backup: { ...(dump && { dump }), ...(load && { load }), ...(before && { before }), ...(after && { after }) } };
+  return {
+    backup: { ...(dump && { dump }), ...(load && { load }), ...(before && { before }), ...(after && { after }) },
+  };
 }

@@ -15,7 +15,8 @@ const failed = (verb: string, advice: (slot: string) => string) =>
 const overdue = (noun: string, command: string) =>
   row(
     { slot: 'text', due: 'text', problem: 'text?' },
-    ({ due, problem, slot }) => `the ${noun} of ${slot} is due since ${due}${problem === undefined ? '' : `: ${problem}`}`,
+    ({ due, problem, slot }) =>
+      `the ${noun} of ${slot} is due since ${due}${problem === undefined ? '' : `: ${problem}`}`,
     (_, { slot }) => `to start it now, or to see why it does not: ${command} ${slot}`,
   );
 
@@ -64,12 +65,14 @@ export const backupReasons = {
   // Targets.
   backups_unprotected: row(
     { target: 'text' },
-    ({ target }) => `the target ${target} is a directory, which is no protection: root on a node can delete its backups`,
+    ({ target }) =>
+      `the target ${target} is a directory, which is no protection: root on a node can delete its backups`,
     'back up to S3 or SFTP instead: photoncloud-ctl backup target add',
   ),
   backup_programs_missing: row(
     { controller: 'text', programs: 'texts' },
-    ({ controller, programs }) => `the controller ${controller} lacks ${programs.join(' and ')}, which S3 and SFTP targets need`,
+    ({ controller, programs }) =>
+      `the controller ${controller} lacks ${programs.join(' and ')}, which S3 and SFTP targets need`,
     'install rclone and restic on its machine; on Debian 12 and 13: apt install rclone restic. This check follows within five minutes',
   ),
   // Backups and their verification.
@@ -106,7 +109,8 @@ export const backupReasons = {
   ),
   data_verify_inconclusive: failed(
     'finish the verification of',
-    (slot) => `fix that; it is no fault of the backup. The controller retries, or run photoncloud-ctl backup verify ${slot}`,
+    (slot) =>
+      `fix that; it is no fault of the backup. The controller retries, or run photoncloud-ctl backup verify ${slot}`,
   ),
   // Archives of WAL.
   archive_stalled: row(
@@ -153,7 +157,10 @@ export const backupReasons = {
   restoring: row(
     { ...restore, phase: 'text', bytes: 'number?', copied_bytes: 'number?', problem: 'text?', revision: 'text?' },
     ({ bytes, copied_bytes: copied, phase, problem, revision, to, volume, volumes }) => {
-      const read = copied === undefined ? 'reading the backup' : `read ${bytesText(copied)} of ${bytesText(bytes) || 'the backup'}`;
+      const read =
+        copied === undefined
+          ? 'reading the backup'
+          : `read ${bytesText(copied)} of ${bytesText(bytes) || 'the backup'}`;
       const doing = volumes && phase === 'starting' ? 'creating the volume' : phaseTexts[phase];
       const state = revision === undefined ? (doing ?? read) : `waiting for the rollback to revision ${revision}`;
       return `restoring ${volume} on ${to}: ${state}${problem === undefined ? '' : `; ${problem}`}`;
@@ -176,7 +183,16 @@ export const backupReasons = {
     'nothing',
   ),
   // Events.
-  data_backed_up: fact({ slot: 'text', snapshot: 'text' }, ({ slot, snapshot }) => `saved the backup ${snapshot} of ${slot}`),
-  data_verified: fact({ slot: 'text', snapshot: 'text' }, ({ slot, snapshot }) => `verified the backup ${snapshot} of ${slot}`),
-  data_readable: fact({ slot: 'text', snapshot: 'text' }, ({ slot, snapshot }) => `the backup ${snapshot} of ${slot} is readable`),
+  data_backed_up: fact(
+    { slot: 'text', snapshot: 'text' },
+    ({ slot, snapshot }) => `saved the backup ${snapshot} of ${slot}`,
+  ),
+  data_verified: fact(
+    { slot: 'text', snapshot: 'text' },
+    ({ slot, snapshot }) => `verified the backup ${snapshot} of ${slot}`,
+  ),
+  data_readable: fact(
+    { slot: 'text', snapshot: 'text' },
+    ({ slot, snapshot }) => `the backup ${snapshot} of ${slot} is readable`,
+  ),
 } as const;

@@ -9,7 +9,12 @@ export function checkBackup(record: ClusterMeta | Service | Stack, refuse: Refus
   const run = 'run' in record ? record.run : undefined;
   if (!run || !abilitiesOf(run).isContainer)
     for (const [name, command] of Object.entries(backupCommandsOf(record).backup ?? {}))
-      refuse(`$.backup.${name}`, command, 'container', 'runs in the image of a service; set it on a service with an image');
+      refuse(
+        `$.backup.${name}`,
+        command,
+        'container',
+        'runs in the image of a service; set it on a service with an image',
+      );
   if (stop && dump.length > 0)
     refuse('$.backup.stop', stop, 'dump', 'saves the files, and dump needs a running app; leave one of them out');
 }

@@ -8,9 +8,12 @@ export const contentWords: Record<BackupContent, string> = {
   files: 'changing files',
 };
 
-export const changingFilesAdvice = 'a copy of changing files may be inconsistent; to stop the app briefly for it, set backup.stop: true';
+export const changingFilesAdvice =
+  'a copy of changing files may be inconsistent; to stop the app briefly for it, set backup.stop: true';
 
 /** Returns a line with that advice if one of these backups needs it, else an empty text. */
 export function changingFilesNote(rows: readonly { backup_content?: BackupContent }[]): string {
-  return rows.some(({ backup_content: content }) => content === 'files' || content === 'sqlite') ? `note: ${changingFilesAdvice}\n` : '';
+  return rows.some(({ backup_content: content }) => content === 'files' || content === 'sqlite')
+    ? `note: ${changingFilesAdvice}\n`
+    : '';
 }

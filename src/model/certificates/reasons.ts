@@ -64,7 +64,12 @@ export const certificateReasons = {
     'critical',
   ),
   // Certificates of this machine. `holder`: `node/ID` or `service/NAME`.
-  certificate_missing: row({ holder: 'text' }, ({ holder }) => `${holder} has no complete certificate`, replaceCertificate, 'critical'),
+  certificate_missing: row(
+    { holder: 'text' },
+    ({ holder }) => `${holder} has no complete certificate`,
+    replaceCertificate,
+    'critical',
+  ),
   certificate_mismatch: row(
     { holder: 'text', path: 'text' },
     ({ holder, path }) => `${holder}: ${path} is not the key of its certificate`,
@@ -89,7 +94,8 @@ export const certificateReasons = {
   ),
   certificate_unrecorded: row(
     { holder: 'text', fingerprint: 'text' },
-    ({ holder, fingerprint }) => `${holder}: the store does not know its certificate ${fingerprint}: revoking ${holder} would miss it`,
+    ({ holder, fingerprint }) =>
+      `${holder}: the store does not know its certificate ${fingerprint}: revoking ${holder} would miss it`,
     (_, { fingerprint }) => `photoncloud-ctl cert revoke --fingerprint ${fingerprint} --reason 'not on record'`,
     'critical',
   ),
@@ -140,14 +146,23 @@ export const certificateReasons = {
   ),
   // The CA. `what`: `the root ID`, `the issuing CA ID`.
   ca_expired: row({ what: 'text' }, ({ what }) => `${what} has expired`, 'photoncloud-ctl cert rotate-ca', 'critical'),
-  ca_expires: row({ what: 'text', after: 'text' }, ({ what, after }) => `${what} expires in ${after}`, 'photoncloud-ctl cert rotate-ca'),
+  ca_expires: row(
+    { what: 'text', after: 'text' },
+    ({ what, after }) => `${what} expires in ${after}`,
+    'photoncloud-ctl cert rotate-ca',
+  ),
   ca_broken: row(
     { path: 'text', problem: 'text' },
     ({ path, problem }) => `${path}: ${problem}`,
     'repair it, or copy this directory from another controller',
     'critical',
   ),
-  ca_unnamed: row({}, () => 'the store names no CA that signs for the cluster', 'photoncloud-ctl cert init', 'critical'),
+  ca_unnamed: row(
+    {},
+    () => 'the store names no CA that signs for the cluster',
+    'photoncloud-ctl cert init',
+    'critical',
+  ),
   ca_missing: row(
     { path: 'text', ca: 'text' },
     ({ path, ca }) => `${path} lacks the CA ${ca}, which signs for the cluster: a controller here cannot sign`,
@@ -164,7 +179,11 @@ export const certificateReasons = {
     },
     'photoncloud-ctl cert rotate-ca --status shows all that it waits for',
   ),
-  ca_signer_missing: row({}, () => 'no running controller has a CA directory', 'start a controller with the CA directory (--ca-dir)'),
+  ca_signer_missing: row(
+    {},
+    () => 'no running controller has a CA directory',
+    'start a controller with the CA directory (--ca-dir)',
+  ),
   ca_key_missing: row(
     { controller: 'text', ca: 'text' },
     ({ controller, ca }) => `the controller ${controller} lacks the directory ${ca} in its CA directory`,
@@ -173,12 +192,14 @@ export const certificateReasons = {
   ),
   ca_store_distrusts: row(
     { ca: 'text' },
-    ({ ca }) => `etcd takes no certificates of the CA ${ca} yet: run photoncloud-ctl control-plane sync, or store secure`,
+    ({ ca }) =>
+      `etcd takes no certificates of the CA ${ca} yet: run photoncloud-ctl control-plane sync, or store secure`,
     'photoncloud-ctl control-plane sync; for the embedded store or your own etcd: photoncloud-ctl store secure',
   ),
   ca_store_outdated: row(
     { root: 'text' },
-    ({ root }) => `etcd shows a certificate below the previous root ${root}: run photoncloud-ctl control-plane sync, or store secure`,
+    ({ root }) =>
+      `etcd shows a certificate below the previous root ${root}: run photoncloud-ctl control-plane sync, or store secure`,
     'photoncloud-ctl control-plane sync; for the embedded store or your own etcd: photoncloud-ctl store secure',
   ),
   ca_node_distrusts: row(

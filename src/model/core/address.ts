@@ -10,7 +10,9 @@ function isIpv4(text: string): boolean {
 /** Converts an IPv4 address to a number; NaN for any other text. */
 export function numberOfAddress(text: string): number {
   const parts = ipv4.exec(text);
-  return parts ? ((Number(parts[1]) * 256 + Number(parts[2])) * 256 + Number(parts[3])) * 256 + Number(parts[4]) : Number.NaN;
+  return parts
+    ? ((Number(parts[1]) * 256 + Number(parts[2])) * 256 + Number(parts[3])) * 256 + Number(parts[4])
+    : Number.NaN;
 }
 
 export function addressOfNumber(number: number): string {
@@ -44,16 +46,21 @@ export function isIpRange(text: string): boolean {
 /** Returns the eight 16-bit groups of a valid IPv6 address. */
 function groupsOf(ipv6: string): number[] {
   const numbersOf = (part: string): number[] =>
-    part.includes('.') ? [Math.floor(numberOfAddress(part) / 65_536), numberOfAddress(part) % 65_536] : [Number.parseInt(part, 16)];
-  const [head = [], tail = []] = ipv6.split('::').map((side) => (side === '' ? [] : side.split(':').flatMap(numbersOf)));
+    part.includes('.')
+      ? [Math.floor(numberOfAddress(part) / 65_536), numberOfAddress(part) % 65_536]
+      : [Number.parseInt(part, 16)];
+  const [head = [], tail = []] = ipv6
+    .split('::')
+    .map((side) => (side === '' ? [] : side.split(':').flatMap(numbersOf)));
   return [...head, ...Array<number>(8 - head.length - tail.length).fill(0), ...tail];
 }
 
 const hexOf = (groups: readonly number[]): string => groups.map((group) => group.toString(16)).join(':');
 
 /**
- * Returns the canonical spelling of an address, for comparisons: dotted decimal for IPv4, even if it is mapped into IPv6, and RFC 5952 for
- * IPv6. Undefined if `isIp` refuses the text: programs disagree about what `0177.0.0.1`, `127.1` and zones mean.
+ * Returns the canonical spelling of an address, for comparisons: dotted decimal for IPv4, even if it is mapped into
+ * IPv6, and RFC 5952 for IPv6. Undefined if `isIp` refuses the text: programs disagree about what `0177.0.0.1`, `127.1`
+ * and zones mean.
  */
 export function normalizedIp(text: string): string | undefined {
   if (!isIpv6(text)) return isIpv4(text) ? text : undefined;
@@ -66,10 +73,16 @@ export function normalizedIp(text: string): string | undefined {
   return longest < 2 ? hexOf(groups) : `${hexOf(groups.slice(0, at))}::${hexOf(groups.slice(at + longest))}`;
 }
 
-/** Only `unicast` means the same machine to every caller. A connection to `unspecified` reaches the caller's own loopback. */
+/**
+ * Only `unicast` means the same machine to every caller. A connection to `unspecified` reaches the caller's own
+ * loopback.
+ */
 export type AddressKind = 'unicast' | 'loopback' | 'unspecified' | 'link_local' | 'multicast' | 'reserved' | 'invalid';
 
-/** Classifies an address in any spelling; `invalid` if `isIp` refuses the text. To allow an address, compare with `unicast`. */
+/**
+ * Classifies an address in any spelling; `invalid` if `isIp` refuses the text. To allow an address, compare with
+ * `unicast`.
+ */
 export function addressKindOf(text: string): AddressKind {
   const ip = normalizedIp(text);
   if (ip === undefined) return 'invalid';
@@ -108,7 +121,10 @@ export function isLocalHost(host: string): boolean {
   return host === 'localhost' || isLoopback(host.replace(/^\[|\]$/g, ''));
 }
 
-/** Returns the range that one sender controls: an IPv4 address, or the /64 network of an IPv6 address, all of which a machine can use. */
+/**
+ * Returns the range that one sender controls: an IPv4 address, or the /64 network of an IPv6 address, all of which a
+ * machine can use.
+ */
 export function senderOf(remote: string): string {
   const ip = normalizedIp(remote.replace(/%.*$/, '')) ?? remote;
   return isIpv6(ip) ? `${hexOf(groupsOf(ip).slice(0, 4))}::/64` : ip;
@@ -147,8 +163,8 @@ export function isNumericHost(host: string): boolean {
 }
 
 /**
- * The addresses outside the link-local networks at which clouds serve a machine's credentials: Alibaba, Azure and Oracle; with IPv6, AWS,
- * Google, Oracle, Akamai and Scaleway.
+ * The addresses outside the link-local networks at which clouds serve a machine's credentials: Alibaba, Azure and
+ * Oracle; with IPv6, AWS, Google, Oracle, Akamai and Scaleway.
  */
 export const metadataAddresses = {
   ipv4: ['100.100.100.200', '168.63.129.16', '192.0.0.192'],

@@ -18,5 +18,7 @@ export function cpusText(millicores: number): string {
 /** Reads a size such as `64m` or `1.5GiB`; undefined if it is none. */
 export function parseBytes(text: string): number | undefined {
   const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)\s*([kmgtp]?)(?:i?b)?$/i.exec(text) ?? [];
-  return amount === undefined ? undefined : Math.floor(Number(amount) * 1024 ** ' kmgtp'.indexOf(unit.toLowerCase() || ' '));
+  return amount === undefined
+    ? undefined
+    : Math.floor(Number(amount) * 1024 ** ' kmgtp'.indexOf(unit.toLowerCase() || ' '));
 }

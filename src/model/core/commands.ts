@@ -5,15 +5,25 @@ import { type Kind, kinds } from './kinds.ts';
 /** Returns the command that edits a record. */
 export function editCommand(kind: Kind, ...ids: string[]): string {
   const info = kinds[kind];
-  return ['photoncloud-ctl edit', kind, ...(ids.length > 0 ? [ids.join('/')] : []), ...(info.operator ? [] : ['--force'])].join(' ');
+  return [
+    'photoncloud-ctl edit',
+    kind,
+    ...(ids.length > 0 ? [ids.join('/')] : []),
+    ...(info.operator ? [] : ['--force']),
+  ].join(' ');
 }
 
-/** Returns the command that lets an instance leave the node that it is bound to. An instance without a slot was registered by hand. */
+/**
+ * Returns the command that lets an instance leave the node that it is bound to. An instance without a slot was
+ * registered by hand.
+ */
 export function releaseCommand({ instance_id: id, pinned, service, slot }: ServiceInstance): string {
   return pinned || slot === undefined ? deleteCommand(`${service}/${id}`) : releaseVolumeCommand(`${service}/${slot}`);
 }
 
-/** Describes where an operator reads an instance's output. An instance without a slot was started by another program. */
+/**
+ * Describes where an operator reads an instance's output. An instance without a slot was started by another program.
+ */
 export function outputPlace({ instance_id: id, node_id: node, slot }: ServiceInstance): string {
   return slot === undefined ? `the app's own log on ${node}` : `its output: photoncloud-ctl logs ${id}`;
 }

@@ -3,7 +3,9 @@
 import { hash } from 'node:crypto';
 import { isObject } from './json.ts';
 
-/** Serializes a value as JSON with sorted keys and without spaces. Undefined fields are dropped, as JSON.stringify does. */
+/**
+ * Serializes a value as JSON with sorted keys and without spaces. Undefined fields are dropped, as JSON.stringify does.
+ */
 export function canonicalJson(value: unknown): string {
   return JSON.stringify(withSortedKeys(value));
 }

@@ -1,4 +1,5 @@
-// What each driver can do. Validation, planners and the CLI read this table, and never compare a driver's name (ADR 11).
+// What each driver can do. Validation, planners and the CLI read this table, and never compare a driver's name (ADR
+// 11).
 // Guarantees: a driver of the schema does not compile without its row.
 import type { Assignment, DriverName, Run } from './generated.ts';
 
@@ -62,18 +63,28 @@ type DriverField = (typeof driverFields)[number];
 
 /** One row of the table. */
 export interface DriverAbilities {
-  /** The app comes from `run.image`, which the node pulls from a registry. Otherwise `run.command` names a program of the machine. */
+  /**
+   * The app comes from `run.image`, which the node pulls from a registry. Otherwise `run.command` names a program of
+   * the machine.
+   */
   hasImage: boolean;
   /** The app has its own root file system and Linux capabilities. The limits of OCI runtimes apply to its record. */
   isContainer: boolean;
   /**
-   * The app has its own address on a bridge of its service, and listens at the service's ports. Otherwise it listens on the machine: a
-   * process at the `HOST` and `PORT` that the agent sets, a container with `run.network: host` at the service's ports.
+   * The app has its own address on a bridge of its service, and listens at the service's ports. Otherwise it listens on
+   * the machine: a process at the `HOST` and `PORT` that the agent sets, a container with `run.network: host` at the
+   * service's ports.
    */
   hasOwnNetwork: boolean;
-  /** The app runs as a user of the machine: the agent chooses one for each service, and the node's policy may refuse root. */
+  /**
+   * The app runs as a user of the machine: the agent chooses one for each service, and the node's policy may refuse
+   * root.
+   */
   usesMachineUsers: boolean;
-  /** The engine repeats the health command, and reports the result with the unit. Otherwise the agent schedules each check. */
+  /**
+   * The engine repeats the health command, and reports the result with the unit. Otherwise the agent schedules each
+   * check.
+   */
   schedulesChecks: boolean;
   /** The app is a WebAssembly module with `run.digest`: a job without network, signals, health command or shell. */
   isModule?: true;
@@ -84,7 +95,14 @@ export interface DriverAbilities {
 }
 
 const table: Readonly<Record<DriverName, DriverAbilities>> = {
-  docker: { hasImage: true, isContainer: true, hasOwnNetwork: true, usesMachineUsers: false, schedulesChecks: true, fields: driverFields },
+  docker: {
+    hasImage: true,
+    isContainer: true,
+    hasOwnNetwork: true,
+    usesMachineUsers: false,
+    schedulesChecks: true,
+    fields: driverFields,
+  },
   process: {
     hasImage: false,
     isContainer: false,

@@ -8,12 +8,16 @@ export const longestDurationMs = 365 * 86_400_000;
 /** Parses `90s`, `2m`, `1h30m` or `500ms` into milliseconds; a number without a unit means seconds. */
 export function parseDuration(text: string, where: string): number {
   const refuse = (): never => {
-    throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is not a duration`, { where, expected: 'such as 90s, 2m or 1h30m' });
+    throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is not a duration`, {
+      where,
+      expected: 'such as 90s, 2m or 1h30m',
+    });
   };
   if (/^[0-9]+(\.[0-9]+)?$/.test(text)) return Number(text) * 1000;
   if (!/^([0-9]+(\.[0-9]+)?(ms|s|m|h|d))+$/.test(text)) return refuse();
   let total = 0;
-  for (const [, amount, unit] of text.matchAll(/([0-9]+(?:\.[0-9]+)?)(ms|s|m|h|d)/g)) total += Number(amount) * (units[unit ?? ''] ?? 0);
+  for (const [, amount, unit] of text.matchAll(/([0-9]+(?:\.[0-9]+)?)(ms|s|m|h|d)/g))
+    total += Number(amount) * (units[unit ?? ''] ?? 0);
   return Number.isFinite(total) && total <= longestDurationMs ? total : refuse();
 }
 

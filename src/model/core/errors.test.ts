@@ -3,10 +3,17 @@ import { test } from 'node:test';
 import { asPhotonError, exitCodes, PhotonError } from './errors.ts';
 
 test('an error explains in one line what failed, where, what was expected and what to do next', () => {
-  const error = new PhotonError('invalid_record', 'is not a port', { where: 'a.yaml:3', expected: '1 to 65535', next: 'Correct it' });
+  const error = new PhotonError('invalid_record', 'is not a port', {
+    where: 'a.yaml:3',
+    expected: '1 to 65535',
+    next: 'Correct it',
+  });
   assert.equal(error.explain(), 'a.yaml:3: is not a port; expected 1 to 65535. Correct it');
   assert.equal(new PhotonError('conflict', 'changed').explain(), 'changed');
-  assert.equal(new PhotonError('invalid_argument', 'Not this.', { next: 'See --help' }).explain(), 'Not this. See --help');
+  assert.equal(
+    new PhotonError('invalid_argument', 'Not this.', { next: 'See --help' }).explain(),
+    'Not this. See --help',
+  );
 });
 
 test('the exit code follows the error class, except for a timeout', () => {

@@ -57,7 +57,9 @@ const catalog = {
 export type ErrorCode = keyof typeof catalog;
 export const errorCodes = Object.keys(catalog) as readonly ErrorCode[];
 
-/** Exit codes of every program: 0 success, 1 failure, 2 usage or invalid input, 3 timeout, 4 conflict, 130 interrupted. */
+/**
+ * Exit codes of every program: 0 success, 1 failure, 2 usage or invalid input, 3 timeout, 4 conflict, 130 interrupted.
+ */
 export const exitCodes = { done: 0, failed: 1, invalid: 2, timedOut: 3, conflict: 4, interrupted: 130 } as const;
 
 /** What programs read of a failure instead of its message. */

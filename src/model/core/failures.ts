@@ -2,7 +2,10 @@
 import { type ErrorCode, errorCodes } from './errors.ts';
 import { type Advice, fact, row, type Row, type Severity } from './reason-row.ts';
 
-/** `problem` is the failure in words, those of foreign programs included; programs read the rest. `attempts`: only of a start that keeps failing. */
+/**
+ * `problem` is the failure in words, those of foreign programs included; programs read the rest. `attempts`: only of a
+ * start that keeps failing.
+ */
 const shape = {
   problem: 'text',
   address: 'text?',
@@ -23,6 +26,6 @@ export function failure(advice: Advice<Failure>, severity?: Severity): Row<Failu
 }
 
 /** An error has its own next step, so its code needs no advice. A row of a subject replaces the one here. */
-export const failureReasons = Object.fromEntries(errorCodes.map((code) => [code, fact(shape, ({ problem }) => problem)])) as Readonly<
-  Record<ErrorCode, Row<Failure>>
->;
+export const failureReasons = Object.fromEntries(
+  errorCodes.map((code) => [code, fact(shape, ({ problem }) => problem)]),
+) as Readonly<Record<ErrorCode, Row<Failure>>>;

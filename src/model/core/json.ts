@@ -17,10 +17,14 @@ export function parseJsonObject(text: string | undefined): Record<string, unknow
   return isObject(value) ? value : undefined;
 }
 
-/** Checks whether two values are equal as JSON. An undefined field counts as absent, and the order of keys does not matter. */
+/**
+ * Checks whether two values are equal as JSON. An undefined field counts as absent, and the order of keys does not
+ * matter.
+ */
 export function sameJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;
-  if (Array.isArray(a) && Array.isArray(b)) return a.length === b.length && a.every((value, at) => sameJson(value, b[at]));
+  if (Array.isArray(a) && Array.isArray(b))
+    return a.length === b.length && a.every((value, at) => sameJson(value, b[at]));
   if (!isObject(a) || !isObject(b)) return false;
   for (const name in a) if (!sameJson(a[name], ownField(b, name))) return false;
   for (const name in b) if (b[name] !== undefined && !Object.hasOwn(a, name)) return false;

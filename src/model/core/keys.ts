@@ -1,5 +1,6 @@
 // Builds and parses the keys of records. No other file contains key paths; they come from the table of kinds.
-// Guarantees: `parseKey(clusterId, keyOf(...))` returns the same kind and ids; for a key of another cluster it returns undefined.
+// Guarantees: `parseKey(clusterId, keyOf(...))` returns the same kind and ids; for a key of another cluster it returns
+// undefined.
 import { type Kind, kinds } from './kinds.ts';
 
 /** Root of all records. */
@@ -37,9 +38,14 @@ function prefixOfKind(clusterId: string, kind: Kind): string {
   return `${rootOf(kind)}/${clusterId}/`;
 }
 
-const segmentsOf = Object.fromEntries(Object.entries(kinds).map(([kind, info]) => [kind, info.path.split('/')])) as Record<Kind, string[]>;
+const segmentsOf = Object.fromEntries(
+  Object.entries(kinds).map(([kind, info]) => [kind, info.path.split('/')]),
+) as Record<Kind, string[]>;
 const fieldsByKind = Object.fromEntries(
-  Object.entries(segmentsOf).map(([kind, segments]) => [kind, segments.filter((s) => s.startsWith('{')).map((s) => s.slice(1, -1))]),
+  Object.entries(segmentsOf).map(([kind, segments]) => [
+    kind,
+    segments.filter((s) => s.startsWith('{')).map((s) => s.slice(1, -1)),
+  ]),
 ) as Record<Kind, string[]>;
 
 /** Returns the record's fields that make up its key, in the order of the key: `['service', 'instance_id']`. */
@@ -52,7 +58,10 @@ export function keyOf(clusterId: string, kind: Kind, ...ids: string[]): string {
   return prefixOfKind(clusterId, kind) + fill(kind, ids, fieldsByKind[kind].length).join('/');
 }
 
-/** Returns the prefix, ending in a slash, of a kind's records with the given leading ids. For a kind without ids, returns its key. */
+/**
+ * Returns the prefix, ending in a slash, of a kind's records with the given leading ids. For a kind without ids,
+ * returns its key.
+ */
 export function prefixOf(clusterId: string, kind: Kind, ...ids: string[]): string {
   const count = fieldsByKind[kind].length;
   if (count === 0) return keyOf(clusterId, kind);
@@ -78,7 +87,10 @@ export function reportedKeyOf(clusterId: string, nodeId: string, kind: ReportedK
   return reportsPrefix(clusterId, nodeId) + fill(kind, ids, fieldsByKind[kind].length).join('/');
 }
 
-/** Checks whether a prefix of the Store port includes a key. '' covers all keys, `a/` those below it, and any other text one key. */
+/**
+ * Checks whether a prefix of the Store port includes a key. '' covers all keys, `a/` those below it, and any other text
+ * one key.
+ */
 export function covers(prefix: string, key: string): boolean {
   return prefix === '' || prefix.endsWith('/') ? key.startsWith(prefix) : key === prefix;
 }

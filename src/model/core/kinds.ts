@@ -1,4 +1,5 @@
-// The table of record kinds, one row per kind. Keys, validation, the command line and the documentation are derived from it.
+// The table of record kinds, one row per kind. Keys, validation, the command line and the documentation are derived
+// from it.
 import type * as t from './generated.ts';
 
 /** Record type by kind. Manifests (`kind`) and the command line use the same names, in lower case. */
@@ -83,7 +84,13 @@ export interface KindInfo {
 }
 
 const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> = {
-  cluster: { title: 'ClusterMeta', schema: 'cluster-meta', path: 'meta', aliases: ['clustermeta', 'meta'], operator: true },
+  cluster: {
+    title: 'ClusterMeta',
+    schema: 'cluster-meta',
+    path: 'meta',
+    aliases: ['clustermeta', 'meta'],
+    operator: true,
+  },
   history: { title: 'StoreHistory', schema: 'store-history', path: 'history', aliases: ['storehistory'] },
   node: { title: 'Node', path: 'nodes/{node_id}', aliases: ['nodes'], operator: true },
   peer: { title: 'Peer', path: 'peers/{address}', aliases: ['peers'], operator: true },
@@ -104,10 +111,19 @@ const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> =
     operator: true,
   },
   'node-report': { title: 'NodeReport', path: 'reports/{node_id}/node', aliases: ['nodereport'] },
-  'instance-report': { title: 'InstanceReport', path: 'reports/{node_id}/instances/{service}/{instance_id}', aliases: ['instancereport'] },
+  'instance-report': {
+    title: 'InstanceReport',
+    path: 'reports/{node_id}/instances/{service}/{instance_id}',
+    aliases: ['instancereport'],
+  },
   assignment: { title: 'Assignment', path: 'assignments/{node_id}/{service}/{instance_id}', aliases: ['assignments'] },
-  // Below the assignments, so that an agent gets both in order, with one watch and one permission. No service has an underscore.
-  'run-spec': { title: 'RunSpec', path: 'assignments/{node_id}/_specs/{service}/{spec_id}', aliases: ['runspec', 'run-specs'] },
+  // Below the assignments, so that an agent gets both in order, with one watch and one permission. No service has an
+  // underscore.
+  'run-spec': {
+    title: 'RunSpec',
+    path: 'assignments/{node_id}/_specs/{service}/{spec_id}',
+    aliases: ['runspec', 'run-specs'],
+  },
   'volume-order': { title: 'VolumeOrder', path: 'orders/{node_id}/{order_id}', aliases: ['orders'] },
   'order-report': { title: 'OrderReport', path: 'reports/{node_id}/orders/{order_id}' },
   ingress: { title: 'IngressTable', schema: 'ingress-table', path: 'ingress/{node_id}', aliases: ['ingresstable'] },
@@ -120,11 +136,27 @@ const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> =
   },
   calls: { title: 'SeenCalls', schema: 'seen-calls', path: 'reports/{node_id}/calls', aliases: ['seencalls'] },
   'tls-report': { title: 'TlsReport', path: 'reports/{node_id}/tls', aliases: ['tlsreport'] },
-  'service-certificate': { title: 'CertificateBinding', schema: 'certificate-binding', path: 'mtls/certs/services/{service}' },
-  'node-certificate': { title: 'CertificateBinding', schema: 'certificate-binding', path: 'mtls/certs/nodes/{node_id}' },
+  'service-certificate': {
+    title: 'CertificateBinding',
+    schema: 'certificate-binding',
+    path: 'mtls/certs/services/{service}',
+  },
+  'node-certificate': {
+    title: 'CertificateBinding',
+    schema: 'certificate-binding',
+    path: 'mtls/certs/nodes/{node_id}',
+  },
   'issued-certificate': { title: 'IssuedCertificate', path: 'mtls/issued/{service}/{node_id}', aliases: ['issued'] },
-  'revoked-certificate': { title: 'RevokedCertificate', path: 'mtls/revoked/{fingerprint_sha256}', aliases: ['revoked'] },
-  'client-certificate': { title: 'ClientCertificate', path: 'mtls/clients/{fingerprint_sha256}', aliases: ['clientcertificate'] },
+  'revoked-certificate': {
+    title: 'RevokedCertificate',
+    path: 'mtls/revoked/{fingerprint_sha256}',
+    aliases: ['revoked'],
+  },
+  'client-certificate': {
+    title: 'ClientCertificate',
+    path: 'mtls/clients/{fingerprint_sha256}',
+    aliases: ['clientcertificate'],
+  },
   ca: { title: 'CertificateAuthorities', path: 'mtls/ca' },
   revision: {
     title: 'ServiceRevision',
@@ -138,7 +170,12 @@ const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> =
   reboot: { title: 'RollingReboot', path: 'reboot' },
   'database-change': { title: 'DatabaseChange', path: 'databases/{service}' },
   takeover: { title: 'Takeover', path: 'takeovers/{stack}', aliases: ['takeovers'] },
-  'job-run': { title: 'JobRun', path: 'jobs/{service}/{run_id}', aliases: ['jobrun', 'runs', 'job-runs'], operator: true },
+  'job-run': {
+    title: 'JobRun',
+    path: 'jobs/{service}/{run_id}',
+    aliases: ['jobrun', 'runs', 'job-runs'],
+    operator: true,
+  },
   'job-output': { title: 'JobOutput', path: 'joboutput/{service}/{run_id}/{task}' },
   volume: { title: 'Volume', path: 'volumes/{service}/{slot}', aliases: ['volumes', 'vol'], operator: true },
   controller: { title: 'Controller', path: 'controllers/{controller_id}', aliases: ['controllers'] },
@@ -151,7 +188,12 @@ const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> =
   credential: { title: 'Credential', root: 'secrets', path: 'credentials/{type}/{id}' },
   oidc: { title: 'OidcSettings', root: 'secrets', path: 'oidc', operator: true },
   'join-token': { title: 'JoinToken', root: 'deployer', path: 'tokens/{token_id}', aliases: ['token', 'tokens'] },
-  'waiting-machine': { title: 'WaitingMachine', root: 'deployer', path: 'waiting/{machine_id}', aliases: ['machine', 'waiting'] },
+  'waiting-machine': {
+    title: 'WaitingMachine',
+    root: 'deployer',
+    path: 'waiting/{machine_id}',
+    aliases: ['machine', 'waiting'],
+  },
   'service-address': { title: 'ServiceAddress', path: 'addresses/{address}', aliases: ['addresses'] },
   'audit-record': { title: 'AuditRecord', root: 'deployer', path: 'audit/{writer}/{seq}' },
   'audit-head': { title: 'AuditHead', root: 'deployer', path: 'audit-heads/{writer}' },
@@ -166,5 +208,8 @@ const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> =
 
 /** By default, a kind has the schema of its own name and no aliases, and only programs write it. */
 export const kinds = Object.fromEntries(
-  Object.entries(rows).map(([kind, row]): [string, KindInfo] => [kind, { schema: kind, aliases: [], operator: false, ...row }]),
+  Object.entries(rows).map(([kind, row]): [string, KindInfo] => [
+    kind,
+    { schema: kind, aliases: [], operator: false, ...row },
+  ]),
 ) as Readonly<Record<Kind, KindInfo>>;

@@ -10,7 +10,9 @@ export function normalizePath(path: string): string {
   return `/${parts.join('/')}`;
 }
 
-/** Checks whether the container runtime uses this path of a container as root, so that no app may put symlinks there. */
+/**
+ * Checks whether the container runtime uses this path of a container as root, so that no app may put symlinks there.
+ */
 export function isRuntimePath(target: string): boolean {
   const path = `${normalizePath(target)}/`;
   return /^\/(dev|proc|sys)\//.test(path) && !path.startsWith('/dev/shm/');

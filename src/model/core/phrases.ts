@@ -1,7 +1,8 @@
 // Parts of sentences and of advice that the reasons of several subjects use.
 import { type About, unnamed } from './reason-row.ts';
 
-export const memoryKeys = 'mem_limit or deploy.resources.limits.memory in a compose file, resources.memory_bytes in a record';
+export const memoryKeys =
+  'mem_limit or deploy.resources.limits.memory in a compose file, resources.memory_bytes in a record';
 
 export const cpuKeys = 'cpus or deploy.resources.limits.cpus in a compose file, resources.cpu_millicores in a record';
 
@@ -16,8 +17,11 @@ export function nodeLogsCommand({ node }: Pick<About, 'node'>): string {
 
 /** Returns the advice for a node that needs a controller to sign its certificate. */
 export function signerAdvice({ node, signers }: About): string {
-  if (signers?.length === 0) return 'start a controller with the CA directory (--ca-dir): none that runs signs certificates';
-  const which = signers ? `a controller that signs: ${signers.slice(0, mostNamed).join(', ')}` : 'a controller with a CA directory';
+  if (signers?.length === 0)
+    return 'start a controller with the CA directory (--ca-dir): none that runs signs certificates';
+  const which = signers
+    ? `a controller that signs: ${signers.slice(0, mostNamed).join(', ')}`
+    : 'a controller with a CA directory';
   return `check that ${node === unnamed.node ? 'the node' : node} reaches ${which}`;
 }
 

@@ -57,7 +57,8 @@ export function largestPart(value: unknown, path = '$', depth = 0): string {
 
 /** Formats a problem as one line: the path, then the message. */
 export function describeProblem(problem: Problem): string {
-  const hint = problem.nearest !== undefined && problem.rule !== 'unknown_field' ? `; did you mean ${problem.nearest}?` : '';
+  const hint =
+    problem.nearest !== undefined && problem.rule !== 'unknown_field' ? `; did you mean ${problem.nearest}?` : '';
   return `${problem.path} ${problem.message}${hint}`;
 }
 

@@ -3,8 +3,14 @@
 /** Type of a detail in a record. A trailing `?` makes it optional. */
 export type Field = 'text' | 'number' | 'texts' | 'text?' | 'number?' | 'texts?';
 export type Shape = Readonly<Record<string, Field>>;
-type Value<F extends Field> = F extends 'text' | 'text?' ? string : F extends 'number' | 'number?' ? number : readonly string[];
-export type Details<S extends Shape> = { readonly [N in keyof S as S[N] extends `${string}?` ? never : N]: Value<S[N]> } & {
+type Value<F extends Field> = F extends 'text' | 'text?'
+  ? string
+  : F extends 'number' | 'number?'
+    ? number
+    : readonly string[];
+export type Details<S extends Shape> = {
+  readonly [N in keyof S as S[N] extends `${string}?` ? never : N]: Value<S[N]>;
+} & {
   readonly [N in keyof S as S[N] extends `${string}?` ? N : never]?: Value<S[N]> | undefined;
 };
 
@@ -43,7 +49,10 @@ export const unnamed: About = {
 /** What the operator can do: an imperative phrase in lower case, without a full stop. */
 export type Advice<S extends Shape> = string | ((about: About, details: Details<S>) => string);
 
-/** The most severe first. `critical`: something does not work. `warning`: it works less well, or soon fails. `notice`: sends no alert. */
+/**
+ * The most severe first. `critical`: something does not work. `warning`: it works less well, or soon fails. `notice`:
+ * sends no alert.
+ */
 export const severities = ['critical', 'warning', 'notice'] as const;
 export type Severity = (typeof severities)[number];
 

@@ -53,9 +53,13 @@ export const recordReasons = {
   ),
   changed_by: fact(
     { verb: 'text', user: 'text', fields: 'texts?' },
-    ({ fields = [], user, verb }) => `${verbs.get(verb) ?? verb} by ${user}${fields.length > 0 ? `: ${settingsText(fields)}` : ''}`,
+    ({ fields = [], user, verb }) =>
+      `${verbs.get(verb) ?? verb} by ${user}${fields.length > 0 ? `: ${settingsText(fields)}` : ''}`,
   ),
-  history_gap: fact({}, () => 'events and problems of this time may be missing: this controller was off, or could not record them'),
+  history_gap: fact(
+    {},
+    () => 'events and problems of this time may be missing: this controller was off, or could not record them',
+  ),
   mended: fact({ key: 'text' }, ({ key }) => `${key} is valid again, or deleted`),
   unknown_field: row(
     { path: 'text', nearest: 'text?' },

@@ -16,7 +16,10 @@ export function timestamp(ms: number): string {
 
 const pattern = /^(\d{4})-(\d{2})-(\d{2})T(\d{2}):(\d{2}):(\d{2})(?:\.(\d{1,9}))?(?:Z|([+-])(\d{2}):(\d{2}))$/;
 
-/** Parses an RFC 3339 time with zone to Unix milliseconds; undefined if it is invalid (such as 30 February). Counts a leap second as the next. */
+/**
+ * Parses an RFC 3339 time with zone to Unix milliseconds; undefined if it is invalid (such as 30 February). Counts a
+ * leap second as the next.
+ */
 export function parseTimestamp(text: string): number | undefined {
   const found = pattern.exec(text);
   if (!found) return undefined;

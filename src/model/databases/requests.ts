@@ -16,10 +16,18 @@ export const shortNameOf = ({ name, stack }: Pick<Service, 'name' | 'stack'>): s
 
 /** Returns the databases that an app asks for. */
 export function requestedDatabasesOf(app: Service): (Database & { env: string })[] {
-  return (app.databases ?? []).map(({ env, name = shortNameOf(app), server }) => ({ server, stack: app.stack, name, env }));
+  return (app.databases ?? []).map(({ env, name = shortNameOf(app), server }) => ({
+    server,
+    stack: app.stack,
+    name,
+    env,
+  }));
 }
 
-/** Returns the id of the secret with a database's URL, in the apps' stack. It is never read back: their deployer can change it. */
+/**
+ * Returns the id of the secret with a database's URL, in the apps' stack. It is never read back: their deployer can
+ * change it.
+ */
 export function urlSecretOf({ name, server, stack }: Database): SecretId {
   return { scope: secretScopeOf(stack), name: `database.${server}.${name}.url` };
 }

@@ -5,9 +5,17 @@ import { isReasonCode, type ReasonCode, rowOf } from './reasons.ts';
 
 const general = "read the log of the program that reports it, and the record's events";
 
-/** Returns the advice for a reason, from its details or else its row: an imperative phrase in lower case, without a full stop. */
-export function adviceOn(code: string, about: Partial<About> = {}, details: Readonly<Record<string, unknown>> = {}): string {
-  if (typeof details['advice'] === 'string') return details['advice'].replace(/^[A-Z](?=[a-z])/, (first) => first.toLowerCase());
+/**
+ * Returns the advice for a reason, from its details or else its row: an imperative phrase in lower case, without a full
+ * stop.
+ */
+export function adviceOn(
+  code: string,
+  about: Partial<About> = {},
+  details: Readonly<Record<string, unknown>> = {},
+): string {
+  if (typeof details['advice'] === 'string')
+    return details['advice'].replace(/^[A-Z](?=[a-z])/, (first) => first.toLowerCase());
   const found = isReasonCode(code) ? rowOf(code).advice : undefined;
   if (typeof found !== 'function') return found ?? general;
   try {
@@ -19,10 +27,15 @@ export function adviceOn(code: string, about: Partial<About> = {}, details: Read
 }
 
 /**
- * Returns a mark if the advice for these details may have a command that is not the catalog's. A node can report any details.
+ * Returns a mark if the advice for these details may have a command that is not the catalog's. A node can report any
+ * details.
  * `problem` and `output` are parts of the sentence only.
  */
-export function reportedMark({ output: _output, problem: _problem, ...others }: Readonly<Record<string, unknown>> = {}): {
+export function reportedMark({
+  output: _output,
+  problem: _problem,
+  ...others
+}: Readonly<Record<string, unknown>> = {}): {
   is_reported?: true;
 } {
   return /photoncloud-ctl/i.test(JSON.stringify(others)) ? { is_reported: true } : {};

@@ -5,6 +5,7 @@ export const alertReasons = {
   alert_failed: row(
     { channel: 'text', problem: 'text' },
     ({ channel, problem }) => `could not send to the channel ${channel}: ${problem}`,
-    (_, { channel }) => `check the receiver, or add the channel again with another URL; then run photoncloud-ctl alert test ${channel}`,
+    (_, { channel }) =>
+      `check the receiver, or add the channel again with another URL; then run photoncloud-ctl alert test ${channel}`,
   ),
 } as const;

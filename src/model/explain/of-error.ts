@@ -1,4 +1,5 @@
-// Converts a failure for a record: its code, the problem, and the facts. Its advice is kept only if it differs from the catalog's.
+// Converts a failure for a record: its code, the problem, and the facts. Its advice is kept only if it differs from the
+// catalog's.
 import type { ErrorFacts, PhotonError } from '#model/core/errors.ts';
 import { nextStep } from './advice.ts';
 

@@ -16,7 +16,10 @@ test('a record carries the code and the details of a reason, and its sentence fo
 });
 
 test('the facts of a failure are details of its reason', () => {
-  const error = new PhotonError('image_missing', 'could not pull r/web@sha256:41ab', { facts: { image: 'r/web' }, next: 'Push it' });
+  const error = new PhotonError('image_missing', 'could not pull r/web@sha256:41ab', {
+    facts: { image: 'r/web' },
+    next: 'Push it',
+  });
   const expected = { problem: 'could not pull r/web@sha256:41ab. Push it', image: 'r/web' };
   assert.deepEqual(reasonOfFailure({ code: error.code, message: error.explain(), facts: error.facts }), {
     code: 'image_missing',

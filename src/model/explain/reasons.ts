@@ -1,6 +1,7 @@
-// The catalog of reasons, which explain a state as data: a closed set of codes, each with typed details and one row in its subject.
-// Guarantees: programs compare codes and read details, never a sentence; a code that this version does not know is shown as it is;
-// details that `reasonOf` made fit into a record.
+// The catalog of reasons, which explain a state as data: a closed set of codes, each with typed details and one row in
+// its subject.
+// Guarantees: programs compare codes and read details, never a sentence; a code that this version does not know is
+// shown as it is; details that `reasonOf` made fit into a record.
 import type { ErrorFacts } from '#model/core/errors.ts';
 import type { Condition, ReasonDetails, ServiceInstance } from '#model/core/generated.ts';
 import { appReasons } from '#model/apps/reasons.ts';
@@ -56,9 +57,13 @@ const reasons = {
 export type ReasonCode = keyof typeof reasons;
 type DetailsOf<C extends ReasonCode> = Parameters<(typeof reasons)[C]['sentence']>[0];
 /** A code with its details. */
-export type Reason<C extends ReasonCode = ReasonCode> = { [K in C]: { readonly code: K; readonly details: DetailsOf<K> } }[C];
+export type Reason<C extends ReasonCode = ReasonCode> = {
+  [K in C]: { readonly code: K; readonly details: DetailsOf<K> };
+}[C];
 /** Details may be left out if the code has none that it needs. */
-type Given<C extends ReasonCode> = [Needed<DetailsOf<C>>] extends [never] ? [details?: DetailsOf<C>] : [details: DetailsOf<C>];
+type Given<C extends ReasonCode> = [Needed<DetailsOf<C>>] extends [never]
+  ? [details?: DetailsOf<C>]
+  : [details: DetailsOf<C>];
 type Needed<D> = { [N in keyof D]-?: undefined extends D[N] ? never : N }[keyof D];
 
 const longest = { text: 1000, list: 64 };
@@ -82,7 +87,15 @@ function cut(text: string): string {
 }
 
 /** Converts a failure to a reason, from its error's code, message and facts. */
-export function reasonOfFailure({ code, message, facts }: { code: string; message: string; facts?: ErrorFacts }): Reason {
+export function reasonOfFailure({
+  code,
+  message,
+  facts,
+}: {
+  code: string;
+  message: string;
+  facts?: ErrorFacts;
+}): Reason {
   return readReason(code, fittingDetails({ problem: message, ...facts })) ?? reasonOf('internal', { problem: message });
 }
 
@@ -97,7 +110,10 @@ export function sentenceOf({ code, details }: Reason): string {
 }
 
 /** Parses the reason in a record; undefined if this version does not know the code, or if the details do not fit it. */
-export function readReason(code: string | undefined, details: Readonly<Record<string, unknown>> = {}): Reason | undefined {
+export function readReason(
+  code: string | undefined,
+  details: Readonly<Record<string, unknown>> = {},
+): Reason | undefined {
   return isReasonCode(code) && fits(rowOf(code).shape, details) ? ({ code, details } as unknown as Reason) : undefined;
 }
 
@@ -125,10 +141,17 @@ export function explain<C extends ReasonCode>(code: C, ...given: Given<C>): Expl
 }
 
 export function explainReason(reason: Reason): Explained {
-  return { reason: reason.code, ...(hasDetails(reason) && { details: reason.details as ReasonDetails }), message: cut(sentenceOf(reason)) };
+  return {
+    reason: reason.code,
+    ...(hasDetails(reason) && { details: reason.details as ReasonDetails }),
+    message: cut(sentenceOf(reason)),
+  };
 }
 
-/** The fields by which an instance, and a task of a job, carry their reason. A record that an operator wrote may have the text alone. */
+/**
+ * The fields by which an instance, and a task of a job, carry their reason. A record that an operator wrote may have
+ * the text alone.
+ */
 export type ReasonFields = Pick<ServiceInstance, 'reason' | 'reason_code' | 'reason_details'>;
 
 export function reasonFields(reason: Reason): ReasonFields {
@@ -136,8 +159,16 @@ export function reasonFields(reason: Reason): ReasonFields {
 }
 
 /** Returns the reason fields of a record for a condition or a blocked entry. */
-export function explainedFields({ reason, details, message }: Pick<Condition, 'reason' | 'details' | 'message'>): ReasonFields {
-  return { reason: `${reason}: ${message}`.slice(0, longest.text), reason_code: reason, ...(details && { reason_details: details }) };
+export function explainedFields({
+  reason,
+  details,
+  message,
+}: Pick<Condition, 'reason' | 'details' | 'message'>): ReasonFields {
+  return {
+    reason: `${reason}: ${message}`.slice(0, longest.text),
+    reason_code: reason,
+    ...(details && { reason_details: details }),
+  };
 }
 
 /** Copies the reason fields of a record unchanged. */

@@ -5,8 +5,10 @@ function signatureAdvice(image: string, found: string | undefined): string {
   const sign = `sign it with a key of policy.signed_by: cosign sign --key cosign.key ${image}. The agent checks again`;
   if (found === undefined || found === 'no_registry')
     return 'push the image to a registry, sign it there with cosign sign --key, and use that name in run.image';
-  if (found === 'other_key') return `if you trust that key, add it to policy.signed_by and restart the agent; otherwise ${sign}`;
-  if (found === 'too_many') return `delete the signatures and attestations that you do not need; cosign tree ${image} lists them`;
+  if (found === 'other_key')
+    return `if you trust that key, add it to policy.signed_by and restart the agent; otherwise ${sign}`;
+  if (found === 'too_many')
+    return `delete the signatures and attestations that you do not need; cosign tree ${image} lists them`;
   return found === 'unsupported' ? `the agent reads only signatures of cosign sign with an ECDSA key; ${sign}` : sign;
 }
 
@@ -45,7 +47,8 @@ export const grantReasons = {
   ),
   ungranted_writer: row(
     { instance: 'text', volume: 'text' },
-    ({ instance, volume }) => `waits until ${instance} has stopped: it still mounts the volume ${volume}, which a grant now reserves`,
+    ({ instance, volume }) =>
+      `waits until ${instance} has stopped: it still mounts the volume ${volume}, which a grant now reserves`,
     'nothing: that instance is stopping',
   ),
   /** `rule`: of `policy` in the agent's configuration; `value`: what it refuses. */
@@ -56,7 +59,8 @@ export const grantReasons = {
       return `the policy of its node refuses ${value} (policy.${rule})${cause}`;
     },
     (_, { rule, value, found }) => {
-      if (rule === 'strict') return 'set run.sandbox.strict: true in the service, or keep the service off the node with placement';
+      if (rule === 'strict')
+        return 'set run.sandbox.strict: true in the service, or keep the service off the node with placement';
       if (rule === 'signed_by') return signatureAdvice(value, found);
       return `allow it with policy.${rule} in the agent's configuration and restart the agent, or change the service`;
     },

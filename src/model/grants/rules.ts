@@ -2,9 +2,18 @@
 import type { Grant } from '#model/core/generated.ts';
 import type { Refuse } from '#model/core/problem.ts';
 
-export function checkGrant({ access, later_revisions: isLasting = false, spec_sha256: spec }: Grant, refuse: Refuse): void {
-  if (isLasting && spec !== undefined) refuse('$.spec_sha256', spec, 'grant', 'has no effect with later_revisions; leave one of them out');
+export function checkGrant(
+  { access, later_revisions: isLasting = false, spec_sha256: spec }: Grant,
+  refuse: Refuse,
+): void {
+  if (isLasting && spec !== undefined)
+    refuse('$.spec_sha256', spec, 'grant', 'has no effect with later_revisions; leave one of them out');
   // Nothing executes for a registered instance.
   if (!isLasting && spec === undefined && access.some((one) => !one.startsWith('loopback:')))
-    refuse('$.spec_sha256', undefined, 'required', 'is missing: copy it from photoncloud-ctl why SERVICE, or set later_revisions');
+    refuse(
+      '$.spec_sha256',
+      undefined,
+      'required',
+      'is missing: copy it from photoncloud-ctl why SERVICE, or set later_revisions',
+    );
 }

@@ -20,7 +20,8 @@ export const imageReasons = {
   image_differs: row(
     { images: 'texts' },
     ({ images }) => `its instances run different images for the same tag: ${images.join('; ')}`,
-    ({ edit }) => `name the image by its digest (run.image: REPOSITORY@sha256:…), so that all nodes run the same: ${edit}`,
+    ({ edit }) =>
+      `name the image by its digest (run.image: REPOSITORY@sha256:…), so that all nodes run the same: ${edit}`,
   ),
   login_needed: row(
     { problem: 'text', advice: 'text?', version: 'text?' },
@@ -45,7 +46,8 @@ export const imageReasons = {
   ),
   build_refused: row(
     { service: 'text', access: 'text' },
-    ({ access, service }) => `${service} has run.build and needs host access (${access}), but no grant covers an image that a node builds`,
+    ({ access, service }) =>
+      `${service} has run.build and needs host access (${access}), but no grant covers an image that a node builds`,
     'build the image yourself, name it in run.image, and remove run.build',
   ),
   // Following a tag.
@@ -57,24 +59,28 @@ export const imageReasons = {
   ),
   update_returned: row(
     { image: 'text' },
-    ({ image }) => `the update to ${image} failed: the service has rolled back to its previous image, and does not try this one again`,
+    ({ image }) =>
+      `the update to ${image} failed: the service has rolled back to its previous image, and does not try this one again`,
     ({ service }) => `read why: photoncloud-ctl logs ${service} --previous; then push a fixed image`,
   ),
   /** `at`: the end of the backup before it. */
   update_failed: row(
     { service: 'text', image: 'text', at: 'text', previous: 'text' },
-    ({ image }) => `the update to ${image} failed, and may have changed the data: the previous image does not start by itself`,
+    ({ image }) =>
+      `the update to ${image} failed, and may have changed the data: the previous image does not start by itself`,
     (_, { at, previous, service }) =>
       `restore the data and the revision from before the update: photoncloud-ctl backup restore ${service} --at ${at} --to-revision ${previous}`,
   ),
   // Events.
   digest_unknown: fact(
     { image: 'text', problem: 'text' },
-    ({ image, problem }) => `each node chooses the image for ${image} itself, because the controller got no digest: ${problem}`,
+    ({ image, problem }) =>
+      `each node chooses the image for ${image} itself, because the controller got no digest: ${problem}`,
   ),
   image_ready: fact({ image: 'text' }, ({ image }) => `the image ${image} is on the node`),
   image_removed: fact(
     { image: 'text', megabytes: 'number' },
-    ({ image, megabytes }) => `removed the image ${image} of ${megabytes} MB, which no container, service or kept revision needs`,
+    ({ image, megabytes }) =>
+      `removed the image ${image} of ${megabytes} MB, which no container, service or kept revision needs`,
   ),
 } as const;

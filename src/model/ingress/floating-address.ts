@@ -15,7 +15,17 @@ export function checkFloatingAddress(meta: ClusterMeta, refuse: Refuse): void {
   if (address === undefined || !isNumericHost(address)) return;
   const ranges = [serviceRangeOf(meta), parseServiceRange(anyMeshOf(meta) ?? '')];
   if (addressKindOf(address) !== 'unicast')
-    refuse('$.floating_address', address, 'address', `must be an IPv4 address that clients can reach; found ${address}`);
+    refuse(
+      '$.floating_address',
+      address,
+      'address',
+      `must be an IPv4 address that clients can reach; found ${address}`,
+    );
   else if (ranges.some((range) => range && isInServiceRange(range, address)))
-    refuse('$.floating_address', address, 'address', `must be outside service_range and the WireGuard mesh; found ${address}`);
+    refuse(
+      '$.floating_address',
+      address,
+      'address',
+      `must be outside service_range and the WireGuard mesh; found ${address}`,
+    );
 }

@@ -10,7 +10,8 @@ export const ingressReasons = {
   /** `holder`: the service that the route leads to. */
   route_conflict: row(
     { host: 'text', path: 'text', service: 'text', holder: 'text' },
-    ({ host, path, service, holder }) => `services ${holder} and ${service} both have a route for ${host}${path}, which leads to ${holder}`,
+    ({ host, path, service, holder }) =>
+      `services ${holder} and ${service} both have a route for ${host}${path}, which leads to ${holder}`,
     ({ edit }) => `remove the route from one of the services: ${edit}`,
   ),
   tls_conflict: row(
@@ -27,7 +28,8 @@ export const ingressReasons = {
   ),
   host_reserved: row(
     { host: 'text', service: 'text', dashboard: 'text' },
-    ({ host, service, dashboard }) => `${service} gets no route for ${host}: ${dashboard} is the host name of the dashboard`,
+    ({ host, service, dashboard }) =>
+      `${service} gets no route for ${host}: ${dashboard} is the host name of the dashboard`,
     ({ edit }) => `choose another host name: ${edit}`,
   ),
   routes_too_large: row(
@@ -38,7 +40,8 @@ export const ingressReasons = {
   ),
   auth_refused: row(
     { service: 'text', target: 'text', problem: 'text' },
-    ({ service, target, problem }) => `routes of ${service} with forward_auth answer 503, because it may not call ${target}: ${problem}`,
+    ({ service, target, problem }) =>
+      `routes of ${service} with forward_auth answer 503, because it may not call ${target}: ${problem}`,
     'apply an MTLSPolicy with access: allow for these services, or name another service in forward_auth',
   ),
   /** A TCP or UDP route. `cause` chooses the advice; without `node`, it is closed on all. */
@@ -52,7 +55,8 @@ export const ingressReasons = {
       if (cause === 'limit') return 'remove another TCP or UDP route';
       if (cause === 'sidecar') return `read the sidecar's log: ${nodeLogsCommand({ node })}`;
       const other = `another port for listen: ${editCommand('service', service)}`;
-      if (cause === 'policy') return `change the policy in the agent's configuration and restart the agent, or choose ${other}`;
+      if (cause === 'policy')
+        return `change the policy in the agent's configuration and restart the agent, or choose ${other}`;
       return cause === 'program'
         ? `free the port (ss -ltunp 'sport = :${listen}' shows the process), or choose ${other}`
         : `choose ${other}`;
@@ -73,7 +77,8 @@ export const ingressReasons = {
   /** `problem`: what keeps the node from serving the route. */
   routes_pending: row(
     { node: 'text', host: 'text', path: 'text', problem: 'text?' },
-    ({ node, host, path, problem }) => `node ${node} does not serve ${host}${path} yet${problem === undefined ? '' : `: ${problem}`}`,
+    ({ node, host, path, problem }) =>
+      `node ${node} does not serve ${host}${path} yet${problem === undefined ? '' : `: ${problem}`}`,
     ({ node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
   ),
   ingress_behind: row(
@@ -81,12 +86,21 @@ export const ingressReasons = {
     ({ node }) => `the agent of node ${node} has not applied its current routes yet`,
     ({ node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
   ),
-  routed: row({}, () => 'its routes are removed before its instances end', 'nothing: the controller continues by itself'),
-  invalid_ingress: row({ problem: 'text' }, ({ problem }) => problem, 'delete the ingress record: the controller writes it again'),
+  routed: row(
+    {},
+    () => 'its routes are removed before its instances end',
+    'nothing: the controller continues by itself',
+  ),
+  invalid_ingress: row(
+    { problem: 'text' },
+    ({ problem }) => problem,
+    'delete the ingress record: the controller writes it again',
+  ),
   /** `others`: the ids of further routes of the node that answer 503 for such a reason. */
   accounts_unusable: row(
     { host: 'text', path: 'text', secret: 'text', problem: 'text', others: 'texts?' },
-    ({ host, path, secret, problem }) => `${host}${path} answers 503, because basic_auth cannot use ${secret}: ${problem}`,
+    ({ host, path, secret, problem }) =>
+      `${host}${path} answers 503, because basic_auth cannot use ${secret}: ${problem}`,
     'set a user and a password: photoncloud-ctl secret set NAME --stack STACK --basic-auth USER. If it has those, check that a controller runs',
   ),
   ingress_unreachable: row(
@@ -107,7 +121,9 @@ export const ingressReasons = {
     () => 'this node has the role ingress, but serves no domains: caddy.mode is off in the configuration of its agent',
     "set caddy.mode in the agent's configuration, or remove the role ingress from the node",
   ),
-  caddy_unreachable: failure("check that Caddy is installed and runs on the node, and its admin address in the agent's configuration"),
+  caddy_unreachable: failure(
+    "check that Caddy is installed and runs on the node, and its admin address in the agent's configuration",
+  ),
   caddy_refused: failure("read Caddy's log on the node"),
   caddy_too_old: row(
     {},
@@ -150,7 +166,9 @@ export const ingressReasons = {
   host_elsewhere: row(
     { host: 'text', addresses: 'texts' },
     ({ host, addresses }) =>
-      addresses.length === 0 ? `${host} does not resolve` : `${host} resolves to ${addresses.join(', ')}, not to an ingress node`,
+      addresses.length === 0
+        ? `${host} does not resolve`
+        : `${host} resolves to ${addresses.join(', ')}, not to an ingress node`,
     'point the name at the ingress nodes, or at a load balancer that passes ports 80 and 443 to them',
   ),
   // Names in `.local`.
@@ -167,7 +185,8 @@ export const ingressReasons = {
   ),
   local_name_reserved: row(
     { host: 'text', node: 'text' },
-    ({ host, node }) => `${host} is not announced: it is the name of ${node}, which serves no routes on a local network`,
+    ({ host, node }) =>
+      `${host} is not announced: it is the name of ${node}, which serves no routes on a local network`,
     'rename the route, or give that node the role ingress',
   ),
   local_name_failed: row(
@@ -196,7 +215,8 @@ export const ingressReasons = {
   ),
   floating_split: row(
     { address: 'text', nodes: 'texts' },
-    ({ address, nodes }) => `${nodes.join(' and ')} each hold the floating address ${address}, so clients lose connections`,
+    ({ address, nodes }) =>
+      `${nodes.join(' and ')} each hold the floating address ${address}, so clients lose connections`,
     'let the firewalls between these nodes pass VRRP, which is IP protocol 112',
     'critical',
   ),
@@ -209,7 +229,8 @@ export const ingressReasons = {
   floating_waiting: row(
     { address: 'text', node: 'text' },
     ({ address, node }) => `node ${node} cannot take the floating address ${address} now`,
-    ({ node }) => `wait some seconds; if it stays, check that its Caddy responds, and read keepalived's log: ${nodeLogsCommand({ node })}`,
+    ({ node }) =>
+      `wait some seconds; if it stays, check that its Caddy responds, and read keepalived's log: ${nodeLogsCommand({ node })}`,
   ),
   floating_in_use: row(
     { address: 'text' },
@@ -219,7 +240,8 @@ export const ingressReasons = {
   floating_failed: row(
     { address: 'text', problem: 'text' },
     ({ address, problem }) => `this node cannot hold the floating address ${address}: ${problem}`,
-    (about) => `fix that; the node retries by itself. It needs the package keepalived, whose log is in: ${nodeLogsCommand(about)}`,
+    (about) =>
+      `fix that; the node retries by itself. It needs the package keepalived, whose log is in: ${nodeLogsCommand(about)}`,
   ),
   floating_command_failed: row(
     { address: 'text', output: 'text' },

@@ -3,7 +3,12 @@ import { test } from 'node:test';
 import { validateRecord } from '#model/validation/validate.ts';
 
 function isValid(...options: object[]): boolean {
-  const service = { name: 'web', protocol: 'http', ports: { http: 80 }, routes: options.map((one) => ({ host: 'x.example', ...one })) };
+  const service = {
+    name: 'web',
+    protocol: 'http',
+    ports: { http: 80 },
+    routes: options.map((one) => ({ host: 'x.example', ...one })),
+  };
   return validateRecord('service', service, { unknownFields: 'refuse' }).ok;
 }
 
@@ -18,14 +23,17 @@ test('a field that Caddy gets without an escape accepts no placeholder', () => {
     { path: `/${text}`, strip_prefix: true },
   ];
   for (const options of fields('a')) assert.ok(isValid(options), JSON.stringify(options));
-  for (const options of ['{env.HOME}', 'a\\', 'a\n'].flatMap(fields)) assert.ok(!isValid(options), JSON.stringify(options));
+  for (const options of ['{env.HOME}', 'a\\', 'a\n'].flatMap(fields))
+    assert.ok(!isValid(options), JSON.stringify(options));
 });
 
 test('a route is refused if Caddy would refuse or change it, or if it contradicts itself', () => {
   assert.ok(isValid({ allow: ['10.0.0.0/8', '10.1.2.3', '::/0', '2001:db8::1/128'] }));
   const redirect = { to: 'https://x.example' };
   const invalid = [
-    ...['10.0.0.0/33', '10.0.0.0/08', '010.0.0.0', '::/129', 'fe80::1%eth0', '10.0.0.0/', '{env.A}'].map((range) => ({ allow: [range] })),
+    ...['10.0.0.0/33', '10.0.0.0/08', '010.0.0.0', '::/129', 'fe80::1%eth0', '10.0.0.0/', '{env.A}'].map((range) => ({
+      allow: [range],
+    })),
     { allow: [] },
     { unavailable_page: '\ud800' },
     { unavailable_page: '€'.repeat(16_000) },
@@ -45,7 +53,13 @@ test('a route is refused if Caddy would refuse or change it, or if it contradict
 test('a host with broken Punycode is refused, as a current Caddy would refuse all routes for it', () => {
   for (const host of ['xn--bcher-kva.example', '*.xn--strae-oqa.example', 'xn--mgbh0fb.xn--kgbechtv', 'axn--0.example'])
     assert.ok(isValid({ host }), host);
-  for (const host of ['xn--0.example', '*.a.xn--0', 'xn--bcher-kv.example', 'xn--99999999999a.example', 'xn---tda.example'])
+  for (const host of [
+    'xn--0.example',
+    '*.a.xn--0',
+    'xn--bcher-kv.example',
+    'xn--99999999999a.example',
+    'xn---tda.example',
+  ])
     assert.ok(!isValid({ host }), host);
 });
 

@@ -1,5 +1,6 @@
 // Rules for the options of a route, such as headers, redirects and authentication.
-// Guarantees: Caddy loads each valid route, and returns it unchanged. One route that it refuses would block those of all services.
+// Guarantees: Caddy loads each valid route, and returns it unchanged. One route that it refuses would block those of
+// all services.
 import { domainToASCII, domainToUnicode } from 'node:url';
 import type { Service } from '#model/core/generated.ts';
 import { protectedBelow } from './route-options.ts';
@@ -11,13 +12,15 @@ const mostBytes = 32 * 1024;
 /** Caddy compiles an expression for each of them at each change of any route. */
 const mostGuardedSegments = 256;
 /** Headers that frame a message, or belong to a connection or to the mesh. */
-const reservedHeader = /^(connection|content-length|keep-alive|te|trailer|transfer-encoding|upgrade|x-photoncloud-.*)$/i;
+const reservedHeader =
+  /^(connection|content-length|keep-alive|te|trailer|transfer-encoding|upgrade|x-photoncloud-.*)$/i;
 const forApps = ['request_headers', 'max_body_bytes', 'sticky', 'unavailable_page'] as const;
 
 /** Refuses options of routes that contradict each other, or that Caddy would not load as they are. */
 export function checkRouteOptions({ routes = [] }: Service, refuse: Refuse): void {
   const bytes = new TextEncoder().encode(JSON.stringify(routes)).length;
-  if (bytes > mostBytes) refuse('$.routes', routes, 'size', `must have at most ${mostBytes} bytes as JSON; found ${bytes}`);
+  if (bytes > mostBytes)
+    refuse('$.routes', routes, 'size', `must have at most ${mostBytes} bytes as JSON; found ${bytes}`);
   else checkGuards(routes, refuse);
   for (const [at, route] of routes.entries()) {
     const path = `$.routes[${at}]`;
@@ -30,7 +33,12 @@ export function checkRouteOptions({ routes = [] }: Service, refuse: Refuse): voi
     if (page?.isWellFormed() === false) refuse(`${path}.unavailable_page`, page, 'unicode', 'must be valid Unicode');
     if (!redirect) continue;
     if (redirect.keep_path !== false && /[?#]/.test(redirect.to))
-      refuse(`${path}.redirect.to`, redirect.to, 'redirect', 'must have no ? or #, because the path is appended; set keep_path to false');
+      refuse(
+        `${path}.redirect.to`,
+        redirect.to,
+        'redirect',
+        'must have no ? or #, because the path is appended; set keep_path to false',
+      );
     for (const field of forApps.filter((name) => route[name] !== undefined))
       refuse(
         childPath(path, field),
@@ -49,7 +57,9 @@ function isBrokenPunycode(label: string): boolean {
 
 function checkGuards(routes: NonNullable<Service['routes']>, refuse: Refuse): void {
   const all = routes.filter(isHttpRoute);
-  const segments = all.flatMap((route) => protectedBelow(route, all)).reduce((sum, { path = '' }) => sum + path.split('/').length - 1, 0);
+  const segments = all
+    .flatMap((route) => protectedBelow(route, all))
+    .reduce((sum, { path = '' }) => sum + path.split('/').length - 1, 0);
   if (segments <= mostGuardedSegments) return;
   const rule = `must have at most ${mostGuardedSegments} segments in protected paths, counted once for each route above them`;
   refuse('$.routes', routes, 'size', `${rule}; found ${segments}`);
@@ -58,7 +68,9 @@ function checkGuards(routes: NonNullable<Service['routes']>, refuse: Refuse): vo
 function checkHeaderNames(path: string, names: readonly string[], refuse: Refuse): void {
   const lower = names.map((name) => name.toLowerCase());
   for (const [at, name] of names.entries()) {
-    if (reservedHeader.test(name)) refuse(path, name, 'reserved', `must not have ${name}, which Caddy and the sidecars set`);
-    else if (lower.indexOf(name.toLowerCase()) < at) refuse(path, name, 'duplicate', `has ${name} twice, in upper or lower case`);
+    if (reservedHeader.test(name))
+      refuse(path, name, 'reserved', `must not have ${name}, which Caddy and the sidecars set`);
+    else if (lower.indexOf(name.toLowerCase()) < at)
+      refuse(path, name, 'duplicate', `has ${name} twice, in upper or lower case`);
   }
 }

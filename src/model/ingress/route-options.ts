@@ -36,9 +36,12 @@ export function routeOptionsOf(route: RouteOptions): RouteOptions {
 
 type PlacedRoute = RouteOptions & { host: string; path?: string };
 
-/** Finds the protected routes of a service whose requests would reach this route if their path were spelled differently. */
+/**
+ * Finds the protected routes of a service whose requests would reach this route if their path were spelled differently.
+ */
 export function protectedBelow<T extends PlacedRoute>({ host, path = '/' }: PlacedRoute, routes: readonly T[]): T[] {
-  const isBelow = (other = '/'): boolean => other.length > path.length && other.toLowerCase().startsWith(path.toLowerCase());
+  const isBelow = (other = '/'): boolean =>
+    other.length > path.length && other.toLowerCase().startsWith(path.toLowerCase());
   return routes.filter(
     (other) =>
       (other.allow ?? other.basic_auth ?? other.forward_auth) !== undefined &&

@@ -18,7 +18,10 @@ export function isHttpRoute(route: Route): route is HttpRoute {
 export const wildcardOf = (host: string): string => host.replace(/^[^.]*/, '*');
 
 /** Returns the TCP and UDP routes of a service. `at`: the index in `routes`. */
-export function streamsOf({ name: service, routes = [] }: Pick<Service, 'name' | 'routes'>): { stream: Stream; at: number }[] {
+export function streamsOf({
+  name: service,
+  routes = [],
+}: Pick<Service, 'name' | 'routes'>): { stream: Stream; at: number }[] {
   return routes.flatMap(({ listen, protocol = 'tcp', port = protocol === 'udp' ? listen : undefined }, at) =>
     listen === undefined ? [] : [{ stream: { listen, protocol, service, ...(port !== undefined && { port }) }, at }],
   );
@@ -30,7 +33,10 @@ export function streamName({ listen, protocol }: Pick<Stream, 'listen' | 'protoc
 }
 
 /** Splits `:5432/tcp` into a host and a path, for the reasons that name a route by these two. */
-export function placeOfStream({ listen, protocol }: Pick<Stream, 'listen' | 'protocol'>): { host: string; path: string } {
+export function placeOfStream({ listen, protocol }: Pick<Stream, 'listen' | 'protocol'>): {
+  host: string;
+  path: string;
+} {
   return { host: `:${listen}`, path: `/${protocol}` };
 }
 
@@ -42,7 +48,12 @@ export function routeText({ host, listen, path = '/', protocol = 'tcp' }: Route)
 export const ingressRole = 'ingress';
 
 /** Reasons of conditions that prevent a node from serving routes. */
-export const routeProblems: ReadonlySet<string> = new Set(['caddy_off', 'caddy_unreachable', 'caddy_refused', 'port_taken']);
+export const routeProblems: ReadonlySet<string> = new Set([
+  'caddy_off',
+  'caddy_unreachable',
+  'caddy_refused',
+  'port_taken',
+]);
 
 /** Returns the addresses at which Caddy listens. With nothing to serve, it leaves its ports to apps. */
 export function caddyAddressesOf(table: IngressTable, { listen }: { listen: readonly string[] }): string[] {

@@ -8,7 +8,12 @@ import { isHttpRoute, streamName, streamsOf } from './routes.ts';
 export function checkRoutes(service: Service, refuse: Refuse): void {
   const routes = service.routes ?? [];
   if (service.protocol === 'tcp' && routes.some((route) => isHttpRoute(route) && route.port === undefined)) {
-    refuse('$.routes', routes, 'protocol', `requires protocol http or grpc; found ${calledProtocolOf(service) ?? 'no ports'}`);
+    refuse(
+      '$.routes',
+      routes,
+      'protocol',
+      `requires protocol http or grpc; found ${calledProtocolOf(service) ?? 'no ports'}`,
+    );
   }
   const extra = new Map(extraPortsOf(service).map(({ port, protocol }) => [port, protocol]));
   for (const [at, { host, port }] of routes.entries()) {
@@ -16,7 +21,12 @@ export function checkRoutes(service: Service, refuse: Refuse): void {
     const protocol = port === undefined ? 'http' : extra.get(port);
     if (protocol !== undefined && protocol !== 'tcp') continue;
     const found = protocol === undefined ? `${port}, which is not there` : `protocol ${protocol}`;
-    refuse(`$.routes[${at}].port`, port, 'protocol', `must be one of extra_ports with protocol http or grpc; found ${found}`);
+    refuse(
+      `$.routes[${at}].port`,
+      port,
+      'protocol',
+      `must be one of extra_ports with protocol http or grpc; found ${found}`,
+    );
   }
   const claims = routes.flatMap(({ host, path = '/' }, at) =>
     host === undefined ? [] : [{ path: `$.routes[${at}]`, claim: host + path }],
@@ -33,8 +43,10 @@ export function checkTls({ routes = [] }: Service, refuse: Refuse): void {
     const first = routes.find((route) => route.host === host);
     if (first?.tls !== tls || first?.tls_secret !== secret)
       refuse(path, tls, 'tls', `must be the same in all routes of ${host}, with its secret`);
-    else if ((tls === 'secret') !== (secret !== undefined)) refuse(path, tls, 'tls', 'must be secret exactly if the route has tls_secret');
-    else if (tls !== undefined && tls !== 'off' && isNumericHost(host)) refuse(path, tls, 'tls', `needs a host name; found ${host}`);
+    else if ((tls === 'secret') !== (secret !== undefined))
+      refuse(path, tls, 'tls', 'must be secret exactly if the route has tls_secret');
+    else if (tls !== undefined && tls !== 'off' && isNumericHost(host))
+      refuse(path, tls, 'tls', `needs a host name; found ${host}`);
     else if (tls === 'acme' && host.startsWith('*'))
       refuse(path, tls, 'tls', 'cannot be acme for a wildcard, which needs a DNS challenge; use secret or internal');
   }

@@ -16,7 +16,8 @@ export function checkStreams(service: Service, routeFields: readonly string[], r
           refuse(`${path}.${field}`, value, 'listen', 'is for HTTP routes; leave it out of a route with listen');
     } else if (route.host === undefined)
       refuse(`${path}.host`, undefined, 'required', 'is missing: a route needs host, or listen for TCP and UDP');
-    else if (route.protocol !== undefined) refuse(`${path}.protocol`, route.protocol, 'listen', 'is for routes with listen; leave it out');
+    else if (route.protocol !== undefined)
+      refuse(`${path}.protocol`, route.protocol, 'listen', 'is for routes with listen; leave it out');
   }
   for (const { at, stream } of streamsOf(service)) {
     const problem = targetProblem(service, stream);
@@ -24,14 +25,21 @@ export function checkStreams(service: Service, routeFields: readonly string[], r
   }
 }
 
-/** Returns why a TCP or UDP route can't use its port. HTTP ports are refused: a client could forge the trusted headers of `ingress`. */
+/**
+ * Returns why a TCP or UDP route can't use its port. HTTP ports are refused: a client could forge the trusted headers
+ * of `ingress`.
+ */
 function targetProblem(service: Service, { port, protocol }: Stream): string | undefined {
   const { ports, protocol: main, udp_ports: udp = [] } = service;
   if (protocol === 'udp')
-    return udp.includes(port ?? 0) ? undefined : `must be one of udp_ports, which containers in a stack can have; found ${port}`;
+    return udp.includes(port ?? 0)
+      ? undefined
+      : `must be one of udp_ports, which containers in a stack can have; found ${port}`;
   if (port === undefined) {
     if (ports[main] === undefined) return 'is missing: the service has no main port';
-    return main === 'tcp' ? undefined : `is missing: a TCP route needs a port with protocol tcp, and the main port has ${main}`;
+    return main === 'tcp'
+      ? undefined
+      : `is missing: a TCP route needs a port with protocol tcp, and the main port has ${main}`;
   }
   const declared = port === ports[main] ? main : extraPortsOf(service).find((one) => one.port === port)?.protocol;
   if (declared === 'tcp' || (declared === undefined && hasEveryPort(service))) return undefined;

@@ -8,7 +8,9 @@ export const installPaths = {
   current: '/opt/photoncloud/current',
   previous: '/opt/photoncloud/previous',
   settings: '/etc/photoncloud',
-  /** Names the RAUC slot on which the node was last active. photoncloud-slot.service reads it, and knows no `data_dir`. */
+  /**
+   * Names the RAUC slot on which the node was last active. photoncloud-slot.service reads it, and knows no `data_dir`.
+   */
   goodSlot: '/etc/photoncloud/good-slot',
   /** The administrator's configuration of photoncloud-ctl. */
   config: '/etc/photoncloud/config.toml',
@@ -30,7 +32,10 @@ export const etcdPaths = {
   tls: '/etc/photoncloud/etcd',
 } as const;
 
-/** The programs with a unit, in the order of their start. A machine runs those whose `settings` exist. Without `user`: root. */
+/**
+ * The programs with a unit, in the order of their start. A machine runs those whose `settings` exist. Without `user`:
+ * root.
+ */
 export const unitPrograms = {
   'photoncloud-chainfire': { settings: '/etc/photoncloud/store.env', user: 'photoncloud-store' },
   'photoncloud-etcd': { settings: '/etc/photoncloud/etcd.env', user: 'photoncloud-etcd' },
@@ -48,7 +53,10 @@ export type Unit = UnitProgram | typeof wireguardUnit;
 /** The programs that people start: each has a link in /usr/bin. */
 export const linkedPrograms = ['photoncloud-ctl', 'photoncloud-agent'] as const;
 
-/** The short name of photoncloud-ctl. Its symlink belongs to no package, so that it never replaces another program of that name. */
+/**
+ * The short name of photoncloud-ctl. Its symlink belongs to no package, so that it never replaces another program of
+ * that name.
+ */
 export const shortName = 'pcctl';
 export const shortLink = { path: `/usr/bin/${shortName}`, target: `${installPaths.current}/photoncloud-ctl` } as const;
 
@@ -86,9 +94,14 @@ export interface ReleaseInfo {
 /** Checks whether a value is a valid release id, and therefore safe in a path and as a word of a script. */
 export const isReleaseId = (id: unknown): id is string => typeof id === 'string' && /^\d[\w.~+-]{0,99}$/.test(id);
 
-/** The namespace of the journal for processes that run as units. There, apps cannot displace the entries of the machine. */
+/**
+ * The namespace of the journal for processes that run as units. There, apps cannot displace the entries of the machine.
+ */
 export const appJournal = 'photoncloud';
 
-/** What to do about a command that needs more of PhotonCloud than photoncloud-ctl, which is all that its npm package has. */
+/**
+ * What to do about a command that needs more of PhotonCloud than photoncloud-ctl, which is all that its npm package
+ * has.
+ */
 export const needsFullPackage =
   'This command needs all of PhotonCloud, not only its CLI: install the .deb, the .rpm or the tarball on a Linux machine, and run it there';

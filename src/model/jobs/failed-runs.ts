@@ -5,7 +5,10 @@ import type { JobRun } from '#model/core/generated.ts';
 export function lastFailedRuns(runs: Iterable<JobRun>): Map<string, JobRun> {
   const last = new Map<string, JobRun>();
   for (const run of runs)
-    if ((run.state === 'failed' || run.state === 'succeeded') && run.created_at >= (last.get(run.service)?.created_at ?? ''))
+    if (
+      (run.state === 'failed' || run.state === 'succeeded') &&
+      run.created_at >= (last.get(run.service)?.created_at ?? '')
+    )
       last.set(run.service, run);
   return new Map([...last].filter(([, { state }]) => state === 'failed'));
 }

@@ -7,7 +7,8 @@ export const jobReasons = {
   held_for_job: row(
     { job: 'text' },
     ({ job }) => `it is stopped while the job ${job} runs`,
-    (_, { job }) => `wait for the end of the run: photoncloud-ctl why service/${job}. To end it now: photoncloud-ctl job stop RUN`,
+    (_, { job }) =>
+      `wait for the end of the run: photoncloud-ctl why service/${job}. To end it now: photoncloud-ctl job stop RUN`,
     'notice',
   ),
   job_timer: row({ problem: 'text' }, ({ problem }) => problem, 'nothing: it continues by itself'),
@@ -21,9 +22,14 @@ export const jobReasons = {
   run_failed: row(
     { started: 'number', problem: 'text?' },
     ({ started, problem = 'the run failed' }) => `${problem}${started === 0 ? '; none of its tasks was started' : ''}`,
-    ({ run, service }) => `read its output: photoncloud-ctl job logs ${run}; then run it again: photoncloud-ctl job run ${service}`,
+    ({ run, service }) =>
+      `read its output: photoncloud-ctl job logs ${run}; then run it again: photoncloud-ctl job run ${service}`,
   ),
-  task_stopped: row({}, () => 'the task was stopped before it was done', 'to run the job again: photoncloud-ctl job run SERVICE'),
+  task_stopped: row(
+    {},
+    () => 'the task was stopped before it was done',
+    'to run the job again: photoncloud-ctl job run SERVICE',
+  ),
   revision_lost: row(
     { revision: 'text' },
     ({ revision }) => `the record of revision ${revision}, with which the run began, is deleted`,
@@ -38,11 +44,16 @@ export const jobReasons = {
   schedule: row({}, () => 'the next run is not due yet', 'nothing: the run starts when it is due'),
   run_under_way: row(
     { run: 'text', due: 'text', until: 'text' },
-    ({ run, due, until }) => `the run of ${due} waits for ${run} to end, and is missed after ${until} (schedule.concurrency forbid)`,
+    ({ run, due, until }) =>
+      `the run of ${due} waits for ${run} to end, and is missed after ${until} (schedule.concurrency forbid)`,
     ({ run }) => `wait for the run to end, or stop it: photoncloud-ctl job stop ${run}`,
     'notice',
   ),
-  previous_job: row({}, () => 'it was a job: its instances start when its runs have ended', 'wait for its runs to end, or stop them'),
+  previous_job: row(
+    {},
+    () => 'it was a job: its instances start when its runs have ended',
+    'wait for its runs to end, or stop them',
+  ),
   // Events.
   scheduled: fact({ at: 'text' }, ({ at }) => `scheduled for ${at}`),
   run_started: fact(

@@ -27,14 +27,26 @@ export function checkJob(service: Service, refuse: Refuse): void {
   for (const field of isJob ? serviceOnly : (['job', 'schedule'] as const)) {
     // `stack stop` stops a cron job too.
     if (service[field] === undefined || (field === 'stopped' && service.schedule)) continue;
-    const message = isJob ? 'is for long-running services; leave it out of a job' : 'is for jobs; leave it out or set kind to job';
+    const message = isJob
+      ? 'is for long-running services; leave it out of a job'
+      : 'is for jobs; leave it out or set kind to job';
     refuse(`$.${field}`, service[field], isJob ? 'service_only' : 'job_only', message);
   }
   if (isJob && !service.run) refuse('$.run', undefined, 'required', 'is missing: a job needs a program to run');
   if (isJob && service.run?.restart_policy !== undefined)
-    refuse('$.run.restart_policy', service.run.restart_policy, 'service_only', 'is for long-running services; set job.retries instead');
+    refuse(
+      '$.run.restart_policy',
+      service.run.restart_policy,
+      'service_only',
+      'is for long-running services; set job.retries instead',
+    );
   if (isJob && service.run?.post_start !== undefined)
-    refuse('$.run.post_start', service.run.post_start, 'service_only', 'is for long-running services; add the command to that of the job');
+    refuse(
+      '$.run.post_start',
+      service.run.post_start,
+      'service_only',
+      'is for long-running services; add the command to that of the job',
+    );
   for (const field of ['after', 'after_started'] as const) {
     const at = service[field]?.indexOf(service.name) ?? -1;
     if (at >= 0) refuse(childPath(`$.${field}`, at), service.name, 'self', 'must not contain the service itself');

@@ -9,7 +9,8 @@ export const logReasons = {
   ),
   logs_late: row(
     { delay: 'text' },
-    ({ delay }) => `the forwarding of logs is more than ${delay} behind; lines that the node deletes meanwhile are lost`,
+    ({ delay }) =>
+      `the forwarding of logs is more than ${delay} behind; lines that the node deletes meanwhile are lost`,
     'check whether the receiver is slow or limits its rate, and whether an app floods its output',
   ),
   logs_lost: row(

@@ -28,9 +28,21 @@ export const moveReasons = {
       bytes_per_s: 'number?',
       expected_stop_s: 'number?',
     },
-    ({ bytes, bytes_per_s: rate, copied_bytes: copied, expected_stop_s: stopS, pass = 1, phase, problem, to, volume }) => {
+    ({
+      bytes,
+      bytes_per_s: rate,
+      copied_bytes: copied,
+      expected_stop_s: stopS,
+      pass = 1,
+      phase,
+      problem,
+      to,
+      volume,
+    }) => {
       const parts = [
-        copied === undefined ? (phaseTexts[phase] ?? phase) : `copied ${bytesText(copied)} of ${bytesText(bytes) || 'its data'}`,
+        copied === undefined
+          ? (phaseTexts[phase] ?? phase)
+          : `copied ${bytesText(copied)} of ${bytesText(bytes) || 'its data'}`,
         pass > 1 ? `pass ${pass}` : '',
         rate ? `${bytesText(rate)}/s` : '',
         stopS === undefined || phase === 'starting' ? '' : `expected stop ${stopS} s`,
@@ -55,12 +67,18 @@ export const moveReasons = {
     ({ problem = 'no reason is recorded', to, volume }) => `could not move ${volume} to ${to}: ${problem}`,
     (about, details) => `the data is still where it was. Remove the cause, then ${moveAgain(about, details)}`,
   ),
-  move_cancelled: row(ended, ({ problem = 'it was cancelled', to, volume }) => `${volume} did not move to ${to}: ${problem}`, moveAgain),
+  move_cancelled: row(
+    ended,
+    ({ problem = 'it was cancelled', to, volume }) => `${volume} did not move to ${to}: ${problem}`,
+    moveAgain,
+  ),
   /** Without `stop_s`, no service has become ready. */
   move_done: row(
     { ...move, bytes: 'number?', stop_s: 'number?' },
     ({ bytes, from, stop_s: stopS, to, volume }) => {
-      const figures = [bytesText(bytes), stopS === undefined ? '' : `stopped for ${stopS} s`].filter((part) => part !== '').join(', ');
+      const figures = [bytesText(bytes), stopS === undefined ? '' : `stopped for ${stopS} s`]
+        .filter((part) => part !== '')
+        .join(', ');
       return `${volume} moved${from === undefined ? '' : ` from ${from}`} to ${to}${figures === '' ? '' : `: ${figures}`}`;
     },
     'nothing',

@@ -4,7 +4,10 @@ import { addressOfNumber, numberOfAddress } from '#model/core/address.ts';
 /** `container_range` of a cluster without this field. Beside the other default networks, it has room for 52 nodes. */
 export const defaultContainerRange = '10.208.0.0/12';
 
-/** 256 bridges of the default size, each for 61 containers. All ranges have one size, so that two keys never mean the same address. */
+/**
+ * 256 bridges of the default size, each for 61 containers. All ranges have one size, so that two keys never mean the
+ * same address.
+ */
 export const nodeRangePrefix = 18;
 export const nodeRangeSize = 2 ** (32 - nodeRangePrefix);
 

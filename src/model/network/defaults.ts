@@ -12,7 +12,9 @@ export function joinedNetworksOf({ networks, stack }: Pick<t.Service, 'networks'
 
 export type ResolvedTraffic = Required<NonNullable<t.Service['traffic']>>;
 
-/** Returns the settings with which sidecars call a service. By default one attempt may take as long as the whole call. */
+/**
+ * Returns the settings with which sidecars call a service. By default one attempt may take as long as the whole call.
+ */
 export function trafficSettingsOf(service: { traffic?: t.Service['traffic'] }): ResolvedTraffic {
   const traffic = service.traffic ?? {};
   const timeout_ms = traffic.timeout_ms ?? 60_000;

@@ -21,7 +21,13 @@ export interface PortsSpec extends Partial<Pick<t.Service, 'ports' | 'protocol' 
 }
 
 /** Returns the fixed node port of the main port, then of each extra port; undefined for a port that is allocated. */
-export function fixedPortsOf({ app, extra_ports: extra = [], ports, protocol, run }: PortsSpec): (number | undefined)[] {
+export function fixedPortsOf({
+  app,
+  extra_ports: extra = [],
+  ports,
+  protocol,
+  run,
+}: PortsSpec): (number | undefined)[] {
   if (run?.network !== 'host') return [run, ...extra].map((one) => one?.host_port);
   return [protocol && (ports?.[protocol] ?? app?.container_port), ...extra.map(({ port }) => port)];
 }
@@ -37,14 +43,24 @@ export function claimedPortsOf(spec: PortsSpec): number[] {
 }
 
 /** Returns the protocol of calls to the app; undefined if it has no port for them, like a queue worker. */
-export function calledProtocolOf({ ports, protocol }: Pick<t.Service, 'ports' | 'protocol'>): t.Service['protocol'] | undefined {
+export function calledProtocolOf({
+  ports,
+  protocol,
+}: Pick<t.Service, 'ports' | 'protocol'>): t.Service['protocol'] | undefined {
   return ports[protocol] === undefined ? undefined : protocol;
 }
 
 /** Checks whether a service's name leads to every port of its containers, with each port number unchanged. */
 export function hasEveryPort(service: Pick<t.Service, 'kind' | 'mesh_mode' | 'run' | 'stack' | 'subsets'>): boolean {
   const { kind, mesh_mode: mode, run, stack, subsets } = service;
-  return stack !== undefined && !subsets && kind !== 'job' && mode !== 'none' && run !== undefined && abilitiesOf(run).hasOwnNetwork;
+  return (
+    stack !== undefined &&
+    !subsets &&
+    kind !== 'job' &&
+    mode !== 'none' &&
+    run !== undefined &&
+    abilitiesOf(run).hasOwnNetwork
+  );
 }
 
 /** Checks whether any call can reach the service. */

@@ -4,7 +4,9 @@ import type { Publication, Run } from '#model/core/generated.ts';
 
 export type ResolvedPublication = Publication & Required<Pick<Publication, 'protocol'>>;
 
-/** Returns the published ports with defaults, with canonical addresses, and sorted: none of these may change a revision. */
+/**
+ * Returns the published ports with defaults, with canonical addresses, and sorted: none of these may change a revision.
+ */
 export function publicationsOf(run: Pick<Run, 'publish'> | undefined): ResolvedPublication[] {
   const all = (run?.publish ?? []).map(({ address, host_port, port, protocol = 'tcp' }) => ({
     ...(address !== undefined && { address: normalizedIp(address) ?? address }),
@@ -14,7 +16,9 @@ export function publicationsOf(run: Pick<Run, 'publish'> | undefined): ResolvedP
   }));
   const placeOf = ({ address = '', protocol }: ResolvedPublication): string => `${protocol} ${address}`;
   const byPlace = (a: string, b: string): number => Number(a > b) - Number(a < b);
-  return all.sort((a, b) => byPlace(placeOf(a), placeOf(b)) || (a.host_port ?? 0) - (b.host_port ?? 0) || a.port - b.port);
+  return all.sort(
+    (a, b) => byPlace(placeOf(a), placeOf(b)) || (a.host_port ?? 0) - (b.host_port ?? 0) || a.port - b.port,
+  );
 }
 
 /** A port of a machine. `addr` is 0.0.0.0 or :: for all addresses. */
@@ -41,5 +45,9 @@ export function machinePortsOf(run: Pick<Run, 'publish'> | undefined): readonly 
 
 /** Checks whether two ports conflict, so that only one process can bind them. */
 export function isSamePort(a: MachinePort, b: MachinePort): boolean {
-  return a.port === b.port && a.protocol === b.protocol && (a.addr === b.addr || isUnspecified(a.addr) || isUnspecified(b.addr));
+  return (
+    a.port === b.port &&
+    a.protocol === b.protocol &&
+    (a.addr === b.addr || isUnspecified(a.addr) || isUnspecified(b.addr))
+  );
 }

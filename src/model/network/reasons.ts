@@ -41,7 +41,8 @@ const unroutedCauses = {
 };
 export type UnroutedCause = keyof typeof unroutedCauses;
 
-const unroutedOf = (cause: unknown) => unroutedCauses[Object.hasOwn(unroutedCauses, String(cause)) ? (cause as UnroutedCause) : 'no_path'];
+const unroutedOf = (cause: unknown) =>
+  unroutedCauses[Object.hasOwn(unroutedCauses, String(cause)) ? (cause as UnroutedCause) : 'no_path'];
 
 export const networkReasons = {
   // Virtual addresses and names.
@@ -70,14 +71,16 @@ export const networkReasons = {
   ),
   names_missing: row(
     { services: 'texts' },
-    ({ services }) => `containers of ${services.join(', ')} can't call services by name: they were created while names did not work here`,
+    ({ services }) =>
+      `containers of ${services.join(', ')} can't call services by name: they were created while names did not work here`,
     'replace them: photoncloud-ctl rollout restart SERVICE',
   ),
   // Ports.
   /** `address`: where the port was to be opened; `problem`: the failure in words, if there was one. */
   port_taken: row(
     { port: 'number?', address: 'text?', problem: 'text?' },
-    ({ port, address, problem }) => problem ?? `${address ?? `port ${port ?? 'of the app'}`} is in use by another process`,
+    ({ port, address, problem }) =>
+      problem ?? `${address ?? `port ${port ?? 'of the app'}`} is in use by another process`,
     (_, { port }) =>
       `free the port on the node${typeof port !== 'number' ? '' : ` (ss -ltunp 'sport = :${port}' shows the process)`}, or choose another: ports in a compose file, host_port in a record. Without a number, a free port is chosen`,
   ),
@@ -129,10 +132,13 @@ export const networkReasons = {
   local_calls_off: row(
     { cause: 'text' },
     ({ cause }) => {
-      const text = Object.hasOwn(localCallsObstacles, cause) ? localCallsObstacles[cause as keyof typeof localCallsObstacles] : cause;
+      const text = Object.hasOwn(localCallsObstacles, cause)
+        ? localCallsObstacles[cause as keyof typeof localCallsObstacles]
+        : cause;
       return `calls between its containers pass the sidecars, which are slower and carry UDP only to declared ports, and calls to their addresses fail: ${text}`;
     },
-    (_, { cause }) => `${openKernelPath(cause)}; or, to keep the sidecars, set policy.local_calls = false in the agent's configuration`,
+    (_, { cause }) =>
+      `${openKernelPath(cause)}; or, to keep the sidecars, set policy.local_calls = false in the agent's configuration`,
     'notice',
   ),
   remote_calls_off: row(
@@ -144,7 +150,8 @@ export const networkReasons = {
   ),
   call_unrouted: row(
     { source: 'text', target: 'text', address: 'text', cause: 'text' },
-    ({ address, cause, source, target }) => `calls of ${source} to ${address}, a container of ${target}, fail: ${unroutedOf(cause).why}`,
+    ({ address, cause, source, target }) =>
+      `calls of ${source} to ${address}, a container of ${target}, fail: ${unroutedOf(cause).why}`,
     (_, { cause }) => unroutedOf(cause).next,
   ),
   // Networks and the firewall of a node.
@@ -161,7 +168,8 @@ export const networkReasons = {
   ),
   process_unisolated: row(
     { problem: 'text' },
-    ({ problem }) => `its node starts no process while its firewall fails, because processes could call as other services: ${problem}`,
+    ({ problem }) =>
+      `its node starts no process while its firewall fails, because processes could call as other services: ${problem}`,
     'make nftables work on the node, where nft list tables must succeed; the process then starts by itself',
   ),
   internal_open: row(
@@ -187,7 +195,8 @@ export const networkReasons = {
   ),
   range_in_use: row(
     { nodes: 'texts' },
-    ({ nodes }) => `the containers on ${listed(nodes)} are not routed from this node: a network of its machine overlaps their range`,
+    ({ nodes }) =>
+      `the containers on ${listed(nodes)} are not routed from this node: a network of its machine overlaps their range`,
     'change that network, or set another container_range with: photoncloud-ctl edit cluster',
   ),
   docker_flushed: fact(
@@ -204,7 +213,8 @@ export const networkReasons = {
   ),
   bridge_unknown: row(
     {},
-    () => "the agent does not find the engine's bridges, as with a rootless Docker, or with Podman without docker.engine",
+    () =>
+      "the agent does not find the engine's bridges, as with a rootless Docker, or with Podman without docker.engine",
     'use Docker or Podman as root. For Podman, set engine = "podman" under [docker] in the configuration of the agent',
     'critical',
   ),
@@ -254,7 +264,8 @@ export const networkReasons = {
   ),
   mtu_small: row(
     { nodes: 'texts', path: 'number', interface: 'number' },
-    ({ nodes, path, interface: own }) => `the path between ${nodes.join(' and ')} has an MTU of ${path}, but the interface has ${own}`,
+    ({ nodes, path, interface: own }) =>
+      `the path between ${nodes.join(' and ')} has an MTU of ${path}, but the interface has ${own}`,
     (_, { path }) => `nothing while ICMP passes; otherwise set the MTU of the interfaces to ${path}`,
   ),
   packets_dropped: row(

@@ -12,7 +12,10 @@ export const reservedService = 'ingress';
 /** People, as callers in policies: they use `photoncloud-ctl port-forward`. No Service record may have this name. */
 export const peopleCaller = 'port-forward';
 
-/** Checks a service without a main port. If nothing calls it, it has no ports; a protocol or other ports mean that one was forgotten. */
+/**
+ * Checks a service without a main port. If nothing calls it, it has no ports; a protocol or other ports mean that one
+ * was forgotten.
+ */
 export function checkPortless({ drain_s, health, ports, protocol, run, traffic }: Service, refuse: Refuse): void {
   if (!run || protocol !== 'tcp' || Object.keys(ports).length > 0) {
     const message = `must have the port of the protocol: ${protocol}; found ${show(ports)}. If nothing calls the service, leave out both ports and protocol`;
@@ -23,13 +26,26 @@ export function checkPortless({ drain_s, health, ports, protocol, run, traffic }
   const needPort = { traffic, 'health.type': probe, 'health.path': health?.path, 'run.host_port': run.host_port };
   for (const [path, value] of Object.entries(needPort)) {
     if (value === undefined) continue;
-    refuse(`$.${path}`, value, 'port', 'needs a port, and this service has none; set protocol and ports, or leave it out');
+    refuse(
+      `$.${path}`,
+      value,
+      'port',
+      'needs a port, and this service has none; set protocol and ports, or leave it out',
+    );
   }
   if (drain_s !== undefined)
-    refuse('$.drain_s', drain_s, 'port', 'is for connections, which a service without ports does not get; set run.stop_timeout_s instead');
+    refuse(
+      '$.drain_s',
+      drain_s,
+      'port',
+      'is for connections, which a service without ports does not get; set run.stop_timeout_s instead',
+    );
 }
 
-/** Checks that extra ports come with a main port and are unique: callers choose a port by its number, and a node has each only once. */
+/**
+ * Checks that extra ports come with a main port and are unique: callers choose a port by its number, and a node has
+ * each only once.
+ */
 export function checkExtraPorts(service: Service, refuse: Refuse): void {
   const { extra_ports: extra = [], ports, protocol, run } = service;
   const main = ports[protocol];
@@ -39,7 +55,12 @@ export function checkExtraPorts(service: Service, refuse: Refuse): void {
     return refuse('$.extra_ports', extra, 'protocol_port', message);
   }
   const inside = extra.map(({ port }, at) => ({ path: `$.extra_ports[${at}].port`, port }));
-  refuseDuplicates([{ path: `$.ports.${protocol}`, port: main }, ...inside], ({ port }) => String(port), refuse, 'is the same port');
+  refuseDuplicates(
+    [{ path: `$.ports.${protocol}`, port: main }, ...inside],
+    ({ port }) => String(port),
+    refuse,
+    'is the same port',
+  );
   const fixed = extra.map(({ host_port: port }, at) => ({ path: `$.extra_ports[${at}].host_port`, port }));
   const onNode = [{ path: '$.run.host_port', port: run?.host_port }, ...fixed].filter(({ port }) => port !== undefined);
   refuseDuplicates(onNode, ({ port }) => String(port), refuse, 'is the same port of the node');
@@ -48,7 +69,11 @@ export function checkExtraPorts(service: Service, refuse: Refuse): void {
 export function checkPublish({ host_port: main, network, publish = [] }: Run, service: Service, refuse: Refuse): void {
   if (publish.length > 0 && network !== undefined)
     refuse('$.run.publish', publish, 'network', `has no effect with network ${network}; leave it out`);
-  const others = [main, ...extraPortsOf(service).map((one) => one.host_port), ...(service.upstreams ?? []).map(({ bind }) => bind)];
+  const others = [
+    main,
+    ...extraPortsOf(service).map((one) => one.host_port),
+    ...(service.upstreams ?? []).map(({ bind }) => bind),
+  ];
   const fixed = publish.flatMap(({ address = '', host_port: port, protocol = 'tcp' }, at) => {
     const path = `$.run.publish[${at}].host_port`;
     // Docker's proxy would listen on all addresses, and share the port of a running program.
@@ -59,7 +84,8 @@ export function checkPublish({ host_port: main, network, publish = [] }: Run, se
         'multicast',
         `must be an address of the machine; found the multicast address ${address}`,
       );
-    if (port === undefined && isLoopback(address)) refuse(path, port, 'required', 'is missing: a grant for loopback names the port');
+    if (port === undefined && isLoopback(address))
+      refuse(path, port, 'required', 'is missing: a grant for loopback names the port');
     if (port === undefined) return [];
     if (protocol === 'tcp' && others.includes(port))
       refuse(path, port, 'unique', `is also a host_port of the service, or the bind of an upstream: ${port}`);
@@ -86,7 +112,8 @@ export function checkCluster(meta: ClusterMeta, refuse: Refuse): void {
   const form = 'must be an IPv4 network with a prefix of 8 to 28 bits, such as 10.211.0.0/16';
   for (const field of ['service_range', 'wireguard_range'] as const) {
     const range = meta[field];
-    if (range !== undefined && !parseServiceRange(range)) refuse(`$.${field}`, range, 'network', `${form}; found ${show(range)}`);
+    if (range !== undefined && !parseServiceRange(range))
+      refuse(`$.${field}`, range, 'network', `${form}; found ${show(range)}`);
   }
   const { container_range: containers } = meta;
   if (containers !== undefined && (parseServiceRange(containers)?.size ?? 0) < nodeRangeSize) {
@@ -101,13 +128,26 @@ export function checkCluster(meta: ClusterMeta, refuse: Refuse): void {
 /** Checks that a range has the size of all others, and begins at its key. So no two ranges overlap. */
 export function checkContainerRange({ address, range }: ContainerRange, refuse: Refuse): void {
   if (address !== rangeStartOf(address) || range !== `${address}/${nodeRangePrefix}`)
-    refuse('$.range', range, 'network', `must be a network of ${nodeRangePrefix} bits that begins at ${address}; found ${show(range)}`);
+    refuse(
+      '$.range',
+      range,
+      'network',
+      `must be a network of ${nodeRangePrefix} bits that begins at ${address}; found ${show(range)}`,
+    );
 }
 
 /** Checks that a policy has `mode` with `mtls_required`, or `access`, or all three. */
-export function checkPolicy({ access, mode, mtls_required: required, source_service: source }: MTLSPolicy, refuse: Refuse): void {
+export function checkPolicy(
+  { access, mode, mtls_required: required, source_service: source }: MTLSPolicy,
+  refuse: Refuse,
+): void {
   if (source === peopleCaller && mode !== undefined)
-    refuse('$.mode', mode, 'caller', `has no effect for ${peopleCaller}, whose connections are always secured; leave it out`);
+    refuse(
+      '$.mode',
+      mode,
+      'caller',
+      `has no effect for ${peopleCaller}, whose connections are always secured; leave it out`,
+    );
   if (mode === undefined && required === undefined && access !== undefined) return;
   const missing = 'is missing: a policy needs mode and mtls_required, or only access';
   if (mode === undefined) refuse('$.mode', undefined, 'required', missing);

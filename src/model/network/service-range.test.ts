@@ -23,7 +23,9 @@ test('only an IPv4 network of 8 to 28 bits is a service range', () => {
 test('a range has its own addresses, and its DNS server the first one', () => {
   const range = parseServiceRange('240.1.0.0/16') ?? { first: 0, size: 0 };
   assert.equal(dnsAddressOf('240.1.0.0/16'), '240.1.0.1');
-  const found = ['240.1.0.0', '240.1.255.255', '240.0.255.255', '240.2.0.0', '::1', 'x'].map((address) => isInServiceRange(range, address));
+  const found = ['240.1.0.0', '240.1.255.255', '240.0.255.255', '240.2.0.0', '::1', 'x'].map((address) =>
+    isInServiceRange(range, address),
+  );
   assert.deepEqual(found, [true, true, false, false, false, false]);
   assert.equal(addressOfNumber(numberOfAddress('240.1.2.3')), '240.1.2.3');
 });

@@ -11,7 +11,10 @@ export interface ServiceRange {
   size: number;
 }
 
-/** Parses a service range; undefined unless the text is the first address of an IPv4 network with a prefix of 8 to 28 bits. */
+/**
+ * Parses a service range; undefined unless the text is the first address of an IPv4 network with a prefix of 8 to 28
+ * bits.
+ */
 export function parseServiceRange(text: string): ServiceRange | undefined {
   const [, address = '', prefix = ''] = /^([0-9.]+)\/([1-9][0-9]?)$/.exec(text) ?? [];
   const bits = Number(prefix);
@@ -32,12 +35,18 @@ export function dnsAddressOf(range: string): string {
   return addressOfNumber(parsed.first + 1);
 }
 
-/** Returns the address where the sidecar accepts DNS connections from a service's processes. The virtual address itself is for calls. */
+/**
+ * Returns the address where the sidecar accepts DNS connections from a service's processes. The virtual address itself
+ * is for calls.
+ */
 export function dnsQueueOf(virtualAddress: string): string {
   return virtualAddress.replace(/^[0-9]+/, '127');
 }
 
-/** DNS queries that one service may send on a node. At this rate they fill less than half of a small machine's table of connections. */
+/**
+ * DNS queries that one service may send on a node. At this rate they fill less than half of a small machine's table of
+ * connections.
+ */
 export const dnsQueryRate = { perSecond: 1000, burst: 4000 };
 
 /** Checks whether an IPv4 address is in the service range. */

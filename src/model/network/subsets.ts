@@ -28,23 +28,34 @@ export function checkSubsets(service: Service, refuse: Refuse): void {
   if (!subsets) return;
   const main = ports[protocol];
   const no = (why: string): void => refuse('$.subsets', subsets, 'subsets', why);
-  if (!run || meshModeOf(service) === 'none') return no('need run, and a sidecar, which checks each instance; leave them out');
+  if (!run || meshModeOf(service) === 'none')
+    return no('need run, and a sidecar, which checks each instance; leave them out');
   if (main === undefined) return no('need a port; set protocol and ports, or expose in a compose file');
   if (mode === 'global' || replicas > mostReplicas) no(`need a fixed number of replicas, at most ${mostReplicas}`);
-  const protocols = new Map([[main, protocol], ...extraPortsOf(service).map((one) => [one.port, one.protocol] as const)]);
+  const protocols = new Map([
+    [main, protocol],
+    ...extraPortsOf(service).map((one) => [one.port, one.protocol] as const),
+  ]);
   if ((1 + subsets.length + Math.min(replicas, mostReplicas)) * protocols.size > mostAddresses)
     no(`need an address for each subset and slot at each port, at most ${mostAddresses}; declare fewer ports`);
   for (const [at, { expect, path, port = main, send }] of subsets.entries()) {
     const wrong = (why: string): void => refuse(`$.subsets[${at}]`, subsets[at], 'subsets', why);
     if ((send === undefined) !== (expect === undefined) || (send === undefined) === (path === undefined))
       wrong('needs one check: path, or send with expect');
-    else if (!protocols.has(port)) wrong(`needs a declared port; add ${port} to extra_ports, or to expose in a compose file`);
+    else if (!protocols.has(port))
+      wrong(`needs a declared port; add ${port} to extra_ports, or to expose in a compose file`);
     // The text could be a request with a forged `x-photoncloud-peer`.
-    else if (send !== undefined && protocols.get(port) !== 'tcp') wrong(`can send text only to a port with protocol tcp; use path`);
+    else if (send !== undefined && protocols.get(port) !== 'tcp')
+      wrong(`can send text only to a port with protocol tcp; use path`);
   }
   const names = subsets.map(({ name }, at) => ({ name, path: `$.subsets[${at}].name` }));
   refuseDuplicates(names, ({ name }) => name, refuse, 'is the same name');
   for (const [at, { port }] of routes.entries())
     if (port !== undefined && port !== main)
-      refuse(`$.routes[${at}].port`, port, 'subsets', 'is open only to the service itself, which has subsets; leave it out');
+      refuse(
+        `$.routes[${at}].port`,
+        port,
+        'subsets',
+        'is open only to the service itself, which has subsets; leave it out',
+      );
 }

@@ -1,5 +1,6 @@
 // Names for the trial in which `doctor` sends real packets from containers.
-// Guarantees: the name of a trial's service says until when the agent leaves its container and its network alone. Then it removes them.
+// Guarantees: the name of a trial's service says until when the agent leaves its container and its network alone. Then
+// it removes them.
 
 export const trialMs = 180_000;
 

@@ -12,21 +12,30 @@ export const keepaliveS = 25;
 export const defaultWireguardRange = '10.212.0.0/16';
 
 /** Returns the range of the WireGuard mesh in which the nodes have their addresses; undefined if they use their own. */
-export function wireguardRangeOf(meta: Pick<ClusterMeta, 'network' | 'wireguard_range'> | undefined): string | undefined {
+export function wireguardRangeOf(
+  meta: Pick<ClusterMeta, 'network' | 'wireguard_range'> | undefined,
+): string | undefined {
   return meta?.network === 'wireguard' ? (meta.wireguard_range ?? defaultWireguardRange) : undefined;
 }
 
 type MeshSettings = Pick<ClusterMeta, 'container_network' | 'network' | 'wireguard_range'>;
 
-/** Returns the range of a WireGuard mesh that carries only the calls between containers; undefined if the cluster has no such mesh. */
+/**
+ * Returns the range of a WireGuard mesh that carries only the calls between containers; undefined if the cluster has no
+ * such mesh.
+ */
 export function containerMeshOf(meta: MeshSettings | undefined): string | undefined {
   return meta?.container_network === 'wireguard' && meta.network !== 'wireguard'
     ? (meta.wireguard_range ?? defaultWireguardRange)
     : undefined;
 }
 
-/** Returns the range of the cluster's WireGuard mesh of either kind; undefined if it routes no containers between its nodes. */
-export const anyMeshOf = (meta: MeshSettings | undefined): string | undefined => wireguardRangeOf(meta) ?? containerMeshOf(meta);
+/**
+ * Returns the range of the cluster's WireGuard mesh of either kind; undefined if it routes no containers between its
+ * nodes.
+ */
+export const anyMeshOf = (meta: MeshSettings | undefined): string | undefined =>
+  wireguardRangeOf(meta) ?? containerMeshOf(meta);
 
 export function isInRange(range: string, address: string): boolean {
   const parsed = parseServiceRange(range);

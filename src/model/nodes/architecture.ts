@@ -6,5 +6,9 @@ const predecessors: ReadonlyMap<string, string> = new Map(Object.entries({ amd64
 
 /** Checks whether an image is known to have no architecture that a node runs. */
 export function lacksArchitecture({ arch }: Pick<Node, 'arch'>, ofImage: readonly string[] | undefined): boolean {
-  return arch !== undefined && ofImage !== undefined && !ofImage.some((one) => one === arch || one === predecessors.get(arch));
+  return (
+    arch !== undefined &&
+    ofImage !== undefined &&
+    !ofImage.some((one) => one === arch || one === predecessors.get(arch))
+  );
 }

@@ -8,14 +8,23 @@ export const containerEngines = {
 export type ContainerEngineName = keyof typeof containerEngines;
 
 /** Returns the engine that a node reports: none for Docker, which is the default. */
-export function reportedEngineOf({ enabled, engine }: { enabled: boolean; engine?: ContainerEngineName }): ContainerEngineName | undefined {
+export function reportedEngineOf({
+  enabled,
+  engine,
+}: {
+  enabled: boolean;
+  engine?: ContainerEngineName;
+}): ContainerEngineName | undefined {
   return enabled && engine === 'podman' ? engine : undefined;
 }
 
 /** Exists while the snap of Docker is installed and enabled. */
 export const dockerSnapUnit = '/etc/systemd/system/snap.docker.dockerd.service';
 
-/** Returns the engine's socket from `[docker]` of an agent's configuration. Without a path, a Docker client reads DOCKER_HOST. */
+/**
+ * Returns the engine's socket from `[docker]` of an agent's configuration. Without a path, a Docker client reads
+ * DOCKER_HOST.
+ */
 export function engineSocketOf({ engine, socket }: { engine?: ContainerEngineName; socket?: string }): {
   socketPath?: string;
   isPodman: boolean;

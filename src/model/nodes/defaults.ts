@@ -21,7 +21,10 @@ export function timingsOf(meta: t.ClusterMeta | undefined): Timings {
   };
 }
 
-/** Returns the inclusive range of ports that may be allocated on a node. The default is outside the kernel's ephemeral range. */
+/**
+ * Returns the inclusive range of ports that may be allocated on a node. The default is outside the kernel's ephemeral
+ * range.
+ */
 export function portRangeOf(node: Pick<t.Node, 'port_range'>): { from: number; to: number } {
   return { from: node.port_range?.from ?? 20_000, to: node.port_range?.to ?? 29_999 };
 }

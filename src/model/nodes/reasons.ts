@@ -11,7 +11,8 @@ export const enableDriver = "set enabled = true for the driver in the agent's co
 
 const fixedRunc = '1.2.8, 1.3.3, 1.4.0 or a later release of these series';
 
-const enableControllers = "turn the missing cgroup controllers on in the node's boot options, such as cgroup_enable=memory, and reboot it";
+const enableControllers =
+  "turn the missing cgroup controllers on in the node's boot options, such as cgroup_enable=memory, and reboot it";
 
 function setClocks(): string {
   return 'set the clocks by NTP (timedatectl): a wrong clock makes valid certificates look expired';
@@ -83,7 +84,8 @@ export const nodeReasons = {
   ),
   mass_loss: row(
     { nodes: 'number' },
-    ({ nodes }) => `${nodes} nodes lost their agents at once, which may be a fault of the network, so the controller moves no instances`,
+    ({ nodes }) =>
+      `${nodes} nodes lost their agents at once, which may be a fault of the network, so the controller moves no instances`,
     ({ node }) =>
       `check the network and the store: once the agents are back, the cluster continues by itself. Set the state of a dead machine to failed: photoncloud-ctl edit node ${node}. If fewer nodes are missing, the controller replaces them after the grace period`,
     'critical',
@@ -137,7 +139,8 @@ export const nodeReasons = {
   ),
   runc_old: row(
     { version: 'text' },
-    ({ version }) => `${runtimeName(version)} may lack the fixes for CVE-2025-31133 and related faults, so the agent refuses some mounts`,
+    ({ version }) =>
+      `${runtimeName(version)} may lack the fixes for CVE-2025-31133 and related faults, so the agent refuses some mounts`,
     (_, { version }) =>
       version.startsWith('crun ')
         ? `install runc ${fixedRunc} on the node, and set runtime = "runc" under [engine] in Podman's containers.conf: no version of crun counts as fixed`
@@ -155,10 +158,15 @@ export const nodeReasons = {
   ),
   environment_mismatch: row(
     { agent: 'text', cluster: 'text' },
-    ({ agent, cluster }) => `cluster.environment is ${agent} in the configuration of the agent; the cluster is ${cluster}, which counts`,
+    ({ agent, cluster }) =>
+      `cluster.environment is ${agent} in the configuration of the agent; the cluster is ${cluster}, which counts`,
     "correct cluster.environment in the agent's configuration",
   ),
-  invalid_assignment: row({ problem: 'text' }, ({ problem }) => problem, 'delete the assignment: the controller writes it again'),
+  invalid_assignment: row(
+    { problem: 'text' },
+    ({ problem }) => problem,
+    'delete the assignment: the controller writes it again',
+  ),
   // Its address and its clock.
   address_gone: row(
     { address: 'text', current: 'text?' },
@@ -176,7 +184,9 @@ export const nodeReasons = {
     ({ edit }, { cause }) => {
       const byHand = `if you know the machine's address, enter it as ip and remove any joined_from: ${edit}`;
       const isUnreached = cause === 'not_there' || cause === 'no_api';
-      return isUnreached ? `let the controller reach the agent's API (agent_api in its configuration, port 9102); or, ${byHand}` : byHand;
+      return isUnreached
+        ? `let the controller reach the agent's API (agent_api in its configuration, port 9102); or, ${byHand}`
+        : byHand;
     },
   ),
   /** The type of a condition, whose reason is `ahead` or `behind`. */
@@ -242,7 +252,11 @@ export const nodeReasons = {
     () => 'it was started outside PhotonCloud',
     ({ instance }) => `stop it, then delete its record: ${deleteCommand(instance)}`,
   ),
-  leaves_last: row({}, () => 'its service is global: it stops when the other instances have left the node', 'nothing: it stops by itself'),
+  leaves_last: row(
+    {},
+    () => 'its service is global: it stops when the other instances have left the node',
+    'nothing: it stops by itself',
+  ),
   replacement_pending: row(
     {},
     () => 'it stays until another instance is ready in its place',
@@ -255,7 +269,10 @@ export const nodeReasons = {
       : `the agent started and adopted ${adopted} running ${adopted === 1 ? 'instance' : 'instances'}`,
   ),
   address_changed: fact({ from: 'text', to: 'text' }, ({ from, to }) => `its address changed from ${from} to ${to}`),
-  file_broken: fact({ files: 'texts' }, ({ files }) => `could not read its own files, and rebuilds them: ${files.join(', ')}`),
+  file_broken: fact(
+    { files: 'texts' },
+    ({ files }) => `could not read its own files, and rebuilds them: ${files.join(', ')}`,
+  ),
   lost: fact({}, () => 'it has stopped responding: the machine, its network or its agent is down'),
   failed: fact({}, () => 'it counts as failed: its instances are replaced elsewhere, if they can move'),
   back: fact({}, () => 'it responds again'),

@@ -24,12 +24,26 @@ function verdictOf(text: string, of = node): Verdict {
 }
 
 function problemOf(...constraints: string[]): string {
-  const result = validateInput('service', { name: 'web', ports: {}, protocol: 'tcp', run: { image: 'app' }, placement: { constraints } });
+  const result = validateInput('service', {
+    name: 'web',
+    ports: {},
+    protocol: 'tcp',
+    run: { image: 'app' },
+    placement: { constraints },
+  });
   return result.ok ? '' : result.problems.map(describeProblem).join('; ');
 }
 
 test('a short form compares a label, and a missing label equals no value', () => {
-  const met = ['zone==a', 'zone!=b', 'zone in (b, a)', 'rack!=a', 'toString!=x', ' example.com/rack  == r 1 ', 'node.id in (n1)'];
+  const met = [
+    'zone==a',
+    'zone!=b',
+    'zone in (b, a)',
+    'rack!=a',
+    'toString!=x',
+    ' example.com/rack  == r 1 ',
+    'node.id in (n1)',
+  ];
   for (const text of met) assert.equal(verdictOf(text), true, text);
   for (const text of ['zone==b', 'zone!=a', 'zone in (b)', 'rack==a', 'node.id!=n1', 'zone==" || true || "'])
     assert.equal(verdictOf(text), false, text);
@@ -76,7 +90,10 @@ test('what a node lacks or has not reported is unknown, even after a negation', 
 
 test('an error names its constraint and its position', () => {
   const cases: [string, RegExp][] = [
-    ['= node.arch == "a" && node.label.zone == "a"', /^\$.placement.constraints\[1\] has an error at character 28, "label/],
+    [
+      '= node.arch == "a" && node.label.zone == "a"',
+      /^\$.placement.constraints\[1\] has an error at character 28, "label/,
+    ],
     ['= node.arch == ', /at character 16: /],
     ['= node.capacity.memory_bytes > "1"', /at character 3.*int > string/],
     ['= node.arch', /must be true or false; found string/],

@@ -1,5 +1,7 @@
-// Checks and evaluates constraints in CEL. A comparison of a label is an expression too, with the label and its values as variables.
-// Guarantees: never throws. The expressions of a service take at most `mostSteps` for a node, whatever the node's record contains.
+// Checks and evaluates constraints in CEL. A comparison of a label is an expression too, with the label and its values
+// as variables.
+// Guarantees: never throws. The expressions of a service take at most `mostSteps` for a node, whatever the node's
+// record contains.
 // Only the controller and the CLI may import this module: the library would enlarge the other programs.
 import { type ASTNode, Environment, ParseError, type ParseResult } from '@marcbachmann/cel-js';
 import { oncePer } from '#model/core/once-per.ts';
@@ -39,7 +41,14 @@ class Machine {
   }
 }
 
-const texts = { id: 'string', hostname: 'string', arch: 'string', system: 'string', roles: 'list<string>', devices: 'list<string>' };
+const texts = {
+  id: 'string',
+  hostname: 'string',
+  arch: 'string',
+  system: 'string',
+  roles: 'list<string>',
+  devices: 'list<string>',
+};
 const environment = new Environment()
   .registerType('Capacity', { ctor: Capacity, fields: { cpu_millicores: 'int', memory_bytes: 'int' } })
   .registerType('Node', { ctor: Machine, fields: { ...texts, labels: 'map<string, string>', capacity: 'Capacity' } })
@@ -63,7 +72,14 @@ const certainFields = ['id', 'labels', 'roles', 'capacity'];
 
 /** `matches` is missing because one call can take seconds; others because their results can grow. */
 const functionSteps: ReadonlyMap<string, number> = new Map(
-  Object.entries({ startsWith: 2, endsWith: 2, contains: slowSteps, size: slowSteps, int: failingSteps, double: failingSteps }),
+  Object.entries({
+    startsWith: 2,
+    endsWith: 2,
+    contains: slowSteps,
+    size: slowSteps,
+    int: failingSteps,
+    double: failingSteps,
+  }),
 );
 const macros = ['has', 'exists', 'all', 'exists_one'];
 const plainTypes = ['bool', 'int', 'double', 'string'];
@@ -86,14 +102,19 @@ function variableIn(ast: ASTNode | undefined): string | undefined {
   return ast?.op === 'id' ? ast.args : undefined;
 }
 
-/** Counts the worst-case steps of a checked expression. Throws for a forbidden part. `key`: the variable of a loop over labels. */
+/**
+ * Counts the worst-case steps of a checked expression. Throws for a forbidden part. `key`: the variable of a loop over
+ * labels.
+ */
 function stepsOf(ast: ASTNode, key?: string): number {
   switch (ast.op) {
     case 'value':
     case 'id':
       return 1;
     case '.':
-      return stepsOf(ast.args[0], key) + (!isMap(ast.args[0]) && certainFields.includes(ast.args[1]) ? 1 : failingSteps);
+      return (
+        stepsOf(ast.args[0], key) + (!isMap(ast.args[0]) && certainFields.includes(ast.args[1]) ? 1 : failingSteps)
+      );
     case '[]':
       return (
         stepsOf(ast.args[0], key) +
@@ -103,7 +124,9 @@ function stepsOf(ast: ASTNode, key?: string): number {
     case 'list':
       return plainSteps(ast.args, key);
     case 'in':
-      return plainSteps([ast.args[0]], key) + stepsOf(ast.args[1], key) + (isMap(ast.args[1]) ? 1 : entriesOf(ast.args[1]));
+      return (
+        plainSteps([ast.args[0]], key) + stepsOf(ast.args[1], key) + (isMap(ast.args[1]) ? 1 : entriesOf(ast.args[1]))
+      );
     case '!_':
     case '-_':
       return 1 + plainSteps([ast.args], key);
@@ -112,7 +135,9 @@ function stepsOf(ast: ASTNode, key?: string): number {
     case '*':
     case '/':
     case '%':
-      return typeOf(ast) === 'string' ? refuse(ast, 'texts cannot be joined') : failingSteps + plainSteps(ast.args, key);
+      return typeOf(ast) === 'string'
+        ? refuse(ast, 'texts cannot be joined')
+        : failingSteps + plainSteps(ast.args, key);
     case 'call':
       return callSteps(ast, ast.args[0], ast.args[1], key);
     case 'rcall':
@@ -126,7 +151,10 @@ function stepsOf(ast: ASTNode, key?: string): number {
   }
 }
 
-/** Counts the steps of parts that must be texts, numbers or bools, so that no list is larger than it is written, or than a node's. */
+/**
+ * Counts the steps of parts that must be texts, numbers or bools, so that no list is larger than it is written, or than
+ * a node's.
+ */
 function plainSteps(parts: readonly ASTNode[], key: string | undefined): number {
   const other = parts.find((part) => !plainTypes.includes(typeOf(part)));
   if (other) refuse(other, `a text, a number or a bool is needed here; found ${typeOf(other)}`);
@@ -143,7 +171,10 @@ function callSteps(ast: ASTNode, name: string, args: readonly ASTNode[], key: st
   const [first, variable, test] = args;
   if (!first || !macros.includes(name))
     return refuse(ast, `${name} is not allowed; use ${[...macros, ...functionSteps.keys()].join(', ')}`);
-  if (test) return stepsOf(first, key) + entriesOf(first) * (2 + plainSteps([test], isMap(first) ? variableIn(variable) : undefined));
+  if (test)
+    return (
+      stepsOf(first, key) + entriesOf(first) * (2 + plainSteps([test], isMap(first) ? variableIn(variable) : undefined))
+    );
   // The library does not check the argument of `has`, so a typo would just be false.
   const isLabel = /^node\.labels\.\w+$/.test(first.input.slice(first.start, first.end));
   return isLabel ? 3 : refuse(first, 'has needs a label, as in has(node.labels.zone)');
@@ -219,7 +250,10 @@ export function nodeTestOf(constraint: Exclude<Constraint, { form: 'affinity' }>
   return test;
 }
 
-/** Compiles an expression into a node test. It caches the result for each node record, because a waiting service is planned repeatedly. */
+/**
+ * Compiles an expression into a node test. It caches the result for each node record, because a waiting service is
+ * planned repeatedly.
+ */
 function expressionTestOf(source: string): NodeTest {
   const compiled = compile(source);
   if ('problem' in compiled) return () => compiled;

@@ -6,11 +6,20 @@ import { deleteCommand } from '#model/core/commands.ts';
 
 export const placementReasons = {
   /**
-   * `nodes`: how many there are; `lacks`: what some of them lack; `node`: the only one that would do, because of the data in `volume` or
-   * because the operator placed the instance there; `task`: of a job. `faulty`: a node that a fault keeps from taking instances.
+   * `nodes`: how many there are; `lacks`: what some of them lack; `node`: the only one that would do, because of the
+   * data in `volume` or because the operator placed the instance there; `task`: of a job. `faulty`: a node that a fault
+   * keeps from taking instances.
    */
   no_node: row(
-    { nodes: 'number?', lacks: 'texts', node: 'text?', volume: 'text?', joins: 'text?', task: 'number?', faulty: 'text?' },
+    {
+      nodes: 'number?',
+      lacks: 'texts',
+      node: 'text?',
+      volume: 'text?',
+      joins: 'text?',
+      task: 'number?',
+      faulty: 'text?',
+    },
     ({ joins, nodes = 0, lacks, node, volume }) => {
       if (joins !== undefined) return `it waits for node ${node}, where it joins ${joins}: ${lacks.join('; ')}`;
       if (node !== undefined)
@@ -20,7 +29,8 @@ export const placementReasons = {
         : `none of ${nodes} ${nodes === 1 ? 'node' : 'nodes'} fits: ${lacks.join(', ')}`;
     },
     (_, { faulty, lacks }) => {
-      if (faulty !== undefined) return `repair ${faulty}: photoncloud-ctl why node/${faulty} says how; or add a node that fits`;
+      if (faulty !== undefined)
+        return `repair ${faulty}: photoncloud-ctl why node/${faulty} says how; or add a node that fits`;
       if (lacks.length === 1 && lacks[0]?.includes('max_per_node'))
         return 'add a node: placement.max_per_node allows no more on the present ones';
       return 'free capacity on a node, add a node, or ask for less: lower its limits of CPU and memory, or change its placement or ports';
@@ -59,20 +69,30 @@ export const placementReasons = {
     { slot: 'number', from: 'text', to: 'text', at: 'text', use: 'text', problem: 'text?' },
     ({ at, from, problem, slot, to, use }) =>
       `slot ${slot} now ${use} on ${to}, and no longer on ${from}${problem === undefined ? '' : `, because ${problem}`} (${at})`,
-    ({ edit }, { from, to }) => `use the address of ${to} from now on; or move it back with the constraint node.id==${from}: ${edit}`,
+    ({ edit }, { from, to }) =>
+      `use the address of ${to} from now on; or move it back with the constraint node.id==${from}: ${edit}`,
     'notice',
   ),
   // One node.
   node_closed: fact({ node: 'text', problem: 'text' }, ({ node, problem }) => `${node} ${problem}`),
-  driver_missing: fact({ node: 'text', driver: 'text' }, ({ node, driver }) => `${node} does not run the driver ${driver}`),
+  driver_missing: fact(
+    { node: 'text', driver: 'text' },
+    ({ node, driver }) => `${node} does not run the driver ${driver}`,
+  ),
   policy_excludes: fact(
     { node: 'text', rule: 'text', value: 'text' },
     ({ node, rule, value }) => `the policy of ${node} refuses ${value} (policy.${rule})`,
   ),
   data_elsewhere: fact({ node: 'text' }, ({ node }) => `${node} does not have its data`),
-  copy_in_way: fact({ node: 'text', volume: 'text' }, ({ node, volume }) => `${node} has an outdated or incomplete copy of ${volume}`),
+  copy_in_way: fact(
+    { node: 'text', volume: 'text' },
+    ({ node, volume }) => `${node} has an outdated or incomplete copy of ${volume}`,
+  ),
   image_elsewhere: fact({ node: 'text' }, ({ node }) => `${node} does not have its image`),
-  roles_missing: fact({ node: 'text', roles: 'texts' }, ({ node, roles }) => `${node} lacks the role ${roles.join(' and ')}`),
+  roles_missing: fact(
+    { node: 'text', roles: 'texts' },
+    ({ node, roles }) => `${node} lacks the role ${roles.join(' and ')}`,
+  ),
   /** `facts`: what the constraint reads of the node, such as `labels: zone=a`. */
   constraint_unmet: fact(
     { node: 'text', constraint: 'text', facts: 'texts' },
@@ -91,7 +111,8 @@ export const placementReasons = {
       apart === undefined
         ? `${node} does not run ${beside}, which must be beside it`
         : `${node} runs ${apart}, which must not be beside it`,
-    ({ service }) => `place its instances again, unless they are bound to their nodes: photoncloud-ctl rollout restart ${service}`,
+    ({ service }) =>
+      `place its instances again, unless they are bound to their nodes: photoncloud-ctl rollout restart ${service}`,
   ),
   architecture_missing: fact(
     { node: 'text', arch: 'text', architectures: 'texts' },

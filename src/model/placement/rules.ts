@@ -12,16 +12,29 @@ export function checkConstraints(service: Service, refuse: Refuse): void {
     if (constraint?.form !== 'affinity') continue;
     if (constraint.service === service.name)
       refuse(path, text, 'self', 'must name another service; to keep replicas apart, set placement.max_per_node');
-    else if (service.mode === 'global') refuse(path, text, 'global', 'is not for mode global; choose its nodes by their labels');
+    else if (service.mode === 'global')
+      refuse(path, text, 'global', 'is not for mode global; choose its nodes by their labels');
   }
 }
 
 export function checkGlobal({ mode, placement = {}, recover, replicas, run }: Service, refuse: Refuse): void {
   if (mode !== 'global') return;
-  if (!run) refuse('$.mode', mode, 'run', 'has no effect without run, because the agent does not start this app; leave it out');
+  if (!run)
+    refuse('$.mode', mode, 'run', 'has no effect without run, because the agent does not start this app; leave it out');
   const { max_per_node: most, preferences, spread } = placement;
-  const counts = { replicas, recover, 'placement.spread': spread, 'placement.max_per_node': most, 'placement.preferences': preferences };
+  const counts = {
+    replicas,
+    recover,
+    'placement.spread': spread,
+    'placement.max_per_node': most,
+    'placement.preferences': preferences,
+  };
   for (const [path, value] of Object.entries(counts))
     if (value !== undefined)
-      refuse(`$.${path}`, value, 'global', 'is not for mode global, which runs one instance on each node; leave it out');
+      refuse(
+        `$.${path}`,
+        value,
+        'global',
+        'is not for mode global, which runs one instance on each node; leave it out',
+      );
 }

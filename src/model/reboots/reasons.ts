@@ -15,7 +15,8 @@ export const rebootReasons = {
   reboot_draining: row(
     {},
     () => 'it is drained for a reboot',
-    ({ node }) => `if the rolling reboot has stopped, run node reboot again. To cancel the reboot: ${uncordonCommand(node)}`,
+    ({ node }) =>
+      `if the rolling reboot has stopped, run node reboot again. To cancel the reboot: ${uncordonCommand(node)}`,
   ),
   reboot_ordered: row(
     {},
@@ -25,7 +26,8 @@ export const rebootReasons = {
   ),
   reboot_turn: row(
     { node: 'text', progress: 'text', update: 'text?' },
-    ({ node, progress, update }) => `the rolling ${update === undefined ? 'reboot' : 'OS update'} is at ${node}: ${progress}`,
+    ({ node, progress, update }) =>
+      `the rolling ${update === undefined ? 'reboot' : 'OS update'} is at ${node}: ${progress}`,
     'nothing: it continues by itself. To cancel it: photoncloud-ctl node reboot --cancel',
   ),
   reboot_stopped: row(

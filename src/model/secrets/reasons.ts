@@ -5,8 +5,8 @@ import { secretCommand, secretTitle } from './secrets.ts';
 
 export const secretReasons = {
   /**
-   * `lacks`: `secret` if there is none of this name, else `version`. Without `version`, the service names none. `use`: `basic_auth` if it
-   * is for the passwords of a route.
+   * `lacks`: `secret` if there is none of this name, else `version`. Without `version`, the service names none. `use`:
+   * `basic_auth` if it is for the passwords of a route.
    */
   secret_missing: row(
     { scope: 'text', name: 'text', lacks: 'text', version: 'text?', use: 'text?' },
@@ -26,7 +26,10 @@ export const secretReasons = {
     ({ secrets, problem }) => `its node does not have the secret ${secrets.join(', ')} yet${because(problem)}`,
     signerAdvice,
   ),
-  signalled: fact({ signals: 'texts' }, ({ signals }) => `got ${signals.join(' and ')} for new versions of its secrets`),
+  signalled: fact(
+    { signals: 'texts' },
+    ({ signals }) => `got ${signals.join(' and ')} for new versions of its secrets`,
+  ),
   // The master key.
   sealed: row(
     { key: 'text' },

@@ -19,7 +19,8 @@ export function checkSecrets(run: Run, others: readonly Mount[], refuse: Refuse)
     return target === undefined ? [] : { path: `$.run.secrets[${at}].target`, target };
   });
   for (const { path, target } of files)
-    if (isRuntimePath(target)) refuse(path, target, 'runtime', 'must not put a secret at /dev, /proc or /sys; choose another path');
+    if (isRuntimePath(target))
+      refuse(path, target, 'runtime', 'must not put a secret at /dev, /proc or /sys; choose another path');
   for (const { path, target } of [...others, ...files]) {
     const above = files.find((file) => normalizePath(target).startsWith(`${file.target}/`));
     if (above) refuse(path, target, 'unique', `is below the file of ${above.path}; choose another path`);
@@ -29,24 +30,43 @@ export function checkSecrets(run: Run, others: readonly Mount[], refuse: Refuse)
 
 function checkUse(use: SecretUse, path: string, run: Run, refuse: Refuse): void {
   const { env, on_change: onChange, signal, target = '' } = use;
-  if (signal !== undefined && onChange !== 'signal') refuse(`${path}.signal`, signal, 'signal', 'needs on_change: signal');
+  if (signal !== undefined && onChange !== 'signal')
+    refuse(`${path}.signal`, signal, 'signal', 'needs on_change: signal');
   if (use.variables) {
     for (const field of ['env', 'target', 'mode', 'uid', 'gid', 'on_change'] as const)
-      if (use[field] !== undefined) refuse(`${path}.${field}`, use[field], 'env', 'has no effect with environment variables; leave it out');
+      if (use[field] !== undefined)
+        refuse(`${path}.${field}`, use[field], 'env', 'has no effect with environment variables; leave it out');
     return;
   }
   if (env !== undefined) {
     for (const field of ['target', 'mode', 'uid', 'gid'] as const)
-      if (use[field] !== undefined) refuse(`${path}.${field}`, use[field], 'env', 'is for files; leave it out, or leave out env');
+      if (use[field] !== undefined)
+        refuse(`${path}.${field}`, use[field], 'env', 'is for files; leave it out, or leave out env');
     if (onChange === 'signal')
-      refuse(`${path}.on_change`, onChange, 'env', 'must be restart or none: the environment variables of a running app cannot change');
+      refuse(
+        `${path}.on_change`,
+        onChange,
+        'env',
+        'must be restart or none: the environment variables of a running app cannot change',
+      );
     return;
   }
   if (/(^|\/)\.\.?(\/|$)|\p{Cc}/u.test(target))
-    refuse(`${path}.target`, target, 'pattern', `must not contain . or .. as a name, or a control character; found ${show(target)}`);
+    refuse(
+      `${path}.target`,
+      target,
+      'pattern',
+      `must not contain . or .. as a name, or a control character; found ${show(target)}`,
+    );
   if (abilitiesOf(run).isContainer) return;
   if (target.startsWith('/'))
-    refuse(`${path}.target`, target, 'pattern', `of a process must be relative to $PHOTONCLOUD_SECRETS; found ${show(target)}`);
+    refuse(
+      `${path}.target`,
+      target,
+      'pattern',
+      `of a process must be relative to $PHOTONCLOUD_SECRETS; found ${show(target)}`,
+    );
   for (const field of ['uid', 'gid'] as const)
-    if (use[field] !== undefined) refuse(`${path}.${field}`, use[field], 'docker_only', 'is for containers: a process owns its files');
+    if (use[field] !== undefined)
+      refuse(`${path}.${field}`, use[field], 'docker_only', 'is for containers: a process owns its files');
 }

@@ -22,7 +22,10 @@ export const largestSecretBytes = 500 * 1024;
 export const clusterScope = '_cluster';
 /** The CA for routes with `tls: internal`. */
 export const internalCa: SecretId = { scope: clusterScope, name: 'tls-ca' };
-/** Proves to a controller that a request has passed the Caddy on its machine. A node gets the current version, whichever it names. */
+/**
+ * Proves to a controller that a request has passed the Caddy on its machine. A node gets the current version, whichever
+ * it names.
+ */
 export const proxyKey: SecretId = { scope: clusterScope, name: 'proxy-key' };
 /** The client secret for the OIDC provider. No service can name its scope. */
 export const oidcSecret: SecretId = { scope: clusterScope, name: 'oidc' };
@@ -38,12 +41,17 @@ export function stackOfScope(scope: string): string | undefined {
   return scope === withoutStack ? undefined : scope;
 }
 
-/** Checks whether services can use a secret. They can't use the cluster's own keys and registry logins, which are secrets too. */
+/**
+ * Checks whether services can use a secret. They can't use the cluster's own keys and registry logins, which are
+ * secrets too.
+ */
 export function isServiceSecret({ name, scope }: SecretId): boolean {
   return /^\w[\w.-]{0,252}$/.test(name) && /^(_|[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)$/.test(scope);
 }
 
-/** What is tried in place of the stored secret and its record. Without `keys`, a target keeps its keys and its location. */
+/**
+ * What is tried in place of the stored secret and its record. Without `keys`, a target keeps its keys and its location.
+ */
 export type Trial = { target: BackupTarget; keys?: object | undefined } | { channel: AlertChannel; url: string };
 
 /** The result of trying a login at its registry, backup target or alert channel. Empty if all has worked. */
@@ -63,7 +71,8 @@ export interface SecretName {
 
 /** Parses the name of a secret. Throws `invalid_argument` without quoting the text, which may be a secret value. */
 export function parseSecretId({ name: text, stack }: SecretName): SecretId {
-  const [, scope = secretScopeOf(stack), name = text] = (stack === undefined && /^(?:secret\/)?(?:([^/]+)\/)?([^/]+)$/.exec(text)) || [];
+  const [, scope = secretScopeOf(stack), name = text] =
+    (stack === undefined && /^(?:secret\/)?(?:([^/]+)\/)?([^/]+)$/.exec(text)) || [];
   if (isServiceSecret({ scope, name }) || isOidcSecret({ scope, name })) return { scope, name };
   throw new PhotonError('invalid_argument', 'the name of the secret or of its stack is invalid', {
     expected: 'letters, digits, dots, dashes and underscores; for a stack lower-case letters, digits and dashes',
@@ -86,18 +95,20 @@ export function secretTitle(id: SecretId): string {
 
 /** Normalizes a list of secrets: sorted, with the target of each file, and without other defaults or unknown fields. */
 export function resolveSecrets(uses: readonly SecretUse[]): SecretUse[] {
-  const resolved = uses.map(({ env, gid, mode, name, on_change: onChange = 'restart', signal, target, uid, variables, version }) => ({
-    name,
-    ...(version !== undefined && { version }),
-    ...(env !== undefined && { env }),
-    ...(variables && { variables }),
-    ...(((env === undefined && !variables) || target !== undefined) && { target: target ?? name }),
-    ...(mode !== undefined && { mode }),
-    ...(uid !== undefined && { uid }),
-    ...(gid !== undefined && { gid }),
-    ...(onChange !== 'restart' && { on_change: onChange }),
-    ...(signal !== undefined && { signal }),
-  }));
+  const resolved = uses.map(
+    ({ env, gid, mode, name, on_change: onChange = 'restart', signal, target, uid, variables, version }) => ({
+      name,
+      ...(version !== undefined && { version }),
+      ...(env !== undefined && { env }),
+      ...(variables && { variables }),
+      ...(((env === undefined && !variables) || target !== undefined) && { target: target ?? name }),
+      ...(mode !== undefined && { mode }),
+      ...(uid !== undefined && { uid }),
+      ...(gid !== undefined && { gid }),
+      ...(onChange !== 'restart' && { on_change: onChange }),
+      ...(signal !== undefined && { signal }),
+    }),
+  );
   return resolved.sort((a, b) => (placeOf(a) < placeOf(b) ? -1 : 1));
 }
 
@@ -125,11 +136,16 @@ export function inRevision(use: SecretUse): SecretUse {
   return restarts(use) ? use : rest;
 }
 
-/** Updates a revision's `run` to the requested versions of secrets that don't restart the app. Returns the same object if none differs. */
+/**
+ * Updates a revision's `run` to the requested versions of secrets that don't restart the app. Returns the same object
+ * if none differs.
+ */
 export function withVersionsOf<R extends Run>(run: R, requested: Run | undefined): R {
   if (!requested?.secrets) return run;
   const secrets = run.secrets?.map((use) => {
-    const same = restarts(use) ? [] : (requested.secrets ?? []).filter((one) => one.name === use.name && !restarts(one));
+    const same = restarts(use)
+      ? []
+      : (requested.secrets ?? []).filter((one) => one.name === use.name && !restarts(one));
     const { version = use.version } = same.find((one) => placeOf(one) === placeOf(use)) ?? same[0] ?? {};
     return version === undefined || version === use.version ? use : { ...use, version };
   });
@@ -138,7 +154,10 @@ export function withVersionsOf<R extends Run>(run: R, requested: Run | undefined
 
 const ofDeployment = 'compose.';
 
-/** Returns the name of a secret that `stack deploy` writes and deletes. `secret create` and `secret set` refuse such a name. */
+/**
+ * Returns the name of a secret that `stack deploy` writes and deletes. `secret create` and `secret set` refuse such a
+ * name.
+ */
 export function deploymentSecretName(kind: 'env' | 'secret' | 'config' | 'file', name: string): string {
   return `${ofDeployment}${kind}.${name}`;
 }
@@ -165,20 +184,27 @@ export function decodeVariables(value: Buffer): Map<string, string> | undefined 
     const entries: unknown = JSON.parse(value.toString());
     const isPair = (one: unknown): boolean =>
       Array.isArray(one) && one.length === 2 && one.every((part) => typeof part === 'string' && !part.includes('\0'));
-    return Array.isArray(entries) && entries.length <= mostVariables && entries.every(isPair) ? new Map(entries) : undefined;
+    return Array.isArray(entries) && entries.length <= mostVariables && entries.every(isPair)
+      ? new Map(entries)
+      : undefined;
   } catch {
     return undefined;
   }
 }
 
-/** Returns only the variables that the record lists, as validation and grant cover no others. Throws `process_failed` if one is missing. */
+/**
+ * Returns only the variables that the record lists, as validation and grant cover no others. Throws `process_failed` if
+ * one is missing.
+ */
 export function listedVariables({ name, variables }: SecretUse, value: Buffer): [name: string, text: string][] {
   if (!variables) return [];
   const all = decodeVariables(value);
   return Object.keys(variables).map((variable) => {
     const text = all?.get(variable);
     if (text !== undefined) return [variable, text];
-    throw new PhotonError('process_failed', `the secret ${name} has no variable ${variable}`, { next: 'Deploy the stack again' });
+    throw new PhotonError('process_failed', `the secret ${name} has no variable ${variable}`, {
+      next: 'Deploy the stack again',
+    });
   });
 }
 

@@ -13,7 +13,10 @@ export function labelOf(text: string): string {
 }
 
 /** Returns the licence and the copyright notice. `withSource`: after the URL and the commit. */
-export function describeTerms({ commit, copyright, license = 'no licence found', url }: Catalog, withSource = false): string {
+export function describeTerms(
+  { commit, copyright, license = 'no licence found', url }: Catalog,
+  withSource = false,
+): string {
   const terms = copyright === undefined ? license : `${license}, ${copyright}`;
   return withSource ? `${url} at ${commit.slice(0, 12)} (${terms})` : terms;
 }

@@ -8,14 +8,23 @@ test('each form of a URL gives the host and port that git connects to', () => {
     return [scheme, user, host, port, url].join(' ');
   };
   assert.equal(parsed('https://Git.Example./a/b.git'), 'https - git.example 443 https://git.example/a/b.git');
-  assert.equal(parsed('https://deploy+1@git.example:3000/a%20b'), 'https deploy+1 git.example 3000 https://git.example:3000/a%20b');
+  assert.equal(
+    parsed('https://deploy+1@git.example:3000/a%20b'),
+    'https deploy+1 git.example 3000 https://git.example:3000/a%20b',
+  );
   assert.equal(parsed('git@git.example:a/b.git'), 'ssh git git.example 22 git@git.example:a/b.git');
   assert.equal(parsed('ssh://git@[fd00::1]:2222/~a/b'), 'ssh git fd00::1 2222 ssh://git@[fd00::1]:2222/~a/b');
   assert.equal(parsed('http://0x7f.1/a'), 'http - 127.0.0.1 80 http://127.0.0.1/a');
 });
 
 test('a URL with an option, another transport, a second host or a credential is refused, and is not repeated', () => {
-  const options = ['-oProxyCommand=secret:a', 'ssh://-osecret/a', 'ssh://-o@secret/a', 'host:-secret', 'ssh://host/%0asecret'];
+  const options = [
+    '-oProxyCommand=secret:a',
+    'ssh://-osecret/a',
+    'ssh://-o@secret/a',
+    'host:-secret',
+    'ssh://host/%0asecret',
+  ];
   const transports = ['ext::secret', 'file:///secret', '/secret', './a:secret', 'git://host/secret', 'host/secret'];
   const hosts = [
     'https://a@b@secret/c',
@@ -31,5 +40,8 @@ test('a URL with an option, another transport, a second host or a credential is 
 
 test('a ref is no option, pattern or refspec', () => {
   assert.ok(['main', 'release/1.2', 'v1.0.0+a', 'größe', 'refs/tags/v1'].every(isRef));
-  assert.deepEqual(['', '-a', '--upload-pack=a', 'a:b', '+a', 'a*', 'a..b', 'a b', 'a\n', 'a^{}', '@{1}'].filter(isRef), []);
+  assert.deepEqual(
+    ['', '-a', '--upload-pack=a', 'a:b', '+a', 'a*', 'a..b', 'a b', 'a\n', 'a^{}', '@{1}'].filter(isRef),
+    [],
+  );
 });

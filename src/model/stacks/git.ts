@@ -1,5 +1,6 @@
 // Git repositories as the source of stacks and catalogs: their URLs, refs and commits.
-// Guarantees: what passes a check here is no option of git or ssh, names no transport helper, and means the same host to both.
+// Guarantees: what passes a check here is no option of git or ssh, names no transport helper, and means the same host
+// to both.
 import { PhotonError } from '#model/core/errors.ts';
 
 /** The role of the nodes that fetch and build. */
@@ -35,7 +36,10 @@ export interface GitUrl {
 
 const defaultPorts = { https: 443, http: 80, ssh: 22 };
 const login = String.raw`(?:(?<user>\w[\w.+-]*)@)?(?<host>[a-z0-9][a-z0-9.-]*|\[[0-9a-f:.]+\])`;
-const withScheme = new RegExp(String.raw`^(?<scheme>https?|ssh)://${login}(?::(?<port>\d{1,5}))?(?<path>/[\w.~/+@%-]*)$`, 'i');
+const withScheme = new RegExp(
+  String.raw`^(?<scheme>https?|ssh)://${login}(?::(?<port>\d{1,5}))?(?<path>/[\w.~/+@%-]*)$`,
+  'i',
+);
 const likeScp = new RegExp(String.raw`^${login}:(?!//)(?<path>[\w.~/][\w.~/+@-]*)$`, 'i');
 /** Records and messages show a URL. Tokens of GitHub, GitLab and Gitea also work in place of the user. */
 const withCredential = /^\w+:\/\/([^/@]*:[^/@]*|(gh[pousr]_|github_pat_|glpat-)[^/@]*|[0-9a-f]{40})@/;
@@ -70,7 +74,10 @@ export function isRef(text: unknown): text is string {
 
 /** Throws `invalid_argument` unless a text is the name of a branch or a tag, or a commit. */
 export function checkRef(ref: string): void {
-  if (!isRef(ref)) throw new PhotonError('invalid_argument', 'the ref is invalid', { expected: 'a branch, a tag, or a whole commit id' });
+  if (!isRef(ref))
+    throw new PhotonError('invalid_argument', 'the ref is invalid', {
+      expected: 'a branch, a tag, or a whole commit id',
+    });
 }
 
 export function isCommitId(text: unknown): text is string {
@@ -78,7 +85,9 @@ export function isCommitId(text: unknown): text is string {
 }
 
 export function isHostKey(text: unknown): text is string {
-  return typeof text === 'string' && /^(ssh-ed25519|ecdsa-sha2-nistp\d{3}|ssh-rsa) [A-Za-z0-9+/]{40,3000}={0,2}$/.test(text);
+  return (
+    typeof text === 'string' && /^(ssh-ed25519|ecdsa-sha2-nistp\d{3}|ssh-rsa) [A-Za-z0-9+/]{40,3000}={0,2}$/.test(text)
+  );
 }
 
 /** What a path of a commit leads to. `submodule`: it is one, or is inside of one. */
@@ -90,7 +99,11 @@ export interface RepositoryFile {
 }
 
 export function submoduleError(path: string): PhotonError {
-  return new PhotonError('invalid_argument', `${JSON.stringify(path)} is part of a submodule, and builders fetch no submodules`, {
-    next: 'Commit its files to the repository itself, as with git subtree',
-  });
+  return new PhotonError(
+    'invalid_argument',
+    `${JSON.stringify(path)} is part of a submodule, and builders fetch no submodules`,
+    {
+      next: 'Commit its files to the repository itself, as with git subtree',
+    },
+  );
 }

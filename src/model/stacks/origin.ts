@@ -1,7 +1,9 @@
 // Words where a deployment came from, for the history, the events and the dashboard.
 import type { DeploymentOrigin } from '#model/core/generated.ts';
 
-/** Returns a noun phrase in lower case, such as `edit of compose.yaml`. It leaves out the details that the origin lacks. */
+/**
+ * Returns a noun phrase in lower case, such as `edit of compose.yaml`. It leaves out the details that the origin lacks.
+ */
 export function describeOrigin({
   commit,
   directory,

@@ -3,7 +3,14 @@ import type { DeploymentOrigin } from '#model/core/generated.ts';
 import { type Details, fact, row } from '#model/core/reason-row.ts';
 import { describeOrigin } from './origin.ts';
 
-const deployment = { number: 'number', user: 'text', origin: 'text', commit: 'text?', to: 'number?', service: 'text?' } as const;
+const deployment = {
+  number: 'number',
+  user: 'text',
+  origin: 'text',
+  commit: 'text?',
+  to: 'number?',
+  service: 'text?',
+} as const;
 
 function deploymentText({ commit, number, origin, service, to, user }: Details<typeof deployment>): string {
   const given = { type: origin, commit, to, rolled_back: service } as DeploymentOrigin;
@@ -12,8 +19,14 @@ function deploymentText({ commit, number, origin, service, to, user }: Details<t
 
 export const stackReasons = {
   deployed: fact(deployment, (one) => `${deploymentText(one)} was applied`),
-  deployment_incomplete: fact(deployment, (one) => `${deploymentText(one)} did not report success, so its changes may be missing`),
-  deployment_failed: fact(deployment, (one) => `${deploymentText(one)} was applied, but the rollout of a service has failed`),
+  deployment_incomplete: fact(
+    deployment,
+    (one) => `${deploymentText(one)} did not report success, so its changes may be missing`,
+  ),
+  deployment_failed: fact(
+    deployment,
+    (one) => `${deploymentText(one)} was applied, but the rollout of a service has failed`,
+  ),
   held_for_takeover: row(
     { stack: 'text', node: 'text' },
     ({ node }) => `it does not run until the containers of Docker Compose on ${node} have stopped`,
@@ -28,13 +41,15 @@ export const stackReasons = {
   ),
   takeover_failed: row(
     { stack: 'text', problem: 'text' },
-    ({ problem, stack }) => `the takeover of the stack ${stack} has failed, and its old containers are as before: ${problem}`,
+    ({ problem, stack }) =>
+      `the takeover of the stack ${stack} has failed, and its old containers are as before: ${problem}`,
     (_about, { stack }) =>
       `fix the cause, and run the command again. To acknowledge it instead: photoncloud-ctl delete takeover ${stack} --force`,
   ),
   hand_back_failed: row(
     { stack: 'text', node: 'text', problem: 'text' },
-    ({ node, problem, stack }) => `the stack ${stack} is deleted, but not all old containers on ${node} run: ${problem}`,
+    ({ node, problem, stack }) =>
+      `the stack ${stack} is deleted, but not all old containers on ${node} run: ${problem}`,
     (_about, { stack }) => `fix the cause, and run: photoncloud-ctl stack hand-back ${stack}`,
     'critical',
   ),
@@ -60,7 +75,8 @@ export const stackReasons = {
   commit_needs_grant: row(
     { stack: 'text', commit: 'text', problem: 'text' },
     ({ commit, problem }) => `commit ${commit} waits for an operator: ${problem}`,
-    (_about, { commit, stack }) => `review the commit, then run as an operator: photoncloud-ctl stack approve ${stack} ${commit}`,
+    (_about, { commit, stack }) =>
+      `review the commit, then run as an operator: photoncloud-ctl stack approve ${stack} ${commit}`,
   ),
   following_retries: row(
     { stack: 'text', problem: 'text' },
@@ -76,7 +92,8 @@ export const stackReasons = {
   ),
   following_paused: row(
     { stack: 'text', by: 'text', cause: 'text' },
-    ({ by, cause }) => `new commits are not deployed: ${by} has paused that${cause === 'pause' ? '' : ` by a deployment (${cause})`}`,
+    ({ by, cause }) =>
+      `new commits are not deployed: ${by} has paused that${cause === 'pause' ? '' : ` by a deployment (${cause})`}`,
     (_about, { stack }) => `to deploy the latest commit, and follow again: photoncloud-ctl stack resume ${stack}`,
     'notice',
   ),

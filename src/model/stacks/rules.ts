@@ -8,15 +8,22 @@ import type { Refuse } from '#model/core/problem.ts';
 
 export function checkStack(service: Service, refuse: Refuse): void {
   const { aliases, fixed_addresses: fixed = {}, name, networks, stack } = service;
-  if (networks && stack === undefined) refuse('$.networks', networks, 'stack', 'connect stacks; set stack, or leave them out');
+  if (networks && stack === undefined)
+    refuse('$.networks', networks, 'stack', 'connect stacks; set stack, or leave them out');
   if (stack !== undefined && !name.startsWith(`${stack}-`))
-    refuse('$.name', name, 'stack', `must start with ${stack}-, because the service belongs to the stack ${stack}; found ${name}`);
+    refuse(
+      '$.name',
+      name,
+      'stack',
+      `must start with ${stack}-, because the service belongs to the stack ${stack}; found ${name}`,
+    );
   if (aliases && stack === undefined)
     refuse('$.aliases', aliases, 'stack', 'are for the services of the same stack; set stack, or leave them out');
   for (const [network, address] of Object.entries(fixed)) {
     const no = (why: string): void => refuse(`$.fixed_addresses.${network}`, address, 'network', why);
     if (!joinedNetworksOf(service).includes(network)) no('needs a service of a stack that joins this network');
-    else if (addressKindOf(address) !== 'unicast') no('must be an address that a container can have, such as 172.23.0.8');
+    else if (addressKindOf(address) !== 'unicast')
+      no('must be an address that a container can have, such as 172.23.0.8');
     else if (!hasEveryPort({ ...service, kind: 'service' }))
       no('needs a container with a sidecar and a network of its own, and no subsets');
   }
@@ -30,7 +37,10 @@ export function checkStackName(name: string): void {
   });
 }
 
-/** Returns the name under which the cluster keeps an environment variable of one service. No compose file can have that name. */
+/**
+ * Returns the name under which the cluster keeps an environment variable of one service. No compose file can have that
+ * name.
+ */
 export const serviceVariable = (service: string, name: string): string => `${service}:${name}`;
 
 /** Checks whether a name is one of `serviceVariable`. */

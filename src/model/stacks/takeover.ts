@@ -3,7 +3,9 @@ import type { Takeover } from '#model/core/generated.ts';
 
 export type OldContainer = Takeover['containers'][number];
 
-/** Ends the name of a container while a stack replaces it, so that the stack's container can have its `container_name`. */
+/**
+ * Ends the name of a container while a stack replaces it, so that the stack's container can have its `container_name`.
+ */
 export const takenOverSuffix = '.taken-over';
 
 /** Checks whether the controller still works on a takeover, or on the way back. */

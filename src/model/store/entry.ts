@@ -37,7 +37,9 @@ export interface InvalidRecord {
   service?: RecordByKind['service'];
 }
 
-type ValidEntry<K extends Kind> = { [P in K]: { ok: true; kind: P; ids: Record<string, string>; entry: Entry<RecordByKind[P]> } }[K];
+type ValidEntry<K extends Kind> = {
+  [P in K]: { ok: true; kind: P; ids: Record<string, string>; entry: Entry<RecordByKind[P]> };
+}[K];
 export type ParsedEntry<K extends Kind = Kind> = ValidEntry<K> | { ok: false; invalid: InvalidRecord };
 
 /** Returns the ids in a record, in the order of its key. Throws if the record does not contain all of them. */

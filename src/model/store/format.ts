@@ -1,4 +1,5 @@
-// The one format version of records, protocols, exports and the embedded store's file. See docs/adr/0012-one-format-version.md.
+// The one format version of records, protocols, exports and the embedded store's file. See
+// docs/adr/0012-one-format-version.md.
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { parseJsonObject } from '#model/core/json.ts';
 
@@ -8,13 +9,22 @@ export const formatVersion = 3;
 /** There is no migration from earlier formats. */
 const firstFormat = 3;
 
-/** Returns the oldest format that a program supports: that before its own, so that a cluster can be upgraded machine by machine. */
+/**
+ * Returns the oldest format that a program supports: that before its own, so that a cluster can be upgraded machine by
+ * machine.
+ */
 const oldestFormatOf = (own: number): number => Math.max(firstFormat, own - 1);
 
-/** The oldest format that this version understands. A meta record that a person wrote without `format` counts as having it. */
+/**
+ * The oldest format that this version understands. A meta record that a person wrote without `format` counts as having
+ * it.
+ */
 export const oldestFormat = oldestFormatOf(formatVersion);
 
-/** Returns the format that the text of a meta record names; undefined if none. Reads only that field: a newer record may be invalid here. */
+/**
+ * Returns the format that the text of a meta record names; undefined if none. Reads only that field: a newer record may
+ * be invalid here.
+ */
 export function formatIn(metaText: string): number | undefined {
   const format = parseJsonObject(metaText)?.['format'];
   return Number.isSafeInteger(format) && Number(format) >= 1 ? Number(format) : undefined;
@@ -44,7 +54,9 @@ export function adviceOnOlderFormat(format: number): string {
     : `upgrade to a release with format ${format + 1} first, and run photoncloud-ctl upgrade --finish`;
 }
 
-/** Returns the refusal to touch data of an unsupported format. `what`: such as `the export`. `where`: its key or path. */
+/**
+ * Returns the refusal to touch data of an unsupported format. `what`: such as `the export`. `where`: its key or path.
+ */
 export function formatError(code: ErrorCode, what: string, format: number, where: string): PhotonError {
   return new PhotonError(code, `${what} has format ${format}, but this program supports only format ${formatVersion}`, {
     where,

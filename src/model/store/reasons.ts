@@ -44,7 +44,8 @@ export const distrustReasons = {
   ),
   restore_unconfirmed: row(
     { backup_at: 'text' },
-    ({ backup_at: at }) => `the cluster was restored from its backup of ${at}, and is frozen until an operator confirms that`,
+    ({ backup_at: at }) =>
+      `the cluster was restored from its backup of ${at}, and is frozen until an operator confirms that`,
     'list what the backup does not know: photoncloud-ctl cluster reconnect. To stop that and continue: photoncloud-ctl cluster confirm-restore',
     'critical',
   ),
@@ -93,10 +94,15 @@ export const storeReasons = {
   ),
   uid_given: fact({}, () => 'the controller gave the cluster its uid'),
   // An agent without it.
-  waiting: row({}, () => 'nothing starts before the agent has read the store', 'check that the agent reaches the store'),
+  waiting: row(
+    {},
+    () => 'nothing starts before the agent has read the store',
+    'check that the agent reaches the store',
+  ),
   frozen: row(
     { problem: 'text' },
-    ({ problem }) => `the agent does not follow the store (${problem}); it creates, stops and removes nothing until it does`,
+    ({ problem }) =>
+      `the agent does not follow the store (${problem}); it creates, stops and removes nothing until it does`,
     'restore the store for its node: until then the agent creates, stops and removes nothing',
   ),
   store_outage: row(
@@ -105,6 +111,9 @@ export const storeReasons = {
       `the store was unreachable for more than ${after_s} s (disconnect.stop_after_s); the app starts again when the store is reachable`,
     'restore the store for its node: the agent then starts the instance again',
   ),
-  store_lost: fact({ problem: 'text' }, ({ problem }) => `the agent no longer follows the store: ${problem}; what runs continues`),
+  store_lost: fact(
+    { problem: 'text' },
+    ({ problem }) => `the agent no longer follows the store: ${problem}; what runs continues`,
+  ),
   store_back: fact({}, () => 'the agent follows the store again'),
 } as const;

@@ -1,4 +1,5 @@
-// For tests: malformed values that a manual write may leave under a key of the store. None is a valid record of any kind.
+// For tests: malformed values that a manual write may leave under a key of the store. None is a valid record of any
+// kind.
 export const garbage: Readonly<Record<string, string>> = {
   'not JSON': 'fixme later',
   nothing: '',

@@ -1,5 +1,5 @@
-// A row of the catalog whose sentence consists of random words. Guarantees: the same details give the same sentence in every process, as
-// a sentence that changes is written again.
+// A row of the catalog whose sentence consists of random words. Guarantees: the same details give the same sentence in
+// every process, as a sentence that changes is written again.
 import { sha256Hex } from '#model/core/digest.ts';
 import * as original from '#model/core/reason-row.ts';
 
@@ -28,7 +28,10 @@ function reworded<D>(sentence: (details: D) => string): (details: D) => string {
   const seed = String(sentence);
   return (details) => {
     const digest = sha256Hex(seed + JSON.stringify(details));
-    return Array.from({ length: count }, (_, at) => words[Number.parseInt(digest.slice(4 * at, 4 * at + 4), 16) % words.length]).join(' ');
+    return Array.from(
+      { length: count },
+      (_, at) => words[Number.parseInt(digest.slice(4 * at, 4 * at + 4), 16) % words.length],
+    ).join(' ');
   };
 }
 

@@ -30,7 +30,8 @@ const rewritesByPath: readonly [RegExp, Rewrite][] = [
   [/_bytes$/, (text) => scaled(/^(\d+(?:\.\d+)?) ?(?:([kmgt])i?)?b?$/i.exec(text), units)],
   [
     /_millicores$/,
-    (text) => (text.endsWith('m') ? scaled(/^(\d+)m$/.exec(text), units) : scaled(/^(\d+(?:\.\d+)?)$/.exec(text), { '': 1000 })),
+    (text) =>
+      text.endsWith('m') ? scaled(/^(\d+)m$/.exec(text), units) : scaled(/^(\d+(?:\.\d+)?)$/.exec(text), { '': 1000 }),
   ],
   [/_s$/, (text) => scaled(/^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text), seconds)],
   [/\.health\.command$/, (text) => ['/bin/sh', '-c', text]],
@@ -49,7 +50,10 @@ function volume(text: string): unknown {
   return { source, target, ...(mode?.split(',').includes('ro') && { read_only: true }) };
 }
 
-/** Returns a suggestion such as `; write 30` for a value of the wrong type, or '' if there is none. `protocol` is the service's. */
+/**
+ * Returns a suggestion such as `; write 30` for a value of the wrong type, or '' if there is none. `protocol` is the
+ * service's.
+ */
 export function suggestion(path: string, found: unknown, expected: string, protocol: string): string {
   if (typeof found === 'string' && found.length > maxSuggestedLength) return '';
   if (/^\$\.ports(\.\w+)?$/.test(path)) return portHint(found, expected, protocol);

@@ -1,4 +1,5 @@
-// Validates user input. It is separate from validate.ts, which agents and sidecars use too, because it needs the CEL library.
+// Validates user input. It is separate from validate.ts, which agents and sidecars use too, because it needs the CEL
+// library.
 import { constraintsOf, nodeIdLabel, parseConstraint } from '#model/placement/constraints.ts';
 import { expressionProblems } from '#model/placement/expressions.ts';
 import type { Service } from '#model/core/generated.ts';
@@ -20,9 +21,12 @@ function misreadExpressions(service: Service): Problem[] {
     const constraint = parseConstraint(text);
     if (constraint?.form !== 'label') return [];
     const { label, values } = constraint;
-    const namesField = label !== nodeIdLabel && /^=|\bnode\.(id|hostname|arch|system|labels|roles|capacity|devices)\b/.test(label);
+    const namesField =
+      label !== nodeIdLabel && /^=|\bnode\.(id|hostname|arch|system|labels|roles|capacity|devices)\b/.test(label);
     if (!namesField && !values.some((value) => /^["']|&&|\|\|/.test(value))) return [];
-    const advice = label.startsWith('=') ? 'write the list of an expression in brackets: in [a, b]' : `start an expression with "= "`;
+    const advice = label.startsWith('=')
+      ? 'write the list of an expression in brackets: in [a, b]'
+      : `start an expression with "= "`;
     return [
       {
         path,

@@ -15,13 +15,24 @@ export function parseEntry(clusterId: string, kv: StoredValue): ParsedEntry | un
   const { kind, ids } = parsed;
   const { key, modRevision, createRevision, lease } = kv;
   const result = parseText(kind, kv.value);
-  const problems = result.ok ? [...idProblems(clusterId, kind, ids, result.record), ...leaseProblems(kind, lease)] : result.problems;
+  const problems = result.ok
+    ? [...idProblems(clusterId, kind, ids, result.record), ...leaseProblems(kind, lease)]
+    : result.problems;
   if (!result.ok || problems.length > 0) {
     const text = kv.value.length > 200 ? `${kv.value.slice(0, 199)}…` : kv.value;
     const unsupportedFormat = kind === 'cluster' ? unsupportedFormatIn(kv.value) : undefined;
     return {
       ok: false,
-      invalid: { key, kind, ids, modRevision, createRevision, problems, text, ...(unsupportedFormat && { unsupportedFormat }) },
+      invalid: {
+        key,
+        kind,
+        ids,
+        modRevision,
+        createRevision,
+        problems,
+        text,
+        ...(unsupportedFormat && { unsupportedFormat }),
+      },
     };
   }
   const entry = { key, modRevision, createRevision, lease, record: result.record, unknown: result.unknown };
@@ -29,13 +40,21 @@ export function parseEntry(clusterId: string, kv: StoredValue): ParsedEntry | un
 }
 
 /** Returns the record in a stored value, or undefined if the value is absent, invalid, or of another kind. */
-export function parseRecord<K extends Kind>(clusterId: string, kind: K, kv: StoredValue | undefined): RecordByKind[K] | undefined {
+export function parseRecord<K extends Kind>(
+  clusterId: string,
+  kind: K,
+  kv: StoredValue | undefined,
+): RecordByKind[K] | undefined {
   const parsed = kv && parseEntry(clusterId, kv);
   return parsed?.ok && parsed.kind === kind ? (parsed.entry.record as RecordByKind[K]) : undefined;
 }
 
 /** Returns the valid records of a kind among stored values. */
-export function parseRecords<K extends Kind>(clusterId: string, kind: K, kvs: Iterable<StoredValue>): RecordByKind[K][] {
+export function parseRecords<K extends Kind>(
+  clusterId: string,
+  kind: K,
+  kvs: Iterable<StoredValue>,
+): RecordByKind[K][] {
   return [...kvs].map((kv) => parseRecord(clusterId, kind, kv)).filter((record) => record !== undefined);
 }
 
@@ -51,7 +70,12 @@ function parseText(kind: Kind, text: string): ReturnType<typeof validateRecord> 
 }
 
 /** Finds the fields of a valid record that disagree with its key. */
-export function idProblems(clusterId: string, kind: Kind, ids: Readonly<Record<string, string>>, record: AnyRecord): Problem[] {
+export function idProblems(
+  clusterId: string,
+  kind: Kind,
+  ids: Readonly<Record<string, string>>,
+  record: AnyRecord,
+): Problem[] {
   const problems: Problem[] = [];
   const disagree = (path: string, found: unknown, expected: string): void => {
     problems.push({
@@ -62,7 +86,8 @@ export function idProblems(clusterId: string, kind: Kind, ids: Readonly<Record<s
     });
   };
   const fields = record as unknown as Record<string, unknown>;
-  if (kind === 'cluster' && fields['cluster_id'] !== clusterId) disagree('$.cluster_id', fields['cluster_id'], clusterId);
+  if (kind === 'cluster' && fields['cluster_id'] !== clusterId)
+    disagree('$.cluster_id', fields['cluster_id'], clusterId);
   for (const field of new Set([...idFields(kind), ...Object.keys(ids)])) {
     const expected = ids[field] ?? '';
     if (schemaOf(kind).properties?.[field]) {
@@ -87,7 +112,14 @@ export function idProblems(clusterId: string, kind: Kind, ids: Readonly<Record<s
 /** Refuses a liveness record without a lease: it would never expire, and so proves nothing. */
 function leaseProblems(kind: Kind, lease: string): Problem[] {
   if (kind !== 'liveness' || lease !== '0') return [];
-  return [{ path: '$', found: 'no lease', rule: 'lease', message: 'has no lease, so it does not prove that its agent is alive' }];
+  return [
+    {
+      path: '$',
+      found: 'no lease',
+      rule: 'lease',
+      message: 'has no lease, so it does not prove that its agent is alive',
+    },
+  ];
 }
 
 const labelPattern = new RegExp(resolveSchema({ $ref: 'common.json#/$defs/dns_label' }).pattern ?? '');
@@ -100,6 +132,7 @@ function idPattern(field: string): RegExp {
 /** Returns the SPIFFE id that a certificate's record must have as its subject, derived from its key. */
 function spiffeIdOfKey(clusterId: string, kind: Kind, ids: Readonly<Record<string, string>>): string | undefined {
   if (kind === 'node-certificate') return `spiffe://photoncloud/${clusterId}/node/${ids['node_id']}`;
-  if (kind === 'service-certificate' || kind === 'issued-certificate') return `spiffe://photoncloud/${clusterId}/service/${ids['service']}`;
+  if (kind === 'service-certificate' || kind === 'issued-certificate')
+    return `spiffe://photoncloud/${clusterId}/service/${ids['service']}`;
   return undefined;
 }

@@ -51,7 +51,11 @@ test('isIp agrees with node:net', () => {
     { numRuns: 5000 },
   );
   assert.ok(
-    isUnspecified('0.0.0.0') && isUnspecified('::') && isUnspecified('0:0::0') && !isUnspecified('::1') && !isUnspecified('10.0.0.0'),
+    isUnspecified('0.0.0.0') &&
+      isUnspecified('::') &&
+      isUnspecified('0:0::0') &&
+      !isUnspecified('::1') &&
+      !isUnspecified('10.0.0.0'),
   );
 });
 

@@ -1,4 +1,5 @@
-// Applies the rules that JSON Schema can't express, because they concern several fields of a record. Each subject has its `rules.ts`.
+// Applies the rules that JSON Schema can't express, because they concern several fields of a record. Each subject has
+// its `rules.ts`.
 import { checkGrant } from '#model/grants/rules.ts';
 import { calledProtocolOf, hasEveryPort } from '#model/network/ports.ts';
 import { checkHealth, checkManagedOnly, checkUpdate } from '#model/apps/rules.ts';
@@ -40,7 +41,9 @@ import { checkStack } from '#model/stacks/rules.ts';
 import { resolveSchema, schemaOf } from './schema.ts';
 import { checkReplicated } from '#model/volumes/rules.ts';
 
-const routeFields = Object.keys(resolveSchema(schemaOf('service').properties?.['routes']?.items ?? {}).properties ?? {});
+const routeFields = Object.keys(
+  resolveSchema(schemaOf('service').properties?.['routes']?.items ?? {}).properties ?? {},
+);
 
 /** Returns the rules that a record breaks although its schema accepts it. */
 export function checkRules(kind: Kind, record: AnyRecord): Problem[] {
@@ -56,16 +59,27 @@ export function checkRules(kind: Kind, record: AnyRecord): Problem[] {
   else if (kind === 'container-range') checkContainerRange(record as ContainerRange, refuse);
   else if (kind === 'policy') checkPolicy(record as MTLSPolicy, refuse);
   if (kind === 'cluster') checkFloatingAddress(record as ClusterMeta, refuse);
-  if (kind === 'service' || kind === 'cluster' || kind === 'stack') checkBackup(record as Service | ClusterMeta | Stack, refuse);
+  if (kind === 'service' || kind === 'cluster' || kind === 'stack')
+    checkBackup(record as Service | ClusterMeta | Stack, refuse);
   return problems;
 }
 
 function checkService(service: Service, refuse: Refuse): void {
   if (service.name === reservedService) {
-    refuse('$.name', service.name, 'reserved', `${reservedService} is reserved for the mesh on ingress nodes; choose another name`);
+    refuse(
+      '$.name',
+      service.name,
+      'reserved',
+      `${reservedService} is reserved for the mesh on ingress nodes; choose another name`,
+    );
   }
   if (service.name === peopleCaller)
-    refuse('$.name', service.name, 'reserved', `${peopleCaller} is reserved for users in policies; choose another name`);
+    refuse(
+      '$.name',
+      service.name,
+      'reserved',
+      `${peopleCaller} is reserved for users in policies; choose another name`,
+    );
   checkStack(service, refuse);
   if (service.udp_ports && !hasEveryPort(service))
     refuse(

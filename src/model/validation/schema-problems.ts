@@ -1,4 +1,5 @@
-// Turns the errors of a schema's validator into problems with a message for the operator and the JSON path of the field.
+// Turns the errors of a schema's validator into problems with a message for the operator and the JSON path of the
+// field.
 import type { ErrorObject } from 'ajv';
 import { childPath, type Problem, show, type UnknownField } from '#model/core/problem.ts';
 import { nearest } from './did-you-mean.ts';
@@ -39,7 +40,8 @@ function foundType(value: unknown): string {
 }
 
 function range(schema: Schema): string {
-  if (schema.minimum !== undefined && schema.maximum !== undefined) return `must be between ${schema.minimum} and ${schema.maximum}`;
+  if (schema.minimum !== undefined && schema.maximum !== undefined)
+    return `must be between ${schema.minimum} and ${schema.maximum}`;
   return schema.minimum === undefined ? `must be at most ${schema.maximum}` : `must be at least ${schema.minimum}`;
 }
 
@@ -77,17 +79,26 @@ const sentences: Record<string, (error: ErrorObject, schema: Schema) => [demand:
   maxLength: (error) => [`must have at most ${error.params['limit']} characters`, String(error.data).length],
   minItems: (error) => [`must have at least ${error.params['limit']} entries`, (error.data as unknown[]).length],
   maxItems: (error) => [`must have at most ${error.params['limit']} entries`, (error.data as unknown[]).length],
-  maxProperties: (error) => [`must have at most ${error.params['limit']} entries`, Object.keys(error.data as object).length],
-  uniqueItems: (error) => [`must not list anything twice; entries ${error.params['j']} and ${error.params['i']} are equal`],
+  maxProperties: (error) => [
+    `must have at most ${error.params['limit']} entries`,
+    Object.keys(error.data as object).length,
+  ],
+  uniqueItems: (error) => [
+    `must not list anything twice; entries ${error.params['j']} and ${error.params['i']} are equal`,
+  ],
   format: (error) => [formatRule(String(error.params['format'])) ?? 'has the wrong format', show(error.data)],
   pattern: (error, schema) => [
-    patternRule(schema) ?? `must match ${schema.pattern}${schema.description ? ` (${firstSentence(schema.description)})` : ''}`,
+    patternRule(schema) ??
+      `must match ${schema.pattern}${schema.description ? ` (${firstSentence(schema.description)})` : ''}`,
     show(error.data),
   ],
 };
 
 function sentenceOf(error: ErrorObject, schema: Schema, hidesValue: boolean): string {
-  const [demand, found] = sentences[error.keyword]?.(error, schema) ?? [error.message ?? 'is not allowed', show(error.data)];
+  const [demand, found] = sentences[error.keyword]?.(error, schema) ?? [
+    error.message ?? 'is not allowed',
+    show(error.data),
+  ];
   return found === undefined || hidesValue ? demand : `${demand}; found ${found}`;
 }
 
@@ -106,10 +117,19 @@ export function schemaProblemOf(error: ErrorObject, root: unknown, { hidesValue 
     const rule = sentenceOf({ ...error, data: error.propertyName }, schema, hidesValue);
     return { path, found: show(error.propertyName), rule: 'propertyNames', message: `the name ${rule}` };
   }
-  const message = sentenceOf(error, schema, hidesValue) + (error.keyword === 'type' && !hidesValue ? hintOn(at, error, root) : '');
+  const message =
+    sentenceOf(error, schema, hidesValue) + (error.keyword === 'type' && !hidesValue ? hintOn(at, error, root) : '');
   const near =
-    error.keyword === 'enum' && typeof error.data === 'string' ? nearest(error.data, (schema.enum ?? []).map(String)) : undefined;
-  return { path: at, found: show(error.data), rule: error.keyword, message, ...(near !== undefined && { nearest: near }) };
+    error.keyword === 'enum' && typeof error.data === 'string'
+      ? nearest(error.data, (schema.enum ?? []).map(String))
+      : undefined;
+  return {
+    path: at,
+    found: show(error.data),
+    rule: error.keyword,
+    message,
+    ...(near !== undefined && { nearest: near }),
+  };
 }
 
 function hintOn(path: string, error: ErrorObject, root: unknown): string {
@@ -122,15 +142,25 @@ function missing(error: ErrorObject, at: string, schema: Schema): Problem {
   const field = schema.properties?.[name];
   const resolved = field && resolveSchema(field);
   const expected = resolved?.enum ? oneOf(resolved).replace('must be ', '') : typeName(resolved?.type ?? 'object');
-  return { path: childPath(at, name), found: 'nothing', rule: 'required', message: `is missing; it must be ${expected}` };
+  return {
+    path: childPath(at, name),
+    found: 'nothing',
+    rule: 'required',
+    message: `is missing; it must be ${expected}`,
+  };
 }
 
-/** Returns an unknown field with the one that was probably meant: a similar name beside it, or the same name elsewhere in the record. */
+/**
+ * Returns an unknown field with the one that was probably meant: a similar name beside it, or the same name elsewhere
+ * in the record.
+ */
 export function unknownFieldOf(error: ErrorObject, root: unknown, record: Schema): UnknownField {
   const name = String(error.params['additionalProperty']);
   const siblings = Object.keys(((error.parentSchema ?? {}) as Schema).properties ?? {});
   const near =
-    nearest(name, siblings) ?? findElsewhere(name, record, '') ?? (record.title === 'Service' ? fieldsByForeignName[name] : undefined);
+    nearest(name, siblings) ??
+    findElsewhere(name, record, '') ??
+    (record.title === 'Service' ? fieldsByForeignName[name] : undefined);
   return { path: childPath(pathOf(error.instancePath, root), name), ...(near !== undefined && { nearest: near }) };
 }
 

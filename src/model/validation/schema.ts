@@ -34,7 +34,10 @@ export interface Schema {
 
 const files: Readonly<Record<string, unknown>> = schemaFiles;
 
-/** The name of a kind's schema and validator: that of the schema file, with underscores because JavaScript names have no dashes. */
+/**
+ * The name of a kind's schema and validator: that of the schema file, with underscores because JavaScript names have no
+ * dashes.
+ */
 const exportNames = new Map(Object.entries(kinds).map(([kind, { schema }]) => [kind, schema.replaceAll('-', '_')]));
 
 /** Returns the schema of a kind. */
@@ -44,10 +47,15 @@ export function schemaOf(kind: Kind): Schema {
 
 const shared = common as unknown as Schema;
 
-/** Returns the schemas of all records and their shared parts, changed to allow unknown fields, which a stored record may have. */
+/**
+ * Returns the schemas of all records and their shared parts, changed to allow unknown fields, which a stored record may
+ * have.
+ */
 export function openSchemas(): (Schema & { $id: string; $schema: string })[] {
   const text = JSON.stringify([shared, ...Object.values(files)]);
-  return JSON.parse(text, (name, value: unknown) => (name === 'additionalProperties' && value === false ? undefined : value));
+  return JSON.parse(text, (name, value: unknown) =>
+    name === 'additionalProperties' && value === false ? undefined : value,
+  );
 }
 
 /** Resolves the `$ref` of a schema, if it has one. Keywords next to the `$ref` take precedence. */

@@ -3,7 +3,12 @@ import { test } from 'node:test';
 import type { Service } from '#model/core/generated.ts';
 import { withoutDefaults } from './strip-defaults.ts';
 
-const service: Service = { name: 'web', ports: { http: 80 }, protocol: 'http', run: { image: 'web:1', env: { A: '' } } };
+const service: Service = {
+  name: 'web',
+  ports: { http: 80 },
+  protocol: 'http',
+  run: { image: 'web:1', env: { A: '' } },
+};
 
 test('explicit defaults are removed', () => {
   const spelled: Service = {
@@ -12,7 +17,14 @@ test('explicit defaults are removed', () => {
     drain_s: 30,
     routes: [],
     placement: {},
-    run: { ...service.run, driver: 'docker', args: [], volumes: [], stop_timeout_s: 10, sandbox: { no_new_privileges: false } },
+    run: {
+      ...service.run,
+      driver: 'docker',
+      args: [],
+      volumes: [],
+      stop_timeout_s: 10,
+      sandbox: { no_new_privileges: false },
+    },
   };
   assert.deepEqual(withoutDefaults('service', spelled), withoutDefaults('service', service));
   assert.deepEqual(withoutDefaults('service', service), service, 'explicit values stay, an empty string too');
@@ -30,5 +42,6 @@ test('values that differ from their default stay, at any depth', () => {
 });
 
 test('an empty backup, and an empty dump in it, are changes', () => {
-  for (const backup of [{}, { dump: [] }]) assert.deepEqual(withoutDefaults('service', { ...service, backup }), { ...service, backup });
+  for (const backup of [{}, { dump: [] }])
+    assert.deepEqual(withoutDefaults('service', { ...service, backup }), { ...service, backup });
 });

@@ -21,7 +21,8 @@ function strip(given: Schema, value: unknown): unknown {
     const known = schema.properties && Object.hasOwn(schema.properties, name) ? schema.properties[name] : undefined;
     const isLiteral = literalFields.has(name);
     const bare = isLiteral ? part : strip(known ?? {}, part);
-    if (known && !isLiteral && schema.required?.includes(name) !== true && isDefault(resolveSchema(known), bare)) continue;
+    if (known && !isLiteral && schema.required?.includes(name) !== true && isDefault(resolveSchema(known), bare))
+      continue;
     kept.push([name, bare]);
   }
   return Object.fromEntries(kept);

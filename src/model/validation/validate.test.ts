@@ -75,7 +75,8 @@ for (const kind of allKinds) {
 
     test('a mistyped or out-of-range field is refused', () => {
       for (const [field, inner] of Object.entries(schema.properties ?? {})) {
-        for (const bad of invalidValues(inner)) assertAt(refused(kind, { ...example(kind), [field]: bad }), `$.${field}`);
+        for (const bad of invalidValues(inner))
+          assertAt(refused(kind, { ...example(kind), [field]: bad }), `$.${field}`);
       }
     });
 
@@ -104,10 +105,19 @@ for (const kind of allKinds) {
     test('a record is valid under its own key and invalid under another key', () => {
       const value = example(kind);
       const { ids, other } = idsFor(kind, value);
-      const kv = (key: string) => ({ key, value: JSON.stringify(value), createRevision: 3, modRevision: 4, lease: '7' });
+      const kv = (key: string) => ({
+        key,
+        value: JSON.stringify(value),
+        createRevision: 3,
+        modRevision: 4,
+        lease: '7',
+      });
       const good = parseEntry('demo', kv(keyOf('demo', kind, ...ids)));
       assert.ok(good?.ok, JSON.stringify(good));
-      assert.deepEqual([good.kind, good.entry.modRevision, good.entry.createRevision, good.entry.record], [kind, 4, 3, value]);
+      assert.deepEqual(
+        [good.kind, good.entry.modRevision, good.entry.createRevision, good.entry.record],
+        [kind, 4, 3, value],
+      );
       assert.equal(parseEntry('other', kv(keyOf('demo', kind, ...ids))), undefined);
       if (!other) return;
       const bad = parseEntry('demo', kv(keyOf('demo', kind, ...other)));
@@ -118,12 +128,19 @@ for (const kind of allKinds) {
   });
 }
 
-/** Ids of the key that an example belongs to, and of a key that it disagrees with (undefined if the record contains no id). */
+/**
+ * Ids of the key that an example belongs to, and of a key that it disagrees with (undefined if the record contains no
+ * id).
+ */
 function idsFor(kind: Kind, value: Record<string, unknown>): { ids: string[]; other: string[] | undefined } {
   const subject = typeof value['subject'] === 'string' ? value['subject'] : '';
   const last = subject.slice(subject.lastIndexOf('/') + 1) || 'x';
   const ids = idFields(kind).map((field) =>
-    typeof value[field] === 'string' ? value[field] : kind === 'issued-certificate' || kind.endsWith('certificate') ? last : 'x',
+    typeof value[field] === 'string'
+      ? value[field]
+      : kind === 'issued-certificate' || kind.endsWith('certificate')
+        ? last
+        : 'x',
   );
   if (kind === 'node-certificate') value['subject'] = `spiffe://photoncloud/demo/node/${ids[0]}`;
   const hasIds = 'subject' in value || idFields(kind).some((field) => typeof value[field] === 'string');
@@ -132,14 +149,26 @@ function idsFor(kind: Kind, value: Record<string, unknown>): { ids: string[]; ot
 
 test('cluster_id must agree with the cluster of the key', () => {
   const value = JSON.stringify({ ...example('cluster'), cluster_id: 'another' });
-  const bad = parseEntry('demo', { key: keyOf('demo', 'cluster'), value, createRevision: 1, modRevision: 1, lease: '0' });
+  const bad = parseEntry('demo', {
+    key: keyOf('demo', 'cluster'),
+    value,
+    createRevision: 1,
+    modRevision: 1,
+    lease: '0',
+  });
   assert.ok(bad && !bad.ok);
   assert.equal(bad.invalid.problems[0]?.path, '$.cluster_id');
 });
 
 test('liveness without a lease is invalid', () => {
   const value = JSON.stringify(example('liveness'));
-  const bad = parseEntry('demo', { key: keyOf('demo', 'liveness', 'x'), value, createRevision: 1, modRevision: 1, lease: '0' });
+  const bad = parseEntry('demo', {
+    key: keyOf('demo', 'liveness', 'x'),
+    value,
+    createRevision: 1,
+    modRevision: 1,
+    lease: '0',
+  });
   assert.ok(bad && !bad.ok);
   assert.deepEqual(
     bad.invalid.problems.map(({ rule }) => rule),
@@ -171,19 +200,30 @@ test('a record with extremely deep nesting is refused without a crash', () => {
   for (let depth = 0; depth < 20_000; depth++) value = [value];
   for (const kind of allKinds) refused(kind, { ...example(kind), deep: value });
   const text = `{"node_id":"x","ip":"10.0.0.1","deep":${'['.repeat(20_000)}${']'.repeat(20_000)}}`;
-  const parsed = parseEntry('demo', { key: keyOf('demo', 'node', 'x'), value: text, createRevision: 1, modRevision: 1, lease: '0' });
+  const parsed = parseEntry('demo', {
+    key: keyOf('demo', 'node', 'x'),
+    value: text,
+    createRevision: 1,
+    modRevision: 1,
+    lease: '0',
+  });
   assert.ok(parsed && !parsed.ok && parsed.invalid.problems[0]?.rule === 'too_deep');
 });
 
 test('parseKey reverses keyOf for all kinds', () => {
   const label = fc.stringMatching(/^[a-z0-9]([a-z0-9-]{0,20}[a-z0-9])?$/);
   fc.assert(
-    fc.property(fc.constantFrom(...allKinds), label, fc.array(label, { minLength: 3, maxLength: 3 }), (kind, cluster, pool) => {
-      const ids = idFields(kind).map((_, at) => pool[at] ?? 'x');
-      const parsed = parseKey(cluster, keyOf(cluster, kind, ...ids));
-      assert.equal(parsed?.kind, kind);
-      assert.deepEqual(Object.values(parsed?.ids ?? {}), ids);
-    }),
+    fc.property(
+      fc.constantFrom(...allKinds),
+      label,
+      fc.array(label, { minLength: 3, maxLength: 3 }),
+      (kind, cluster, pool) => {
+        const ids = idFields(kind).map((_, at) => pool[at] ?? 'x');
+        const parsed = parseKey(cluster, keyOf(cluster, kind, ...ids));
+        assert.equal(parsed?.kind, kind);
+        assert.deepEqual(Object.values(parsed?.ids ?? {}), ids);
+      },
+    ),
   );
 });
 
@@ -208,8 +248,16 @@ describe('a service that breaks a rule across its fields is refused', () => {
       '$.run.volumes[0].source',
     ]),
     ['a process with files', { run: { driver: 'process', command: ['/a'], files: [] } }, '$.run.files'],
-    ['a named volume at /dev', { run: { image: 'x', volumes: [{ source: 'ab', target: '/a/../dev/' }] } }, '$.run.volumes[0].target'],
-    ['a relative volume', { run: { image: 'x', volumes: [{ source: '../a', target: '/a' }] } }, '$.run.volumes[0].source'],
+    [
+      'a named volume at /dev',
+      { run: { image: 'x', volumes: [{ source: 'ab', target: '/a/../dev/' }] } },
+      '$.run.volumes[0].target',
+    ],
+    [
+      'a relative volume',
+      { run: { image: 'x', volumes: [{ source: '../a', target: '/a' }] } },
+      '$.run.volumes[0].source',
+    ],
     [
       'one target twice',
       { run: { image: 'x', volumes: [{ source: 'a', target: '/a' }], files: [{ path: '/a', content: '' }] } },
@@ -221,8 +269,16 @@ describe('a service that breaks a rule across its fields is refused', () => {
       '$.run.stop_signal',
     ],
     ['a port without a network', { mesh_mode: 'none', run: { image: 'x', network: 'none' } }, '$.run.network'],
-    ['a process with a field of containers', { run: { driver: 'process', command: ['/a'], shm_bytes: 4096 } }, '$.run.shm_bytes'],
-    ['a tmpfs in the place of /etc/hosts', { run: { image: 'x', tmpfs: [{ path: '/etc/./hosts' }] } }, '$.run.tmpfs[0].path'],
+    [
+      'a process with a field of containers',
+      { run: { driver: 'process', command: ['/a'], shm_bytes: 4096 } },
+      '$.run.shm_bytes',
+    ],
+    [
+      'a tmpfs in the place of /etc/hosts',
+      { run: { image: 'x', tmpfs: [{ path: '/etc/./hosts' }] } },
+      '$.run.tmpfs[0].path',
+    ],
     [
       'one target in two spellings',
       { run: { image: 'x', volumes: [{ source: 'a', target: '/a//b' }], tmpfs: [{ path: '/a/b' }] } },
@@ -238,7 +294,11 @@ describe('a service that breaks a rule across its fields is refused', () => {
       { run: { image: 'x', sysctls: { 'vm.max_map_count': '262144' } } },
       '$.run.sysctls["vm.max_map_count"]',
     ],
-    ['a label of the agent', { run: { image: 'x', labels: { 'photoncloud.node': 'x' } } }, '$.run.labels["photoncloud.node"]'],
+    [
+      'a label of the agent',
+      { run: { image: 'x', labels: { 'photoncloud.node': 'x' } } },
+      '$.run.labels["photoncloud.node"]',
+    ],
     [
       'one limit twice',
       {
@@ -262,7 +322,11 @@ describe('a service that breaks a rule across its fields is refused', () => {
         ['a path that leaves its directory', { target: 'a/../../b' }, 'target'],
         ['the path of a volume', { target: '/data' }, 'target'],
         ['the path of another one', { target: '/run/secrets/first' }, 'target'],
-        ["a variable of the agent's", { variables: { PHOTONCLOUD_NODE: '0'.repeat(16) } }, 'variables.PHOTONCLOUD_NODE'],
+        [
+          "a variable of the agent's",
+          { variables: { PHOTONCLOUD_NODE: '0'.repeat(16) } },
+          'variables.PHOTONCLOUD_NODE',
+        ],
         ['variables that change in place', { variables: {}, on_change: 'none' }, 'on_change'],
         ['a path below another one', { target: 'first/b' }, 'target'],
         ['a path of the runtime', { target: '/proc/self/attr' }, 'target'],
@@ -308,7 +372,11 @@ describe('a service that breaks a rule across its fields is refused', () => {
     ['a service after itself', { after: ['b', 'a'] }, '$.after[1]'],
     ['a rollout that can not replace any instance', { update: { max_surge: 0, max_unavailable: 0 } }, '$.update'],
     ['start-first without surge', { update: { order: 'start-first', max_surge: 0 } }, '$.update.max_surge'],
-    ['stop-first with none unavailable', { update: { order: 'stop-first', max_unavailable: 0 } }, '$.update.max_unavailable'],
+    [
+      'stop-first with none unavailable',
+      { update: { order: 'stop-first', max_unavailable: 0 } },
+      '$.update.max_unavailable',
+    ],
     [
       'a fixed port with none unavailable',
       { run: { image: 'x', host_port: 1 }, update: { max_unavailable: 0 } },
@@ -319,14 +387,30 @@ describe('a service that breaks a rule across its fields is refused', () => {
     ['a relative probe path', { health: { path: 'healthz' } }, '$.health.path'],
     ['a check by command without a command', { health: { type: 'command' } }, '$.health.command'],
     ['a command for a probe', { health: { type: 'tcp', command: ['/a'] } }, '$.health.command'],
-    ['a check by command that passes twice', { health: { command: ['/a'], healthy_after: 2 } }, '$.health.healthy_after'],
-    ['a check in a process', { run: { driver: 'process', command: ['/a'] }, health: { type: 'image' } }, '$.health.type'],
+    [
+      'a check by command that passes twice',
+      { health: { command: ['/a'], healthy_after: 2 } },
+      '$.health.healthy_after',
+    ],
+    [
+      'a check in a process',
+      { run: { driver: 'process', command: ['/a'] }, health: { type: 'image' } },
+      '$.health.type',
+    ],
     ['tls secret without its secret', { routes: [{ host: 'a.org', tls: 'secret' }] }, '$.routes[0].tls'],
     ['a wildcard with tls acme', { routes: [{ host: '*.a.org', tls: 'acme' }] }, '$.routes[0].tls'],
     ['an address with a certificate', { routes: [{ host: '10.0.0.1', tls: 'acme' }] }, '$.routes[0].tls'],
-    ['a host with two values of tls', { routes: [{ host: 'a.org' }, { host: 'a.org', path: '/b', tls: 'off' }] }, '$.routes[1].tls'],
+    [
+      'a host with two values of tls',
+      { routes: [{ host: 'a.org' }, { host: 'a.org', path: '/b', tls: 'off' }] },
+      '$.routes[1].tls',
+    ],
     ['a public route to tcp', { protocol: 'tcp', ports: { tcp: 1 }, routes: [{ host: 'a' }] }, '$.routes'],
-    ['a public route to an extra port with tcp', { extra_ports: [{ port: 9 }], routes: [{ host: 'a', port: 9 }] }, '$.routes[0].port'],
+    [
+      'a public route to an extra port with tcp',
+      { extra_ports: [{ port: 9 }], routes: [{ host: 'a', port: 9 }] },
+      '$.routes[0].port',
+    ],
     ['a public route to a missing port', { routes: [{ host: 'a', port: 9 }] }, '$.routes[0].port'],
     ['one route twice', { routes: [{ host: 'a' }, { host: 'a', path: '/' }] }, '$.routes[1]'],
     ['one upstream twice', { upstreams: [{ service: 'b' }, { service: 'b' }] }, '$.upstreams[1]'],
@@ -368,9 +452,20 @@ describe('a service that breaks a rule across its fields is refused', () => {
     { update: { max_surge: 0 } },
     { run: { driver: 'process', command: ['/a'], env_file: '/e', host_port: 5, env: { PORT: '5' } } },
     { run: { image: 'x', env: { PORT: '81' } } },
-    { protocol: 'tcp', ports: { tcp: 1 }, extra_ports: [{ port: 9, protocol: 'http' }], routes: [{ host: 'a', port: 9 }] },
+    {
+      protocol: 'tcp',
+      ports: { tcp: 1 },
+      extra_ports: [{ port: 9, protocol: 'http' }],
+      routes: [{ host: 'a', port: 9 }],
+    },
     { extra_ports: [{ port: 9 }], upstreams: [{ service: 'b' }, { service: 'b', port: 9 }] },
-    { run: { image: 'x', extra_hosts: { 'host.docker.internal': 'host-gateway', six: '::1' }, sysctls: { 'net.core.somaxconn': '1024' } } },
+    {
+      run: {
+        image: 'x',
+        extra_hosts: { 'host.docker.internal': 'host-gateway', six: '::1' },
+        sysctls: { 'net.core.somaxconn': '1024' },
+      },
+    },
     {
       run: {
         image: 'x',
@@ -397,7 +492,11 @@ test('a value that prevents every start is refused in input, with the field and 
     [container({ env: { A: 'a\0b' } }), '$.run.env.A', /null byte/],
     [container({ args: ['a', '\0'] }), '$.run.args[1]', /null byte/],
     [{ run: { driver: 'process', command: ['/bin/a\0'] } }, '$.run.command[0]', /null byte/],
-    [container({ env: { A: '\u{1f600}'.repeat(32_768) } }), '$.run.env.A', /has 131074 bytes with its name; .* at most 131071$/],
+    [
+      container({ env: { A: '\u{1f600}'.repeat(32_768) } }),
+      '$.run.env.A',
+      /has 131074 bytes with its name; .* at most 131071$/,
+    ],
     [container({ args: ['\u{1f600}'.repeat(32_768)] }), '$.run.args[0]', /has 131072 bytes; .* at most 131071$/],
     [container({ env: variables(40, 30_000) }), '$.run', /most of them in \$\.run\.env; at most 1048576/],
     [container({ env: variables(100, 30_000) }), '$', /at most 1468006 bytes .*; most of it is \$\.run\.env$/],
@@ -408,12 +507,28 @@ test('a value that prevents every start is refused in input, with the field and 
     [container({ sandbox: { cap_add: ['CAP_CHOWN'] } }), '$.run.sandbox.cap_add[0]', /Linux capability/],
     [container({ privileged: true, sandbox: { strict: true } }), '$.run.privileged', /sandbox.strict drops/],
     [container({ network: 'host', ipv6: true }), '$.run.ipv6', /leave it out/],
-    [container({ network: 'host', sysctls: { 'net.core.somaxconn': '9' } }), '$.run.sysctls["net.core.somaxconn"]', /whole machine/],
+    [
+      container({ network: 'host', sysctls: { 'net.core.somaxconn': '9' } }),
+      '$.run.sysctls["net.core.somaxconn"]',
+      /whole machine/,
+    ],
     [container({ network: 'host', host_port: 9 }), '$.run.host_port', /or absent/],
-    [{ ...container({ network: 'host' }), extra_ports: [{ port: 9, host_port: 10 }] }, '$.extra_ports[0].host_port', /must be 9/],
+    [
+      { ...container({ network: 'host' }), extra_ports: [{ port: 9, host_port: 10 }] },
+      '$.extra_ports[0].host_port',
+      /must be 9/,
+    ],
     [container({ extra_hosts: { db: '10.0.0.256' } }), '$.run.extra_hosts.db', /IP address or host-gateway/],
-    [container({ ulimits: [{ name: 'nofile', soft: 2, hard: 1 }] }), '$.run.ulimits[0].soft', /not be above hard \(1\)/],
-    [{ resources: { memory_bytes: 5_000_000 } }, '$.resources.memory_bytes', /at least 6 MiB for a container; found 4.8 MiB/],
+    [
+      container({ ulimits: [{ name: 'nofile', soft: 2, hard: 1 }] }),
+      '$.run.ulimits[0].soft',
+      /not be above hard \(1\)/,
+    ],
+    [
+      { resources: { memory_bytes: 5_000_000 } },
+      '$.resources.memory_bytes',
+      /at least 6 MiB for a container; found 4.8 MiB/,
+    ],
     [{ health: { path: '/a b' } }, '$.health.path', /as in a URL/],
     [{ health: { command: ['CMD-SHELL', 'a'] } }, '$.health.command[0]', /without CMD-SHELL; .*-c, SCRIPT/],
     [{ health: { command: ['/a', '\0'] } }, '$.health.command[1]', /null byte/],
@@ -431,7 +546,15 @@ test('a value that prevents every start is refused in input, with the field and 
     if (path !== '$') assert.ok(validateRecord('service', { ...service, ...part }, { unknownFields: 'keep' }).ok, path);
   }
   const digest = `sha256:${'a'.repeat(64)}`;
-  for (const image of ['x', 'example/app', 'registry:5000/a/b_c:V1.2-x', `a.example/b@${digest}`, `app:1@${digest}`, digest, '[::1]:80/a'])
+  for (const image of [
+    'x',
+    'example/app',
+    'registry:5000/a/b_c:V1.2-x',
+    `a.example/b@${digest}`,
+    `app:1@${digest}`,
+    digest,
+    '[::1]:80/a',
+  ])
     assert.ok(validateRecord('service', { ...service, run: { image } }, { unknownFields: 'refuse' }).ok, image);
   const shared = { ...container({ volumes: [{ ...data, read_only: true }] }), update: { order: 'start-first' } };
   assert.ok(validateRecord('service', { ...service, ...shared }, { unknownFields: 'refuse' }).ok);
@@ -500,7 +623,12 @@ test('fields that need an app run by the agent are refused for an unmanaged serv
 });
 
 test('a service without ports has no field that needs a port; with a protocol or without run it needs one', () => {
-  const worker: Service = { name: 'sender', ports: {}, protocol: 'tcp', run: { image: 'sender:1', env: { PORT: '5432' } } };
+  const worker: Service = {
+    name: 'sender',
+    ports: {},
+    protocol: 'tcp',
+    run: { image: 'sender:1', env: { PORT: '5432' } },
+  };
   const pathsOf = (change: object): string[] => {
     const result = validateRecord('service', { ...worker, ...change }, { unknownFields: 'refuse' });
     return result.ok ? [] : result.problems.map(({ path }) => path);
@@ -554,11 +682,15 @@ test('an unknown field that exists elsewhere in the record is refused with the r
 test('defaults in code equal the defaults of the schemas', () => {
   const defaultsIn = (schema: Schema | undefined): Record<string, unknown> => {
     const properties = Object.entries((schema && resolveSchema(schema).properties) ?? {});
-    return Object.fromEntries(properties.flatMap(([name, inner]) => (inner.default === undefined ? [] : [[name, inner.default]])));
+    return Object.fromEntries(
+      properties.flatMap(([name, inner]) => (inner.default === undefined ? [] : [[name, inner.default]])),
+    );
   };
   const properties = schemaOf('service').properties ?? {};
   const subset = (actual: object, expected: Record<string, unknown>): void => {
-    const picked = Object.fromEntries(Object.keys(expected).map((name) => [name, (actual as Record<string, unknown>)[name]]));
+    const picked = Object.fromEntries(
+      Object.keys(expected).map((name) => [name, (actual as Record<string, unknown>)[name]]),
+    );
     assert.ok(Object.keys(expected).length > 0);
     assert.deepEqual(picked, expected);
   };
@@ -582,5 +714,7 @@ test('a port that is published on a multicast address is refused, also in a stor
 
 test('more than one retry is refused', () => {
   const result = validateRecord('service', { ...service, traffic: { retries: 2 } }, { unknownFields: 'keep' });
-  assert.deepEqual(result.ok ? [] : result.problems.map(({ path, rule }) => [path, rule]), [['$.traffic.retries', 'maximum']]);
+  assert.deepEqual(result.ok ? [] : result.problems.map(({ path, rule }) => [path, rule]), [
+    ['$.traffic.retries', 'maximum'],
+  ]);
 });

@@ -1,5 +1,7 @@
-// Validates records: the schema, then rules across fields, then values that can't work. All input and stored records pass through here.
-// Guarantees: never throws for a JSON value; never changes the value; reports at most `maxProblems` problems, all in one pass.
+// Validates records: the schema, then rules across fields, then values that can't work. All input and stored records
+// pass through here.
+// Guarantees: never throws for a JSON value; never changes the value; reports at most `maxProblems` problems, all in
+// one pass.
 import { canonicalJson } from '#model/core/digest.ts';
 import { specIdOf } from '#model/apps/revision.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
@@ -27,14 +29,19 @@ export interface ValidateOptions {
 export type Validated<R> = { ok: true; record: R; unknown: UnknownField[] } | { ok: false; problems: Problem[] };
 
 /** Returns the value as a record of its kind, or its problems. */
-export function validateRecord<K extends Kind>(kind: K, value: unknown, options: ValidateOptions): Validated<RecordByKind[K]> {
+export function validateRecord<K extends Kind>(
+  kind: K,
+  value: unknown,
+  options: ValidateOptions,
+): Validated<RecordByKind[K]> {
   const tooLarge = checkSize(value, options.bytes);
   if (tooLarge) return { ok: false, problems: [tooLarge] };
   const { faults, unknown: errors } = checkSchema(kind, value);
   const unknown = errors.slice(0, maxProblems).map((error) => unknownFieldOf(error, value, schemaOf(kind)));
   const problems = faults.slice(0, maxProblems).flatMap((error) => schemaProblemOf(error, value) ?? []);
   if (unknown.length > 0 && options.bytes !== undefined && sizeOf(value) === undefined) problems.push(tooDeep);
-  if (options.unknownFields === 'refuse') problems.push(...unknown.map((field) => unknownFieldProblem(field, kinds[kind].title)));
+  if (options.unknownFields === 'refuse')
+    problems.push(...unknown.map((field) => unknownFieldProblem(field, kinds[kind].title)));
   if (faults.length === 0) {
     problems.push(...checkRules(kind, value as AnyRecord));
     if (options.unknownFields === 'refuse' && kind === 'service') problems.push(...checkStartable(value as Service));
@@ -75,7 +82,9 @@ export function encodeRecord(record: AnyRecord): string {
   return canonicalJson('managed' in record && 'spec_id' in record ? storedAssignment(record) : record);
 }
 
-/** Returns an assignment as it is stored: without `run` if its run spec has the same one, and else without `spec_id`. */
+/**
+ * Returns an assignment as it is stored: without `run` if its run spec has the same one, and else without `spec_id`.
+ */
 function storedAssignment(assignment: Assignment): Assignment {
   const { run, spec_id: id, ...rest } = assignment;
   if (!run) return assignment;

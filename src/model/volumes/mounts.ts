@@ -1,7 +1,10 @@
 // Sorts the volumes of a run spec: which have data, which belong to one slot, and which services can share.
 import type * as t from '#model/core/generated.ts';
 
-/** Returns the writable local volumes. Only one instance of a slot at a time may use one, and its data stays on one node. */
+/**
+ * Returns the writable local volumes. Only one instance of a slot at a time may use one, and its data stays on one
+ * node.
+ */
 export function dataVolumes(run: Pick<t.Run, 'volumes'> | undefined): NonNullable<t.Run['volumes']> {
   return (run?.volumes ?? []).filter((volume) => !volume.read_only && volume.local !== false);
 }
@@ -12,7 +15,9 @@ export function hasCommonVolume(run: Pick<t.Run, 'volumes'> | undefined): boolea
 }
 
 /** Returns the volume whose data the instances replicate themselves. */
-export function replicatedVolumeOf(run: Pick<t.Run, 'volumes'> | undefined): NonNullable<t.Run['volumes']>[number] | undefined {
+export function replicatedVolumeOf(
+  run: Pick<t.Run, 'volumes'> | undefined,
+): NonNullable<t.Run['volumes']>[number] | undefined {
   return run?.volumes?.find(({ replicated }) => replicated);
 }
 
@@ -27,10 +32,16 @@ export function volumeOfSlot(source: string, slot = 0): string {
 /** Returns a run spec whose volumes have the names that this slot uses. */
 export function runOfSlot<R extends Pick<t.Run, 'volumes'> | undefined>(run: R, slot = 0): R {
   if (slot === 0 || !run?.volumes) return run;
-  return { ...run, volumes: run.volumes.map((one) => (one.per_slot ? { ...one, source: volumeOfSlot(one.source, slot) } : one)) };
+  return {
+    ...run,
+    volumes: run.volumes.map((one) => (one.per_slot ? { ...one, source: volumeOfSlot(one.source, slot) } : one)),
+  };
 }
 
-/** Checks whether a directory or socket is specific to each machine. Exceptions: disks in /run/media, and trial projects in /tmp. */
+/**
+ * Checks whether a directory or socket is specific to each machine. Exceptions: disks in /run/media, and trial projects
+ * in /tmp.
+ */
 export function isMachineFile(source: string): boolean {
   return /^\/((dev|proc|run(?!\/media(\/|$))|sys|tmp(?!\/[^.])|var\/run)(\/|$)|$)|\.sock$/.test(source);
 }
@@ -41,7 +52,10 @@ export function shareableVolumes(run: Pick<t.Run, 'volumes'> | undefined): strin
   return [...new Set(local.map(({ source }) => source))];
 }
 
-/** Returns the volumes on the node itself: all but shared paths. Without a volume driver, the engine creates named volumes on the node. */
+/**
+ * Returns the volumes on the node itself: all but shared paths. Without a volume driver, the engine creates named
+ * volumes on the node.
+ */
 export function mountedVolumes(run: Pick<t.Run, 'volumes'> | undefined): string[] {
   const here = (run?.volumes ?? []).filter(({ local, source }) => local !== false || !source.startsWith('/'));
   return [...new Set(here.map(({ source }) => source))];

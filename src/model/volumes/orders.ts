@@ -20,7 +20,10 @@ export function imagesOfOrder({ app, images = [] }: VolumeOrder): OrderImage[] {
 export const markStates = ['incoming', 'leaving', 'outdated'] as const;
 export type MarkState = (typeof markStates)[number];
 
-/** Checks whether a volume or directory is the temporary one of a backup or a restore. No service can use a name with this ending. */
+/**
+ * Checks whether a volume or directory is the temporary one of a backup or a restore. No service can use a name with
+ * this ending.
+ */
 export function isScratchName(source: string): boolean {
   return /(^|\/\.)photoncloud-scratch-[0-9a-f]{16}\.slot-0$/.test(source);
 }

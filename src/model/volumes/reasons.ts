@@ -34,7 +34,8 @@ export const volumeReasons = {
   ),
   data_unreported: row(
     { nodes: 'texts', volume: 'text' },
-    ({ nodes }) => `nodes may have its data, as they have not reported their volumes since the store was restored: ${nodes.join(', ')}`,
+    ({ nodes }) =>
+      `nodes may have its data, as they have not reported their volumes since the store was restored: ${nodes.join(', ')}`,
     (_, { volume }) =>
       `start the agents of these nodes, or delete the nodes; if an agent runs, its node has too many volumes to report: delete unused ones there; or name the node with the data: photoncloud-ctl volume bind ${volume} NODE`,
   ),
@@ -45,7 +46,10 @@ export const volumeReasons = {
     (_, { slots, volume }) =>
       `let the machine join again; or make sure that it is off, and restore a backup: ${restoreCommand(volume)} --machine-is-off; or start empty: ${releaseVolumeCommand(...slots)}`,
   ),
-  /** `problem`: why `recover` starts no restore. `archived_at`: the last time in an archive of WAL, if that is later than the backup. */
+  /**
+   * `problem`: why `recover` starts no restore. `archived_at`: the last time in an archive of WAL, if that is later
+   * than the backup.
+   */
   data_on_failed_node: row(
     { volume: 'text', node: 'text', backup_at: 'text?', archived_at: 'text?', problem: 'text?' },
     ({ archived_at: archivedAt, backup_at: at, node, problem, volume }) => {
@@ -77,7 +81,8 @@ export const volumeReasons = {
   ),
   no_spare_member: row(
     { ready: 'number', members: 'number' },
-    ({ ready, members }) => `only ${ready} of its ${members} members are ready, so it would not survive the loss of another one`,
+    ({ ready, members }) =>
+      `only ${ready} of its ${members} members are ready, so it would not survive the loss of another one`,
     ({ service }) => `bring back or repair the other members; for their state: photoncloud-ctl why ${service}`,
   ),
   dump_member_absent: row(
@@ -102,7 +107,8 @@ export const volumeReasons = {
   two_primaries: row(
     { instances: 'texts' },
     ({ instances }) => `${instances.join(' and ')} are each a primary, so their data may diverge`,
-    ({ service }) => `stop the consumers of ${service}, and find the instance with the right data: photoncloud-ctl logs ${service}`,
+    ({ service }) =>
+      `stop the consumers of ${service}, and find the instance with the right data: photoncloud-ctl logs ${service}`,
     'critical',
   ),
   health_warning: row(
@@ -140,7 +146,8 @@ export const volumeReasons = {
   cloning: row(
     { volume: 'text', name: 'text', to: 'text', phase: 'text', problem: 'text?' },
     ({ name, phase, problem, to, volume }) => {
-      const verb = phase === 'done' ? 'copied' : phase === 'failed' || phase === 'cancelled' ? 'could not copy' : 'copying';
+      const verb =
+        phase === 'done' ? 'copied' : phase === 'failed' || phase === 'cancelled' ? 'could not copy' : 'copying';
       return `${verb} ${volume} on ${to} into the volume ${name}${problem === undefined ? '' : `: ${problem}`}`;
     },
     'if it has failed, remove the cause, and run the command again',
@@ -152,7 +159,11 @@ export const volumeReasons = {
     'free disk space on the node: docker system df shows what Docker uses. The agent removes unused images by itself, but only those that it has pulled',
   ),
   disk_full: failure('free disk space on the node'),
-  no_space: row({ path: 'text' }, ({ path }) => `the disk with ${path} has no free space or inodes`, 'free disk space on the node'),
+  no_space: row(
+    { path: 'text' },
+    ({ path }) => `the disk with ${path} has no free space or inodes`,
+    'free disk space on the node',
+  ),
   disk_read_only: row(
     { path: 'text' },
     ({ path }) => `the disk with ${path} is read-only`,

@@ -31,10 +31,20 @@ export function checkVolumes(run: Run, refuse: Refuse): void {
     // Otherwise a deployer could prepare the volume that a later deployment of an operator will use.
     const [, hash] = /^[^/]*\.sha-([0-9a-f]{32})$/.exec(volume.source) ?? [];
     if (hash !== undefined && !(volume.read_only && volume.content?.startsWith(hash)))
-      refuse(`$.run.volumes[${at}].source`, volume.source, 'content', 'is named after its content, so it needs that content and read_only');
+      refuse(
+        `$.run.volumes[${at}].source`,
+        volume.source,
+        'content',
+        'is named after its content, so it needs that content and read_only',
+      );
     // A grant reserves the volumes of all slots by one name.
     if (!volume.source.startsWith('/') && slotSuffix.test(volume.source))
-      refuse(`$.run.volumes[${at}].source`, volume.source, 'slot', 'must not end in .slot-N: such volumes belong to one slot');
+      refuse(
+        `$.run.volumes[${at}].source`,
+        volume.source,
+        'slot',
+        'must not end in .slot-N: such volumes belong to one slot',
+      );
     if (/^(\/.*|[a-zA-Z0-9][a-zA-Z0-9_.-]*)$/s.test(volume.source)) continue;
     refuse(
       `$.run.volumes[${at}].source`,
@@ -52,7 +62,8 @@ export function checkReplicated({ kind, recover, run, subsets }: Service, refuse
   const needs = {
     'per_slot, and a volume that is local and writable': volume.per_slot && dataVolumes(run).includes(volume),
     'subsets, of which the first has the primary': subsets,
-    'a service without other data, as a slot may start empty': dataVolumes(run).length === 1 && run?.image_volumes === undefined,
+    'a service without other data, as a slot may start empty':
+      dataVolumes(run).length === 1 && run?.image_volumes === undefined,
     'a service without recover, which would replace newer data by a backup': !recover,
   };
   const [lack] = Object.entries(needs).find(([, holds]) => !holds) ?? [];

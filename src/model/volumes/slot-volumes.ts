@@ -1,5 +1,6 @@
 // The names of volumes that have none in a compose file, or that an image declares: `PREFIX.at.PATH_HASH`.
-// Guarantees: a path has the same name in each revision. The name shows its prefix, so that a grant can reserve all volumes of an image.
+// Guarantees: a path has the same name in each revision. The name shows its prefix, so that a grant can reserve all
+// volumes of an image.
 import { slotSuffix } from './mounts.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Run } from '#model/core/generated.ts';
@@ -27,10 +28,17 @@ export function outdatedName(source: string, nowMs: number): string {
 }
 
 /** Checks whether a volume belongs to the `image_volumes` of a slot. */
-export function isImageVolume(name: string, { run, slot = 0 }: { run?: Pick<Run, 'image_volumes'> | undefined; slot?: number }): boolean {
+export function isImageVolume(
+  name: string,
+  { run, slot = 0 }: { run?: Pick<Run, 'image_volumes'> | undefined; slot?: number },
+): boolean {
   const prefix = run?.image_volumes;
   if (outdatedSuffix.test(name)) return false;
-  return prefix !== undefined && volumePrefixOf(name) === prefix && (slotSuffix.exec(name)?.[0] ?? '.slot-0') === `.slot-${slot}`;
+  return (
+    prefix !== undefined &&
+    volumePrefixOf(name) === prefix &&
+    (slotSuffix.exec(name)?.[0] ?? '.slot-0') === `.slot-${slot}`
+  );
 }
 
 /** Returns the paths that an image declares, and at which nothing is mounted. */

@@ -5,7 +5,13 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { type Fault, isWitnessRecord, type StoredChain, verifyChain, witnessedDigests } from '#plan/access/audit/chain.ts';
+import {
+  type Fault,
+  isWitnessRecord,
+  type StoredChain,
+  verifyChain,
+  witnessedDigests,
+} from '#plan/access/audit/chain.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { parseTime } from '#ops/core/time-options.ts';
 import { checkExists, type Found, listKind, printable } from '#ops/store/read.ts';
@@ -23,8 +29,8 @@ export interface AuditFilter {
 }
 
 /**
- * Returns the documents of the records of all chains, oldest first; invalid records come before all others. Throws `invalid_argument` for a
- * malformed filter, or if the cluster does not exist.
+ * Returns the documents of the records of all chains, oldest first; invalid records come before all others. Throws
+ * `invalid_argument` for a malformed filter, or if the cluster does not exist.
  * @role viewer for stacks
  */
 export async function listAudit(context: OpContext, filter: AuditFilter): Promise<Record<string, unknown>[]> {
@@ -33,7 +39,8 @@ export async function listAudit(context: OpContext, filter: AuditFilter): Promis
     throw new PhotonError('invalid_argument', `${limit} is not a valid limit`, { expected: 'a whole number from 1' });
   const sinceMs = since === undefined ? undefined : parseTime(since, context.clock.now());
   const any = [since, actor, subject, action].every((requested) => requested === undefined);
-  const atMs = (found: Found<'audit-record'>): number => parseTimestamp(recordIn(found)?.at ?? '') ?? Number.NEGATIVE_INFINITY;
+  const atMs = (found: Found<'audit-record'>): number =>
+    parseTimestamp(recordIn(found)?.at ?? '') ?? Number.NEGATIVE_INFINITY;
   const matches = (found: Found<'audit-record'>): boolean => {
     const record = recordIn(found);
     if (!record) return any;
@@ -48,7 +55,10 @@ export async function listAudit(context: OpContext, filter: AuditFilter): Promis
   return (limit === undefined ? found : found.slice(-limit)).map(printable);
 }
 
-/** Whether `requested` is a whole segment of the name: `node-1` matches `spiffe://photoncloud/demo/node/node-1`, but not `node/node-10`. */
+/**
+ * Whether `requested` is a whole segment of the name: `node-1` matches `spiffe://photoncloud/demo/node/node-1`, but not
+ * `node/node-10`.
+ */
 function names(text: string, requested: string | undefined): boolean {
   return requested === undefined || `/${text}/`.includes(`/${requested}/`);
 }
@@ -64,7 +74,9 @@ const meanings: Record<Fault, string> = {
   restarted: 'the writer found the end of its chain missing, forged or reset, so earlier records are not proven',
 };
 
-/** A fault of a chain. `first` and `last` number the affected records; both are absent if the whole chain is affected. */
+/**
+ * A fault of a chain. `first` and `last` number the affected records; both are absent if the whole chain is affected.
+ */
 export interface AuditFault {
   writer: string;
   /** The writer's name; empty if the end of its chain is missing. */
@@ -84,7 +96,8 @@ export interface AuditVerification {
 }
 
 /**
- * Checks that no record of any chain was removed, changed or reordered. Throws `invalid_argument` if the cluster does not exist.
+ * Checks that no record of any chain was removed, changed or reordered. Throws `invalid_argument` if the cluster does
+ * not exist.
  * @role viewer
  */
 export async function verifyAudit(context: OpContext): Promise<AuditVerification> {
@@ -117,7 +130,8 @@ async function readChains({ store, clusterId }: OpContext): Promise<StoredChain[
   const idsOf = (parsed: ParsedEntry): Record<string, string> => (parsed.ok ? parsed.ids : parsed.invalid.ids);
   for (const kv of heads.kvs) {
     const parsed = parseEntry(clusterId, kv);
-    if (parsed) chainOf(idsOf(parsed)['writer'] ?? '').head = parsed.ok ? (parsed.entry.record as AuditHead) : undefined;
+    if (parsed)
+      chainOf(idsOf(parsed)['writer'] ?? '').head = parsed.ok ? (parsed.entry.record as AuditHead) : undefined;
   }
   const witnesses: AuditRecord[] = [];
   for (const kv of kvs) {
@@ -130,5 +144,9 @@ async function readChains({ store, clusterId }: OpContext): Promise<StoredChain[
   }
   const witnessed = witnessedDigests(witnesses);
   for (const writer of witnessed.keys()) chainOf(writer);
-  return [...chains].map(([writer, chain]) => ({ writer, ...chain, witnessed: witnessed.get(writer) ?? new Map<number, string>() }));
+  return [...chains].map(([writer, chain]) => ({
+    writer,
+    ...chain,
+    witnessed: witnessed.get(writer) ?? new Map<number, string>(),
+  }));
 }

@@ -10,7 +10,10 @@ import type { OpContext } from '#ops/core/context.ts';
 import { checkExists } from '#ops/store/read.ts';
 import { testWrite } from '#ops/store/write-access.ts';
 
-/** Returns the caller's name in the audit log, and roles. With direct access, the role is what the store allows. @role viewer for stacks */
+/**
+ * Returns the caller's name in the audit log, and roles. With direct access, the role is what the store allows.
+ * @role viewer for stacks
+ */
 export async function whoAmI(context: OpContext): Promise<Person> {
   return context.person ?? { name: context.operator, roles: [{ role: await roleInStore(context) }] };
 }
@@ -37,17 +40,27 @@ export interface CanIInput {
 }
 
 /**
- * Returns whether the caller's roles allow an operation. What it writes can still be refused. Throws `invalid_argument` for an unknown one.
+ * Returns whether the caller's roles allow an operation. What it writes can still be refused. Throws `invalid_argument`
+ * for an unknown one.
  * @role viewer for stacks
  */
-export async function canI(context: OpContext, { operation, stack }: CanIInput): Promise<{ allowed: boolean; reason?: string }> {
+export async function canI(
+  context: OpContext,
+  { operation, stack }: CanIInput,
+): Promise<{ allowed: boolean; reason?: string }> {
   const rule = ownField(operationRules, operationName(operation)) as OperationRule | undefined;
   if (!rule) {
-    const known = Object.keys(operationRules).map((one) => one.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`));
+    const known = Object.keys(operationRules).map((one) =>
+      one.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`),
+    );
     const near = nearest(operation, known);
-    throw new PhotonError('invalid_argument', `${JSON.stringify(operation)} is not an operation${near ? `; did you mean ${near}?` : ''}`, {
-      ...(near === undefined && { expected: `one of ${known.sort().join(', ')}` }),
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `${JSON.stringify(operation)} is not an operation${near ? `; did you mean ${near}?` : ''}`,
+      {
+        ...(near === undefined && { expected: `one of ${known.sort().join(', ')}` }),
+      },
+    );
   }
   const reason = whyForbidden(await whoAmI(context), { type: 'operation', rule, stack });
   return reason === undefined ? { allowed: true } : { allowed: false, reason };

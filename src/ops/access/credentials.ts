@@ -1,5 +1,6 @@
 // Creates, lists and ends API tokens, sessions, login links and passkeys.
-// Guarantees: a person sees and ends only the own ones, and an operator of the cluster those without more roles. No result has a hash.
+// Guarantees: a person sees and ends only the own ones, and an operator of the cluster those without more roles. No
+// result has a hash.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Credential } from '#model/core/generated.ts';
 import type { PersonRole, RoleBinding } from '#plan/access/person.ts';
@@ -58,8 +59,9 @@ export interface NewPipelineToken extends NewToken {
 }
 
 /**
- * Creates the token of a pipeline, which acts as `pipeline/NAME`. Only this result has the secret. The token outlives its creator's login,
- * so it needs an operator. If the token of a pipeline creates it, it ends with that one. Throws `invalid_argument`, `api_denied`, `already_exists`.
+ * Creates the token of a pipeline, which acts as `pipeline/NAME`. Only this result has the secret. The token outlives
+ * its creator's login, so it needs an operator. If the token of a pipeline creates it, it ends with that one. Throws
+ * `invalid_argument`, `api_denied`, `already_exists`.
  * @role operator, changes, secret
  */
 export async function createApiToken(context: CredentialsContext, options: ApiTokenOptions): Promise<NewPipelineToken> {
@@ -70,15 +72,21 @@ export async function createApiToken(context: CredentialsContext, options: ApiTo
   const { creator, tokens } = await lineageOf(context);
   const fields = { roles, ...boundToPipeline(holder), first_creator: creator, ...(tokens && { created_with: tokens }) };
   const source = sourceIdOf(fields, 'token');
-  return { ...(await createToken(context, options, (name) => `pipeline/${name}`, fields)), ...(source && { ends_with: source }) };
+  return {
+    ...(await createToken(context, options, (name) => `pipeline/${name}`, fields)),
+    ...(source && { ends_with: source }),
+  };
 }
 
 /**
- * Creates a token that acts as the calling user. It never exceeds that user's present roles, and ends with the user's login. Only this
- * result has the secret. Throws as `createApiToken`, and `unsupported` if the caller is no user.
+ * Creates a token that acts as the calling user. It never exceeds that user's present roles, and ends with the user's
+ * login. Only this result has the secret. Throws as `createApiToken`, and `unsupported` if the caller is no user.
  * @role viewer for stacks, changes, secret
  */
-export async function createPersonalToken(context: CredentialsContext, options: PersonalTokenOptions): Promise<NewToken> {
+export async function createPersonalToken(
+  context: CredentialsContext,
+  options: PersonalTokenOptions,
+): Promise<NewToken> {
   const { holder } = context.logins;
   const login = sourceIdOf(holder, 'user');
   if (login === undefined)
@@ -87,12 +95,17 @@ export async function createPersonalToken(context: CredentialsContext, options: 
     });
   // The new one would outlive the revocation of a stolen one.
   if (sourceIdOf(holder, 'token') !== undefined)
-    throw new PhotonError('api_denied', 'a token may not create a personal token', { next: 'Log in with your password or passkey' });
+    throw new PhotonError('api_denied', 'a token may not create a personal token', {
+      next: 'Log in with your password or passkey',
+    });
   if (options.role === undefined && options.stacks?.length)
     throw new PhotonError('invalid_argument', 'a token for a stack needs a role', { where: '--role' });
   const roles = options.role === undefined ? holder.roles : rolesIn(options.role, options.stacks);
   if (!includesRoles(holder.roles, roles))
-    throw new PhotonError('api_denied', `this token would be ${describeRoles(roles)}, and you are ${describeRoles(holder.roles)}`);
+    throw new PhotonError(
+      'api_denied',
+      `this token would be ${describeRoles(roles)}, and you are ${describeRoles(holder.roles)}`,
+    );
   return createToken(context, options, () => holder.user, { roles, sources: [`user/${login}`] });
 }
 
@@ -100,7 +113,9 @@ function rolesIn(role: PersonRole, stacks: readonly string[] = []): RoleBinding[
   return checkedRoles(stacks.length === 0 ? [{ role }] : stacks.map((stack) => ({ role, stack })));
 }
 
-/** `actorOf`: returns the name in the audit log for the name of a token. No two tokens of one actor have the same name. */
+/**
+ * `actorOf`: returns the name in the audit log for the name of a token. No two tokens of one actor have the same name.
+ */
 async function createToken(
   context: CredentialsContext,
   options: PersonalTokenOptions,
@@ -110,16 +125,23 @@ async function createToken(
   const { credentials, holder } = context.logins;
   const { name: asked, ttlMs } = options;
   if (!(ttlMs >= 1000 && ttlMs <= credentialRules.token.lifetimeMs))
-    throw new PhotonError('invalid_argument', `a token can't be valid for ${ttlMs} ms`, { where: '--ttl', expected: 'from 1s to 365d' });
+    throw new PhotonError('invalid_argument', `a token can't be valid for ${ttlMs} ms`, {
+      where: '--ttl',
+      expected: 'from 1s to 365d',
+    });
   const oldestFirst = async (): Promise<Credential[]> => {
-    const all = (await credentials.list('token')).sort((a, b) => a.modRevision - b.modRevision).map(({ record }) => record);
+    const all = (await credentials.list('token'))
+      .sort((a, b) => a.modRevision - b.modRevision)
+      .map(({ record }) => record);
     return liveTokens(all, context.clock.now()).filter((one) => one.user === actorOf(one.name ?? ''));
   };
   const taken = new Set((await oldestFirst()).map((one) => one.name));
   const name = asked ?? freeTokenName(fields.roles, taken);
   checkName(name, 'token');
   if (taken.has(name))
-    throw new PhotonError('already_exists', `there is a token ${name} already`, { next: 'Choose another name, or revoke that token' });
+    throw new PhotonError('already_exists', `there is a token ${name} already`, {
+      next: 'Choose another name, or revoke that token',
+    });
   const login = await loginCommand(context);
   const names = { user: actorOf(name), name, created_by: holder.user };
   const { record, secret } = await credentials.create({ type: 'token', ...fields, ...names, lifetimeMs: ttlMs });
@@ -136,8 +158,9 @@ export function listApiTokens(context: CredentialsContext): Promise<CredentialSu
 }
 
 /**
- * Revokes an API token, by its id or its name. That also ends its open requests, its sessions and its open invitations; for a pipeline's
- * token, also the tokens that it has created. Throws `not_found`, `api_denied`, and `invalid_argument` if several tokens have the name.
+ * Revokes an API token, by its id or its name. That also ends its open requests, its sessions and its open invitations;
+ * for a pipeline's token, also the tokens that it has created. Throws `not_found`, `api_denied`, and `invalid_argument`
+ * if several tokens have the name.
  * @role viewer for stacks, changes
  */
 export async function revokeApiToken(
@@ -147,7 +170,9 @@ export async function revokeApiToken(
   // A name that looks like an id must not divert the revocation of another token.
   const named = isId(id)
     ? []
-    : (await list(context, 'token')).filter(({ name, user }) => id === name || (id === user && user === `pipeline/${name}`));
+    : (await list(context, 'token')).filter(
+        ({ name, user }) => id === name || (id === user && user === `pipeline/${name}`),
+      );
   if (named.length > 1)
     throw new PhotonError('invalid_argument', `${named.length} tokens have the name ${id}; none was revoked`, {
       expected: `one of ${named.map((one) => `${one.id} (${one.user})`).join(', ')}`,
@@ -175,8 +200,8 @@ export function listPasskeys(context: CredentialsContext): Promise<CredentialSum
 }
 
 /**
- * Deletes a passkey. Also ends the sessions that came from it. A user's own needs a login in the last 10 minutes. Throws `not_found` and
- * `api_denied`, and `conflict` for the caller's last way to log in.
+ * Deletes a passkey. Also ends the sessions that came from it. A user's own needs a login in the last 10 minutes.
+ * Throws `not_found` and `api_denied`, and `conflict` for the caller's last way to log in.
  * @role viewer for stacks, changes
  */
 export function deletePasskey(context: CredentialsContext, { id }: { id: string }): Promise<CredentialSummary> {
@@ -184,11 +209,14 @@ export function deletePasskey(context: CredentialsContext, { id }: { id: string 
 }
 
 /**
- * Creates a link that logs a browser in once, with the caller's roles. `controllers`: the other addresses at which it works.
+ * Creates a link that logs a browser in once, with the caller's roles. `controllers`: the other addresses at which it
+ * works.
  * Throws `api_unreachable` if no controller runs.
  * @role viewer for stacks, changes, secret
  */
-export async function createLoginLink(context: CredentialsContext): Promise<{ url: string; controllers: string[]; expires_at: string }> {
+export async function createLoginLink(
+  context: CredentialsContext,
+): Promise<{ url: string; controllers: string[]; expires_at: string }> {
   const { credentials, holder } = context.logins;
   const [url, ...controllers] = await dashboardUrls(context);
   const { record, secret } = await credentials.create({ type: 'link', ...holder });
@@ -223,7 +251,10 @@ async function end(context: CredentialsContext, type: CredentialType, id: string
       next: `See: photoncloud-ctl ${type} list`,
     });
   if (!owns(holder, record) && !manages(holder, record.roles))
-    throw new PhotonError('api_denied', `this ${type} is ${describeRoles(record.roles)}, and you are ${describeRoles(holder.roles)}`);
+    throw new PhotonError(
+      'api_denied',
+      `this ${type} is ${describeRoles(record.roles)}, and you are ${describeRoles(holder.roles)}`,
+    );
   // A passkey of version 1.0.0 belongs to a token or a certificate, which stays a way to log in.
   if (type === 'passkey' && record.user === holder.user && isOfUser(record)) await checkOwnPasskey(context, record);
   await credentials.delete(record, holder.user);
@@ -231,9 +262,14 @@ async function end(context: CredentialsContext, type: CredentialType, id: string
 }
 
 /** Throws unless the caller may delete this passkey of its own. */
-async function checkOwnPasskey({ clock, logins: { credentials, holder } }: CredentialsContext, { id }: Credential): Promise<void> {
+async function checkOwnPasskey(
+  { clock, logins: { credentials, holder } }: CredentialsContext,
+  { id }: Credential,
+): Promise<void> {
   if (!(await hasFreshLogin(credentials, holder, clock.now()))) throw staleLogin();
   const others = (await credentials.list()).map(({ record }) => record).filter((one) => one.id !== id);
   if (methodsOf(sourceIdOf(holder, 'user'), others).length === 0)
-    throw new PhotonError('conflict', 'this passkey is your only way to log in', { next: 'First set a password, or add another passkey' });
+    throw new PhotonError('conflict', 'this passkey is your only way to log in', {
+      next: 'First set a password, or add another passkey',
+    });
 }

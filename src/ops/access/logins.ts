@@ -14,7 +14,10 @@ import type { Credentials } from '#store/access/credentials.ts';
 
 /** The context of operations on users and credentials. */
 export interface CredentialsContext extends OpContext {
-  /** A user's store has no access to these records, so they come with the user. `urls`: of the API, first the one in use. */
+  /**
+   * A user's store has no access to these records, so they come with the user. `urls`: of the API, first the one in
+   * use.
+   */
   logins: { credentials: Credentials; holder: Holder; urls: () => Promise<string[]> };
 }
 
@@ -36,7 +39,10 @@ export interface CredentialSummary {
 
 /** What a user or a token has created or got with roles that it no longer has, or with a login that has ended. */
 export interface RemainingAccess {
-  /** The tokens of pipelines that it has created, also through other tokens or with the certificate, and that stay valid. */
+  /**
+   * The tokens of pipelines that it has created, also through other tokens or with the certificate, and that stay
+   * valid.
+   */
   tokens: CredentialSummary[];
   /** The pipelines whose tokens have ended with the revoked one. */
   ended_tokens: string[];
@@ -56,10 +62,15 @@ export function summaryOf(
   return { id, user, roles, ...optional, created_at, is_current: holder.sources.includes(`${type}/${id}`) };
 }
 
-/** Returns the addresses for a link, first the dashboard's host name once it has a certificate. Throws `api_unreachable` if there is none. */
+/**
+ * Returns the addresses for a link, first the dashboard's host name once it has a certificate. Throws `api_unreachable`
+ * if there is none.
+ */
 export async function dashboardUrls(context: CredentialsContext): Promise<[string, ...string[]]> {
   const host = (await readRecord(context, 'cluster', []))?.dashboard_host;
-  const isServed = host !== undefined && (await listHostCertificates(context)).some((one) => one.host === host && one.state === 'valid');
+  const isServed =
+    host !== undefined &&
+    (await listHostCertificates(context)).some((one) => one.host === host && one.state === 'valid');
   const [url, ...others] = new Set([...(isServed ? [`https://${host}`] : []), ...(await context.logins.urls())]);
   if (url !== undefined) return [url, ...others];
   throw new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'See: photoncloud-ctl status' });
@@ -89,25 +100,34 @@ export function checkName(name: string, of: 'user' | 'token'): void {
   });
 }
 
-/** Returns the roles without repetitions. Throws `invalid_argument` for none, too many, or an invalid name of a stack. */
+/**
+ * Returns the roles without repetitions. Throws `invalid_argument` for none, too many, or an invalid name of a stack.
+ */
 export function checkedRoles(roles: readonly RoleBinding[]): RoleBinding[] {
   if (roles.length === 0 || roles.length > 256)
     throw new PhotonError('invalid_argument', `${roles.length} roles are given`, {
       expected: 'from 1 to 256, such as viewer or deployer:shop',
     });
   for (const { stack } of roles) if (stack !== undefined) checkStackName(stack);
-  return roles.filter((one, at) => roles.findIndex(({ role, stack }) => role === one.role && stack === one.stack) === at);
+  return roles.filter(
+    (one, at) => roles.findIndex(({ role, stack }) => role === one.role && stack === one.stack) === at,
+  );
 }
 
 /** Returns the user at the start of the chain of tokens that the caller acts with, and the ids of those tokens. */
-export async function lineageOf({ logins: { credentials, holder } }: CredentialsContext): Promise<{ creator: string; tokens?: string[] }> {
+export async function lineageOf({
+  logins: { credentials, holder },
+}: CredentialsContext): Promise<{ creator: string; tokens?: string[] }> {
   const id = sourceIdOf(holder, 'token');
   if (id === undefined) return { creator: holder.user };
   const token = (await credentials.find('token', id))?.record;
   return { creator: (token && firstCreatorOf(token)) ?? holder.user, tokens: [...(token?.created_with ?? []), id] };
 }
 
-/** Returns the credentials that have not expired, without the invitations and tokens that have ended with their creator, and those. */
+/**
+ * Returns the credentials that have not expired, without the invitations and tokens that have ended with their creator,
+ * and those.
+ */
 export async function readCredentials({
   clock,
   logins: { credentials },
@@ -147,7 +167,11 @@ export async function hasFreshLogin(credentials: Credentials, holder: Holder, no
 
 /** Returns the error for a change of a login that `hasFreshLogin` does not allow. */
 export function staleLogin(): PhotonError {
-  return new PhotonError('api_denied', 'this change needs a login with your password or passkey in the last 10 minutes', {
-    next: 'Log in again, and repeat it',
-  });
+  return new PhotonError(
+    'api_denied',
+    'this change needs a login with your password or passkey in the last 10 minutes',
+    {
+      next: 'Log in again, and repeat it',
+    },
+  );
 }

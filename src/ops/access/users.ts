@@ -3,7 +3,15 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { User } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import { boundToInviter, describeRoles, holderOfUser, includesRoles, isOfUser, manages, sourceIdOf } from '#plan/access/credentials.ts';
+import {
+  boundToInviter,
+  describeRoles,
+  holderOfUser,
+  includesRoles,
+  isOfUser,
+  manages,
+  sourceIdOf,
+} from '#plan/access/credentials.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
 import { type LoginMethod, methodsOf, stateOf, type UserState } from '#plan/access/users.ts';
 import {
@@ -59,12 +67,15 @@ export interface Invitation extends WithLoginCommand {
 }
 
 /**
- * Invites a user. With the link, which only this result has, the user sets a passkey or a password. The link ends if the caller loses the
- * role, or the token or certificate that it acts with. Throws `already_exists` for an existing user without `reset`, `not_found` for a
- * new one with it, `invalid_argument`, `conflict` and `api_unreachable`.
+ * Invites a user. With the link, which only this result has, the user sets a passkey or a password. The link ends if
+ * the caller loses the role, or the token or certificate that it acts with. Throws `already_exists` for an existing
+ * user without `reset`, `not_found` for a new one with it, `invalid_argument`, `conflict` and `api_unreachable`.
  * @role admin, changes, secret
  */
-export async function inviteUser(context: CredentialsContext, { name, reset = false, roles }: InviteOptions): Promise<Invitation> {
+export async function inviteUser(
+  context: CredentialsContext,
+  { name, reset = false, roles }: InviteOptions,
+): Promise<Invitation> {
   const { credentials, holder } = context.logins;
   // The caller's session would end before it has shown the link.
   if (name === holder.user && isOfUser(holder))
@@ -103,7 +114,8 @@ export async function inviteUser(context: CredentialsContext, { name, reset = fa
 }
 
 /**
- * Replaces the roles of a user, also in its open sessions. Throws `not_found`, `invalid_argument`, and `conflict` for the last admin.
+ * Replaces the roles of a user, also in its open sessions. Throws `not_found`, `invalid_argument`, and `conflict` for
+ * the last admin.
  * @role admin, changes
  */
 export async function setUserRoles(
@@ -113,15 +125,18 @@ export async function setUserRoles(
   const { credentials } = context.logins;
   // The role would revive the invitations that an interrupted demotion has left.
   if (includesRoles(roles, [{ role: 'admin' }])) await credentials.deleteEndedInvitations();
-  const user = await change(context, name, 'user_roles_changed', (before) => ({ ...existing(name, before), roles: checkedRoles(roles) }));
+  const user = await change(context, name, 'user_roles_changed', (before) => ({
+    ...existing(name, before),
+    roles: checkedRoles(roles),
+  }));
   const remaining = await remainingAccess(context, { user: name, kept: user.roles });
   await credentials.deleteEndedInvitations();
   return { name, roles: user.roles, remaining };
 }
 
 /**
- * Disables a user: ends its password, passkeys, sessions and personal tokens. Only a new invitation enables it again. Throws `not_found`,
- * and `conflict` for the last admin.
+ * Disables a user: ends its password, passkeys, sessions and personal tokens. Only a new invitation enables it again.
+ * Throws `not_found`, and `conflict` for the last admin.
  * @role admin, changes
  */
 export async function disableUser(context: CredentialsContext, { name }: { name: string }): Promise<RemainingAccess> {
@@ -129,11 +144,16 @@ export async function disableUser(context: CredentialsContext, { name }: { name:
   return remainingAccess(context, { user: name, kept: [] });
 }
 
-/** Deletes a disabled user, whose name is then free. Throws `not_found`, and `conflict` for an enabled one. @role admin, changes */
+/**
+ * Deletes a disabled user, whose name is then free. Throws `not_found`, and `conflict` for an enabled one.
+ * @role admin, changes
+ */
 export async function deleteUser(context: CredentialsContext, { name }: { name: string }): Promise<{ name: string }> {
   await change(context, name, 'user_deleted', (before) => {
     if (existing(name, before).disabled) return undefined;
-    throw new PhotonError('conflict', `${name} is not disabled`, { next: `First run: photoncloud-ctl user disable ${name}` });
+    throw new PhotonError('conflict', `${name} is not disabled`, {
+      next: `First run: photoncloud-ctl user disable ${name}`,
+    });
   });
   return { name };
 }

@@ -31,7 +31,9 @@ interface OfService {
 /** Refuses services without rollouts: jobs, and services that PhotonCloud does not start. */
 function checkRollsOut(service: Service): void {
   if (service.run && service.kind !== 'job') return;
-  const why = service.run ? 'each run of a job uses the current spec' : 'PhotonCloud starts no instances of a service without run';
+  const why = service.run
+    ? 'each run of a job uses the current spec'
+    : 'PhotonCloud starts no instances of a service without run';
   throw new PhotonError('unsupported', `it has no rollouts: ${why}`, { where: `service/${service.name}` });
 }
 
@@ -64,10 +66,15 @@ function withPause(service: Service, paused: boolean): Service {
 
 /** Stops replacing instances; those that run stay. @role deployer for stacks, changes */
 export function pauseRollout(context: OpContext, { service: name }: OfService): Promise<Changed> {
-  return changeService(context, name, (service) => (updateSettingsOf(service).paused ? service : withPause(service, true)));
+  return changeService(context, name, (service) =>
+    updateSettingsOf(service).paused ? service : withPause(service, true),
+  );
 }
 
-/** Continues a paused rollout. Throws `GrantNeeded`, and `conflict` if it waits for a promotion. @role deployer for stacks, changes */
+/**
+ * Continues a paused rollout. Throws `GrantNeeded`, and `conflict` if it waits for a promotion.
+ * @role deployer for stacks, changes
+ */
 export async function resumeRollout(context: OpContext, { service: name }: OfService): Promise<Changed> {
   await checkMayStart(context, name);
   const waits = (await readRecord(context, 'service-status', [name]))?.rollout?.canary?.ready_at !== undefined;
@@ -75,26 +82,36 @@ export async function resumeRollout(context: OpContext, { service: name }: OfSer
     if (updateSettingsOf(service).paused) return withPause(service, false);
     if (!waits) return service;
     const next = `To continue it: photoncloud-ctl rollout promote ${name}`;
-    throw new PhotonError('conflict', 'its rollout waits for the promotion of its canaries', { where: `service/${name}`, next });
+    throw new PhotonError('conflict', 'its rollout waits for the promotion of its canaries', {
+      where: `service/${name}`,
+      next,
+    });
   });
 }
 
 /**
- * Lets the revision of the canaries replace all instances, and ends a pause. `revision`: only if it is this one. Throws `GrantNeeded`, and
- * `conflict` if the service has no canaries, or requests another revision by now.
+ * Lets the revision of the canaries replace all instances, and ends a pause. `revision`: only if it is this one. Throws
+ * `GrantNeeded`, and `conflict` if the service has no canaries, or requests another revision by now.
  * @role deployer for stacks, changes
  */
-export async function promoteRollout(context: OpContext, input: OfService & { revision?: string | undefined }): Promise<Changed> {
+export async function promoteRollout(
+  context: OpContext,
+  input: OfService & { revision?: string | undefined },
+): Promise<Changed> {
   const { service: name } = input;
   await checkMayStart(context, name);
   const [records, status] = await readRollout(context, name);
   const { canary, revision: running } = status?.rollout ?? {};
   const { revision = running } = input;
   const refusal = (problem: string): PhotonError =>
-    new PhotonError('conflict', problem, { where: `service/${name}`, next: `To see its rollout: photoncloud-ctl rollout status ${name}` });
+    new PhotonError('conflict', problem, {
+      where: `service/${name}`,
+      next: `To see its rollout: photoncloud-ctl rollout status ${name}`,
+    });
   return changeService(context, name, (service) => {
     const requested = requestedRevision(service, records, status);
-    if (revision !== undefined && revision !== requested) throw refusal(`it requests revision ${requested}, not ${revision}`);
+    if (revision !== undefined && revision !== requested)
+      throw refusal(`it requests revision ${requested}, not ${revision}`);
     if (revision !== undefined && isPromoted(service, revision, records)) return service;
     if (!canary || revision === undefined || revision !== running) throw refusal('it has no canaries to promote');
     return withPromotion(withPause(service, false), revision, records);
@@ -122,10 +139,10 @@ function unversionedError({ name, run, stack }: Service): PhotonError {
 }
 
 /**
- * Replaces every instance with a new one of the same spec, in a rollout. It runs what its tag names now, unless `keepsPin`. Only an
- * operator's restart lets a granted service follow its tag.
- * Throws `GrantNeeded`, `conflict` if the rollout is paused or during a mass loss, and `invalid_argument` if a database would follow a
- * tag without a version.
+ * Replaces every instance with a new one of the same spec, in a rollout. It runs what its tag names now, unless
+ * `keepsPin`. Only an operator's restart lets a granted service follow its tag.
+ * Throws `GrantNeeded`, `conflict` if the rollout is paused or during a mass loss, and `invalid_argument` if a database
+ * would follow a tag without a version.
  * @role deployer for stacks, changes
  */
 export async function restartService(
@@ -133,10 +150,13 @@ export async function restartService(
   { keepsPin, service: name }: OfService & { keepsPin?: boolean },
 ): Promise<Changed> {
   await checkMayStart(context, name);
-  const refusal = massLossRefusal(`restart service/${name}`, [(await readRecord(context, 'service-status', [name])) ?? {}]);
+  const refusal = massLossRefusal(`restart service/${name}`, [
+    (await readRecord(context, 'service-status', [name])) ?? {},
+  ]);
   if (refusal) throw refusal;
   const records = new GrantRecords(context);
-  const isHeld = (await records.valid('grant', name)).some((one) => !one.later_revisions) && !(await records.mayGrant());
+  const isHeld =
+    (await records.valid('grant', name)).some((one) => !one.later_revisions) && !(await records.mayGrant());
   const revisions = await records.valid('revision', name);
   // Computed once, so that a repeated write is still one restart.
   let raised: number | undefined;
@@ -175,7 +195,10 @@ function isNamed({ number, revision }: ServiceRevision, requested: string): bool
   return requested.length >= leastPrefix && revision.startsWith(requested);
 }
 
-/** Returns the target of an undo: the revision with the given id or number, else the newest previous revision that did not fail. */
+/**
+ * Returns the target of an undo: the revision with the given id or number, else the newest previous revision that did
+ * not fail.
+ */
 export function undoTarget(
   service: Service,
   revisions: readonly ServiceRevision[],
@@ -188,7 +211,9 @@ export function undoTarget(
     const found = revisions.filter((one) => isNamed(one, requested));
     const [chosen] = found;
     if (chosen && found.length === 1) return chosen;
-    const problem = chosen ? `${JSON.stringify(requested)} matches several revisions` : `has no revision ${JSON.stringify(requested)}`;
+    const problem = chosen
+      ? `${JSON.stringify(requested)} matches several revisions`
+      : `has no revision ${JSON.stringify(requested)}`;
     const expected = known
       ? `the number or at least ${leastPrefix} digits of the id of one of ${known}`
       : 'a revision; none is recorded yet';
@@ -202,15 +227,31 @@ export function undoTarget(
   });
 }
 
-/** Returns the service with the spec of a revision, and without a pause. Versions of secrets that are not part of a revision stay. */
-export function withRevision(service: Service, target: ServiceRevision, revisions: readonly ServiceRevision[]): Service {
-  const { run: _run, ports: _ports, protocol: _protocol, resources: _resources, restart: _restart, ...rest } = withPause(service, false);
+/**
+ * Returns the service with the spec of a revision, and without a pause. Versions of secrets that are not part of a
+ * revision stay.
+ */
+export function withRevision(
+  service: Service,
+  target: ServiceRevision,
+  revisions: readonly ServiceRevision[],
+): Service {
+  const {
+    run: _run,
+    ports: _ports,
+    protocol: _protocol,
+    resources: _resources,
+    restart: _restart,
+    ...rest
+  } = withPause(service, false);
   const { extra_ports: _extraPorts, health: _health, subsets: _subsets, ...others } = rest;
   const { health: recorded, ...spec } = target.spec;
   const health = healthOfRevision(service.health, recorded);
   const next = { ...others, ...spec, run: withVersionsOf(spec.run, service.run), ...(health && { health }) };
   const isChosen = revisions.some(({ followed }) => followed) && requestedRevision(next, revisions) !== target.revision;
-  return isChosen ? { ...next, returned_to: { revision: target.revision, after_number: nextOrder(service, revisions) - 1 } } : next;
+  return isChosen
+    ? { ...next, returned_to: { revision: target.revision, after_number: nextOrder(service, revisions) - 1 } }
+    : next;
 }
 
 /** The result of `writeUndo`. */
@@ -264,8 +305,14 @@ export async function readUndo(context: OpContext, { service: name, toRevision }
       const used = new Map(secretsOf(restored).map(({ version = '', ...id }) => [version, id]));
       return {
         target,
-        differences: differences(withPause(stored, false), restored).filter(({ path }) => !path.startsWith('$.promoted')),
-        secrets: [...used].map(([version, id]) => ({ name: id.name, version, is_current: versionsOf(id)[0] === version })),
+        differences: differences(withPause(stored, false), restored).filter(
+          ({ path }) => !path.startsWith('$.promoted'),
+        ),
+        secrets: [...used].map(([version, id]) => ({
+          name: id.name,
+          version,
+          is_current: versionsOf(id)[0] === version,
+        })),
         resumed: updateSettingsOf(stored).paused,
       };
     },
@@ -273,7 +320,11 @@ export async function readUndo(context: OpContext, { service: name, toRevision }
 }
 
 /** Writes a rollback into the record of its service, and nowhere else. Throws `GrantNeeded`, and as `Undo.restore`. */
-export async function writeUndo(context: OpContext, { describe, restore, stored }: Undo, consent: Consent): Promise<Undone> {
+export async function writeUndo(
+  context: OpContext,
+  { describe, restore, stored }: Undo,
+  consent: Consent,
+): Promise<Undone> {
   let restored = stored;
   let grant: Undone['grant'];
   const changed = await changeService(
@@ -287,14 +338,18 @@ export async function writeUndo(context: OpContext, { describe, restore, stored 
   return { ...changed, ...describe(restored), ...(changed.changed && grant && { grant }) };
 }
 
-/** Returns the revision of new instances: the requested one, or the previous one if the requested one failed or awaits its promotion. */
+/**
+ * Returns the revision of new instances: the requested one, or the previous one if the requested one failed or awaits
+ * its promotion.
+ */
 async function currentRevision(context: OpContext, service: Service): Promise<string | undefined> {
   const [records, status] = await readRollout(context, service.name);
   const requested = requestedRevision(service, records, status);
   if (records.some(({ followed, revision }) => revision === requested && followed?.has_data)) return requested;
   const { rollout } = status ?? {};
   const returned =
-    rollout?.revision === requested && (rollout?.state === 'rolled_back' || rollout?.state === 'failed' || !!rollout?.canary);
+    rollout?.revision === requested &&
+    (rollout?.state === 'rolled_back' || rollout?.state === 'failed' || !!rollout?.canary);
   return (returned ? rollout?.from_revision : undefined) ?? requested;
 }
 
@@ -322,8 +377,14 @@ export interface ComparedRevision extends Omit<ServiceRevision, 'spec'> {
  * Returns what `rolloutHistory` does, with the differences between the revisions. `showValues`: with changed values.
  * @role viewer for stacks, secret
  */
-export async function compareRevisions(context: SecretsContext, input: OfService & { showValues?: boolean }): Promise<ComparedRevision[]> {
-  const [history, { record }] = await Promise.all([rolloutHistory(context, input), readValid(context, 'service', [input.service])]);
+export async function compareRevisions(
+  context: SecretsContext,
+  input: OfService & { showValues?: boolean },
+): Promise<ComparedRevision[]> {
+  const [history, { record }] = await Promise.all([
+    rolloutHistory(context, input),
+    readValid(context, 'service', [input.service]),
+  ]);
   const valuesOf = changedValues(context, record.stack);
   const compared: ComparedRevision[] = [];
   for (const one of history) {
@@ -331,13 +392,18 @@ export async function compareRevisions(context: SecretsContext, input: OfService
     const previous = history.find(({ number }) => number === (one.based_on ?? (one.number ?? 0) - 1));
     const values = previous && input.showValues ? await valuesOf(previous.spec.run, spec.run) : [];
     const back = differences(withPause(record, false), withRevision(record, one, history));
-    compared.push({ ...revision, ...(previous && { from_previous: [...differences(previous.spec, spec), ...values] }), to_return: back });
+    compared.push({
+      ...revision,
+      ...(previous && { from_previous: [...differences(previous.spec, spec), ...values] }),
+      to_return: back,
+    });
   }
   return compared;
 }
 
 /** The fields of the status are absent until a controller has written one. */
-export interface RolloutStatus extends Partial<Pick<ServiceStatus, 'desired' | 'ready' | 'updated' | 'blocked' | 'rollout'>> {
+export interface RolloutStatus
+  extends Partial<Pick<ServiceStatus, 'desired' | 'ready' | 'updated' | 'blocked' | 'rollout'>> {
   service: string;
   /** Of the service's record. */
   mod_revision: number;

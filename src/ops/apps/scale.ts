@@ -18,11 +18,14 @@ const apart =
   'replicas on different machines do not share a volume; to keep them together, set placement (deploy.placement in a compose file)';
 
 /**
- * Sets the number of replicas of services. `replicas`: by service. Starts a stopped service too. Checks all before it writes one; throws
- * `not_found` and `invalid_*`.
+ * Sets the number of replicas of services. `replicas`: by service. Starts a stopped service too. Checks all before it
+ * writes one; throws `not_found` and `invalid_*`.
  * @role deployer for stacks, changes
  */
-export async function scaleServices(context: OpContext, { replicas }: { replicas: Record<string, number> }): Promise<Scaled[]> {
+export async function scaleServices(
+  context: OpContext,
+  { replicas }: { replicas: Record<string, number> },
+): Promise<Scaled[]> {
   const requests = Object.entries(replicas);
   const notes = new Map<string, string | undefined>();
   const planned = [];
@@ -31,7 +34,10 @@ export async function scaleServices(context: OpContext, { replicas }: { replicas
     checkChange('service', [name], scaled(record, count));
     planned.push({ kind: 'service' as const, key, before: record, record: scaled(record, count) });
     const isApart = count > Math.max(1, replicasOf(record)) && hasCommonVolume(record.run) && !isOnOneNode(record);
-    notes.set(name, (await scaledDatabaseNote(context, record, scaled(record, count))) ?? (isApart ? apart : undefined));
+    notes.set(
+      name,
+      (await scaledDatabaseNote(context, record, scaled(record, count))) ?? (isApart ? apart : undefined),
+    );
   }
   await checkServers(context, planned);
   await checkQuotas(context, planned);
@@ -49,8 +55,15 @@ function isOnOneNode({ placement }: Service): boolean {
 }
 
 function scaled({ stopped: _stopped, ...service }: Service, replicas: number): Service {
-  const reasons = { 'has no run': !service.run, 'is a job': service.kind === 'job', 'has mode: global': service.mode === 'global' };
+  const reasons = {
+    'has no run': !service.run,
+    'is a job': service.kind === 'job',
+    'has mode: global': service.mode === 'global',
+  };
   const [why] = Object.entries(reasons).find(([, holds]) => holds) ?? [];
-  if (why) throw new PhotonError('invalid_argument', `has no replicas, because it ${why}`, { where: `service/${service.name}` });
+  if (why)
+    throw new PhotonError('invalid_argument', `has no replicas, because it ${why}`, {
+      where: `service/${service.name}`,
+    });
   return replicasOf(service) === replicas ? service : { ...service, replicas };
 }

@@ -40,22 +40,33 @@ export async function slotsNamed(context: OpContext, text: string): Promise<{ se
 }
 
 /**
- * Lists the backups of volumes. `slots`: `SERVICE` or `SERVICE/SLOT`, also of a deleted service; absent: all. Asks no node. Throws
- * `not_found`.
+ * Lists the backups of volumes. `slots`: `SERVICE` or `SERVICE/SLOT`, also of a deleted service; absent: all. Asks no
+ * node. Throws `not_found`.
  * @role viewer for stacks
  */
-export async function listBackups(context: OpContext, { slots }: { slots?: string | undefined }): Promise<ListedBackups[]> {
+export async function listBackups(
+  context: OpContext,
+  { slots }: { slots?: string | undefined },
+): Promise<ListedBackups[]> {
   await checkExists(context);
   const only = slots === undefined ? undefined : await slotsNamed(context, slots);
   const all = await readRecords(context, 'backup');
-  const records = all.filter(({ service, slot }) => !only || (only.service === service && (only.slot ?? slot) === slot));
+  const records = all.filter(
+    ({ service, slot }) => !only || (only.service === service && (only.slot ?? slot) === slot),
+  );
   const meta = await readRecord(context, 'cluster', []);
   if (slots !== undefined && records.length === 0)
     throw mayLackBackups(meta, undefined)
-      ? new PhotonError('not_found', `the cluster knows no backups of ${slots}, but it was restored, and the target may have some`, {
-          next: `To look for one, and replace nothing: ${restoreCommand(slots)} --as NAME. To make one: photoncloud-ctl backup run ${slots}`,
-        })
-      : new PhotonError('not_found', `there are no backups of ${slots}`, { next: `To make one: photoncloud-ctl backup run ${slots}` });
+      ? new PhotonError(
+          'not_found',
+          `the cluster knows no backups of ${slots}, but it was restored, and the target may have some`,
+          {
+            next: `To look for one, and replace nothing: ${restoreCommand(slots)} --as NAME. To make one: photoncloud-ctl backup run ${slots}`,
+          },
+        )
+      : new PhotonError('not_found', `there are no backups of ${slots}`, {
+          next: `To make one: photoncloud-ctl backup run ${slots}`,
+        });
   const incomplete = `the target may have newer backups than these, because the cluster was restored from its backup of ${meta?.restore?.backup_at}. The next backup adds them to the list. Until then, backup restore without an ID takes the newest one in the target`;
   const nowMs = context.clock.now();
   return records.map((one) => ({
@@ -73,8 +84,8 @@ export interface BackupAccess {
 }
 
 /**
- * Returns what restic needs to open a repository, besides the keys of its target. `wal`: that of the slot's archive. The read is audited.
- * Throws `not_found`.
+ * Returns what restic needs to open a repository, besides the keys of its target. `wal`: that of the slot's archive.
+ * The read is audited. Throws `not_found`.
  * @role operator, secret
  */
 export async function readBackupAccess(
@@ -85,7 +96,8 @@ export async function readBackupAccess(
   const { record } = await readValid(context, input.wal ? 'archive' : 'backup', [service, slot]);
   const [newest] = 'bases' in record ? record.bases : record.snapshots;
   const { tables } = (await readSnapshot(context)).snapshot;
-  const name = input.target ?? newest?.target ?? backupSettingsOf(tables.services.get(service)?.record ?? {}, tables).target?.name;
+  const name =
+    input.target ?? newest?.target ?? backupSettingsOf(tables.services.get(service)?.record ?? {}, tables).target?.name;
   const { record: target } = await readValid(context, 'backup-target', [name ?? 'default']);
   const { value } = await withSecrets(context, (secrets) => secrets.read(passwordSecret(record.repository)));
   return { repository: resticLocation(repositoryOf(record, target)), password: value.toString() };
@@ -104,21 +116,31 @@ export interface BackupRun {
  * Requests a backup or a verification now. `request` is for `waitBackup`. Throws `not_found` and `invalid_argument`.
  * @role deployer for stacks, changes
  */
-export async function runBackup(context: OpContext, { slots, snapshot, task = 'backup' }: BackupRun): Promise<{ request: string }> {
+export async function runBackup(
+  context: OpContext,
+  { slots, snapshot, task = 'backup' }: BackupRun,
+): Promise<{ request: string }> {
   const { clock, clusterId, random } = context;
   const named = await slotsNamed(context, slots);
   await readValid(context, 'service', [named.service]);
   let only = {};
   if (snapshot !== undefined) {
     const owner =
-      task === 'verify' && (await listBackups(context, { slots })).find((one) => one.snapshots.some(({ id }) => id === snapshot));
+      task === 'verify' &&
+      (await listBackups(context, { slots })).find((one) => one.snapshots.some(({ id }) => id === snapshot));
     if (!owner)
       throw new PhotonError('not_found', `${slots} has no backup ${snapshot} to verify`, {
         next: `See: photoncloud-ctl backup list ${slots}`,
       });
     only = { slot: owner.slot, snapshot };
   }
-  const record = validated('backup-request', { ...named, ...only, request_id: random.hex(8), task, created_at: timestamp(clock.now()) });
+  const record = validated('backup-request', {
+    ...named,
+    ...only,
+    request_id: random.hex(8),
+    task,
+    created_at: timestamp(clock.now()),
+  });
   const key = keyOf(clusterId, 'backup-request', record.service, record.request_id);
   const outcome = await commitChange(context, { key, value: encodeRecord(record), expect: 0 }, undefined);
   if (outcome.status === 'failed') throw outcome.error;
@@ -153,7 +175,9 @@ function progressOf(clusterId: string, mirror: Mirror, service: string, id: stri
   if (!request) return { state: 'failed', text: 'the request is deleted' };
   const { ended_at: endedAt, results = [], slot: only, task } = request;
   const doing = task === 'backup' ? 'saving' : 'restoring and checking';
-  const open = recordsBelow('backup', service).filter(({ slot }) => (only ?? slot) === slot && !results.some((one) => one.slot === slot));
+  const open = recordsBelow('backup', service).filter(
+    ({ slot }) => (only ?? slot) === slot && !results.some((one) => one.slot === slot),
+  );
   if (results.length > 0 && (endedAt !== undefined || open.length === 0)) {
     const texts = results.map(
       ({ problem, slot, snapshot, warning }) =>
@@ -164,10 +188,14 @@ function progressOf(clusterId: string, mirror: Mirror, service: string, id: stri
   }
   const { obstacle, running } = open[0] ?? {};
   if (!running) return { state: 'waiting', text: obstacle ?? 'waiting for a controller' };
-  if (!running.requests?.includes(id)) return { state: 'waiting', text: 'waiting for an earlier backup or verification' };
+  if (!running.requests?.includes(id))
+    return { state: 'waiting', text: 'waiting for an earlier backup or verification' };
   const order = recordsBelow('volume-order', running.node_id).find((one) => one.order_id === running.order_id);
   const status = order && statusOfStep(order);
   const { bytes, problem, total_bytes: total } = status?.state === 'running' ? status : {};
   const detail = problem ?? (bytes && total ? `${bytesText(bytes)} of ${bytesText(total)}` : undefined);
-  return { state: 'waiting', text: `${doing} on ${running.node_id}${running.held_at ? ', stopped' : ''}${detail ? `: ${detail}` : ''}` };
+  return {
+    state: 'waiting',
+    text: `${doing} on ${running.node_id}${running.held_at ? ', stopped' : ''}${detail ? `: ${detail}` : ''}`,
+  };
 }

@@ -9,12 +9,15 @@ import { backupSettingsOf, coverageOf, isSingleFile, networkDataOf } from '#plan
 import { dataOf } from '#plan/backups/slot-data.ts';
 
 /**
- * Includes or excludes the volume or bind mount of this name, or else all those of the service of this name. Throws `not_found`,
- * `invalid_argument` for a single file or a network file system, and `conflict` if the settings of a service prevent the change from
- * taking effect.
+ * Includes or excludes the volume or bind mount of this name, or else all those of the service of this name. Throws
+ * `not_found`, `invalid_argument` for a single file or a network file system, and `conflict` if the settings of a
+ * service prevent the change from taking effect.
  * @role operator, changes
  */
-export async function includeInBackups(context: OpContext, input: { name: string; isIncluded: boolean }): Promise<{ sources: string[] }> {
+export async function includeInBackups(
+  context: OpContext,
+  input: { name: string; isIncluded: boolean },
+): Promise<{ sources: string[] }> {
   await checkExists(context);
   const [name, { isIncluded }] = [input.name.replace(/(?<=.)\/+$/, ''), input];
   const { tables } = (await readSnapshot(context)).snapshot;
@@ -27,11 +30,17 @@ export async function includeInBackups(context: OpContext, input: { name: string
     throw new PhotonError('not_found', `${name} is neither data that a service writes, nor a service with data`, {
       next: 'Take the name from: photoncloud-ctl volume list',
     });
-  const sources = all.filter((source) => !isIncluded || writersOf(source).some(({ run }) => !networkDataOf(run).includes(source)));
+  const sources = all.filter(
+    (source) => !isIncluded || writersOf(source).some(({ run }) => !networkDataOf(run).includes(source)),
+  );
   if (sources.length === 0)
-    throw new PhotonError('invalid_argument', `${all[0]} is on a network file system, which the cluster does not back up`, {
-      next: 'Back it up on its server',
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `${all[0]} is on a network file system, which the cluster does not back up`,
+      {
+        next: 'Back it up on its server',
+      },
+    );
   const file = sources.find((source) => writersOf(source).some(({ run }) => isSingleFile(source, run)));
   if (isIncluded && file !== undefined)
     throw new PhotonError('invalid_argument', `${file} is a single file, which no backup can contain`, {
@@ -41,7 +50,10 @@ export async function includeInBackups(context: OpContext, input: { name: string
     const listOf = (entries: string[] | undefined, gets: boolean): string[] =>
       [...(entries ?? []).filter((one) => !sources.includes(one)), ...(gets ? sources : [])].sort();
     const { exclude, include } = meta.backup ?? {};
-    const record = { ...meta, backup: { ...meta.backup, include: listOf(include, isIncluded), exclude: listOf(exclude, !isIncluded) } };
+    const record = {
+      ...meta,
+      backup: { ...meta.backup, include: listOf(include, isIncluded), exclude: listOf(exclude, !isIncluded) },
+    };
     for (const source of sources) {
       const saves = (one: Service): boolean =>
         one.kind !== 'job' &&

@@ -53,8 +53,9 @@ export interface AddedBackupTarget {
 }
 
 /**
- * Adds a target for backups. Replaces the location and the keys of a target of the same name. An S3 or SFTP target must pass its test
- * first. Throws `invalid_argument`, as `testBackupTarget`, and without `force` `conflict` if the previous location has backups.
+ * Adds a target for backups. Replaces the location and the keys of a target of the same name. An S3 or SFTP target must
+ * pass its test first. Throws `invalid_argument`, as `testBackupTarget`, and without `force` `conflict` if the previous
+ * location has backups.
  * @role operator, changes, secret
  */
 export async function addBackupTarget(context: SecretsContext, input: NewBackupTarget): Promise<AddedBackupTarget> {
@@ -76,23 +77,38 @@ export async function addBackupTarget(context: SecretsContext, input: NewBackupT
       where: `backup-target/${name}`,
       next: 'Leave out --keep-keys',
     });
-  if (!input.force && previous.storage.location !== storage.location) await refuseToLeaveBackups(context, name, previous.storage);
+  if (!input.force && previous.storage.location !== storage.location)
+    await refuseToLeaveBackups(context, name, previous.storage);
   // Even a new target takes over the backups of a directory, and no user can read the previous keys back.
   const isTested = isRemote(record) && !input.skipTest && (keys !== undefined || !sameJson(previous.storage, storage));
   const tested = isTested ? await testRemote(context, name, { target: record, keys }) : undefined;
-  if (keys) await withSecrets(context, (secrets) => secrets.put({ ...targetSecret(name), value: Buffer.from(JSON.stringify(keys)) }));
-  await writeNamed(context, 'backup-target', name, encodeRecord({ ...previous, ...record, created_at: previous.created_at }));
+  if (keys)
+    await withSecrets(context, (secrets) =>
+      secrets.put({ ...targetSecret(name), value: Buffer.from(JSON.stringify(keys)) }),
+    );
+  await writeNamed(
+    context,
+    'backup-target',
+    name,
+    encodeRecord({ ...previous, ...record, created_at: previous.created_at }),
+  );
   return { name, excluded, ...(tested && { tested }) };
 }
 
-/** Throws `conflict` if the target has backups: the lists would show them as checked, and no restore would find them. */
+/**
+ * Throws `conflict` if the target has backups: the lists would show them as checked, and no restore would find them.
+ */
 async function refuseToLeaveBackups(context: OpContext, name: string, { location }: BackupStorage): Promise<void> {
   const { backups = 0 } = (await listBackupTargets(context)).find((one) => one.name === name) ?? {};
   if (backups > 0)
-    throw new PhotonError('conflict', `has ${count(backups, 'backup')} at ${location}, which a restore would no longer find`, {
-      where: `backup-target/${name}`,
-      next: 'Add the new location under another name. If it has a copy of these backups, use --force',
-    });
+    throw new PhotonError(
+      'conflict',
+      `has ${count(backups, 'backup')} at ${location}, which a restore would no longer find`,
+      {
+        where: `backup-target/${name}`,
+        next: 'Add the new location under another name. If it has a copy of these backups, use --force',
+      },
+    );
 }
 
 /** A target that has passed a test. */
@@ -104,26 +120,37 @@ export interface TestedBackupTarget {
 }
 
 /**
- * Tests a target for backups: a controller writes, reads and deletes a file there, or each node looks for its directory. Throws
- * `not_found`, `conflict` in a drill, and `api_unreachable` if the test fails.
+ * Tests a target for backups: a controller writes, reads and deletes a file there, or each node looks for its
+ * directory. Throws `not_found`, `conflict` in a drill, and `api_unreachable` if the test fails.
  * @role operator
  */
-export async function testBackupTarget(context: SecretsContext & AgentsContext, input: { name: string }): Promise<TestedBackupTarget> {
+export async function testBackupTarget(
+  context: SecretsContext & AgentsContext,
+  input: { name: string },
+): Promise<TestedBackupTarget> {
   const name = idOf('backup-target', input.name);
   const { record } = await readValid(context, 'backup-target', [name]);
-  return isRemote(record) ? testRemote(context, name) : { name, ...(await findDirectory(context, record.storage.location)) };
+  return isRemote(record)
+    ? testRemote(context, name)
+    : { name, ...(await findDirectory(context, record.storage.location)) };
 }
 
 async function testRemote(context: SecretsContext, name: string, trial?: Trial): Promise<TestedBackupTarget> {
   const failure = (code: 'conflict' | 'api_unreachable', why: string): PhotonError =>
     trial
-      ? new PhotonError(code, `nothing was saved, because its test has failed: ${why}`, { where: `backup-target/${name}` })
+      ? new PhotonError(code, `nothing was saved, because its test has failed: ${why}`, {
+          where: `backup-target/${name}`,
+        })
       : new PhotonError(code, why);
   const refusal = whyReadOnly((await readValid(context, 'cluster', [])).record);
   if (refusal !== undefined) throw failure('conflict', refusal);
   const { problem, warning } = await withSecrets(context, (secrets) => secrets.test(targetSecret(name), trial));
   if (problem !== undefined) throw failure('api_unreachable', problem);
-  return { name, message: 'a controller has written a file there, and read it again', warnings: warning === undefined ? [] : [warning] };
+  return {
+    name,
+    message: 'a controller has written a file there, and read it again',
+    warnings: warning === undefined ? [] : [warning],
+  };
 }
 
 /** Throws `api_unreachable` unless some node has the directory, and no node that responds lacks it. */
@@ -140,7 +167,10 @@ async function findDirectory(context: AgentsContext, path: string): Promise<Omit
       next: "Create or mount it there as root, or choose another directory. A node's policy can also hide it from this test",
     });
   if (answers.size === 0) throw new PhotonError('api_unreachable', warnings[0] ?? 'the cluster has no node');
-  return { message: `${path} exists on ${count(answers.size, 'node')}; only a backup shows that it is writable`, warnings };
+  return {
+    message: `${path} exists on ${count(answers.size, 'node')}; only a backup shows that it is writable`,
+    warnings,
+  };
 }
 
 /** Lists the targets for backups. @role viewer for stacks */
@@ -150,7 +180,9 @@ export async function listBackupTargets(context: OpContext): Promise<ListedBacku
 }
 
 function targetsIn(tables: ClusterTables): ListedBackupTarget[] {
-  const snapshots = [...tables.backups.values()].flatMap((row) => [...row.values()].flatMap(({ record }) => record.snapshots));
+  const snapshots = [...tables.backups.values()].flatMap((row) =>
+    [...row.values()].flatMap(({ record }) => record.snapshots),
+  );
   const scheduled = [...tables.services].flatMap(([name, { record }]) => {
     const { schedule, target } = backupSettingsOf(record, tables);
     const hasData = [...(tables.volumes.get(name)?.values() ?? [])].some(
@@ -169,10 +201,14 @@ function targetsIn(tables: ClusterTables): ListedBackupTarget[] {
 }
 
 /**
- * Removes a target for backups. Deletes its keys too. Throws `not_found`, and without `force` `conflict` if it has backups or users.
+ * Removes a target for backups. Deletes its keys too. Throws `not_found`, and without `force` `conflict` if it has
+ * backups or users.
  * @role operator, changes
  */
-export async function removeBackupTarget(context: SecretsContext, input: { name: string; force?: boolean }): Promise<{ name: string }> {
+export async function removeBackupTarget(
+  context: SecretsContext,
+  input: { name: string; force?: boolean },
+): Promise<{ name: string }> {
   const name = idOf('backup-target', input.name);
   const { backups = 0, services = [] } = (await listBackupTargets(context)).find((one) => one.name === name) ?? {};
   if (!input.force && backups + services.length > 0)

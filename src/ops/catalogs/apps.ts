@@ -1,5 +1,6 @@
 // Installs and updates the apps of catalogs, as ordinary stacks.
-// Guarantees: only the deployment writes. A value that was generated for a stack is not generated again while the cluster has it.
+// Guarantees: only the deployment writes. A value that was generated for a stack is not generated again while the
+// cluster has it.
 import type { AddedRoute } from '#compose/added-routes.ts';
 import { describeFinding } from '#compose/file/findings.ts';
 import type { Side } from '#compose/templates/merge.ts';
@@ -35,7 +36,10 @@ export interface ShownApp extends AppSummary {
 
 /** The input of `deployApp` and `diffApp`. */
 export interface AppInput
-  extends Pick<DeployInput, 'confirmed' | 'dataOn' | 'ignoreDataOn' | 'keepImages' | 'laterRevisions' | 'prune' | 'showValues' | 'stack'> {
+  extends Pick<
+    DeployInput,
+    'confirmed' | 'dataOn' | 'ignoreDataOn' | 'keepImages' | 'laterRevisions' | 'prune' | 'showValues' | 'stack'
+  > {
   /** `[CATALOG/]NAME` of the template to install. Without it, the stack is updated from its template. */
   template?: string | undefined;
   /** One without a service is the host name of the app. Default of an update: those of the last deployment. */
@@ -44,24 +48,35 @@ export interface AppInput
   variables?: Record<string, string> | undefined;
   /** Whose lines count if the user and the template have changed the same ones. */
   prefer?: Side | undefined;
-  /** At least 32 random characters, from which new passwords are derived. A grant covers them, so repeat it with `confirmed`. */
+  /**
+   * At least 32 random characters, from which new passwords are derived. A grant covers them, so repeat it with
+   * `confirmed`.
+   */
   seed?: string | undefined;
 }
 
 type Choices = Pick<RenderInput, 'hosts' | 'known' | 'previous' | 'stack'> & Pick<AppInput, 'seed'>;
 
-async function render(context: AgentsContext, { texts }: FoundTemplate, { seed = context.random.hex(32), ...choices }: Choices) {
+async function render(
+  context: AgentsContext,
+  { texts }: FoundTemplate,
+  { seed = context.random.hex(32), ...choices }: Choices,
+) {
   if (seed.length < 32) throw new PhotonError('invalid_argument', 'the seed has fewer than 32 characters');
   const { acme } = (await readRecord(context, 'cluster', [])) ?? {};
   return parse(context, 'template', { ...choices, template: texts, seed, acme, nowMs: context.clock.now() });
 }
 
 /**
- * Describes the template `[CATALOG/]NAME`, and what it asks for. Throws `invalid_argument` if it is invalid, and as `findTemplate`. With
- * `stack`, it throws if the app can't be installed under that name, and asks for no variable that the cluster has kept for it.
+ * Describes the template `[CATALOG/]NAME`, and what it asks for. Throws `invalid_argument` if it is invalid, and as
+ * `findTemplate`. With `stack`, it throws if the app can't be installed under that name, and asks for no variable that
+ * the cluster has kept for it.
  * @role viewer for stacks
  */
-export async function showApp(context: AgentsContext, { stack, template }: { template: string; stack?: string }): Promise<ShownApp> {
+export async function showApp(
+  context: AgentsContext,
+  { stack, template }: { template: string; stack?: string },
+): Promise<ShownApp> {
   const found = await findTemplate(context, template);
   const { app, catalog, texts: files, unsearched: warnings } = found;
   const kept = (stack !== undefined && (await checkInstall(context, stack, found))?.variables?.names) || [];
@@ -72,12 +87,19 @@ export async function showApp(context: AgentsContext, { stack, template }: { tem
   return { ...summary, app, catalog, files, missing, generated: Object.keys(variables), refused: why, warnings };
 }
 
-/** Returns the record that a previous stack has left. Throws `invalid_argument` if the stack exists, or the app's name may be ambiguous. */
+/**
+ * Returns the record that a previous stack has left. Throws `invalid_argument` if the stack exists, or the app's name
+ * may be ambiguous.
+ */
 async function checkInstall(context: AgentsContext, stack: string, { app, unsearched: [why] }: FoundTemplate) {
-  if (why !== undefined) throw new PhotonError('invalid_argument', why, { next: `Name the app's catalog: ${app.catalog}/${app.name}` });
+  if (why !== undefined)
+    throw new PhotonError('invalid_argument', why, { next: `Name the app's catalog: ${app.catalog}/${app.name}` });
   const record = await readStackRecord(context, stack);
-  if (!record?.source?.git && !(await readRecords(context, 'service')).some((one) => one.stack === stack)) return record;
-  const update = record?.source?.template ? `. To update it, or to wait for it and print its URL: photoncloud-ctl app update ${stack}` : '';
+  if (!record?.source?.git && !(await readRecords(context, 'service')).some((one) => one.stack === stack))
+    return record;
+  const update = record?.source?.template
+    ? `. To update it, or to wait for it and print its URL: photoncloud-ctl app update ${stack}`
+    : '';
   throw new PhotonError('invalid_argument', `the stack ${stack} exists; nothing was written`, {
     next: `Choose another name with --as STACK${update}`,
   });
@@ -92,9 +114,13 @@ async function readDeleted(context: StackContext, record: Stack): Promise<Render
   const { content } = await readContent(context, record, last.number).catch((thrown: unknown) => {
     const error = asPhotonError(thrown);
     if (error.class === 'retryable') throw thrown;
-    throw new PhotonError(error.code, `could not read the passwords of the deleted stack ${record.stack}: ${error.message}`, {
-      next: `Choose another name with --as STACK, or delete its data, and then run: photoncloud-ctl stack delete ${record.stack} --purge`,
-    });
+    throw new PhotonError(
+      error.code,
+      `could not read the passwords of the deleted stack ${record.stack}: ${error.message}`,
+      {
+        next: `Choose another name with --as STACK, or delete its data, and then run: photoncloud-ctl stack delete ${record.stack} --purge`,
+      },
+    );
   });
   return { bundle: content.bundle, isDeleted: true };
 }
@@ -109,12 +135,18 @@ async function readStart(context: StackContext, { hosts, prefer, stack, template
   const record = await readStackRecord(context, stack);
   const own = record?.source?.template;
   if (!own)
-    throw new PhotonError('invalid_argument', `no stack ${stack} comes from a catalog`, { next: 'See: photoncloud-ctl stack list' });
+    throw new PhotonError('invalid_argument', `no stack ${stack} comes from a catalog`, {
+      next: 'See: photoncloud-ctl stack list',
+    });
   const { bundle } = (await readContent(context, record)).content;
   if (!bundle.template_files)
-    throw new PhotonError('invalid_argument', `the last deployment of ${stack} came from other files, which an update would replace`, {
-      next: `Roll back to a deployment of the template first: photoncloud-ctl stack history ${stack}`,
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `the last deployment of ${stack} came from other files, which an update would replace`,
+      {
+        next: `Roll back to a deployment of the template first: photoncloud-ctl stack history ${stack}`,
+      },
+    );
   const found = await findTemplate(context, `${own.catalog}/${own.name}`);
   return { found, record, hosts: hosts ?? own.hosts ?? [], previous: { bundle, prefer } };
 }
@@ -130,24 +162,38 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
   const stored = await readVariables(context, record);
   const replaced = Object.keys(given).filter((name) => Object.hasOwn(stored, name) && stored[name] !== given[name]);
   if (replaced.length > 0)
-    throw new PhotonError('invalid_argument', `the cluster has other values for ${replaced.join(', ')}, which the app's data may need`, {
-      where: `stack ${stack}`,
-      next: `Leave them out of --env-file. To replace one anyway, first run: photoncloud-ctl stack set-env ${stack} ${replaced[0]}`,
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `the cluster has other values for ${replaced.join(', ')}, which the app's data may need`,
+      {
+        where: `stack ${stack}`,
+        next: `Leave them out of --env-file. To replace one anyway, first run: photoncloud-ctl stack set-env ${stack} ${replaced[0]}`,
+      },
+    );
   const known = { ...stored, ...given };
   const rendered = await render(context, found, { stack, hosts, known, seed, ...(previous && { previous }) });
   const { bundle, changes, summary, unedited, variables } = rendered;
   const required = summary.missing.flatMap(({ is_required: isRequired, name }) => (isRequired ? name : []));
   if (required.length > 0)
-    throw new PhotonError('invalid_argument', `${app.name} needs a value for ${required.join(', ')}; nothing was written`, {
-      next: 'Write lines NAME=VALUE to a file, and add --env-file FILE',
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `${app.name} needs a value for ${required.join(', ')}; nothing was written`,
+      {
+        next: 'Write lines NAME=VALUE to a file, and add --env-file FILE',
+      },
+    );
   yield { type: 'note', message: `The template ${app.name} is from ${describeTerms(catalog, true)}` };
   if (template === undefined && changes.length === 0)
-    yield { type: 'note', message: `It has not changed. To look for a newer one: photoncloud-ctl catalog update ${catalog.name}` };
+    yield {
+      type: 'note',
+      message: `It has not changed. To look for a newer one: photoncloud-ctl catalog update ${catalog.name}`,
+    };
   for (const message of changes) yield { type: 'note', message };
   if (Object.keys(variables).length > 0)
-    yield { type: 'note', message: `Its generated values are kept as secrets. To see them: photoncloud-ctl stack env ${stack}` };
+    yield {
+      type: 'note',
+      message: `Its generated values are kept as secrets. To see them: photoncloud-ctl stack env ${stack}`,
+    };
   const deployment: DeployInput = {
     ...options,
     bundle: { ...bundle, image_volumes: await found.repository.imageVolumes(summary.images) },
@@ -158,7 +204,9 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
   };
   const warnings = warningsOf(input, rendered, record);
   if (template !== undefined || !previous) return [deployment, { type: 'own' }, warnings];
-  const changed = Object.keys(bundle.files).filter((path) => bundle.files[path]?.text !== previous.bundle.files[path]?.text);
+  const changed = Object.keys(bundle.files).filter(
+    (path) => bundle.files[path]?.text !== previous.bundle.files[path]?.text,
+  );
   // Any deployer of the stack may have chosen the template of an update, its host names and its edits.
   return [deployment, { type: 'edit', seen: unedited, changed: prefer === 'own' ? [] : changed }, warnings];
 }
@@ -167,7 +215,8 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
 function warningsOf(input: AppInput, rendered: Rendered, record: Stack | undefined): string[] {
   const { diverging, summary, variables } = rendered;
   const { hosts = [], stack, template, variables: given = {} } = input;
-  const warning = (names: string[], text: string): string[] => (names.length > 0 ? [`${text}: ${names.join(', ')}`] : []);
+  const warning = (names: string[], text: string): string[] =>
+    names.length > 0 ? [`${text}: ${names.join(', ')}`] : [];
   const partial = diverging.filter((name) => Object.hasOwn(given, name));
   const unrouted = summary.routes.length === 0 ? hosts.map(({ host }) => `--host ${host}=SERVICE:PORT`) : [];
   const isEdited = template !== undefined && record?.deployments?.some(({ origin }) => origin.type === 'edit');
@@ -176,16 +225,25 @@ function warningsOf(input: AppInput, rendered: Rendered, record: Stack | undefin
     warning(rollback, `The app starts without the edits that ${stack} had. To restore them`),
     warning(unrouted, 'The template names no port for HTTP, so the app gets no route. To add one'),
     warning(partial, 'The template has these values in other places too, which keep their own'),
-    warning(template === undefined ? Object.keys(variables) : [], "The update generates new values, which the app's data does not have"),
-    warning(summary.readable, 'Warning: viewers can read these passwords, which the template puts into a command, check or label'),
-    warning(summary.fixed, `Warning: the template has publicly known passwords. Change them in the app and with stack edit ${stack}`),
+    warning(
+      template === undefined ? Object.keys(variables) : [],
+      "The update generates new values, which the app's data does not have",
+    ),
+    warning(
+      summary.readable,
+      'Warning: viewers can read these passwords, which the template puts into a command, check or label',
+    ),
+    warning(
+      summary.fixed,
+      `Warning: the template has publicly known passwords. Change them in the app and with stack edit ${stack}`,
+    ),
   ].flat();
 }
 
 /**
- * Installs an app of a catalog as a stack, or updates such a stack and keeps the user's changes of its files. Throws `invalid_argument`
- * if a host name or a required variable is missing, or a given one would replace that of the cluster; `conflict` if both have changed the
- * same lines; and as `showApp` and `deployStack`.
+ * Installs an app of a catalog as a stack, or updates such a stack and keeps the user's changes of its files. Throws
+ * `invalid_argument` if a host name or a required variable is missing, or a given one would replace that of the
+ * cluster; `conflict` if both have changed the same lines; and as `showApp` and `deployStack`.
  * @role deployer for stacks, changes, secret
  */
 export async function* deployApp(context: StackContext, input: AppInput): AsyncGenerator<StackEvent, Written[]> {
@@ -196,8 +254,14 @@ export async function* deployApp(context: StackContext, input: AppInput): AsyncG
   return written;
 }
 
-/** Returns what `deployApp` would change. Writes nothing, and throws as `deployApp`. @role deployer for stacks, secret */
-export async function* diffApp(context: StackContext, input: AppInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
+/**
+ * Returns what `deployApp` would change. Writes nothing, and throws as `deployApp`.
+ * @role deployer for stacks, secret
+ */
+export async function* diffApp(
+  context: StackContext,
+  input: AppInput,
+): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
   const [deployment, basis, warnings] = yield* prepare(context, input);
   const preview = yield* diffBundle(context, deployment, basis);
   return { ...preview, warnings: [...preview.warnings, ...warnings] };

@@ -47,9 +47,17 @@ const open = (context: AgentsContext, url: string): Promise<Repository> => openR
 
 function appOf(name: string, catalog: string, meta: string | undefined): ListedApp {
   const { description, links, tags, version } = parseJsonObject(meta) ?? {};
-  const linesOf = (values: unknown): string[] => (Array.isArray(values) ? values.slice(0, 20).flatMap((one) => lineOf(one) || []) : []);
+  const linesOf = (values: unknown): string[] =>
+    Array.isArray(values) ? values.slice(0, 20).flatMap((one) => lineOf(one) || []) : [];
   const urls = [...new Set(linesOf(isObject(links) ? Object.values(links) : []))];
-  return { name, catalog, version: lineOf(version, 40), description: lineOf(description, 500), tags: linesOf(tags), links: urls };
+  return {
+    name,
+    catalog,
+    version: lineOf(version, 40),
+    description: lineOf(description, 500),
+    tags: linesOf(tags),
+    links: urls,
+  };
 }
 
 function appsIn({ catalog, texts }: { catalog: Pick<Catalog, 'name'>; texts: Record<string, string> }): ListedApp[] {
@@ -60,7 +68,10 @@ function appsIn({ catalog, texts }: { catalog: Pick<Catalog, 'name'>; texts: Rec
 }
 
 /** Reads the newest commit of a catalog, and returns its record. Throws `invalid_argument` if it has no template. */
-async function readNewest(context: AgentsContext, { name, ref, url }: Pick<Catalog, 'name' | 'ref' | 'url'>): Promise<Catalog> {
+async function readNewest(
+  context: AgentsContext,
+  { name, ref, url }: Pick<Catalog, 'name' | 'ref' | 'url'>,
+): Promise<Catalog> {
   const repository = await open(context, url);
   const { commit } = await repository.resolve(ref);
   const texts = await repository.readTexts(commit, [listing, 'LICEN*', 'COPYING*']);
@@ -78,8 +89,8 @@ async function readNewest(context: AgentsContext, { name, ref, url }: Pick<Catal
 }
 
 /**
- * Adds a public git repository with templates, at its newest commit. Its default name comes from the URL. Throws `invalid_argument`,
- * `conflict` if another URL has the name, and as `Repository`.
+ * Adds a public git repository with templates, at its newest commit. Its default name comes from the URL. Throws
+ * `invalid_argument`, `conflict` if another URL has the name, and as `Repository`.
  * @role operator, changes
  */
 export async function addCatalog(
@@ -87,19 +98,28 @@ export async function addCatalog(
   input: { url: string; name?: string | undefined; ref?: string | undefined },
 ): Promise<Catalog> {
   const { path, scheme, url } = parseGitUrl(input.url);
-  if (scheme === 'ssh') throw new PhotonError('invalid_argument', 'a catalog is read without credentials', { next: 'Use its https URL' });
+  if (scheme === 'ssh')
+    throw new PhotonError('invalid_argument', 'a catalog is read without credentials', { next: 'Use its https URL' });
   const name = input.name ?? labelOf(path.replace(/\.git\/?$/, ''));
   await checkExists(context);
   const present = await readRecord(context, 'catalog', [idOf('catalog', name)]);
   if (present && present.url !== url)
-    throw new PhotonError('conflict', `the catalog ${name} is ${present.url}`, { next: 'Choose another --name, or remove it first' });
+    throw new PhotonError('conflict', `the catalog ${name} is ${present.url}`, {
+      next: 'Choose another --name, or remove it first',
+    });
   const record = await readNewest(context, { name, url, ...(input.ref !== undefined && { ref: input.ref }) });
   await writeNamed(context, 'catalog', name, encodeRecord(record));
   return record;
 }
 
-/** Moves a catalog to its newest commit. No app changes. Throws `not_found`, and as `addCatalog`. @role operator, changes */
-export async function updateCatalog(context: AgentsContext, { name }: { name: string }): Promise<{ changed: boolean; catalog: Catalog }> {
+/**
+ * Moves a catalog to its newest commit. No app changes. Throws `not_found`, and as `addCatalog`.
+ * @role operator, changes
+ */
+export async function updateCatalog(
+  context: AgentsContext,
+  { name }: { name: string },
+): Promise<{ changed: boolean; catalog: Catalog }> {
   const { record } = await readValid(context, 'catalog', [idOf('catalog', name)]);
   const catalog = await readNewest(context, record);
   if (catalog.commit === record.commit) return { changed: false, catalog: record };
@@ -124,7 +144,9 @@ export async function listCatalogs(context: OpContext): Promise<Catalog[]> {
   return readRecords(context, 'catalog');
 }
 
-/** Reads files of one catalog, or of all. Throws `not_found` without a catalog, and as `Repository` if none can be read. */
+/**
+ * Reads files of one catalog, or of all. Throws `not_found` without a catalog, and as `Repository` if none can be read.
+ */
 async function readEach(context: AgentsContext, only: string | undefined, patterns: readonly string[]) {
   const read: { catalog: Catalog; repository: Repository; texts: Record<string, string> }[] = [];
   const failures: PhotonError[] = [];
@@ -135,28 +157,40 @@ async function readEach(context: AgentsContext, only: string | undefined, patter
     } catch (thrown) {
       if (context.signal.aborted) throw thrown;
       const { code, message, next } = asPhotonError(thrown);
-      failures.push(new PhotonError(code, `could not search the catalog ${catalog.name}: ${message}`, { next, cause: thrown }));
+      failures.push(
+        new PhotonError(code, `could not search the catalog ${catalog.name}: ${message}`, { next, cause: thrown }),
+      );
     }
   if (read.length > 0) return { read, failures };
   const none = only === undefined ? 'the cluster has no catalog' : `there is no catalog ${only}`;
-  throw failures[0] ?? new PhotonError('not_found', none, { next: 'An operator adds one with: photoncloud-ctl catalog add URL' });
+  throw (
+    failures[0] ??
+    new PhotonError('not_found', none, { next: 'An operator adds one with: photoncloud-ctl catalog add URL' })
+  );
 }
 
 /**
- * Lists the apps whose name, description or tags have all words; those with a word in their name first. Throws `not_found` without a
- * catalog, and as `Repository` if none can be read.
+ * Lists the apps whose name, description or tags have all words; those with a word in their name first. Throws
+ * `not_found` without a catalog, and as `Repository` if none can be read.
  * @role viewer for stacks
  */
-export async function* searchApps(context: AgentsContext, { words = [] }: { words?: string[] }): AsyncGenerator<WarningEvent, ListedApp[]> {
+export async function* searchApps(
+  context: AgentsContext,
+  { words = [] }: { words?: string[] },
+): AsyncGenerator<WarningEvent, ListedApp[]> {
   const terms = words.map((word) => word.toLowerCase());
-  const has = (...texts: string[]) => terms.filter((term) => texts.some((text) => text.toLowerCase().includes(term))).length;
+  const has = (...texts: string[]) =>
+    terms.filter((term) => texts.some((text) => text.toLowerCase().includes(term))).length;
   const { failures, read } = await readEach(context, undefined, [listing]);
   for (const { message } of failures) yield { type: 'warning', message };
   const apps = read.flatMap(appsIn).filter((app) => has(app.name, app.description, ...app.tags) === terms.length);
   return apps.sort((a, b) => has(b.name) - has(a.name) || a.name.localeCompare(b.name));
 }
 
-/** Reads the template `[CATALOG/]NAME`. Throws `not_found`, `invalid_argument` if several catalogs have it, and as `Repository`. */
+/**
+ * Reads the template `[CATALOG/]NAME`. Throws `not_found`, `invalid_argument` if several catalogs have it, and as
+ * `Repository`.
+ */
 export async function findTemplate(context: AgentsContext, given: string): Promise<FoundTemplate> {
   const [, only, name = ''] = /^(?:([^/]*)\/)?(.*)$/.exec(given) ?? [];
   const paths = ['docker-compose.yml', 'template.toml', 'meta.json'].map((file) => pathOf(name, file));
@@ -175,6 +209,7 @@ export async function findTemplate(context: AgentsContext, given: string): Promi
   const names = (await readEach(context, only, [listing])).read.flatMap(appsIn).map((app) => app.name);
   const similar = nearest(name, names);
   throw new PhotonError('not_found', `no catalog has the app ${given}`, {
-    next: similar === undefined || similar === name ? 'See: photoncloud-ctl app search WORD' : `Did you mean ${similar}?`,
+    next:
+      similar === undefined || similar === name ? 'See: photoncloud-ctl app search WORD' : `Did you mean ${similar}?`,
   });
 }

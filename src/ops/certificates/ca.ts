@@ -1,4 +1,5 @@
-// Keeps the record of the cluster's CA, and controls its rotation. The caller creates the keys, and passes only public facts.
+// Keeps the record of the cluster's CA, and controls its rotation. The caller creates the keys, and passes only public
+// facts.
 // Guarantees: keys and PEM data never reach the store. Each change has an audit record.
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -15,11 +16,19 @@ import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type GenerationFacts, recordsOf } from '#pki/ca/authority-record.ts';
 import { evaluateRotation, type Rotation } from '#plan/certificates/ca-rotation.ts';
 import { createContext } from '#plan/placement/context.ts';
-import { type AuthorityRecord, caAuditEntries, isRotating, nextCa, signingCa, withGeneration } from '#plan/certificates/ca-record.ts';
+import {
+  type AuthorityRecord,
+  caAuditEntries,
+  isRotating,
+  nextCa,
+  signingCa,
+  withGeneration,
+} from '#plan/certificates/ca-record.ts';
 import type { Write } from '#store/commit.ts';
 
 /**
- * Checks that the cluster has no CA yet. Call it before creating keys for `addFirstCa`. Throws `already_exists` if the cluster has a CA.
+ * Checks that the cluster has no CA yet. Call it before creating keys for `addFirstCa`. Throws `already_exists` if the
+ * cluster has a CA.
  * @role operator
  */
 export async function checkNoCa({ store, clusterId }: OpContext): Promise<void> {
@@ -34,14 +43,19 @@ export async function checkNoCa({ store, clusterId }: OpContext): Promise<void> 
 /** `master_key_id`: of the cluster's first master key, unless it has one. */
 export type FirstKeys = GenerationFacts & { master_key_id?: string };
 
-/** Records the first CA, which signs at once. Throws `invalid_argument`, and `conflict` if the cluster has a CA. @role admin, changes */
+/**
+ * Records the first CA, which signs at once. Throws `invalid_argument`, and `conflict` if the cluster has a CA.
+ * @role admin, changes
+ */
 export async function addFirstCa(context: OpContext, generation: FirstKeys): Promise<{ warnings: string[] }> {
   const { store, clusterId } = context;
   // Read first: a caller removes the keys if this operation fails.
   const { kv } = await store.get(keyOf(clusterId, 'cluster'));
   await writeFirstCa(context, generation, []);
   return {
-    warnings: kv ? [] : [`cluster ${clusterId} itself does not exist yet: check --cluster, or create it with photoncloud-ctl init`],
+    warnings: kv
+      ? []
+      : [`cluster ${clusterId} itself does not exist yet: check --cluster, or create it with photoncloud-ctl init`],
   };
 }
 
@@ -49,7 +63,10 @@ export async function addFirstCa(context: OpContext, generation: FirstKeys): Pro
 export async function writeFirstCa(context: OpContext, generation: FirstKeys, others: readonly Write[]): Promise<void> {
   const { master_key_id: current } = generation;
   const key = keyOf(context.clusterId, 'master-keys');
-  const more = current === undefined ? others : [...others, { key, value: encodeRecord(validated('master-keys', { current })), expect: 0 }];
+  const more =
+    current === undefined
+      ? others
+      : [...others, { key, value: encodeRecord(validated('master-keys', { current })), expect: 0 }];
   const record = checkedRecord({ authorities: recordsOf(generation, 'signing', context.clock.now()) });
   const write = { key: keyOf(context.clusterId, 'ca'), value: encodeRecord(record), expect: 0 };
   await commitAudited(context, { writes: [...more, write] }, [
@@ -68,10 +85,10 @@ function checkedRecord(record: CertificateAuthorities): CertificateAuthorities {
 }
 
 /**
- * Checks that a rotation of the CA can start. Call it before creating keys for `startCaRotation`, with the name of the CA directory and the
- * ids of its issuing CAs. Returns the recorded CAs. Throws as `startCaRotation`, and `invalid_argument` if a controller has the signing CA
- * and the directory lacks it: that controller would never find the new CA. If no controller has it, the signing CA is lost, and any
- * directory can replace it.
+ * Checks that a rotation of the CA can start. Call it before creating keys for `startCaRotation`, with the name of the
+ * CA directory and the ids of its issuing CAs. Returns the recorded CAs. Throws as `startCaRotation`, and
+ * `invalid_argument` if a controller has the signing CA and the directory lacks it: that controller would never find
+ * the new CA. If no controller has it, the signing CA is lost, and any directory can replace it.
  * @role operator
  */
 export async function checkCaRotation(
@@ -91,11 +108,14 @@ export async function checkCaRotation(
 }
 
 /**
- * Publishes the next CA; the leading controller then continues the rotation. Throws `invalid_argument`, `not_found`, `invalid_record`, and
- * `conflict` if a rotation is in progress.
+ * Publishes the next CA; the leading controller then continues the rotation. Throws `invalid_argument`, `not_found`,
+ * `invalid_record`, and `conflict` if a rotation is in progress.
  * @role admin, changes
  */
-export async function startCaRotation(context: OpContext, generation: GenerationFacts): Promise<{ mod_revision: number }> {
+export async function startCaRotation(
+  context: OpContext,
+  generation: GenerationFacts,
+): Promise<{ mod_revision: number }> {
   const entry = await readWithoutRotation(context);
   const next = checkedRecord(withGeneration(entry.record, recordsOf(generation, 'published', context.clock.now())));
   return { mod_revision: await replaceRecord(context, entry, next) };
@@ -115,7 +135,11 @@ function replaceRecord(
   { key, modRevision, record }: Entry<CertificateAuthorities>,
   next: CertificateAuthorities,
 ): Promise<number> {
-  return commitAudited(context, { writes: [{ key, value: encodeRecord(next), expect: modRevision }] }, caAuditEntries(record, next));
+  return commitAudited(
+    context,
+    { writes: [{ key, value: encodeRecord(next), expect: modRevision }] },
+    caAuditEntries(record, next),
+  );
 }
 
 /** The cluster's CAs, and the state of their rotation. */
@@ -137,8 +161,8 @@ export async function caRotationStatus(context: OpContext): Promise<CaStatus> {
 }
 
 /**
- * Takes the next step of a rotation without waiting for lost nodes. `blocked`: nothing changed, because live nodes are not ready yet. Throws
- * `not_found`, `invalid_record` and `conflict`.
+ * Takes the next step of a rotation without waiting for lost nodes. `blocked`: nothing changed, because live nodes are
+ * not ready yet. Throws `not_found`, `invalid_record` and `conflict`.
  * @role operator, changes
  */
 export async function advanceCaRotation(context: OpContext): Promise<CaStatus & { blocked: boolean }> {
@@ -163,6 +187,9 @@ function statusOf(record: CertificateAuthorities, rotation: Rotation | undefined
   const status = signing ? { signing: signing.ca_id, signing_since: signing.since } : {};
   if (!rotation) return status;
   const { step, from, to, since } = rotation;
-  const waits = rotation.waits.map(({ untilMs, ...wait }) => ({ ...wait, ...(untilMs !== undefined && { until: timestamp(untilMs) }) }));
+  const waits = rotation.waits.map(({ untilMs, ...wait }) => ({
+    ...wait,
+    ...(untilMs !== undefined && { until: timestamp(untilMs) }),
+  }));
   return { ...status, rotation: { step, from, to, since, waits } };
 }

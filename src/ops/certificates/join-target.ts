@@ -1,4 +1,5 @@
-// Shared by the operations that let machines join: options for the new node, the state of its id, and the controllers to join.
+// Shared by the operations that let machines join: options for the new node, the state of its id, and the controllers
+// to join.
 import { PhotonError } from '#model/core/errors.ts';
 import type { JoinToken, Labels } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -22,8 +23,16 @@ export interface NewNodeOptions {
 }
 
 /** Returns the fields of a token or an approval that give the new node its roles and labels. */
-export function grantFields({ roles = [], labels = {}, replace }: NewNodeOptions): Pick<JoinToken, 'roles' | 'labels' | 'replace'> {
-  return { ...(roles.length > 0 && { roles }), ...(Object.keys(labels).length > 0 && { labels }), ...(replace && { replace }) };
+export function grantFields({
+  roles = [],
+  labels = {},
+  replace,
+}: NewNodeOptions): Pick<JoinToken, 'roles' | 'labels' | 'replace'> {
+  return {
+    ...(roles.length > 0 && { roles }),
+    ...(Object.keys(labels).length > 0 && { labels }),
+    ...(replace && { replace }),
+  };
 }
 
 /** Throws `invalid_argument` if the node exists with other roles or labels: a join keeps its record. */
@@ -56,7 +65,10 @@ export interface JoinTarget {
   caFingerprint: string;
 }
 
-/** Returns the root and the controllers for a join. Throws `not_found` if no CA signs, or no running controller has the signing CA. */
+/**
+ * Returns the root and the controllers for a join. Throws `not_found` if no CA signs, or no running controller has the
+ * signing CA.
+ */
 export async function findJoinTarget(context: OpContext): Promise<JoinTarget> {
   const { clusterId } = context;
   const record = await readRecord(context, 'ca', []);
@@ -76,7 +88,9 @@ export async function findJoinTarget(context: OpContext): Promise<JoinTarget> {
   if (controllers.length > 0) return { controllers, caFingerprint: root.fingerprint_sha256 };
   throw new PhotonError(
     'not_found',
-    living.length === 0 ? `no controller of cluster ${clusterId} is running` : `no running controller signs with the CA ${signing.ca_id}`,
+    living.length === 0
+      ? `no controller of cluster ${clusterId} is running`
+      : `no running controller signs with the CA ${signing.ca_id}`,
     {
       next:
         living.length === 0

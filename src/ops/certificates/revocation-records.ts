@@ -15,9 +15,19 @@ export async function revocationWrites(context: OpContext, revoked: readonly Rev
       const found = await readOne(context, 'revoked-certificate', [record.fingerprint_sha256]);
       const existing = recordIn(found);
       const since = parseTimestamp(existing?.revoked_at ?? '') ?? Number.POSITIVE_INFINITY;
-      if (since <= (parseTimestamp(record.revoked_at) ?? 0) && (existing?.reissue === false || record.reissue !== false)) return [];
+      if (
+        since <= (parseTimestamp(record.revoked_at) ?? 0) &&
+        (existing?.reissue === false || record.reissue !== false)
+      )
+        return [];
       const expect = modRevisionOf(found);
-      return [{ key: keyOf(context.clusterId, 'revoked-certificate', record.fingerprint_sha256), value: encodeRecord(record), expect }];
+      return [
+        {
+          key: keyOf(context.clusterId, 'revoked-certificate', record.fingerprint_sha256),
+          value: encodeRecord(record),
+          expect,
+        },
+      ];
     }),
   );
   return writes.flat();

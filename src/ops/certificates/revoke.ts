@@ -50,8 +50,8 @@ const mostAtOnce = 100;
 const yearsMs = 10 * 365 * 86_400_000;
 
 /**
- * Revokes certificates now. `reissue`: their owners get new ones. Throws `invalid_argument`, and `not_found` if no valid certificate or
- * several fingerprints match.
+ * Revokes certificates now. `reissue`: their owners get new ones. Throws `invalid_argument`, and `not_found` if no
+ * valid certificate or several fingerprints match.
  * @role operator, changes
  */
 export function revokeCertificates(
@@ -64,7 +64,9 @@ export function revokeCertificates(
     const revoke = async (): Promise<RevokedCertificate[]> => {
       const records = await readCertificateRecords(context, emit);
       const found =
-        whose.fingerprint === undefined ? ofHolder(context, records, whose, how) : byFingerprint(context, records, whose.fingerprint, how);
+        whose.fingerprint === undefined
+          ? ofHolder(context, records, whose, how)
+          : byFingerprint(context, records, whose.fingerprint, how);
       const writes = await revocationWrites(
         context,
         found.map((one) => validated('revoked-certificate', one)),
@@ -76,7 +78,8 @@ export function revokeCertificates(
     // Without reissue, the first pass prevents new certificates, and the second revokes those issued in the meantime.
     const certificates = reissue ? first : await retryOnConflict(revoke);
     if (reissue && certificates.some(({ subject }) => subject.includes('/node/'))) {
-      const message = 'if the key of the node was stolen, use --no-reissue: otherwise the thief can request the next certificate';
+      const message =
+        'if the key of the node was stolen, use --no-reissue: otherwise the thief can request the next certificate';
       emit({ type: 'warning', message });
     }
     return { holder: selectorName(whose), action: 'revoked', certificates };
@@ -86,7 +89,8 @@ export function revokeCertificates(
 function checkedSelector({ holder, node, fingerprint }: CertificateSelector): CertificateSelector {
   const [kind = '', id = '', ...more] = holder?.split('/') ?? [];
   const isHolder = (kind === 'service' || kind === 'node') && id !== '' && more.length === 0;
-  const isValid = holder === undefined ? (fingerprint === undefined) !== (node === undefined) : isHolder && fingerprint === undefined;
+  const isValid =
+    holder === undefined ? (fingerprint === undefined) !== (node === undefined) : isHolder && fingerprint === undefined;
   if (isValid) return { holder, fingerprint, node: node === undefined ? undefined : idOf('node', node) };
   throw new PhotonError(
     'invalid_argument',
@@ -97,13 +101,15 @@ function checkedSelector({ holder, node, fingerprint }: CertificateSelector): Ce
 
 /** Omits certificates that were revoked before, unless there are no others. */
 function changedOf(found: RevokedCertificate[], writes: readonly Write[]): RevokedCertificate[] {
-  const changed = found.filter(({ fingerprint_sha256: fingerprint }) => writes.some(({ key }) => key.endsWith(fingerprint)));
+  const changed = found.filter(({ fingerprint_sha256: fingerprint }) =>
+    writes.some(({ key }) => key.endsWith(fingerprint)),
+  );
   return changed.length > 0 ? changed : found;
 }
 
 /**
- * Makes the owners replace their certificates. Services that a revocation without reissue excluded can get certificates again. Throws
- * `invalid_argument`, and `not_found` if no valid certificate matches or no controller signs.
+ * Makes the owners replace their certificates. Services that a revocation without reissue excluded can get certificates
+ * again. Throws `invalid_argument`, and `not_found` if no valid certificate matches or no controller signs.
  * @role operator, changes
  */
 export function renewCertificates(
@@ -137,11 +143,14 @@ export function renewCertificates(
 
 function selectorName({ holder, node, fingerprint }: CertificateSelector): string {
   if (fingerprint !== undefined) return `certificate/${fingerprint}`;
-  return [holder, holder?.startsWith('node/') ? undefined : node && `node/${node}`].filter((part) => part !== undefined).join('/');
+  return [holder, holder?.startsWith('node/') ? undefined : node && `node/${node}`]
+    .filter((part) => part !== undefined)
+    .join('/');
 }
 
 function heldBy({ nodes, issued }: IssuanceRecords, { holder, node }: CertificateSelector): IssuanceRecords {
-  const isHolder = ({ subject }: { subject: string }): boolean => holder === undefined || subject.endsWith(`/${holder}`);
+  const isHolder = ({ subject }: { subject: string }): boolean =>
+    holder === undefined || subject.endsWith(`/${holder}`);
   return {
     nodes: nodes.filter((one) => isHolder(one) && (node === undefined || one.subject.endsWith(`/node/${node}`))),
     issued: issued.filter((one) => isHolder(one) && (node === undefined || one.node_id === node)),
@@ -162,14 +171,23 @@ function ofHolder(
   });
 }
 
-function byFingerprint({ clock, clusterId }: OpContext, records: CertificateRecords, given: string, how: Revocation): RevokedCertificate[] {
+function byFingerprint(
+  { clock, clusterId }: OpContext,
+  records: CertificateRecords,
+  given: string,
+  how: Revocation,
+): RevokedCertificate[] {
   const digits = given.replace(/^sha256:/, '').toLowerCase();
   const found = revocationsOf(records, how).filter(({ fingerprint_sha256 }) => fingerprint_sha256.startsWith(digits));
   if (found.length === 1) return found;
   if (found.length > 1 || digits.length < 64) {
-    throw new PhotonError('not_found', `the fingerprint ${digits} matches ${count(found.length, 'certificate')} in cluster ${clusterId}`, {
-      expected: 'the first digits of a single fingerprint, or all 64',
-    });
+    throw new PhotonError(
+      'not_found',
+      `the fingerprint ${digits} matches ${count(found.length, 'certificate')} in cluster ${clusterId}`,
+      {
+        expected: 'the first digits of a single fingerprint, or all 64',
+      },
+    );
   }
   // No record has this certificate. Its owner is unknown, so it can't be reissued; it expires no later than its CA.
   const ends = records.authorities?.authorities.map(({ not_after }) => not_after).sort() ?? [];
@@ -188,11 +206,18 @@ function byFingerprint({ clock, clusterId }: OpContext, records: CertificateReco
 }
 
 /** Revocations that prevent a service from getting certificates. A node in this state must join again instead. */
-function barredOf({ clusterId }: OpContext, { revoked }: CertificateRecords, { holder, node }: CertificateSelector): RevokedCertificate[] {
+function barredOf(
+  { clusterId }: OpContext,
+  { revoked }: CertificateRecords,
+  { holder, node }: CertificateSelector,
+): RevokedCertificate[] {
   const subject = `spiffe://photoncloud/${clusterId}/${holder}`;
   return revoked.filter(
     (one) =>
-      one.reissue === false && one.subject === subject && !subject.includes('/node/') && (node === undefined || one.node_id === node),
+      one.reissue === false &&
+      one.subject === subject &&
+      !subject.includes('/node/') &&
+      (node === undefined || one.node_id === node),
   );
 }
 
@@ -205,6 +230,8 @@ async function freedWrite(context: OpContext, record: RevokedCertificate): Promi
 async function write(context: OpContext, subject: string, reason: string, writes: readonly Write[]): Promise<void> {
   for (let at = 0; at < writes.length; at += mostAtOnce) {
     const some = writes.slice(at, at + mostAtOnce);
-    await commitAudited(context, { writes: some }, [{ action: 'certificate_revoked', subject, reason, count: some.length }]);
+    await commitAudited(context, { writes: some }, [
+      { action: 'certificate_revoked', subject, reason, count: some.length },
+    ]);
   }
 }

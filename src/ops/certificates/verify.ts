@@ -18,8 +18,9 @@ export type CertificateVerdict = { fingerprint_sha256: string; spiffe_id?: strin
 );
 
 /**
- * Checks a certificate as a peer would. `certificate`: PEM, with its chain. `roots`: PEM; by default a controller sends those of the
- * cluster. Throws `certificate_invalid` for malformed PEM, and `not_found` or `api_unreachable` if no controller can send the roots.
+ * Checks a certificate as a peer would. `certificate`: PEM, with its chain. `roots`: PEM; by default a controller sends
+ * those of the cluster. Throws `certificate_invalid` for malformed PEM, and `not_found` or `api_unreachable` if no
+ * controller can send the roots.
  * @role viewer
  */
 export function verifyCertificate(
@@ -32,7 +33,9 @@ export function verifyCertificate(
     const { authorities, revoked } = await readCertificateRecords(context, emit);
     const anchors = trustAnchors(roots ?? (await clusterRoots(context, authorities)));
     const now = clock.now();
-    const refused = new Set(revoked.filter((record) => isRefused(record, now)).map(({ fingerprint_sha256 }) => fingerprint_sha256));
+    const refused = new Set(
+      revoked.filter((record) => isRefused(record, now)).map(({ fingerprint_sha256 }) => fingerprint_sha256),
+    );
     const verdict = verifyPeer(chain, { anchors, clusterId, now, revoked: refused });
     const { spiffeId } = verdict;
     const common = {
@@ -49,7 +52,11 @@ async function clusterRoots(context: OpContext, authorities: CertificateAuthorit
   const controllers = await readRecords(context, 'controller');
   const next = 'Name the roots with --roots';
   if (controllers.length === 0)
-    throw new PhotonError('not_found', `no running controller of cluster ${context.clusterId} can send the trusted roots`, { next });
+    throw new PhotonError(
+      'not_found',
+      `no running controller of cluster ${context.clusterId} can send the trusted roots`,
+      { next },
+    );
   return askForTrustedRoots(controllers, authorities).catch((thrown: unknown) => {
     const { code, message, where } = asPhotonError(thrown);
     throw new PhotonError(code, message, { where, next });

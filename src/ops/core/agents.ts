@@ -21,13 +21,16 @@ import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
 export type PlacedInstance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;
 
 /**
- * One person's access to the agents. Each request throws `api_unreachable` if it gets no response or its signal fires, `api_denied` or
- * `policy_refused` if the agent refuses it, and `unsupported` if the agent serves no API. Operations only pass a `Channel` on.
+ * One person's access to the agents. Each request throws `api_unreachable` if it gets no response or its signal fires,
+ * `api_denied` or `policy_refused` if the agent refuses it, and `unsupported` if the agent serves no API. Operations
+ * only pass a `Channel` on.
  */
 export interface Agents<Channel = unknown> {
   /** Returns the output of an instance, read no faster than it is iterated. Throws `not_found` if the node has none. */
   logs(instance: PlacedInstance, query: LogQuery, signal: AbortSignal): AsyncIterable<LogItem[]>;
-  /** Lists deleted instances whose output the node keeps, by a name as in `gonePath`. `ownPrograms` lists our programs. */
+  /**
+   * Lists deleted instances whose output the node keeps, by a name as in `gonePath`. `ownPrograms` lists our programs.
+   */
   goneInstances(nodeId: string, name: string, signal: AbortSignal): Promise<GoneInstance[]>;
   /** Returns the usage of a node and its instances. */
   usage(nodeId: string, signal: AbortSignal): Promise<NodeLoad>;
@@ -54,13 +57,32 @@ export interface Agents<Channel = unknown> {
   deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void>;
   /** Checks whether a node has a pushed image. It then keeps it as if it was pushed now. */
   keepImage(nodeId: string, image: ImageOfStack, signal: AbortSignal): Promise<boolean>;
-  /** Sends an image to a node; `onSent` gets the bytes so far. Throws `conflict` if it has no room, and the reason if it can't load it. */
-  pushImage(nodeId: string, image: PushRequest & ImageContent, onSent: (bytes: number) => void, signal: AbortSignal): Promise<void>;
+  /**
+   * Sends an image to a node; `onSent` gets the bytes so far. Throws `conflict` if it has no room, and the reason if it
+   * can't load it.
+   */
+  pushImage(
+    nodeId: string,
+    image: PushRequest & ImageContent,
+    onSent: (bytes: number) => void,
+    signal: AbortSignal,
+  ): Promise<void>;
   /** Sends the files of a new volume. Calls `read` only if the node needs them. */
-  sendArchive(nodeId: string, archive: VolumeArchive, read: () => AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
-  /** Asks a builder about the repository of a stack, or else of a catalog. `Repository` checks the answer, and lists the errors. */
+  sendArchive(
+    nodeId: string,
+    archive: VolumeArchive,
+    read: () => AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<void>;
+  /**
+   * Asks a builder about the repository of a stack, or else of a catalog. `Repository` checks the answer, and lists the
+   * errors.
+   */
   git(nodeId: string, stack: string | undefined, request: GitRequest, signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** Asks a node about the builds of a stack, and yields the messages of its answer. It needs the role `deployer` for the stack. */
+  /**
+   * Asks a node about the builds of a stack, and yields the messages of its answer. It needs the role `deployer` for
+   * the stack.
+   */
   builds(nodeId: string, stack: string, question: BuildQuestion, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Throws if the agent would refuse the tunnel. */
   checkTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<void>;
@@ -122,7 +144,10 @@ export async function withTimeLimit<R>(
   }
 }
 
-/** Asks each node within `limitMs`, `atOnce` of them at a time. Returns the answers and the errors by node, in the order of their arrival. */
+/**
+ * Asks each node within `limitMs`, `atOnce` of them at a time. Returns the answers and the errors by node, in the order
+ * of their arrival.
+ */
 export async function askEachNode<T>(
   context: OpContext,
   nodes: readonly string[],
@@ -141,5 +166,7 @@ export async function askEachNode<T>(
 
 /** Resolves when the signal fires, or at once if it has. */
 export function whenAborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => (signal.aborted ? resolve() : signal.addEventListener('abort', () => resolve(), { once: true })));
+  return new Promise((resolve) =>
+    signal.aborted ? resolve() : signal.addEventListener('abort', () => resolve(), { once: true }),
+  );
 }

@@ -24,23 +24,31 @@ export interface StackView {
   networksSharedWith(service: string): Promise<string[]>;
   /** Returns the networks from which a Traefik reaches the person's stacks, even if the store hides its service. */
   traefikNetworks(): Promise<string[]>;
-  /** Returns the nodes that report an image. Their records hide the ids that no service of the person's stacks has yet. */
+  /**
+   * Returns the nodes that report an image. Their records hide the ids that no service of the person's stacks has yet.
+   */
   nodesWithImage(id: string): Promise<string[]>;
 }
 
 /** One person's access to one cluster. Every operation throws the `store_*` errors of its store. */
 export interface OpContext {
   store: Store;
-  /** Without it, `diagnoseCluster` reports these facts as not checked, and other operations do not notice a full store. */
+  /**
+   * Without it, `diagnoseCluster` reports these facts as not checked, and other operations do not notice a full store.
+   */
   inspector?: StoreInspector;
   /** What a controller has kept of all stacks. An operation must pass `stacks` on. */
   eventLog?: { events(query: PastQuery): ListedEvent[]; problems(query: PastQuery): PastProblem[] } | undefined;
   clusterId: string;
   clock: Clock;
   random: Random;
-  /** The operator's name in records: the user of the client certificate, or the one with a password, else `user@host`. */
+  /**
+   * The operator's name in records: the user of the client certificate, or the one with a password, else `user@host`.
+   */
   operator: string;
-  /** Returns when the user or the token got that name, which another may have had before; undefined for other logins. */
+  /**
+   * Returns when the user or the token got that name, which another may have had before; undefined for other logins.
+   */
   operatorSince?: () => Promise<string | undefined>;
   /** Set if the person reads only these stacks: a record that `store` does not list may still exist. */
   stacks?: readonly string[];
@@ -62,14 +70,17 @@ export interface OpContext {
 }
 
 /**
- * Runs a step that reads all records of the cluster into memory. In a program that serves others too, a person's steps run one at a time,
- * so `work` must not call this function again.
+ * Runs a step that reads all records of the cluster into memory. In a program that serves others too, a person's steps
+ * run one at a time, so `work` must not call this function again.
  */
 export function holdCluster<T>(context: Pick<OpContext, 'holdCluster'>, work: () => Promise<T>): Promise<T> {
   return context.holdCluster ? context.holdCluster(work) : work();
 }
 
-/** Runs a pure step whose duration the input decides. In a program that serves others too, throws `too_large` if it takes too long. */
+/**
+ * Runs a pure step whose duration the input decides. In a program that serves others too, throws `too_large` if it
+ * takes too long.
+ */
 export async function compute<T>(context: Pick<OpContext, 'compute'>, work: () => T): Promise<T> {
   return context.compute ? context.compute(work) : work();
 }

@@ -41,6 +41,8 @@ test('a store whose first watch opens shortly after the list is not reported as 
   });
   const events: StoreEvent[] = [];
   const emit = (event: StoreEvent): void => void events.push(event);
-  const state = withMirror({ ...context, store: slow }, ['photoncloud/'], emit, (mirror) => clock.sleep(5000).then(() => mirror.state()));
+  const state = withMirror({ ...context, store: slow }, ['photoncloud/'], emit, (mirror) =>
+    clock.sleep(5000).then(() => mirror.state()),
+  );
   assert.deepEqual([await settle(context, state), events], ['live', []]);
 });

@@ -8,8 +8,9 @@ import type { OpContext } from './context.ts';
 const largestBacklog = 16 * 1024 * 1024;
 
 /**
- * Runs `work`, yields the events that it emits in their order, and returns its result. Its signal fires with `signal`, and if the caller
- * stops iterating; the generator ends only after `work` has. Throws `too_large` if the caller stays far behind.
+ * Runs `work`, yields the events that it emits in their order, and returns its result. Its signal fires with `signal`,
+ * and if the caller stops iterating; the generator ends only after `work` has. Throws `too_large` if the caller stays
+ * far behind.
  */
 export async function* stream<E, R>(
   signal: AbortSignal,
@@ -35,7 +36,9 @@ export async function* stream<E, R>(
       Object.assign(state, { isWaiting: false, backlog: 0 });
       yield* events.splice(0);
       if (state.backlog > largestBacklog)
-        throw new PhotonError('too_large', 'the output is read more slowly than it arrives', { next: 'Read it faster, or select less' });
+        throw new PhotonError('too_large', 'the output is read more slowly than it arrives', {
+          next: 'Read it faster, or select less',
+        });
       state.isWaiting = true;
     }
     return await result;

@@ -3,12 +3,19 @@ import { parseDuration } from '#model/core/duration.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 
-/** Parses a day, a time with its zone, even as psql prints it, or a duration before now, such as `10m` or `10 minutes ago`. */
+/**
+ * Parses a day, a time with its zone, even as psql prints it, or a duration before now, such as `10m` or
+ * `10 minutes ago`.
+ */
 export function parseTime(text: string, nowMs: number, where = '--since'): number {
-  const time = parseTimestamp(text.replace(' ', 'T').replace(/:[\d.]+[+-]\d\d$/, '$&:00')) ?? parseTimestamp(`${text}T00:00:00Z`);
+  const time =
+    parseTimestamp(text.replace(' ', 'T').replace(/:[\d.]+[+-]\d\d$/, '$&:00')) ?? parseTimestamp(`${text}T00:00:00Z`);
   if (time !== undefined) return time;
   try {
-    return nowMs - parseDuration(text.replace(/ ago$/, '').replaceAll(/ ?(?=([smhd]))(?:second|minute|hour|day)s? ?/g, '$1'), where);
+    return (
+      nowMs -
+      parseDuration(text.replace(/ ago$/, '').replaceAll(/ ?(?=([smhd]))(?:second|minute|hour|day)s? ?/g, '$1'), where)
+    );
   } catch (cause) {
     throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is neither a time nor a duration`, {
       where,
@@ -19,9 +26,9 @@ export function parseTime(text: string, nowMs: number, where = '--since'): numbe
 }
 
 /**
- * Returns the time of a restore's `--at` in RFC 3339, and throws like `parseTime`. It keeps microseconds: without them, the time that
- * PostgreSQL has printed right after a commit could be before that commit. Call it before asking the user to confirm: afterwards, a
- * duration would mean a later time.
+ * Returns the time of a restore's `--at` in RFC 3339, and throws like `parseTime`. It keeps microseconds: without them,
+ * the time that PostgreSQL has printed right after a commit could be before that commit. Call it before asking the user
+ * to confirm: afterwards, a duration would mean a later time.
  */
 export function parseRestoreTime(text: string, nowMs: number): string {
   const microseconds = /:\d\d\.\d{3}(\d{1,3})/.exec(text)?.[1] ?? '';

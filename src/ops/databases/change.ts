@@ -31,7 +31,11 @@ export interface LastChange {
 }
 
 /** Reads the last change of a server. Throws `conflict` if it is open, unless `isSame` holds for it. */
-export async function readLastChange(context: OpContext, server: string, isSame: (open: DatabaseChange) => boolean): Promise<LastChange> {
+export async function readLastChange(
+  context: OpContext,
+  server: string,
+  isSame: (open: DatabaseChange) => boolean,
+): Promise<LastChange> {
   const found = await readOne(context, 'database-change', [server]);
   const change = recordIn(found);
   if (change && change.outcome === undefined && (change.cancelled || !isSame(change)))
@@ -41,7 +45,10 @@ export async function readLastChange(context: OpContext, server: string, isSame:
   return { change, modRevision: modRevisionOf(found) };
 }
 
-/** Writes the record of a change in place of the last one, in one transaction with the new records of `more`. Throws `conflict` if that has changed. */
+/**
+ * Writes the record of a change in place of the last one, in one transaction with the new records of `more`. Throws
+ * `conflict` if that has changed.
+ */
 export async function requestChange(
   context: OpContext,
   { name, stack }: Service,
@@ -50,8 +57,16 @@ export async function requestChange(
   more: readonly Write[] = [],
 ): Promise<RequestedChange> {
   const since = timestamp(context.clock.now());
-  const record = validated('database-change', { service: name, ...(stack !== undefined && { stack }), ...request, since });
-  const writes = [{ key: keyOf(context.clusterId, 'database-change', name), expect: modRevision, value: encodeRecord(record) }, ...more];
+  const record = validated('database-change', {
+    service: name,
+    ...(stack !== undefined && { stack }),
+    ...request,
+    since,
+  });
+  const writes = [
+    { key: keyOf(context.clusterId, 'database-change', name), expect: modRevision, value: encodeRecord(record) },
+    ...more,
+  ];
   const acts = writes.map((write) => changeOf(context, write, undefined));
   await commitAudited(context, { writes }, acts);
   return { request_id: record.request_id, under_way: false };
@@ -66,7 +81,11 @@ export interface ChangeWaitResult extends WaitResult {
 /** Waits until a change has ended; without `timeoutMs`, for any time. Throws nothing. @role viewer for stacks */
 export async function* waitDatabaseChange(
   context: OpContext,
-  { request_id: id, server, timeoutMs = forEverMs }: { server: string; request_id: string; timeoutMs?: number | undefined },
+  {
+    request_id: id,
+    server,
+    timeoutMs = forEverMs,
+  }: { server: string; request_id: string; timeoutMs?: number | undefined },
 ): AsyncGenerator<WaitEvent, ChangeWaitResult> {
   const { clusterId } = context;
   const key = keyOf(clusterId, 'database-change', server);
@@ -78,16 +97,24 @@ export async function* waitDatabaseChange(
     const { message = 'waiting for a controller', outcome, problem = 'done' } = change;
     return outcome === undefined ? { state: 'waiting', text: message } : { state: outcome, text: problem };
   };
-  return { ...(yield* waitRows(context, { rows: [{ name: server, about: server, evaluate }], watched: [key] }, timeoutMs)), ...last };
+  return {
+    ...(yield* waitRows(context, { rows: [{ name: server, about: server, evaluate }], watched: [key] }, timeoutMs)),
+    ...last,
+  };
 }
 
 /**
- * Cancels the open change of a server, or acknowledges its failure. `changed` is false if there is neither. Throws as `readServer`.
+ * Cancels the open change of a server, or acknowledges its failure. `changed` is false if there is neither. Throws as
+ * `readServer`.
  * @role deployer for stacks, changes
  */
-export async function cancelDatabaseChange(context: OpContext, { server }: { server: string }): Promise<{ changed: boolean }> {
+export async function cancelDatabaseChange(
+  context: OpContext,
+  { server }: { server: string },
+): Promise<{ changed: boolean }> {
   await readServer(context, server);
   if (!(await readOne(context, 'database-change', [server]))) return { changed: false };
-  const cancel = (change: DatabaseChange): DatabaseChange => (change.outcome === 'done' ? change : { ...change, cancelled: true });
+  const cancel = (change: DatabaseChange): DatabaseChange =>
+    change.outcome === 'done' ? change : { ...change, cancelled: true };
   return { changed: (await changeRecord(context, 'database-change', [server], cancel)).changed };
 }

@@ -16,11 +16,21 @@ import { jobNameOf, newServer, sqlNameOf } from '#plan/databases/records.ts';
 const time = '2026-12-01T00:00:00Z';
 const resources = { cpu_millicores: 500, memory_bytes: 2 ** 29 };
 const server = 'main';
-const appOf = (name: string, more = {}) => ({ name, run: { image: 'app:1' }, databases: [{ server, env: 'URL' }], ...more });
-const sourcesOf = (...records: object[]) => [{ file: 'a.json', text: JSON.stringify(records.map((one) => ({ kind: 'Service', ...one }))) }];
-const apply = (context: TestOpContext, ...records: object[]) => ops.applyDocuments(context, { sources: sourcesOf(...records) });
-const read = async (context: TestOpContext, name: string): Promise<Service> => (await readValid(context, 'service', [name])).record;
-const show = async (context: TestOpContext, name: string): Promise<string> => atob((await ops.showSecret(context, { name })).value);
+const appOf = (name: string, more = {}) => ({
+  name,
+  run: { image: 'app:1' },
+  databases: [{ server, env: 'URL' }],
+  ...more,
+});
+const sourcesOf = (...records: object[]) => [
+  { file: 'a.json', text: JSON.stringify(records.map((one) => ({ kind: 'Service', ...one }))) },
+];
+const apply = (context: TestOpContext, ...records: object[]) =>
+  ops.applyDocuments(context, { sources: sourcesOf(...records) });
+const read = async (context: TestOpContext, name: string): Promise<Service> =>
+  (await readValid(context, 'service', [name])).record;
+const show = async (context: TestOpContext, name: string): Promise<string> =>
+  atob((await ops.showSecret(context, { name })).value);
 
 async function start(image = 'postgres:17'): Promise<TestOpContext> {
   const context = opContext();
@@ -45,7 +55,12 @@ function deployShop(context: TestOpContext, apps: Record<string, object[]>, prun
 
 async function edit(context: TestOpContext, id: string, fields: object) {
   const base = await read(context, id);
-  return ops.writeEdit(context, { kind: 'service', id, base, source: { file: 'a.json', text: JSON.stringify({ ...base, ...fields }) } });
+  return ops.writeEdit(context, {
+    kind: 'service',
+    id,
+    base,
+    source: { file: 'a.json', text: JSON.stringify({ ...base, ...fields }) },
+  });
 }
 
 async function assertRefused(context: TestOpContext, attempt: () => Promise<unknown>, message: RegExp): Promise<void> {
@@ -69,7 +84,10 @@ test('a deleted app and a deleted server find their passwords again', async () =
   await apply(context, appOf('web'));
   const both = () => Promise.all(['database.main.admin', 'database.main.web.url'].map((name) => show(context, name)));
   const before = await both();
-  await ops.deleteRecords(context, { kind: 'service', ids: (await readRecords(context, 'service')).map(({ name }) => name) });
+  await ops.deleteRecords(context, {
+    kind: 'service',
+    ids: (await readRecords(context, 'service')).map(({ name }) => name),
+  });
   await ops.deleteSecret(context, { name: 'database.main.web.url' });
   await ops.createDatabaseServer(context, { image: 'postgres:17', name: server, resources });
   await apply(context, appOf('web'));
@@ -97,7 +115,10 @@ test('a URL that was prepared in the stack of the app is replaced, and never rea
   const context = await start();
   await ops.setSecret(context, { name: 'shop/database.main.web.url', value: btoa("postgresql://postgres:'@main") });
   await apply(context, appOf('shop-web', { stack: 'shop' }));
-  assert.match(await show(context, 'shop/database.main.web.url'), /^postgresql:\/\/app_shop_web\.a:[0-9a-f]{48}@main:5432\/app_shop_web$/);
+  assert.match(
+    await show(context, 'shop/database.main.web.url'),
+    /^postgresql:\/\/app_shop_web\.a:[0-9a-f]{48}@main:5432\/app_shop_web$/,
+  );
 });
 
 test('a preview names the database and the restart, and marks as internal only what follows from them', async () => {
@@ -126,7 +147,11 @@ test('a stored login that was not generated gets into no URL', async () => {
   const context = await start();
   await apply(context, appOf('web'));
   const job = jobNameOf({ server, name: 'web' });
-  for (const login of ['evil.example/?app_web.a 00\n', 'app_web.a 00\nother', 'app_web.a x@evil.example:5432/d?host=evil#\n']) {
+  for (const login of [
+    'evil.example/?app_web.a 00\n',
+    'app_web.a 00\nother',
+    'app_web.a x@evil.example:5432/d?host=evil#\n',
+  ]) {
     await ops.setSecret(context, { name: 'database.main.app_web.logins', value: btoa(login) });
     await assert.rejects(ops.startDatabaseRotation(context, { server }), /no generated login/);
   }
@@ -140,8 +165,14 @@ test('invalid requests are refused, and nothing is written', async () => {
   const records = () => Promise.all(['service', 'secret', 'policy'].map((kind) => ops.listRecords(context, { kind })));
   const before = await records();
   const refused: [() => Promise<unknown>, RegExp][] = [
-    [() => apply(context, appOf('web', { databases: [{ server: 'none', env: 'URL' }] })), /there is no database server none/],
-    [() => apply(context, appOf('web', { run: { image: 'app:1', env: { URL: 'own' } } })), /sets the same environment variable/],
+    [
+      () => apply(context, appOf('web', { databases: [{ server: 'none', env: 'URL' }] })),
+      /there is no database server none/,
+    ],
+    [
+      () => apply(context, appOf('web', { run: { image: 'app:1', env: { URL: 'own' } } })),
+      /sets the same environment variable/,
+    ],
     [() => apply(context, appOf('one'), appOf('two')), /cannot keep the data of two apps apart/],
     [() => ops.putRecord(context, { kind: 'service', sources: sourcesOf(appOf('web')) }), /needs further records/],
     [() => ops.createDatabaseServer(context, { image: 'postgres:latest', name: 'new', resources }), /with a version/],
@@ -175,14 +206,20 @@ async function rotate(context: TestOpContext, failing?: RegExp) {
 test('a rotation changes no current version itself, completes after its command is interrupted, and stores no password as text', async () => {
   const context = await start();
   await apply(context, appOf('web'));
-  const both = () => Promise.all(['database.main.web.url', 'database.main.app_web.logins'].map((name) => show(context, name)));
+  const both = () =>
+    Promise.all(['database.main.web.url', 'database.main.app_web.logins'].map((name) => show(context, name)));
   const before = await both();
   const { request_id } = await ops.startDatabaseRotation(context, { server });
-  const interrupted = await collect(ops.waitDatabaseChange({ ...context, signal: AbortSignal.abort() }, { server, request_id }));
+  const interrupted = await collect(
+    ops.waitDatabaseChange({ ...context, signal: AbortSignal.abort() }, { server, request_id }),
+  );
   assert.deepEqual([interrupted.result.outcome, await both()], ['interrupted', before]);
   assert.partialDeepStrictEqual(await ops.startDatabaseRotation(context, { server }), { request_id, under_way: true });
   await assert.rejects(ops.startDatabaseUpgrade(context, { server, image: 'postgres:18' }), { code: 'conflict' });
-  assert.equal((await withController(context, ops.waitDatabaseChange(context, { server, request_id }))).outcome, 'done');
+  assert.equal(
+    (await withController(context, ops.waitDatabaseChange(context, { server, request_id }))).outcome,
+    'done',
+  );
   const [url = '', login = ''] = await both();
   const [, password = assert.fail()] = /^app_web\.b (\w+)\n$/.exec(login) ?? [];
   assert.ok(url.includes(password));
@@ -205,7 +242,10 @@ test("an app with host access gets its first database, and stays within its gran
 test('a rotation whose job fails keeps the URL, and the next one continues with the same password', async () => {
   const context = await start();
   await apply(context, appOf('web'));
-  const [url, logins] = [() => show(context, 'database.main.web.url'), () => show(context, 'database.main.app_web.logins')];
+  const [url, logins] = [
+    () => show(context, 'database.main.web.url'),
+    () => show(context, 'database.main.app_web.logins'),
+  ];
   const before = await url();
   assert.match((await rotate(context, /^main-web/)).change?.problem ?? '', /has failed/);
   assert.equal(await url(), before);
@@ -244,7 +284,11 @@ for (const step of ['dump', 'load'])
 test('the upgrade of a stopped server is refused', async () => {
   const context = await start();
   await putAs(context, keyOf('demo', 'service', server), { ...(await read(context, server)), stopped: true });
-  await assertRefused(context, () => ops.startDatabaseUpgrade(context, { server, image: 'postgres:18' }), /it is stopped/);
+  await assertRefused(
+    context,
+    () => ops.startDatabaseUpgrade(context, { server, image: 'postgres:18' }),
+    /it is stopped/,
+  );
 });
 
 test('after an upgrade, db create does not start a deleted server on its outdated volume', async () => {
@@ -265,18 +309,29 @@ test('an upgrade completes after its command is interrupted, and only the same c
   const context = await start();
   const input = { server, image: 'postgres:18' };
   const { request_id: id = '' } = await ops.startDatabaseUpgrade(context, input);
-  const interrupted = await collect(ops.waitDatabaseChange({ ...context, signal: AbortSignal.abort() }, { server, request_id: id }));
+  const interrupted = await collect(
+    ops.waitDatabaseChange({ ...context, signal: AbortSignal.abort() }, { server, request_id: id }),
+  );
   assert.equal(interrupted.result.outcome, 'interrupted');
   assert.equal((await ops.listDatabases(context))[0]?.state, 'upgrading');
   await assert.rejects(ops.startDatabaseUpgrade(context, { server, image: 'postgres:19' }), { code: 'conflict' });
   assert.partialDeepStrictEqual(await ops.startDatabaseUpgrade(context, input), { request_id: id, under_way: true });
-  assert.equal((await withController(context, ops.waitDatabaseChange(context, { server, request_id: id }))).outcome, 'done');
-  assert.match((await ops.listDatabases(context))[0]?.change ?? '', /^the upgrade to postgres:18 of main has succeeded, \w+ ago$/);
+  assert.equal(
+    (await withController(context, ops.waitDatabaseChange(context, { server, request_id: id }))).outcome,
+    'done',
+  );
+  assert.match(
+    (await ops.listDatabases(context))[0]?.change ?? '',
+    /^the upgrade to postgres:18 of main has succeeded, \w+ ago$/,
+  );
   assert.deepEqual(
     (await readRecords(context, 'service')).map(({ after, run }) => [run?.image, after]),
     [['postgres:18', undefined]],
   );
-  assert.equal((await withController(context, ops.waitDatabaseChange(context, { server, request_id: 'abcdef' }))).outcome, 'failed');
+  assert.equal(
+    (await withController(context, ops.waitDatabaseChange(context, { server, request_id: 'abcdef' }))).outcome,
+    'failed',
+  );
 });
 
 test('no operation adds an instance to a server, and scaling down stays possible', async () => {
@@ -301,7 +356,13 @@ test('a server is deleted only with all its consumers, or by force', async () =>
   const context = await start();
   await ops.createDatabaseServer(context, { image: 'postgres:17', name: 'db', stack: 'shop', resources });
   const databases = [{ server: 'shop-db', env: 'URL' }];
-  await apply(context, appOf('one'), appOf('two'), appOf('guest', { databases }), appOf('shop-web', { stack: 'shop', databases }));
+  await apply(
+    context,
+    appOf('one'),
+    appOf('two'),
+    appOf('guest', { databases }),
+    appOf('shop-web', { stack: 'shop', databases }),
+  );
   const remove = (ids: string[], force = false) => ops.deleteRecords(context, { kind: 'service', ids, force });
   await assertRefused(context, () => remove([server, 'one']), /in use by two;/);
   await remove([server], true);
@@ -315,7 +376,15 @@ test('a server is deleted only with all its consumers, or by force', async () =>
 test('scaling a database warns, and scaling a client, a cache or a replica set does not', async () => {
   const context = await start();
   const snapshots = [{ id: 'a'.repeat(8), target: 'disk', at: time, content: 'dump' }];
-  const backup = { service: 'dumped', slot: '0', node_id: 'n1', sources: ['data'], repository: 'n1', created_at: time, snapshots };
+  const backup = {
+    service: 'dumped',
+    slot: '0',
+    node_id: 'n1',
+    sources: ['data'],
+    repository: 'n1',
+    created_at: time,
+    snapshots,
+  };
   await putAs(context, keyOf('demo', 'backup', 'dumped', '0'), backup);
   await readValid(context, 'backup', ['dumped', '0']);
   const volumes = [{ source: 'data', target: '/data' }];
@@ -367,10 +436,18 @@ test('a renamed compose service is refused until it names its database', async (
 
 test('the variables of a deleted stack stay with its database on a shared server', async () => {
   const context = await start();
-  await collect(ops.setStackVariables({ ...context, openAgents: () => assert.fail() }, { stack: 'shop', setVariables: { KEY: 'a' } }));
+  await collect(
+    ops.setStackVariables(
+      { ...context, openAgents: () => assert.fail() },
+      { stack: 'shop', setVariables: { KEY: 'a' } },
+    ),
+  );
   await deployShop(context, { web: unnamed });
   await collect(ops.deleteStack(context, { stack: 'shop', confirm: true }));
-  await assert.rejects(collect(ops.deleteStack(context, { stack: 'shop', confirm: true, purge: true })), /passwords of its data/);
+  await assert.rejects(
+    collect(ops.deleteStack(context, { stack: 'shop', confirm: true, purge: true })),
+    /passwords of its data/,
+  );
   assert.deepEqual((await ops.readStackVariables(context, { stack: 'shop' })).values, { KEY: 'a' });
 });
 
@@ -380,12 +457,16 @@ test('a new compose service gets a warning only if its stack has an unused datab
   await deploy({ web: unnamed });
   assert.doesNotMatch(await deploy({ site: named('web'), blog: unnamed }), /empty database/);
   await collect(ops.deleteStack(context, { stack: 'shop', confirm: true }));
-  assert.match(await deploy({ site: unnamed, blog: unnamed }), /shop-site gets a new, empty database.* app_shop_web stays/);
+  assert.match(
+    await deploy({ site: unnamed, blog: unnamed }),
+    /shop-site gets a new, empty database.* app_shop_web stays/,
+  );
   assert.doesNotMatch(await deploy({ site: unnamed, blog: unnamed }), /empty database/);
 });
 
 async function withNodes(context: TestOpContext, count: number): Promise<TestOpContext> {
-  for (let at = 1; at <= count; at++) await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
+  for (let at = 1; at <= count; at++)
+    await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
   return context;
 }
 const replicate = (context: TestOpContext, replicas = 3, image = 'postgres:17') =>
@@ -400,7 +481,8 @@ test('replicas keep the volume, password and resources of a server, and no membe
   assert.equal(await show(context, 'database.main.admin'), password);
   assert.deepEqual(new Set((await replicate(context)).map(({ action }) => action)), new Set(['unchanged']));
   await replicate(context, 5);
-  for (const count of [0, 1, 3]) await assert.rejects(ops.scaleServices(context, { replicas: { main: count } }), /none can be removed/);
+  for (const count of [0, 1, 3])
+    await assert.rejects(ops.scaleServices(context, { replicas: { main: count } }), /none can be removed/);
 });
 
 test('replicas overwrite no setting of the user: it is kept, or named in a refusal', async () => {
@@ -414,7 +496,11 @@ test('replicas overwrite no setting of the user: it is kept, or named in a refus
   await edit(context, server, { extra_ports: undefined, disconnect: { stop_after_s: 60 } });
   await assertRefused(context, () => replicate(context), /all members would stop/);
   const timings = { interval_s: 7, start_period_s: 900 };
-  await edit(context, server, { health: { ...health, ...timings }, disconnect: undefined, run: { ...run, stop_timeout_s: 200 } });
+  await edit(context, server, {
+    health: { ...health, ...timings },
+    disconnect: undefined,
+    run: { ...run, stop_timeout_s: 200 },
+  });
   await replicate(context);
   const first = await read(context, server);
   assert.partialDeepStrictEqual(first, { health: timings, run: { stop_timeout_s: 200 } });
@@ -424,7 +510,10 @@ test('replicas overwrite no setting of the user: it is kept, or named in a refus
     extra_ports: [...(first.extra_ports ?? []), { port: 9187 }],
     run: { ...first.run, build: { script: 'true' } },
   };
-  await edit(context, server, { ...changed, run: { ...changed.run, files: first.run?.files?.map((one) => ({ ...one, content: 'old' })) } });
+  await edit(context, server, {
+    ...changed,
+    run: { ...changed.run, files: first.run?.files?.map((one) => ({ ...one, content: 'old' })) },
+  });
   await replicate(context, 5);
   assert.deepEqual(await read(context, server), { ...first, ...changed, replicas: 5 });
 });
@@ -455,7 +544,11 @@ test('a deleted server with replicas cannot return as a single one, whose copy m
   const input = { image: 'postgres:17', name: 'old', resources };
   await assert.rejects(ops.createDatabaseServer(context, input), /had more members/);
   const single = newServer({ name: 'old' }, 'postgres:17', resources)?.service ?? assert.fail();
-  await assertRefused(context, () => apply(context, { ...single, run: { ...single.run, secrets: [] } }), /had more members/);
+  await assertRefused(
+    context,
+    () => apply(context, { ...single, run: { ...single.run, secrets: [] } }),
+    /had more members/,
+  );
   await ops.createDatabaseServer(context, { ...input, replicas: 3 });
 });
 
@@ -464,11 +557,30 @@ test('neither the primary nor the last copy is released, and a server whose prim
   await replicate(context);
   for (const slot of [0, 1, 2]) {
     const [id, about] = [`main-${slot}`, { service: server, node_id: `n${slot + 1}` }];
-    await putAs(context, keyOf('demo', 'volume', server, `${slot}`), { ...about, slot: `${slot}`, sources: ['data'], created_at: time });
-    const instance = { ...about, instance_id: id, slot, ip: '10.0.0.1', port: 1, state: 'ready', subset: slot ? 'standby' : 'primary' };
+    await putAs(context, keyOf('demo', 'volume', server, `${slot}`), {
+      ...about,
+      slot: `${slot}`,
+      sources: ['data'],
+      created_at: time,
+    });
+    const instance = {
+      ...about,
+      instance_id: id,
+      slot,
+      ip: '10.0.0.1',
+      port: 1,
+      state: 'ready',
+      subset: slot ? 'standby' : 'primary',
+    };
     await putAs(context, keyOf('demo', 'instance', server, id), instance);
   }
-  const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'm', boot_id: 'boot', version: '1' };
+  const liveness = {
+    session: '0123456789abcdef',
+    agent_uid: '0123456789abcdef',
+    machine_id: 'm',
+    boot_id: 'boot',
+    version: '1',
+  };
   await putAs(context, keyOf('demo', 'liveness', 'n1'), liveness);
   const release = (...slots: number[]) => ops.releaseVolumes(context, { slots: slots.map((slot) => `main/${slot}`) });
   await assertRefused(context, () => release(1, 0), /its member is the primary/);
@@ -476,7 +588,11 @@ test('neither the primary nor the last copy is released, and a server whose prim
   assert.match(JSON.stringify(await release(1)), /"released".*its member stops/);
 
   const primary = (await readValid(context, 'instance', [server, 'main-0'])).record;
-  await putAs(context, keyOf('demo', 'instance', server, 'main-0'), { ...primary, state: 'unhealthy', reason_code: 'node_lost' });
+  await putAs(context, keyOf('demo', 'instance', server, 'main-0'), {
+    ...primary,
+    state: 'unhealthy',
+    reason_code: 'node_lost',
+  });
   const status = { observed_mod_revision: 1, desired: 3, ready: 2, updated: 2, blocked: [], conditions: [] };
   await putAs(context, keyOf('demo', 'service-status', server), status);
   assert.equal((await ops.listDatabases(context))[0]?.state, 'degraded');
@@ -500,7 +616,11 @@ test('a restore that cannot succeed is refused, and writes nothing', async () =>
     [{}, /node n1, which has the data, does not report/],
   ] as const)
     await assertRefused(context, restore(more), message);
-  await assertRefused(context, () => ops.restoreBackup(context, { slots: server, isMachineOff: true }), /its last dump lacks writes/);
+  await assertRefused(
+    context,
+    () => ops.restoreBackup(context, { slots: server, isMachineOff: true }),
+    /its last dump lacks writes/,
+  );
   await assert.rejects(restore({ as: server }), { code: 'already_exists', next: /volume delete/ });
   await edit(context, server, { run: { ...(await read(context, server)).run, image: 'postgres:16' } });
   await assertRefused(context, restore({}), /it ran postgres:17 at that time/);
@@ -524,14 +644,24 @@ test('a restore into a new server keeps the limits of its source, and warns of a
 });
 
 test('a restore into a new server is described as one of its source', () => {
-  const change = { service: 'old', since: time, outcome: 'done', restore: { from: server, at: time } } as DatabaseChange;
+  const change = {
+    service: 'old',
+    since: time,
+    outcome: 'done',
+    restore: { from: server, at: time },
+  } as DatabaseChange;
   assert.equal(explainChange(change).message, `the restore to ${time} of main has succeeded`);
 });
 
 test('a stopped server gets no replicas, and the refusal says how to start it', async () => {
   const context = await start();
-  for (const at of [1, 2, 3]) await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
+  for (const at of [1, 2, 3])
+    await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
   await edit(context, server, { stopped: true });
   const input = { image: 'postgres:17', name: server, resources, replicas: 3 };
-  await assertRefused(context, () => ops.createDatabaseServer(context, input), /Start it first: photoncloud-ctl scale main=1/);
+  await assertRefused(
+    context,
+    () => ops.createDatabaseServer(context, input),
+    /Start it first: photoncloud-ctl scale main=1/,
+  );
 });

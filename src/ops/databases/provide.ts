@@ -1,6 +1,6 @@
 // Turns the `databases` of services into secrets, jobs and policies, for `apply` and `stack deploy`.
-// Guarantees: planning writes nothing. Only a deployer of the server's stack, or of a stack that the server allows, creates a database.
-// Needs a controller only if a secret is missing.
+// Guarantees: planning writes nothing. Only a deployer of the server's stack, or of a stack that the server allows,
+// creates a database. Needs a controller only if a secret is missing.
 import { PhotonError } from '#model/core/errors.ts';
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { type SecretContent, secretKey, secretTitle } from '#model/secrets/secrets.ts';
@@ -37,13 +37,19 @@ export interface Provision {
   jobs: Service[];
   policies: MTLSPolicy[];
   contents: SecretContent[];
-  /** Writes and runs the jobs on servers that only allow the app's stack. The user cannot see them. Throws as `writeSecrets`. */
+  /**
+   * Writes and runs the jobs on servers that only allow the app's stack. The user cannot see them. Throws as
+   * `writeSecrets`.
+   */
   writeShared: () => Promise<void>;
 }
 
 export const newPassword = ({ random }: OpContext): string => random.hex(24);
 
-/** Reads the logins of a database. Throws `invalid_argument` for any other line: a deployer of the server's stack can change the secret. */
+/**
+ * Reads the logins of a database. Throws `invalid_argument` for any other line: a deployer of the server's stack can
+ * change the secret.
+ */
 export async function readLogins(context: SecretsContext, server: Server, database: Database): Promise<string[]> {
   const id = loginsSecretOf(server, database);
   const { value } = await withSecrets(context, (secrets) => secrets.read(id));
@@ -80,7 +86,9 @@ const recordsOf = ({ contents, jobs, policies }: Part) => ({
   contents: [...contents.values()],
 });
 
-/** Plans the records for the databases of these services. Throws `invalid_argument`, `invalid_record`, and as `Secrets`. */
+/**
+ * Plans the records for the databases of these services. Throws `invalid_argument`, `invalid_record`, and as `Secrets`.
+ */
 export async function planDatabases(context: SecretsContext, given: readonly Service[]): Promise<Provision> {
   const apps = given.map(withDatabases);
   const asking = apps.filter((app) => requestedDatabasesOf(app).length > 0);
@@ -133,10 +141,14 @@ export function refuseNewDatabases(app: Service): void {
     (one) => !app.run?.secrets?.some(({ env, name }) => env === one.env && name === urlSecretOf(one).name),
   );
   if (!missing) return;
-  throw new PhotonError('invalid_argument', `its database on ${missing.server} needs further records; nothing was written`, {
-    where: `service/${app.name}`,
-    next: 'Use photoncloud-ctl apply, which writes them',
-  });
+  throw new PhotonError(
+    'invalid_argument',
+    `its database on ${missing.server} needs further records; nothing was written`,
+    {
+      where: `service/${app.name}`,
+      next: 'Use photoncloud-ctl apply, which writes them',
+    },
+  );
 }
 
 function invalidDatabaseError(app: Service, why: string, next: string): PhotonError {
@@ -144,7 +156,12 @@ function invalidDatabaseError(app: Service, why: string, next: string): PhotonEr
 }
 
 /** Returns the part that creates the database; undefined if it exists on a server on which the user may create none. */
-async function partFor(own: Part, shared: Map<string, Part>, app: Service, database: Database): Promise<Part | undefined> {
+async function partFor(
+  own: Part,
+  shared: Map<string, Part>,
+  app: Service,
+  database: Database,
+): Promise<Part | undefined> {
   const { context, services } = own;
   const { server: name, stack } = database;
   if (stack === undefined) return own;
@@ -155,10 +172,12 @@ async function partFor(own: Part, shared: Map<string, Part>, app: Service, datab
       `Write server: ${stack}-${name}, or rename that service`,
     );
   const { person } = context;
-  if (!person || hasRole(person, 'deployer', services.get(name)?.stack) || !hasRole(person, 'deployer', stack)) return own;
+  if (!person || hasRole(person, 'deployer', services.get(name)?.stack) || !hasRole(person, 'deployer', stack))
+    return own;
   const lent = await context.asDeployerOfServer?.(name, stack);
   if (lent) {
-    // Without the user's documents: one of them could pose as the server, and its image would get the administrator's password.
+    // Without the user's documents: one of them could pose as the server, and its image would get the administrator's
+    // password.
     shared.set(name, shared.get(name) ?? (await openPart(lent, [])));
     return shared.get(name);
   }
@@ -175,7 +194,8 @@ function usableServer({ services }: Part, app: Service, database: Database, isSh
   const { server: name, stack } = database;
   const service = services.get(name);
   const server = serverOf(service);
-  if (!server) throw refusal(`there is no database server ${name}`, `To create it: photoncloud-ctl db create postgres:17 ${name}`);
+  if (!server)
+    throw refusal(`there is no database server ${name}`, `To create it: photoncloud-ctl db create postgres:17 ${name}`);
   const present = databasesOn(server.service, services.values());
   const job = jobNameOf(database);
   if (services.has(job) && !present.some((one) => jobNameOf(one) === job))
@@ -194,7 +214,10 @@ function usableServer({ services }: Part, app: Service, database: Database, isSh
   return server;
 }
 
-/** Returns the secrets that a database still needs. Without a job, the URL is replaced: a deployer of the app may have prepared it. */
+/**
+ * Returns the secrets that a database still needs. Without a job, the URL is replaced: a deployer of the app may have
+ * prepared it.
+ */
 async function missingSecrets(
   context: SecretsContext,
   server: Server,
@@ -204,7 +227,9 @@ async function missingSecrets(
   const [logins, url] = [loginsSecretOf(server, database), urlSecretOf(database)];
   const isKnown = await hasSecret(context, logins);
   if (hasJob && isKnown && (await hasSecret(context, url))) return {};
-  const [login = newLogin(server, database, newPassword(context))] = isKnown ? await readLogins(context, server, database) : [];
+  const [login = newLogin(server, database, newPassword(context))] = isKnown
+    ? await readLogins(context, server, database)
+    : [];
   return {
     ...(!isKnown && { logins: { ...logins, value: Buffer.from(login) } }),
     url: { ...url, value: Buffer.from(urlOf(server, database, login)) },

@@ -1,5 +1,6 @@
 // Requests the restore of a PostgreSQL server, or of one of its databases, to a point in time.
-// Guarantees: a time that the archive does not have, or a restore that cannot start, is refused before anything is written.
+// Guarantees: a time that the archive does not have, or a restore that cannot start, is refused before anything is
+// written.
 import { PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange, Move } from '#model/core/generated.ts';
 import { parseRestoreTime } from '#ops/core/time-options.ts';
@@ -11,7 +12,13 @@ import { isRemote } from '#plan/backups/repository.ts';
 import { hasVersionOf, whyNoArchive } from '#plan/databases/archive.ts';
 import { recordsIn } from '#plan/databases/change.ts';
 import { databasesOn, newServer, type Server, sqlNameOf } from '#plan/databases/records.ts';
-import { inheritedByCopy, keptNameOf, restoringSlotsOf, restorePointOf, warningsOn } from '#plan/databases/restore-steps.ts';
+import {
+  inheritedByCopy,
+  keptNameOf,
+  restoringSlotsOf,
+  restorePointOf,
+  warningsOn,
+} from '#plan/databases/restore-steps.ts';
 import { requestRestore } from '#plan/moves/restore-request.ts';
 import { createContext, type PlanContext } from '#plan/placement/context.ts';
 import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
@@ -44,11 +51,15 @@ export interface StartedRestore extends RequestedChange {
 }
 
 /**
- * Makes the controller restore a PostgreSQL server, or one of its databases, to a point in time. The previous data stays. Throws
- * `invalid_argument`, `already_exists`, `conflict`, and without `confirm` `unconfirmed` if it replaces data on a node that reports.
+ * Makes the controller restore a PostgreSQL server, or one of its databases, to a point in time. The previous data
+ * stays. Throws `invalid_argument`, `already_exists`, `conflict`, and without `confirm` `unconfirmed` if it replaces
+ * data on a node that reports.
  * @role operator, changes
  */
-export async function startDatabaseRestore(context: SecretsContext, input: DatabaseRestoreInput): Promise<StartedRestore> {
+export async function startDatabaseRestore(
+  context: SecretsContext,
+  input: DatabaseRestoreInput,
+): Promise<StartedRestore> {
   const { as, database, isMachineOff } = input;
   if ([as, database, isMachineOff || undefined].filter((one) => one !== undefined).length > 1)
     throw new PhotonError('invalid_argument', '--as, --database and --machine-is-off exclude each other');
@@ -67,12 +78,14 @@ export async function startDatabaseRestore(context: SecretsContext, input: Datab
     at,
     ...(database !== undefined && { kept_as: keptNameOf(change.request_id, database) }),
   });
-  if (last.change && last.change.outcome === undefined) return started({ request_id: last.change.request_id, under_way: true });
+  if (last.change && last.change.outcome === undefined)
+    return started({ request_id: last.change.request_id, under_way: true });
   const { snapshot } = await readSnapshot(context);
   const { tables } = snapshot;
   const point = checkedPoint(createContext(snapshot), source, at, input);
   // A failed restore leaves its new server stopped, and without data.
-  const isLeft = last.change?.restore?.from === from && !tables.volumes.has(name) && tables.services.get(name)?.record.stopped;
+  const isLeft =
+    last.change?.restore?.from === from && !tables.volumes.has(name) && tables.services.get(name)?.record.stopped;
   const isNew = as !== undefined && !isLeft;
   const inherited = inheritedByCopy(source.service);
   if (isNew) {
@@ -84,22 +97,41 @@ export async function startDatabaseRestore(context: SecretsContext, input: Datab
     // The move is planned before the server is written.
     const server = newServer({ name, ...(stack !== undefined && { stack }) }, point.base.image, resources);
     const record = server && { ...server.service, ...inherited };
-    if (record) tables.services.set(name, { key: '', createRevision: 0, modRevision: 0, lease: '0', unknown: [], record });
+    if (record)
+      tables.services.set(name, { key: '', createRevision: 0, modRevision: 0, lease: '0', unknown: [], record });
   }
-  const whole = database === undefined ? prepareMove(context, moveOf(createContext(snapshot), name, point, isMachineOff)) : undefined;
+  const whole =
+    database === undefined
+      ? prepareMove(context, moveOf(createContext(snapshot), name, point, isMachineOff))
+      : undefined;
   if (as === undefined && !input.confirm) {
     const [older, instead] = [`its state of ${at}`, 'restore with --as NAME'];
     if (!whole) throw unconfirmedReplacement(`the database ${database} of ${name}`, older, instead);
     refuseUnconfirmed(tables, whole.move, older, instead);
   }
   if (isNew)
-    checkWritten(await writeServer(context, { image: point.base.image, name: as, stack, resources }, { ...inherited, stopped: true }));
-  const request = { request_id: context.random.hex(3), restore: { ...restore, ...(whole && { move_id: whole.move.move_id }) } };
-  return started(await requestChange(context, { ...source.service, name }, last, request, whole && [whole.write]), warningsOn(point));
+    checkWritten(
+      await writeServer(
+        context,
+        { image: point.base.image, name: as, stack, resources },
+        { ...inherited, stopped: true },
+      ),
+    );
+  const request = {
+    request_id: context.random.hex(3),
+    restore: { ...restore, ...(whole && { move_id: whole.move.move_id }) },
+  };
+  return started(
+    await requestChange(context, { ...source.service, name }, last, request, whole && [whole.write]),
+    warningsOn(point),
+  );
 }
 
 function refusalOf(name: string, at: string, why: string, next: string): PhotonError {
-  return new PhotonError('invalid_argument', `could not restore it to ${at}: ${why}`, { where: `service/${name}`, next });
+  return new PhotonError('invalid_argument', `could not restore it to ${at}: ${why}`, {
+    where: `service/${name}`,
+    next,
+  });
 }
 
 function checkedPoint(context: PlanContext, server: Server, at: string, { as, database }: DatabaseRestoreInput): Point {
@@ -113,7 +145,8 @@ function checkedPoint(context: PlanContext, server: Server, at: string, { as, da
     const why = whyNoArchive(server, tables) ?? (hasFailed ? outsideWindow : 'it has no base backup yet');
     throw refusal(why, `For its dumps: photoncloud-ctl backup list ${service.name}`);
   }
-  const later = msOf(at) > msOf(windows.at(-1)?.until) ? '. The archive of a running server follows within a minute' : '';
+  const later =
+    msOf(at) > msOf(windows.at(-1)?.until) ? '. The archive of a running server follows within a minute' : '';
   if (!point) throw refusal(outsideWindow, `Choose a time ${windows.map(describeWindow).join(', or ')}${later}`);
   if (as !== undefined) return point;
   const asNew = 'Restore it as a new server, with --as NAME';
@@ -125,14 +158,26 @@ function checkedPoint(context: PlanContext, server: Server, at: string, { as, da
 }
 
 /** Returns the move that fills one slot of a server, if possible the one with the archive. Other members clone it. */
-function moveOf(context: PlanContext, service: string, { archive, at, target }: Point, isMachineOff: boolean | undefined): Move {
+function moveOf(
+  context: PlanContext,
+  service: string,
+  { archive, at, target }: Point,
+  isMachineOff: boolean | undefined,
+): Move {
   const { tables } = context.snapshot;
   const slots = restoringSlotsOf(context, service);
   const slot = Number(slots.find((one) => one === archive.slot) ?? slots[0] ?? 0);
   const home = tables.volumes.get(archive.service)?.get(archive.slot)?.record.node_id;
   // Other nodes may lack the directory.
   const to = service !== archive.service && !isRemote(target) && tables.liveness.has(home ?? '') ? home : undefined;
-  const request = { service, slot, at, to, target: target.name, archive: { service: archive.service, slot: archive.slot } };
+  const request = {
+    service,
+    slot,
+    at,
+    to,
+    target: target.name,
+    archive: { service: archive.service, slot: archive.slot },
+  };
   const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
   const move = requestRestore(context, { ...request, trigger: 'operator', is_source_off: isMachineOff }, underWay);
   if ('advice' in move) {
@@ -141,6 +186,7 @@ function moveOf(context: PlanContext, service: string, { archive, at, target }: 
     const hint = isCopy ? `. It has the placement of ${archive.service}, which you can change first` : '';
     throw refusalOf(service, at, move.problem, advice.charAt(0).toUpperCase() + advice.slice(1) + hint);
   }
-  if (move.volumes?.length !== 1) throw refusalOf(service, at, 'it has further volumes', 'Restore it as a new server, with --as NAME');
+  if (move.volumes?.length !== 1)
+    throw refusalOf(service, at, 'it has further volumes', 'Restore it as a new server, with --as NAME');
   return move;
 }

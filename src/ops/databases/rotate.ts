@@ -1,6 +1,6 @@
 // Requests new passwords for the databases of a server.
-// Guarantees: the user stores every value and allows it in each grant, so the controller only switches between versions. No version
-// becomes current here. If a previous rotation has added a password, this one continues with it.
+// Guarantees: the user stores every value and allows it in each grant, so the controller only switches between
+// versions. No version becomes current here. If a previous rotation has added a password, this one continues with it.
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange, Service } from '#model/core/generated.ts';
@@ -14,9 +14,22 @@ import type { Consent } from '#ops/write/grant-requests.ts';
 import { changeRecord } from '#ops/store/change.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
-import { consumersOfDatabase, databaseJobOf, databasesOn, newLogin, type Server, sqlNameOf, urlOf } from '#plan/databases/records.ts';
+import {
+  consumersOfDatabase,
+  databaseJobOf,
+  databasesOn,
+  newLogin,
+  type Server,
+  sqlNameOf,
+  urlOf,
+} from '#plan/databases/records.ts';
 import type { Database } from '#model/databases/requests.ts';
-import { restartsForPassword, type RotationPhase, rotationPhases, secretOfPhase } from '#plan/databases/rotation-steps.ts';
+import {
+  restartsForPassword,
+  type RotationPhase,
+  rotationPhases,
+  secretOfPhase,
+} from '#plan/databases/rotation-steps.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
@@ -34,8 +47,8 @@ export interface StartedRotation extends RequestedChange {
 }
 
 /**
- * Makes the controller replace the password of a database; without `database`, of all on the server. Throws `not_found`, `conflict`,
- * `invalid_argument`, `GrantNeeded`, and as `Secrets`.
+ * Makes the controller replace the password of a database; without `database`, of all on the server. Throws
+ * `not_found`, `conflict`, `invalid_argument`, `GrantNeeded`, and as `Secrets`.
  * @role deployer for stacks, changes
  */
 export async function startDatabaseRotation(
@@ -51,15 +64,19 @@ export async function startDatabaseRotation(
       next: 'To list them: photoncloud-ctl db list',
     });
   const names = databases.map(sqlNameOf);
-  const namesIn = ({ rotation }: DatabaseChange) => rotation?.databases.map((one) => sqlNameOf({ ...one, server: name }));
+  const namesIn = ({ rotation }: DatabaseChange) =>
+    rotation?.databases.map((one) => sqlNameOf({ ...one, server: name }));
   const last = await readLastChange(context, name, (open) => sameJson(namesIn(open), names));
-  if (last.change && last.change.outcome === undefined) return { request_id: last.change.request_id, under_way: true, databases: names };
+  if (last.change && last.change.outcome === undefined)
+    return { request_id: last.change.request_id, under_way: true, databases: names };
   const paused = databases
     .flatMap((one) => consumersOfDatabase(one, services))
     .find((one) => restartsForPassword(one) && updateSettingsOf(one).paused);
   if (paused) throw pausedError(paused.name);
   const secrets = databases.flatMap((one) => rotationPhases.map((phase) => secretOfPhase(server, one, phase)));
-  const consumers = services.filter((one) => !isOneOff(one) && secrets.some((id) => uses(one, id))).map((one) => one.name);
+  const consumers = services
+    .filter((one) => !isOneOff(one) && secrets.some((id) => uses(one, id)))
+    .map((one) => one.name);
   checkWritten(await addGrant(context, { services: consumers, ...consent }));
   await checkMayRenew(context, consumers);
   // After an upgrade, the jobs still have the previous image.
@@ -69,7 +86,8 @@ export async function startDatabaseRotation(
   );
   const staged: Staged[] = [];
   for (const database of databases) staged.push(await stageVersions(context, server, database));
-  for (const service of await grantedAsTheyAre(context, consumers)) await allowVersions(context, server, service, staged);
+  for (const service of await grantedAsTheyAre(context, consumers))
+    await allowVersions(context, server, service, staged);
   const request = { request_id: context.random.hex(3), rotation: { databases: staged, done: 0 } };
   return { ...(await requestChange(context, server.service, last, request)), databases: names };
 }
@@ -82,14 +100,18 @@ function uses(service: Service, id: SecretId): boolean {
 async function grantedAsTheyAre(context: OpContext, names: readonly string[]): Promise<Service[]> {
   const records = new GrantRecords(context);
   const grants = new Map((await records.valid('grant')).map((grant) => [grant.service, grant]));
-  return (await records.valid('service')).filter((one) => names.includes(one.name) && isGrantedAsItIs(one, grants.get(one.name)));
+  return (await records.valid('service')).filter(
+    (one) => names.includes(one.name) && isGrantedAsItIs(one, grants.get(one.name)),
+  );
 }
 
 async function checkMayRenew(context: OpContext, consumers: readonly string[]): Promise<void> {
   const granted = (await grantedAsTheyAre(context, consumers)).map(({ name }) => name);
   if (granted.length === 0 || (await new GrantRecords(context).mayGrant())) return;
   const problem = `the host access of ${granted.join(', ')} is not granted for a new password, and only an operator can grant it`;
-  throw new PhotonError('invalid_argument', `${problem}; nothing was written`, { next: 'Ask an operator to run this command' });
+  throw new PhotonError('invalid_argument', `${problem}; nothing was written`, {
+    next: 'Ask an operator to run this command',
+  });
 }
 
 /** Stores the value that each phase makes current. */
@@ -111,7 +133,12 @@ async function stageVersions(context: SecretsContext, server: Server, database: 
 }
 
 /** Lets the controller renew the grant of a service for the versions that the service will get. */
-async function allowVersions(context: OpContext, server: Server, service: Service, staged: readonly Staged[]): Promise<void> {
+async function allowVersions(
+  context: OpContext,
+  server: Server,
+  service: Service,
+  staged: readonly Staged[],
+): Promise<void> {
   const versions = staged.flatMap((one) =>
     rotationPhases.flatMap((phase) =>
       uses(service, secretOfPhase(server, { ...one, server: server.service.name }, phase)) ? one[phase] : [],

@@ -63,7 +63,8 @@ export function unknownImage(image: string): PhotonError {
 }
 
 /**
- * Creates a database server, or gives one replicas. Returns the secrets, then the service. Throws `invalid_argument`, `already_exists`, and as `writeSecrets`.
+ * Creates a database server, or gives one replicas. Returns the secrets, then the service. Throws `invalid_argument`,
+ * `already_exists`, and as `writeSecrets`.
  * @role deployer for stacks, changes
  */
 export function createDatabaseServer(context: SecretsContext, input: ServerInput): Promise<Written[]> {
@@ -77,17 +78,27 @@ export async function writeServer(
   more: Partial<Service>,
 ): Promise<Written[]> {
   const name = stack === undefined ? input.name : `${stack}-${input.name}`;
-  const server = newServer({ name, ...(stack !== undefined && { stack }) }, wholeImage(image), { ...usualResources, ...resources }, volume);
+  const server = newServer(
+    { name, ...(stack !== undefined && { stack }) },
+    wholeImage(image),
+    { ...usualResources, ...resources },
+    volume,
+  );
   if (!server) throw unknownImage(image);
   if (name.length > longestServerName)
-    throw new PhotonError('invalid_argument', `the name ${name} is too long`, { expected: `at most ${longestServerName} characters` });
+    throw new PhotonError('invalid_argument', `the name ${name} is too long`, {
+      expected: `at most ${longestServerName} characters`,
+    });
   const where = `service/${name}`;
   validated('service', server.service);
   await checkExists(context);
   const found = await readOne(context, 'service', [name]);
   const existing = serverOf(recordIn(found));
   const hasVolume = volume === undefined || existing?.service.run?.volumes?.some(({ source }) => source === volume);
-  if (found && (replicas === undefined || existing?.image !== server.image || existing.service.stack !== stack || !hasVolume))
+  if (
+    found &&
+    (replicas === undefined || existing?.image !== server.image || existing.service.stack !== stack || !hasVolume)
+  )
     throw new PhotonError('already_exists', `exists already${existing ? `, with ${existing.image}` : ''}`, {
       where,
       next: 'To change its version: photoncloud-ctl db upgrade',
@@ -97,7 +108,9 @@ export async function writeServer(
     ? { ...existing, service: { ...existing.service, resources: { ...existing.service.resources, ...resources } } }
     : server;
   const manifests = [
-    replicas === undefined ? manifestOf(context, { ...server.service, ...more }, where) : await replicated(context, base, replicas, found),
+    replicas === undefined
+      ? manifestOf(context, { ...server.service, ...more }, where)
+      : await replicated(context, base, replicas, found),
   ];
   const values: [SecretId, string][] = found ? [] : [[adminSecretOf(server.service), newPassword(context)]];
   if (server.engine.isSingle) values.push([loginsSecretOf(server), newLogin(server, undefined, newPassword(context))]);
@@ -107,17 +120,25 @@ export async function writeServer(
     writeSecrets(context, secrets, await planSecrets(context, secrets, contents, manifests), { isNew: true }),
   );
   if ((await listKind(context, 'backup-target')).length > 0) return written;
-  const note = 'it has NO BACKUPS until the cluster has a target for them. To add one: photoncloud-ctl backup target add';
+  const note =
+    'it has NO BACKUPS until the cluster has a target for them. To add one: photoncloud-ctl backup target add';
   return written.map((one) => (one.kind === 'service' ? { ...one, notes: [...(one.notes ?? []), note] } : one));
 }
 
 const usualResources: Resources = { cpu_millicores: 1000, memory_bytes: 1024 * 1024 * 1024 };
 
 /** Returns the record of a server with replicas, or throws why it can have none. */
-async function replicated(context: OpContext, server: Server, replicas: number, found: Found | undefined): Promise<Manifest> {
+async function replicated(
+  context: OpContext,
+  server: Server,
+  replicas: number,
+  found: Found | undefined,
+): Promise<Manifest> {
   const { name, placement = {}, stopped } = server.service;
   const where = `service/${name}`;
-  const nodes = (await readRecords(context, 'node')).filter((node) => intentOf(node) === 'active' && allows(placement, node)).length;
+  const nodes = (await readRecords(context, 'node')).filter(
+    (node) => intentOf(node) === 'active' && allows(placement, node),
+  ).length;
   const change = await readRecord(context, 'database-change', [name]);
   const problems = [
     whyNoReplicas(server),
@@ -128,19 +149,31 @@ async function replicated(context: OpContext, server: Server, replicas: number, 
     stopped && `it is stopped. Start it first: photoncloud-ctl scale ${name}=${server.service.replicas ?? 1}`,
   ];
   const problem = problems.find((one) => typeof one === 'string');
-  if (problem) throw new PhotonError('invalid_argument', `could not give it replicas: ${problem}; nothing was written`, { where });
-  return { ...manifestOf(context, withReplicas(server, replicas), where), ...(found && { readAt: modRevisionOf(found), isStored: true }) };
+  if (problem)
+    throw new PhotonError('invalid_argument', `could not give it replicas: ${problem}; nothing was written`, { where });
+  return {
+    ...manifestOf(context, withReplicas(server, replicas), where),
+    ...(found && { readAt: modRevisionOf(found), isStored: true }),
+  };
 }
 
 /** Throws if a deleted server has its data in another volume: after an upgrade, the first volume has outdated data. */
-async function refuseOtherData(context: OpContext, { service: { name, run } }: Server, isDefault: boolean): Promise<void> {
+async function refuseOtherData(
+  context: OpContext,
+  { service: { name, run } }: Server,
+  isDefault: boolean,
+): Promise<void> {
   const own = run?.volumes?.[0]?.source ?? '';
   const { sources = [] } = (await readRecord(context, 'volume', [name, '0'])) ?? {};
   if (!isDefault || sources.every((source) => source === own)) return;
-  throw new PhotonError('invalid_argument', `a deleted service of this name has data in ${sources.join(', ')}; nothing was written`, {
-    where: `service/${name}`,
-    next: 'Choose another name, or name the volume with the current data: --volume NAME',
-  });
+  throw new PhotonError(
+    'invalid_argument',
+    `a deleted service of this name has data in ${sources.join(', ')}; nothing was written`,
+    {
+      where: `service/${name}`,
+      next: 'Choose another name, or name the volume with the current data: --volume NAME',
+    },
+  );
 }
 
 /** Reads a database server. Throws as `readValid`, and `invalid_argument` for another service. */
@@ -154,8 +187,8 @@ export async function readServer(context: OpContext, name: string): Promise<Serv
 }
 
 /**
- * Lets the deployers of a stack create databases on a server, or ends that; the databases that the stack has stay usable. Throws as
- * `readServer` and `changeRecord`.
+ * Lets the deployers of a stack create databases on a server, or ends that; the databases that the stack has stay
+ * usable. Throws as `readServer` and `changeRecord`.
  * @role deployer for stacks, changes
  */
 export async function allowDatabases(
@@ -193,7 +226,10 @@ export interface ListedServer {
   server: string;
   stack?: string;
   image: string;
-  /** `degraded`: it has a primary, and not all of its members are ready; or it has two primaries. `unknown`: the agent of its last primary does not report. */
+  /**
+   * `degraded`: it has a primary, and not all of its members are ready; or it has two primaries. `unknown`: the agent
+   * of its last primary does not report.
+   */
   state: 'ready' | 'degraded' | 'unknown' | 'not ready' | 'stopped' | 'upgrading';
   /** It is a single PostgreSQL server to which `createDatabaseServer` can add replicas, if there are enough nodes. */
   can_add_replicas?: true;
@@ -227,25 +263,42 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
   const backupTargets = new Map(targets.map((record) => [record.name, { record }]));
   const statuses = new Map(found.map((one) => [keyIdsOf(one)[0], recordIn(one)]));
   const servers = services.flatMap((one) => serverOf(one) ?? []);
-  const ofNodes = await Promise.all((['cluster', 'node', 'liveness', 'node-report'] as const).map((kind) => listKind(context, kind)));
+  const ofNodes = await Promise.all(
+    (['cluster', 'node', 'liveness', 'node-report'] as const).map((kind) => listKind(context, kind)),
+  );
   // Also with a full store: no node can report a failover then.
   const silent = silentNodes(withoutOverdue(ofNodes.flat(), context.clock.now()));
-  const allInstances = await Promise.all(servers.map(({ service }) => readRecords(context, 'instance', [service.name])));
+  const allInstances = await Promise.all(
+    servers.map(({ service }) => readRecords(context, 'instance', [service.name])),
+  );
   return servers.map((server, at) => {
     const { image, service } = server;
     const [instances = [], ready] = [allInstances[at], statuses.get(service.name)?.ready ?? 0];
     const members = membersOf(service, instances, silent);
     const unknown = instances.filter(({ node_id: id, state }) => state === 'ready' && silent.has(id));
-    const isUnknown = unknown.some((one) => !members || one.subset === 'primary') && !members?.some(({ role }) => role === 'primary');
-    const has = (problem: string): boolean => statuses.get(service.name)?.conditions.some(({ type }) => type === problem) ?? false;
+    const isUnknown =
+      unknown.some((one) => !members || one.subset === 'primary') && !members?.some(({ role }) => role === 'primary');
+    const has = (problem: string): boolean =>
+      statuses.get(service.name)?.conditions.some(({ type }) => type === problem) ?? false;
     // The primary may run without its agent.
     const isReady = ready > 0 && !has('subset_empty');
     const change = changes.find((one) => one.service === service.name);
     const isDegraded = members && (ready < replicasOf(service) || unknown.length > 0 || has('two_primaries'));
-    const usual = service.stopped ? 'stopped' : isUnknown ? 'unknown' : !isReady ? 'not ready' : isDegraded ? 'degraded' : 'ready';
+    const usual = service.stopped
+      ? 'stopped'
+      : isUnknown
+        ? 'unknown'
+        : !isReady
+          ? 'not ready'
+          : isDegraded
+            ? 'degraded'
+            : 'ready';
     const state = change?.upgrade && change.outcome === undefined ? 'upgrading' : usual;
     const problem = change && changeFailure(change, context.clock.now())?.message;
-    const adding = replicatedVolumeOf(service.run) && !members ? `it gets replicas; see: photoncloud-ctl why ${service.name}` : undefined;
+    const adding =
+      replicatedVolumeOf(service.run) && !members
+        ? `it gets replicas; see: photoncloud-ctl why ${service.name}`
+        : undefined;
     const text = adding ?? (change && describeChange(change, context.clock.now()));
     const databases = databasesOn(service, services).map((one) => ({
       database: sqlNameOf(one),
@@ -268,7 +321,9 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
       ...(problem !== undefined && { problem }),
       ...(text !== undefined && { change: text }),
       windows: windowsOf(own, { backupTargets }),
-      archive_problems: own.flatMap((one) => archiveFindings(one, own, context.clock.now())).map(({ message }) => message),
+      archive_problems: own
+        .flatMap((one) => archiveFindings(one, own, context.clock.now()))
+        .map(({ message }) => message),
       allowed_stacks: allowedStacksOf(service),
       databases,
     };
@@ -276,7 +331,11 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
 }
 
 /** Returns the members of a server; undefined if it has no replicas, or its single instance still runs. */
-function membersOf({ run }: Service, instances: ServiceInstance[], silent: ReadonlySet<string>): ListedMember[] | undefined {
+function membersOf(
+  { run }: Service,
+  instances: ServiceInstance[],
+  silent: ReadonlySet<string>,
+): ListedMember[] | undefined {
   if (!replicatedVolumeOf(run)) return undefined;
   if (instances.length === 1 && instances[0]?.state === 'ready' && !instances[0].extra_ports) return undefined;
   return instances

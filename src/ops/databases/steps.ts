@@ -9,7 +9,11 @@ import type { Written } from '#ops/store/written.ts';
 /** Throws the first error of the records. */
 export function checkWritten(records: readonly Written[]): void {
   const { error, id, kind } = records.find((one) => one.error) ?? {};
-  if (error) throw new PhotonError(error.code, error.message, { where: `${kind}/${id}`, next: 'To continue, run the command again' });
+  if (error)
+    throw new PhotonError(error.code, error.message, {
+      where: `${kind}/${id}`,
+      next: 'To continue, run the command again',
+    });
 }
 
 export async function writeJobs(context: OpContext, jobs: readonly Service[]): Promise<void> {

@@ -23,7 +23,8 @@ export interface StartedUpgrade {
 }
 
 /**
- * Makes the controller stop a server, dump its data, and load it into a new volume. Throws `invalid_argument`, `conflict` and `GrantNeeded`.
+ * Makes the controller stop a server, dump its data, and load it into a new volume. Throws `invalid_argument`,
+ * `conflict` and `GrantNeeded`.
  * @role deployer for stacks, changes
  */
 export async function startDatabaseUpgrade(
@@ -33,7 +34,8 @@ export async function startDatabaseUpgrade(
   const image = wholeImage(input.image);
   const server = await readServer(context, name);
   const last = await readLastChange(context, name, ({ upgrade }) => upgrade?.image === image);
-  if (last.change && last.change.outcome === undefined) return { image, request_id: last.change.request_id, under_way: true };
+  if (last.change && last.change.outcome === undefined)
+    return { image, request_id: last.change.request_id, under_way: true };
   // The record of its change was deleted.
   const isBegun = upgradeOf(server.service, await readRecords(context, 'service')) !== undefined;
   if (isBegun && server.image !== image)
@@ -50,7 +52,9 @@ export async function startDatabaseUpgrade(
 async function writeUpgradeJobs(context: OpContext, from: Server, image: string, id: string): Promise<void> {
   const { name, run, stack, stopped } = from.service;
   const refusal = (why: string): PhotonError =>
-    new PhotonError('invalid_argument', `could not upgrade from ${from.image} to ${image}: ${why}`, { where: `service/${name}` });
+    new PhotonError('invalid_argument', `could not upgrade from ${from.image} to ${image}: ${why}`, {
+      where: `service/${name}`,
+    });
   const to = serverOf({ ...from.service, run: { ...run, image } });
   if (!to) throw unknownImage(image);
   if (to.engine !== from.engine) throw refusal('they are different programs');

@@ -31,8 +31,8 @@ export interface ListedAlertChannel extends Omit<AlertChannel, 'test_id' | 'url_
 }
 
 /**
- * Adds a channel for alerts. Replaces a channel of the same name, which keeps its open alerts, after the new URL has accepted a test
- * message (`tested`). Throws `invalid_argument`, and `api_unreachable` if that test fails.
+ * Adds a channel for alerts. Replaces a channel of the same name, which keeps its open alerts, after the new URL has
+ * accepted a test message (`tested`). Throws `invalid_argument`, and `api_unreachable` if that test fails.
  * @role operator, changes, secret
  */
 export async function addAlertChannel(
@@ -43,9 +43,14 @@ export async function addAlertChannel(
   const url = URL.parse(input.url);
   const schemes = format === 'email' ? ['smtp:', 'smtps:'] : ['https:', 'http:'];
   if (!url?.host || !schemes.includes(url.protocol))
-    throw new PhotonError('invalid_argument', 'the URL is invalid', { expected: `one that starts with ${schemes.join('// or ')}//` });
+    throw new PhotonError('invalid_argument', 'the URL is invalid', {
+      expected: `one that starts with ${schemes.join('// or ')}//`,
+    });
   if (format === 'email' ? from === undefined || to.length === 0 : from !== undefined || to.length > 0)
-    throw new PhotonError('invalid_argument', 'the format email needs --from and --to, and the other formats take neither');
+    throw new PhotonError(
+      'invalid_argument',
+      'the format email needs --from and --to, and the other formats take neither',
+    );
   const fields = { name, format, host: url.host, ...(from !== undefined && { from, to }), delay_s: delayS };
   const channel = validated('alert-channel', { ...fields, url_version: '0'.repeat(16) });
   await checkExists(context);
@@ -53,10 +58,14 @@ export async function addAlertChannel(
   const { version } = await withSecrets(context, async (secrets) => {
     const { problem } = tested ? await secrets.test(alertSecret(name), { channel, url: url.href }) : {};
     if (problem === undefined) return secrets.put({ ...alertSecret(name), value: Buffer.from(url.href) });
-    throw new PhotonError('api_unreachable', `could not send a test to the new URL, so the channel stays as it was: ${problem}`, {
-      where: `alert-channel/${name}`,
-      next: 'Check the URL, and that the controllers reach it',
-    });
+    throw new PhotonError(
+      'api_unreachable',
+      `could not send a test to the new URL, so the channel stays as it was: ${problem}`,
+      {
+        where: `alert-channel/${name}`,
+        next: 'Check the URL, and that the controllers reach it',
+      },
+    );
   });
   await writeNamed(context, 'alert-channel', name, encodeRecord({ ...fields, url_version: version }));
   return { name, host: url.host, tested };
@@ -85,10 +94,14 @@ const testTimeoutMs = 120_000;
 const progressEveryMs = 10_000;
 
 /**
- * Lets the leading controller send a test, as it sends alerts. Throws `not_found`, `timeout`, and `api_unreachable` if the test fails.
+ * Lets the leading controller send a test, as it sends alerts. Throws `not_found`, `timeout`, and `api_unreachable` if
+ * the test fails.
  * @role operator, changes
  */
-export async function* testAlertChannel(context: OpContext, input: { name: string }): AsyncGenerator<MessageEvent, { name: string }> {
+export async function* testAlertChannel(
+  context: OpContext,
+  input: { name: string },
+): AsyncGenerator<MessageEvent, { name: string }> {
   const { clock, clusterId, random, signal, store } = context;
   const [name, id] = [idOf('alert-channel', input.name), random.hex(16)];
   await changeRecord(context, 'alert-channel', [name], (channel) => ({ ...channel, test_id: id }));
@@ -98,8 +111,13 @@ export async function* testAlertChannel(context: OpContext, input: { name: strin
     if (clock.monotonic() >= progressMs) {
       progressMs = clock.monotonic() + progressEveryMs;
       const { kv } = await store.get(leaderKey(clusterId));
-      const awaited = kv ? 'the leading controller to send the test, and the receiver to respond' : 'a controller: none leads';
-      yield { type: 'note', message: `waiting for ${awaited} (${Math.round((endMs - clock.monotonic()) / 1000)} s left)` };
+      const awaited = kv
+        ? 'the leading controller to send the test, and the receiver to respond'
+        : 'a controller: none leads';
+      yield {
+        type: 'note',
+        message: `waiting for ${awaited} (${Math.round((endMs - clock.monotonic()) / 1000)} s left)`,
+      };
     }
     const { failure, test_id: tested } = (await readRecord(context, 'alert-state', [name])) ?? {};
     if (tested !== id) continue;
@@ -107,5 +125,8 @@ export async function* testAlertChannel(context: OpContext, input: { name: strin
     const next = nextStep('alert_failed', {}, { channel: name });
     throw new PhotonError('api_unreachable', `could not send the test: ${failure.problem}`, { where, next });
   }
-  throw new PhotonError('timeout', 'timed out waiting for a controller to send the test', { where, next: 'See: photoncloud-ctl problems' });
+  throw new PhotonError('timeout', 'timed out waiting for a controller to send the test', {
+    where,
+    next: 'See: photoncloud-ctl problems',
+  });
 }

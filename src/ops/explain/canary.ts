@@ -15,8 +15,8 @@ export interface CanaryCalls {
 }
 
 /**
- * Returns the calls of the last five minutes for each revision; none unless the rollout has canaries. Throws `not_found`, `invalid_record`
- * and `api_denied`.
+ * Returns the calls of the last five minutes for each revision; none unless the rollout has canaries. Throws
+ * `not_found`, `invalid_record` and `api_denied`.
  * @role viewer for stacks
  */
 export async function compareCanary(context: AgentsContext, input: { service: string }): Promise<CanaryCalls> {
@@ -25,6 +25,8 @@ export async function compareCanary(context: AgentsContext, input: { service: st
   if (!rollout?.canary) return { revisions: [], unanswered: [] };
   const instances = (await readRecords(context, 'instance', [name])).filter((one) => desiredOf(one) === 'running');
   const nodes = [...new Set(instances.map(({ node_id: id }) => id))];
-  const { answers, unanswered } = await askNodes(context, nodes, (agents, id, signal) => agents.calls(id, name, signal));
+  const { answers, unanswered } = await askNodes(context, nodes, (agents, id, signal) =>
+    agents.calls(id, name, signal),
+  );
   return { revisions: callsByRevision(instances, rollout.revision, answers), unanswered };
 }

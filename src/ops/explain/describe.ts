@@ -16,8 +16,8 @@ export interface Description extends ListedRecord {
 }
 
 /**
- * Returns the selected records with their status, events and related records. Throws `invalid_argument`, or `not_found` if an id matches
- * none.
+ * Returns the selected records with their status, events and related records. Throws `invalid_argument`, or `not_found`
+ * if an id matches none.
  * @role viewer for stacks
  */
 export async function describeRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<Description[]> {
@@ -27,7 +27,11 @@ export async function describeRecords(context: OpContext, { kind: name, ids = []
   const descriptions: Description[] = [];
   for (const one of found) {
     const status = kind === 'service' ? await readRecord(context, 'service-status', keyIdsOf(one)) : undefined;
-    descriptions.push({ ...listed(one), ...(status && { status }), related: (await relatedTo(context, one)).map(listed) });
+    descriptions.push({
+      ...listed(one),
+      ...(status && { status }),
+      related: (await relatedTo(context, one)).map(listed),
+    });
   }
   return descriptions;
 }
@@ -41,9 +45,12 @@ async function relatedTo(context: OpContext, found: Found): Promise<Found[]> {
     related.push(...(await listKind(context, 'job-run', ids)));
     related.push(...(await listKind(context, 'revision', ids)));
     related.push(...(await listKind(context, 'volume', ids)));
-    related.push(...(await listKind(context, 'service-address')).filter((one) => one.ok && one.entry.record.service === ids[0]));
+    related.push(
+      ...(await listKind(context, 'service-address')).filter((one) => one.ok && one.entry.record.service === ids[0]),
+    );
     related.push(await readOne(context, 'service-certificate', ids));
-    const about = (policy: MTLSPolicy) => [policy.source_service, policy.target_service].some((name) => name === ids[0] || name === '*');
+    const about = (policy: MTLSPolicy) =>
+      [policy.source_service, policy.target_service].some((name) => name === ids[0] || name === '*');
     related.push(...(await listKind(context, 'policy')).filter((one) => one.ok && about(one.entry.record)));
   }
   if (kind === 'node') {
@@ -51,7 +58,8 @@ async function relatedTo(context: OpContext, found: Found): Promise<Found[]> {
     related.push(...(await listKind(context, 'assignment', ids)));
     related.push(await readOne(context, 'ingress', ids));
   }
-  if (found.ok && found.kind === 'instance') related.push(await readOne(context, 'assignment', [found.entry.record.node_id, ...ids]));
+  if (found.ok && found.kind === 'instance')
+    related.push(await readOne(context, 'assignment', [found.entry.record.node_id, ...ids]));
   const subject = subjectOfRecord(context.clusterId, kind, ids);
   if (subject) related.push(...(await readEvents(context, subject)));
   return related.filter((one) => one !== undefined);

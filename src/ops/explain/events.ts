@@ -32,7 +32,10 @@ export function subjectOfRecord(clusterId: string, kind: Kind, ids: readonly str
   return found && { kind: found, id: found === 'cluster' ? clusterId : eventId(found, ids) };
 }
 
-/** Parses `web`, `service/web`, `node/node-1`, `instance/web-0-k3f9x2`, `job-run/backup/nightly` or `cluster`. Throws `invalid_argument`. */
+/**
+ * Parses `web`, `service/web`, `node/node-1`, `instance/web-0-k3f9x2`, `job-run/backup/nightly` or `cluster`. Throws
+ * `invalid_argument`.
+ */
 export function parseSubject(clusterId: string, text: string): EventSubject {
   const [name = '', ...rest] = text.split('/');
   if (rest.length === 0 && name !== '' && findKind(name) === undefined) return { id: name };
@@ -57,7 +60,9 @@ export function isAbout(event: Event, subject: EventSubject | undefined): boolea
 type FoundEvent = Extract<Found, { kind: 'event' }>;
 
 function eventsAbout(found: readonly Found[], subject: EventSubject | undefined): FoundEvent[] {
-  const events = found.flatMap((one) => (one.ok && one.kind === 'event' && isAbout(one.entry.record, subject) ? [one] : []));
+  const events = found.flatMap((one) =>
+    one.ok && one.kind === 'event' && isAbout(one.entry.record, subject) ? [one] : [],
+  );
   return events.sort((a, b) => byTime(a.entry, b.entry));
 }
 
@@ -92,7 +97,10 @@ export interface PastFilter extends EventFilter {
 export interface EventSelection extends PastFilter {
   /** Selects only deployments, crashes, lost nodes, reboots, failures, and changes by users. */
   notable?: boolean | undefined;
-  /** Returns one event for all that repeats, such as the crashes of a service for one reason: the latest, with the count and start of all. */
+  /**
+   * Returns one event for all that repeats, such as the crashes of a service for one reason: the latest, with the count
+   * and start of all.
+   */
   grouped?: boolean | undefined;
 }
 
@@ -105,26 +113,39 @@ function stackIn(subject = ''): string | undefined {
   return /^stacks?\/([^/]+)$/.exec(subject)?.[1];
 }
 
-function queryOf({ clock, clusterId, stacks }: OpContext, { limit = 1000, since, subject, until }: PastFilter): PastQuery {
+function queryOf(
+  { clock, clusterId, stacks }: OpContext,
+  { limit = 1000, since, subject, until }: PastFilter,
+): PastQuery {
   const sinceMs = since === undefined ? 0 : parseTime(since, clock.now());
   const untilMs = until === undefined ? Number.MAX_SAFE_INTEGER : parseTime(until, clock.now(), '--until');
-  if (untilMs < sinceMs) throw new PhotonError('invalid_argument', 'the time range ends before it begins', { where: '--until' });
+  if (untilMs < sinceMs)
+    throw new PhotonError('invalid_argument', 'the time range ends before it begins', { where: '--until' });
   if (!Number.isInteger(limit) || limit < 1 || limit > 5000)
-    throw new PhotonError('invalid_argument', `${limit} is not a valid limit`, { expected: 'a whole number from 1 to 5000' });
+    throw new PhotonError('invalid_argument', `${limit} is not a valid limit`, {
+      expected: 'a whole number from 1 to 5000',
+    });
   const stack = stackIn(subject);
   const about =
-    stack === undefined ? (subject === undefined ? subject : parseSubject(clusterId, subject)) : { kind: 'stack' as const, id: stack };
+    stack === undefined
+      ? subject === undefined
+        ? subject
+        : parseSubject(clusterId, subject)
+      : { kind: 'stack' as const, id: stack };
   return { sinceMs, untilMs, limit, stacks, subject: about };
 }
 
 function logOf({ eventLog }: OpContext): NonNullable<OpContext['eventLog']> {
   if (eventLog) return eventLog;
-  throw new PhotonError('unsupported', 'this controller keeps no past events or problems', { next: 'Start it with --state-dir' });
+  throw new PhotonError('unsupported', 'this controller keeps no past events or problems', {
+    next: 'Start it with --state-dir',
+  });
 }
 
 /**
- * Returns events, newest last: those of the last hours from the store, or with anything but the subject of a record, those that the
- * controller keeps for 30 days. Throws `invalid_argument` for a malformed filter, or if the cluster does not exist.
+ * Returns events, newest last: those of the last hours from the store, or with anything but the subject of a record,
+ * those that the controller keeps for 30 days. Throws `invalid_argument` for a malformed filter, or if the cluster does
+ * not exist.
  * @role viewer for stacks
  */
 export async function listEvents(context: OpContext, selection: EventSelection): Promise<ListedEvent[]> {
@@ -136,8 +157,8 @@ export async function listEvents(context: OpContext, selection: EventSelection):
 }
 
 /**
- * Returns the problems that held in a time range, with their beginnings and ends; those that still hold come last. Throws
- * `invalid_argument` for a malformed filter.
+ * Returns the problems that held in a time range, with their beginnings and ends; those that still hold come last.
+ * Throws `invalid_argument` for a malformed filter.
  * @role viewer for stacks
  */
 export async function listPastProblems(context: OpContext, filter: PastFilter): Promise<PastProblem[]> {
@@ -151,10 +172,14 @@ export interface EventBatch {
 }
 
 /**
- * Yields the recent events, then new and repeated ones, until the signal fires. Throws `invalid_argument` for a malformed subject.
+ * Yields the recent events, then new and repeated ones, until the signal fires. Throws `invalid_argument` for a
+ * malformed subject.
  * @role viewer for stacks
  */
-export async function* followEvents(context: OpContext, filter: EventFilter): AsyncGenerator<EventBatch | StoreEvent, void> {
+export async function* followEvents(
+  context: OpContext,
+  filter: EventFilter,
+): AsyncGenerator<EventBatch | StoreEvent, void> {
   const { clusterId } = context;
   const subject = filter.subject === undefined ? undefined : parseSubject(clusterId, filter.subject);
   const prefixes = reportedPrefixes(clusterId, 'event');
@@ -171,5 +196,7 @@ export async function* followEvents(context: OpContext, filter: EventFilter): As
 
 /** Sorts by the writers' clocks, then by the order of the writes. */
 function byTime(a: Entry<Event>, b: Entry<Event>): number {
-  return (parseTimestamp(a.record.last_at) ?? 0) - (parseTimestamp(b.record.last_at) ?? 0) || a.modRevision - b.modRevision;
+  return (
+    (parseTimestamp(a.record.last_at) ?? 0) - (parseTimestamp(b.record.last_at) ?? 0) || a.modRevision - b.modRevision
+  );
 }

@@ -4,7 +4,14 @@ import { logsPath, parseLogsPath } from '#api/agent-protocol.ts';
 import { desiredOf } from '#model/apps/defaults.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { JobRun } from '#model/core/generated.ts';
-import { type Agents, type AgentsContext, type PlacedInstance, type Unanswered, withAgents, withTimeLimit } from '#ops/core/agents.ts';
+import {
+  type Agents,
+  type AgentsContext,
+  type PlacedInstance,
+  type Unanswered,
+  withAgents,
+  withTimeLimit,
+} from '#ops/core/agents.ts';
 import { outputsOf } from '#ops/jobs/output.ts';
 import { runsOf } from '#ops/jobs/runs.ts';
 import { readRecords } from '#ops/store/read.ts';
@@ -15,7 +22,10 @@ import { findGone } from '#ops/logs/gone.ts';
 const query = { follow: false, tail: 10 };
 const mostInstances = 3;
 const patienceMs = 5000;
-/** After a failure, the output is often all that a pipeline can show, and the machine of an app that crashes is often busy. */
+/**
+ * After a failure, the output is often all that a pipeline can show, and the machine of an app that crashes is often
+ * busy.
+ */
 const afterFailureMs = 45_000;
 const attempts = 3;
 
@@ -31,19 +41,24 @@ interface Outputs {
 }
 
 /**
- * Reads the last output of three instances of a service that have failed or still start. If there are none, as after a rollback, of the
- * last one that is gone. For a job whose last run has failed, reads that of its failed tasks from the store. `unanswered` has the nodes
- * that could not be asked. Throws the errors of the store, and `api_denied`.
+ * Reads the last output of three instances of a service that have failed or still start. If there are none, as after a
+ * rollback, of the last one that is gone. For a job whose last run has failed, reads that of its failed tasks from the
+ * store. `unanswered` has the nodes that could not be asked. Throws the errors of the store, and `api_denied`.
  * @role viewer for stacks
  */
 export async function readFailedOutput(context: AgentsContext, { service }: { service: string }): Promise<Outputs> {
   const all = await readRecords(context, 'instance', [service]);
   const run = lastRun(await runsOf(context, service));
   // A service that was a job before still has its runs.
-  if (run?.state === 'failed' && all.every(({ job }) => job)) return { outputs: await readTaskOutputs(context, run), unanswered: [] };
+  if (run?.state === 'failed' && all.every(({ job }) => job))
+    return { outputs: await readTaskOutputs(context, run), unanswered: [] };
   const failed = all
     .filter((one) => hasFailed(one) || one.state === 'starting')
-    .sort((a, b) => Number(desiredOf(b) === 'running') - Number(desiredOf(a) === 'running') || (b.restarts ?? 0) - (a.restarts ?? 0));
+    .sort(
+      (a, b) =>
+        Number(desiredOf(b) === 'running') - Number(desiredOf(a) === 'running') ||
+        (b.restarts ?? 0) - (a.restarts ?? 0),
+    );
   return askAgents(context, afterFailureMs, async (agents, signal) => {
     if (failed.length > 0) return readOutputs(agents, failed, signal);
     const { gone, unanswered } = await findGone(context, agents, [service]);
@@ -54,8 +69,8 @@ export async function readFailedOutput(context: AgentsContext, { service }: { se
 }
 
 /**
- * Reads the last output of the first three of these instances, without what can't be read within seconds. Throws only `invalid_argument`,
- * for an invalid id.
+ * Reads the last output of the first three of these instances, without what can't be read within seconds. Throws only
+ * `invalid_argument`, for an invalid id.
  * @role viewer for stacks
  */
 export async function readLastOutput(
@@ -89,7 +104,11 @@ async function askAgents(
   return withAgents(context, (agents) => withTimeLimit(context, limitMs, (signal) => ask(agents, signal)));
 }
 
-async function readOutputs(agents: Agents, instances: readonly PlacedInstance[], signal: AbortSignal): Promise<Outputs> {
+async function readOutputs(
+  agents: Agents,
+  instances: readonly PlacedInstance[],
+  signal: AbortSignal,
+): Promise<Outputs> {
   const unanswered: Unanswered[] = [];
   const read = async (instance: PlacedInstance): Promise<LastOutput> => {
     const { instance_id, node_id } = instance;

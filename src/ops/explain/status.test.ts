@@ -12,7 +12,9 @@ const nodes = ['n0', 'n1', 'n2'];
 
 async function beat(context: TestOpContext, ids: readonly string[], behindMs = 0): Promise<void> {
   for (const id of ids)
-    await putAs(context, keyOf('demo', 'node-report', id), { last_heartbeat: timestamp(context.clock.now() - behindMs) });
+    await putAs(context, keyOf('demo', 'node-report', id), {
+      last_heartbeat: timestamp(context.clock.now() - behindMs),
+    });
 }
 
 function putMember(context: TestOpContext, slot: number, subset: string): Promise<number> {
@@ -25,7 +27,8 @@ function putMember(context: TestOpContext, slot: number, subset: string): Promis
 async function start(): Promise<TestOpContext> {
   const context = opContext();
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: time });
-  const server = newServer({ name: 'main' }, 'postgres:17', { cpu_millicores: 500, memory_bytes: 2 ** 29 }) ?? assert.fail();
+  const server =
+    newServer({ name: 'main' }, 'postgres:17', { cpu_millicores: 500, memory_bytes: 2 ** 29 }) ?? assert.fail();
   const revision = await putAs(context, keyOf('demo', 'service', 'main'), withReplicas(server, 3));
   const status = { observed_mod_revision: revision, desired: 3, ready: 3, updated: 3, blocked: [], conditions: [] };
   await putAs(context, keyOf('demo', 'service-status', 'main'), status);
@@ -57,7 +60,10 @@ test('an agent whose heartbeat is overdue counts as silent despite its lease, an
   assert.deepEqual([counts.agents_alive, counts.instances_ready, services[0]?.ready], [2, 2, 2]);
   assert.ok(findings.some(({ reason, subject }) => reason === 'node_doubt' && subject === 'node/n0'));
   const { actual } = await ops.explainSubject(context, { subject: 'main' });
-  assert.deepEqual(actual.slice(0, 2), ['2 of 3 ready', 'main-0 on n0, which may be lost: its agent does not report: unknown']);
+  assert.deepEqual(actual.slice(0, 2), [
+    '2 of 3 ready',
+    'main-0 on n0, which may be lost: its agent does not report: unknown',
+  ]);
 });
 
 test('a late heartbeat, or one from a clock that is behind, is not overdue', async () => {
@@ -69,8 +75,19 @@ test('a late heartbeat, or one from a clock that is behind, is not overdue', asy
 
 test('a server that lacks the member of slot 0 survives no further loss, and gets no backup', async () => {
   const context = await start();
-  const backup = { service: 'main', slot: '0', node_id: 'n0', repository: 'demo/_/main/0', sources: ['main-data'], snapshots: [] };
-  await putAs(context, keyOf('demo', 'backup', 'main', '0'), { ...backup, created_at: time, due_at: '2026-12-02T00:00:00Z' });
+  const backup = {
+    service: 'main',
+    slot: '0',
+    node_id: 'n0',
+    repository: 'demo/_/main/0',
+    sources: ['main-data'],
+    snapshots: [],
+  };
+  await putAs(context, keyOf('demo', 'backup', 'main', '0'), {
+    ...backup,
+    created_at: time,
+    due_at: '2026-12-02T00:00:00Z',
+  });
   const messages = async (): Promise<string[]> =>
     (await ops.listProblems(context)).flatMap(({ message, subject }) => (/\/main\b/.test(subject) ? message : []));
   assert.deepEqual(await messages(), []);
@@ -83,6 +100,7 @@ test('a server that lacks the member of slot 0 survives no further loss, and get
 
 test('a single server whose replicas have not started yet is listed as getting them', async () => {
   const context = await start();
-  for (const id of ['main-1', 'main-2']) await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'instance', 'main', id) }]);
+  for (const id of ['main-1', 'main-2'])
+    await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'instance', 'main', id) }]);
   assert.match((await ops.listDatabases(context))[0]?.change ?? '', /^it gets replicas/);
 });

@@ -13,14 +13,18 @@ import { checkExists, readRecords } from '#ops/store/read.ts';
 import { readCluster } from '#ops/store/snapshot.ts';
 
 /**
- * Returns nodes, services, and what needs the operator's attention. A cluster that does not exist is no error: its `meta` is `missing`.
+ * Returns nodes, services, and what needs the operator's attention. A cluster that does not exist is no error: its
+ * `meta` is `missing`.
  * @role viewer for stacks
  */
 export async function clusterStatus(context: OpContext): Promise<ClusterStatus> {
   return summarizeCluster(await readFacts(context));
 }
 
-/** Returns what is wrong now, the most severe first. Throws `invalid_argument` if the cluster does not exist. @role viewer for stacks */
+/**
+ * Returns what is wrong now, the most severe first. Throws `invalid_argument` if the cluster does not exist.
+ * @role viewer for stacks
+ */
 export async function listProblems(context: OpContext): Promise<ClusterProblem[]> {
   const facts = await readFacts(context);
   if (facts.all.length === 0) await checkExists(context);
@@ -29,7 +33,10 @@ export async function listProblems(context: OpContext): Promise<ClusterProblem[]
 
 async function readFacts(context: OpContext): Promise<ProblemFacts & { revision: number }> {
   const { clusterId, stacks } = context;
-  const [{ all, kvs, revision }, access] = await Promise.all([readCluster(context), inspectStore(context, (one) => one.state())]);
+  const [{ all, kvs, revision }, access] = await Promise.all([
+    readCluster(context),
+    inspectStore(context, (one) => one.state()),
+  ]);
   const own = `${clusterPrefix(clusterId)}controller/`;
   const meta = kvs.find(({ key }) => key === keyOf(clusterId, 'cluster'));
   const previous = meta && (await lastReadable(context, meta.key, meta.modRevision));

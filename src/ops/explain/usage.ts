@@ -50,8 +50,8 @@ export interface UsageQuery {
 }
 
 /**
- * Returns the usage of services, nodes or instances, the busiest first; empty if the signal fires. Throws `invalid_argument` and
- * `api_denied`.
+ * Returns the usage of services, nodes or instances, the busiest first; empty if the signal fires. Throws
+ * `invalid_argument` and `api_denied`.
  * @role viewer for stacks
  */
 export async function* listUsage(context: AgentsContext, query: UsageQuery): AsyncGenerator<UnansweredEvent, Row[]> {
@@ -63,7 +63,10 @@ export async function* listUsage(context: AgentsContext, query: UsageQuery): Asy
 }
 
 /** Yields the usage every two seconds, until the signal fires. Throws as `listUsage`. @role viewer for stacks */
-export function watchUsage(context: AgentsContext, { subject }: { subject: Subject }): AsyncGenerator<UsageEvent, void> {
+export function watchUsage(
+  context: AgentsContext,
+  { subject }: { subject: Subject },
+): AsyncGenerator<UsageEvent, void> {
   return measure(context, { subject }, frameMs);
 }
 
@@ -89,8 +92,8 @@ export interface UsageHistory extends MergedHistory {
 }
 
 /**
- * Returns the usage, restarts and requests of a range within the last 30 days. The points have figures for a stack, a service, or nodes.
- * Throws `invalid_argument`, `not_found`, `invalid_record` and `api_denied`.
+ * Returns the usage, restarts and requests of a range within the last 30 days. The points have figures for a stack, a
+ * service, or nodes. Throws `invalid_argument`, `not_found`, `invalid_record` and `api_denied`.
  * @role viewer for stacks
  */
 export async function usageHistory(context: AgentsContext, input: UsageHistoryQuery): Promise<UsageHistory> {
@@ -105,7 +108,12 @@ export async function usageHistory(context: AgentsContext, input: UsageHistoryQu
   const unanswered: Unanswered[] = [];
   // If a node has only longer steps, they cover a wider range, which the other nodes must then add up too.
   for (let asked = nodes; ; ) {
-    const found = await askNodes(context, asked, (agents, id, signal) => agents.history(id, query, signal), historyAnswerMs);
+    const found = await askNodes(
+      context,
+      asked,
+      (agents, id, signal) => agents.history(id, query, signal),
+      historyAnswerMs,
+    );
     for (const id of asked) answers.delete(id);
     for (const [id, history] of found.answers) answers.set(id, history);
     unanswered.push(...found.unanswered);
@@ -118,7 +126,8 @@ export async function usageHistory(context: AgentsContext, input: UsageHistoryQu
 
 function rangeOf({ since = '1h', until }: UsageHistoryQuery, nowMs: number): HistoryQuery {
   const [firstMs, lastMs] = [parseTime(since, nowMs), until === undefined ? nowMs : parseTime(until, nowMs, '--until')];
-  if (firstMs >= lastMs) throw new PhotonError('invalid_argument', 'the time range is empty: its start is not before its end');
+  if (firstMs >= lastMs)
+    throw new PhotonError('invalid_argument', 'the time range is empty: its start is not before its end');
   const query = queryFor(firstMs, lastMs, nowMs);
   if (!query) throw new PhotonError('invalid_argument', 'the time range is too old: the nodes keep the last 30 days');
   return query;
@@ -148,9 +157,15 @@ async function nodeIdsOf(context: OpContext): Promise<string[]> {
   return (await listKind(context, 'node')).map((one) => keyIdsOf(one)[0] ?? '');
 }
 
-async function* measure(context: AgentsContext, { node, subject }: UsageQuery, patienceMs: number): AsyncGenerator<UsageEvent, void> {
+async function* measure(
+  context: AgentsContext,
+  { node, subject }: UsageQuery,
+  patienceMs: number,
+): AsyncGenerator<UsageEvent, void> {
   if (!subjects.includes(subject))
-    throw new PhotonError('invalid_argument', `${JSON.stringify(subject)} has no usage`, { expected: `one of ${subjects.join(', ')}` });
+    throw new PhotonError('invalid_argument', `${JSON.stringify(subject)} has no usage`, {
+      expected: `one of ${subjects.join(', ')}`,
+    });
   await checkExists(context);
   const stop = new AbortController();
   const signal = AbortSignal.any([context.signal, stop.signal]);
@@ -183,7 +198,10 @@ class NodeLoads {
   }
 
   /** Asks all nodes at the same time. */
-  async read(patienceMs: number, only?: string): Promise<{ loads: { nodeId: string; load: NodeLoad }[]; unanswered: Unanswered[] }> {
+  async read(
+    patienceMs: number,
+    only?: string,
+  ): Promise<{ loads: { nodeId: string; load: NodeLoad }[]; unanswered: Unanswered[] }> {
     const { clock, signal } = this.#context;
     this.#nodes = await nodeIdsOf(this.#context).then(
       (ids) => ids.filter((id) => only === undefined || id === only),
@@ -201,7 +219,9 @@ class NodeLoads {
     const answers = this.#nodes.map((nodeId) => ({ nodeId, load: this.#answers.get(nodeId) ?? silenceOf(nodeId) }));
     return {
       loads: answers.flatMap(({ nodeId, load }) => (typeof load === 'string' ? [] : [{ nodeId, load }])),
-      unanswered: answers.flatMap(({ nodeId, load }) => (typeof load === 'string' ? [{ node_id: nodeId, message: load }] : [])),
+      unanswered: answers.flatMap(({ nodeId, load }) =>
+        typeof load === 'string' ? [{ node_id: nodeId, message: load }] : [],
+      ),
     };
   }
 

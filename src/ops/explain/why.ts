@@ -1,4 +1,5 @@
-// Explains the desired and the actual state of a record, what blocks it, and what happens next. Uses the controller's planner.
+// Explains the desired and the actual state of a record, what blocks it, and what happens next. Uses the controller's
+// planner.
 // Guarantees: changes nothing in the cluster.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Kind } from '#model/core/kinds.ts';
@@ -17,25 +18,30 @@ import { checkExists } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 
 /**
- * Explains any subject of events, such as `web` or `node/node-1`. Throws `not_found`, and `invalid_argument` for a malformed
- * subject or if the cluster does not exist.
+ * Explains any subject of events, such as `web` or `node/node-1`. Throws `not_found`, and `invalid_argument` for a
+ * malformed subject or if the cluster does not exist.
  * @role viewer for stacks
  */
 export async function explainSubject(context: OpContext, input: { subject: string }): Promise<Explanation> {
   const storeFull = await isStoreFull(context);
-  const { all, snapshot, events, leader } = await readSnapshot(context, (stored, nowMs) => withoutOverdue(stored, nowMs, storeFull));
+  const { all, snapshot, events, leader } = await readSnapshot(context, (stored, nowMs) =>
+    withoutOverdue(stored, nowMs, storeFull),
+  );
   const subject = subjectOf(snapshot.tables, input.subject);
   const denied = deniedCalls(all, snapshot.nowMs);
   const certificates = hostCertificates(all, snapshot.nowMs);
-  const explanation = explain({ snapshot, plan: planCluster(snapshot), events, leader, storeFull, denied, certificates }, subject);
+  const explanation = explain(
+    { snapshot, plan: planCluster(snapshot), events, leader, storeFull, denied, certificates },
+    subject,
+  );
   if (explanation) return explanation;
   await checkExists(context);
   throw missing(snapshot.tables, subject);
 }
 
 /**
- * Parses `service/web`, `web`; `instance/web-0-k3f9x2`, with or without its service; `node/node-1`; `job-run/backup/nightly`; and each
- * subject as `events` prints it.
+ * Parses `service/web`, `web`; `instance/web-0-k3f9x2`, with or without its service; `node/node-1`;
+ * `job-run/backup/nightly`; and each subject as `events` prints it.
  */
 function subjectOf(tables: ClusterTables, text: string): WhySubject {
   const [first = '', ...rest] = text.split('/');
@@ -85,8 +91,11 @@ function instanceSubject(tables: ClusterTables, ids: readonly string[], text: st
 
 function serviceOfInstance(tables: ClusterTables, id: string): string | undefined {
   for (const [service, row] of tables.instances) if (row.has(id)) return service;
-  for (const [service, row] of tables.assignments) for (const { record } of row.values()) if (record.instance_id === id) return service;
-  return [...tables.invalid.values()].find((one) => one.kind === 'instance' && one.ids['instance_id'] === id)?.ids['service'];
+  for (const [service, row] of tables.assignments)
+    for (const { record } of row.values()) if (record.instance_id === id) return service;
+  return [...tables.invalid.values()].find((one) => one.kind === 'instance' && one.ids['instance_id'] === id)?.ids[
+    'service'
+  ];
 }
 
 function missing(tables: ClusterTables, { kind, ids }: WhySubject): PhotonError {

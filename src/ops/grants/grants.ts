@@ -19,7 +19,10 @@ import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
 /** A grant, and what uses it. Of an invalid record, only `service` is known. */
 export interface ListedGrant extends Grant {
-  /** `covers` or `outdated`: whether it covers what its service requests. `unused`: the service is deleted, or needs no grant. */
+  /**
+   * `covers` or `outdated`: whether it covers what its service requests. `unused`: the service is deleted, or needs no
+   * grant.
+   */
   state: 'covers' | 'outdated' | 'unused' | 'invalid';
   /** Only if it is outdated. */
   lacks?: GrantGap['lacks'];
@@ -32,7 +35,9 @@ async function listedGrant(records: GrantRecords, found: Found<'grant'>): Promis
   const [name = ''] = keyIdsOf(found);
   const grant = recordIn(found);
   const reserved = reservedBy((await records.valid('grant')).filter(({ service }) => service !== name));
-  const using = (await records.valid('assignment', name)).filter((one) => runGap(undefined, workloadOfAssignment(one, reserved)));
+  const using = (await records.valid('assignment', name)).filter((one) =>
+    runGap(undefined, workloadOfAssignment(one, reserved)),
+  );
   const common = {
     instances: using.map(({ instance_id, node_id }) => ({ instance_id, node_id })),
     mod_revision: (found.ok ? found.entry : found.invalid).modRevision,
@@ -42,7 +47,9 @@ async function listedGrant(records: GrantRecords, found: Found<'grant'>): Promis
   const workload = service && requestedWorkload(service, await records.requested(service));
   // Its own grant may still reserve a volume for a previous revision that has ended.
   const isNeeded =
-    service && (using.length > 0 || requestedWorkload(service, { ...(await records.requested(service)), reserved }).access.length > 0);
+    service &&
+    (using.length > 0 ||
+      requestedWorkload(service, { ...(await records.requested(service)), reserved }).access.length > 0);
   if (!isNeeded || !workload?.access.length) return { ...grant, state: 'unused', ...common };
   const gap = requestGap(grant, service, workload);
   return { ...grant, ...(gap ? { state: 'outdated', lacks: gap.lacks } : { state: 'covers' }), ...common };
@@ -57,8 +64,8 @@ export async function listGrants(context: OpContext): Promise<ListedGrant[]> {
 }
 
 /**
- * Grants stored services what they ask for; the result has no grant if nothing is missing. Throws `GrantNeeded` until the request is
- * confirmed, `not_found` and `invalid_record`.
+ * Grants stored services what they ask for; the result has no grant if nothing is missing. Throws `GrantNeeded` until
+ * the request is confirmed, `not_found` and `invalid_record`.
  * @role operator, changes
  */
 export async function addGrant(
@@ -82,8 +89,8 @@ async function findGrant(context: OpContext, service: string): Promise<Found<'gr
 }
 
 /**
- * Returns the grant that `revokeGrant` would delete, with the instances that then stop. Throws `not_found`, and `store_denied` for a
- * deployer.
+ * Returns the grant that `revokeGrant` would delete, with the instances that then stop. Throws `not_found`, and
+ * `store_denied` for a deployer.
  * @role viewer
  */
 export async function readForRevocation(context: OpContext, { service }: { service: string }): Promise<ListedGrant> {

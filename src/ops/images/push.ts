@@ -1,5 +1,6 @@
 // Sends images to nodes, through their agents: from the person's machine, or from a node that has built them.
-// Guarantees: sends nothing to a node that has the image. A node that fails or stalls does not stop the transfers to the others.
+// Guarantees: sends nothing to a node that has the image. A node that fails or stalls does not stop the transfers to
+// the others.
 import PQueue from 'p-queue';
 import { type ImageContent, type LocalImage, parseSizes } from '#api/image-protocol.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -57,8 +58,8 @@ const reportPatienceMs = 10_000;
 const reportPollMs = 100;
 
 /**
- * Sends an image to the named nodes; by default to all that accept it. Throws as `findImage`, `not_found` for a node, `unsupported` if
- * no node accepts it, and `api_denied`.
+ * Sends an image to the named nodes; by default to all that accept it. Throws as `findImage`, `not_found` for a node,
+ * `unsupported` if no node accepts it, and `api_denied`.
  * @role deployer for stacks, changes
  */
 export async function* pushImage(
@@ -69,10 +70,14 @@ export async function* pushImage(
   const { liveness, nodes } = (await readSnapshot(context)).snapshot.tables;
   const unknown = named.find((id) => !nodes.has(id));
   if (unknown !== undefined)
-    throw new PhotonError('not_found', `there is no node ${unknown}`, { next: 'To see all nodes: photoncloud-ctl node list' });
+    throw new PhotonError('not_found', `there is no node ${unknown}`, {
+      next: 'To see all nodes: photoncloud-ctl node list',
+    });
   const image = await context.findImage(name);
   const all = [...nodes.values()].map(({ record }) => record);
-  const chosen = all.filter((node) => (named.length > 0 ? named.includes(node.node_id) : canRun(node, image) && takesPushes(node)));
+  const chosen = all.filter((node) =>
+    named.length > 0 ? named.includes(node.node_id) : canRun(node, image) && takesPushes(node),
+  );
   if (chosen.length === 0) throw noNode(image, `no node${ofArch(image)} accepts pushed images`);
   return yield* transfer(
     context,
@@ -100,13 +105,24 @@ function noNode({ name }: LocalImage, problem: string): PhotonError {
   });
 }
 
-/** Returns an image of a stack that is read from any of these nodes that responds. Throws `image_missing` if there is none. */
-function imageOnNodes(context: AgentsContext, holders: readonly Node[], image: { id: string; name: string; stack: string }): LocalImage {
+/**
+ * Returns an image of a stack that is read from any of these nodes that responds. Throws `image_missing` if there is
+ * none.
+ */
+function imageOnNodes(
+  context: AgentsContext,
+  holders: readonly Node[],
+  image: { id: string; name: string; stack: string },
+): LocalImage {
   const { id, name, stack } = image;
   if (holders.length === 0)
-    throw new PhotonError('image_missing', `no running node has the image ${name} that was built for ${stack}; nothing was written`, {
-      next: 'Start a node that has it, or deploy the stack from its source, which builds it again',
-    });
+    throw new PhotonError(
+      'image_missing',
+      `no running node has the image ${name} that was built for ${stack}; nothing was written`,
+      {
+        next: 'Start a node that has it, or deploy the stack from its source, which builds it again',
+      },
+    );
   const openAt = async (node: string, signal: AbortSignal): Promise<ImageContent> => {
     const agents = await context.openAgents();
     void whenAborted(signal).then(() => agents.close().catch(() => undefined));
@@ -128,9 +144,9 @@ function imageOnNodes(context: AgentsContext, holders: readonly Node[], image: {
 }
 
 /**
- * Sends each image to the nodes that may run one of its services. `built`: ids by name. Without `findImage`, an image comes from a node,
- * stays private to the stack, and also goes to a second node if only one may run it. Throws if a service would have no node with its
- * image, or if a node with one of its instances has not received it.
+ * Sends each image to the nodes that may run one of its services. `built`: ids by name. Without `findImage`, an image
+ * comes from a node, stays private to the stack, and also goes to a second node if only one may run it. Throws if a
+ * service would have no node with its image, or if a node with one of its instances has not received it.
  */
 export async function* sendBuiltImages(
   context: AgentsContext,
@@ -152,12 +168,15 @@ export async function* sendBuiltImages(
     const reporting = await nodesWithImage(context, id);
     const holders = running.filter((node) => reporting.includes(node.node_id));
     const image = findImage ? await findImage(name) : imageOnNodes(context, holders, { id, name, stack });
-    if (image.id !== id) throw new PhotonError('conflict', `another build has replaced ${name}`, { next: 'Run the command again' });
+    if (image.id !== id)
+      throw new PhotonError('conflict', `another build has replaced ${name}`, { next: 'Run the command again' });
     const able = all.filter((node) => canRun(node, image));
     const homeless = users.find((service) => !able.some((node) => mayRun(node, service)));
     if (homeless) throw noNode(image, `no node${ofArch(image)} may run ${homeless.name} with a pushed image`);
     const chosen = able.filter((node) => users.some((service) => mayRun(node, service)));
-    const others = running.filter((node) => able.includes(node) && takesPushes(node) && ![...holders, ...chosen].includes(node));
+    const others = running.filter(
+      (node) => able.includes(node) && takesPushes(node) && ![...holders, ...chosen].includes(node),
+    );
     if (holders.length === 1) spares.push(...others.map((node) => ({ image, node, isAlive: true })));
     transfers.push(...chosen.map((node) => ({ image, node, isAlive: liveness.has(node.node_id) })));
   }
@@ -173,15 +192,22 @@ export async function* sendBuiltImages(
   }
   for (const service of services) {
     const own = results.filter(
-      ({ image, node_id: id }) => image === service.run?.image && all.some((node) => node.node_id === id && mayRun(node, service)),
+      ({ image, node_id: id }) =>
+        image === service.run?.image && all.some((node) => node.node_id === id && mayRun(node, service)),
     );
     const missing = own.filter((one) => failed.includes(one)).map(({ node_id: id }) => id);
     // Its data may bind an instance to its node.
-    const hosts = [...(instances.get(service.name)?.values() ?? [])].map(({ record }) => record.node_id).filter((id) => liveness.has(id));
+    const hosts = [...(instances.get(service.name)?.values() ?? [])]
+      .map(({ record }) => record.node_id)
+      .filter((id) => liveness.has(id));
     if (missing.length > 0 && (missing.length === own.length || missing.some((id) => hosts.includes(id))))
-      throw new PhotonError('api_unreachable', `${missing.join(', ')} did not get the image of ${service.name}; nothing was written`, {
-        next: 'Fix the cause, and run the command again',
-      });
+      throw new PhotonError(
+        'api_unreachable',
+        `${missing.join(', ')} did not get the image of ${service.name}; nothing was written`,
+        {
+          next: 'Fix the cause, and run the command again',
+        },
+      );
   }
 }
 
@@ -244,13 +270,17 @@ async function sendTo(
   }
 }
 
-/** Waits until the nodes report the image, or the controller would place all instances on the first one. The wait has a timeout. */
+/**
+ * Waits until the nodes report the image, or the controller would place all instances on the first one. The wait has a
+ * timeout.
+ */
 export async function untilReported(context: OpContext, results: readonly PushedImage[]): Promise<void> {
   const { clock, signal } = context;
   const untilMs = clock.monotonic() + reportPatienceMs;
   while (!signal.aborted && clock.monotonic() < untilMs) {
     const holders = new Map<string, string[]>();
-    for (const image of new Set(results.map((one) => one.image))) holders.set(image, await nodesWithImage(context, image));
+    for (const image of new Set(results.map((one) => one.image)))
+      holders.set(image, await nodesWithImage(context, image));
     const isReported = ({ image, node_id: id }: PushedImage): boolean => holders.get(image)?.includes(id) === true;
     if (results.every((one) => one.action === 'failed' || isReported(one))) return;
     await clock.sleep(reportPollMs);

@@ -1,7 +1,13 @@
 // Saves, lists, tests and deletes the cluster's logins for registries. No operation returns a login.
 import { PhotonError } from '#model/core/errors.ts';
 import type { SecretId } from '#model/secrets/secrets.ts';
-import { isRegistryHost, loginId, loginIn, passwordProblem, type RegistryPassword } from '#plan/secrets/registry-logins.ts';
+import {
+  isRegistryHost,
+  loginId,
+  loginIn,
+  passwordProblem,
+  type RegistryPassword,
+} from '#plan/secrets/registry-logins.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkExists, readRecords } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
@@ -16,8 +22,8 @@ export interface LoginName {
 }
 
 /**
- * Saves a login for a registry. Throws `invalid_argument` if the registry refuses the login. `unchecked`: why the controller could not try
- * it.
+ * Saves a login for a registry. Throws `invalid_argument` if the registry refuses the login. `unchecked`: why the
+ * controller could not try it.
  * @role deployer for stacks, changes, secret
  */
 export async function loginRegistry(
@@ -32,7 +38,10 @@ export async function loginRegistry(
   return { ...name, ...stored };
 }
 
-/** Deletes a login for a registry. Throws `not_found`. Running instances continue. @role deployer for stacks, changes */
+/**
+ * Deletes a login for a registry. Throws `not_found`. Running instances continue.
+ * @role deployer for stacks, changes
+ */
 export async function logoutRegistry(context: SecretsContext, name: LoginName): Promise<LoginName> {
   const id = await existingId(context, name);
   await withSecrets(context, (secrets) => secrets.delete(id));
@@ -40,7 +49,8 @@ export async function logoutRegistry(context: SecretsContext, name: LoginName): 
 }
 
 /**
- * Lets a controller try a saved login at its registry. Throws `not_found`, and `api_unreachable` unless the registry accepts it.
+ * Lets a controller try a saved login at its registry. Throws `not_found`, and `api_unreachable` unless the registry
+ * accepts it.
  * @role deployer for stacks
  */
 export async function testLogin(context: SecretsContext, name: LoginName): Promise<LoginName> {
@@ -48,17 +58,23 @@ export async function testLogin(context: SecretsContext, name: LoginName): Promi
   const { problem, warning } = await withSecrets(context, (secrets) => secrets.test(id));
   if (warning !== undefined) throw new PhotonError('api_unreachable', `could not check the login: ${warning}`);
   if (problem === undefined) return name;
-  throw new PhotonError('api_unreachable', problem, { next: `To replace it: photoncloud-ctl registry login ${name.registry}` });
+  throw new PhotonError('api_unreachable', problem, {
+    next: `To replace it: photoncloud-ctl registry login ${name.registry}`,
+  });
 }
 
 async function existingId(context: OpContext, name: LoginName): Promise<SecretId> {
   const id = idOf(name);
   if (await hasSecret(context, id)) return id;
-  throw new PhotonError('not_found', `there is no login for ${loginTitle(name)}`, { next: 'See: photoncloud-ctl registry list' });
+  throw new PhotonError('not_found', `there is no login for ${loginTitle(name)}`, {
+    next: 'See: photoncloud-ctl registry list',
+  });
 }
 
 /** Lists the logins for registries: those for all services first, then by stack. @role viewer for stacks */
-export async function listLogins(context: OpContext): Promise<(LoginName & { updated_at: string; updated_by: string })[]> {
+export async function listLogins(
+  context: OpContext,
+): Promise<(LoginName & { updated_at: string; updated_by: string })[]> {
   await checkExists(context);
   return (await readRecords(context, 'secret')).flatMap((secret) => {
     const [name, current] = [loginIn(secret), secret.versions[0]];

@@ -26,7 +26,10 @@ export function checkHostName(host: string): void {
   });
 }
 
-/** Looks up a host name, and returns whether it leads to the ingress nodes. Throws `invalid_argument`. @role viewer for stacks */
+/**
+ * Looks up a host name, and returns whether it leads to the ingress nodes. Throws `invalid_argument`.
+ * @role viewer for stacks
+ */
 export async function checkDomain(context: DnsContext, { host }: { host: string }): Promise<DomainCheck> {
   checkHostName(host);
   const floating = floatingAddressOf((await readValid(context, 'cluster', [])).record);

@@ -8,7 +8,8 @@ import { type Row, type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { floatingProgressOf } from '#plan/ingress/floating-address.ts';
 
 /**
- * Waits until one node holds the floating address, and the others can take over. Ends at once if the cluster has none, or the `previous` one.
+ * Waits until one node holds the floating address, and the others can take over. Ends at once if the cluster has none,
+ * or the `previous` one.
  * @role viewer
  */
 export async function* waitFloatingAddress(

@@ -9,7 +9,10 @@ import { type Changed, changeRecord, readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import { readRecords } from '#ops/store/read.ts';
 
-/** Returns the records to compare with the nodes. `restore`: absent unless a restore waits for its confirmation. @role viewer */
+/**
+ * Returns the records to compare with the nodes. `restore`: absent unless a restore waits for its confirmation.
+ * @role viewer
+ */
 export async function readRestore(context: OpContext): Promise<Restored & { restore?: Restore }> {
   const { restore } = (await readValid(context, 'cluster', [])).record;
   const [nodes, assignments, volumes] = await Promise.all([
@@ -21,8 +24,8 @@ export async function readRestore(context: OpContext): Promise<Restored & { rest
 }
 
 /**
- * Lets a restored cluster continue: instances that its backup does not know are then stopped. `steps`: what remains to do, if
- * this call has confirmed it. Throws `not_found` without a restore.
+ * Lets a restored cluster continue: instances that its backup does not know are then stopped. `steps`: what remains to
+ * do, if this call has confirmed it. Throws `not_found` without a restore.
  * @role operator, changes
  */
 export async function confirmRestore(context: OpContext): Promise<Changed & { steps: RestoreStep[] }> {
@@ -30,7 +33,9 @@ export async function confirmRestore(context: OpContext): Promise<Changed & { st
     const { epoch, restore } = meta;
     if (!restore) throw new PhotonError('not_found', 'this cluster was not restored with install --restore');
     // With a new epoch, controllers give the agents time to return.
-    return restore.confirmed ? meta : { ...meta, epoch: raisedEpoch(epoch, context.clock.now()), restore: { ...restore, confirmed: true } };
+    return restore.confirmed
+      ? meta
+      : { ...meta, epoch: raisedEpoch(epoch, context.clock.now()), restore: { ...restore, confirmed: true } };
   });
   // Later, a restore of a backup would replace newer data.
   return { ...result, steps: result.changed ? restoreSteps((await readSnapshot(context)).snapshot.tables) : [] };

@@ -38,11 +38,14 @@ export async function readUpgradeState(context: OpContext): Promise<UpgradeState
 }
 
 /**
- * Raises the cluster's format to that of this program, whose `version` every agent and controller must report. Throws `conflict` otherwise.
- * The caller's store must allow this change: see `withFormatGuard`.
+ * Raises the cluster's format to that of this program, whose `version` every agent and controller must report. Throws
+ * `conflict` otherwise. The caller's store must allow this change: see `withFormatGuard`.
  * @role admin, changes
  */
-export async function finishUpgrade(context: OpContext, { version }: { version: string }): Promise<{ format: number; changed: boolean }> {
+export async function finishUpgrade(
+  context: OpContext,
+  { version }: { version: string },
+): Promise<{ format: number; changed: boolean }> {
   const { nodes, versions } = await readUpgradeState(context);
   const reporting = new Set(versions.flatMap(({ programs }) => programs));
   const silent = nodes.find(({ node_id: id }) => !reporting.has(`node/${id}`));

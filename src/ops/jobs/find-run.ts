@@ -22,7 +22,10 @@ export async function latestRunOf(context: OpContext, name: string): Promise<Ent
   return entryIn(newest) ?? runOf(context, name);
 }
 
-/** Returns the run with the name `RUN` or `JOB/RUN`. Throws `not_found`, `invalid_record`, and `invalid_argument` if several runs match. */
+/**
+ * Returns the run with the name `RUN` or `JOB/RUN`. Throws `not_found`, `invalid_record`, and `invalid_argument` if
+ * several runs match.
+ */
 export async function runOf(context: OpContext, name: string): Promise<Entry<JobRun>> {
   const ids = parseIds('job-run', name);
   const { found } = await findRecords(context, 'job-run', ids);

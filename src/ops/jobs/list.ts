@@ -17,7 +17,10 @@ export interface JobSummary extends Pick<Service, 'schedule'>, Pick<ServiceStatu
   last_run?: JobRun;
 }
 
-/** Returns all jobs, sorted by name. Throws `invalid_argument` if the cluster does not exist. @role viewer for stacks */
+/**
+ * Returns all jobs, sorted by name. Throws `invalid_argument` if the cluster does not exist.
+ * @role viewer for stacks
+ */
 export async function listJobs(context: OpContext): Promise<JobSummary[]> {
   const [services, statuses, runs] = await Promise.all([
     listKind(context, 'service'),
@@ -44,7 +47,8 @@ export async function listJobs(context: OpContext): Promise<JobSummary[]> {
 export type ListedRun = RunDocument | { invalid: true; key: string };
 
 /**
- * Returns the runs of a job, newest first. Throws `not_found`, `invalid_record`, and `unsupported` if the service is not a job.
+ * Returns the runs of a job, newest first. Throws `not_found`, `invalid_record`, and `unsupported` if the service is
+ * not a job.
  * @role viewer for stacks
  */
 export async function listRuns(context: OpContext, { job }: { job: string }): Promise<ListedRun[]> {

@@ -1,5 +1,6 @@
 // Runs one command with the image, variables and volumes of a service, as a job that exists only for this run.
-// Guarantees: checks the records and their grant before the first write. Deletes them at the end, even after an error or the signal.
+// Guarantees: checks the records and their grant before the first write. Deletes them at the end, even after an error
+// or the signal.
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { JobRun, Run, Service } from '#model/core/generated.ts';
@@ -34,7 +35,10 @@ import { imageToRun } from '#plan/images/reference.ts';
 /** A warning says what the run waits for, or what could not be deleted. */
 export type OneOffEvent = LogEvent | WarningEvent;
 
-/** The command has not started, because a role, a policy or the driver allows no connection to it. It can still run without `attach`. */
+/**
+ * The command has not started, because a role, a policy or the driver allows no connection to it. It can still run
+ * without `attach`.
+ */
 export class NotAttached extends PhotonError {
   constructor(why: string) {
     super('unsupported', why, { where: 'attach' });
@@ -60,9 +64,9 @@ const quietMs = 5000;
 const connectAgainMs = { step: 100, most: 1000 };
 
 /**
- * Runs a command once, as a job with the settings of a service. Returns the exit code of `converse`; without it yields the output, and
- * returns the ended run. Undefined if the signal fired or the run was deleted. Throws `not_found`, `invalid_*`, `conflict`, `NotAttached`,
- * and `GrantNeeded` if the service has access to its machine.
+ * Runs a command once, as a job with the settings of a service. Returns the exit code of `converse`; without it yields
+ * the output, and returns the ended run. Undefined if the signal fired or the run was deleted. Throws `not_found`,
+ * `invalid_*`, `conflict`, `NotAttached`, and `GrantNeeded` if the service has access to its machine.
  * @role deployer for stacks, changes, secret
  */
 export async function* runOnce<Channel>(
@@ -89,14 +93,23 @@ export async function* runOnce<Channel>(
   }
 }
 
-async function openAsOperator<Channel>(context: AgentsContext<Channel>, run: Run, stack?: string): Promise<Agents<Channel>> {
+async function openAsOperator<Channel>(
+  context: AgentsContext<Channel>,
+  run: Run,
+  stack?: string,
+): Promise<Agents<Channel>> {
   if (!abilitiesOf(run).fields.includes('attached')) throw new NotAttached('the service runs as a process');
   const refusal = context.person && whyForbidden(context.person, { type: 'agent', function: 'debug', stack });
   if (refusal !== undefined) throw new NotAttached(refusal);
   return context.openAgents();
 }
 
-async function confirmRecords(context: OpContext, service: Service, changes: Change[], consent: Consent): Promise<GrantChange[]> {
+async function confirmRecords(
+  context: OpContext,
+  service: Service,
+  changes: Change[],
+  consent: Consent,
+): Promise<GrantChange[]> {
   try {
     return await confirmedGrants(context, changes.map(grantSubject), consent);
   } catch (thrown) {
@@ -113,20 +126,32 @@ async function* deleteRecords(context: OpContext, changes: readonly Change[]): A
   for (const { kind, ids, name } of changes.map(({ manifest }) => manifest)) {
     const found = await readOne(context, kind, ids);
     const { error } = found ? await deleteFound(context, found) : {};
-    if (error) yield { type: 'warning', message: `${name} is left: ${error.message}. To delete it: photoncloud-ctl delete ${name}` };
+    if (error)
+      yield {
+        type: 'warning',
+        message: `${name} is left: ${error.message}. To delete it: photoncloud-ctl delete ${name}`,
+      };
   }
 }
 
-async function planRecords(context: OpContext, service: Service, input: OneOff): Promise<{ job: string; changes: Change[] }> {
+async function planRecords(
+  context: OpContext,
+  service: Service,
+  input: OneOff,
+): Promise<{ job: string; changes: Change[] }> {
   const { name, run } = service;
-  if (!run) throw new PhotonError('invalid_argument', 'has no run, so there is nothing to start', { where: `service/${name}` });
+  if (!run)
+    throw new PhotonError('invalid_argument', 'has no run, so there is nothing to start', { where: `service/${name}` });
   const job = oneOffJob({ ...service, run }, input, await digestOf(context, service));
   const stored = await readRecords(context, 'policy');
-  const manifests = [job, ...oneOffPolicies(service, job, stored)].map((record) => manifestOf(context, record, `run ${name}`));
+  const manifests = [job, ...oneOffPolicies(service, job, stored)].map((record) =>
+    manifestOf(context, record, `run ${name}`),
+  );
   for (const { ids, kind, record } of manifests) checkChange(kind, ids, record);
   const changes = await planChanges(context, manifests);
   const existing = changes.find(({ readAt }) => readAt > 0);
-  if (existing) throw new PhotonError('conflict', `${existing.manifest.name} exists already`, { next: 'Run the command again' });
+  if (existing)
+    throw new PhotonError('conflict', `${existing.manifest.name} exists already`, { next: 'Run the command again' });
   return { job: job.name, changes };
 }
 
@@ -150,7 +175,10 @@ async function* followRun(context: AgentsContext, created: JobRun): AsyncGenerat
   return run;
 }
 
-async function* untilEnded(context: OpContext, { run_id: id, service }: JobRun): AsyncGenerator<OneOffEvent, JobRun | undefined> {
+async function* untilEnded(
+  context: OpContext,
+  { run_id: id, service }: JobRun,
+): AsyncGenerator<OneOffEvent, JobRun | undefined> {
   const waiting = waitRun(context, { run: `${service}/${id}` });
   let next = await waiting.next();
   for (; !next.done; next = await waiting.next()) if (next.value.type === 'store') yield next.value;
@@ -158,7 +186,10 @@ async function* untilEnded(context: OpContext, { run_id: id, service }: JobRun):
   return run && isOver(run) ? run : undefined;
 }
 
-/** Connects to the run's container; undefined if the run ended first, or the signal fired. Throws `NotAttached` only for a refusal. */
+/**
+ * Connects to the run's container; undefined if the run ended first, or the signal fired. Throws `NotAttached` only for
+ * a refusal.
+ */
 async function* connect<Channel>(
   context: OneOffContext<Channel>,
   agents: Agents<Channel>,
@@ -177,7 +208,9 @@ async function* connect<Channel>(
         if (error.code !== 'not_found' && !signal.aborted) return error;
         tries++;
       }
-      await context.clock.sleep(Math.min(tries * connectAgainMs.step, connectAgainMs.most), signal).catch(() => undefined);
+      await context.clock
+        .sleep(Math.min(tries * connectAgainMs.step, connectAgainMs.most), signal)
+        .catch(() => undefined);
     }
     return undefined;
   };
@@ -191,10 +224,16 @@ async function* connect<Channel>(
   if (!(answer instanceof PhotonError)) return answer;
   const { code, message, next = 'Run the command again' } = answer;
   if (code === 'policy_refused') throw new NotAttached(message);
-  throw new PhotonError(code, `could not connect to the container, so the command has not run: ${message}`, { next, cause: answer });
+  throw new PhotonError(code, `could not connect to the container, so the command has not run: ${message}`, {
+    next,
+    cause: answer,
+  });
 }
 
-/** Waits until the task runs or has ended: until then, the message of the run says what it waits for. `see` gets its instance. */
+/**
+ * Waits until the task runs or has ended: until then, the message of the run says what it waits for. `see` gets its
+ * instance.
+ */
 async function* untilStarted(
   context: OpContext,
   created: JobRun,
@@ -230,6 +269,7 @@ async function* storedOutput(context: OpContext, run: string): AsyncGenerator<On
   for (const { cut, instance_id, node_id, service, text, written_at: time } of outputs) {
     const instance = { service, instance_id, node_id };
     if (cut) yield { type: 'dropped', ...instance };
-    for (const line of text.match(/[^\n]*\n|[^\n]+/g) ?? []) yield { type: 'line', ...instance, time, text: line.replace(/\n$/, '') };
+    for (const line of text.match(/[^\n]*\n|[^\n]+/g) ?? [])
+      yield { type: 'line', ...instance, time, text: line.replace(/\n$/, '') };
   }
 }

@@ -1,6 +1,6 @@
 // Reads the last output of a run's tasks from the store.
-// Guarantees: uses only the output of the node that ran a task's last attempt. Each operation throws `not_found`, `invalid_record`, and
-// `invalid_argument` for a task that the run does not have.
+// Guarantees: uses only the output of the node that ran a task's last attempt. Each operation throws `not_found`,
+// `invalid_record`, and `invalid_argument` for a task that the run does not have.
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobOutput, JobRun } from '#model/core/generated.ts';
@@ -72,7 +72,10 @@ export async function outputsOf(context: OpContext, run: JobRun, task?: number):
 }
 
 /** Yields existing and new output, until the run ends or is deleted, or the signal fires. @role viewer for stacks */
-export async function* followJobOutput(context: OpContext, query: OutputQuery): AsyncGenerator<RunEvent | OutputEvent | StoreEvent, void> {
+export async function* followJobOutput(
+  context: OpContext,
+  query: OutputQuery,
+): AsyncGenerator<RunEvent | OutputEvent | StoreEvent, void> {
   const { clusterId } = context;
   const run = yield* findRun(context, query);
   const key = keyOf(clusterId, 'job-run', run.service, run.run_id);
@@ -103,7 +106,11 @@ export async function* followJobOutput(context: OpContext, query: OutputQuery): 
   );
 }
 
-function eventOf({ tasks = [] }: JobRun, before: JobOutput | undefined, { attempt, cut, task, text, ...now }: JobOutput): OutputEvent {
+function eventOf(
+  { tasks = [] }: JobRun,
+  before: JobOutput | undefined,
+  { attempt, cut, task, text, ...now }: JobOutput,
+): OutputEvent {
   const retried = before !== undefined && before.instance_id !== now.instance_id;
   const fresh = before && !retried ? newOutput(before.text, text) : { text, missed: cut === true };
   return { type: 'output', task, ...(attempt !== undefined && { attempt }), tasks: tasks.length, retried, ...fresh };

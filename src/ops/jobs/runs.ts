@@ -12,7 +12,14 @@ import { parseWholeIds } from '#ops/store/kinds.ts';
 import { documentOf, readEntries, readOne } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
-import { buildChecker, grantKeys, loginPrefix, missingGrant, missingLogin, startChecker } from '#ops/apps/wait/early-ends.ts';
+import {
+  buildChecker,
+  grantKeys,
+  loginPrefix,
+  missingGrant,
+  missingLogin,
+  startChecker,
+} from '#ops/apps/wait/early-ends.ts';
 import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import { replaced } from '#plan/apps/rollouts/progress.ts';
 import { type Rows, type WaitEvent, type WaitResult, waitRows } from '#ops/store/wait-rows.ts';
@@ -30,8 +37,8 @@ export type RunDocument = JobRun & { kind: string; mod_revision: number };
 export const forEverMs = 2 ** 31 - 1;
 
 /**
- * Starts a run; `id` in the result is `JOB/RUN`. Throws `not_found`, `invalid_record`, `GrantNeeded`, `unsupported` if the service is not a
- * job, and as `checkVersions`.
+ * Starts a run; `id` in the result is `JOB/RUN`. Throws `not_found`, `invalid_record`, `GrantNeeded`, `unsupported` if
+ * the service is not a job, and as `checkVersions`.
  * @role deployer for stacks, changes
  */
 export async function runJob(context: OpContext, { job }: { job: string }): Promise<Changed> {
@@ -74,15 +81,23 @@ export async function ensureRun(context: OpContext, job: Service): Promise<Writt
 
 /** Lists the runs of a job, without those of a deleted job of the same name, which the controller ends or forgets. */
 export async function runsOf(context: OpContext, job: string): Promise<JobRun[]> {
-  const [service, runs] = await Promise.all([readOne(context, 'service', [job]), readEntries(context, 'job-run', [job])]);
+  const [service, runs] = await Promise.all([
+    readOne(context, 'service', [job]),
+    readEntries(context, 'job-run', [job]),
+  ]);
   const since = entryIn(service)?.createRevision ?? 0;
   return runs.filter(({ createRevision }) => createRevision > since).map(({ record }) => record);
 }
 
-/** Requests the end of the run `RUN` or `JOB/RUN`, unless it has ended. Throws as `runOf`. @role deployer for stacks, changes */
+/**
+ * Requests the end of the run `RUN` or `JOB/RUN`, unless it has ended. Throws as `runOf`.
+ * @role deployer for stacks, changes
+ */
 export async function stopRun(context: OpContext, { run }: { run: string }): Promise<Changed> {
   const { service, run_id: id } = (await runOf(context, run)).record;
-  return changeRecord(context, 'job-run', [service, id], (record) => (isOver(record) ? record : { ...record, desired: 'stopped' }));
+  return changeRecord(context, 'job-run', [service, id], (record) =>
+    isOver(record) ? record : { ...record, desired: 'stopped' },
+  );
 }
 
 /** The end of a wait for a run. The outcome is `done` only if the run succeeded. */
@@ -92,7 +107,8 @@ export interface RunWaitResult extends WaitResult {
 }
 
 /**
- * Waits until the run `JOB/RUN` has ended; without `timeoutMs`, for any time. Throws `invalid_argument` for an incomplete id.
+ * Waits until the run `JOB/RUN` has ended; without `timeoutMs`, for any time. Throws `invalid_argument` for an
+ * incomplete id.
  * @role viewer for stacks
  */
 export async function* waitRun(
@@ -107,8 +123,8 @@ export async function* waitRun(
 }
 
 /**
- * Returns the rows of a wait for runs. `see` gets each version of their records. With `revision`, as in a deployment, a run of another one
- * fails, and so does a run whose task keeps failing to start.
+ * Returns the rows of a wait for runs. `see` gets each version of their records. With `revision`, as in a deployment, a
+ * run of another one fails, and so does a run whose task keeps failing to start.
  */
 export function runRows(
   { clusterId }: OpContext,
@@ -124,10 +140,12 @@ export function runRows(
       see?.(run);
       const unbuilt = checkBuild(mirror);
       const actual = run?.record.revision;
-      if (revision !== undefined && actual !== undefined && actual !== revision) return replaced(service, `revision ${actual}`);
+      if (revision !== undefined && actual !== undefined && actual !== revision)
+        return replaced(service, `revision ${actual}`);
       const missing = run && !isOver(run.record) && missingGrant(clusterId, mirror, service, run.record);
       if (missing) return missing;
-      const hasNotBegun = run && !isOver(run.record) && run.record.revision === undefined && run.record.desired !== 'stopped';
+      const hasNotBegun =
+        run && !isOver(run.record) && run.record.revision === undefined && run.record.desired !== 'stopped';
       const login = hasNotBegun && missingLogin(clusterId, mirror, service);
       if (login) return login;
       if (unbuilt && run?.record.state === 'pending' && run.record.desired !== 'stopped') return unbuilt;
@@ -135,7 +153,9 @@ export function runRows(
       const unstarted = checkStarts(tasks, ({ job }) => revision !== undefined && job?.run_id === id);
       if (unstarted) return unstarted;
       // Waits while the record is invalid, until the operator fixes or deletes it.
-      return run || !mirror.get(key) ? runProgress(run?.record) : { state: 'waiting' as const, text: 'its record is invalid' };
+      return run || !mirror.get(key)
+        ? runProgress(run?.record)
+        : { state: 'waiting' as const, text: 'its record is invalid' };
     };
     return { name: id, about: `job-run/${service}/${id}`, service, evaluate };
   });

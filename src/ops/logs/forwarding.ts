@@ -30,23 +30,37 @@ export interface LogForwardingStatus {
 }
 
 /**
- * Forwards logs from now on, after the receiver has accepted a test line. If it replaces a receiver, it gets the lines that were not sent
- * yet. `warnings` names the nodes that send nothing. Throws `invalid_argument`.
+ * Forwards logs from now on, after the receiver has accepted a test line. If it replaces a receiver, it gets the lines
+ * that were not sent yet. `warnings` names the nodes that send nothing. Throws `invalid_argument`.
  * @role operator, changes, secret
  */
-export async function enableLogForwarding(context: SecretsContext, input: NewLogReceiver): Promise<{ host: string; warnings: string[] }> {
+export async function enableLogForwarding(
+  context: SecretsContext,
+  input: NewLogReceiver,
+): Promise<{ host: string; warnings: string[] }> {
   const { password, tenant, user } = input;
   const url = URL.parse(input.url);
-  if (!url || !['https:', 'http:'].includes(url.protocol) || url.username + url.password !== '' || url.host.length > 300)
+  if (
+    !url ||
+    !['https:', 'http:'].includes(url.protocol) ||
+    url.username + url.password !== '' ||
+    url.host.length > 300
+  )
     throw new PhotonError('invalid_argument', 'the URL is invalid', {
       expected: 'one that starts with https:// or http://, without a login',
     });
   if (password === '' || (user !== undefined && password === undefined))
     throw new PhotonError('invalid_argument', 'the password is missing');
-  const authorization = user === undefined ? `Bearer ${password}` : `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}`;
-  const headers = { ...(password !== undefined && { authorization }), ...(tenant !== undefined && { 'x-scope-orgid': tenant }) };
+  const authorization =
+    user === undefined ? `Bearer ${password}` : `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}`;
+  const headers = {
+    ...(password !== undefined && { authorization }),
+    ...(tenant !== undefined && { 'x-scope-orgid': tenant }),
+  };
   if (!Object.values(headers).every((value) => /^[ -~]+$/.test(value)))
-    throw new PhotonError('invalid_argument', 'the token or the tenant is invalid', { expected: 'printable ASCII characters' });
+    throw new PhotonError('invalid_argument', 'the token or the tenant is invalid', {
+      expected: 'printable ASCII characters',
+    });
   await readValid(context, 'cluster', []);
   const silent = describeSilent(await readNodes(context));
   const value = Buffer.from(JSON.stringify({ url: url.href, headers } satisfies LogReceiver));
@@ -57,14 +71,20 @@ export async function enableLogForwarding(context: SecretsContext, input: NewLog
     log_forwarding: { host, version, since: meta.log_forwarding?.since ?? timestamp(context.clock.now()) },
   }));
   const isPlain = url.protocol === 'http:' && !isLocalHost(url.hostname);
-  const plain = isPlain ? [`the logs and any login reach ${host} unencrypted; outside a private network, use https://`] : [];
+  const plain = isPlain
+    ? [`the logs and any login reach ${host} unencrypted; outside a private network, use https://`]
+    : [];
   return { host, warnings: [...plain, ...silent] };
 }
 
-/** Stops the forwarding of logs, and deletes the receiver's login. Lines that were not sent yet are never sent. @role operator, changes */
+/**
+ * Stops the forwarding of logs, and deletes the receiver's login. Lines that were not sent yet are never sent.
+ * @role operator, changes
+ */
 export async function disableLogForwarding(context: SecretsContext): Promise<{ changed: boolean }> {
   const { changed } = await changeRecord(context, 'cluster', [], ({ log_forwarding: _setting, ...meta }) => meta);
-  if (await hasSecret(context, logReceiverSecret)) await withSecrets(context, (secrets) => secrets.delete(logReceiverSecret));
+  if (await hasSecret(context, logReceiverSecret))
+    await withSecrets(context, (secrets) => secrets.delete(logReceiverSecret));
   return { changed };
 }
 
@@ -92,6 +112,9 @@ function describeSilent(nodes: readonly { node: Node; isAlive: boolean }[]): str
     const why = whySilent(node, isAlive);
     return why === undefined ? [] : `${node.node_id} sends nothing: ${why}`;
   });
-  const rest = all.length > mostNamed ? [`${all.length} nodes send nothing. To list them: photoncloud-ctl log-forwarding status`] : [];
+  const rest =
+    all.length > mostNamed
+      ? [`${all.length} nodes send nothing. To list them: photoncloud-ctl log-forwarding status`]
+      : [];
   return [...all.slice(0, mostNamed), ...rest];
 }

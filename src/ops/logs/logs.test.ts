@@ -13,14 +13,17 @@ import { readLogs } from './read.ts';
 
 /** An instance of `web` on each node, with this output. */
 async function cluster(outputs: Record<string, NonNullable<MemoryNode['logs']>[string]>) {
-  const agents = new MemoryAgents(Object.fromEntries(Object.entries(outputs).map(([id, read]) => [id, { logs: { [`web-${id}`]: read } }])));
+  const agents = new MemoryAgents(
+    Object.fromEntries(Object.entries(outputs).map(([id, read]) => [id, { logs: { [`web-${id}`]: read } }])),
+  );
   const context = { ...opContext(), openAgents: agents.openAgents };
   await putWebOn(context, ...Object.keys(outputs));
   return { agents, context };
 }
 
 async function nextLine(logs: AsyncGenerator<LogEvent, unknown>): Promise<string> {
-  for (let next = await logs.next(); !next.done; next = await logs.next()) if (next.value.type === 'line') return next.value.text;
+  for (let next = await logs.next(); !next.done; next = await logs.next())
+    if (next.value.type === 'line') return next.value.text;
   return assert.fail('the output has ended');
 }
 
@@ -42,7 +45,10 @@ test('a node that answers without any output hides that of the others for second
 });
 
 test('lines are merged by time, and a node that does not respond is an event', async () => {
-  const { context } = await cluster({ a: () => [[lineAt(1, '1'), lineAt(4, '4')]], b: () => [[lineAt(2, '2')], [lineAt(3, '3')]] });
+  const { context } = await cluster({
+    a: () => [[lineAt(1, '1'), lineAt(4, '4')]],
+    b: () => [[lineAt(2, '2')], [lineAt(3, '3')]],
+  });
   await putWebOn(context, 'down');
   const { events, result } = await collect(readLogs(context, { subjects: ['web'] }));
   assert.deepEqual(
@@ -60,16 +66,21 @@ test('if a node does not respond, it is unknown which instances are gone', async
   };
   assert.deepEqual(await read('web'), [false, 'empty']);
   await putWebOn(context, 'down');
-  for (const subject of ['web', 'web-old', 'instance/web-old']) assert.deepEqual(await read(subject), [true, 'unanswered']);
+  for (const subject of ['web', 'web-old', 'instance/web-old'])
+    assert.deepEqual(await read(subject), [true, 'unanswered']);
   agents.nodes['a'] = {
-    gone: [{ service: 'web', instance_id: 'web-old', started_at: '2026-12-01T00:00:00Z', ended_at: '2026-12-01T00:00:00Z' }],
+    gone: [
+      { service: 'web', instance_id: 'web-old', started_at: '2026-12-01T00:00:00Z', ended_at: '2026-12-01T00:00:00Z' },
+    ],
   };
   assert.deepEqual(await read('web'), [true, 'unanswered', 'instance']);
   assert.deepEqual(await read('web-old'), [false, 'unanswered', 'instance']);
 });
 
 test('a search also reads the previous instances of its range, one after another, and names a node that does not respond once', async () => {
-  const { agents, context } = await cluster({ a: ({ untilMs }) => (untilMs === undefined ? [[lineAt(1_000_000, 'now')]] : []) });
+  const { agents, context } = await cluster({
+    a: ({ untilMs }) => (untilMs === undefined ? [[lineAt(1_000_000, 'now')]] : []),
+  });
   const time = (run: number): string => timestamp(1000 * run);
   const runs = Array.from({ length: 300 }, (_, run) => run);
   const state = { open: 0, most: 0 };
@@ -79,12 +90,20 @@ test('a search also reads the previous instances of its range, one after another
       yield [{ time: time(run), text: `${run}`, at: '1' }];
       state.open--;
     };
-  const gone = runs.map((run) => ({ service: 'web', instance_id: `web-${run}`, started_at: time(run), ended_at: time(run + 0.5) }));
+  const gone = runs.map((run) => ({
+    service: 'web',
+    instance_id: `web-${run}`,
+    started_at: time(run),
+    ended_at: time(run + 0.5),
+  }));
   const logs = Object.fromEntries(runs.map((run) => [`web-${run}`, output(run)]));
   agents.nodes['a'] = { gone: gone.reverse(), logs: { ...logs, ...agents.nodes['a']?.logs } };
   const read = async (input: object) => {
     const { events, result } = await collect(readLogs(context, { subjects: ['service/web', 'service/db'], ...input }));
-    return [result.failed, ...events.flatMap((one) => (one.type === 'line' ? one.text : one.type === 'unanswered' ? one.node_id : []))];
+    return [
+      result.failed,
+      ...events.flatMap((one) => (one.type === 'line' ? one.text : one.type === 'unanswered' ? one.node_id : [])),
+    ];
   };
   assert.deepEqual(await read({}), [false, 'now']);
   assert.deepEqual(await read({ grep: 'x' }), [false, ...runs.map(String), 'now']);
@@ -102,7 +121,10 @@ test('a node that never finishes its list of previous instances is named, and on
     throw new PhotonError('api_unreachable', 'timed out');
   };
   const { events, result } = await settle(context, collect(readLogs(context, { subjects: ['web'], previous: true })));
-  assert.partialDeepStrictEqual([events.length, events[0], result], [1, { type: 'unanswered', node_id: 'b' }, { failed: true }]);
+  assert.partialDeepStrictEqual(
+    [events.length, events[0], result],
+    [1, { type: 'unanswered', node_id: 'b' }, { failed: true }],
+  );
 });
 
 test('a search without a result says how long nodes keep output', async () => {
@@ -140,7 +162,10 @@ test('after a lost connection, a follower continues behind its last line', async
   });
   const logs = readLogs(context, { subjects: ['web'], follow: true });
   assert.equal(await nextLine(logs), 'after undefined');
-  assert.partialDeepStrictEqual((await logs.next()).value, { type: 'retrying', message: 'web-a: the connection closed; retrying' });
+  assert.partialDeepStrictEqual((await logs.next()).value, {
+    type: 'retrying',
+    message: 'web-a: the connection closed; retrying',
+  });
   assert.equal(await settle(context, nextLine(logs)), 'after 1');
   await logs.return({ failed: false });
 });
@@ -150,7 +175,12 @@ test('a follower of a stack gets the lines of a new service, and none of a stack
   const add = async (service: string, stack: string): Promise<void> => {
     const instance = { service, instance_id: `${service}-0`, node_id: 'a', ip: '10.0.0.1', port: 1, state: 'ready' };
     Object.assign(agents.nodes['a']?.logs ?? {}, { [instance.instance_id]: () => [[lineAt(1, service)]] });
-    await putAs(context, keyOf('demo', 'service', service), { name: service, stack, protocol: 'http', ports: { http: 80 } });
+    await putAs(context, keyOf('demo', 'service', service), {
+      name: service,
+      stack,
+      protocol: 'http',
+      ports: { http: 80 },
+    });
     await putAs(context, keyOf('demo', 'instance', service, instance.instance_id), instance);
   };
   await add('shop-eu-web', 'shop-eu');
@@ -164,7 +194,14 @@ test('a follower of a stack gets the lines of a new service, and none of a stack
 test('invalid input is refused', async () => {
   const { context } = await cluster({});
   const ranges = [{ since: '1h', until: '2h' }, { until: '1h', follow: true }, { grep: 'x'.repeat(257) }];
-  for (const input of [{ subjects: [] }, { tail: -1 }, { tail: 1e9 }, { since: 'soon' }, { subjects: ['a/b/c'] }, ...ranges])
+  for (const input of [
+    { subjects: [] },
+    { tail: -1 },
+    { tail: 1e9 },
+    { since: 'soon' },
+    { subjects: ['a/b/c'] },
+    ...ranges,
+  ])
     await assert.rejects(collect(readLogs(context, { subjects: ['web'], ...input })), { code: 'invalid_argument' });
   const instances = [{ service: '../volumes', instance_id: 'a', node_id: 'a' }];
   await assert.rejects(readLastOutput(context, { instances }), { code: 'invalid_argument' });

@@ -1,13 +1,18 @@
 // Merges the output of several instances by time.
-// Guarantees: keeps one line of each instance. An instance is not read further until the caller has taken that line, so memory is limited.
+// Guarantees: keeps one line of each instance. An instance is not read further until the caller has taken that line, so
+// memory is limited.
 import type { LogItem } from '#api/agent-protocol.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import type { PlacedInstance, UnansweredEvent } from '#ops/core/agents.ts';
 import type { StoreEvent } from '#ops/core/stream.ts';
 import { type LogSource, nextSource } from '#plan/logs/order.ts';
 
-/** `text` is as the app wrote it, with any control characters. `cut`: the rest of the line is missing. `dropped`: lines are missing here. */
-export type OutputEvent = PlacedInstance & ({ type: 'line'; time: string; text: string; cut?: true; at?: string } | { type: 'dropped' });
+/**
+ * `text` is as the app wrote it, with any control characters. `cut`: the rest of the line is missing. `dropped`: lines
+ * are missing here.
+ */
+export type OutputEvent = PlacedInstance &
+  ({ type: 'line'; time: string; text: string; cut?: true; at?: string } | { type: 'dropped' });
 
 /** Events about the reading itself. Each `message` is for people. */
 export type ReadingEvent =
@@ -67,7 +72,10 @@ export class LogMerger {
           return taken();
         }
         if ('time' in item) lastMs = parseTimestamp(item.time) ?? 0;
-        source.next = { event: { ...eventOf(instance, item), ...(hasPositions && 'at' in item && { at: item.at }) }, taken };
+        source.next = {
+          event: { ...eventOf(instance, item), ...(hasPositions && 'at' in item && { at: item.at }) },
+          taken,
+        };
         source.nextMs = lastMs;
         this.#wake();
       });

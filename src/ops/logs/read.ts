@@ -29,18 +29,26 @@ export interface LogsInput {
   until?: string | undefined;
   /** Only so many of the last lines of each instance. */
   tail?: number | undefined;
-  /** With it, each line has its position as `at`. The output of the instances with these ids continues after these positions. */
+  /**
+   * With it, each line has its position as `at`. The output of the instances with these ids continues after these
+   * positions.
+   */
   after?: Readonly<Record<string, string>> | undefined;
 }
 
 /**
- * Yields lines merged by time, and reads them no faster than the caller iterates. `failed`: an event has reported missing output.
+ * Yields lines merged by time, and reads them no faster than the caller iterates. `failed`: an event has reported
+ * missing output.
  * Throws `invalid_argument`, `not_found` and `api_denied`; for a node, all errors of `Agents`.
  * @role viewer for stacks
  */
-export async function* readLogs(context: AgentsContext, input: LogsInput): AsyncGenerator<LogEvent, { failed: boolean }> {
+export async function* readLogs(
+  context: AgentsContext,
+  input: LogsInput,
+): AsyncGenerator<LogEvent, { failed: boolean }> {
   const query = queryOf(input, context.clock.now());
-  if (input.subjects.length === 0) throw new PhotonError('invalid_argument', 'no subject is given', { expected: subjectForms });
+  if (input.subjects.length === 0)
+    throw new PhotonError('invalid_argument', 'no subject is given', { expected: subjectForms });
   const subjects = await Promise.all(input.subjects.map((text) => subjectOf(context, text)));
   // Reads once first: an unreachable store fails at once.
   await checkExists(context);
@@ -54,7 +62,14 @@ export async function* readLogs(context: AgentsContext, input: LogsInput): Async
     async (mirror) => {
       await Promise.race([mirror.ready, whenAborted(signal)]);
       if (signal.aborted) return true;
-      const options = { context: { ...context, signal }, mirror, merger, subjects, query, previous: input.previous === true };
+      const options = {
+        context: { ...context, signal },
+        mirror,
+        merger,
+        subjects,
+        query,
+        previous: input.previous === true,
+      };
       return withAgents(context, (agents) => new LogReader({ ...options, agents, after: input.after }).run());
     },
   );
@@ -89,10 +104,14 @@ function queryOf({ after = {}, follow, grep, since, tail, until }: LogsInput, no
   };
   const invalid = invalidParameterOf(query);
   if (invalid === undefined) return query;
-  throw new PhotonError('invalid_argument', `${invalid} is invalid`, { expected: validForms[invalid] ?? 'a time after 1970' });
+  throw new PhotonError('invalid_argument', `${invalid} is invalid`, {
+    expected: validForms[invalid] ?? 'a time after 1970',
+  });
 }
 
-/** Parses `web`, `service/web`, `stack/shop`, `web/web-0-k3f9x2`, `instance/web-0-k3f9x2` and `job-run/backup/nightly`. */
+/**
+ * Parses `web`, `service/web`, `stack/shop`, `web/web-0-k3f9x2`, `instance/web-0-k3f9x2` and `job-run/backup/nightly`.
+ */
 async function subjectOf(context: OpContext, text: string): Promise<LogSubject> {
   const [first = '', ...rest] = text.split('/');
   const kind = rest.length === 0 ? undefined : findKind(first);
@@ -113,7 +132,9 @@ function prefixesOf(clusterId: string, subjects: readonly LogSubject[]): string[
   const prefixes = subjects.map((subject) => prefixFor(clusterId, subject));
   if (subjects.some(({ kind }) => kind === 'stack')) prefixes.push(prefixOf(clusterId, 'service'));
   const all = prefixOf(clusterId, 'instance');
-  return prefixes.includes(all) || prefixes.length > mostPrefixes ? [all, ...prefixes.filter((one) => !one.startsWith(all))] : prefixes;
+  return prefixes.includes(all) || prefixes.length > mostPrefixes
+    ? [all, ...prefixes.filter((one) => !one.startsWith(all))]
+    : prefixes;
 }
 
 function prefixFor(clusterId: string, subject: LogSubject): string {

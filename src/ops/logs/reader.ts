@@ -1,6 +1,6 @@
 // Reads the output of all selected instances at the same time.
-// Guarantees: an instance's lines arrive once and in order, even after lost connections. After the end of an instance, its last lines are
-// read from what its node keeps.
+// Guarantees: an instance's lines arrive once and in order, even after lost connections. After the end of an instance,
+// its last lines are read from what its node keeps.
 import { type GoneInstance, type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
 import { parseEntry, parseRecords } from '#model/validation/parse-entry.ts';
 import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
@@ -38,8 +38,10 @@ type NamedSubject = Extract<LogSubject, { name: string }>;
 /** With times if it is removed. */
 type Found = PlacedInstance & Partial<GoneInstance>;
 
-const noneGone = 'no instance was removed. After a restart, an instance still has its earlier output: leave out --previous';
-const noneFound = 'no line matches. By default, nodes keep the last 16 to 32 MB of an instance, and for three days after its end';
+const noneGone =
+  'no instance was removed. After a restart, an instance still has its earlier output: leave out --previous';
+const noneFound =
+  'no line matches. By default, nodes keep the last 16 to 32 MB of an instance, and for three days after its end';
 /** Of one node, for removed instances. */
 const mostOpen = 100;
 const againMs = 1000;
@@ -47,8 +49,15 @@ const againMs = 1000;
 const mostSilentMs = 10_000;
 /** How long to ask for the last lines of an instance whose record is deleted. */
 const patienceMs = 60_000;
-/** Errors that may end by themselves. After a pause of this process, agents no longer know its certificate for a moment. */
-const temporary: ReadonlySet<ErrorCode> = new Set(['api_unreachable', 'api_denied', 'store_timeout', 'store_unreachable']);
+/**
+ * Errors that may end by themselves. After a pause of this process, agents no longer know its certificate for a moment.
+ */
+const temporary: ReadonlySet<ErrorCode> = new Set([
+  'api_unreachable',
+  'api_denied',
+  'store_timeout',
+  'store_unreachable',
+]);
 
 /** Finds the instances of the subjects, and puts their output into the merger. */
 export class LogReader {
@@ -66,7 +75,9 @@ export class LogReader {
     this.#isMerged = others.length > 0 || !(subject?.kind === 'any' || subject?.kind === 'instance');
   }
 
-  /** Resolves at the end of all output, or when the signal fires, with whether every instance could be found and read. */
+  /**
+   * Resolves at the end of all output, or when the signal fires, with whether every instance could be found and read.
+   */
   async run(): Promise<boolean> {
     const { context, merger, mirror, previous, query, subjects } = this.#options;
     const found = await this.#find();
@@ -100,7 +111,9 @@ export class LogReader {
     const below = (...ids: string[]): ServiceInstance[] =>
       parseRecords(context.clusterId, 'instance', mirror.entries(prefixOf(context.clusterId, 'instance', ...ids)));
     // This runs for each change in the cluster, so a stack parses only its own records.
-    const ofStacks = subjects.flatMap((one) => (one.kind === 'stack' ? this.#servicesOf(one.name) : [])).flatMap((name) => below(name));
+    const ofStacks = subjects
+      .flatMap((one) => (one.kind === 'stack' ? this.#servicesOf(one.name) : []))
+      .flatMap((name) => below(name));
     if (subjects.every(({ kind }) => kind === 'stack')) return ofStacks;
     return [...ofStacks, ...below().filter((one) => subjects.some((subject) => isSelected(subject, one)))];
   }
@@ -110,16 +123,22 @@ export class LogReader {
     const { context, mirror } = this.#options;
     const prefix = prefixOf(context.clusterId, 'service');
     const named = [...mirror.entries(prefix)].filter(({ key }) => key.startsWith(`${prefix}${stack}-`));
-    return parseRecords(context.clusterId, 'service', named).flatMap((one) => (one.stack === stack && !isOneOff(one) ? one.name : []));
+    return parseRecords(context.clusterId, 'service', named).flatMap((one) =>
+      one.stack === stack && !isOneOff(one) ? one.name : [],
+    );
   }
 
-  /** Finds the instances of all subjects. Asks for deleted ones if a subject names them or is a job that has ended, and for a search. */
+  /**
+   * Finds the instances of all subjects. Asks for deleted ones if a subject names them or is a job that has ended, and
+   * for a search.
+   */
   async #find(): Promise<Found[]> {
     const { agents, context, previous, query, subjects } = this.#options;
     const current = previous ? [] : this.#current();
     const sought: NamedSubject[] = [];
     const findOthers = async (subject: LogSubject): Promise<PlacedInstance[]> => {
-      if (subject.kind === 'job-run') return tasksOf(recordIn(await readExisting(context, 'job-run', [subject.service, subject.run])));
+      if (subject.kind === 'job-run')
+        return tasksOf(recordIn(await readExisting(context, 'job-run', [subject.service, subject.run])));
       const { kind, name } = subject;
       if (kind === 'node') {
         await findRecords(context, 'node', [name]);
@@ -153,13 +172,23 @@ export class LogReader {
       // An instance has only one node, but each node may have instances of a service.
       if (!isGroup(kind) && gone.some(({ instance_id: id }) => id === name)) continue;
       this.#failed ||= unanswered.length > 0;
-      if (unanswered.length > 0 || isGroup(kind) || context.signal.aborted || gone.some(({ service }) => service === name)) continue;
-      const known = [...mirror.entries(prefixOf(context.clusterId, 'instance'))].flatMap((kv) => parseEntry(context.clusterId, kv) ?? []);
+      if (
+        unanswered.length > 0 ||
+        isGroup(kind) ||
+        context.signal.aborted ||
+        gone.some(({ service }) => service === name)
+      )
+        continue;
+      const known = [...mirror.entries(prefixOf(context.clusterId, 'instance'))].flatMap(
+        (kv) => parseEntry(context.clusterId, kv) ?? [],
+      );
       if (kind === 'instance') throw notFound(context, 'instance', [name], known);
       throw notFound(context, 'service', [name], [...(await listKind(context, 'service')), ...known]);
     }
     const { sinceMs = 0, untilMs = Infinity } = query;
-    return gone.filter((one) => (parseTimestamp(one.ended_at) ?? 0) >= sinceMs && (parseTimestamp(one.started_at) ?? 0) <= untilMs);
+    return gone.filter(
+      (one) => (parseTimestamp(one.ended_at) ?? 0) >= sinceMs && (parseTimestamp(one.started_at) ?? 0) <= untilMs,
+    );
   }
 
   #begin({ instance_id, node_id, service, stack, started_at: startedAt }: Found, query: LogQuery): void {

@@ -59,7 +59,10 @@ export function moveOptionsOf({ deleteAfterMs, maxBytesPerS, withPaths }: MoveIn
 export interface MoveVolumeInput extends MoveInput {
   name: string;
   to: string;
-  /** Confirms that the machine with the data is off. The outdated copy on `to` becomes current, without the writes since it was left. */
+  /**
+   * Confirms that the machine with the data is off. The outdated copy on `to` becomes current, without the writes since
+   * it was left.
+   */
   machineIsOff?: boolean | undefined;
 }
 
@@ -69,8 +72,8 @@ export interface MoveStarted extends Changed {
 }
 
 /**
- * Moves a volume, or the data of `SERVICE/SLOT`, with all that shares it. If it is on its way to that node, changes nothing. Throws
- * `not_found`, and `invalid_argument` or `unsupported` with the reason if it can't move there.
+ * Moves a volume, or the data of `SERVICE/SLOT`, with all that shares it. If it is on its way to that node, changes
+ * nothing. Throws `not_found`, and `invalid_argument` or `unsupported` with the reason if it can't move there.
  * @role operator, changes
  */
 export async function moveVolume(context: OpContext, input: MoveVolumeInput): Promise<MoveStarted> {
@@ -86,13 +89,15 @@ export async function moveVolume(context: OpContext, input: MoveVolumeInput): Pr
   const refuse = (problem: string, next: string): never => {
     throw new PhotonError('unsupported', `can't move to ${to}: ${problem}`, { where: `volume ${input.name}`, next });
   };
-  if (running) refuse(`it is moving to ${running.to}`, `Wait, or cancel that: photoncloud-ctl volume move ${input.name} --cancel`);
+  if (running)
+    refuse(`it is moving to ${running.to}`, `Wait, or cancel that: photoncloud-ctl volume move ${input.name} --cancel`);
   if (!group || from === to) throw new PhotonError('invalid_argument', `${input.name} is on node ${to} already`);
   const planning = createContext(snapshot);
   const others = movesOf(tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));
   const request = { ...slot, from, to, slots: [...group.slots], volumes: [...group.volumes] };
   if (input.machineIsOff) {
-    if (tables.liveness.has(from)) refuse(`node ${from}, which has newer data, still reports`, 'Leave out --machine-is-off');
+    if (tables.liveness.has(from))
+      refuse(`node ${from}, which has newer data, still reports`, 'Leave out --machine-is-off');
     const problem = whyNotReverted(planning, group, to, others);
     if (problem !== undefined) refuse(problem, `Fix that, or repair node ${from}`);
     return createMove(context, { ...request, trigger: 'revert' });
@@ -121,8 +126,8 @@ export interface MarkedCopyInput {
 }
 
 /**
- * Throws `unconfirmed` if a move replaces data on a node that reports; for a lost one, the caller has stated that its machine is off.
- * `older`: the data that takes its place. `instead`: a way that replaces nothing.
+ * Throws `unconfirmed` if a move replaces data on a node that reports; for a lost one, the caller has stated that its
+ * machine is off. `older`: the data that takes its place. `instead`: a way that replaces nothing.
  */
 export function refuseUnconfirmed(
   { liveness }: ClusterTables,
@@ -141,11 +146,14 @@ export function unconfirmedReplacement(current: string, older: string, instead: 
 }
 
 /**
- * Makes a marked copy current, and the current one outdated. Throws `not_found`, `unsupported` with the reason, and `unconfirmed`
- * without `confirm`.
+ * Makes a marked copy current, and the current one outdated. Throws `not_found`, `unsupported` with the reason, and
+ * `unconfirmed` without `confirm`.
  * @role operator, changes
  */
-export async function chooseVolume(context: OpContext, input: MarkedCopyInput & { confirm?: boolean | undefined }): Promise<MoveStarted> {
+export async function chooseVolume(
+  context: OpContext,
+  input: MarkedCopyInput & { confirm?: boolean | undefined },
+): Promise<MoveStarted> {
   const { snapshot } = await readSnapshot(context);
   const { tables } = snapshot;
   const { name, node: to } = input;
@@ -168,8 +176,14 @@ export async function chooseVolume(context: OpContext, input: MarkedCopyInput & 
   return createMove(context, { ...move, trigger: 'choose' });
 }
 
-/** Copies a marked copy into the new volume `as` on its node. Throws `not_found` and `invalid_argument`. @role operator, changes */
-export async function copyVolume(context: OpContext, { as, name, node }: MarkedCopyInput & { as: string }): Promise<MoveStarted> {
+/**
+ * Copies a marked copy into the new volume `as` on its node. Throws `not_found` and `invalid_argument`.
+ * @role operator, changes
+ */
+export async function copyVolume(
+  context: OpContext,
+  { as, name, node }: MarkedCopyInput & { as: string },
+): Promise<MoveStarted> {
   const { tables } = (await readSnapshot(context)).snapshot;
   const { service, slot } = ownerOfCopy(tables, { name, node });
   const taken = takenName(tables, [as]);
@@ -178,20 +192,30 @@ export async function copyVolume(context: OpContext, { as, name, node }: MarkedC
 }
 
 /** Returns the slot that has left a marked copy on a node, and the node of its current copy. Throws `not_found`. */
-function ownerOfCopy(tables: ClusterTables, { name, node }: MarkedCopyInput): { service: string; slot: number; from: string } {
+function ownerOfCopy(
+  tables: ClusterTables,
+  { name, node }: MarkedCopyInput,
+): { service: string; slot: number; from: string } {
   if (!tables.nodes.get(node)?.record.marked_volumes?.includes(name))
     throw new PhotonError('not_found', `node ${node} reports no diverged or outdated copy of ${name}`, {
       next: 'List the copies: photoncloud-ctl volume list',
     });
   const records = recordsNamed(tables, name.replace(outdatedSuffix, ''));
-  const { node_id: from, service, slot } = records.reduce((found, one) => (found.previous_node_id === node ? found : one));
+  const {
+    node_id: from,
+    service,
+    slot,
+  } = records.reduce((found, one) => (found.previous_node_id === node ? found : one));
   return { service, slot: Number(slot), from };
 }
 
 /** Returns a new move, and the write that creates it. Throws `invalid_argument`. */
 export function prepareMove(context: OpContext, request: Parameters<typeof newMove>[0]): { move: Move; write: Write } {
   const move = validated('move', newMove(request, context.random.hex(8), context.clock.now()));
-  return { move, write: { key: keyOf(context.clusterId, 'move', move.service, move.move_id), expect: 0, value: encodeRecord(move) } };
+  return {
+    move,
+    write: { key: keyOf(context.clusterId, 'move', move.service, move.move_id), expect: 0, value: encodeRecord(move) },
+  };
 }
 
 /** Writes the record of a new move. Throws `invalid_argument`. */
@@ -208,23 +232,29 @@ export function startedOf(move: Move, changed: boolean, revision: number): MoveS
 function recordsNamed({ volumes }: ClusterTables, name: string): Volume[] {
   const all = [...volumes.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
   const named = all.filter(({ sources }) => sources.some((source) => overlaps(source, name)));
-  const found = named.length > 0 ? named : all.filter(({ service, slot }) => name === service || name === `${service}/${slot}`);
+  const found =
+    named.length > 0 ? named : all.filter(({ service, slot }) => name === service || name === `${service}/${slot}`);
   if (found.length > 0) return found;
-  throw new PhotonError('not_found', `no service has data in a volume ${name}`, { next: 'List the volumes: photoncloud-ctl volume list' });
+  throw new PhotonError('not_found', `no service has data in a volume ${name}`, {
+    next: 'List the volumes: photoncloud-ctl volume list',
+  });
 }
 
 function recordNamed(tables: ClusterTables, name: string): Volume {
   const records = recordsNamed(tables, name);
   const [first] = records;
-  const together = first && groupOfSlot(tables, { service: first.service, slot: Number(first.slot) }, first.node_id)?.records;
+  const together =
+    first && groupOfSlot(tables, { service: first.service, slot: Number(first.slot) }, first.node_id)?.records;
   if (first && records.every((one) => together?.some(({ record }) => record === one))) return first;
   const places = records.map(({ node_id: node, service, slot }) => `${service}/${slot} on ${node}`).sort();
-  throw new PhotonError('invalid_argument', `${name} is the data of several slots: ${places.join(', ')}`, { expected: 'SERVICE/SLOT' });
+  throw new PhotonError('invalid_argument', `${name} is the data of several slots: ${places.join(', ')}`, {
+    expected: 'SERVICE/SLOT',
+  });
 }
 
 /**
- * Cancels the last move of a volume or of `SERVICE/SLOT`. A failed move is then no longer a problem, and a drain does not repeat it. Throws
- * `not_found`, and `unsupported` after the switch.
+ * Cancels the last move of a volume or of `SERVICE/SLOT`. A failed move is then no longer a problem, and a drain does
+ * not repeat it. Throws `not_found`, and `unsupported` after the switch.
  * @role operator, changes
  */
 export async function cancelMove(context: OpContext, { name }: { name: string }): Promise<Changed> {
@@ -233,7 +263,10 @@ export async function cancelMove(context: OpContext, { name }: { name: string })
   const restoring = movesOf(tables).flatMap(({ record }) =>
     record.restore && !hasEnded(record) && slotName(record) === name ? record : [],
   );
-  const slots = restoring.length > 0 ? restoring : recordsNamed(tables, name).map(({ service, slot }) => ({ service, slot: Number(slot) }));
+  const slots =
+    restoring.length > 0
+      ? restoring
+      : recordsNamed(tables, name).map(({ service, slot }) => ({ service, slot: Number(slot) }));
   const moves = movesOf(tables).flatMap(({ record }) => (slots.some((slot) => concerns(record, slot)) ? record : []));
   if (moves.filter(isBeforeSwitch).length > 1)
     throw new PhotonError('invalid_argument', `several moves of ${name} are under way`, { expected: 'SERVICE/SLOT' });
@@ -252,7 +285,10 @@ export async function cancelMove(context: OpContext, { name }: { name: string })
 export async function listMoves(context: OpContext): Promise<MoveView[]> {
   const prefixes = movePrefixes(context);
   const lists = await Promise.all(prefixes.map((prefix) => context.store.list(prefix)));
-  const tables = tableReader(context.clusterId, prefixes)({ entries: (prefix) => lists[prefixes.indexOf(prefix)]?.kvs ?? [] });
+  const tables = tableReader(
+    context.clusterId,
+    prefixes,
+  )({ entries: (prefix) => lists[prefixes.indexOf(prefix)]?.kvs ?? [] });
   if (tables.moves.size === 0) await checkExists(context);
   return movesOf(tables)
     .map(({ record }) => viewMove(tables, record))
@@ -264,10 +300,14 @@ export function movePrefixes({ clusterId }: OpContext): string[] {
 }
 
 /**
- * Waits until the move `SERVICE/MOVE_ID` has ended; without `timeoutMs`, for any time. The outcome is `done` only if all data has moved.
+ * Waits until the move `SERVICE/MOVE_ID` has ended; without `timeoutMs`, for any time. The outcome is `done` only if
+ * all data has moved.
  * @role viewer for stacks
  */
-export function waitMove(context: OpContext, { move, timeoutMs = forEverMs }: { move: string; timeoutMs?: number | undefined }): Wait {
+export function waitMove(
+  context: OpContext,
+  { move, timeoutMs = forEverMs }: { move: string; timeoutMs?: number | undefined },
+): Wait {
   return waitRows(context, moveRows(context, [move]), timeoutMs);
 }
 

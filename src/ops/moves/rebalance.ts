@@ -34,14 +34,18 @@ export interface RebalanceSteps extends RebalancePlan {
 }
 
 /**
- * Returns the steps that `startRebalance` would write. Throws `not_found`, `invalid_argument`, and `conflict` during a mass loss.
+ * Returns the steps that `startRebalance` would write. Throws `not_found`, `invalid_argument`, and `conflict` during a
+ * mass loss.
  * @role viewer
  */
 export async function previewRebalance(context: OpContext, input: RebalanceInput): Promise<RebalanceSteps> {
   return (await prepare(context, input)).result;
 }
 
-async function prepare(context: OpContext, input: RebalanceInput): Promise<{ result: RebalanceSteps; tables: ClusterTables }> {
+async function prepare(
+  context: OpContext,
+  input: RebalanceInput,
+): Promise<{ result: RebalanceSteps; tables: ClusterTables }> {
   const options = moveOptionsOf(input);
   if (options && !input.withData)
     throw new PhotonError('invalid_argument', 'the options for data have no effect', { expected: '--with-data' });
@@ -60,7 +64,8 @@ async function prepare(context: OpContext, input: RebalanceInput): Promise<{ res
 }
 
 /**
- * Makes the controller move instances to nodes that suit them better. Without steps, writes nothing. Throws as `previewRebalance`.
+ * Makes the controller move instances to nodes that suit them better. Without steps, writes nothing. Throws as
+ * `previewRebalance`.
  * @role operator, changes
  */
 export function startRebalance(context: OpContext, input: RebalanceInput): Promise<RebalanceSteps> {
@@ -69,20 +74,31 @@ export function startRebalance(context: OpContext, input: RebalanceInput): Promi
     if (result.under_way || result.steps.length === 0) return result;
     const [key, options] = [keyOf(context.clusterId, 'rebalance'), moveOptionsOf(input)];
     const requestedAt = timestamp(context.clock.now());
-    const record = validated('rebalance', { requested_at: requestedAt, ...(options && { move_options: options }), steps: result.steps });
-    const write = { key, expect: (tables.rebalance ?? tables.invalid.get(key))?.modRevision ?? 0, value: encodeRecord(record) };
+    const record = validated('rebalance', {
+      requested_at: requestedAt,
+      ...(options && { move_options: options }),
+      steps: result.steps,
+    });
+    const write = {
+      key,
+      expect: (tables.rebalance ?? tables.invalid.get(key))?.modRevision ?? 0,
+      value: encodeRecord(record),
+    };
     await commitWrite(context, write);
     return result;
   });
 }
 
 /**
- * Ends a rebalance: instances that have moved stay on their new nodes. `changed` is false if none is under way, or it is cancelled.
+ * Ends a rebalance: instances that have moved stay on their new nodes. `changed` is false if none is under way, or it
+ * is cancelled.
  * @role operator, changes
  */
 export async function cancelRebalance(context: OpContext): Promise<{ changed: boolean }> {
   if (!(await readOne(context, 'rebalance', []))) return { changed: false };
-  const { changed } = await changeRecord(context, 'rebalance', [], (one) => (one.steps.some(isOpen) ? { ...one, cancelled: true } : one));
+  const { changed } = await changeRecord(context, 'rebalance', [], (one) =>
+    one.steps.some(isOpen) ? { ...one, cancelled: true } : one,
+  );
   return { changed };
 }
 
@@ -90,7 +106,11 @@ export async function cancelRebalance(context: OpContext): Promise<{ changed: bo
 export function waitRebalanced(context: OpContext, { timeoutMs }: { timeoutMs: number }): Wait {
   const watched = [keyOf(context.clusterId, 'rebalance'), ...movePrefixes(context)];
   const read = tableReader(context.clusterId, watched);
-  return waitRows(context, { rows: [{ name: 'rebalance', evaluate: (mirror) => progressOf(read(mirror)) }], watched }, timeoutMs);
+  return waitRows(
+    context,
+    { rows: [{ name: 'rebalance', evaluate: (mirror) => progressOf(read(mirror)) }], watched },
+    timeoutMs,
+  );
 }
 
 const shown = 3;
@@ -107,7 +127,11 @@ function progressOf(tables: ClusterTables): Progress {
   const textOf = (some: readonly RebalanceStep[]): string => [counts, ...some.slice(0, shown).map(describe)].join('; ');
   if (undone.length === 0) return { state: 'done', text: counts };
   if (open.length === 0)
-    return { state: 'failed', text: textOf(undone), advice: 'remove the cause, then run photoncloud-ctl rebalance again' };
+    return {
+      state: 'failed',
+      text: textOf(undone),
+      advice: 'remove the cause, then run photoncloud-ctl rebalance again',
+    };
   const begun = open.filter(({ state }) => state !== undefined);
   return {
     state: 'waiting',

@@ -65,8 +65,17 @@ test('the question before a restore has the time of the backup, and says if that
     { id: 'bbbbbbbb', target: 'far', at: second },
     { id: 'aaaaaaaa', target: 'far', at: first },
   ];
-  const slot = { service: 'notes', slot: '0', node_id: 'home', sources: ['notes'], repository: 'demo-5f0c1a2e/_/notes/0' };
-  const [key, record] = [keyOf('demo', 'backup', 'notes', '0'), { ...slot, created_at: first, saved_at: second, snapshots }];
+  const slot = {
+    service: 'notes',
+    slot: '0',
+    node_id: 'home',
+    sources: ['notes'],
+    repository: 'demo-5f0c1a2e/_/notes/0',
+  };
+  const [key, record] = [
+    keyOf('demo', 'backup', 'notes', '0'),
+    { ...slot, created_at: first, saved_at: second, snapshots },
+  ];
   await putAs(context, key, { ...record, saved_sources: [] });
   await asks({}, `(from ${second} if the directory on home has that one)`);
   await putAs(context, key, record);
@@ -75,6 +84,11 @@ test('the question before a restore has the time of the backup, and says if that
   await asks({ snapshot: 'aaaaaaaa' }, `the backup aaaaaaaa (from ${first})`);
   await asks({ snapshot: 'cccccccc' }, 'the backup cccccccc (time unknown)');
   const restore = { backup_at: second, restored_at: '2026-12-03T00:00:00Z', confirmed: true };
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: first, restore });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'dev',
+    created_at: first,
+    restore,
+  });
   await asks({}, `(from ${second}, or a later one that the restored cluster does not know)`);
 });

@@ -1,6 +1,6 @@
 // Starts the restore of a backup, which the controller carries out as a move.
-// Guarantees: the service returns to a revision only once all moves have switched, so a restore that fails or is cancelled leaves the
-// revision as it is. If the service can't return, no move starts.
+// Guarantees: the service returns to a revision only once all moves have switched, so a restore that fails or is
+// cancelled leaves the revision as it is. If the service can't return, no move starts.
 import { restoreToTimeCommand } from '#model/core/commands.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Move, Service } from '#model/core/generated.ts';
@@ -59,9 +59,9 @@ export interface RestoreRevisionInput extends Omit<RestoreInput, 'as' | 'snapsho
 }
 
 /**
- * Starts the restore of a backup. If the same restore is under way, changes nothing. Throws `not_found`, `invalid_argument`,
- * `unsupported` with what to do, and without `confirm` `unconfirmed` if it replaces data on a node that reports. Once its move is done,
- * `listPreviousData` returns the replaced data.
+ * Starts the restore of a backup. If the same restore is under way, changes nothing. Throws `not_found`,
+ * `invalid_argument`, `unsupported` with what to do, and without `confirm` `unconfirmed` if it replaces data on a node
+ * that reports. Once its move is done, `listPreviousData` returns the replaced data.
  * @role operator, changes
  */
 export async function restoreBackup(context: OpContext, input: RestoreInput): Promise<RestoreStarted> {
@@ -70,8 +70,8 @@ export async function restoreBackup(context: OpContext, input: RestoreInput): Pr
 }
 
 /**
- * Restores all slots of a service, returns it to a revision, and waits until it runs. If it is interrupted before that return,
- * restored slots stay stopped until the same call completes it. Throws as `restoreBackup` and `undoRollout`.
+ * Restores all slots of a service, returns it to a revision, and waits until it runs. If it is interrupted before that
+ * return, restored slots stay stopped until the same call completes it. Throws as `restoreBackup` and `undoRollout`.
  * @role operator, changes
  */
 export async function* restoreRevision(context: OpContext, input: RestoreRevisionInput): Wait {
@@ -111,16 +111,25 @@ async function startRestore(
   const { tables } = snapshot;
   const service = tables.services.get(name)?.record;
   if (!service?.run || service.kind === 'job')
-    throw new PhotonError('not_found', 'there is no such service with run, and a restore needs its image and its volumes', {
-      where: `service/${name}`,
-      next: 'Apply it first. With replicas: 0, it does not start before the restore',
-    });
-  const later = input.isMachineOff && (id ?? at ?? as ?? undo) === undefined ? pointAfterDump(tables, name)?.at : undefined;
+    throw new PhotonError(
+      'not_found',
+      'there is no such service with run, and a restore needs its image and its volumes',
+      {
+        where: `service/${name}`,
+        next: 'Apply it first. With replicas: 0, it does not start before the restore',
+      },
+    );
+  const later =
+    input.isMachineOff && (id ?? at ?? as ?? undo) === undefined ? pointAfterDump(tables, name)?.at : undefined;
   if (later !== undefined)
-    throw new PhotonError('invalid_argument', `its last dump lacks writes that its archive of WAL has, up to ${later}`, {
-      where: `service/${name}`,
-      next: `To restore them: ${restoreToTimeCommand(name, later)} --machine-is-off. To take a dump anyway, name its ID`,
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `its last dump lacks writes that its archive of WAL has, up to ${later}`,
+      {
+        where: `service/${name}`,
+        next: `To restore them: ${restoreToTimeCommand(name, later)} --machine-is-off. To take a dump anyway, name its ID`,
+      },
+    );
   const revision = undo && (await checkUndo(context, tables, service, undo));
   const common = { as, at, revision, snapshot: id?.slice(0, 8), target, to, is_source_off: input.isMachineOff };
   const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
@@ -138,7 +147,8 @@ async function startRestore(
   }
   if (as === undefined && !input.confirm)
     for (const move of moves)
-      if (!underWay.includes(move)) refuseUnconfirmed(tables, move, describeBackups(tables, move), 'restore with --as NAME');
+      if (!underWay.includes(move))
+        refuseUnconfirmed(tables, move, describeBackups(tables, move), 'restore with --as NAME');
   const started: MoveStarted[] = [];
   for (const move of moves)
     started.push(underWay.includes(move) ? startedOf(move, false, snapshot.revision) : await createMove(context, move));
@@ -147,20 +157,34 @@ async function startRestore(
 }
 
 /** Returns the slots to restore. `areAll`: all of them, as a previous revision must find no slot with newer data. */
-function slotsOf({ backups, volumes }: ClusterTables, { name, run }: Service, named: string | undefined, areAll: boolean): number[] {
+function slotsOf(
+  { backups, volumes }: ClusterTables,
+  { name, run }: Service,
+  named: string | undefined,
+  areAll: boolean,
+): number[] {
   if (replicatedVolumeOf(run) && Number(named ?? 0) === 0) return [0];
   const known = [...((volumes.get(name) ?? backups.get(name))?.keys() ?? [])].map(Number).sort((a, b) => a - b);
   if (named !== undefined && !(areAll && known.some((slot) => slot !== Number(named)))) return [Number(named)];
   if (named === undefined && (areAll || known.length <= 1)) return known.length > 0 ? known : [0];
   throw new PhotonError('invalid_argument', `${name} has data in the slots ${known.join(', ')}`, {
-    expected: areAll ? `${name}, because --to-revision restores all slots` : `SERVICE/SLOT, such as ${name}/${known[0]}`,
+    expected: areAll
+      ? `${name}, because --to-revision restores all slots`
+      : `SERVICE/SLOT, such as ${name}/${known[0]}`,
   });
 }
 
 function isSame({ desired, restore, service, slot, to }: Move, request: RestoreRequest): boolean {
-  if (!restore || desired === 'cancelled' || service !== request.service || slot !== request.slot || (request.to ?? to) !== to)
+  if (
+    !restore ||
+    desired === 'cancelled' ||
+    service !== request.service ||
+    slot !== request.slot ||
+    (request.to ?? to) !== to
+  )
     return false;
   const [{ snapshot, target } = {}] = restore.parts;
-  const isSameBackup = snapshot === request.snapshot && restore.at === request.at && (request.target ?? target) === target;
+  const isSameBackup =
+    snapshot === request.snapshot && restore.at === request.at && (request.target ?? target) === target;
   return isSameBackup && restore.as === request.as && restore.revision === request.revision;
 }

@@ -22,7 +22,8 @@ export interface StackCall {
 }
 
 /**
- * Returns the calls from and to a stack that nodes have reported, or that a service declares as an upstream or a dependency.
+ * Returns the calls from and to a stack that nodes have reported, or that a service declares as an upstream or a
+ * dependency.
  * @role viewer for stacks
  */
 export async function listCalls(context: OpContext, { stack }: { stack: string }): Promise<StackCall[]> {
@@ -33,15 +34,22 @@ export async function listCalls(context: OpContext, { stack }: { stack: string }
   ]);
   const services = new Map(all.map((one) => [one.name, one]));
   const declared = all.flatMap((one) =>
-    [...(one.upstreams ?? []).map(({ service }) => service), ...dependenciesOf(one)].map((target) => ({ source: one.name, target })),
+    [...(one.upstreams ?? []).map(({ service }) => service), ...dependenciesOf(one)].map((target) => ({
+      source: one.name,
+      target,
+    })),
   );
   const seen = reports.flatMap((one) => one.calls);
   const pairs = [...declared, ...seen].filter(({ source, target }) => {
     const [from, to] = [services.get(source), services.get(target)];
-    return from && to && from !== to && to.kind !== 'job' && isCalled(to) && (from.stack === stack || to.stack === stack);
+    return (
+      from && to && from !== to && to.kind !== 'job' && isCalled(to) && (from.stack === stack || to.stack === stack)
+    );
   });
   const calls: StackCall[] = [];
-  for (const [, pair] of [...new Map(pairs.map((one) => [`${one.source} ${one.target}`, one]))].sort(([a], [b]) => (a < b ? -1 : 1))) {
+  for (const [, pair] of [...new Map(pairs.map((one) => [`${one.source} ${one.target}`, one]))].sort(([a], [b]) =>
+    a < b ? -1 : 1,
+  )) {
     const call = (await explainCall(context, pair, policies)) as CallExplanation;
     const callers = call.local_node === undefined ? [] : await listKind(context, 'instance', [pair.source]);
     const nodes = callers.map((one) => recordIn(one)?.node_id);
@@ -54,9 +62,22 @@ function summarize(call: CallExplanation, isLocal: boolean): StackCall {
   const { source, target, environment, access, access_rule: rule, enforced, speaks } = call;
   if (!enforced) return { source, target, security: 'plain', rule: `${target} has no sidecar` };
   if (call.outside_network !== undefined) return { source, target, security: 'plain', rule };
-  const isRouted = call.between_nodes === 'wireguard' && call.remote_problem === undefined && call.local_problem === undefined;
-  if (access === 'allow') return { source, target, security: isLocal ? 'local' : isRouted ? 'wireguard' : speaks, rule };
+  const isRouted =
+    call.between_nodes === 'wireguard' && call.remote_problem === undefined && call.local_problem === undefined;
+  if (access === 'allow')
+    return { source, target, security: isLocal ? 'local' : isRouted ? 'wireguard' : speaks, rule };
   // Without a stack, so that the next deployment does not delete it.
-  const policy = { policy_id: shortened(`allow-${source}-to-${target}`, 63), environment, source_service: source, target_service: target };
-  return { source, target, security: 'refused', rule, allowing: { kind: documentKind('policy'), ...policy, access: 'allow' } };
+  const policy = {
+    policy_id: shortened(`allow-${source}-to-${target}`, 63),
+    environment,
+    source_service: source,
+    target_service: target,
+  };
+  return {
+    source,
+    target,
+    security: 'refused',
+    rule,
+    allowing: { kind: documentKind('policy'), ...policy, access: 'allow' },
+  };
 }

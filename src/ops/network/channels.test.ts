@@ -16,7 +16,9 @@ async function cluster() {
 test('a tunnel to an invalid port is refused', async () => {
   const { context } = await cluster();
   for (const remote of [0, 1.5, 65_536])
-    await assert.rejects(findTunnelDestination(context, { subject: 'web', ports: [{ remote }] }), { code: 'invalid_argument' });
+    await assert.rejects(findTunnelDestination(context, { subject: 'web', ports: [{ remote }] }), {
+      code: 'invalid_argument',
+    });
 });
 
 test('a terminal needs one instance; if its app does not run, the error says how to find the cause', async () => {

@@ -24,11 +24,14 @@ export interface AddedDevice {
 }
 
 /**
- * Adds a device to the WireGuard mesh. Throws `unsupported` without a mesh, `invalid_argument`, `already_exists`, and `not_found` if no
- * controller runs on a node.
+ * Adds a device to the WireGuard mesh. Throws `unsupported` without a mesh, `invalid_argument`, `already_exists`, and
+ * `not_found` if no controller runs on a node.
  * @role operator, changes
  */
-export async function addDevice(context: OpContext, { name, publicKey }: { name: string; publicKey: string }): Promise<AddedDevice> {
+export async function addDevice(
+  context: OpContext,
+  { name, publicKey }: { name: string; publicKey: string },
+): Promise<AddedDevice> {
   const range = wireguardRangeOf((await readValid(context, 'cluster', [])).record);
   if (range === undefined)
     throw new PhotonError(
@@ -40,30 +43,45 @@ export async function addDevice(context: OpContext, { name, publicKey }: { name:
     );
   const apis = (await readRecords(context, 'controller')).flatMap(({ api }) => api);
   const dashboards = apis.filter((api) => isInRange(range, hostsOfUrls([api]).join()));
-  const ingress = (await readRecords(context, 'node')).flatMap(({ ip, roles }) => (roles?.includes('ingress') ? [ip] : []));
+  const ingress = (await readRecords(context, 'node')).flatMap(({ ip, roles }) =>
+    roles?.includes('ingress') ? [ip] : [],
+  );
   return retryOnConflict(async () => {
     const peers = peersIn(await listKind(context, 'peer'));
     if (peers.valid.some(({ record }) => record.type === 'device' && record.name === name))
       throw new PhotonError('already_exists', `the device ${name} exists already`, {
         next: `Choose another name, or first run: photoncloud-ctl peer delete ${name}`,
       });
-    const via = peers.valid.find(({ record }) => record.type === 'node' && hostsOfUrls(dashboards).includes(record.address))?.record;
+    const via = peers.valid.find(
+      ({ record }) => record.type === 'node' && hostsOfUrls(dashboards).includes(record.address),
+    )?.record;
     if (via?.endpoint === undefined)
       throw new PhotonError('not_found', 'no controller runs on a node of the mesh, and a device dials such a node', {
         next: 'Start photoncloud-controller, then run the command again',
       });
     const { record } = assignAddress(range, peers, { type: 'device', name, public_key: publicKey, via: via.address });
-    const write = { key: keyOf(context.clusterId, 'peer', record.address), value: encodeRecord(validated('peer', record)), expect: 0 };
-    await commitAudited(context, { writes: [write] }, [{ action: 'device_added', subject: `peer/${record.address}`, reason: name }]);
+    const write = {
+      key: keyOf(context.clusterId, 'peer', record.address),
+      value: encodeRecord(validated('peer', record)),
+      expect: 0,
+    };
+    await commitAudited(context, { writes: [write] }, [
+      { action: 'device_added', subject: `peer/${record.address}`, reason: name },
+    ]);
     const dialled = { node_id: via.name, public_key: via.public_key, endpoint: endpointAt(via.endpoint) };
     return { name, address: record.address, range, via: dialled, dashboards, ingress };
   });
 }
 
 /** Deletes a device from the WireGuard mesh. Throws `not_found`. @role operator, changes */
-export async function deleteDevice(context: OpContext, { name }: { name: string }): Promise<{ name: string; address: string }> {
+export async function deleteDevice(
+  context: OpContext,
+  { name }: { name: string },
+): Promise<{ name: string; address: string }> {
   return retryOnConflict(async () => {
-    const found = peersIn(await listKind(context, 'peer')).valid.find(({ record }) => record.type === 'device' && record.name === name);
+    const found = peersIn(await listKind(context, 'peer')).valid.find(
+      ({ record }) => record.type === 'device' && record.name === name,
+    );
     if (!found)
       throw new PhotonError('not_found', `there is no device ${name}`, {
         next: 'See: photoncloud-ctl peer list. A node leaves the mesh with: photoncloud-ctl node leave',

@@ -9,7 +9,12 @@ import { nearest } from '#model/validation/did-you-mean.ts';
 import { peopleCaller, reservedService } from '#model/network/rules.ts';
 import { decideAccess, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import { mayCallLocally, needsSidecars, readyOnOneNode } from '#plan/network/policies/local-calls.ts';
-import { anonymousOpenings, describeRule, type PolicyTarget, resolvePolicy } from '#plan/network/policies/mtls-policy.ts';
+import {
+  anonymousOpenings,
+  describeRule,
+  type PolicyTarget,
+  resolvePolicy,
+} from '#plan/network/policies/mtls-policy.ts';
 import { networkLookup, type NetworksOf } from '#plan/network/policies/networks.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
 import { areConnected, obstacleOnNodes } from '#plan/network/wireguard/obstacles.ts';
@@ -31,7 +36,9 @@ export interface AccessExplanation {
   warnings: string[];
 }
 
-/** Also how the call is secured: the source uses the transport in `speaks`, and the target accepts those in `accepts`. */
+/**
+ * Also how the call is secured: the source uses the transport in `speaks`, and the target accepts those in `accepts`.
+ */
 export interface CallExplanation extends AccessExplanation, Pick<Resolved, 'mode' | 'speaks' | 'accepts'> {
   mtls_required: boolean;
   rule: string;
@@ -39,13 +46,19 @@ export interface CallExplanation extends AccessExplanation, Pick<Resolved, 'mode
   identified: boolean;
   /** False if the target has no sidecar, so that nothing enforces its access. */
   enforced: boolean;
-  /** TCP and UDP calls stay in the kernel, without encryption, if all ready instances of the target are on the caller's node. */
+  /**
+   * TCP and UDP calls stay in the kernel, without encryption, if all ready instances of the target are on the caller's
+   * node.
+   */
   local: boolean;
   /** The node on which that is so now. */
   local_node?: string;
   /** Why such calls pass the sidecars on the node that both services share. */
   local_problem?: string;
-  /** How these calls, and those to the address of a container, go between machines. Absent if they always pass the sidecars. */
+  /**
+   * How these calls, and those to the address of a container, go between machines. Absent if they always pass the
+   * sidecars.
+   */
   between_nodes?: 'wireguard' | 'sidecars';
   /** Why they now pass the sidecars between nodes of both services, although the cluster has the WireGuard network. */
   remote_problem?: string;
@@ -56,8 +69,9 @@ export interface CallExplanation extends AccessExplanation, Pick<Resolved, 'mode
 }
 
 /**
- * Evaluates the policies for a call. The source `*` is a caller without an identity. For `port-forward` only access is explained: agents
- * always secure the connections of people. Throws `invalid_argument` for a malformed name, and `not_found` without a valid meta record.
+ * Evaluates the policies for a call. The source `*` is a caller without an identity. For `port-forward` only access is
+ * explained: agents always secure the connections of people. Throws `invalid_argument` for a malformed name, and
+ * `not_found` without a valid meta record.
  * @role viewer for stacks
  */
 export async function explainPolicy(
@@ -85,10 +99,18 @@ export async function explainCall(
   if (isService && !calling) warnings.push(await unknownService(context, source));
   // Only the controller knows whether a route asks the target for authentication.
   const routed = recordIn(derived)?.spec?.has_routes && { has_routes: true };
-  const targetService: PolicyTarget = found && (found.ok ? { ...targetSpecOf(found.entry.record), ...routed } : 'unknown');
+  const targetService: PolicyTarget =
+    found && (found.ok ? { ...targetSpecOf(found.entry.record), ...routed } : 'unknown');
   const { environment } = meta;
   const networksOf = await visibleNetworks(context, { [source]: calling, [target]: found });
-  const query = { environment, policies: recordsIn(policies), meshAccess: meshAccessOf(meta), networksOf, target, targetService };
+  const query = {
+    environment,
+    policies: recordsIn(policies),
+    meshAccess: meshAccessOf(meta),
+    networksOf,
+    target,
+    targetService,
+  };
   const accessFor = (caller: string | undefined): Pick<AccessExplanation, 'access' | 'access_rule'> => {
     const { allowed, rule } = decideAccess(query, caller);
     return { access: allowed ? 'allow' : 'deny', access_rule: describeAccess(rule) };
@@ -106,16 +128,23 @@ export async function explainCall(
       `${one.rule} allows calls to ${target} from anonymous callers (${one.transports.join(', ')}); to refuse them, add a strict policy for ${one.source}`,
     );
   const [from, to] = [calling, found].map(recordIn);
-  const local = isBridged(from) && isBridged(to) && hasLocalPorts(to) && !needsSidecars(to) && mayCallLocally(query, source);
+  const local =
+    isBridged(from) && isBridged(to) && hasLocalPorts(to) && !needsSidecars(to) && mayCallLocally(query, source);
   const network = anyMeshOf(meta) === undefined ? 'sidecars' : 'wireguard';
   const prefersNear = recordIn(derived)?.sites !== undefined || to?.traffic?.prefer_local === true;
-  const outside = from?.run?.external_networks?.find(({ name }) => to?.run?.external_networks?.some((one) => one.name === name))?.name;
-  const { shared: node, obstacle } = local || outside !== undefined ? await placesOf(context, source, target, prefersNear) : {};
+  const outside = from?.run?.external_networks?.find(({ name }) =>
+    to?.run?.external_networks?.some((one) => one.name === name),
+  )?.name;
+  const { shared: node, obstacle } =
+    local || outside !== undefined ? await placesOf(context, source, target, prefersNear) : {};
   const detour = (local ? node : undefined)?.conditions?.find(({ reason }) => reason === 'local_calls_off');
   const isLocal = local && source !== target && node?.policy?.local_calls !== false && !detour;
   const onOutside =
-    outside !== undefined && node && ({ access: 'allow', access_rule: `Docker's network ${outside}`, outside_network: outside } as const);
-  if (onOutside) warnings.push(`both are on Docker's network ${outside}, where no policy applies, and calls are not encrypted`);
+    outside !== undefined &&
+    node &&
+    ({ access: 'allow', access_rule: `Docker's network ${outside}`, outside_network: outside } as const);
+  if (onOutside)
+    warnings.push(`both are on Docker's network ${outside}, where no policy applies, and calls are not encrypted`);
   const invalid = policies.filter(({ ok }) => !ok).flatMap(keyIdsOf);
   if (invalid.length > 0) warnings.push(`invalid policies are ignored here: ${invalid.join(', ')}`);
   return {
@@ -141,7 +170,10 @@ export async function explainCall(
 }
 
 /** Returns the networks of these services; of a hidden one, those that it shares with the user's stacks. */
-async function visibleNetworks({ stackView }: OpContext, services: Record<string, Found<'service'> | undefined>): Promise<NetworksOf> {
+async function visibleNetworks(
+  { stackView }: OpContext,
+  services: Record<string, Found<'service'> | undefined>,
+): Promise<NetworksOf> {
   const networks = new Map<string, readonly string[]>();
   for (const [name, found] of Object.entries(services)) {
     const service = recordIn(found);
@@ -155,12 +187,15 @@ function isBridged(service: Service | undefined): service is Service {
 }
 
 function hasLocalPorts(service: Service): boolean {
-  return hasEveryPort(service) || [calledProtocolOf(service), ...extraPortsOf(service).map((one) => one.protocol)].includes('tcp');
+  return (
+    hasEveryPort(service) ||
+    [calledProtocolOf(service), ...extraPortsOf(service).map((one) => one.protocol)].includes('tcp')
+  );
 }
 
 /**
- * Returns as `shared` the node with all ready instances of the target, if the source runs there too, and the first obstacle to WireGuard
- * between a node of the source and another one of the target.
+ * Returns as `shared` the node with all ready instances of the target, if the source runs there too, and the first
+ * obstacle to WireGuard between a node of the source and another one of the target.
  */
 async function placesOf(
   context: OpContext,
@@ -177,11 +212,14 @@ async function placesOf(
     nodes.filter(({ node_id: id }) => instances.some((one) => one.node_id === id && one.state !== 'gone'));
   const [from, to] = [nodesOf(callers), nodesOf(called)];
   const shared = source === target ? undefined : nodesOf(readyOnOneNode(called)).find((node) => from.includes(node));
-  if (prefersNear && to.length > 1) return { shared, obstacle: `the sidecars choose the nearest instance of ${target}` };
+  if (prefersNear && to.length > 1)
+    return { shared, obstacle: `the sidecars choose the nearest instance of ${target}` };
   const obstacleOf = (one: Node, other: Node): string | undefined =>
     obstacleOnNodes({ node: one, service: source }, { node: other, service: target }) ??
     (areConnected(one, other) ? undefined : `WireGuard has no direct path between ${one.node_id} and ${other.node_id}`);
-  const [obstacle] = from.flatMap((one) => to.flatMap((other) => (one === other ? [] : (obstacleOf(one, other) ?? []))));
+  const [obstacle] = from.flatMap((one) =>
+    to.flatMap((other) => (one === other ? [] : (obstacleOf(one, other) ?? []))),
+  );
   return { shared, obstacle };
 }
 

@@ -11,7 +11,11 @@ export async function readMeta(context: OpContext): Promise<ClusterMeta> {
   const cluster = await readOne(context, 'cluster', []);
   const meta = recordIn(cluster);
   if (meta) return meta;
-  throw new PhotonError('not_found', `cluster ${context.clusterId} has no valid meta record, so its environment is unknown`, {
-    next: nextStep(cluster ? 'invalid_meta' : 'no_meta'),
-  });
+  throw new PhotonError(
+    'not_found',
+    `cluster ${context.clusterId} has no valid meta record, so its environment is unknown`,
+    {
+      next: nextStep(cluster ? 'invalid_meta' : 'no_meta'),
+    },
+  );
 }

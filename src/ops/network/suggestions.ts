@@ -11,7 +11,9 @@ import { recordsIn, keyIdsOf } from '#plan/core/entries.ts';
 
 /** The result of `suggestMissingPolicies`. */
 export interface SuggestedPolicies {
-  /** Each document for `apply`, with the nodes that reported its calls: a node could report calls that never happened. */
+  /**
+   * Each document for `apply`, with the nodes that reported its calls: a node could report calls that never happened.
+   */
   policies: { record: MTLSPolicy & { kind: string }; nodes: string[] }[];
   /** The existing policies allow all reported calls. */
   all_allowed: boolean;
@@ -25,7 +27,10 @@ export interface SuggestedPolicies {
  */
 export async function suggestMissingPolicies(context: OpContext): Promise<SuggestedPolicies> {
   const found = await readSuggestions(context, await readMeta(context));
-  const policies = found.policies.map(({ policy, nodes }) => ({ record: { kind: documentKind('policy'), ...policy }, nodes: [...nodes] }));
+  const policies = found.policies.map(({ policy, nodes }) => ({
+    record: { kind: documentKind('policy'), ...policy },
+    nodes: [...nodes],
+  }));
   const anonymous = found.anonymous.map(
     ({ target, nodes }) =>
       `${target} has callers without an identity on ${nodes.join(', ')}, which no policy can name: require mTLS for ${target}, and repeat the command a day later`,
@@ -35,7 +40,10 @@ export async function suggestMissingPolicies(context: OpContext): Promise<Sugges
   return { policies, all_allowed: policies.length + anonymous.length === 0, warnings };
 }
 
-/** Policies for the calls of the last day. `written`: policies that are about to be written, which replace those in the store. */
+/**
+ * Policies for the calls of the last day. `written`: policies that are about to be written, which replace those in the
+ * store.
+ */
 export async function readSuggestions(
   context: OpContext,
   { environment }: Pick<ClusterMeta, 'environment'>,
@@ -47,7 +55,9 @@ export async function readSuggestions(
     readRecords(context, 'instance'),
     listKind(context, 'service'),
   ]);
-  const meshed = new Set(recordsIn(services).flatMap((service) => (meshModeOf(service) === 'agent' ? service.name : [])));
+  const meshed = new Set(
+    recordsIn(services).flatMap((service) => (meshModeOf(service) === 'agent' ? service.name : [])),
+  );
   return suggestPolicies({
     nowMs: context.clock.now(),
     environment,

@@ -16,7 +16,10 @@ export interface TunnelDestination {
   service: string;
   /** Absent: any ready instance of the service. */
   instance?: string;
-  /** Set for a service with subsets: its first one. Only its instances count as ready, and those of `revisions_without_subsets`. */
+  /**
+   * Set for a service with subsets: its first one. Only its instances count as ready, and those of
+   * `revisions_without_subsets`.
+   */
   subset?: string;
   revisions_without_subsets?: string[];
   /** The port that callers of the service reach; absent if it has none, or if its record is unreadable. */
@@ -34,14 +37,19 @@ export interface TunnelInput {
 }
 
 /**
- * Returns the destination of a tunnel. Throws `not_found`, and `invalid_argument` for an invalid port, for several instances, or if the
- * service lacks a port that is needed.
+ * Returns the destination of a tunnel. Throws `not_found`, and `invalid_argument` for an invalid port, for several
+ * instances, or if the service lacks a port that is needed.
  * @role viewer for stacks
  */
-export async function findTunnelDestination(context: OpContext, { ports, subject }: TunnelInput): Promise<TunnelDestination> {
+export async function findTunnelDestination(
+  context: OpContext,
+  { ports, subject }: TunnelInput,
+): Promise<TunnelDestination> {
   for (const { remote = 1 } of ports)
     if (!Number.isInteger(remote) || remote < 1 || remote > highestPort)
-      throw new PhotonError('invalid_argument', `${JSON.stringify(remote)} is not a port`, { expected: `1 to ${highestPort}` });
+      throw new PhotonError('invalid_argument', `${JSON.stringify(remote)} is not a port`, {
+        expected: `1 to ${highestPort}`,
+      });
   // Reads once first: an unreachable store fails at once.
   await checkExists(context);
   const destination = await destinationOf(context, subject);
@@ -57,7 +65,11 @@ export async function findTunnelDestination(context: OpContext, { ports, subject
   const found = { ...destination, ...(port !== undefined && { service_port: port }) };
   if (subset === undefined) return found;
   const revisions = await readRecords(context, 'revision', [destination.service]);
-  return { ...found, subset, revisions_without_subsets: revisions.flatMap(({ revision, spec }) => (spec.subsets ? [] : revision)) };
+  return {
+    ...found,
+    subset,
+    revisions_without_subsets: revisions.flatMap(({ revision, spec }) => (spec.subsets ? [] : revision)),
+  };
 }
 
 /** Parses `db`, `service/db`, `db-0-k3f9x2`, `db/db-0-k3f9x2` and `instance/db-0-k3f9x2`. */
@@ -75,7 +87,9 @@ async function destinationOf(context: OpContext, text: string): Promise<TunnelDe
   const { found, one } = await findRecords(context, 'instance', parseIds('instance', text));
   const [service = '', instance = ''] = found[0] ? keyIdsOf(found[0]) : [];
   if (one) return { service, instance };
-  throw new PhotonError('invalid_argument', `${JSON.stringify(text)} names several instances`, { expected: 'SERVICE or INSTANCE' });
+  throw new PhotonError('invalid_argument', `${JSON.stringify(text)} names several instances`, {
+    expected: 'SERVICE or INSTANCE',
+  });
 }
 
 interface TunnelsOptions<Channel> {
@@ -88,7 +102,10 @@ interface TunnelsOptions<Channel> {
 /** Instances to try for one connection: its client waits. */
 const mostTries = 3;
 
-/** Tunnels to one destination. Each call throws `not_found` if there is no instance, else the error of the last one that it tried. */
+/**
+ * Tunnels to one destination. Each call throws `not_found` if there is no instance, else the error of the last one that
+ * it tried.
+ */
 export class Tunnels<Channel> {
   readonly #options: TunnelsOptions<Channel>;
   readonly #failed = new Set<string>();
@@ -100,12 +117,20 @@ export class Tunnels<Channel> {
 
   /** Throws if `open` would be refused. */
   check(port: number | undefined, signal: AbortSignal): Promise<void> {
-    return this.#withInstance((nodeId, request) => this.#options.agents.checkTunnel(nodeId, request, signal), port, signal);
+    return this.#withInstance(
+      (nodeId, request) => this.#options.agents.checkTunnel(nodeId, request, signal),
+      port,
+      signal,
+    );
   }
 
   /** Opens a channel for one connection. `port`: undefined for that of the service. */
   open(port: number | undefined, signal: AbortSignal): Promise<Channel> {
-    return this.#withInstance((nodeId, request) => this.#options.agents.openTunnel(nodeId, request, signal), port, signal);
+    return this.#withInstance(
+      (nodeId, request) => this.#options.agents.openTunnel(nodeId, request, signal),
+      port,
+      signal,
+    );
   }
 
   /** Uses the best instance that works. */
@@ -151,6 +176,8 @@ export class Tunnels<Channel> {
     const { instance, service, subset } = this.#options.destination;
     if (instance !== undefined) return new PhotonError('not_found', `${instance} does not exist any more`);
     const state = subset === undefined ? 'ready' : `ready in the subset ${subset}`;
-    return new PhotonError('not_found', `no instance of ${service} is ${state}`, { next: `To see why: photoncloud-ctl why ${service}` });
+    return new PhotonError('not_found', `no instance of ${service} is ${state}`, {
+      next: `To see why: photoncloud-ctl why ${service}`,
+    });
   }
 }

@@ -1,4 +1,5 @@
-// Turns on the WireGuard mesh for the containers of an installed cluster. Nodes keep their addresses, and no app restarts.
+// Turns on the WireGuard mesh for the containers of an installed cluster. Nodes keep their addresses, and no app
+// restarts.
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
@@ -21,21 +22,32 @@ export interface EnabledNetwork {
 }
 
 /**
- * Turns on the WireGuard mesh for containers, or gives it another range. `waitConnected` shows whether the nodes follow. Throws
- * `invalid_argument` if the range is invalid or in use, or if that of `install` would have to change.
+ * Turns on the WireGuard mesh for containers, or gives it another range. `waitConnected` shows whether the nodes
+ * follow. Throws `invalid_argument` if the range is invalid or in use, or if that of `install` would have to change.
  * @role operator, changes
  */
-export async function enableNetwork(context: OpContext, input: { range?: string | undefined }): Promise<EnabledNetwork> {
+export async function enableNetwork(
+  context: OpContext,
+  input: { range?: string | undefined },
+): Promise<EnabledNetwork> {
   const { record: meta } = await readValid(context, 'cluster', []);
   const current = meta.wireguard_range ?? defaultWireguardRange;
   const { range = current } = input;
   if (meta.network === 'wireguard') {
     if (range === current) return { changed: false, since_install: true, range };
-    throw new PhotonError('invalid_argument', `the nodes have their addresses in ${current}, so that range cannot change`, {
-      next: 'Omit --wireguard-range',
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `the nodes have their addresses in ${current}, so that range cannot change`,
+      {
+        next: 'Omit --wireguard-range',
+      },
+    );
   }
-  const enabled = (record: ClusterMeta): ClusterMeta => ({ ...record, container_network: 'wireguard', wireguard_range: range });
+  const enabled = (record: ClusterMeta): ClusterMeta => ({
+    ...record,
+    container_network: 'wireguard',
+    wireguard_range: range,
+  });
   validated('cluster', enabled(meta));
   if (range !== current || meta.container_network !== 'wireguard') await refuseUsedRange(context, range);
   const { changed } = await changeRecord(context, 'cluster', [], enabled);
@@ -44,8 +56,12 @@ export async function enableNetwork(context: OpContext, input: { range?: string 
 
 async function refuseUsedRange(context: OpContext, range: string): Promise<void> {
   const node = (await readRecords(context, 'node')).find(({ ip }) => isInRange(range, ip));
-  const containers = (await readRecords(context, 'container-range')).find((one) => networkIn(one.range, [parseSubnet(range) ?? []].flat()));
-  const user = node ? `the address of node/${node.node_id}` : containers && `the containers of node/${containers.node_id}`;
+  const containers = (await readRecords(context, 'container-range')).find((one) =>
+    networkIn(one.range, [parseSubnet(range) ?? []].flat()),
+  );
+  const user = node
+    ? `the address of node/${node.node_id}`
+    : containers && `the containers of node/${containers.node_id}`;
   if (user === undefined) return;
   throw new PhotonError('invalid_argument', `the WireGuard range ${range} overlaps ${user}`, {
     next: 'Name a network that no machine uses, with --wireguard-range',
@@ -57,7 +73,11 @@ export async function* waitConnected(context: OpContext, { timeoutMs }: { timeou
   const watched = (['node', 'liveness', 'peer'] as const).map((kind) => prefixOf(context.clusterId, kind));
   const read = tableReader(context.clusterId, watched);
   const rows = (await readRecords(context, 'node')).map(
-    ({ node_id: id }): Row => ({ name: id, about: `node/${id}`, evaluate: (mirror) => meshProgressOf(read(mirror), id) }),
+    ({ node_id: id }): Row => ({
+      name: id,
+      about: `node/${id}`,
+      evaluate: (mirror) => meshProgressOf(read(mirror), id),
+    }),
   );
   return yield* waitRows(context, { rows, watched }, timeoutMs);
 }

@@ -1,4 +1,5 @@
-// Deletes a node and all keys that it has written, revokes its certificates, and revokes tokens and approvals for its id.
+// Deletes a node and all keys that it has written, revokes its certificates, and revokes tokens and approvals for its
+// id.
 import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -36,21 +37,34 @@ export interface NodeDeleted {
 }
 
 /**
- * Deletes a node. Throws `invalid_argument`, `not_found`, and without `force` `unsupported` if the node has instances, data or the
- * only controller, or if its agent runs and it is not draining.
+ * Deletes a node. Throws `invalid_argument`, `not_found`, and without `force` `unsupported` if the node has instances,
+ * data or the only controller, or if its agent runs and it is not draining.
  * @role operator, changes
  */
-export async function deleteNode(context: OpContext, { node, force }: { node: string; force?: boolean }): Promise<NodeDeleted> {
-  return retryOnConflict(() => deleteOnce(context, idOf('node', node), { force: force === true, action: 'node_deleted' }));
+export async function deleteNode(
+  context: OpContext,
+  { node, force }: { node: string; force?: boolean },
+): Promise<NodeDeleted> {
+  return retryOnConflict(() =>
+    deleteOnce(context, idOf('node', node), { force: force === true, action: 'node_deleted' }),
+  );
 }
 
 export type LeaveEvent = ({ type: 'draining' } & DrainStarted) | WaitEvent;
 
 /** Without the outcome `done`, the node still exists and still drains. */
-export type NodeLeft = (NodeDeleted & { outcome: 'done' }) | (WaitResult & { outcome: Exclude<WaitResult['outcome'], 'done'> });
+export type NodeLeft =
+  | (NodeDeleted & { outcome: 'done' })
+  | (WaitResult & { outcome: Exclude<WaitResult['outcome'], 'done'> });
 
-/** Drains a node, waits until it is empty, and deletes it. Throws as `drainNode` and `deleteNode`. @role operator, changes */
-export async function* leaveNode(context: AgentsContext, input: { node: string; timeoutMs: number }): AsyncGenerator<LeaveEvent, NodeLeft> {
+/**
+ * Drains a node, waits until it is empty, and deletes it. Throws as `drainNode` and `deleteNode`.
+ * @role operator, changes
+ */
+export async function* leaveNode(
+  context: AgentsContext,
+  input: { node: string; timeoutMs: number },
+): AsyncGenerator<LeaveEvent, NodeLeft> {
   const node = idOf('node', input.node);
   if ((await controllersOn(context, await readExisting(context, 'node', [node]))) === 'all') throw onlyController(node);
   const started = await startDrain(context, input);
@@ -71,15 +85,23 @@ async function warnOfData(context: AgentsContext, node: string): Promise<string[
     const { problems, rows } = await withAgents(context, (agents) => readVolumes(context, agents));
     const problem = problems.get(node);
     if (problem !== undefined) return unknown(problem);
-    const names = rows.flatMap(({ mark, node_id: id, volume }) => (id === node ? `${volume} (${mark ?? 'unused'})` : []));
-    return names.length === 0 ? [] : [`no service uses this data any more, and it stays on its machine: ${names.join(', ')}`];
+    const names = rows.flatMap(({ mark, node_id: id, volume }) =>
+      id === node ? `${volume} (${mark ?? 'unused'})` : [],
+    );
+    return names.length === 0
+      ? []
+      : [`no service uses this data any more, and it stays on its machine: ${names.join(', ')}`];
   } catch (thrown) {
     if (!(thrown instanceof PhotonError)) throw thrown;
     return unknown(thrown.message);
   }
 }
 
-async function deleteOnce(context: OpContext, node: string, { force, action }: { force: boolean; action: string }): Promise<NodeDeleted> {
+async function deleteOnce(
+  context: OpContext,
+  node: string,
+  { force, action }: { force: boolean; action: string },
+): Promise<NodeDeleted> {
   const { clusterId, store } = context;
   const found = await readExisting(context, 'node', [node]);
   const liveness = keyOf(clusterId, 'liveness', node);
@@ -90,11 +112,20 @@ async function deleteOnce(context: OpContext, node: string, { force, action }: {
     await refuseNodeInUse(context, node, found);
     if (alive) refuseInService(node, found);
   }
-  const [{ revocations, records }, admissions] = await Promise.all([certificatesOf(context, node), admissionsOf(context, node)]);
+  const [{ revocations, records }, admissions] = await Promise.all([
+    certificatesOf(context, node),
+    admissionsOf(context, node),
+  ]);
   const subject = `node/${node}`;
   const acts: OwnAct[] = [...admissions.acts, { action, subject }];
-  if (revocations.length > 0) acts.unshift({ action: 'certificate_revoked', subject, reason: action, count: revocations.length });
-  const writes = [...admissions.writes, ...revocations, ...records, { key: keyOf(clusterId, 'node', node), expect: modRevisionOf(found) }];
+  if (revocations.length > 0)
+    acts.unshift({ action: 'certificate_revoked', subject, reason: action, count: revocations.length });
+  const writes = [
+    ...admissions.writes,
+    ...revocations,
+    ...records,
+    { key: keyOf(clusterId, 'node', node), expect: modRevisionOf(found) },
+  ];
   // Deletes the node's record last, so that the operator can repeat the command after a failure.
   while (writes.length > mostAtOnce)
     await commitAudited(context, { writes: writes.splice(0, mostAtOnce) }, acts.splice(0, acts.length - 1));
@@ -107,13 +138,22 @@ async function deleteOnce(context: OpContext, node: string, { force, action }: {
     warnings.push(
       'its machine still runs a controller, and perhaps the store. Before you uninstall it, read docs/guides/remove-machine.md',
     );
-  return { kind: 'node', id: node, action: 'deleted', revoked: revocations.length, ...(warnings.length > 0 && { warnings }) };
+  return {
+    kind: 'node',
+    id: node,
+    action: 'deleted',
+    revoked: revocations.length,
+    ...(warnings.length > 0 && { warnings }),
+  };
 }
 
 /** Writes that revoke the open tokens for this node and delete its approvals. */
 async function admissionsOf(context: OpContext, node: string): Promise<{ writes: Write[]; acts: OwnAct[] }> {
   const { clock } = context;
-  const [tokens, machines] = await Promise.all([readEntries(context, 'join-token'), readEntries(context, 'waiting-machine')]);
+  const [tokens, machines] = await Promise.all([
+    readEntries(context, 'join-token'),
+    readEntries(context, 'waiting-machine'),
+  ]);
   const open = tokens.filter(({ record }) => record.node_id === node && tokenState(record, clock.now()) === 'open');
   // A machine that asks again needs a new approval.
   const approved = machines.filter(({ record }) => record.node_id === node && record.decision === 'approved');
@@ -126,10 +166,18 @@ async function admissionsOf(context: OpContext, node: string): Promise<{ writes:
       ...approved.map(({ key, modRevision }) => ({ key, expect: modRevision })),
     ],
     acts: [
-      ...open.map(({ record }) => ({ action: 'token_revoked', subject: `token/${record.token_id}`, reason: nodeDeleted })),
+      ...open.map(({ record }) => ({
+        action: 'token_revoked',
+        subject: `token/${record.token_id}`,
+        reason: nodeDeleted,
+      })),
       ...approved
         .filter(({ record }) => (record.used ?? []).length === 0)
-        .map(({ record }) => ({ action: 'machine_rejected', subject: `machine/${record.machine_id}`, reason: nodeDeleted })),
+        .map(({ record }) => ({
+          action: 'machine_rejected',
+          subject: `machine/${record.machine_id}`,
+          reason: nodeDeleted,
+        })),
     ],
   };
 }
@@ -137,12 +185,16 @@ async function admissionsOf(context: OpContext, node: string): Promise<{ writes:
 /** Writes that revoke all certificates of the node and its services, and delete their records. */
 async function certificatesOf(context: OpContext, node: string): Promise<{ revocations: Write[]; records: Write[] }> {
   const { clock, operator } = context;
-  const [binding, all] = await Promise.all([readOne(context, 'node-certificate', [node]), listKind(context, 'issued-certificate')]);
+  const [binding, all] = await Promise.all([
+    readOne(context, 'node-certificate', [node]),
+    listKind(context, 'issued-certificate'),
+  ]);
   const issued = all.filter((one) => (one.ok ? one.ids : one.invalid.ids)['node_id'] === node);
   const own = binding ? [binding] : [];
   const how = { reason: nodeDeleted, by: operator, atMs: clock.now() };
   const revoked = [
-    // The node's own key gets no new certificate. Services can get new ones, because another machine may join under this id.
+    // The node's own key gets no new certificate. Services can get new ones, because another machine may join under
+    // this id.
     ...revocationsOf({ nodes: recordsIn(own), issued: [] }, { ...how, reissue: false }),
     ...revocationsOf({ nodes: [], issued: recordsIn(issued) }, { ...how, reissue: true }),
   ];
@@ -162,10 +214,14 @@ async function controllersOn(context: OpContext, found: Found<'node'>): Promise<
 }
 
 function onlyController(node: string): PhotonError {
-  return new PhotonError('unsupported', 'its machine has the only running controller, so the cluster cannot work without it', {
-    where: `node/${node}`,
-    next: `First add other machines with photoncloud-ctl control-plane add, and remove this one from the control plane. To keep the machine only for its controller, drain it, then run: photoncloud-ctl node delete ${node} --force`,
-  });
+  return new PhotonError(
+    'unsupported',
+    'its machine has the only running controller, so the cluster cannot work without it',
+    {
+      where: `node/${node}`,
+      next: `First add other machines with photoncloud-ctl control-plane add, and remove this one from the control plane. To keep the machine only for its controller, drain it, then run: photoncloud-ctl node delete ${node} --force`,
+    },
+  );
 }
 
 function refuseInService(node: string, found: Found<'node'>): void {

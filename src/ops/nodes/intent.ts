@@ -33,7 +33,9 @@ export async function uncordonNode(context: OpContext, { node }: { node: string 
 /** Lets a node write to the store again after the controller has suspended it. @role operator, changes */
 export async function resumeNode(context: OpContext, { node }: { node: string }): Promise<Changed> {
   return changeRecord(context, 'node', [idOf('node', node)], (record) =>
-    suspensionOf(record) ? { ...record, conditions: (record.conditions ?? []).filter(({ type }) => type !== suspended) } : record,
+    suspensionOf(record)
+      ? { ...record, conditions: (record.conditions ?? []).filter(({ type }) => type !== suspended) }
+      : record,
   );
 }
 
@@ -43,8 +45,9 @@ export interface DrainStarted extends Changed {
 }
 
 /**
- * Makes the controller move the instances of a node elsewhere, with their data unless `leaveData` is set. Moves that failed or were cancelled
- * start again. `waitDrained` waits for the end. Throws `conflict` during a mass loss, unless forced.
+ * Makes the controller move the instances of a node elsewhere, with their data unless `leaveData` is set. Moves that
+ * failed or were cancelled start again. `waitDrained` waits for the end. Throws `conflict` during a mass loss, unless
+ * forced.
  * @role operator, changes
  */
 export async function drainNode(
@@ -114,6 +117,10 @@ export function waitDrained(context: OpContext, input: { node: string; timeoutMs
     ...movePrefixes(context),
   ];
   const read = tableReader(clusterId, watched);
-  const row = { name: node, about: `node/${node}`, evaluate: (mirror: Mirror) => drainProgress(read(mirror), node, nodeKey) };
+  const row = {
+    name: node,
+    about: `node/${node}`,
+    evaluate: (mirror: Mirror) => drainProgress(read(mirror), node, nodeKey),
+  };
   return waitRows(context, { rows: [row], watched }, input.timeoutMs);
 }

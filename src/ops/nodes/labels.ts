@@ -12,7 +12,8 @@ export interface LabelInput {
 }
 
 /**
- * Sets or removes labels of a node. Keeps all other labels. Throws `invalid_argument`, `not_found` and `invalid_record`.
+ * Sets or removes labels of a node. Keeps all other labels. Throws `invalid_argument`, `not_found` and
+ * `invalid_record`.
  * @role operator, changes
  */
 export async function labelNode(context: OpContext, { node, remove, set }: LabelInput): Promise<Changed> {

@@ -13,7 +13,12 @@ test('a mass loss refuses drains and restarts, but no forced drain and no deleti
   const conditions = [{ type: 'mass_loss', ...explain('mass_loss', { nodes: 3 }), since: '2026-12-01T00:00:00Z' }];
   await putAs(context, keyOf('demo', 'node', 'lost'), { node_id: 'lost', ip: '10.0.0.1', state: 'active', conditions });
   await putAs(context, keyOf('demo', 'node', 'well'), { node_id: 'well', ip: '10.0.0.2', state: 'active' });
-  await putAs(context, keyOf('demo', 'service', 'web'), { name: 'web', protocol: 'http', ports: { http: 80 }, run: { image: 'app:1' } });
+  await putAs(context, keyOf('demo', 'service', 'web'), {
+    name: 'web',
+    protocol: 'http',
+    ports: { http: 80 },
+    run: { image: 'app:1' },
+  });
   const status = { observed_mod_revision: 1, desired: 1, ready: 1, updated: 1, blocked: [], conditions };
   await putAs(context, keyOf('demo', 'service-status', 'web'), status);
   const refusal = { code: 'conflict', message: /3 nodes lost their agents/ };

@@ -8,7 +8,13 @@ import { timestamp } from '#model/core/time.ts';
 import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import { type Changed, readValid, validated } from '#ops/store/change.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { findJoinTarget, grantFields, type NewNodeOptions, readClaimedNode, refuseIgnoredOptions } from '#ops/certificates/join-target.ts';
+import {
+  findJoinTarget,
+  grantFields,
+  type NewNodeOptions,
+  readClaimedNode,
+  refuseIgnoredOptions,
+} from '#ops/certificates/join-target.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import { longestDurationMs } from '#model/core/duration.ts';
 
@@ -40,11 +46,18 @@ export async function createToken(context: OpContext, options: TokenOptions): Pr
   const { clusterId, clock, operator, random } = context;
   const { node, replace = false, ttlMs, uses } = options;
   if (!(ttlMs >= 0 && ttlMs <= longestDurationMs))
-    throw new PhotonError('invalid_argument', `a token can't be valid for ${ttlMs} ms`, { where: '--ttl', expected: 'at most 365d' });
-  if (node === undefined ? replace : uses > 1) {
-    throw new PhotonError('invalid_argument', node === undefined ? '--replace needs the id of a node' : '--node allows only one machine', {
-      expected: node === undefined ? '--node ID' : '--uses 1, or no --uses',
+    throw new PhotonError('invalid_argument', `a token can't be valid for ${ttlMs} ms`, {
+      where: '--ttl',
+      expected: 'at most 365d',
     });
+  if (node === undefined ? replace : uses > 1) {
+    throw new PhotonError(
+      'invalid_argument',
+      node === undefined ? '--replace needs the id of a node' : '--node allows only one machine',
+      {
+        expected: node === undefined ? '--node ID' : '--uses 1, or no --uses',
+      },
+    );
   }
   const { controllers, caFingerprint } = await findJoinTarget(context);
   const id = random.hex(5);
@@ -90,7 +103,8 @@ async function warningsAbout(context: OpContext, node: string, replace: boolean)
 }
 
 /**
- * Revokes the token with this id, so that no more machines can join with it. Throws `invalid_argument`, `not_found` and `invalid_record`.
+ * Revokes the token with this id, so that no more machines can join with it. Throws `invalid_argument`, `not_found` and
+ * `invalid_record`.
  * @role operator, changes
  */
 export async function revokeToken(context: OpContext, { token }: { token: string }): Promise<Changed> {
@@ -102,6 +116,11 @@ export async function revokeToken(context: OpContext, { token }: { token: string
     const revoked: JoinToken = { ...record, revoked_at: timestamp(clock.now()) };
     const write = { key, value: encodeRecord(revoked), expect: modRevision };
     const act = { action: 'token_revoked', subject: `token/${id}` };
-    return { kind: 'join-token', id, changed: true, mod_revision: await commitAudited(context, { writes: [write] }, [act]) };
+    return {
+      kind: 'join-token',
+      id,
+      changed: true,
+      mod_revision: await commitAudited(context, { writes: [write] }, [act]),
+    };
   });
 }

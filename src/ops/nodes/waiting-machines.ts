@@ -10,14 +10,20 @@ import type { Write } from '#store/commit.ts';
 import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import { type Changed, readValid, validated } from '#ops/store/change.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { grantFields, type NewNodeOptions, readClaimedNode, refuseIgnoredOptions } from '#ops/certificates/join-target.ts';
+import {
+  grantFields,
+  type NewNodeOptions,
+  readClaimedNode,
+  refuseIgnoredOptions,
+} from '#ops/certificates/join-target.ts';
 import { listKind, printable } from '#ops/store/read.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import { recordIn } from '#plan/core/entries.ts';
 
 /**
- * Returns the documents of the machines that can still join: undecided ones, and approved ones that have not joined yet. `match`: only
- * machines whose id, host name, address or key begins with it. Those that `shownMachines` chooses come first, so that no crowd hides one.
+ * Returns the documents of the machines that can still join: undecided ones, and approved ones that have not joined
+ * yet. `match`: only machines whose id, host name, address or key begins with it. Those that `shownMachines` chooses
+ * come first, so that no crowd hides one.
  * @role viewer
  */
 export async function listPendingMachines(
@@ -31,12 +37,15 @@ export async function listPendingMachines(
   });
   const { shown } = shownMachines(pending.flatMap((found) => recordIn(found) ?? []));
   const ranks = new Map<unknown, number>(shown.map((machine, at) => [machine, at]));
-  return pending.sort((a, b) => (ranks.get(recordIn(a)) ?? ranks.size) - (ranks.get(recordIn(b)) ?? ranks.size)).map(printable);
+  return pending
+    .sort((a, b) => (ranks.get(recordIn(a)) ?? ranks.size) - (ranks.get(recordIn(b)) ?? ranks.size))
+    .map(printable);
 }
 
 /**
- * Approves a machine under the id `node_id`, and creates the node's record if there is none. Throws `invalid_argument`, `not_found`,
- * `invalid_record`, `already_exists` if the machine has joined, `identity_taken`, and `conflict` unless it has the SHA-256 in `key`.
+ * Approves a machine under the id `node_id`, and creates the node's record if there is none. Throws `invalid_argument`,
+ * `not_found`, `invalid_record`, `already_exists` if the machine has joined, `identity_taken`, and `conflict` unless it
+ * has the SHA-256 in `key`.
  * @role operator, changes
  */
 export async function approveMachine(
@@ -92,7 +101,12 @@ export async function rejectMachine(context: OpContext, input: { machine: string
   return retryOnConflict(async () => {
     const { key, modRevision, record } = await readUndecided(context, machineId);
     if (record.decision === 'rejected') return { ...subject, changed: false, mod_revision: modRevision };
-    const rejected: WaitingMachine = { ...record, decision: 'rejected', decided_at: timestamp(clock.now()), decided_by: operator };
+    const rejected: WaitingMachine = {
+      ...record,
+      decision: 'rejected',
+      decided_at: timestamp(clock.now()),
+      decided_by: operator,
+    };
     const write = { key, value: encodeRecord(rejected), expect: modRevision };
     const act = { action: 'machine_rejected', subject: `machine/${machineId}` };
     return { ...subject, changed: true, mod_revision: await commitAudited(context, { writes: [write] }, [act]) };

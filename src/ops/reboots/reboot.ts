@@ -1,4 +1,5 @@
-// Previews, starts and cancels a rolling reboot or update of the operating system, and waits for its end. The controller carries it out.
+// Previews, starts and cancels a rolling reboot or update of the operating system, and waits for its end. The
+// controller carries it out.
 import type { Node } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
@@ -21,8 +22,8 @@ import { mirroredEntry } from '#ops/store/mirrored-records.ts';
 import { keyIdsOf } from '#plan/core/entries.ts';
 
 /**
- * Returns the steps for `startReboot`: of the named nodes, or else of all. `machine`: the id of the caller's machine, which comes last.
- * With `updateOs`, each node runs its own updater, and reboots only if that needs it.
+ * Returns the steps for `startReboot`: of the named nodes, or else of all. `machine`: the id of the caller's machine,
+ * which comes last. With `updateOs`, each node runs its own updater, and reboots only if that needs it.
  * Writes nothing. Throws `not_found`, `invalid_record`, `conflict`, `policy_refused` and `unsupported`.
  * @role viewer
  */
@@ -36,7 +37,9 @@ export async function previewReboot(
   },
 ): Promise<RebootPlan> {
   await checkExists(context);
-  const ids = [...new Set(input.nodes?.map((node) => idOf('node', node)) ?? (await listKind(context, 'node')).flatMap(keyIdsOf))];
+  const ids = [
+    ...new Set(input.nodes?.map((node) => idOf('node', node)) ?? (await listKind(context, 'node')).flatMap(keyIdsOf)),
+  ];
   const systems = input.ifRequired ? await readSystems(context, ids) : undefined;
   const voters = await context.inspector?.voters();
   const { snapshot } = await readSnapshot(context);
@@ -59,7 +62,8 @@ export interface RebootInput {
 }
 
 /**
- * Makes the controller drain and reboot each machine in turn. Replaces a run whose open steps are all among these, or throws `conflict`.
+ * Makes the controller drain and reboot each machine in turn. Replaces a run whose open steps are all among these, or
+ * throws `conflict`.
  * @role operator, changes
  */
 export function startReboot(context: OpContext, { steps, timeoutMs }: RebootInput): Promise<void> {
@@ -73,15 +77,24 @@ export function startReboot(context: OpContext, { steps, timeoutMs }: RebootInpu
       steps,
       steps.some(({ update }) => update !== undefined),
     );
-    const write = { key, expect: (tables.reboot ?? tables.invalid.get(key))?.modRevision ?? 0, value: encodeRecord(record) };
+    const write = {
+      key,
+      expect: (tables.reboot ?? tables.invalid.get(key))?.modRevision ?? 0,
+      value: encodeRecord(record),
+    };
     await commitWrite(context, write);
   });
 }
 
-/** Ends the rolling reboot, or acknowledges its failure. `changed` is false if there is nothing to cancel. @role operator, changes */
+/**
+ * Ends the rolling reboot, or acknowledges its failure. `changed` is false if there is nothing to cancel.
+ * @role operator, changes
+ */
 export async function cancelReboot(context: OpContext): Promise<{ changed: boolean }> {
   if (!(await readOne(context, 'reboot', []))) return { changed: false };
-  const { changed } = await changeRecord(context, 'reboot', [], (run) => (run.outcome === 'done' ? run : { ...run, cancelled: true }));
+  const { changed } = await changeRecord(context, 'reboot', [], (run) =>
+    run.outcome === 'done' ? run : { ...run, cancelled: true },
+  );
   return { changed };
 }
 
@@ -92,10 +105,15 @@ const marginMs = 10_000;
 export async function* waitRebooted(context: OpContext, { steps, timeoutMs }: RebootInput): Wait {
   const { clusterId } = context;
   const key = keyOf(clusterId, 'reboot');
-  const shown = steps.map(({ node_id: name }): Progress & { name: string } => ({ name, state: 'waiting', text: 'queued' }));
+  const shown = steps.map(({ node_id: name }): Progress & { name: string } => ({
+    name,
+    state: 'waiting',
+    text: 'queued',
+  }));
   const last: { run?: RollingReboot | undefined } = {};
   for (const [at, step] of steps.entries()) {
-    const evaluate: Row['evaluate'] = (mirror) => progressOf((last.run = mirroredEntry(clusterId, mirror, 'reboot')?.record), step);
+    const evaluate: Row['evaluate'] = (mirror) =>
+      progressOf((last.run = mirroredEntry(clusterId, mirror, 'reboot')?.record), step);
     const rows = [{ name: step.node_id, about: `node/${step.node_id}`, evaluate }];
     const wait = waitRows(context, { rows, watched: [key] }, Math.min(timeoutMs + marginMs, forEverMs));
     try {
@@ -116,7 +134,9 @@ function progressOf(run: RollingReboot | undefined, { boot_id: bootId, node_id: 
   const at =
     run?.steps.findIndex(
       (step) =>
-        step.node_id === id && (step.boot_id === bootId || update !== undefined) && (step.update === undefined) === (update === undefined),
+        step.node_id === id &&
+        (step.boot_id === bootId || update !== undefined) &&
+        (step.update === undefined) === (update === undefined),
     ) ?? -1;
   if (!run || at < 0) return { state: 'failed', text: 'the record of its run was deleted or replaced' };
   if (at < run.done) return { state: 'done', text: run.steps[at]?.result ?? 'rebooted' };

@@ -1,6 +1,7 @@
 // Writes the records of documents, or previews the changes.
-// Guarantees: checks all documents before the first write. Each operation throws `invalid_record` with the problems of all documents,
-// `conflict` if a record has changed since the mod_revision in its document, and `invalid_argument` if the cluster does not exist.
+// Guarantees: checks all documents before the first write. Each operation throws `invalid_record` with the problems of
+// all documents, `conflict` if a record has changed since the mod_revision in its document, and `invalid_argument` if
+// the cluster does not exist.
 // A write throws `GrantNeeded` if a document asks for host access that is neither granted nor confirmed.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
@@ -34,8 +35,8 @@ async function plan(context: OpContext, manifests: readonly Manifest[], whole = 
 }
 
 /**
- * Creates or updates the record of each document. A failed write does not stop the others: see `error` in the result. A document of a secret
- * needs a controller, and also updates the other services that use it.
+ * Creates or updates the record of each document. A failed write does not stop the others: see `error` in the result. A
+ * document of a secret needs a controller, and also updates the other services that use it.
  * @role deployer for stacks, changes
  */
 export async function applyDocuments(context: SecretsContext, { sources, ...consent }: Documents): Promise<Written[]> {
@@ -81,7 +82,11 @@ async function withProvision(
   };
 }
 
-async function write(context: SecretsContext, { contents, manifests }: Records, consent: GrantOptions): Promise<Written[]> {
+async function write(
+  context: SecretsContext,
+  { contents, manifests }: Records,
+  consent: GrantOptions,
+): Promise<Written[]> {
   if (contents.length === 0) return writeChanges(context, await plan(context, manifests), consent);
   await checkExists(context);
   return withSecrets(context, async (secrets) =>
@@ -89,7 +94,10 @@ async function write(context: SecretsContext, { contents, manifests }: Records, 
   );
 }
 
-/** Returns what `applyDocuments` would change, and the controller's next actions. Writes nothing. @role viewer for stacks */
+/**
+ * Returns what `applyDocuments` would change, and the controller's next actions. Writes nothing.
+ * @role viewer for stacks
+ */
 export async function diffDocuments(context: SecretsContext, { sources, ...given }: Documents): Promise<Preview> {
   return diffRecords(context, await parse(context, 'documents', sources, { clusterId: context.clusterId }), given);
 }
@@ -107,7 +115,10 @@ export async function diffRecords(context: SecretsContext, records: Records, giv
   );
   const keysOf = (ids: Records['contents']): string[] => ids.map((id) => recordOfSecret(context, id).key);
   const generated = new Set(keysOf(contents)).difference(new Set(keysOf(records.contents)));
-  return { ...preview, changes: preview.changes.map((one) => (generated.has(one.key) ? { ...one, is_internal: true } : one)) };
+  return {
+    ...preview,
+    changes: preview.changes.map((one) => (generated.has(one.key) ? { ...one, is_internal: true } : one)),
+  };
 }
 
 /** The input of `putRecord`. The document may omit `kind` and `id`. */
@@ -121,15 +132,23 @@ export interface PutInput extends Documents {
 }
 
 /**
- * Writes the only document of the sources; the result has one entry. Without `force`, throws `unsupported` for a kind of a program.
+ * Writes the only document of the sources; the result has one entry. Without `force`, throws `unsupported` for a kind
+ * of a program.
  * @role deployer for stacks, changes
  */
-export async function putRecord(context: OpContext, { expect, force, id, sources, ...input }: PutInput): Promise<Written[]> {
+export async function putRecord(
+  context: OpContext,
+  { expect, force, id, sources, ...input }: PutInput,
+): Promise<Written[]> {
   const kind = writableKind(input.kind, force, 'write');
   if (expect !== undefined && !(Number.isSafeInteger(expect) && expect >= 0))
     throw new PhotonError('invalid_argument', `${JSON.stringify(expect)} is not a mod_revision`);
   const expected = { kind, ...(id !== undefined && { ids: parseWholeIds(kind, id) }) };
-  const manifests = await parse(context, 'manifests', sources, { clusterId: context.clusterId, expected, anyKind: true });
+  const manifests = await parse(context, 'manifests', sources, {
+    clusterId: context.clusterId,
+    expected,
+    anyKind: true,
+  });
   const [manifest] = manifests;
   if (!manifest || manifests.length > 1) {
     throw new PhotonError('invalid_argument', `put writes one record; found ${manifests.length}`, {

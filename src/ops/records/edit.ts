@@ -56,7 +56,8 @@ function parseTarget({ force, id, kind: name }: EditTarget): { kind: Kind; ids: 
 }
 
 /**
- * Reads a record, also an invalid one. Throws `not_found`, `unsupported`, and `store_denied` if the operator may not write it back.
+ * Reads a record, also an invalid one. Throws `not_found`, `unsupported`, and `store_denied` if the operator may not
+ * write it back.
  * @role viewer for stacks
  */
 export async function readForEdit(context: OpContext, target: EditTarget): Promise<Editable> {
@@ -77,8 +78,9 @@ export async function readForEdit(context: OpContext, target: EditTarget): Promi
 }
 
 /**
- * Writes the fields in which `source` differs from `base`, the record of `readForEdit`; without `base`, all of them. Throws
- * `invalid_record`, and `conflict` if the record was deleted, or changed in the same fields; `GrantNeeded`, and as `pinVersions`.
+ * Writes the fields in which `source` differs from `base`, the record of `readForEdit`; without `base`, all of them.
+ * Throws `invalid_record`, and `conflict` if the record was deleted, or changed in the same fields; `GrantNeeded`, and
+ * as `pinVersions`.
  * @role deployer for stacks, changes
  */
 export async function writeEdit(
@@ -87,7 +89,8 @@ export async function writeEdit(
 ): Promise<Edited> {
   const { base, source } = input;
   const { kind, ids } = parseTarget(input);
-  if (base !== undefined && !isObject(base)) throw new PhotonError('invalid_argument', 'the base of the edit is not a record');
+  if (base !== undefined && !isObject(base))
+    throw new PhotonError('invalid_argument', 'the base of the edit is not a record');
   const options = { clusterId: context.clusterId, expected: { kind, ids }, anyKind: true };
   const [manifest] = await parse(context, 'manifests', [source], options);
   if (!manifest) throw new PhotonError('invalid_record', 'contains no document', { where: source.file });
@@ -99,7 +102,8 @@ export async function writeEdit(
       ? dashboardWarningOf(base as ClusterMeta | undefined, edited as ClusterMeta)
       : service && (await scaledDatabaseNote(context, base as Service | undefined, service));
   const name = nameOf(kind, ids);
-  const whole = (record: AnyRecord): AnyRecord => completed(kind, record as unknown as Fields, context.clock.now()) as unknown as AnyRecord;
+  const whole = (record: AnyRecord): AnyRecord =>
+    completed(kind, record as unknown as Fields, context.clock.now()) as unknown as AnyRecord;
   let isMerged = false;
   const { before, changed, revision } = await updateRecord(
     context.store,
@@ -137,7 +141,10 @@ export async function writeEdit(
 
 type Fields = Record<string, unknown>;
 
-/** Applies the edited fields to the current record. Throws `conflict` if both versions changed a field to different values. */
+/**
+ * Applies the edited fields to the current record. Throws `conflict` if both versions changed a field to different
+ * values.
+ */
 export function mergeEdit(name: string, base: AnyRecord, edited: AnyRecord, current: AnyRecord): AnyRecord {
   const [was, mine, theirs] = [base, edited, current] as unknown as [Fields, Fields, Fields];
   const merged: Fields = { ...theirs };
@@ -150,9 +157,13 @@ export function mergeEdit(name: string, base: AnyRecord, edited: AnyRecord, curr
     else delete merged[field];
   }
   if (conflicts.length > 0) {
-    throw new PhotonError('conflict', `${name} was changed meanwhile in the same fields: ${conflicts.map(describeDifference).join('; ')}`, {
-      next: 'Edit it again',
-    });
+    throw new PhotonError(
+      'conflict',
+      `${name} was changed meanwhile in the same fields: ${conflicts.map(describeDifference).join('; ')}`,
+      {
+        next: 'Edit it again',
+      },
+    );
   }
   return merged as unknown as AnyRecord;
 }

@@ -8,7 +8,10 @@ import { isJobName, kindOf, parseIds } from '#ops/store/kinds.ts';
 import { checkExists, findRecords, type Found, listKind, printable } from '#ops/store/read.ts';
 import { keyAndRevisionOf, entryIn, entryKindOf, keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
-/** `kind`: a name or alias of a kind. Each of `ids` is a whole id, or its first parts; without any, all records are selected. */
+/**
+ * `kind`: a name or alias of a kind. Each of `ids` is a whole id, or its first parts; without any, all records are
+ * selected.
+ */
 export interface Selection {
   kind: string;
   ids?: readonly string[] | undefined;
@@ -44,7 +47,10 @@ export function listed(found: Found): ListedRecord {
   };
 }
 
-/** Returns the selected records, possibly none. Throws `invalid_argument` for an unknown kind or a malformed id. @role viewer for stacks */
+/**
+ * Returns the selected records, possibly none. Throws `invalid_argument` for an unknown kind or a malformed id.
+ * @role viewer for stacks
+ */
 export async function listRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<ListedRecord[]> {
   const kind = kindOf(name);
   const selected = ids.length === 0 ? [[]] : ids.map((id) => parseIds(kind, id));
@@ -65,8 +71,8 @@ export interface Listing {
 }
 
 /**
- * Returns records as `listRecords` does, for what a user typed: the last part of an id is enough. Throws `not_found` if an id matches no
- * record, and `invalid_argument` if the cluster does not exist.
+ * Returns records as `listRecords` does, for what a user typed: the last part of an id is enough. Throws `not_found` if
+ * an id matches no record, and `invalid_argument` if the cluster does not exist.
  * @role viewer for stacks
  */
 export async function getRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<Listing> {
@@ -86,13 +92,24 @@ export async function getRecords(context: OpContext, { kind: name, ids = [] }: S
 }
 
 /** Finds records as `findRecords` does, and those of a volume also by the name or the path that `volume list` shows. */
-export async function findNamed(context: OpContext, kind: Kind, text: string): Promise<{ found: Found[]; one: boolean }> {
+export async function findNamed(
+  context: OpContext,
+  kind: Kind,
+  text: string,
+): Promise<{ found: Found[]; one: boolean }> {
   try {
     return await findRecords(context, kind, parseIds(kind, text));
   } catch (thrown) {
-    if (kind !== 'volume' || !(thrown instanceof PhotonError) || !['not_found', 'invalid_argument'].includes(thrown.code)) throw thrown;
+    if (
+      kind !== 'volume' ||
+      !(thrown instanceof PhotonError) ||
+      !['not_found', 'invalid_argument'].includes(thrown.code)
+    )
+      throw thrown;
     const found = (await listKind(context, kind)).filter((one) => recordIn(one)?.sources.includes(text));
     if (found.length > 0) return { found, one: found.length === 1 };
-    throw new PhotonError(thrown.code, thrown.message, { next: `For a volume without a record: photoncloud-ctl volume show ${text}` });
+    throw new PhotonError(thrown.code, thrown.message, {
+      next: `For a volume without a record: photoncloud-ctl volume show ${text}`,
+    });
   }
 }

@@ -15,12 +15,21 @@ interface EventSource<E> {
   next(mirror: Mirror, changes: readonly Change[]): E[];
 }
 
-/** Follows the keys below the prefixes until the context's signal fires. Throws at once if the store is unreachable at the start. */
-export function followKeys<E>(context: OpContext, prefixes: string[], source: EventSource<E>): AsyncGenerator<E | StoreEvent, void> {
+/**
+ * Follows the keys below the prefixes until the context's signal fires. Throws at once if the store is unreachable at
+ * the start.
+ */
+export function followKeys<E>(
+  context: OpContext,
+  prefixes: string[],
+  source: EventSource<E>,
+): AsyncGenerator<E | StoreEvent, void> {
   return stream<E | StoreEvent, void>(context.signal, async (emit, signal) => {
     await context.store.get(keyOf(context.clusterId, 'cluster'));
     if (signal.aborted) return;
-    const ended = new Promise<false>((resolve) => signal.addEventListener('abort', () => resolve(false), { once: true }));
+    const ended = new Promise<false>((resolve) =>
+      signal.addEventListener('abort', () => resolve(false), { once: true }),
+    );
     await withMirror(context, prefixes, emit, async (mirror) => {
       if (!(await Promise.race([mirror.ready.then(() => true), ended]))) return;
       for (const event of source.first(mirror)) emit(event);
@@ -47,8 +56,9 @@ export interface RecordChange extends Partial<Omit<ListedRecord, 'kind'>> {
 const statusKinds: Partial<Record<Kind, Kind>> = { service: 'service-status', node: 'liveness' };
 
 /**
- * Yields the selected records as `present`, then each change. `withStatus`: a change of a service's status or a node's liveness counts as
- * a change of its record. Throws `invalid_argument` for an unknown kind, or malformed or overlapping ids.
+ * Yields the selected records as `present`, then each change. `withStatus`: a change of a service's status or a node's
+ * liveness counts as a change of its record. Throws `invalid_argument` for an unknown kind, or malformed or overlapping
+ * ids.
  * @role viewer for stacks
  */
 export async function* watchRecords(
@@ -60,7 +70,9 @@ export async function* watchRecords(
   const statusKind = withStatus ? statusKinds[kind] : undefined;
   const selected = ids.length === 0 ? [[]] : ids.map((id) => parseIds(kind, id));
   const below = (of: Kind): string[] => [
-    ...new Set(selected.map((some) => (some.length === idFields(of).length ? keyOf : prefixOf)(clusterId, of, ...some))),
+    ...new Set(
+      selected.map((some) => (some.length === idFields(of).length ? keyOf : prefixOf)(clusterId, of, ...some)),
+    ),
   ];
   const read = (mirror: Mirror, key: string): ListedRecord | undefined => {
     const kv = mirror.get(key);
@@ -81,8 +93,13 @@ export async function* watchRecords(
     return [{ type, ...record, kind: documentKind(kind), id: own.join('/'), key, ...(status && { status }) }];
   };
   yield* followKeys(context, [...below(kind), ...(statusKind ? below(statusKind) : [])], {
-    first: (mirror) => below(kind).flatMap((prefix) => [...mirror.entries(prefix)].flatMap(({ key }) => changeOf(mirror, key, 'present'))),
+    first: (mirror) =>
+      below(kind).flatMap((prefix) =>
+        [...mirror.entries(prefix)].flatMap(({ key }) => changeOf(mirror, key, 'present')),
+      ),
     next: (mirror, changes) =>
-      changes.flatMap(({ key, before, after }) => changeOf(mirror, key, after ? (before ? 'changed' : 'created') : 'deleted')),
+      changes.flatMap(({ key, before, after }) =>
+        changeOf(mirror, key, after ? (before ? 'changed' : 'created') : 'deleted'),
+      ),
   });
 }

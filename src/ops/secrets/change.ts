@@ -1,5 +1,6 @@
 // Stores values of secrets, and writes their versions into the services that use them.
-// Guarantees: checks all services and their grants before it stores a value. The same call again completes an interrupted one.
+// Guarantees: checks all services and their grants before it stores a value. The same call again completes an
+// interrupted one.
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import {
@@ -43,22 +44,32 @@ export async function planSecrets(
 ): Promise<SecretsPlan> {
   const reserved = contents.find(({ name }) => isOfDeployment(name));
   if (reserved)
-    throw new PhotonError('invalid_argument', 'only stack deploy writes secrets whose names start with "compose."; nothing was written', {
-      where: secretTitle(reserved),
-      next: 'Change the compose files and deploy them, or choose another name',
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      'only stack deploy writes secrets whose names start with "compose."; nothing was written',
+      {
+        where: secretTitle(reserved),
+        next: 'Change the compose files and deploy them, or choose another name',
+      },
+    );
   const versions = await secrets.versionsOf(contents);
   const values = await Promise.all(
-    contents.map(async (content, at) => ({ ...content, version: versions[at] ?? '', current: await currentVersion(context, content) })),
+    contents.map(async (content, at) => ({
+      ...content,
+      version: versions[at] ?? '',
+      current: await currentVersion(context, content),
+    })),
   );
   const supplied = values.map(({ name, scope, version }) => ({ scope, name, version }));
   const next = new Map(supplied.map((one) => [secretKey(one), one.version]));
-  const users = (await readEntries(context, 'service')).flatMap(({ key, modRevision: readAt, record: service }): Manifest[] => {
-    if (isOneOff(service) || manifests.some((one) => one.key === key)) return [];
-    if (!secretsOf(service).some((used) => next.has(secretKey(used)))) return [];
-    const updated = withVersions(service, (used) => next.get(secretKey(used)));
-    return [{ ...manifestOf(context, updated, nameOf('service', [service.name])), readAt, isStored: true }];
-  });
+  const users = (await readEntries(context, 'service')).flatMap(
+    ({ key, modRevision: readAt, record: service }): Manifest[] => {
+      if (isOneOff(service) || manifests.some((one) => one.key === key)) return [];
+      if (!secretsOf(service).some((used) => next.has(secretKey(used)))) return [];
+      const updated = withVersions(service, (used) => next.get(secretKey(used)));
+      return [{ ...manifestOf(context, updated, nameOf('service', [service.name])), readAt, isStored: true }];
+    },
+  );
   const [given, others] = [
     await planChanges(context, manifests, { supplied }),
     await planChanges(context, users, { supplied, whole: true }),
@@ -76,11 +87,19 @@ export function recordOfSecret({ clusterId }: OpContext, id: SecretId): Pick<Wri
 }
 
 /** Previews the changes as `previewChanges` does, with the secrets first. */
-export async function previewSecrets(context: OpContext, { changes, values }: SecretsPlan, consent: Consent): Promise<Preview> {
+export async function previewSecrets(
+  context: OpContext,
+  { changes, values }: SecretsPlan,
+  consent: Consent,
+): Promise<Preview> {
   const preview = await previewChanges(context, changes.filter(isDue), consent);
   const secrets = values.map(({ current, version, ...id }): PlannedChange => {
     const action = current === undefined ? 'create' : current === version ? 'unchanged' : 'update';
-    return { ...recordOfSecret(context, id), action, differences: differences(current ? { version: current } : {}, { version }) };
+    return {
+      ...recordOfSecret(context, id),
+      action,
+      differences: differences(current ? { version: current } : {}, { version }),
+    };
   });
   return { ...preview, changes: [...secrets, ...preview.changes] };
 }
@@ -96,10 +115,16 @@ export async function writeSecrets(
   const stored: Written[] = [];
   for (const value of values) {
     const { changed } = await secrets.put(value, isNew);
-    stored.push({ ...recordOfSecret(context, value), action: value.current === undefined ? 'created' : changed ? 'updated' : 'unchanged' });
+    stored.push({
+      ...recordOfSecret(context, value),
+      action: value.current === undefined ? 'created' : changed ? 'updated' : 'unchanged',
+    });
   }
   return [...stored, ...(await writeChanges(context, changes, consent, grants))];
 }
 
-/** Checks whether a change is to be written. A service that has the version already may lack its grant for another reason. */
+/**
+ * Checks whether a change is to be written. A service that has the version already may lack its grant for another
+ * reason.
+ */
 const isDue = ({ manifest, verdict }: Change): boolean => verdict !== 'unchanged' || !manifest.isStored;

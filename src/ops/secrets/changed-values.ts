@@ -9,8 +9,8 @@ import { type Difference, differences, isPasswordName, withoutUrlPasswords } fro
 const encryptedIn = (run: Run | undefined) => run?.secrets?.find(({ variables }) => variables);
 
 /**
- * Returns a function that compares the encrypted environment variables of two specs as if they were in `run.env`. It returns nothing if
- * one side can't be read, for any reason. `planned`: versions that are not stored yet.
+ * Returns a function that compares the encrypted environment variables of two specs as if they were in `run.env`. It
+ * returns nothing if one side can't be read, for any reason. `planned`: versions that are not stored yet.
  */
 export function changedValues(
   context: SecretsContext,
@@ -25,7 +25,9 @@ export function changedValues(
     if (name === undefined || listed.length === 0) return {};
     const key = `${name} ${version}`;
     if (!known.has(key)) {
-      const found = await withSecrets(context, (secrets) => secrets.read({ scope, name }, version)).catch(() => undefined);
+      const found = await withSecrets(context, (secrets) => secrets.read({ scope, name }, version)).catch(
+        () => undefined,
+      );
       known.set(key, found ? decodeVariables(found.value) : undefined);
     }
     const values = known.get(key);
@@ -33,7 +35,9 @@ export function changedValues(
   }
   return async (before: Run | undefined, after: Run | undefined): Promise<Difference[]> => {
     const [had = {}, has = {}] = [before, after].map((run) => encryptedIn(run)?.variables);
-    const names = Object.keys({ ...had, ...has }).filter((one) => ownField(had, one) !== ownField(has, one) && !isPasswordName(one));
+    const names = Object.keys({ ...had, ...has }).filter(
+      (one) => ownField(had, one) !== ownField(has, one) && !isPasswordName(one),
+    );
     const [from, to] = [await read(before, names), await read(after, names)];
     return from && to ? differences(from, to, '$.run.env') : [];
   };

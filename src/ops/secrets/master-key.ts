@@ -7,22 +7,32 @@ import { type KeyAnswer, type KeyRequest, rotationStep } from '#plan/secrets/mas
 import { parseShare } from '#plan/secrets/master-key-shares.ts';
 
 export interface KeysContext extends OpContext {
-  /** Asks the first controller that answers, or the one with these addresses. Throws `api_unreachable`, and `api_denied` below the role operator. */
+  /**
+   * Asks the first controller that answers, or the one with these addresses. Throws `api_unreachable`, and `api_denied`
+   * below the role operator.
+   */
   askAboutKey: (request: KeyRequest, apis?: readonly string[]) => Promise<KeyAnswer>;
 }
 
 const checkMs = 200;
 const patienceMs = 600_000;
 
-/** Returns the shares of a new key, which has no effect until `rotateKey` gets them. Throws as `rotateKey`. @role operator, secret */
-export async function splitNewKey(context: KeysContext, input: Pick<KeyRequest, 'is_lost'>): Promise<{ key_id: string; shares: string[] }> {
+/**
+ * Returns the shares of a new key, which has no effect until `rotateKey` gets them. Throws as `rotateKey`.
+ * @role operator, secret
+ */
+export async function splitNewKey(
+  context: KeysContext,
+  input: Pick<KeyRequest, 'is_lost'>,
+): Promise<{ key_id: string; shares: string[] }> {
   const { key_id: id = '', shares = [] } = await context.askAboutKey({ ...input, action: 'split' });
   return { key_id: id, shares };
 }
 
 /**
- * Replaces the master key: by the key of `shares`, which no controller saves, or else by a new one on disk. Yields each step, and returns when
- * no live controller has the previous key. With `is_stolen`, it then replaces the cluster's own keys.
+ * Replaces the master key: by the key of `shares`, which no controller saves, or else by a new one on disk. Yields each
+ * step, and returns when no live controller has the previous key. With `is_stolen`, it then replaces the cluster's own
+ * keys.
  * Throws `invalid_argument`, `conflict` if another rotation replaces this one, and `timeout`.
  * @role operator, changes, secret
  */
@@ -36,7 +46,9 @@ export async function* rotateKey(
   for (let last = ''; ; await clock.sleep(checkMs, signal)) {
     const { record } = await readValid(context, 'master-keys', []);
     if ((record.next ?? record.current) !== id)
-      throw new PhotonError('conflict', `another rotation has replaced the key ${id}`, { next: 'See: photoncloud-ctl audit list' });
+      throw new PhotonError('conflict', `another rotation has replaced the key ${id}`, {
+        next: 'See: photoncloud-ctl audit list',
+      });
     const step = rotationStep(record, id, await readRecords(context, 'controller'));
     if (step === undefined) {
       if (isStolen) await context.askAboutKey({ action: 'replace-own' });
@@ -52,7 +64,8 @@ export async function* rotateKey(
 }
 
 /**
- * Gives shares to all live controllers, which keep them until they have enough. Without shares, it only asks. Throws `invalid_argument`.
+ * Gives shares to all live controllers, which keep them until they have enough. Without shares, it only asks. Throws
+ * `invalid_argument`.
  * @role operator, changes, secret
  */
 export async function unsealKey(
@@ -61,13 +74,21 @@ export async function unsealKey(
 ): Promise<{ shares_needed: number; warnings: string[] }> {
   for (const share of shares) parseShare(share);
   // The record of a killed controller stays for a moment, beside that of its successor.
-  const apis = new Map((await readRecords(context, 'controller')).flatMap(({ api }) => (api.length > 0 ? [[api.join(), api]] : [])));
-  const answers = await Promise.allSettled([...apis.values()].map((api) => context.askAboutKey({ action: 'unseal', shares }, api)));
+  const apis = new Map(
+    (await readRecords(context, 'controller')).flatMap(({ api }) => (api.length > 0 ? [[api.join(), api]] : [])),
+  );
+  const answers = await Promise.allSettled(
+    [...apis.values()].map((api) => context.askAboutKey({ action: 'unseal', shares }, api)),
+  );
   const needed = answers.flatMap((one) => (one.status === 'fulfilled' ? (one.value.shares_needed ?? []) : []));
   const errors = answers.flatMap((one) => (one.status === 'rejected' ? asPhotonError(one.reason) : []));
   const refusal = errors.find(({ code }) => code !== 'api_unreachable');
   if (needed.length === 0)
-    throw refusal ?? errors[0] ?? new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'Start one first' });
+    throw (
+      refusal ??
+      errors[0] ??
+      new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'Start one first' })
+    );
   // One controller is enough: the others fetch the key from it.
   return {
     shares_needed: Math.min(...needed),

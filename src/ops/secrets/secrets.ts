@@ -35,7 +35,8 @@ export interface SetInput extends SecretName, Consent {
 export type Effect = 'restart' | 'paused' | 'signal' | 'file' | 'later';
 
 /**
- * Makes `value`, which is in base64, the current version, also in the services that use the secret. Returns the secret, then them.
+ * Makes `value`, which is in base64, the current version, also in the services that use the secret. Returns the secret,
+ * then them.
  * Throws `GrantNeeded`.
  * @role deployer for stacks, changes, secret
  */
@@ -49,7 +50,9 @@ export async function setSecret(context: SecretsContext, input: SetInput): Promi
     });
   return withSecrets(context, async (secrets) => {
     const plan = await planSecrets(context, secrets, [{ ...id, value: Buffer.from(input.value, 'base64') }]);
-    const effects = new Map(plan.changes.map(({ manifest, record }) => [manifest.key, effectOn(record as Service, id)]));
+    const effects = new Map(
+      plan.changes.map(({ manifest, record }) => [manifest.key, effectOn(record as Service, id)]),
+    );
     return (await writeSecrets(context, secrets, plan, input)).map((one) => {
       const effect = one.action === 'updated' ? effects.get(one.key) : undefined;
       return { ...one, ...(effect && { effect }) };
@@ -94,8 +97,14 @@ async function readUses(context: OpContext): Promise<(id: SecretId, version?: st
   };
 }
 
-/** Returns the secrets that services can use; with `stack`, only its own. Needs no controller. @role viewer for stacks */
-export async function listSecrets(context: OpContext, { stack: only }: Pick<SecretName, 'stack'>): Promise<ListedSecret[]> {
+/**
+ * Returns the secrets that services can use; with `stack`, only its own. Needs no controller.
+ * @role viewer for stacks
+ */
+export async function listSecrets(
+  context: OpContext,
+  { stack: only }: Pick<SecretName, 'stack'>,
+): Promise<ListedSecret[]> {
   await checkExists(context);
   const [found, servicesOf] = await Promise.all([readRecords(context, 'secret'), readUses(context)]);
   return found.flatMap((secret) => {
@@ -106,16 +115,28 @@ export async function listSecrets(context: OpContext, { stack: only }: Pick<Secr
   });
 }
 
-/** Returns the kept versions of a secret, the current one first. Needs no controller. Throws `not_found`. @role viewer for stacks */
+/**
+ * Returns the kept versions of a secret, the current one first. Needs no controller. Throws `not_found`.
+ * @role viewer for stacks
+ */
 export async function secretHistory(context: OpContext, input: SecretName): Promise<ListedVersion[]> {
   const id = parseSecretId(input);
   if (!(await hasSecret(context, id)))
-    throw new PhotonError('not_found', 'does not exist', { where: secretTitle(id), next: 'List the secrets: photoncloud-ctl secret list' });
-  const [{ record }, servicesOf] = await Promise.all([readValid(context, 'secret', [id.scope, id.name]), readUses(context)]);
+    throw new PhotonError('not_found', 'does not exist', {
+      where: secretTitle(id),
+      next: 'List the secrets: photoncloud-ctl secret list',
+    });
+  const [{ record }, servicesOf] = await Promise.all([
+    readValid(context, 'secret', [id.scope, id.name]),
+    readUses(context),
+  ]);
   return record.versions.map((one) => ({ ...one, services: servicesOf(id, one.version) }));
 }
 
-/** Returns a value of a secret in base64, by default the current one. The read is audited. @role deployer for stacks, secret */
+/**
+ * Returns a value of a secret in base64, by default the current one. The read is audited.
+ * @role deployer for stacks, secret
+ */
 export async function showSecret(
   context: SecretsContext,
   input: SecretName & { version?: string | undefined },
@@ -126,7 +147,8 @@ export async function showSecret(
 }
 
 /**
- * Deletes all versions of a secret, with a note for each service that loses a rollback. Throws `conflict` if the secret is in use.
+ * Deletes all versions of a secret, with a note for each service that loses a rollback. Throws `conflict` if the secret
+ * is in use.
  * @role deployer for stacks, changes
  */
 export async function deleteSecret(context: SecretsContext, input: SecretName): Promise<Written[]> {
@@ -134,7 +156,9 @@ export async function deleteSecret(context: SecretsContext, input: SecretName): 
   const revisions = (await findUsers(context, id.scope, [id.name])).filter(({ kind }) => kind === 'revision');
   await withSecrets(context, (secrets) => secrets.delete(id));
   const notes = [
-    ...new Set(revisions.map(({ service }) => `service/${service} can no longer be rolled back to the revisions that use it`)),
+    ...new Set(
+      revisions.map(({ service }) => `service/${service} can no longer be rolled back to the revisions that use it`),
+    ),
   ];
   return [{ ...recordOfSecret(context, id), action: 'deleted', ...(notes.length > 0 && { notes }) }];
 }

@@ -18,10 +18,19 @@ async function clusterOf(nodes: Record<string, Partial<Node>>) {
   const agents = new MemoryAgents(Object.fromEntries(Object.keys(nodes).map((id) => [id, {}])));
   const findImage = () => Promise.reject(new Error('the caller has no images'));
   const context = { directories: noDirectories, ...opContext(), openAgents: agents.openAgents, findImage };
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'prod',
+    created_at: '2026-12-01T00:00:00Z',
+  });
   const report = async (): Promise<void> => {
     for (const [id, fields] of Object.entries(nodes))
-      await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', images: agents.nodes[id]?.images ?? [], ...fields });
+      await putAs(context, keyOf('demo', 'node', id), {
+        node_id: id,
+        ip: '10.0.0.1',
+        images: agents.nodes[id]?.images ?? [],
+        ...fields,
+      });
   };
   await report();
   for (const id of Object.keys(nodes)) await putAlive(context, id);
@@ -29,11 +38,20 @@ async function clusterOf(nodes: Record<string, Partial<Node>>) {
     const text = `services: { web: { image: app, expose: [80], ${keys} } }\nsecrets: { key: { environment: KEY } }`;
     const read = (path: string) => (path === '/repository/compose.yaml' ? { kind: 'file' as const, text } : undefined);
     const request = { names: ['compose.yaml'], directory: '/repository', env_files: [], profiles: [] };
-    const project = { commit, ...packBundle(request, { home: '/', variables: new Map(Object.entries(variables)), read }, 'shop') };
-    return settle(context, buildProject(context, { stack: 'shop', remote: { url: 'https://git.example/a' }, project, variables }));
+    const project = {
+      commit,
+      ...packBundle(request, { home: '/', variables: new Map(Object.entries(variables)), read }, 'shop'),
+    };
+    return settle(
+      context,
+      buildProject(context, { stack: 'shop', remote: { url: 'https://git.example/a' }, project, variables }),
+    );
   };
   const deploy = (bundle: Awaited<ReturnType<typeof build>>) =>
-    settle(context, collect(deployBundle(context, { stack: 'shop', bundle, origin: { type: 'commit', commit } }, { type: 'commit' })));
+    settle(
+      context,
+      collect(deployBundle(context, { stack: 'shop', bundle, origin: { type: 'commit', commit } }, { type: 'commit' })),
+    );
   return { agents, build, context, deploy, report };
 }
 
@@ -92,7 +110,13 @@ test('if a builder lacks buildx, the next one builds and has the log, but a fail
 test('the log without a commit is that of the latest attempt, whichever builder has an older one', async (t) => {
   const { agents, context } = await clusterOf({ builder });
   agents.nodes['builder'] = { buildLog: ['step'] };
-  const attempt = { commit: 'b'.repeat(40), request: 'r', state: 'deployed', since: '2026-12-01T00:00:00Z', has_build_log: true };
+  const attempt = {
+    commit: 'b'.repeat(40),
+    request: 'r',
+    state: 'deployed',
+    since: '2026-12-01T00:00:00Z',
+    has_build_log: true,
+  };
   await putAs(context, keyOf('demo', 'stack-status', 'shop'), { stack: 'shop', attempt });
   const asked = t.mock.method(agents, 'builds');
   await collect(buildLog(context, { stack: 'shop' }));
@@ -103,8 +127,14 @@ test('a builder gets only the variables that its builds use, and no build that i
   const { agents, build } = await clusterOf({ builder });
   const asked = t.mock.method(agents, 'builds');
   await assert.rejects(build('build: { context: ., network: host }'), { code: 'invalid_argument' });
-  await build('build: { context: ., args: [TOKEN], secrets: [key] }', { TOKEN: 'token', KEY: 'key-value', PASSWORD: 'password' });
-  const variables = asked.mock.calls.map(({ arguments: [, , question] }) => question.type === 'build' && question.variables);
+  await build('build: { context: ., args: [TOKEN], secrets: [key] }', {
+    TOKEN: 'token',
+    KEY: 'key-value',
+    PASSWORD: 'password',
+  });
+  const variables = asked.mock.calls.map(
+    ({ arguments: [, , question] }) => question.type === 'build' && question.variables,
+  );
   assert.deepEqual(variables, [{ TOKEN: 'token', KEY: 'key-value' }]);
 });
 

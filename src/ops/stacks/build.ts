@@ -37,27 +37,38 @@ const followMs = 24 * patienceMs;
 const forgetMs = 20_000;
 
 /**
- * Builds the images of a project, and returns its bundle with them; `deployStack` copies them to other nodes. A second call joins the
- * build, or gets its result. Throws `process_failed`, `invalid_argument` or `too_large` if the commit can't be built; after any other
- * error, a retry may succeed.
+ * Builds the images of a project, and returns its bundle with them; `deployStack` copies them to other nodes. A second
+ * call joins the build, or gets its result. Throws `process_failed`, `invalid_argument` or `too_large` if the commit
+ * can't be built; after any other error, a retry may succeed.
  */
-export async function buildProject(context: AgentsContext, { project, remote, stack, variables }: BuildInput): Promise<ComposeBundle> {
+export async function buildProject(
+  context: AgentsContext,
+  { project, remote, stack, variables }: BuildInput,
+): Promise<ComposeBundle> {
   const { builds, bundle, commit } = project;
   if (builds.length === 0) return bundle;
   const checked = builds.map(checkBuild);
   const isUsed = ([name, value]: [string, string]): boolean =>
     !isServiceVariable(name) &&
-    checked.some(({ args, secrets }) => secrets.some((one) => one.name === name) || args.some(([, one]) => one.includes(value)));
+    checked.some(
+      ({ args, secrets }) => secrets.some((one) => one.name === name) || args.some(([, one]) => one.includes(value)),
+    );
   const used = Object.fromEntries(Object.entries(variables).filter(isUsed));
   const builders = await findBuilders(context, stack);
   const answer = await builders.answer({
-    ask: (agents, node, signal) => agents.builds(node, stack, { type: 'build', remote, commit, builds, variables: used }, signal),
+    ask: (agents, node, signal) =>
+      agents.builds(node, stack, { type: 'build', remote, commit, builds, variables: used }, signal),
     limitMs: patienceMs,
   });
   const images = builds.map(({ image }) => {
     const found = ownField(answer, image);
     const { id, volumes } = isObject(found) ? found : {};
-    if (typeof id === 'string' && isImageId(id) && Array.isArray(volumes) && volumes.every((one) => typeof one === 'string'))
+    if (
+      typeof id === 'string' &&
+      isImageId(id) &&
+      Array.isArray(volumes) &&
+      volumes.every((one) => typeof one === 'string')
+    )
       return { image, id, volumes };
     return builders.refuse();
   });
@@ -69,13 +80,17 @@ export async function buildProject(context: AgentsContext, { project, remote, st
   return {
     ...bundle,
     built: Object.fromEntries(images.map(({ id, image }) => [image, id])),
-    image_volumes: { ...bundle.image_volumes, ...Object.fromEntries(images.map(({ image, volumes }) => [image, volumes])) },
+    image_volumes: {
+      ...bundle.image_volumes,
+      ...Object.fromEntries(images.map(({ image, volumes }) => [image, volumes])),
+    },
   };
 }
 
 /**
- * Yields the log of the latest build of a stack, or of the commit that begins with these digits. With `follow`, it ends with that build.
- * With `running`, a build that has ended does not count. Throws `not_found` if no builder has such a build.
+ * Yields the log of the latest build of a stack, or of the commit that begins with these digits. With `follow`, it ends
+ * with that build. With `running`, a build that has ended does not count. Throws `not_found` if no builder has such a
+ * build.
  * @role deployer for stacks
  */
 export async function* buildLog(
@@ -107,7 +122,9 @@ export async function* buildLog(
 
 /** Lets all builders delete the cache and the logs of a stack, and warns of each that does not respond. */
 export async function* forgetBuilds(context: AgentsContext, stack: string): AsyncGenerator<WarningEvent> {
-  const builders = (await readRecords(context, 'node')).flatMap(({ node_id: id, roles }) => (roles?.includes(builderRole) ? id : []));
+  const builders = (await readRecords(context, 'node')).flatMap(({ node_id: id, roles }) =>
+    roles?.includes(builderRole) ? id : [],
+  );
   if (builders.length === 0) return;
   const { errors } = await withAgents(context, (agents) =>
     askEachNode(context, builders, { limitMs: forgetMs }, async (node, signal) => {
@@ -115,5 +132,8 @@ export async function* forgetBuilds(context: AgentsContext, stack: string): Asyn
     }),
   );
   for (const [node, error] of errors)
-    yield { type: 'warning', message: `${node} may keep the build cache and the build logs of ${stack}: ${error.message}` };
+    yield {
+      type: 'warning',
+      message: `${node} may keep the build cache and the build logs of ${stack}: ${error.message}`,
+    };
 }

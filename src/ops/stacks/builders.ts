@@ -1,5 +1,6 @@
 // Asks the builders of a stack, or those of catalogs.
-// Guarantees: a stack has the same builder while that node runs and is able, so its caches are used. Each answer is limited in time.
+// Guarantees: a stack has the same builder while that node runs and is able, so its caches are used. Each answer is
+// limited in time.
 import { mostContent } from '#api/git-protocol.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { editCommand } from '#model/core/commands.ts';
@@ -21,10 +22,14 @@ export interface Question {
 /** An agent fills its messages. Each costs memory, however short it is. */
 const mostMessages = 64;
 
-/** Finds the running builders. Throws `unsupported` if the cluster has none, and `api_unreachable` if none is running. */
+/**
+ * Finds the running builders. Throws `unsupported` if the cluster has none, and `api_unreachable` if none is running.
+ */
 export async function findBuilders(context: AgentsContext, stack = ''): Promise<Builders> {
   const [nodes, sessions] = await Promise.all([readRecords(context, 'node'), readEntries(context, 'liveness')]);
-  const builders = nodes.filter(({ policy, roles }) => roles?.includes(builderRole) && policy?.git !== false).map((one) => one.node_id);
+  const builders = nodes
+    .filter(({ policy, roles }) => roles?.includes(builderRole) && policy?.git !== false)
+    .map((one) => one.node_id);
   if (builders.length === 0)
     throw new PhotonError('unsupported', `no node has the role ${builderRole} and a policy that allows git`, {
       next: `An operator adds ${builderRole} to the roles of a node: ${editCommand('node', nodes[0]?.node_id ?? 'NODE')}`,
@@ -48,8 +53,14 @@ export class Builders {
     this.#nodes = nodes;
   }
 
-  /** Yields the answer of the first builder that is able. If none is, it throws the error of the first one. Throws `too_large`. */
-  async *stream({ ask, limitMs, passesOn = isFaultOfBuilder }: Question, mostBytes = Infinity): AsyncGenerator<Uint8Array> {
+  /**
+   * Yields the answer of the first builder that is able. If none is, it throws the error of the first one. Throws
+   * `too_large`.
+   */
+  async *stream(
+    { ask, limitMs, passesOn = isFaultOfBuilder }: Question,
+    mostBytes = Infinity,
+  ): AsyncGenerator<Uint8Array> {
     const { clock, openAgents, signal } = this.#context;
     const [agents, late] = [await openAgents(), new AbortController()];
     const timer = clock.after(limitMs, () => late.abort());
@@ -59,7 +70,8 @@ export class Builders {
         this.node = node;
         try {
           for await (const chunk of ask(agents, node, AbortSignal.any([signal, late.signal]))) {
-            if ((bytes += chunk.length) > mostBytes) throw new PhotonError('too_large', `the files have more than ${bytesText(mostBytes)}`);
+            if ((bytes += chunk.length) > mostBytes)
+              throw new PhotonError('too_large', `the files have more than ${bytesText(mostBytes)}`);
             yield chunk;
           }
           return;
@@ -78,7 +90,8 @@ export class Builders {
   /** Returns an answer of JSON. Throws as `stream`. */
   async answer(question: Question): Promise<Record<string, unknown>> {
     const chunks: Uint8Array[] = [];
-    for await (const chunk of this.stream(question, 2 * mostContent)) if (chunks.push(chunk) > mostMessages) this.refuse();
+    for await (const chunk of this.stream(question, 2 * mostContent))
+      if (chunks.push(chunk) > mostMessages) this.refuse();
     return parseJsonObject(Buffer.concat(chunks).toString()) ?? this.refuse();
   }
 

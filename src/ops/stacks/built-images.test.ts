@@ -18,17 +18,26 @@ const key = keyOf('demo', 'service', 'shop-web');
 /** The agent of a node named `silent` does not respond. */
 async function clusterOf(nodes: Record<string, Partial<Node>>) {
   const context = opContext();
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'prod',
+    created_at: '2026-12-01T00:00:00Z',
+  });
   for (const [id, fields] of Object.entries(nodes)) {
     await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', ...fields });
     await putAlive(context, id);
   }
-  const agents = new MemoryAgents(Object.fromEntries(Object.keys(nodes).flatMap((id) => (id === 'silent' ? [] : [[id, {}]]))));
+  const agents = new MemoryAgents(
+    Object.fromEntries(Object.keys(nodes).flatMap((id) => (id === 'silent' ? [] : [[id, {}]]))),
+  );
   const findImage = async (name: string) => ({ ...(await imagesOf({ app: own })(name)), arch: 'amd64' });
   const sending = { directories: noDirectories, ...context, openAgents: agents.openAgents, findImage };
   const deploy = async (keys: string, built: Record<string, string> = {}) => {
     const files = {
-      '/shop/compose.yaml': { kind: 'file' as const, text: `services: { web: { build: ., image: app, expose: [80], ${keys} } }` },
+      '/shop/compose.yaml': {
+        kind: 'file' as const,
+        text: `services: { web: { build: ., image: app, expose: [80], ${keys} } }`,
+      },
     };
     const bundle = {
       names: ['compose.yaml'],
@@ -39,7 +48,8 @@ async function clusterOf(nodes: Record<string, Partial<Node>>) {
       files,
       built,
     };
-    const run = (confirmed: string[]) => settle(context, collect(deployStack(sending, { stack: 'shop', bundle, confirmed })));
+    const run = (confirmed: string[]) =>
+      settle(context, collect(deployStack(sending, { stack: 'shop', bundle, confirmed })));
     return run([]).catch((thrown: unknown) =>
       thrown instanceof GrantNeeded ? run(thrown.requests.map(({ id }) => id)) : Promise.reject(thrown),
     );
@@ -76,9 +86,16 @@ test('a deployment without a build says so, and is refused if it would only paus
   const { context, deploy } = await clusterOf({ node: {} });
   await deploy('', { app: own });
   const { events } = await deploy('');
-  assert.ok(events.some((event) => event.type === 'warning' && /^app stays as it was last built.*add --build/.test(event.message)));
+  assert.ok(
+    events.some(
+      (event) => event.type === 'warning' && /^app stays as it was last built.*add --build/.test(event.message),
+    ),
+  );
   const git = { url: 'https://git.example.org/shop.git', ref: 'main', request: 'a'.repeat(16) };
-  await putAs(context, keyOf('demo', 'stack', 'shop'), { ...(await readStackRecord(context, 'shop')), source: { git } });
+  await putAs(context, keyOf('demo', 'stack', 'shop'), {
+    ...(await readStackRecord(context, 'shop')),
+    source: { git },
+  });
   await assert.rejects(deploy('x-note: edited'), /without --build, these files change nothing/);
   assert.deepEqual((await readStackRecord(context, 'shop'))?.source, { git });
   await deploy('environment: [A=1]');
@@ -88,12 +105,22 @@ test('a deployment without a build says so, and is refused if it would only paus
 test('if no node gets the image, or not the node of an instance, nothing is written', async () => {
   for (const [nodes, problem] of [
     [{ silent: {} }, /silent did not get the image of shop-web/],
-    [{ strict: { policy: { signed_by: ['/key'] } } }, /no node of the architecture amd64 may run shop-web with a pushed image/],
+    [
+      { strict: { policy: { signed_by: ['/key'] } } },
+      /no node of the architecture amd64 may run shop-web with a pushed image/,
+    ],
     [{ foreign: { arch: 'arm64' } }, /no node of the architecture amd64 may run shop-web/],
     [{ silent: {}, other: {} }, /silent did not get the image of shop-web/],
   ] satisfies [Record<string, Partial<Node>>, RegExp][]) {
     const { context, deploy, stored } = await clusterOf(nodes);
-    const instance = { instance_id: 'web-0', service: 'shop-web', node_id: 'silent', ip: '10.0.0.1', port: 1, state: 'ready' };
+    const instance = {
+      instance_id: 'web-0',
+      service: 'shop-web',
+      node_id: 'silent',
+      ip: '10.0.0.1',
+      port: 1,
+      state: 'ready',
+    };
     if ('other' in nodes) await putAs(context, keyOf('demo', 'instance', 'shop-web', 'web-0'), instance);
     await assert.rejects(deploy('', { app: own }), problem);
     assert.equal(await stored(), null);
@@ -116,7 +143,15 @@ test('each service with the name of a built image runs its id, with its volumes;
   const text = 'services: { web: { build: ., image: app }, worker: { image: "app:latest" }, db: { image: db } }';
   const files = { '/shop/compose.yaml': { kind: 'file' as const, text } };
   const images = { image_volumes: { app: ['/data'] }, built: { app: own, db: planted } };
-  const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files, ...images };
+  const bundle = {
+    names: ['compose.yaml'],
+    directory: '/shop',
+    env_files: [],
+    profiles: [],
+    variables: {},
+    files,
+    ...images,
+  };
   const { events, result } = await collect(convertBundle({}, { bundle, stack: 'shop' }));
   assert.partialDeepStrictEqual(result, [
     { run: { image: own, image_volumes: 'shop_web' } },
@@ -130,5 +165,8 @@ test('the deletion of a stack says that its next deployment needs --build', asyn
   const { context, deploy } = await clusterOf({ n1: {} });
   await deploy('', { app: own });
   const { events } = await collect(deleteStack(context, { stack: 'shop', confirm: true }));
-  assert.deepEqual(events.at(-1), { type: 'note', message: 'To deploy the stack again, add --build if its files build app' });
+  assert.deepEqual(events.at(-1), {
+    type: 'note',
+    message: 'To deploy the stack again, add --build if its files build app',
+  });
 });

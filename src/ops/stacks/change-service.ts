@@ -1,5 +1,5 @@
-// Changes the environment variables, domains and databases of one service where the change lasts: in the record of its stack, which each
-// deployment adds to the compose files, or else in its own record.
+// Changes the environment variables, domains and databases of one service where the change lasts: in the record of its
+// stack, which each deployment adds to the compose files, or else in its own record.
 // Guarantees: no message has the value of an environment variable.
 import type { Deployment, Service, ServiceOverrides, Stack } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
@@ -41,8 +41,9 @@ type ChangeContext = AgentsContext & SecretsContext;
 type Changing = AsyncGenerator<ChangeEvent, Written[]>;
 
 /**
- * Sets or removes environment variables, domains and databases of a service. For a service of compose files, the change is a deployment
- * that later ones keep, and only what was added in this way can be removed. Throws `not_found`, `invalid_argument`, and as `deployStack`.
+ * Sets or removes environment variables, domains and databases of a service. For a service of compose files, the change
+ * is a deployment that later ones keep, and only what was added in this way can be removed. Throws `not_found`,
+ * `invalid_argument`, and as `deployStack`.
  * @role deployer for stacks, changes, secret
  */
 export async function* changeService(context: ChangeContext, input: ChangeInput): Changing {
@@ -60,15 +61,23 @@ export async function* changeService(context: ChangeContext, input: ChangeInput)
   const hosts = Object.keys(domains).filter((host) => domains[host]);
   const open = openHostWarnings(service, hosts).map((message) => ({ type: 'warning', message }) as const);
   if (Object.values(variables).some((value) => value !== null))
-    yield { type: 'warning', message: `Every viewer can read the environment variables of ${name}. For a password, use a secret` };
+    yield {
+      type: 'warning',
+      message: `Every viewer can read the environment variables of ${name}. For a password, use a secret`,
+    };
   const record = changedRecord(service, changes);
   checkChange('service', [name], record);
-  const records = { contents: [], manifests: [{ ...manifestOf(context, record, 'the change'), readAt: modRevision, isStored: true }] };
+  const records = {
+    contents: [],
+    manifests: [{ ...manifestOf(context, record, 'the change'), readAt: modRevision, isStored: true }],
+  };
   if (hosts.length > 0) await refuseTakenRoutes(context, await planChanges(context, records.manifests));
   const { dryRun, showValues: _plain, ...consent } = options;
   const preview = { ...(await diffRecords(context, records, consent)), warnings: [] };
   const chosen = chosenJobs(record, changes);
-  const planted = preview.changes.find(({ action, id, kind }) => kind === 'service' && action === 'create' && !chosen.includes(id));
+  const planted = preview.changes.find(
+    ({ action, id, kind }) => kind === 'service' && action === 'create' && !chosen.includes(id),
+  );
   if (planted && service.stack !== undefined)
     throw refusal(
       service,
@@ -92,9 +101,17 @@ async function findLeftOverrides(context: ChangeContext, service: string): Promi
 }
 
 /** Removes domains and databases that the record of a stack keeps for a deleted service. */
-async function* removeLeft(context: ChangeContext, read: Stack, name: string, changes: AllChanges, { dryRun }: DryRun): Changing {
+async function* removeLeft(
+  context: ChangeContext,
+  read: Stack,
+  name: string,
+  changes: AllChanges,
+  { dryRun }: DryRun,
+): Changing {
   const before = read.overrides?.[name] ?? {};
-  const isAdded = Object.values({ ...changes.variables, ...changes.domains, ...changes.databases }).some((one) => one !== null);
+  const isAdded = Object.values({ ...changes.variables, ...changes.domains, ...changes.databases }).some(
+    (one) => one !== null,
+  );
   if (isAdded || firstMissing(before, [], changes) !== undefined)
     throw refusal({ name }, 'it does not exist, so only the domains and databases that it had can be removed');
   const overrides = overridesWith(read.overrides, name, changedLists(undefined, before, changes) as ServiceOverrides);
@@ -111,12 +128,21 @@ async function* removeLeft(context: ChangeContext, read: Stack, name: string, ch
 }
 
 /**
- * Checks whether a deployment would replace the record of a service; manifests can add others to a stack. Throws `invalid_argument` for one
- * whose profile is not enabled.
+ * Checks whether a deployment would replace the record of a service; manifests can add others to a stack. Throws
+ * `invalid_argument` for one whose profile is not enabled.
  */
-async function isInFiles(context: ChangeContext, stack: string, { bundle, variables }: Content, service: Service): Promise<boolean> {
+async function isInFiles(
+  context: ChangeContext,
+  stack: string,
+  { bundle, variables }: Content,
+  service: Service,
+): Promise<boolean> {
   const built = new Set(Object.keys(bundle.built ?? {}));
-  const { findings, inactive, project } = await parse(context, 'compose', bundle, { stack, built, clusterVariables: variables });
+  const { findings, inactive, project } = await parse(context, 'compose', bundle, {
+    stack,
+    built,
+    clusterVariables: variables,
+  });
   if (inactive.includes(service.name))
     throw refusal(service, 'its profile was not enabled in the last deployment', 'Deploy it with --profile first');
   return project.services.has(service.name) || findings.some(({ effect }) => effect === 'refused');
@@ -132,7 +158,8 @@ async function* changeInStack(
   const [{ name }, { overrides: all = {}, stack }] = [service, record];
   const before = overridesOf(all, name);
   const prefix = serviceVariable(name, '');
-  const names = record.variables?.names.flatMap((one) => (one.startsWith(prefix) ? one.slice(prefix.length) : [])) ?? [];
+  const names =
+    record.variables?.names.flatMap((one) => (one.startsWith(prefix) ? one.slice(prefix.length) : [])) ?? [];
   const missing = firstMissing(before, names, changes);
   if (missing !== undefined) throw refusal(service, `${missing} was not added in the cluster`, whereToChange(record));
   const own = changedLists(service, before, changes) as ServiceOverrides;
@@ -161,5 +188,7 @@ function whereToChange({ source, stack }: Stack): string {
   if (source?.git)
     return `Change it in the repository, or with: photoncloud-ctl stack deploy ${stack} --from ${source.git.url} --host HOST`;
   const edit = `Change it in the compose files: photoncloud-ctl stack edit ${stack}`;
-  return source?.template ? `${edit}. To change the host name of the app: photoncloud-ctl app update ${stack} --host HOST` : edit;
+  return source?.template
+    ? `${edit}. To change the host name of the app: photoncloud-ctl app update ${stack} --host HOST`
+    : edit;
 }

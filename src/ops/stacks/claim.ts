@@ -1,6 +1,7 @@
 // Records a deployment in the history of its stack, around the writes of its services.
-// Guarantees: a deployment writes only if no other one has begun since it read the record, and none begins while it writes. One that
-// changes nothing takes no place in the history. Content that can't be kept stops only a deployment that has its only copy.
+// Guarantees: a deployment writes only if no other one has begun since it read the record, and none begins while it
+// writes. One that changes nothing takes no place in the history. Content that can't be kept stops only a deployment
+// that has its only copy.
 import { revisionOf } from '#model/apps/revision.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Deployment, DeploymentOrigin, Service, Stack } from '#model/core/generated.ts';
@@ -36,14 +37,21 @@ export interface Claim {
   deleted?: readonly Service[];
   dropped?: readonly Service[];
   /** Absent if the files stay as they are. `backup`: the settings at their top. */
-  files?: { content: Content; variables: PlannedVariables; source: Stack['source']; backup: Stack['backup'] } & Pick<Stack, 'overrides'>;
+  files?: { content: Content; variables: PlannedVariables; source: Stack['source']; backup: Stack['backup'] } & Pick<
+    Stack,
+    'overrides'
+  >;
 }
 
 /** Checks whether a change is that of a service or a job. */
 export const isService = ({ manifest }: Change): boolean => manifest.kind === 'service';
 
 /** Throws `conflict` if a deployment writes now, or if the latest one does not have the number `basedOn`. */
-export function refuseOthers({ clock }: OpContext, { deployments: [latest] = [], stack }: Stack, basedOn: number | undefined): void {
+export function refuseOthers(
+  { clock }: OpContext,
+  { deployments: [latest] = [], stack }: Stack,
+  basedOn: number | undefined,
+): void {
   const conflict = (problem: string, next: string): PhotonError =>
     new PhotonError('conflict', `${problem}; no service was changed`, { where: `stack ${stack}`, next });
   if (basedOn !== undefined && basedOn !== (latest?.number ?? 0))
@@ -68,7 +76,10 @@ export function refuseChanged(context: OpContext, record: Stack, read: Stack): v
   });
 }
 
-/** Claims the next number, runs `write`, and records its outcome. Throws as `refuseChanged` and `Secrets.put`, before `write`. */
+/**
+ * Claims the next number, runs `write`, and records its outcome. Throws as `refuseChanged` and `Secrets.put`, before
+ * `write`.
+ */
 export async function* asDeployment(
   context: SecretsContext,
   claim: Claim,
@@ -80,7 +91,9 @@ export async function* asDeployment(
   const isFollower = context.operator === followerOf(read.stack);
   // The controller repeats its rollback until the history has it.
   const deployment =
-    hasChanges(claim, version) || (isFollower && claim.origin.type === 'rollback') ? await describe(context, claim, version) : undefined;
+    hasChanges(claim, version) || (isFollower && claim.origin.type === 'rollback')
+      ? await describe(context, claim, version)
+      : undefined;
   const previous = deployment && (await withOutcome(context, read));
   const services = claim.changes.filter(isService) as { base?: Service; record: Service }[];
   const claimed = await changeStackRecord(context, read.stack, (record) => {
@@ -94,12 +107,19 @@ export async function* asDeployment(
     const { overrides = {} } = files ?? record;
     const next = { ...record, variables, revisions, source: unlessEmpty(source), overrides: unlessEmpty(overrides) };
     if (!deployment || !previous) return next;
-    return { ...next, ...(files && { backup: backupAfter(record, files.backup) }), deployments: keptOf([deployment, ...previous]) };
+    return {
+      ...next,
+      ...(files && { backup: backupAfter(record, files.backup) }),
+      deployments: keptOf([deployment, ...previous]),
+    };
   });
   let state: Deployment['state'] = 'incomplete';
   try {
     if (deployment && claimed.source?.git?.paused)
-      yield { type: 'warning', message: `New commits are not deployed until you run: photoncloud-ctl stack resume ${read.stack}` };
+      yield {
+        type: 'warning',
+        message: `New commits are not deployed until you run: photoncloud-ctl stack resume ${read.stack}`,
+      };
     const written = yield* write();
     if (isComplete(written)) state = 'written';
     return written;
@@ -117,10 +137,14 @@ export async function* asDeployment(
   }
 }
 
-const unlessEmpty = <T extends object>(fields: T): T | undefined => (Object.keys(fields).length > 0 ? fields : undefined);
+const unlessEmpty = <T extends object>(fields: T): T | undefined =>
+  Object.keys(fields).length > 0 ? fields : undefined;
 
 /** Checks whether a deployment needs a place in the history. `version`: of its content, if that was kept. */
-function hasChanges({ changes, deleted = [], dropped = [], files, origin, read }: Claim, version: string | undefined): boolean {
+function hasChanges(
+  { changes, deleted = [], dropped = [], files, origin, read }: Claim,
+  version: string | undefined,
+): boolean {
   const [latest] = read.deployments ?? [];
   if (deleted.length > 0 || changes.some(({ verdict }) => verdict !== 'unchanged')) return true;
   if (!files) return false;
@@ -134,7 +158,11 @@ function hasChanges({ changes, deleted = [], dropped = [], files, origin, read }
 }
 
 /** Stores the content, and returns its version; undefined after a warning that it was not kept. */
-async function* putContent(context: SecretsContext, claim: Claim, content: Content): AsyncGenerator<StackEvent, string | undefined> {
+async function* putContent(
+  context: SecretsContext,
+  claim: Claim,
+  content: Content,
+): AsyncGenerator<StackEvent, string | undefined> {
   const { stack } = claim.read;
   try {
     const value = encodeContent(content);
@@ -168,7 +196,10 @@ async function describe(context: OpContext, claim: Claim, version?: string): Pro
     if (pin !== undefined) images.push([service.name, pin]);
   }
   const specs = changedSpecs(
-    changed.map(({ base, isValid, record }) => ({ base: isValid ? (base as Service) : undefined, record: record as Service })),
+    changed.map(({ base, isValid, record }) => ({
+      base: isValid ? (base as Service) : undefined,
+      record: record as Service,
+    })),
   );
   const built = files ? Object.values(files.content.bundle.built ?? {}) : (latest?.built_images ?? []);
   return {
@@ -190,7 +221,8 @@ async function describe(context: OpContext, claim: Claim, version?: string): Pro
 /** Returns the deployments, with the state that the latest one has by now. */
 export async function withOutcome(context: OpContext, { deployments = [] }: Stack): Promise<Deployment[]> {
   const [latest, ...older] = deployments;
-  if (latest?.state === 'writing' && !isWriting(latest, context.clock.now())) return [{ ...latest, state: 'incomplete' }, ...older];
+  if (latest?.state === 'writing' && !isWriting(latest, context.clock.now()))
+    return [{ ...latest, state: 'incomplete' }, ...older];
   if (latest?.state !== 'written') return deployments;
   const { services: names = [] } = deployments.find(({ services }) => services) ?? {};
   const changed = (await listKind(context, 'service')).filter((found) => {
@@ -199,7 +231,10 @@ export async function withOutcome(context: OpContext, { deployments = [] }: Stac
     return service && awaitedOf(service) !== 'schedule' && names.includes(service.name);
   });
   if (changed.length === 0) return deployments;
-  const [statuses, instances] = await Promise.all([listKind(context, 'service-status'), readRecords(context, 'instance')]);
+  const [statuses, instances] = await Promise.all([
+    listKind(context, 'service-status'),
+    readRecords(context, 'instance'),
+  ]);
   const isCrashing = (name: string): boolean =>
     recordsIn(statuses.filter((one) => keyIdsOf(one)[0] === name)).some((status) =>
       isRolloutCrashing(
@@ -207,6 +242,8 @@ export async function withOutcome(context: OpContext, { deployments = [] }: Stac
         instances.filter(({ service }) => service === name),
       ),
     );
-  const hasFailed = (await readStates(context, changed)).some(({ service, state }) => state === 'failed' || isCrashing(service));
+  const hasFailed = (await readStates(context, changed)).some(
+    ({ service, state }) => state === 'failed' || isCrashing(service),
+  );
   return hasFailed ? [{ ...latest, state: 'failed' }, ...older] : deployments;
 }

@@ -26,7 +26,9 @@ import { openRepository, type Repository } from './repository.ts';
 
 /** Returns the text of a secret; undefined if it does not exist. */
 export async function readText(context: SecretsContext, id: SecretId): Promise<string | undefined> {
-  return (await hasSecret(context, id)) ? String((await withSecrets(context, (secrets) => secrets.read(id))).value) : undefined;
+  return (await hasSecret(context, id))
+    ? String((await withSecrets(context, (secrets) => secrets.read(id))).value)
+    : undefined;
 }
 
 /** Stores a text as a secret, and returns its version. */
@@ -43,14 +45,16 @@ export function putCommitNotes(context: SecretsContext, stack: string, notes: re
 }
 
 /**
- * Returns why the latest commit is refused or waits, and its findings and warnings. They may quote variables: if there are any, it needs
- * the role `deployer`, and is audited.
+ * Returns why the latest commit is refused or waits, and its findings and warnings. They may quote variables: if there
+ * are any, it needs the role `deployer`, and is audited.
  * @role viewer for stacks, secret
  */
 export async function commitNotes(context: SecretsContext, { stack }: { stack: string }): Promise<string[]> {
   const version = (await readRecord(context, 'stack-status', [stack]))?.attempt?.notes_version;
   if (version === undefined) return [];
-  return String((await withSecrets(context, (secrets) => secrets.read(gitSecret(stack, 'notes'), version))).value).split('\n');
+  return String(
+    (await withSecrets(context, (secrets) => secrets.read(gitSecret(stack, 'notes'), version))).value,
+  ).split('\n');
 }
 
 export async function readDeployKey(context: SecretsContext, stack: string): Promise<DeployKey | undefined> {
@@ -59,7 +63,11 @@ export async function readDeployKey(context: SecretsContext, stack: string): Pro
 }
 
 /** Returns the repository of a stack with the credentials that are stored for it. */
-export async function remoteOf(context: SecretsContext, stack: string, git: Pick<GitSource, 'host_key' | 'url'>): Promise<GitRemote> {
+export async function remoteOf(
+  context: SecretsContext,
+  stack: string,
+  git: Pick<GitSource, 'host_key' | 'url'>,
+): Promise<GitRemote> {
   const { host_key: hostKey, url } = git;
   if (parseGitUrl(url).scheme === 'ssh') {
     const key = await readDeployKey(context, stack);
@@ -101,16 +109,36 @@ export async function* deployCommit(
   return yield* deployBundle({ ...context, directories: repository.directories(commit) }, input, { type: 'commit' });
 }
 
-/** Waits as `waitDeployed` for the present records of a stack, or of these of its services, and for the runs that it has started. */
+/**
+ * Waits as `waitDeployed` for the present records of a stack, or of these of its services, and for the runs that it has
+ * started.
+ */
 export async function* waitStack(
   context: OpContext,
-  { services, stack, ...input }: { stack: string; services?: readonly string[]; leaving?: readonly string[]; timeoutMs: number },
+  {
+    services,
+    stack,
+    ...input
+  }: { stack: string; services?: readonly string[]; leaving?: readonly string[]; timeoutMs: number },
 ): Wait {
   const deployed: Written[] = [];
   for (const { key, modRevision, record } of await readEntries(context, 'service')) {
     const { name } = record;
-    if (record.stack !== stack || isOneOff(record) || services?.includes(name) === false || input.leaving?.includes(name)) continue;
-    deployed.push({ kind: 'service', id: name, key, action: 'unchanged', mod_revision: modRevision, request: requestIn(record) });
+    if (
+      record.stack !== stack ||
+      isOneOff(record) ||
+      services?.includes(name) === false ||
+      input.leaving?.includes(name)
+    )
+      continue;
+    deployed.push({
+      kind: 'service',
+      id: name,
+      key,
+      action: 'unchanged',
+      mod_revision: modRevision,
+      request: requestIn(record),
+    });
     const run = awaitedOf(record) === 'run' ? lastRun(await runsOf(context, name)) : undefined;
     if (run) deployed.push({ kind: 'job-run', id: `${name}/${run.run_id}`, key, action: 'unchanged' });
   }

@@ -1,5 +1,6 @@
 // Stops, starts and restarts the services of a stack, and its cron jobs. Other jobs stay as they are.
-// Guarantees: checks all services before the first write. Each operation throws `not_found` for an unknown stack or service.
+// Guarantees: checks all services before the first write. Each operation throws `not_found` for an unknown stack or
+// service.
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
@@ -27,7 +28,10 @@ export interface StackPart {
 }
 
 /** Returns the records of these services and jobs. @role viewer for stacks */
-export async function* selectServices(context: OpContext, { services = [], stack }: StackPart): AsyncGenerator<MessageEvent, Service[]> {
+export async function* selectServices(
+  context: OpContext,
+  { services = [], stack }: StackPart,
+): AsyncGenerator<MessageEvent, Service[]> {
   const all = recordsIn((yield* findStack(context, stack)).services);
   const named = services.flatMap((name) => {
     const found = servicesNamed(all, name);
@@ -54,7 +58,9 @@ export async function* stackVariables(
   });
 }
 
-/** Selects the services with permanent instances, and the cron jobs. Throws `invalid_argument` if another one is named. */
+/**
+ * Selects the services with permanent instances, and the cron jobs. Throws `invalid_argument` if another one is named.
+ */
 async function* selectPermanent(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Service[]> {
   const selected = yield* selectServices(context, part);
   const others = selected.filter((one) => !one.run || awaitedOf(one) === 'run');
@@ -77,12 +83,15 @@ async function inOrder<T, R>(items: readonly T[], change: (item: T) => Promise<R
 }
 
 /**
- * Stops the instances of a stack, and the scheduled runs of its cron jobs. The services keep their `replicas` and their data.
+ * Stops the instances of a stack, and the scheduled runs of its cron jobs. The services keep their `replicas` and their
+ * data.
  * @role deployer for stacks, changes
  */
 export async function* stopStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
   const services = yield* selectPermanent(context, part);
-  return await inOrder(services, ({ name }) => changeRecord(context, 'service', [name], (service) => ({ ...service, stopped: true })));
+  return await inOrder(services, ({ name }) =>
+    changeRecord(context, 'service', [name], (service) => ({ ...service, stopped: true })),
+  );
 }
 
 function start(context: OpContext, name: string): Promise<Changed> {
@@ -91,17 +100,25 @@ function start(context: OpContext, name: string): Promise<Changed> {
 
 async function* selectToStart(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Service[]> {
   const named = yield* selectPermanent(context, part);
-  return part.services?.length ? withStoppedDependencies(named, yield* selectPermanent(context, { stack: part.stack })) : named;
+  return part.services?.length
+    ? withStoppedDependencies(named, yield* selectPermanent(context, { stack: part.stack }))
+    : named;
 }
 
-/** Starts stopped services of a stack, and their dependencies. Throws `GrantNeeded`. @role deployer for stacks, changes */
+/**
+ * Starts stopped services of a stack, and their dependencies. Throws `GrantNeeded`.
+ * @role deployer for stacks, changes
+ */
 export async function* startStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
   const services = yield* selectToStart(context, part);
   for (const service of services) await checkGranted(context, service);
   return await inOrder(services, ({ name }) => start(context, name));
 }
 
-/** Replaces all instances in rollouts, and starts stopped services. Throws as `restartService`. @role deployer for stacks, changes */
+/**
+ * Replaces all instances in rollouts, and starts stopped services. Throws as `restartService`.
+ * @role deployer for stacks, changes
+ */
 export async function* restartStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
   const selected = yield* selectToStart(context, part);
   // A cron job has no instances to replace.

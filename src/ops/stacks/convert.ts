@@ -25,8 +25,9 @@ export interface ConvertInput {
 }
 
 /**
- * Yields the findings and returns the records. Throws `invalid_argument` for an invalid name or bundle, and `invalid_record` after the
- * findings if a key is refused. `known`: deployed services, whose notes about jobs and downtime are not repeated.
+ * Yields the findings and returns the records. Throws `invalid_argument` for an invalid name or bundle, and
+ * `invalid_record` after the findings if a key is refused. `known`: deployed services, whose notes about jobs and
+ * downtime are not repeated.
  */
 export async function* convertRecords(
   context: Pick<OpContext, 'parse' | 'person'>,
@@ -38,7 +39,9 @@ export async function* convertRecords(
     stack,
   }: ConvertInput & Pick<ComposeInput, 'clusterVariables' | 'overrides'> & { known?: readonly Service[] },
   running: readonly Service[],
-  place?: (converted: Conversion) => AsyncGenerator<MessageEvent, Pick<ComposeInput, 'attached' | 'built' | 'places' | 'taken'>>,
+  place?: (
+    converted: Conversion,
+  ) => AsyncGenerator<MessageEvent, Pick<ComposeInput, 'attached' | 'built' | 'places' | 'taken'>>,
 ): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
   if (stack !== undefined) checkStackName(stack);
   // Loaded on demand: the schema of compose files is large.
@@ -60,7 +63,8 @@ export async function* convertRecords(
   const placed = place && !hasRefusedKey(whole) && (yield* place(whole));
   const result = placed ? await parse(context, 'compose', bundle, { ...input, imageVolumes, ...placed }) : whole;
   for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
-  if (hasRefusedKey(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
+  if (hasRefusedKey(result))
+    throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
   const warned = new Set(known.map(downtimeWarning));
   for (const message of place ? result.services.map(downtimeWarning) : [])
     if (message !== undefined && !warned.has(message)) yield { type: 'warning', message };
@@ -70,7 +74,11 @@ export async function* convertRecords(
   return { ...result, services };
 }
 
-function volumesByImage(bundle: ComposeBundle, images: readonly string[], running: readonly Service[]): Map<string, ImageVolumes> {
+function volumesByImage(
+  bundle: ComposeBundle,
+  images: readonly string[],
+  running: readonly Service[],
+): Map<string, ImageVolumes> {
   const keptBy = running.filter(({ run }) => run?.image_volumes !== undefined).map(({ name }) => name);
   const of = (image: string): ImageVolumes => ({
     paths: ownField(bundle.image_volumes ?? {}, image) as string[] | undefined,
@@ -80,8 +88,8 @@ function volumesByImage(bundle: ComposeBundle, images: readonly string[], runnin
 }
 
 /**
- * Converts a compose file. Returns documents for `applyDocuments`. Needs no cluster, so the context may be empty. Throws as
- * `convertRecords`.
+ * Converts a compose file. Returns documents for `applyDocuments`. Needs no cluster, so the context may be empty.
+ * Throws as `convertRecords`.
  * @role viewer for stacks
  */
 export async function* convertBundle(
@@ -96,7 +104,10 @@ export async function* convertBundle(
     };
   if (secrets.length > 0) yield { type: 'warning', message: 'Before you apply the records, create their secrets:' };
   for (const { name, path = '-' } of secrets)
-    yield { type: 'warning', message: `  ${secretCommand('create', { scope: secretScopeOf(input.stack), name })} --from-file ${path}` };
+    yield {
+      type: 'warning',
+      message: `  ${secretCommand('create', { scope: secretScopeOf(input.stack), name })} --from-file ${path}`,
+    };
   if (input.stack === undefined && services.length > 1)
     yield {
       type: 'warning',

@@ -33,36 +33,50 @@ export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
 }
 
 /**
- * Deletes a stack, and keeps its data. Returns the deleted records, then the data that stays. Throws `not_found`, and without `confirm` an
- * `unconfirmed` that lists the services. `purge`: also deletes what an earlier deletion has kept with the data; it throws
- * `invalid_argument` while there is data.
+ * Deletes a stack, and keeps its data. Returns the deleted records, then the data that stays. Throws `not_found`, and
+ * without `confirm` an `unconfirmed` that lists the services. `purge`: also deletes what an earlier deletion has kept
+ * with the data; it throws `invalid_argument` while there is data.
  * @role deployer for stacks, changes
  */
 export async function* deleteStack(
   context: SecretsContext | (SecretsContext & AgentsContext),
   { confirm, purge = false, stack }: { stack: string; confirm?: boolean; purge?: boolean },
 ): AsyncGenerator<StackEvent, (Written | KeptVolume)[]> {
-  const isLeft = purge && ((await readOne(context, 'stack', [stack])) ?? (await secretNames(context, stack)).some(isOfRecord(stack)));
+  const isLeft =
+    purge &&
+    ((await readOne(context, 'stack', [stack])) ?? (await secretNames(context, stack)).some(isOfRecord(stack)));
   const { policies, services } = yield* (isLeft ? readStack : findStack)(context, stack);
   const names = services.map((one) => keyIdsOf(one)[0] ?? '');
   // Even with `confirm`: it covers only the deletion of this stack.
   await refuseServerInUse(context, names);
   const record = await readRecord(context, 'stack', [stack]);
-  const data = [...describeKept(stack, await readKeptData(context, stack, services)), ...(await describeDatabases(context, stack))];
+  const data = [
+    ...describeKept(stack, await readKeptData(context, stack, services)),
+    ...(await describeDatabases(context, stack)),
+  ];
   const hasData = data.length > 0;
   const history = `its history${record?.variables ? ` and the variables ${record.variables.names.join(', ')}` : ''}`;
   if (purge && hasData)
-    throw new PhotonError('invalid_argument', `could not delete ${history}: they may have the passwords of its data; nothing was deleted`, {
-      where: `stack ${stack}`,
-      next: `If you no longer need that data, first delete it. ${data.join('. ')}`,
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `could not delete ${history}: they may have the passwords of its data; nothing was deleted`,
+      {
+        where: `stack ${stack}`,
+        next: `If you no longer need that data, first delete it. ${data.join('. ')}`,
+      },
+    );
   if (confirm !== true) {
-    const ofServices = names.length > 0 ? [`stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`] : [];
+    const ofServices =
+      names.length > 0 ? [`stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`] : [];
     const ofRecord = purge || (record && !hasData) ? [`delete ${history}`] : [];
-    throw new PhotonError('unconfirmed', `this would ${[...ofServices, ...ofRecord].join('; and ') || 'delete the stack'}`, {
-      where: `stack ${stack}`,
-      next: 'To delete them, add --yes. The data in their volumes stays, and with it the passwords of their compose file',
-    });
+    throw new PhotonError(
+      'unconfirmed',
+      `this would ${[...ofServices, ...ofRecord].join('; and ') || 'delete the stack'}`,
+      {
+        where: `stack ${stack}`,
+        next: 'To delete them, add --yes. The data in their volumes stays, and with it the passwords of their compose file',
+      },
+    );
   }
   if (record) refuseOthers(context, record, undefined);
   // First, so that the source does not deploy the services again.
@@ -76,13 +90,23 @@ export async function* deleteStack(
   if ('openAgents' in context && isOfGit(record)) yield* forgetBuilds(context, stack);
   const stays = `Its history and variables stay with its data. To delete them after the data: ${purgeCommand(stack)}`;
   if (failure && !purge)
-    yield { type: 'warning', message: `could not delete ${history}: ${failure.error?.message}. To retry: ${purgeCommand(stack)}` };
-  if (record && isComplete(records) && !failure) yield { type: 'note', message: hasData ? stays : `Deleted ${history}` };
+    yield {
+      type: 'warning',
+      message: `could not delete ${history}: ${failure.error?.message}. To retry: ${purgeCommand(stack)}`,
+    };
+  if (record && isComplete(records) && !failure)
+    yield { type: 'note', message: hasData ? stays : `Deleted ${history}` };
   if (record?.overrides && hasData)
-    yield { type: 'note', message: 'If you deploy it again, its services get the domains and databases that were added to them' };
+    yield {
+      type: 'note',
+      message: 'If you deploy it again, its services get the domains and databases that were added to them',
+    };
   const created = secrets.filter((name) => !isOfDeployment(name) && !isOfRecord(stack)(name));
   if (created.length > 0)
-    yield { type: 'note', message: `Its secrets stay, and are used if you deploy the stack again: ${created.join(', ')}` };
+    yield {
+      type: 'note',
+      message: `Its secrets stay, and are used if you deploy the stack again: ${created.join(', ')}`,
+    };
   const volumes = await readRecords(context, 'volume');
   const kept = volumes.filter(({ service }) => names.includes(service));
   if (kept.length > 0) for (const message of describeData(kept, recordsIn(services))) yield { type: 'note', message };
@@ -90,14 +114,22 @@ export async function* deleteStack(
   if (built.length > 0 && !isOfGit(record))
     yield { type: 'note', message: `To deploy the stack again, add --build if its files build ${built.join(', ')}` };
   const shared = sharedWithOthers(kept, volumes);
-  if (shared.length > 0) yield { type: 'warning', message: `Do not delete what other services use too: ${shared.join('; ')}` };
+  if (shared.length > 0)
+    yield { type: 'warning', message: `Do not delete what other services use too: ${shared.join('; ')}` };
   const places = kept.map(
-    ({ node_id, service, slot, sources }): KeptVolume => ({ kind: 'volume', id: `${service}/${slot}`, action: 'kept', node_id, sources }),
+    ({ node_id, service, slot, sources }): KeptVolume => ({
+      kind: 'volume',
+      id: `${service}/${slot}`,
+      action: 'kept',
+      node_id,
+      sources,
+    }),
   );
   return [...records, ...places];
 }
 
-const isOfRecord = (stack: string) => (name: string) => [variablesSecret, deploymentsSecret].some((of) => of(stack).name === name);
+const isOfRecord = (stack: string) => (name: string) =>
+  [variablesSecret, deploymentsSecret].some((of) => of(stack).name === name);
 const purgeCommand = (stack: string): string => `photoncloud-ctl stack delete ${stack} --yes --purge`;
 
 /** Says for each service and slot with data how to delete it. */
@@ -107,16 +139,23 @@ function describeKept(stack: string, { services, slots }: KeptData): string[] {
     const commands = own.map((name) => `photoncloud-ctl volume delete ${name} --yes`);
     // The cluster deletes no directory of a machine, and other volumes may have other users.
     if (own.length === 0 || own.length < sources.length)
-      commands.push(`delete its files on the node yourself; as an operator: ${releaseVolumeCommand(`${service}/${slot}`)}`);
+      commands.push(
+        `delete its files on the node yourself; as an operator: ${releaseVolumeCommand(`${service}/${slot}`)}`,
+      );
     return `For ${service}/${slot} (${sources.join(', ') || 'invalid'}): ${commands.join('; ')}`;
   });
-  return [...(services.length > 0 ? [`For ${services.join(', ')}: photoncloud-ctl stack delete ${stack} --yes`] : []), ...ofSlots];
+  return [
+    ...(services.length > 0 ? [`For ${services.join(', ')}: photoncloud-ctl stack delete ${stack} --yes`] : []),
+    ...ofSlots,
+  ];
 }
 
 /** Says for each database that the stack has or may have on a shared server how to delete it. */
 async function describeDatabases(context: SecretsContext, stack: string): Promise<string[]> {
   const all = await readRecords(context, 'service');
-  const seen = all.flatMap((server) => (server.stack === stack ? [] : databasesOn(server, all))).filter((one) => one.stack === stack);
+  const seen = all
+    .flatMap((server) => (server.stack === stack ? [] : databasesOn(server, all)))
+    .filter((one) => one.stack === stack);
   // A role for stacks hides the server and its jobs, but not the secret with the URL.
   const hidden = (context.stacks ? await secretNames(context, stack) : []).flatMap((name) => {
     const [, server] = /^database\.([^.]+)\.[^.]+\.url$/.exec(name) ?? [];
@@ -132,20 +171,31 @@ async function describeDatabases(context: SecretsContext, stack: string): Promis
 }
 
 /** Deletes the record of a stack, and then its secrets. Returns the failure, if there is one. */
-async function deleteRecord(context: SecretsContext, stack: string, secrets: readonly string[]): Promise<Written | undefined> {
+async function deleteRecord(
+  context: SecretsContext,
+  stack: string,
+  secrets: readonly string[],
+): Promise<Written | undefined> {
   const found = await readOne(context, 'stack', [stack]);
   const deleted = found && (await deleteFound(context, found));
   if (deleted?.error) return deleted;
   for (const id of secrets.filter(isOfRecord(stack)).map((name) => ({ scope: stack, name }))) {
     const failure = await withSecrets(context, (port) => port.delete(id)).then(() => undefined, asPhotonError);
-    if (failure) return { ...recordOfSecret(context, id), action: 'failed', error: { code: failure.code, message: failure.message } };
+    if (failure)
+      return {
+        ...recordOfSecret(context, id),
+        action: 'failed',
+        error: { code: failure.code, message: failure.message },
+      };
   }
   return undefined;
 }
 
 /** Checks whether a builder may have built for the stack. */
 function isOfGit(record: Stack | undefined): boolean {
-  return record?.source?.git !== undefined || (record?.deployments ?? []).some(({ origin }) => origin.type === 'commit');
+  return (
+    record?.source?.git !== undefined || (record?.deployments ?? []).some(({ origin }) => origin.type === 'commit')
+  );
 }
 
 /** Lists the data of other services in the same volumes or directories of a node. */
@@ -158,9 +208,15 @@ function sharedWithOthers(kept: readonly Volume[], all: readonly Volume[]): stri
 }
 
 function describeData(volumes: readonly Volume[], services: readonly Service[]): string[] {
-  const places = volumes.map(({ node_id: node, service, slot, sources }) => `  ${service}/${slot} on ${node}: ${sources.join(', ')}`);
-  const foreign = services.flatMap(({ run }) => run?.volumes ?? []).flatMap(({ external, source }) => (external ? source : []));
-  const names = [...new Set(volumes.flatMap(({ sources }) => sources))].filter((one) => !one.startsWith('/') && !foreign.includes(one));
+  const places = volumes.map(
+    ({ node_id: node, service, slot, sources }) => `  ${service}/${slot} on ${node}: ${sources.join(', ')}`,
+  );
+  const foreign = services
+    .flatMap(({ run }) => run?.volumes ?? [])
+    .flatMap(({ external, source }) => (external ? source : []));
+  const names = [...new Set(volumes.flatMap(({ sources }) => sources))].filter(
+    (one) => !one.startsWith('/') && !foreign.includes(one),
+  );
   return [
     'Its data stays, and is used if you deploy the stack again:',
     ...places,

@@ -1,5 +1,7 @@
-// Deploys compose files as a stack: writes their records, starts the jobs that other services wait for, and deletes what is left over.
-// Guarantees: checks everything before the first write; never changes a record that belongs to another stack, or to none.
+// Deploys compose files as a stack: writes their records, starts the jobs that other services wait for, and deletes
+// what is left over.
+// Guarantees: checks everything before the first write; never changes a record that belongs to another stack, or to
+// none.
 import type { ComposeBundle } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
 import { count } from '#model/core/count.ts';
@@ -43,7 +45,13 @@ import { decideOldData, type OldProject, type PlannedTakeover, planTakeover } fr
 import { withAttachment } from '#plan/stacks/external-networks.ts';
 import { requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { pinnedDigestOf } from '#plan/images/reference.ts';
-import { addedByOverrides, hasAddedDatabase, openOverrideWarnings, type Overrides, overrideWarnings } from '#plan/stacks/overrides.ts';
+import {
+  addedByOverrides,
+  hasAddedDatabase,
+  openOverrideWarnings,
+  type Overrides,
+  overrideWarnings,
+} from '#plan/stacks/overrides.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { withStoredPin } from '#plan/stacks/pulls.ts';
 import { type PlannedVariables, setByDeployers } from '#plan/stacks/variables.ts';
@@ -93,7 +101,10 @@ export interface DeployInput extends Consent, DataChoice, Pick<DryRun, 'showValu
   prune?: boolean;
   /** Each service keeps the image that it has for its tag, whatever its `pull_policy` is. */
   keepImages?: boolean;
-  /** Replaces the containers that Docker Compose has for the files. They start again unless the stack is ready after `timeoutMs`. */
+  /**
+   * Replaces the containers that Docker Compose has for the files. They start again unless the stack is ready after
+   * `timeoutMs`.
+   */
   takeOver?: { timeoutMs: number } | undefined;
   /** What the history shows. Default: files. */
   origin?: DeploymentOrigin;
@@ -131,7 +142,9 @@ interface Converted {
   old: OldProject | undefined;
 }
 
-/** Converts the files with what exists on the nodes. `services`: those that the stack has. `others`: all other services. */
+/**
+ * Converts the files with what exists on the nodes. `services`: those that the stack has. `others`: all other services.
+ */
 async function* convertForNodes(
   context: StackContext,
   { bundle, dataOn, ignoreDataOn, prune, stack, takeOver }: DeployInput,
@@ -139,7 +152,10 @@ async function* convertForNodes(
     basis,
     wasCommit,
     ...stored
-  }: { basis: Basis; clusterVariables: Record<string, string>; known: readonly Service[]; wasCommit: boolean } & Pick<Stack, 'overrides'>,
+  }: { basis: Basis; clusterVariables: Record<string, string>; known: readonly Service[]; wasCommit: boolean } & Pick<
+    Stack,
+    'overrides'
+  >,
   services: readonly Service[],
   others: readonly Service[],
 ): AsyncGenerator<StackEvent, Converted> {
@@ -147,19 +163,30 @@ async function* convertForNodes(
   let ofData: LeftFacts | undefined;
   let old: OldProject | undefined;
   const isCommit = basis.type === 'commit';
-  const isVersioned = !!bundle.template_files || (bundle.machine_id === undefined && isWithin(bundle.directory, repositoryRoot));
+  const isVersioned =
+    !!bundle.template_files || (bundle.machine_id === undefined && isWithin(bundle.directory, repositoryRoot));
   const last = await readLastTakeover(context, stack);
   const done = services.length > 0 && last.record?.phase === 'running' ? last.record : undefined;
   const converted = yield* convertRecords(context, { bundle, stack, ...stored }, services, async function* (first) {
     const { project, relative, services: desired } = first;
-    const given = { stack, present: services, machineId: bundle.machine_id, dataOn, ignoreDataOn, isTakenOver: done !== undefined };
+    const given = {
+      stack,
+      present: services,
+      machineId: bundle.machine_id,
+      dataOn,
+      ignoreDataOn,
+      isTakenOver: done !== undefined,
+    };
     const readImages = Object.keys(bundle.image_volumes ?? {});
     const facts = { ...given, desired, project, readImages, relative, ...(await readFacts(context, first)) };
-    const pathsOf = ({ run }: Service) => ownField(bundle.image_volumes ?? {}, run?.image ?? '') as string[] | undefined;
+    const pathsOf = ({ run }: Service) =>
+      ownField(bundle.image_volumes ?? {}, run?.image ?? '') as string[] | undefined;
     ofData = { ...facts, declared: new Map(desired.map((one) => [one.name, pathsOf(one)])), inactive: first.inactive };
     checkNamedNodes(facts);
     old = yield* findOldProject(context, facts, { isAsked: takeOver !== undefined, last });
-    const existing = old ? { warnings: [], ...decideOldData(facts, old) } : await findExisting(context, facts, isCommit);
+    const existing = old
+      ? { warnings: [], ...decideOldData(facts, old) }
+      : await findExisting(context, facts, isCommit);
     const { desired: confined, notes, places, taken, warnings } = existing;
     for (const message of warnings) yield { type: 'warning', message };
     for (const message of notes) yield { type: 'note', message };
@@ -167,25 +194,43 @@ async function* convertForNodes(
       const message = `The stack ${twin} has the same services and images. ${stack} gets new volumes, without its data`;
       yield { type: 'warning', message: `${message}; to update it instead: photoncloud-ctl stack deploy ${twin}` };
     }
-    const attached = yield* findAttachments(context, { ...facts, desired: confined, named: first.namedNetworks, replacedOn: old?.node });
+    const attached = yield* findAttachments(context, {
+      ...facts,
+      desired: confined,
+      named: first.namedNetworks,
+      replacedOn: old?.node,
+    });
     const pinned = confined.map((one) => withAttachment(one, attached.get(one.name)));
     placed = yield* placePaths(context, relative, { ...facts, desired: pinned, basis, isVersioned, wasCommit }, places);
-    return { places: placed.places, taken, attached, ...(old && { built: new Set(first.builds.map(({ image }) => image)) }) };
+    return {
+      places: placed.places,
+      taken,
+      attached,
+      ...(old && { built: new Set(first.builds.map(({ image }) => image)) }),
+    };
   });
   if (old) converted.services = await withOldImages(context, { bundle, stack }, old, converted);
   else if (last.record?.phase === 'running') converted.services = withTakenHostnames(last.record, converted.services);
   if (done) converted.services = yield* withTakenImages(done, converted, services);
   const isStaying = ({ name }: Service): boolean => prune !== true || converted.inactive.includes(name);
   const staying = services.filter((one) => isStaying(one) && !converted.services.some(({ name }) => name === one.name));
-  const holders = { services: [...others, ...staying], containers: ofData && !old ? await findOldNames(context, ofData) : [] };
+  const holders = {
+    services: [...others, ...staying],
+    containers: ofData && !old ? await findOldNames(context, ofData) : [],
+  };
   const forNames = ofData && { ...ofData, mayGrant: ofData.mayGrant && basis.type === 'own' };
-  const named = converted.services.map((service) => (forNames ? withAllowedName(service, forNames, holders) : { service }));
+  const named = converted.services.map((service) =>
+    forNames ? withAllowedName(service, forNames, holders) : { service },
+  );
   for (const { warning: message } of named) if (message !== undefined) yield { type: 'warning', message };
   converted.services = named.map(({ service }) => service);
   return { converted, placed, ofData, old };
 }
 
-/** Decides whether the user has not chosen all that the records have. `ofDeployers`: the used variables that a deployer may have set. */
+/**
+ * Decides whether the user has not chosen all that the records have. `ofDeployers`: the used variables that a deployer
+ * may have set.
+ */
 function storedPartsOf(
   { basis, overrides }: { basis: Basis; overrides: Overrides },
   variables: PlannedVariables,
@@ -216,13 +261,22 @@ async function* planStack(
   if (takeOver && bundle.built) throw refusal('a takeover keeps the images of the containers', 'Leave out --build');
   const others = (await readRecords(context, 'service')).filter((one) => one.stack !== stack);
   const known = isPreview ? [] : services;
-  const given = { basis, known, clusterVariables: variables.values, overrides: overridesAfter(read, basis), wasCommit: isFromCommit(read) };
+  const given = {
+    basis,
+    known,
+    clusterVariables: variables.values,
+    overrides: overridesAfter(read, basis),
+    wasCommit: isFromCommit(read),
+  };
   const { converted, ofData, old, placed } = yield* convertForNodes(context, input, given, services, others);
   yield* remarkVariables(given, converted);
   const backup = yield* remarkSettings(input, { read, converted, variables });
   yield* remarkOverrides(given, converted, services);
   for (const image of unbuiltImages(input, basis, converted, services))
-    yield { type: 'warning', message: `${image} stays as it was last built. To deploy changes of its source files, add --build` };
+    yield {
+      type: 'warning',
+      message: `${image} stays as it was last built. To deploy changes of its source files, add --build`,
+    };
   const { isStored, ofDeployers } = storedPartsOf(given, variables, converted, ofData?.mayGrant === true);
   const idle = services.filter(({ name }) => converted.inactive.includes(name));
   for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...idle]))
@@ -241,7 +295,11 @@ async function* planStack(
   const supplied = secrets.map(({ value: _value, ...id }) => id);
   const pulls: PullInput = {
     stack,
-    manifests: records.map((record, at) => ({ ...manifestOf(context, record, `stack ${stack}`), isStored, isInternal: at >= apps.length })),
+    manifests: records.map((record, at) => ({
+      ...manifestOf(context, record, `stack ${stack}`),
+      isStored,
+      isInternal: at >= apps.length,
+    })),
     plan: (manifests) => planChanges(context, manifests, { supplied, stack: { stack, ...(backup && { backup }) } }),
     digestOf: ({ name, run }) => {
       const pin = basis.type === 'rollback' ? basis.images.get(name) : undefined;
@@ -254,7 +312,9 @@ async function* planStack(
   const changes = basis.type === 'rollback' ? await planRollback(context, pulled, basis, supplied) : pulled;
   refuseForeign(stack, changes);
   yield* remarkChanges(context, changes, basis);
-  const unchosen = changes.filter(({ manifest }) => basis.type !== 'edit' || !basis.jobs?.includes(manifest.ids[0] ?? ''));
+  const unchosen = changes.filter(
+    ({ manifest }) => basis.type !== 'edit' || !basis.jobs?.includes(manifest.ids[0] ?? ''),
+  );
   const checked = isStored ? unchosen : addedChanges(given.overrides, unchosen);
   await refuseBeyondStack(context, stack, checked, { isKept: isKept(basis), variables: isStored ? ofDeployers : [] });
   if (isForHosts(input)) await refuseTakenRoutes(context, changes, prune === true ? unlisted : []);
@@ -266,21 +326,49 @@ async function* planStack(
   inactive.push(...dropped.map(({ name }) => name));
   const left = leftoversOf({ services, policies: recordsIn(present.policies) }, desired, { prune: prune === true });
   if (basis.type === 'rollback')
-    await basis.review?.({ changes, policies: left.policies, secrets: supplied, backup: { before: read.backup, after: backup } });
+    await basis.review?.({
+      changes,
+      policies: left.policies,
+      secrets: supplied,
+      backup: { before: read.backup, after: backup },
+    });
   const takeover = old && takeOver && planTakeover(old, { stack, ...takeOver }, servicesOf(changes));
   const openHosts = openOverrideWarnings(given.overrides, converted.services);
-  return { read, dropped, openHosts, variables, converted, isStored, changes, present, placed, secrets, writeShared, takeover, left };
+  return {
+    read,
+    dropped,
+    openHosts,
+    variables,
+    converted,
+    isStored,
+    changes,
+    present,
+    placed,
+    secrets,
+    writeShared,
+    takeover,
+    left,
+  };
 }
 
 /** Returns the images that the user's files build, and that stay those of an earlier build. */
-function unbuiltImages({ bundle }: DeployInput, basis: Basis, { builds }: Conversion, present: readonly Service[]): string[] {
+function unbuiltImages(
+  { bundle }: DeployInput,
+  basis: Basis,
+  { builds }: Conversion,
+  present: readonly Service[],
+): string[] {
   const earlier = builtImagesOf(present);
   const images = new Set(basis.type === 'own' ? builds.map(({ image }) => image) : []);
   return [...images].filter((image) => earlier.has(image) && !Object.hasOwn(bundle.built ?? {}, image));
 }
 
 /** Throws `invalid_argument` if a deployment without a build would do nothing but pause the deployments from git. */
-function refuseOnlyPause(input: DeployInput, basis: Basis, { changes, converted, left, present, read }: StackPlan): void {
+function refuseOnlyPause(
+  input: DeployInput,
+  basis: Basis,
+  { changes, converted, left, present, read }: StackPlan,
+): void {
   const { git } = read.source ?? {};
   if (!git || git.paused || unbuiltImages(input, basis, converted, recordsIn(present.services)).length === 0) return;
   if (changes.some(({ verdict }) => verdict !== 'unchanged') || (input.prune && left.services.length > 0)) return;
@@ -291,7 +379,11 @@ function refuseOnlyPause(input: DeployInput, basis: Basis, { changes, converted,
   });
 }
 
-async function* remarkChanges(context: OpContext, changes: readonly Change[], basis: Basis): AsyncGenerator<StackEvent> {
+async function* remarkChanges(
+  context: OpContext,
+  changes: readonly Change[],
+  basis: Basis,
+): AsyncGenerator<StackEvent> {
   if (basis.type === 'edit') await noteFailedBases(context, changes);
   for (const { base, record } of changes.filter(isService) as { base?: Service; record: Service }[])
     if (base?.stopped && !record.stopped)
@@ -310,11 +402,18 @@ function* remarkVariables(
   { usedVariables: used }: Conversion,
 ): Generator<StackEvent> {
   if (used.length === 0 || (basis.type !== 'own' && known.length > 0)) return;
-  yield { type: 'note', message: `Uses variables that are set in the cluster, instead of those of .env and the shell: ${used.join(', ')}` };
+  yield {
+    type: 'note',
+    message: `Uses variables that are set in the cluster, instead of those of .env and the shell: ${used.join(', ')}`,
+  };
 }
 
 function* remarkOverrides(
-  { basis, clusterVariables, overrides }: { basis: Basis; clusterVariables: Record<string, string>; overrides: Overrides },
+  {
+    basis,
+    clusterVariables,
+    overrides,
+  }: { basis: Basis; clusterVariables: Record<string, string>; overrides: Overrides },
   { inactive, services: desired }: Conversion,
   present: readonly Service[],
 ): Generator<StackEvent> {
@@ -326,7 +425,9 @@ function* remarkOverrides(
 function addedChanges(overrides: Overrides, changes: readonly Change[]): Change[] {
   const byName = new Map(changes.filter(isService).map((change) => [(change.record as Service).name, change]));
   const added = addedByOverrides(overrides, servicesOf(changes), (name) => byName.get(name)?.verdict === 'create');
-  return [...byName].flatMap(([name, change]) => (added.has(name) ? { ...change, record: added.get(name) as Service } : []));
+  return [...byName].flatMap(([name, change]) =>
+    added.has(name) ? { ...change, record: added.get(name) as Service } : [],
+  );
 }
 
 /** Checks whether the user has named host names for a deployment, which is pointless without them. */
@@ -339,7 +440,8 @@ async function planRollback(
   { narrow }: Basis & { type: 'rollback' },
   supplied: readonly SecretVersionId[],
 ): Promise<Change[]> {
-  const changes = (await narrow?.(pulled, (manifests) => planChanges(context, manifests, { supplied, whole: true }))) ?? pulled;
+  const changes =
+    (await narrow?.(pulled, (manifests) => planChanges(context, manifests, { supplied, whole: true }))) ?? pulled;
   return Promise.all(changes.map((change) => withoutHolds(context, change)));
 }
 
@@ -352,23 +454,38 @@ export async function withValues(
 ): Promise<Change[]> {
   const [valuesOf, shown] = [changedValues(context, stack, planned), [] as Change[]];
   for (const change of changes) {
-    const values = isService(change) ? await valuesOf((change.base as Service | undefined)?.run, (change.record as Service).run) : [];
+    const values = isService(change)
+      ? await valuesOf((change.base as Service | undefined)?.run, (change.record as Service).run)
+      : [];
     shown.push({ ...change, differences: [...change.differences, ...values] });
   }
   return shown;
 }
 
 /**
- * Returns what `deployStack` would change, and the controller's next actions. Writes nothing, and throws as `deployStack`.
+ * Returns what `deployStack` would change, and the controller's next actions. Writes nothing, and throws as
+ * `deployStack`.
  * @role viewer for stacks, secret
  */
-export async function* diffStack(context: StackContext, input: DeployInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
+export async function* diffStack(
+  context: StackContext,
+  input: DeployInput,
+): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
   return yield* diffBundle(context, input, { type: 'own' });
 }
 
 /** Returns what `deployBundle` would change. */
-export async function* diffBundle(context: StackContext, input: DeployInput, basis: Basis): ReturnType<typeof diffStack> {
-  const plan = yield* planStack({ ...context, directories: withArchives(context.directories, input.bundle) }, input, basis, true);
+export async function* diffBundle(
+  context: StackContext,
+  input: DeployInput,
+  basis: Basis,
+): ReturnType<typeof diffStack> {
+  const plan = yield* planStack(
+    { ...context, directories: withArchives(context.directories, input.bundle) },
+    input,
+    basis,
+    true,
+  );
   const { left, openHosts, takeover } = plan;
   for (const message of openHosts) yield { type: 'warning', message };
   const changes = input.showValues ? await withValues(context, input.stack, plan.changes, plan.secrets) : plan.changes;
@@ -380,12 +497,13 @@ export async function* diffBundle(context: StackContext, input: DeployInput, bas
 }
 
 /**
- * Deploys a compose file as a stack. Returns the written records, the current run of each job, and the deleted records; stops after a step
- * in which one has an `error`. Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to
- * another stack or to none, `GrantNeeded`, and as `findExisting`, `protectValues`, `planPulls`, `refuseRenames`, `refuseSecondWriters`,
- * `checkLeftData` and `findOldProject`. For a bundle with built images, it throws as `sendBuiltImages`.
- * `takeOver` needs the role `operator` for the cluster; `waitTakeover` then shows its progress. Throws `conflict` if another deployment of
- * the stack has begun meanwhile, and as `refuseBeyondStack`.
+ * Deploys a compose file as a stack. Returns the written records, the current run of each job, and the deleted records;
+ * stops after a step in which one has an `error`. Throws `invalid_record` after the findings if a key is refused,
+ * `invalid_argument` if a record belongs to another stack or to none, `GrantNeeded`, and as `findExisting`,
+ * `protectValues`, `planPulls`, `refuseRenames`, `refuseSecondWriters`, `checkLeftData` and `findOldProject`. For a
+ * bundle with built images, it throws as `sendBuiltImages`.
+ * `takeOver` needs the role `operator` for the cluster; `waitTakeover` then shows its progress. Throws `conflict` if
+ * another deployment of the stack has begun meanwhile, and as `refuseBeyondStack`.
  * @role deployer for stacks, changes
  */
 export async function* deployStack(
@@ -404,10 +522,13 @@ export async function* deployBundle(
   const context = { ...given, directories: withArchives(given.directories, input.bundle) };
   const plan = yield* planStack(context, input, basis);
   const { changes, converted, dropped, left, placed, read, takeover, variables } = plan;
-  const grants = await confirmedGrants(context, changes.map(grantSubject), grantOptionsOf(input, plan)).catch(async (thrown: unknown) => {
-    if (thrown instanceof GrantNeeded && thrown.mayGrant && plan.isStored) await stageVariables(context, plan.secrets, thrown.requests);
-    throw thrown;
-  });
+  const grants = await confirmedGrants(context, changes.map(grantSubject), grantOptionsOf(input, plan)).catch(
+    async (thrown: unknown) => {
+      if (thrown instanceof GrantNeeded && thrown.mayGrant && plan.isStored)
+        await stageVariables(context, plan.secrets, thrown.requests);
+      throw thrown;
+    },
+  );
   const { built = {} } = input.bundle;
   // An operator who grants a rollback accepts the images and files of that deployment; with an edit, only the edit.
   refuseUnseenImages(changes, grants, [
@@ -420,11 +541,21 @@ export async function* deployBundle(
   const services = servicesOf(changes);
   const findImage = 'findImage' in context && basis.type === 'own' ? context.findImage : undefined;
   const running = builtImagesOf(recordsIn(plan.present.services));
-  const toSend = Object.fromEntries(Object.entries(built).filter(([name, id]) => !isKept(basis) || running.get(name) !== id));
-  if (Object.keys(toSend).length > 0) yield* sendBuiltImages(context, { built: toSend, findImage, stack: input.stack }, services);
-  const mounted = recordsIn(plan.present.services).flatMap(({ run }) => run?.volumes?.map(({ source }) => source) ?? []);
-  for (const { name } of placed.transfers.filter(({ archive }) => archive.bytes === 0 && !mounted.includes(archive.volume)))
-    yield { type: 'warning', message: `${name} was too large to keep. An instance waits if its node no longer has these files` };
+  const toSend = Object.fromEntries(
+    Object.entries(built).filter(([name, id]) => !isKept(basis) || running.get(name) !== id),
+  );
+  if (Object.keys(toSend).length > 0)
+    yield* sendBuiltImages(context, { built: toSend, findImage, stack: input.stack }, services);
+  const mounted = recordsIn(plan.present.services).flatMap(
+    ({ run }) => run?.volumes?.map(({ source }) => source) ?? [],
+  );
+  for (const { name } of placed.transfers.filter(
+    ({ archive }) => archive.bytes === 0 && !mounted.includes(archive.volume),
+  ))
+    yield {
+      type: 'warning',
+      message: `${name} was too large to keep. An instance waits if its node no longer has these files`,
+    };
   yield* sendDirectories(context, placed.transfers, basis.type === 'commit');
   const files = {
     content: await contentOf(context, input, plan, overridesAfter(read, basis)),
@@ -435,20 +566,32 @@ export async function* deployBundle(
   };
   const deleted = input.prune === true ? left.services : [];
   for (const { name } of basis.type === 'commit' ? deleted : [])
-    yield { type: 'warning', message: `${name} is deleted before the other services are ready, because one needs its port or its data` };
+    yield {
+      type: 'warning',
+      message: `${name} is deleted before the other services are ready, because one needs its port or its data`,
+    };
   const claim = { read, origin: input.origin ?? { type: 'files' as const }, changes, deleted, dropped, files };
   return yield* asDeployment(context, claim, () => writeStack(context, input, plan, grants));
 }
 
-const overridesAfter = ({ overrides = {} }: Stack, basis: Basis) => ('overrides' in basis && basis.overrides) || overrides;
+const overridesAfter = ({ overrides = {} }: Stack, basis: Basis) =>
+  ('overrides' in basis && basis.overrides) || overrides;
 
 /** Checks whether a bundle is made of the content that the history keeps. */
 const isKept = ({ type }: Basis): boolean => type === 'edit' || type === 'rollback';
 
-async function contentOf(context: StackContext, { bundle, source }: DeployInput, plan: StackPlan, overrides: Overrides): Promise<Content> {
+async function contentOf(
+  context: StackContext,
+  { bundle, source }: DeployInput,
+  plan: StackPlan,
+  overrides: Overrides,
+): Promise<Content> {
   const { converted, placed, read, variables } = plan;
   const isOwn = ([name]: [string, string]): boolean => !converted.usedVariables.includes(name);
-  const archives = { ...bundle.archives, ...(await readArchives(context.directories, placed.transfers, largestPlainContent / 2)) };
+  const archives = {
+    ...bundle.archives,
+    ...(await readArchives(context.directories, placed.transfers, largestPlainContent / 2)),
+  };
   const from = source ?? read.source;
   return {
     bundle: {
@@ -458,7 +601,9 @@ async function contentOf(context: StackContext, { bundle, source }: DeployInput,
       archives,
     },
     variables: Object.fromEntries(converted.usedVariables.map((name) => [name, variables.values[name] ?? ''])),
-    directories: Object.fromEntries([...placed.places].flatMap(([path, { content }]) => (content === undefined ? [] : [[path, content]]))),
+    directories: Object.fromEntries(
+      [...placed.places].flatMap(([path, { content }]) => (content === undefined ? [] : [[path, content]])),
+    ),
     ...(Object.keys(overrides).length > 0 && { overrides }),
     ...(from && !Object.hasOwn(from, 'git') && { source: from }),
   };
@@ -481,7 +626,8 @@ async function* writeStack(
   // First, because its record keeps the services from starting.
   if (takeover) await requestTakeover(context, takeover);
   const written = yield* write(context, changes, grantOptionsOf(input, plan), grants);
-  if (takeover && !isComplete(written)) await requestReturn(context, input.stack, 'not all records of the stack were written');
+  if (takeover && !isComplete(written))
+    await requestReturn(context, input.stack, 'not all records of the stack were written');
   if (!isComplete(written)) return written;
   for (const message of plan.openHosts) yield { type: 'warning', message };
   for (const { name, run } of services)
@@ -512,8 +658,9 @@ export async function* pruneStack(
 }
 
 /**
- * Updates services to the images that their tags name now, also databases and services with a grant. A changed job runs again if a
- * service waits for it. Returns as `deployStack`. Throws `GrantNeeded`, and as `selectServices` and `planPulls`.
+ * Updates services to the images that their tags name now, also databases and services with a grant. A changed job runs
+ * again if a service waits for it. Returns as `deployStack`. Throws `GrantNeeded`, and as `selectServices` and
+ * `planPulls`.
  * @role deployer for stacks, changes
  */
 export async function* pullStack(
@@ -558,7 +705,8 @@ async function withoutHolds(context: OpContext, change: Change): Promise<Change>
   if (!isService(change) || isJob(change) || change.verdict !== 'update') return change;
   const { canary, paused } = updateSettingsOf(service);
   const revisions = await readRecords(context, 'revision', [service.name]);
-  const { promoted } = canary > 0 ? withPromotion(service, requestedRevision(service, revisions) ?? '', revisions) : service;
+  const { promoted } =
+    canary > 0 ? withPromotion(service, requestedRevision(service, revisions) ?? '', revisions) : service;
   const fields = { ...(promoted && { promoted }), ...(paused && { update: { ...service.update, paused: false } }) };
   const manifest = { ...change.manifest, record: { ...(change.manifest.record as Service), ...fields } };
   const notes = [...change.notes, ...(paused ? ['its paused rollout continues'] : [])];
@@ -569,15 +717,18 @@ function grantOptionsOf(input: DeployInput, { isStored, left }: StackPlan): Gran
   return { ...input, isUndo: isStored, deleted: input.prune === true ? left.services.map(({ name }) => name) : [] };
 }
 
-const servicesOf = (changes: readonly Change[]): Service[] => changes.filter(isService).map(({ record }) => record as Service);
+const servicesOf = (changes: readonly Change[]): Service[] =>
+  changes.filter(isService).map(({ record }) => record as Service);
 const isJob = (change: Change): boolean => isService(change) && (change.record as Service).kind === 'job';
 const needsRun = (change: Change): boolean => isService(change) && awaitedOf(change.record as Service) === 'run';
 
 function refuseForeign(stack: string, changes: readonly Change[]): void {
   const ownerOf = ({ base }: Change): string | undefined => (base as Service | MTLSPolicy | undefined)?.stack;
-  const isServer = (change: Change): boolean => isService(change) && !isJob(change) && serverOf(change.base as Service) !== undefined;
+  const isServer = (change: Change): boolean =>
+    isService(change) && !isJob(change) && serverOf(change.base as Service) !== undefined;
   const foreign = changes.find(
-    (change) => change.readAt > 0 && (ownerOf(change) !== (change.record as Service | MTLSPolicy).stack || isServer(change)),
+    (change) =>
+      change.readAt > 0 && (ownerOf(change) !== (change.record as Service | MTLSPolicy).stack || isServer(change)),
   );
   if (!foreign) return;
   const { base, manifest } = foreign;
@@ -591,7 +742,11 @@ function refuseForeign(stack: string, changes: readonly Change[]): void {
   });
 }
 
-function refuseUnseenImages(changes: readonly Change[], grants: readonly GrantChange[], built: readonly string[]): void {
+function refuseUnseenImages(
+  changes: readonly Change[],
+  grants: readonly GrantChange[],
+  built: readonly string[],
+): void {
   for (const { base, manifest, record } of changes.filter(isService)) {
     const service = record as Service;
     const { after, before } = grants.find((one) => one.service === service.name) ?? {};
@@ -605,8 +760,8 @@ function refuseUnseenImages(changes: readonly Change[], grants: readonly GrantCh
 }
 
 /**
- * Writes the changes. A job starts after its dependencies have changed, or it would run against the old ones. It starts before the services
- * that wait for it change, or these would start after a run of the old revision.
+ * Writes the changes. A job starts after its dependencies have changed, or it would run against the old ones. It starts
+ * before the services that wait for it change, or these would start after a run of the old revision.
  */
 async function* write(
   context: OpContext,
@@ -620,7 +775,8 @@ async function* write(
   const first = await writeChanges(context, changes.filter(isFirst), consent, grants);
   yield { type: 'written', records: first };
   if (!isComplete(first)) {
-    const message = 'The other services were not changed, because they come after jobs and policies; to continue, deploy again';
+    const message =
+      'The other services were not changed, because they come after jobs and policies; to continue, deploy again';
     if (others.length > 0) yield { type: 'warning', message };
     return first;
   }
@@ -641,7 +797,10 @@ async function* write(
     last.push(...records);
     yield { type: 'written', records };
     if (isComplete(records) || stage === stages.at(-1)) continue;
-    yield { type: 'warning', message: 'The services and jobs that depend on others were not deployed; to continue, deploy again' };
+    yield {
+      type: 'warning',
+      message: 'The services and jobs that depend on others were not deployed; to continue, deploy again',
+    };
     break;
   }
   return [...first, ...last, ...runs];
@@ -655,12 +814,14 @@ function describeLeftovers({ services }: Leftovers, { origin, prune }: DeployInp
   const next = prune === true ? 'deploying deletes them' : toDelete;
   const names = services.map(({ name }) => name).join(', ');
   const are = services.length === 1 ? 'is' : 'are';
-  return [`${count(services.length, 'service')} of the stack ${are} not in the compose files any more: ${names}; ${next}`];
+  return [
+    `${count(services.length, 'service')} of the stack ${are} not in the compose files any more: ${names}; ${next}`,
+  ];
 }
 
 /**
- * Waits until the runs in the result of `deployStack` have succeeded, its services are ready, and its cron jobs can start their next run.
- * Fails if one of them does.
+ * Waits until the runs in the result of `deployStack` have succeeded, its services are ready, and its cron jobs can
+ * start their next run. Fails if one of them does.
  * `leaving`: services that are deleted afterwards; until then they may have the HTTP routes of the others.
  * @role viewer for stacks
  */
@@ -668,7 +829,9 @@ export async function* waitDeployed(
   context: OpContext,
   { deployed, leaving, timeoutMs }: { deployed: readonly Written[]; leaving?: readonly string[]; timeoutMs: number },
 ): Wait {
-  const services = deployed.filter(({ kind, mod_revision: modRevision }) => kind === 'service' && modRevision !== undefined).map(targetOf);
+  const services = deployed
+    .filter(({ kind, mod_revision: modRevision }) => kind === 'service' && modRevision !== undefined)
+    .map(targetOf);
   const runs = deployed
     .filter(({ kind }) => kind === 'job-run')
     .map(({ id }) => parseWholeIds('job-run', id))
@@ -679,5 +842,9 @@ export async function* waitDeployed(
     }));
   const targets = services.filter((one) => !runs.some(({ service }) => service === one.service));
   const parts = [runRows(context, runs), serviceRows(context, targets, leaving)];
-  return yield* waitRows(context, { rows: parts.flatMap(({ rows }) => rows), watched: parts.flatMap(({ watched }) => watched) }, timeoutMs);
+  return yield* waitRows(
+    context,
+    { rows: parts.flatMap(({ rows }) => rows), watched: parts.flatMap(({ watched }) => watched) },
+    timeoutMs,
+  );
 }

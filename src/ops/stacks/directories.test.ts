@@ -36,7 +36,13 @@ async function cluster(usual: string, keys = '') {
   const agents = new MemoryAgents({ a: {}, b: {} });
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: at });
   for (const id of ['a', 'b', 'c'])
-    await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', hostname: id, state: 'active', machine_id: id });
+    await putAs(context, keyOf('demo', 'node', id), {
+      node_id: id,
+      ip: '10.0.0.1',
+      hostname: id,
+      state: 'active',
+      machine_id: id,
+    });
   const stored = async (): Promise<Service> => JSON.parse((await context.store.get(key)).kv?.value ?? '') as Service;
   const deploy = async (from: From) => {
     const {
@@ -48,29 +54,55 @@ async function cluster(usual: string, keys = '') {
       mount = usual,
     } = from;
     const text = `services: { web: { image: web, expose: [80], ${keys}volumes: ["${mount}"] } }`;
-    const files = { [`${directory}/compose.yaml`]: { kind: 'file' as const, text }, ...(file && { [`${directory}/data`]: file }) };
+    const files = {
+      [`${directory}/compose.yaml`]: { kind: 'file' as const, text },
+      ...(file && { [`${directory}/data`]: file }),
+    };
     const bundle = { names: ['compose.yaml'], directory, env_files: [], profiles: [], variables: {}, files };
     const measure = () => Promise.resolve({ sha256: sha256Hex(version), bytes: 1 });
     const isMissing = (path: string) => Promise.resolve(path === from.missing);
     const directories = { measure, isMissing, read: () => assert.fail(), writers: () => Promise.resolve(writers) };
     const input = { stack: 'shop', bundle: { ...bundle, machine_id: machine } };
     const all = { ...context, openAgents: agents.openAgents, directories };
-    const commit = { stack: 'shop', bundle, origin: { type: 'commit' as const, commit: sha256Hex(version).slice(0, 40) } };
+    const commit = {
+      stack: 'shop',
+      bundle,
+      origin: { type: 'commit' as const, commit: sha256Hex(version).slice(0, 40) },
+    };
     const run = (confirmed: string[]) =>
-      collect(from.isCommit ? deployBundle(all, commit, { type: 'commit' }) : deployStack(all, { ...input, confirmed }));
+      collect(
+        from.isCommit ? deployBundle(all, commit, { type: 'commit' }) : deployStack(all, { ...input, confirmed }),
+      );
     const { events } = await run([]).catch((error: Error) =>
       error instanceof GrantNeeded ? run(error.requests.map(({ id }) => id)) : Promise.reject(error),
     );
     const record = await stored();
-    return { record, volume: record.run?.volumes?.[0], said: JSON.stringify(events.filter(({ type }) => type !== 'planned')) };
+    return {
+      record,
+      volume: record.run?.volumes?.[0],
+      said: JSON.stringify(events.filter(({ type }) => type !== 'planned')),
+    };
   };
   /** As the controller does with the first instance. */
   const placeOn = async (node: string): Promise<void> => {
     const { origin = '', source } = (await stored()).run?.volumes?.[0] ?? assert.fail();
-    const record = { service: 'shop-web', slot: '0', node_id: node, sources: [source], origins: { [origin]: source }, created_at: at };
+    const record = {
+      service: 'shop-web',
+      slot: '0',
+      node_id: node,
+      sources: [source],
+      origins: { [origin]: source },
+      created_at: at,
+    };
     await putAs(context, keyOf('demo', 'volume', 'shop-web', '0'), record);
   };
-  return { agents, context, deploy, placeOn, remove: () => collect(deleteStack(context, { stack: 'shop', confirm: true })) };
+  return {
+    agents,
+    context,
+    deploy,
+    placeOn,
+    remove: () => collect(deleteStack(context, { stack: 'shop', confirm: true })),
+  };
 }
 
 test('on a node, a directory stays beside the compose file, also for deployments from elsewhere and after the stack was deleted', async () => {
@@ -79,7 +111,10 @@ test('on a node, a directory stays beside the compose file, also for deployments
   assert.deepEqual([first.volume?.source, first.record.placement], ['/shop/data', { constraints: ['node.id==b'] }]);
   const second = await deploy({ directory: '/home/anna/shop' });
   assert.deepEqual(second.record, first.record);
-  assert.match(second.said, /\.\/data is \/shop\/data \(node.id==b\) since its first deployment; local changes were not sent/);
+  assert.match(
+    second.said,
+    /\.\/data is \/shop\/data \(node.id==b\) since its first deployment; local changes were not sent/,
+  );
   await placeOn('b');
   await remove();
   assert.deepEqual((await deploy({ machine: 'a', directory: '/other' })).record, first.record);
@@ -133,7 +168,13 @@ test('a read-only directory gets a new volume if it has changed', async () => {
 test('a writable file stays writable: on a node it is the file itself, and from another machine that of a volume', async () => {
   const file = { kind: 'file', text: 'x' } as const;
   const here = await (await cluster('./data:/data')).deploy({ machine: 'a', file });
-  assert.deepEqual(here.volume, { source: '/shop/data', target: '/data', origin: 'shop:./data', file: true, must_exist: true });
+  assert.deepEqual(here.volume, {
+    source: '/shop/data',
+    target: '/data',
+    origin: 'shop:./data',
+    file: true,
+    must_exist: true,
+  });
   const { deploy, placeOn } = await cluster('./data:/data');
   const { volume } = await deploy({ file });
   assert.deepEqual([volume?.file, volume?.read_only, volume?.content], [true, undefined, sha256Hex('1')]);
@@ -147,8 +188,17 @@ test('on a node, a read-only file is the file itself, even a private one, and st
   for (const file of [config, { ...config, mode: '0600' }]) {
     const { deploy } = await cluster('./data:/data:ro');
     const { record, said, volume } = await deploy({ machine: 'a', file });
-    assert.deepEqual(volume, { source: '/shop/data', target: '/data', origin: 'shop:./data', read_only: true, must_exist: true });
-    assert.deepEqual([record.run?.files, record.run?.secrets, record.placement], [undefined, undefined, { constraints: ['node.id==a'] }]);
+    assert.deepEqual(volume, {
+      source: '/shop/data',
+      target: '/data',
+      origin: 'shop:./data',
+      read_only: true,
+      must_exist: true,
+    });
+    assert.deepEqual(
+      [record.run?.files, record.run?.secrets, record.placement],
+      [undefined, undefined, { constraints: ['node.id==a'] }],
+    );
     assert.doesNotMatch(said, /copy/);
     const later = await deploy({ file });
     assert.deepEqual(later.record, record);
@@ -203,7 +253,14 @@ test("an operator's deployment takes no place from a record that a deployer has 
 test("a deployer's records and volumes replace no granted place, and prepare no read-only directory", async () => {
   const origin = 'shop:./data';
   const source = `shop_dir_data_${sha256Hex(origin).slice(0, 8)}`;
-  const planted = { service: 'evil', slot: '0', node_id: 'a', sources: [source], origins: { [origin]: source }, created_at: at };
+  const planted = {
+    service: 'evil',
+    slot: '0',
+    node_id: 'a',
+    sources: [source],
+    origins: { [origin]: source },
+    created_at: at,
+  };
   const evil = (volume: object) => ({
     name: 'shop-evil',
     stack: 'shop',
@@ -224,7 +281,8 @@ test("a deployer's records and volumes replace no granted place, and prepare no 
   await putAs(read.context, keyOf('demo', 'volume', 'evil', '0'), planted);
   const { volume } = await read.deploy({});
   assert.equal(volume?.content, sha256Hex('1'));
-  const isValid = (change: object): boolean => validateRecord('service', evil({ ...volume, ...change }), { unknownFields: 'refuse' }).ok;
+  const isValid = (change: object): boolean =>
+    validateRecord('service', evil({ ...volume, ...change }), { unknownFields: 'refuse' }).ok;
   assert.deepEqual([{}, { read_only: false }, { content: sha256Hex('other') }].map(isValid), [true, false, false]);
 });
 
@@ -260,7 +318,10 @@ test('a volume that a deployer has written replaces no read-only directory of a 
 test("if an image can't be read, a deployer's record adds no volume to a granted service", async () => {
   const { context, deploy } = await cluster('/data', 'privileged: true, ');
   const record = prepared({ source: 'any', target: '/usr/local/bin', per_slot: true });
-  await putAs(context, key, { ...record, run: { ...record.run, image_volumes: 'prepared', volume_paths: ['/usr/bin'] } });
+  await putAs(context, key, {
+    ...record,
+    run: { ...record.run, image_volumes: 'prepared', volume_paths: ['/usr/bin'] },
+  });
   const { run } = (await deploy({})).record;
   assert.deepEqual([run?.volumes, run?.volume_paths, run?.image_volumes], [undefined, ['/data'], 'shop_web']);
 });

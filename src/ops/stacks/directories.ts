@@ -1,6 +1,6 @@
 // Finds a place for each relative path of a stack, and sends local directories to the nodes.
-// Guarantees: reads no directory for a new writable volume while a local container may write to it. Sends only to nodes that may run a
-// service with the directory.
+// Guarantees: reads no directory for a new writable volume while a local container may write to it. Sends only to nodes
+// that may run a service with the directory.
 import PQueue from 'p-queue';
 import { archiveRoot, singleFile, type VolumeArchive } from '#api/agent-protocol.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
@@ -17,7 +17,15 @@ import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { listed } from '#model/core/phrases.ts';
 import { isWithin } from '#model/core/path.ts';
-import { decidePlace, newlyGranted, nodesFor, type Place, type PlaceFacts, type RelativePath, withContent } from '#plan/stacks/paths.ts';
+import {
+  decidePlace,
+  newlyGranted,
+  nodesFor,
+  type Place,
+  type PlaceFacts,
+  type RelativePath,
+  withContent,
+} from '#plan/stacks/paths.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { recordsIn } from '#plan/core/entries.ts';
 import { isTurnedOff } from './existing.ts';
@@ -62,9 +70,14 @@ export function withArchives(
   { archives = {}, files, template_files: ofTemplate }: ComposeBundle,
 ): LocalDirectories {
   // From its texts, so that an edit of one counts. The depth limits how many archives have the same text.
-  const isOfTexts = (path: string): boolean => ofTemplate !== undefined && Object.hasOwn(files, path) && path.split('/').length < 16;
+  const isOfTexts = (path: string): boolean =>
+    ofTemplate !== undefined && Object.hasOwn(files, path) && path.split('/').length < 16;
   const bytesOf = async (path: string) =>
-    isOfTexts(path) ? archiveOf(files, path) : Object.hasOwn(archives, path) ? Buffer.from(archives[path] ?? '', 'base64') : undefined;
+    isOfTexts(path)
+      ? archiveOf(files, path)
+      : Object.hasOwn(archives, path)
+        ? Buffer.from(archives[path] ?? '', 'base64')
+        : undefined;
   return {
     measure: async (path) => {
       const bytes = await bytesOf(path);
@@ -79,12 +92,19 @@ export function withArchives(
   };
 }
 
-/** Returns directories of which only the hashes were kept. They measure 0 bytes, so they keep their volumes, and are not sent. */
+/**
+ * Returns directories of which only the hashes were kept. They measure 0 bytes, so they keep their volumes, and are not
+ * sent.
+ */
 export function keptDirectories(hashes: Readonly<Record<string, string>>): LocalDirectories {
   const refuse = (path: string): never => {
-    throw new PhotonError('invalid_argument', `${path} has no volume, and its files were not kept; nothing was written`, {
-      next: 'Run stack deploy on the machine that has them',
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `${path} has no volume, and its files were not kept; nothing was written`,
+      {
+        next: 'Run stack deploy on the machine that has them',
+      },
+    );
   };
   return {
     measure: async (path) => ({ sha256: (ownField(hashes, path) as string | undefined) ?? refuse(path), bytes: 0 }),
@@ -94,7 +114,10 @@ export function keptDirectories(hashes: Readonly<Record<string, string>>): Local
   };
 }
 
-/** Reads the smallest archives, up to `mostBytes` in all, in base64 by path. Leaves out those that have changed since they were measured. */
+/**
+ * Reads the smallest archives, up to `mostBytes` in all, in base64 by path. Leaves out those that have changed since
+ * they were measured.
+ */
 export async function readArchives(
   directories: LocalDirectories,
   transfers: readonly Transfer[],
@@ -137,8 +160,8 @@ export interface Placed {
 const nodesAtOnce = 8;
 
 /**
- * Places the paths that were not `found` on a node. `wasCommit`: the previous files are those of a commit. Writes nothing. Throws
- * `invalid_argument` if a directory or its change can't be sent.
+ * Places the paths that were not `found` on a node. `wasCommit`: the previous files are those of a commit. Writes
+ * nothing. Throws `invalid_argument` if a directory or its change can't be sent.
  */
 export async function* placePaths(
   context: StackContext,
@@ -160,32 +183,53 @@ export async function* placePaths(
       yield { type: 'warning', message: `${name} is now ${path}, because ${decision.place.source} no longer exists` };
       continue;
     }
-    const local = state === 'new' || state === 'filled' ? await measure(context.directories, one, state, isCommit) : undefined;
-    // The hash goes with a deleted service, and git packs equal files differently. Later changes are compared with these files.
+    const local =
+      state === 'new' || state === 'filled' ? await measure(context.directories, one, state, isCommit) : undefined;
+    // The hash goes with a deleted service, and git packs equal files differently. Later changes are compared with
+    // these files.
     const isComparable = decision.place.content !== undefined && (!isCommit || facts.wasCommit);
-    const isBaseline = state === 'filled' && facts.isVersioned && !isComparable && (isCommit || facts.basis.type === 'own');
-    const place = local && (state === 'new' || isBaseline) ? withContent(decision.place, one, local.sha256) : decision.place;
+    const isBaseline =
+      state === 'filled' && facts.isVersioned && !isComparable && (isCommit || facts.basis.type === 'own');
+    const place =
+      local && (state === 'new' || isBaseline) ? withContent(decision.place, one, local.sha256) : decision.place;
     const isCurrent = local?.sha256 === place.content;
     placed.places.set(path, place);
     if (state === 'filled' && !one.isWritten) placed.unsent.set(place.source, name);
     if (local && isCurrent)
-      placed.transfers.push({ isWritten, name, path, archive: { volume: place.source, ...local }, nodes: nodesFor(one, facts) });
-    const where = state === 'elsewhere' ? `${place.source} (${place.constraint ?? 'on any node'})` : `the volume ${place.source}`;
+      placed.transfers.push({
+        isWritten,
+        name,
+        path,
+        archive: { volume: place.source, ...local },
+        nodes: nodesFor(one, facts),
+      });
+    const where =
+      state === 'elsewhere' ? `${place.source} (${place.constraint ?? 'on any node'})` : `the volume ${place.source}`;
     const from = facts.isVersioned ? "the stack's files" : 'this machine';
-    const filled = one.isWritten ? `, filled once from ${from}; later local changes are not sent` : `, filled from ${from}`;
+    const filled = one.isWritten
+      ? `, filled once from ${from}; later local changes are not sent`
+      : `, filled from ${from}`;
     if (local && isBaseline)
-      yield { type: 'warning', message: `${name} is ${where}, which keeps its content. It may differ from these files` };
+      yield {
+        type: 'warning',
+        message: `${name} is ${where}, which keeps its content. It may differ from these files`,
+      };
     else if (facts.isVersioned && local && !isCurrent) yield remarkUnchanged(one, facts);
     else if (isCommit) {
       const next = 'For files that commits update, add :ro to its mounts';
       if (one.kind !== undefined && (state === 'new' ? isWritten : !isCurrent))
-        yield { type: 'warning', message: `${name} is ${where}, which keeps the files of its first deployment. ${next}` };
-    } else if (state === 'new') yield { type: 'note', message: `${name} is ${where}${local ? filled : ', which starts empty'}` };
+        yield {
+          type: 'warning',
+          message: `${name} is ${where}, which keeps the files of its first deployment. ${next}`,
+        };
+    } else if (state === 'new')
+      yield { type: 'note', message: `${name} is ${where}${local ? filled : ', which starts empty'}` };
     else if (one.kind !== undefined && (state === 'elsewhere' || (state === 'filled' && !isCurrent)))
       yield { type: 'note', message: `${name} is ${where} since its first deployment; local changes were not sent` };
   }
   const names = listed(copied.map(({ name }) => name));
-  if (copied.length > 0 && !isCommit) yield { type: 'note', message: `Containers get a copy of ${names}; after an edit, deploy again` };
+  if (copied.length > 0 && !isCommit)
+    yield { type: 'note', message: `Containers get a copy of ${names}; after an edit, deploy again` };
   yield* warnOfNested(
     relative.filter((one) => !copied.includes(one)),
     placed.places,
@@ -193,19 +237,30 @@ export async function* placePaths(
   return placed;
 }
 
-/** Returns the warning for a writable volume that was filled from other files. Throws `invalid_argument` if the deployment changes them. */
-function remarkUnchanged({ name, path }: RelativePath, { basis, stack }: { basis: Basis; stack: string }): MessageEvent {
+/**
+ * Returns the warning for a writable volume that was filled from other files. Throws `invalid_argument` if the
+ * deployment changes them.
+ */
+function remarkUnchanged(
+  { name, path }: RelativePath,
+  { basis, stack }: { basis: Basis; stack: string },
+): MessageEvent {
   const problem = `${name} keeps its content: it was mounted without :ro, so the app may have written to it`;
   const next = 'To replace that content, add :ro to its mounts';
   const ofApp = `${next}: photoncloud-ctl stack edit ${stack}`;
-  const refusal = (advice: string) => new PhotonError('invalid_argument', `${problem}; nothing was written`, { next: advice });
-  if (basis.type === 'commit') throw refusal(`${next}. To keep it, restore its files in the repository, or remove them`);
+  const refusal = (advice: string) =>
+    new PhotonError('invalid_argument', `${problem}; nothing was written`, { next: advice });
+  if (basis.type === 'commit')
+    throw refusal(`${next}. To keep it, restore its files in the repository, or remove them`);
   if (basis.type === 'edit' && basis.changed.some((one) => isWithin(one, path)))
     throw refusal(`${ofApp}. To keep it in an update of the app, add --prefer own`);
   return { type: 'warning', message: `${problem}. ${ofApp}` };
 }
 
-/** Reads the records that say where data is. Throws `invalid_record` if the place of the stack's data may be in an invalid one. */
+/**
+ * Reads the records that say where data is. Throws `invalid_record` if the place of the stack's data may be in an
+ * invalid one.
+ */
 export async function readFacts(
   context: StackContext,
   { services: desired }: Conversion,
@@ -216,9 +271,13 @@ export async function readFacts(
     .flatMap((found) => (found.ok ? [] : found.invalid))
     .find(({ ids }) => desired.some(({ name }) => Object.values(ids)[0] === name));
   if (invalid)
-    throw new PhotonError('invalid_record', `${invalid.key} is invalid, so the place of the stack's data is unknown; nothing was written`, {
-      next: 'Fix this record, or start without the data: photoncloud-ctl volume release SERVICE/SLOT',
-    });
+    throw new PhotonError(
+      'invalid_record',
+      `${invalid.key} is invalid, so the place of the stack's data is unknown; nothing was written`,
+      {
+        next: 'Fix this record, or start without the data: photoncloud-ctl volume release SERVICE/SLOT',
+      },
+    );
   return {
     nodes: await records.valid('node'),
     volumes: recordsIn(volumes),
@@ -238,13 +297,22 @@ async function measure(
   if (state === 'filled' && !isCommit) return directories.measure(path).catch(() => undefined);
   const writers = isWritten ? await directories.writers(path) : [];
   if (writers.length === 0) return directories.measure(path);
-  throw new PhotonError('invalid_argument', `could not send ${name}: a container of this machine writes to it; nothing was written`, {
-    next: `Stop it, and deploy again: docker stop ${writers.join(' ')}`,
-  });
+  throw new PhotonError(
+    'invalid_argument',
+    `could not send ${name}: a container of this machine writes to it; nothing was written`,
+    {
+      next: `Stop it, and deploy again: docker stop ${writers.join(' ')}`,
+    },
+  );
 }
 
 /** Throws `invalid_argument` if a grant would newly cover a volume with files that the user has not seen. */
-export async function refuseUnsent(stack: string, grants: readonly GrantChange[], placed: Placed, basis: Basis): Promise<void> {
+export async function refuseUnsent(
+  stack: string,
+  grants: readonly GrantChange[],
+  placed: Placed,
+  basis: Basis,
+): Promise<void> {
   const [unsent, isKept] = [new Map(placed.unsent), basis.type === 'edit'];
   if (basis.type === 'edit')
     for (const { archive, name, path } of placed.transfers.filter(({ isWritten }) => !isWritten))
@@ -268,7 +336,9 @@ export async function refuseUnsent(stack: string, grants: readonly GrantChange[]
 function* warnOfNested(relative: readonly RelativePath[], places: ReadonlyMap<string, Place>): Generator<MessageEvent> {
   const isVolume = ({ path }: RelativePath): boolean => places.get(path)?.source.startsWith('/') === false;
   for (const inner of relative) {
-    const outer = relative.find((one) => one !== inner && isWithin(inner.path, one.path) && (one.isWritten || inner.isWritten));
+    const outer = relative.find(
+      (one) => one !== inner && isWithin(inner.path, one.path) && (one.isWritten || inner.isWritten),
+    );
     if (outer && [inner, outer].some(isVolume))
       yield {
         type: 'warning',
@@ -278,8 +348,8 @@ function* warnOfNested(relative: readonly RelativePath[], places: ReadonlyMap<st
 }
 
 /**
- * Sends the archives to their nodes. A node that gets none causes a warning: only instances there wait for it. For a commit, which no
- * user deploys again, a running node that may accept it later causes `api_unreachable`.
+ * Sends the archives to their nodes. A node that gets none causes a warning: only instances there wait for it. For a
+ * commit, which no user deploys again, a running node that may accept it later causes `api_unreachable`.
  */
 export async function* sendDirectories(
   context: StackContext,

@@ -17,7 +17,10 @@ export type StackPreview = Preview & { warnings: string[] };
 /** An operation with `dryRun` writes nothing. It yields the preview, and returns no records. */
 export interface DryRun {
   dryRun?: boolean;
-  /** The preview has the values of changed environment variables that the user may read, except for passwords. That is audited. */
+  /**
+   * The preview has the values of changed environment variables that the user may read, except for passwords. That is
+   * audited.
+   */
   showValues?: boolean;
 }
 

@@ -31,34 +31,77 @@ async function cluster(volumes: string[], found: Record<string, ForeignData[]>, 
   const agents = new MemoryAgents(Object.fromEntries(Object.entries(found).map(([id, foreign]) => [id, { foreign }])));
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: at });
   for (const id of ['a', 'b'])
-    await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', state: 'active', machine_id: id, last_heartbeat: at });
-  const deploy = async ({ machine = 'laptop', stack = 'shop', ...choice }: DataChoice & { machine?: string; stack?: string } = {}) => {
-    const text = JSON.stringify({ services: { db: { image: 'db', volumes, ...keys }, ...others }, volumes: { data: {} } });
+    await putAs(context, keyOf('demo', 'node', id), {
+      node_id: id,
+      ip: '10.0.0.1',
+      state: 'active',
+      machine_id: id,
+      last_heartbeat: at,
+    });
+  const deploy = async ({
+    machine = 'laptop',
+    stack = 'shop',
+    ...choice
+  }: DataChoice & { machine?: string; stack?: string } = {}) => {
+    const text = JSON.stringify({
+      services: { db: { image: 'db', volumes, ...keys }, ...others },
+      volumes: { data: {} },
+    });
     const files = { '/shop/compose.yaml': { kind: 'file' as const, text } };
-    const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files, machine_id: machine };
+    const bundle = {
+      names: ['compose.yaml'],
+      directory: '/shop',
+      env_files: [],
+      profiles: [],
+      variables: {},
+      files,
+      machine_id: machine,
+    };
     const ports = { ...context, openAgents: agents.openAgents, directories: noDirectories };
     const run = (confirmed: string[]) => collect(deployStack(ports, { stack, bundle, confirmed, ...choice }));
     const { events } = await run([]).catch((error: Error) =>
       error instanceof GrantNeeded ? run(error.requests.map(({ id }) => id)) : Promise.reject(error),
     );
-    const record = JSON.parse((await context.store.get(keyOf('demo', 'service', `${stack}-db`))).kv?.value ?? '') as Service;
-    return { record, volume: record.run?.volumes?.[0], pin: record.placement?.constraints?.join(), said: JSON.stringify(events) };
+    const record = JSON.parse(
+      (await context.store.get(keyOf('demo', 'service', `${stack}-db`))).kv?.value ?? '',
+    ) as Service;
+    return {
+      record,
+      volume: record.run?.volumes?.[0],
+      pin: record.placement?.constraints?.join(),
+      said: JSON.stringify(events),
+    };
   };
   const placeOnB = ({ origin, source }: { origin?: string; source: string } = assert.fail()) => {
     const record = { service: 'shop-db', slot: '0', node_id: 'b', sources: [source], created_at: at };
-    return putAs(context, keyOf('demo', 'volume', 'shop-db', '0'), { ...record, ...(origin && { origins: { [origin]: source } }) });
+    return putAs(context, keyOf('demo', 'volume', 'shop-db', '0'), {
+      ...record,
+      ...(origin && { origins: { [origin]: source } }),
+    });
   };
   const release = () => context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'volume', 'shop-db', '0') }]);
-  return { agents, deploy, placeOnB, release, remove: () => collect(deleteStack(context, { stack: 'shop', confirm: true })) };
+  return {
+    agents,
+    deploy,
+    placeOnB,
+    release,
+    remove: () => collect(deleteStack(context, { stack: 'shop', confirm: true })),
+  };
 }
 
-const kinds = { shop_data: ['data:/data'], '/srv/media': ['/srv/media:/data'], '/srv/shop/pg': ['./pg:/data'], [anonymous]: [] };
+const kinds = {
+  shop_data: ['data:/data'],
+  '/srv/media': ['/srv/media:/data'],
+  '/srv/shop/pg': ['./pg:/data'],
+  [anonymous]: [],
+};
 
 for (const [source, volumes] of Object.entries(kinds))
   test(`a report of ${source.slice(0, 12)} attracts a service only if it is confirmed, and later deployments ask no node`, async () => {
     const found = data(source, { uses, writers: ['shop-db-1'] });
     const { agents, deploy, placeOnB, remove } = await cluster(volumes, { a: [], b: [found] });
-    for (const from of [{}, { machine: 'a' }, { dataOn: ['a'] }]) await assert.rejects(deploy(from), { next: /--data-on b/ });
+    for (const from of [{}, { machine: 'a' }, { dataOn: ['a'] }])
+      await assert.rejects(deploy(from), { next: /--data-on b/ });
     await assert.rejects(deploy(onB), { code: 'invalid_argument', next: /docker stop shop-db-1/ });
     found.writers = [];
     const { pin = '', record, volume } = await deploy(onB);
@@ -119,9 +162,14 @@ test('if the place of the data is uncertain or unusable, the deployment is refus
 });
 
 test('system paths, empty directories and what all nodes offer to read bind no service', async () => {
-  const everywhere = ['/', '/var/log', '/run/docker.sock', '/opt/fonts'].map((path) => data(path, { writers: ['other'] }));
+  const everywhere = ['/', '/var/log', '/run/docker.sock', '/opt/fonts'].map((path) =>
+    data(path, { writers: ['other'] }),
+  );
   const volumes = ['/:/host', '/var/log:/logs', '/run/docker.sock:/socket', '/opt/fonts:/fonts:ro', '/srv/new:/new'];
-  const { deploy } = await cluster(volumes, { a: everywhere, b: [...everywhere, data('/srv/new', { is_empty: true })] });
+  const { deploy } = await cluster(volumes, {
+    a: everywhere,
+    b: [...everywhere, data('/srv/new', { is_empty: true })],
+  });
   assert.equal((await deploy()).pin, undefined);
 });
 
@@ -151,10 +199,14 @@ for (const [source, volumes] of Object.entries(kinds))
   test(`once ${source.slice(0, 12)} was ignored, --data-on is refused until the stack is deleted and released`, async () => {
     const { deploy, placeOnB, release, remove } = await cluster(volumes, { a: [data(source, { uses })], b: [] });
     await placeOnB((await deploy({ ignoreDataOn: ['a'] })).volume ?? { source: 'shop_db.at.data' });
-    await assert.rejects(deploy({ dataOn: ['a'] }), { message: /would not use/, next: /stack delete shop.*volume release shop-db\/0/ });
+    await assert.rejects(deploy({ dataOn: ['a'] }), {
+      message: /would not use/,
+      next: /stack delete shop.*volume release shop-db\/0/,
+    });
     await remove();
     await release();
-    for (const time of ['first', 'second']) assert.equal((await deploy({ dataOn: ['a'] })).volume?.source, source, time);
+    for (const time of ['first', 'second'])
+      assert.equal((await deploy({ dataOn: ['a'] })).volume?.source, source, time);
   });
 
 test('the advice to ignore a volume says to rename it only if the agent would refuse its name', async () => {

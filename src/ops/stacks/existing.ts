@@ -1,12 +1,21 @@
 // Asks the nodes for data that the services of a stack already have there, as from Docker Compose.
-// Guarantees: writes no record. A user who may not grant learns only whether a node has a project with the name of the stack.
+// Guarantees: writes no record. A user who may not grant learns only whether a node has a project with the name of the
+// stack.
 import { driverOfRun } from '#model/core/drivers.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { type Agents, type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
-import { decideExisting, type Existing, type ExistingFacts, hasRun, ignoring, refusal, searchFor } from '#plan/stacks/existing-data.ts';
+import {
+  decideExisting,
+  type Existing,
+  type ExistingFacts,
+  hasRun,
+  ignoring,
+  refusal,
+  searchFor,
+} from '#plan/stacks/existing-data.ts';
 
 /** How long a node may search. */
 export const answerMs = 45_000;
@@ -18,8 +27,8 @@ export function checkNamedNodes({ dataOn = [], ignoreDataOn = [], nodes }: Exist
 }
 
 /**
- * Returns the data that the services get. Throws as `warningsFor` and `decideExisting`. A commit gets no data of a node, even if an
- * operator approves it: it chooses the names to search for.
+ * Returns the data that the services get. Throws as `warningsFor` and `decideExisting`. A commit gets no data of a
+ * node, even if an operator approves it: it chooses the names to search for.
  */
 export async function findExisting(
   context: AgentsContext,
@@ -36,15 +45,23 @@ export async function findExisting(
     .filter((node) => services.some(({ run = {} }) => !lacksDriver(node, driverOfRun(run))));
   if (mayGrant) {
     const query = { sources, projects: [stack, project.name], directory: project.directory };
-    const { answers, errors } = await askAll(context, nodes, (agents, id, signal) => agents.findData(id, query, signal));
+    const { answers, errors } = await askAll(context, nodes, (agents, id, signal) =>
+      agents.findData(id, query, signal),
+    );
     return { warnings: warningsFor(errors, search, facts, isCommit), ...decideExisting(facts, answers) };
   }
   const asked = desired.some((service) => hasRun(service, facts)) ? [] : nodes;
-  const { answers, errors } = await askAll(context, asked, (agents, id, signal) => agents.hasProject(id, stack, signal));
+  const { answers, errors } = await askAll(context, asked, (agents, id, signal) =>
+    agents.hasProject(id, stack, signal),
+  );
   const found = nodes.filter(({ node_id: id }) => answers.get(id));
   if (found.length === 0 && dataOn.length > 0)
-    throw refusal('only an operator can give a stack the data of a node', 'Ask an operator to deploy the stack, or leave out --data-on');
-  if (found.length === 0) return { warnings: warningsFor(errors, search, facts, isCommit), ...decideExisting(facts, new Map()) };
+    throw refusal(
+      'only an operator can give a stack the data of a node',
+      'Ask an operator to deploy the stack, or leave out --data-on',
+    );
+  if (found.length === 0)
+    return { warnings: warningsFor(errors, search, facts, isCommit), ...decideExisting(facts, new Map()) };
   throw refusal(
     `Docker Compose has data of a project ${stack} on ${found.map(({ node_id: id }) => id).join(', ')}, which only an operator can grant`,
     isCommit
@@ -89,10 +106,14 @@ function warningsFor(
     isNamed(node) ? relevant.includes(node) : needed.includes(node) && !isTurnedOff(errors.get(node.node_id)),
   );
   if (silent.length === 0)
-    return failed.map(({ node_id: id }) => escapeInvisible(`${describe(id)}. The deployment continues without its response`));
+    return failed.map(({ node_id: id }) =>
+      escapeInvisible(`${describe(id)}. The deployment continues without its response`),
+    );
   const problem = describe(...silent.map(({ node_id: id }) => id));
   if (isCommit)
-    throw new PhotonError('api_unreachable', escapeInvisible(problem), { next: 'Start the node, or exclude it with deploy.placement' });
+    throw new PhotonError('api_unreachable', escapeInvisible(problem), {
+      next: 'Start the node, or exclude it with deploy.placement',
+    });
   throw refusal(
     problem,
     `Deploy again when the node responds. If it has no such data, add ${ignoring(silent)}, or exclude it with deploy.placement`,

@@ -20,25 +20,51 @@ const proxy = (more: Partial<ExternalNetwork> = {}): ExternalNetwork[] => [
 const web = { image: 'web', networks: ['proxy'] };
 
 /** Creates the nodes `a` and `b`. One without an entry in `found` does not respond. */
-async function cluster(found: Record<string, ExternalNetwork[]>, services: object = { web }, declared: object = { external: true }) {
+async function cluster(
+  found: Record<string, ExternalNetwork[]>,
+  services: object = { web },
+  declared: object = { external: true },
+) {
   const context = opContext();
-  const agents = new MemoryAgents(Object.fromEntries(Object.entries(found).map(([id, networks]) => [id, { networks }])));
+  const agents = new MemoryAgents(
+    Object.fromEntries(Object.entries(found).map(([id, networks]) => [id, { networks }])),
+  );
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: at });
   for (const id of ['a', 'b'])
-    await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', state: 'active', machine_id: id, last_heartbeat: at });
+    await putAs(context, keyOf('demo', 'node', id), {
+      node_id: id,
+      ip: '10.0.0.1',
+      state: 'active',
+      machine_id: id,
+      last_heartbeat: at,
+    });
   const read = async <T>(kind: 'service' | 'grant', name: string): Promise<T | undefined> =>
-    (JSON.parse((await context.store.get(keyOf('demo', kind, `shop-${name}`))).kv?.value ?? 'null') as T | null) ?? undefined;
+    (JSON.parse((await context.store.get(keyOf('demo', kind, `shop-${name}`))).kv?.value ?? 'null') as T | null) ??
+    undefined;
   const deploy = async ({ machine = 'b', ...choice }: DataChoice & { machine?: string } = {}) => {
     const text = JSON.stringify({ services, networks: { proxy: declared }, volumes: { data: {} } });
     const files = { '/shop/compose.yaml': { kind: 'file' as const, text } };
-    const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files, machine_id: machine };
+    const bundle = {
+      names: ['compose.yaml'],
+      directory: '/shop',
+      env_files: [],
+      profiles: [],
+      variables: {},
+      files,
+      machine_id: machine,
+    };
     const ports = { ...context, openAgents: agents.openAgents, directories: noDirectories };
     const run = (confirmed: string[]) => collect(deployStack(ports, { stack: 'shop', bundle, confirmed, ...choice }));
     const { events } = await run([]).catch((error: Error) =>
       error instanceof GrantNeeded ? run(error.requests.map(({ id }) => id)) : Promise.reject(error),
     );
     const record = (await read<Service>('service', 'web')) ?? assert.fail();
-    return { record, networks: record.run?.external_networks, pin: record.placement?.constraints?.join(), said: JSON.stringify(events) };
+    return {
+      record,
+      networks: record.run?.external_networks,
+      pin: record.placement?.constraints?.join(),
+      said: JSON.stringify(events),
+    };
   };
   const becomeDeployer = (): void => {
     const transact = context.store.transact.bind(context.store);
@@ -51,13 +77,20 @@ async function cluster(found: Record<string, ExternalNetwork[]>, services: objec
 }
 
 test('a service is attached with its names and its address, under a grant, and runs on the node of the network', async () => {
-  const keys = { ...web, container_name: 'front', networks: { default: {}, proxy: { aliases: ['www'], ipv4_address: '172.23.0.8' } } };
+  const keys = {
+    ...web,
+    container_name: 'front',
+    networks: { default: {}, proxy: { aliases: ['www'], ipv4_address: '172.23.0.8' } },
+  };
   const { deploy, read } = await cluster({ a: [], b: proxy() }, { web: keys, db: { image: 'db' } });
   const { networks, pin, record, said } = await deploy();
   assert.deepEqual(networks, [{ name: 'proxy', aliases: ['web', 'front', 'www'], address: '172.23.0.8' }]);
   assert.deepEqual([pin, updateSettingsOf(record).order], ['node.id==b', 'stop-first']);
   assert.deepEqual((await read<Grant>('grant', 'web'))?.access, ['data:shop_web.at.*', 'docker_network:proxy']);
-  assert.deepEqual([(await read<Service>('service', 'db'))?.placement, await read('grant', 'db')], [undefined, undefined]);
+  assert.deepEqual(
+    [(await read<Service>('service', 'db'))?.placement, await read('grant', 'db')],
+    [undefined, undefined],
+  );
   assert.match(said, /shop-web is attached to Docker's network proxy, and runs on b/);
   assert.doesNotMatch(said, /ipv4_address/);
 });
@@ -139,7 +172,10 @@ test('a network that the project has created is attached once another project ha
 
 test('a service that shares a volume with an attached one runs on the same node', async () => {
   const volumes = ['data:/data'];
-  const { deploy, read } = await cluster({ a: [], b: proxy() }, { web: { ...web, volumes }, cron: { image: 'cron', volumes } });
+  const { deploy, read } = await cluster(
+    { a: [], b: proxy() },
+    { web: { ...web, volumes }, cron: { image: 'cron', volumes } },
+  );
   await deploy();
   assert.deepEqual((await read<Service>('service', 'cron'))?.placement?.constraints, ['node.id==b']);
 });
@@ -147,7 +183,10 @@ test('a service that shares a volume with an attached one runs on the same node'
 test('a deployment warns if another project on the network has the name of a service', async () => {
   const containers = ['web', 'db'].map((service) => ({ container: service, project: 'blog', service }));
   const { deploy } = await cluster({ a: [], b: proxy({ containers }) }, { web, db: { image: 'db' } });
-  assert.deepEqual((await deploy()).said.match(/In shop-web, the name \w+|use shop-\w+/g), ['In shop-web, the name db', 'use shop-db']);
+  assert.deepEqual((await deploy()).said.match(/In shop-web, the name \w+|use shop-\w+/g), [
+    'In shop-web, the name db',
+    'use shop-db',
+  ]);
 });
 
 test("a service with Traefik's labels on only that network names it for Traefik", async () => {
@@ -156,13 +195,23 @@ test("a service with Traefik's labels on only that network names it for Traefik"
     return (await deploy()).record.run?.labels?.['traefik.docker.network'];
   };
   const labels = { 'traefik.enable': 'true' };
-  const all = [{ labels }, {}, { labels, networks: ['default', 'proxy'] }, { labels: { 'traefik.docker.network': 'own' } }];
+  const all = [
+    { labels },
+    {},
+    { labels, networks: ['default', 'proxy'] },
+    { labels: { 'traefik.docker.network': 'own' } },
+  ];
   assert.deepEqual(await Promise.all(all.map(labelFor)), ['proxy', undefined, undefined, 'own']);
 });
 
 test('an answer with missing fields is not a network', () => {
   const [valid] = proxy();
-  assert.deepEqual([valid, null, { ...valid, containers: [null] }, { name: 'a' }].map(isExternalNetwork), [true, false, false, false]);
+  assert.deepEqual([valid, null, { ...valid, containers: [null] }, { name: 'a' }].map(isExternalNetwork), [
+    true,
+    false,
+    false,
+    false,
+  ]);
 });
 
 test('an answer in which a shell would interpret the name of a container is not a network', () => {

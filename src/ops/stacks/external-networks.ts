@@ -1,20 +1,33 @@
 // Asks the nodes which networks of a stack exist in their Docker.
-// Guarantees: writes no record. A user who may not grant learns nothing of them, and keeps the attachments of an operator.
+// Guarantees: writes no record. A user who may not grant learns nothing of them, and keeps the attachments of an
+// operator.
 import type { AgentsContext } from '#ops/core/agents.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
-import { type Attachments, decideAttachments, type NetworkFacts, nodesToAsk, undecidedOn } from '#plan/stacks/external-networks.ts';
+import {
+  type Attachments,
+  decideAttachments,
+  type NetworkFacts,
+  nodesToAsk,
+  undecidedOn,
+} from '#plan/stacks/external-networks.ts';
 import { ignoring, refusal } from '#plan/stacks/existing-data.ts';
 import { askAll, isTurnedOff } from './existing.ts';
 
 /**
  * Returns what the services get, and yields what the user must know of it.
- * Throws as `decideAttachments`, and `invalid_argument` if a new service may need a network of a node that does not respond.
+ * Throws as `decideAttachments`, and `invalid_argument` if a new service may need a network of a node that does not
+ * respond.
  */
-export async function* findAttachments(context: AgentsContext, facts: NetworkFacts): AsyncGenerator<MessageEvent, Attachments['attached']> {
+export async function* findAttachments(
+  context: AgentsContext,
+  facts: NetworkFacts,
+): AsyncGenerator<MessageEvent, Attachments['attached']> {
   const { mayGrant, named, present } = facts;
   const nodes = nodesToAsk(facts);
-  const { answers, errors } = await askAll(context, mayGrant ? nodes : [], (agents, id, signal) => agents.externalNetworks(id, signal));
+  const { answers, errors } = await askAll(context, mayGrant ? nodes : [], (agents, id, signal) =>
+    agents.externalNetworks(id, signal),
+  );
   const { attached, notes, warnings } = decideAttachments(facts, answers);
   const names = [...new Set([...named.values()].flat().map(({ name }) => name))].join(', ');
   for (const node of nodes) {

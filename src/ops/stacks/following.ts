@@ -1,6 +1,6 @@
 // Connects a stack to a git repository, and controls how the controller follows it.
-// Guarantees: a source and its token are stored only after a builder has read the ref with them. A pinned host key changes only if the
-// user names the fingerprint of the new one.
+// Guarantees: a source and its token are stored only after a builder has read the ref with them. A pinned host key
+// changes only if the user names the fingerprint of the new one.
 import { withRoutes } from '#compose/added-routes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { CommitAttempt, GitSource, Service, Stack } from '#model/core/generated.ts';
@@ -23,7 +23,13 @@ import type { Written } from '#ops/store/written.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { createDeployKey } from '#pki/deploy-key.ts';
 import { recordIn } from '#plan/core/entries.ts';
-import { type CommitRequest, commitProgress, describeDeployed, followingObstacles, shortCommit } from '#plan/stacks/following.ts';
+import {
+  type CommitRequest,
+  commitProgress,
+  describeDeployed,
+  followingObstacles,
+  shortCommit,
+} from '#plan/stacks/following.ts';
 import { rolloutMs } from '#plan/stacks/rollout.ts';
 import { diffBundle } from './deploy.ts';
 import { deployCommit, putText, readCommit, readDeployKey, readText, remoteOf, waitStack } from './commit.ts';
@@ -69,11 +75,15 @@ async function changeGit(context: OpContext, stack: string, change: (git: GitSou
 }
 
 /**
- * Makes a stack follow a repository, and returns the input of `waitCommit`. Throws `git_denied` if the server refuses the credentials;
- * for SSH, the error has the deploy key that it must accept. Throws `host_key_changed`, and as `openRepository`.
+ * Makes a stack follow a repository, and returns the input of `waitCommit`. Throws `git_denied` if the server refuses
+ * the credentials; for SSH, the error has the deploy key that it must accept. Throws `host_key_changed`, and as
+ * `openRepository`.
  * @role deployer for stacks, changes, secret
  */
-export async function* connectStack(context: StackContext, input: ConnectInput): AsyncGenerator<MessageEvent, CommitRequest> {
+export async function* connectStack(
+  context: StackContext,
+  input: ConnectInput,
+): AsyncGenerator<MessageEvent, CommitRequest> {
   const { stack, token, url, variables = {} } = input;
   const { before, commit, git } = yield* openSource(context, input, false);
   if (Object.keys(variables).length > 0) await storeVariables(context, await recordOrEmpty(context, stack), variables);
@@ -90,8 +100,8 @@ export async function* connectStack(context: StackContext, input: ConnectInput):
 }
 
 /**
- * Returns what the latest commit would change after `connectStack`. Builds and writes nothing, so for SSH the stack must have its deploy
- * key already. Throws as `connectStack` and `deployStack`.
+ * Returns what the latest commit would change after `connectStack`. Builds and writes nothing, so for SSH the stack
+ * must have its deploy key already. Throws as `connectStack` and `deployStack`.
  * @role deployer for stacks, secret
  */
 export async function* diffRepository(
@@ -104,8 +114,16 @@ export async function* diffRepository(
   const { builds, bundle, subject } = await readCommit(repository, git, commit, variables);
   yield { type: 'note', message: `The latest commit is ${shortCommit(commit)}: ${subject}` };
   const built = Object.fromEntries(builds.map(({ image }) => [image, unbuiltImage]));
-  const deployment = { stack, bundle: withRoutes({ ...bundle, built }, git.routes ?? []), setVariables, showValues, prune: true };
-  const preview = yield* diffBundle({ ...context, directories: repository.directories(commit) }, deployment, { type: 'commit' });
+  const deployment = {
+    stack,
+    bundle: withRoutes({ ...bundle, built }, git.routes ?? []),
+    setVariables,
+    showValues,
+    prune: true,
+  };
+  const preview = yield* diffBundle({ ...context, directories: repository.directories(commit) }, deployment, {
+    type: 'commit',
+  });
   // Only `approveCommit` grants.
   const { host_access: requests, refusal, warnings, ...rest } = preview;
   return {
@@ -117,7 +135,10 @@ export async function* diffRepository(
     host_access: [],
     warnings: [
       ...warnings,
-      ...requests.map(({ access, service }) => `The commit waits for an operator's approval: ${service} asks for ${access.join(', ')}`),
+      ...requests.map(
+        ({ access, service }) =>
+          `The commit waits for an operator's approval: ${service} asks for ${access.join(', ')}`,
+      ),
     ],
   };
 }
@@ -132,7 +153,10 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
   const { scheme, user } = parseGitUrl(url);
   const isSsh = scheme === 'ssh';
   if (isSsh ? token !== undefined : fingerprint !== undefined || newKey === true)
-    throw new PhotonError('invalid_argument', isSsh ? 'a token needs a URL with https' : 'a host key and a deploy key need a URL for SSH');
+    throw new PhotonError(
+      'invalid_argument',
+      isSsh ? 'a token needs a URL with https' : 'a host key and a deploy key need a URL for SSH',
+    );
   const before = (await readStackRecord(context, stack))?.source?.git;
   if (!before && prune !== true && (yield* readStack(context, stack)).services.length > 0)
     throw new PhotonError('invalid_argument', `the stack ${stack} has services from other files; nothing was written`, {
@@ -175,12 +199,19 @@ async function* pinHostKey(
   const { host, port } = parseGitUrl(url);
   const previous = before && parseGitUrl(before.url);
   const pinned = previous?.host === host && previous.port === port ? before?.host_key : undefined;
-  const { fingerprint, host_key: key } = await (await openRepository(context, { stack, remote: { url } })).scanHostKey();
+  const { fingerprint, host_key: key } = await (
+    await openRepository(context, { stack, remote: { url } })
+  ).scanHostKey();
   if (expected === undefined ? (pinned ?? key) !== key : expected !== fingerprint)
-    throw new PhotonError('host_key_changed', `${host} has the host key ${fingerprint}, not ${expected ?? 'the pinned one'}`, {
-      next: 'Ask the operator of the server for its fingerprint, and give it with --host-key',
-    });
-  if (key !== pinned) yield { type: 'note', message: `${host} has the host key ${fingerprint}; no other is accepted from now on` };
+    throw new PhotonError(
+      'host_key_changed',
+      `${host} has the host key ${fingerprint}, not ${expected ?? 'the pinned one'}`,
+      {
+        next: 'Ask the operator of the server for its fingerprint, and give it with --host-key',
+      },
+    );
+  if (key !== pinned)
+    yield { type: 'note', message: `${host} has the host key ${fingerprint}; no other is accepted from now on` };
   return key;
 }
 
@@ -210,7 +241,11 @@ function describeSource(
 }
 
 /** Says which repository a stack follows, which commit it has, and what is waiting. Says nothing if it follows none. */
-export async function* describeFollowing(context: OpContext, stack: string, services: readonly Service[]): AsyncGenerator<MessageEvent> {
+export async function* describeFollowing(
+  context: OpContext,
+  stack: string,
+  services: readonly Service[],
+): AsyncGenerator<MessageEvent> {
   const found = await readOne(context, 'stack', [stack]);
   const git = recordIn(found)?.source?.git;
   if (!found?.ok || !git) return;
@@ -241,7 +276,8 @@ export function pauseStack(context: OpContext, { stack }: { stack: string }): Pr
 }
 
 /**
- * Deploys the latest commit, even if it has failed before, and follows the ref again. Returns the input of `waitCommit`. Throws `not_found`.
+ * Deploys the latest commit, even if it has failed before, and follows the ref again. Returns the input of
+ * `waitCommit`. Throws `not_found`.
  * @role deployer for stacks, changes
  */
 export async function resumeStack(context: OpContext, { stack }: { stack: string }): Promise<CommitRequest> {
@@ -250,7 +286,10 @@ export async function resumeStack(context: OpContext, { stack }: { stack: string
   return { request };
 }
 
-/** Stops following for good, and deletes the credentials. The services stay. Returns whether it changed anything. @role deployer for stacks, changes */
+/**
+ * Stops following for good, and deletes the credentials. The services stay. Returns whether it changed anything.
+ * @role deployer for stacks, changes
+ */
 export async function disconnectStack(context: SecretsContext, { stack }: { stack: string }): Promise<boolean> {
   let isChanged = (await readRecord(context, 'stack', [stack]))?.source?.git !== undefined;
   if (isChanged) await changeStackRecord(context, stack, ({ source: _source, ...record }) => record);
@@ -270,20 +309,31 @@ export interface Webhook {
   is_dashboard_host: boolean;
 }
 
-/** Returns the webhook of a stack, and creates its secret at first, or with `rotate`. Throws `not_found`. @role deployer for stacks, changes, secret */
-export async function stackWebhook(context: SecretsContext, { rotate, stack }: { stack: string; rotate?: boolean }): Promise<Webhook> {
+/**
+ * Returns the webhook of a stack, and creates its secret at first, or with `rotate`. Throws `not_found`.
+ * @role deployer for stacks, changes, secret
+ */
+export async function stackWebhook(
+  context: SecretsContext,
+  { rotate, stack }: { stack: string; rotate?: boolean },
+): Promise<Webhook> {
   gitOf(stack, await readStackRecord(context, stack));
   const id = gitSecret(stack, 'webhook');
   const secret = (rotate === true ? undefined : await readText(context, id)) ?? context.random.hex(32);
   await putText(context, id, secret);
   const host = (await readRecord(context, 'cluster', []))?.dashboard_host;
   const [api = ''] = (await readRecords(context, 'controller')).flatMap((one) => one.api);
-  return { url: (host === undefined ? api : `https://${host}`) + webhookPath(stack), secret, is_dashboard_host: host !== undefined };
+  return {
+    url: (host === undefined ? api : `https://${host}`) + webhookPath(stack),
+    secret,
+    is_dashboard_host: host !== undefined,
+  };
 }
 
 /**
- * Deploys the commit that waits for host access, and grants it. `commit`: its whole id, because a pusher can make two commits with the
- * same prefix. Throws `invalid_argument` for a prefix, `conflict` if another commit waits, or none, and as `deployStack`.
+ * Deploys the commit that waits for host access, and grants it. `commit`: its whole id, because a pusher can make two
+ * commits with the same prefix. Throws `invalid_argument` for a prefix, `conflict` if another commit waits, or none,
+ * and as `deployStack`.
  * @role operator, changes
  */
 export async function* approveCommit(
@@ -315,13 +365,19 @@ export async function* approveCommit(
 }
 
 /**
- * Waits until the commit of a request is deployed, and then, with a row for each, until all services of the stack are ready. With
- * `untilBuild` it ends when a build has begun. Fails if the commit does, needs a grant, or is replaced by a later one. Returns its attempt too.
+ * Waits until the commit of a request is deployed, and then, with a row for each, until all services of the stack are
+ * ready. With `untilBuild` it ends when a build has begun. Fails if the commit does, needs a grant, or is replaced by a
+ * later one. Returns its attempt too.
  * @role viewer for stacks
  */
 export async function* waitCommit(
   context: OpContext,
-  { stack, timeoutMs, untilBuild, ...request }: CommitRequest & { stack: string; timeoutMs: number; untilBuild?: boolean },
+  {
+    stack,
+    timeoutMs,
+    untilBuild,
+    ...request
+  }: CommitRequest & { stack: string; timeoutMs: number; untilBuild?: boolean },
 ): AsyncGenerator<WaitEvent, WaitResult & { attempt?: CommitAttempt }> {
   const { clock, clusterId } = context;
   const untilMs = clock.monotonic() + timeoutMs;
@@ -329,10 +385,14 @@ export async function* waitCommit(
   const evaluate: Row['evaluate'] = (mirror) => {
     const status = mirroredEntry(clusterId, mirror, 'stack-status', stack)?.record;
     attempt = status?.attempt?.request === request.request ? status.attempt : undefined;
-    if (untilBuild === true && attempt?.has_build_log) return { state: 'done', text: `commit ${shortCommit(attempt.commit)}: building` };
+    if (untilBuild === true && attempt?.has_build_log)
+      return { state: 'done', text: `commit ${shortCommit(attempt.commit)}: building` };
     const entry = mirroredEntry(clusterId, mirror, 'stack', stack);
     const progress = commitProgress(entry && { record: entry.record, revision: entry.modRevision, status }, request);
-    const changed = progress.state === 'waiting' && attempt?.state === 'deploying' ? entry?.record.deployments?.[0]?.services : undefined;
+    const changed =
+      progress.state === 'waiting' && attempt?.state === 'deploying'
+        ? entry?.record.deployments?.[0]?.services
+        : undefined;
     const [obstacle] = (changed ?? []).flatMap((service) => describeObstacle(clusterId, mirror, service) ?? []);
     return obstacle === undefined ? progress : { ...progress, text: `${progress.text}; ${obstacle}` };
   };

@@ -1,4 +1,5 @@
-// Returns a stack to the containers of Docker Compose that it has replaced, and follows that or the takeover. The controller carries out both.
+// Returns a stack to the containers of Docker Compose that it has replaced, and follows that or the takeover. The
+// controller carries out both.
 // Guarantees: a stack that runs is stopped only if the containers still exist.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Takeover } from '#model/core/generated.ts';
@@ -20,12 +21,15 @@ import { changesSince } from '#plan/stacks/takeover.ts';
 import { answerMs } from './existing.ts';
 
 /**
- * Requests that the controller deletes a stack, and starts the containers that it has replaced. Also cancels a takeover. Throws `not_found`
- * if there was none, and `invalid_argument` if a container or its network was removed; without `force`, it does so too if the stack or the place
- * of its data has changed.
+ * Requests that the controller deletes a stack, and starts the containers that it has replaced. Also cancels a
+ * takeover. Throws `not_found` if there was none, and `invalid_argument` if a container or its network was removed;
+ * without `force`, it does so too if the stack or the place of its data has changed.
  * @role operator, changes
  */
-export async function handBackStack(context: AgentsContext, { force, stack }: { stack: string; force?: boolean }): Promise<Changed> {
+export async function handBackStack(
+  context: AgentsContext,
+  { force, stack }: { stack: string; force?: boolean },
+): Promise<Changed> {
   const takeover = recordIn(await readOne(context, 'takeover', [stack]));
   if (!takeover || (takeover.phase === 'returned' && takeover.return_problem === undefined))
     throw new PhotonError('not_found', `the stack ${stack} replaces no containers of Docker Compose`, {
@@ -43,16 +47,22 @@ async function checkReturn(context: AgentsContext, takeover: Takeover, force: bo
   );
   const missing = containers.filter(({ id, is_running: isRunning }) => isRunning && !all.some((one) => one.id === id));
   const cutOff = all.find(
-    ({ id, lacks_network: network }) => network !== undefined && containers.some((one) => one.id === id && one.is_running),
+    ({ id, lacks_network: network }) =>
+      network !== undefined && containers.some((one) => one.id === id && one.is_running),
   );
-  const leave = takeover.phase === 'running' ? `stack delete ${stack} --yes --wait` : `delete takeover ${stack} --force`;
+  const leave =
+    takeover.phase === 'running' ? `stack delete ${stack} --yes --wait` : `delete takeover ${stack} --force`;
   const byHand = `To return by hand, run photoncloud-ctl ${leave}. Then run docker compose up --detach --force-recreate`;
   if (missing.length > 0)
     throw refusal(
       `${node} no longer has the container ${missing.map(({ name }) => name).join(', ')}`,
       `${byHand}, after you have named each anonymous volume in the compose file, as an external one`,
     );
-  if (cutOff) throw refusal(`the container ${cutOff.name} cannot start, because its network ${cutOff.lacks_network} was removed`, byHand);
+  if (cutOff)
+    throw refusal(
+      `the container ${cutOff.name} cannot start, because its network ${cutOff.lacks_network} was removed`,
+      byHand,
+    );
   const [services, volumes] = await Promise.all([readRecords(context, 'service'), readRecords(context, 'volume')]);
   await refuseServerInUse(
     context,
@@ -75,7 +85,12 @@ export function requestReturn(context: OpContext, stack: string, problem?: strin
   return changeRecord(context, 'takeover', [stack], (takeover): Takeover => {
     const { message: _message, return_problem: _problem, ...kept } = takeover;
     if (takeover.phase === 'returning') return takeover;
-    return { ...kept, phase: 'returning', since: timestamp(context.clock.now()), ...(problem !== undefined && { problem }) };
+    return {
+      ...kept,
+      phase: 'returning',
+      since: timestamp(context.clock.now()),
+      ...(problem !== undefined && { problem }),
+    };
   });
 }
 
@@ -85,21 +100,38 @@ export function requestReturn(context: OpContext, stack: string, problem?: strin
  */
 export async function* waitTakeover(
   context: OpContext,
-  { stack, timeoutMs = forEverMs, until }: { stack: string; until: 'running' | 'returned'; timeoutMs?: number | undefined },
+  {
+    stack,
+    timeoutMs = forEverMs,
+    until,
+  }: { stack: string; until: 'running' | 'returned'; timeoutMs?: number | undefined },
 ): Wait {
   const { clusterId } = context;
   const last: { takeover?: Takeover | undefined } = {};
   const evaluate: Row['evaluate'] = (mirror) => {
     last.takeover = mirroredEntry(clusterId, mirror, 'takeover', stack)?.record;
-    return last.takeover ? progressOfTakeover(last.takeover, until) : { state: 'failed', text: 'the record of its takeover was deleted' };
+    return last.takeover
+      ? progressOfTakeover(last.takeover, until)
+      : { state: 'failed', text: 'the record of its takeover was deleted' };
   };
-  const result = yield* waitRows(context, { rows: [{ name: stack, evaluate }], watched: [keyOf(clusterId, 'takeover', stack)] }, timeoutMs);
+  const result = yield* waitRows(
+    context,
+    { rows: [{ name: stack, evaluate }], watched: [keyOf(clusterId, 'takeover', stack)] },
+    timeoutMs,
+  );
   const failed = result.outcome === 'failed' && until === 'running' ? last.takeover?.failed_service : undefined;
   return { ...result, ...(failed !== undefined && { unfinished: [failed] }) };
 }
 
 function progressOfTakeover(takeover: Takeover, until: 'running' | 'returned'): Progress {
-  const { message, node_id: node, phase, problem = 'an operator has cancelled the takeover', return_problem: failure, stack } = takeover;
+  const {
+    message,
+    node_id: node,
+    phase,
+    problem = 'an operator has cancelled the takeover',
+    return_problem: failure,
+    stack,
+  } = takeover;
   if (isUnderWay(takeover)) return { state: 'waiting', text: message ?? phase };
   if (phase === 'running')
     return until === phase
@@ -111,7 +143,11 @@ function progressOfTakeover(takeover: Takeover, until: 'running' | 'returned'): 
   const cause = until === phase ? '' : `${problem}. `;
   if (failure !== undefined) {
     const advice = `repair that on ${node}, and run: photoncloud-ctl stack hand-back ${stack}`;
-    return { state: 'failed', text: `${cause}The stack is deleted, but not all old containers run: ${failure}`, advice };
+    return {
+      state: 'failed',
+      text: `${cause}The stack is deleted, but not all old containers run: ${failure}`,
+      advice,
+    };
   }
   return {
     state: until === phase ? 'done' : 'failed',

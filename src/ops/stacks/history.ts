@@ -1,4 +1,5 @@
-// Lists, compares and exports the deployments of a stack. Reading their files needs a controller, is audited, and throws as `readContent`.
+// Lists, compares and exports the deployments of a stack. Reading their files needs a controller, is audited, and
+// throws as `readContent`.
 import type { ComposeBundle } from '#compose/bundle.ts';
 import type { FileChange } from '#compose/compare.ts';
 import type { ExportedProject } from '#compose/export.ts';
@@ -13,9 +14,13 @@ import { withOutcome } from './claim.ts';
 import { readContent, readVariables, recordOrEmpty } from './record.ts';
 
 /** Returns the kept deployments, newest first. Needs no controller. Throws `not_found`. @role viewer for stacks */
-export async function stackHistory(context: OpContext, { stack }: { stack: string }): Promise<(Deployment & { description: string })[]> {
+export async function stackHistory(
+  context: OpContext,
+  { stack }: { stack: string },
+): Promise<(Deployment & { description: string })[]> {
   const record = await recordOrEmpty(context, stack);
-  if (record.deployments) return (await withOutcome(context, record)).map((one) => ({ ...one, description: describeOrigin(one.origin) }));
+  if (record.deployments)
+    return (await withOutcome(context, record)).map((one) => ({ ...one, description: describeOrigin(one.origin) }));
   throw new PhotonError('not_found', `no stack ${stack} was deployed in cluster ${context.clusterId}`, {
     next: 'To list all stacks: photoncloud-ctl stack list',
   });
@@ -32,7 +37,10 @@ export interface CompareInput {
   bundle?: ComposeBundle | undefined;
 }
 
-/** The differences between two deployments. Without `from`, `to` is the first one; without `to`, the other side is the given bundle. */
+/**
+ * The differences between two deployments. Without `from`, `to` is the first one; without `to`, the other side is the
+ * given bundle.
+ */
 export interface Compared {
   from?: number;
   to?: number;
@@ -42,18 +50,22 @@ export interface Compared {
 }
 
 /**
- * Compares the files, variables, domains and databases of two deployments. It names changed variables and secrets without their values,
- * but shows the compose files, which may have passwords.
+ * Compares the files, variables, domains and databases of two deployments. It names changed variables and secrets
+ * without their values, but shows the compose files, which may have passwords.
  * @role deployer for stacks, secret
  */
-export async function compareDeployments(context: SecretsContext, { bundle, stack, ...input }: CompareInput): Promise<Compared> {
+export async function compareDeployments(
+  context: SecretsContext,
+  { bundle, stack, ...input }: CompareInput,
+): Promise<Compared> {
   const record = await recordOrEmpty(context, stack);
   if (bundle) (await import('#compose/bundle.ts')).checkBundle(bundle);
   const next = bundle
     ? { content: { bundle, variables: await readVariables(context, record), overrides: record.overrides } }
     : await readContent(context, record, input.to);
   const to = 'deployment' in next ? next.deployment.number : undefined;
-  const previous = to === 1 && input.from === undefined ? undefined : await readContent(context, record, input.from ?? (to && to - 1));
+  const previous =
+    to === 1 && input.from === undefined ? undefined : await readContent(context, record, input.from ?? (to && to - 1));
   const changes = await parse(context, 'comparison', stack, previous?.content, next.content);
   const commits = [previous?.deployment, 'deployment' in next ? next.deployment : undefined].flatMap((one) => {
     const origin = one && originOfFiles(record.deployments ?? [], one);

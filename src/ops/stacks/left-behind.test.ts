@@ -10,11 +10,19 @@ import { deleteStack } from './delete.ts';
 import { deployStack } from './deploy.ts';
 
 const at = '2026-12-01T00:00:00Z';
-const images = { 'pg:17': ['/pg/data'], 'pg:17.1': ['/pg/data'], 'pg:18': ['/pg'], 'pg:18.1': ['/pg'], web: ['/cache'] };
+const images = {
+  'pg:17': ['/pg/data'],
+  'pg:17.1': ['/pg/data'],
+  'pg:18': ['/pg'],
+  'pg:18.1': ['/pg'],
+  web: ['/cache'],
+};
 const source = volumeAt('shop_db', '/pg/data');
 const noted = /the data in shop_db\.at\.\w+ is no longer used, but kept: shop-db\/0 on a/g;
 
-/** Deploys `pg:17`, which has written to a volume, by default that of its image. `copy`: the identity of that volume. */
+/**
+ * Deploys `pg:17`, which has written to a volume, by default that of its image. `copy`: the identity of that volume.
+ */
 async function cluster(copy: string, db: object = { image: 'pg:17' }, written = source) {
   const context = opContext();
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: at });
@@ -47,7 +55,15 @@ async function cluster(copy: string, db: object = { image: 'pg:17' }, written = 
       copies: copiesIn(sources),
       created_at: at,
     });
-    const instance = { ...ids, instance_id: 'i', slot: 0, ip: '10.0.0.1', port: 1, state: 'ready', copies: copiesIn(sources.slice(-1)) };
+    const instance = {
+      ...ids,
+      instance_id: 'i',
+      slot: 0,
+      ip: '10.0.0.1',
+      port: 1,
+      state: 'ready',
+      copies: copiesIn(sources.slice(-1)),
+    };
     await putAs(context, keyOf('demo', 'instance', 'shop-db', 'i'), instance);
   };
   await deploy({ db });
@@ -66,7 +82,10 @@ for (const [name, services] of Object.entries(changes))
     for (const isDeleted of [false, true]) {
       const [database, other] = [await cluster('1.db'), await cluster('1')];
       if (isDeleted) for (const { remove } of [database, other]) await remove();
-      await assert.rejects(database.deploy(services), { message: /without the database in the volume/, next: /--ignore-data-on a/ });
+      await assert.rejects(database.deploy(services), {
+        message: /without the database in the volume/,
+        next: /--ignore-data-on a/,
+      });
       assert.deepEqual([await database.deploy(services, ['a']), await other.deploy(services)], [1, 1]);
       assert.equal(await database.deploy(services), 0);
     }
@@ -98,9 +117,17 @@ const named = { image: 'pg:17', volumes: ['data:/pg/data'] };
 const inDirectory = { ...named, environment: { PGDATA: '/pg/data/a' } };
 const edits: Record<string, [before: object, services: object, next: RegExp]> = {
   'another volume': [named, { db: { ...named, volumes: ['other:/pg/data'] } }, /mount it as before/],
-  'another volume beside a second writer': [named, { db: { ...named, volumes: ['other:/pg/data'] }, saver: named }, /mount it as before/],
+  'another volume beside a second writer': [
+    named,
+    { db: { ...named, volumes: ['other:/pg/data'] }, saver: named },
+    /mount it as before/,
+  ],
   'no volume': [named, { db: { image: 'pg:17' } }, /mount it as before/],
-  'another name of service and volume': [named, { postgres: { ...named, volumes: ['other:/pg/data'] } }, /mount it as before/],
+  'another name of service and volume': [
+    named,
+    { postgres: { ...named, volumes: ['other:/pg/data'] } },
+    /mount it as before/,
+  ],
   'another target': [named, { db: { ...named, volumes: ['data:/pg'] } }, /mount it at \/pg\/data/],
   'a new PGDATA': [named, { db: inDirectory }, /PGDATA/],
   'another PGDATA': [inDirectory, { db: { ...named, environment: { PGDATA: '/pg/data/b' } } }, /PGDATA/],

@@ -44,7 +44,8 @@ export async function checkLeftData(context: OpContext, services: readonly Chang
           `${after.name} ${undo ? 'may' : 'would'} start without the database in the volume ${source} on ${id}`,
           `To use it, ${undo ?? keep}. To deploy anyway, add ${ignoring([node])}; the volume stays`,
         );
-      if (!undo && !notes.some((note) => note.includes(source))) notes.push(unusedDataNote([source], `${service}/${slot} on ${id}`));
+      if (!undo && !notes.some((note) => note.includes(source)))
+        notes.push(unusedDataNote([source], `${service}/${slot} on ${id}`));
     }
   }
 }

@@ -19,10 +19,15 @@ export interface StackSummary {
   state: 'ready' | 'stopped' | 'waiting' | 'failed';
 }
 
-/** Returns all stacks, also those without a service yet. Throws `invalid_argument` if the cluster does not exist. @role viewer for stacks */
+/**
+ * Returns all stacks, also those without a service yet. Throws `invalid_argument` if the cluster does not exist.
+ * @role viewer for stacks
+ */
 export async function listStacks(context: OpContext): Promise<StackSummary[]> {
   const stacks = await servicesByStack(context);
-  const states = new Map((await readStates(context, withoutInternal([...stacks.values()].flat()))).map((one) => [one.service, one]));
+  const states = new Map(
+    (await readStates(context, withoutInternal([...stacks.values()].flat()))).map((one) => [one.service, one]),
+  );
   return [...stacks]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([stack, services]) => {
@@ -42,11 +47,19 @@ function withoutInternal(services: readonly Found<'service'>[]): Found<'service'
 
 /** Returns the state of the service that most needs attention. */
 function worstOf(states: readonly ServiceState[]): StackSummary['state'] {
-  return (['failed', 'waiting', 'stopped'] as const).find((state) => states.some((one) => one.state === state)) ?? 'ready';
+  return (
+    (['failed', 'waiting', 'stopped'] as const).find((state) => states.some((one) => one.state === state)) ?? 'ready'
+  );
 }
 
-/** Returns the services of a stack, and what they wait for. Its notes name the deployed commit. Throws `not_found`. @role viewer for stacks */
-export async function* stackStatus(context: OpContext, { stack }: { stack: string }): AsyncGenerator<MessageEvent, ServiceState[]> {
+/**
+ * Returns the services of a stack, and what they wait for. Its notes name the deployed commit. Throws `not_found`.
+ * @role viewer for stacks
+ */
+export async function* stackStatus(
+  context: OpContext,
+  { stack }: { stack: string },
+): AsyncGenerator<MessageEvent, ServiceState[]> {
   const { services } = yield* findStack(context, stack);
   yield* describeFollowing(context, stack, recordsIn(services));
   const shown = new Set(recordsIn(withoutInternal(services)).map(({ name }) => name));
@@ -62,8 +75,14 @@ export interface ServiceSummary extends ServiceState {
   urls?: string[];
 }
 
-/** Returns the state of the valid services and jobs, or of those with this stack or name; internal jobs only by name. @role viewer for stacks */
-export async function listServices(context: OpContext, only: { stack?: string; service?: string }): Promise<ServiceSummary[]> {
+/**
+ * Returns the state of the valid services and jobs, or of those with this stack or name; internal jobs only by name.
+ * @role viewer for stacks
+ */
+export async function listServices(
+  context: OpContext,
+  only: { stack?: string; service?: string },
+): Promise<ServiceSummary[]> {
   const all = await listKind(context, 'service');
   const records = new Map(recordsIn(all).map((record) => [record.name, record]));
   const found = (only.service === undefined ? withoutInternal(all) : all).filter((one) => {

@@ -26,7 +26,10 @@ export interface PullInput {
   otherwise: string;
 }
 
-/** Plans the manifests with the pins of their services. Writes nothing. Throws `image_missing` if the digest for an update is unknown. */
+/**
+ * Plans the manifests with the pins of their services. Writes nothing. Throws `image_missing` if the digest for an
+ * update is unknown.
+ */
 export async function* planPulls(context: SecretsContext, input: PullInput): AsyncGenerator<MessageEvent, Change[]> {
   const { manifests, otherwise, plan, stack } = input;
   const first = await plan(manifests);
@@ -40,7 +43,9 @@ export async function* planPulls(context: SecretsContext, input: PullInput): Asy
     const digest = input.digestOf?.(desired);
     if (digest !== undefined) answers.set(desired.name, { digest });
   }
-  const pulls = new Map(all.map((facts) => [facts.desired.name, { ...facts, ...decidePull(facts, answers.get(facts.desired.name)) }]));
+  const pulls = new Map(
+    all.map((facts) => [facts.desired.name, { ...facts, ...decidePull(facts, answers.get(facts.desired.name)) }]),
+  );
   for (const { desired, unchecked } of pulls.values()) {
     if (!unchecked) continue;
     const problem = `could not check whether ${desired.run?.image} has a new image: ${unchecked.problem}`;
@@ -66,7 +71,11 @@ export async function* planPulls(context: SecretsContext, input: PullInput): Asy
   return changes;
 }
 
-async function readFacts(context: SecretsContext, changes: readonly Change[], { digestOf, policyOf }: PullInput): Promise<PullFacts[]> {
+async function readFacts(
+  context: SecretsContext,
+  changes: readonly Change[],
+  { digestOf, policyOf }: PullInput,
+): Promise<PullFacts[]> {
   const records = new GrantRecords(context, changes.map(grantSubject));
   const facts: PullFacts[] = [];
   for (const { base, isValid, manifest, record } of changes) {
@@ -94,7 +103,12 @@ export async function askRegistries(
   if (tags.length === 0) return new Map();
   const answers = await withSecrets(context, (secrets) => secrets.digestsOf(stack, tags)).catch((thrown: unknown) => {
     if (!(thrown instanceof PhotonError) || !['api_unreachable', 'api_denied'].includes(thrown.code)) throw thrown;
-    return tags.map(() => ({ refusal: `no controller has asked its registry: ${thrown.message}`, advice: thrown.next }));
+    return tags.map(() => ({
+      refusal: `no controller has asked its registry: ${thrown.message}`,
+      advice: thrown.next,
+    }));
   });
-  return new Map(tags.map(({ service }, at) => [service, answers[at] ?? { problem: 'the controller gave no response' }]));
+  return new Map(
+    tags.map(({ service }, at) => [service, answers[at] ?? { problem: 'the controller gave no response' }]),
+  );
 }

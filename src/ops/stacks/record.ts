@@ -1,5 +1,5 @@
-// The record of a stack, and the two secrets whose versions it names: the variables that are set in the cluster, and the content of each
-// deployment.
+// The record of a stack, and the two secrets whose versions it names: the variables that are set in the cluster, and
+// the content of each deployment.
 // Guarantees: content is checked when it is read, because any deployer of the stack may have written it.
 import { gunzipSync, gzipSync } from 'node:zlib';
 import type { ComposeBundle } from '#compose/bundle.ts';
@@ -37,28 +37,45 @@ const largestContent = 256 * 1024;
 /** Before the compression, which blocks the event loop. */
 export const largestPlainContent = 4 * 1024 * 1024;
 
-/** Reads the record of a stack; undefined if it has none. Throws `invalid_argument` for an invalid name, and `invalid_record`. */
+/**
+ * Reads the record of a stack; undefined if it has none. Throws `invalid_argument` for an invalid name, and
+ * `invalid_record`.
+ */
 export async function readStackRecord(context: OpContext, stack: string): Promise<Stack | undefined> {
   checkStackName(stack);
   const found = await readOne(context, 'stack', [stack]);
   return found && validOf(found, 'stack', [stack]).record;
 }
 
-/** Reads the record of a stack, or returns an empty one. Throws as `readStackRecord`, and `invalid_argument` without a cluster. */
+/**
+ * Reads the record of a stack, or returns an empty one. Throws as `readStackRecord`, and `invalid_argument` without a
+ * cluster.
+ */
 export async function recordOrEmpty(context: OpContext, stack: string): Promise<Stack> {
   await checkExists(context);
   return (await readStackRecord(context, stack)) ?? { stack };
 }
 
-/** Changes or creates the record, and returns it; may call `change` several times. Undefined fields are removed. Throws `invalid_record`. */
-export function changeStackRecord(context: OpContext, stack: string, change: (record: Stack) => Loose<Stack>): Promise<Stack> {
+/**
+ * Changes or creates the record, and returns it; may call `change` several times. Undefined fields are removed. Throws
+ * `invalid_record`.
+ */
+export function changeStackRecord(
+  context: OpContext,
+  stack: string,
+  change: (record: Stack) => Loose<Stack>,
+): Promise<Stack> {
   return retryOnConflict(async () => {
     const found = await readOne(context, 'stack', [stack]);
     const before = found && validOf(found, 'stack', [stack]).record;
     const after = JSON.parse(JSON.stringify(change(before ?? { stack }))) as Stack;
     if (sameJson(before ?? { stack }, after)) return after;
     checkChange('stack', [stack], after);
-    const write = { key: keyOf(context.clusterId, 'stack', stack), expect: modRevisionOf(found), value: encodeRecord(after) };
+    const write = {
+      key: keyOf(context.clusterId, 'stack', stack),
+      expect: modRevisionOf(found),
+      value: encodeRecord(after),
+    };
     const act = changeOf(context, { ...write, value: auditedPart(after) }, before && auditedPart(before));
     await commitAudited(context, { writes: [write] }, [act]);
     return after;
@@ -72,8 +89,14 @@ function auditedPart({ deployments: [latest] = [], revisions: _ofServices, ...re
   return JSON.stringify({ ...record, deployment: latest && { number: latest.number, state: latest.state } });
 }
 
-/** Returns the variables that are set in the cluster. Needs a controller only if there are some. Throws as `Secrets.read`. */
-export async function readVariables(context: SecretsContext, record: Stack | undefined): Promise<Record<string, string>> {
+/**
+ * Returns the variables that are set in the cluster. Needs a controller only if there are some. Throws as
+ * `Secrets.read`.
+ */
+export async function readVariables(
+  context: SecretsContext,
+  record: Stack | undefined,
+): Promise<Record<string, string>> {
   if (!record?.variables) return {};
   const [id, { version }] = [variablesSecret(record.stack), record.variables];
   const found = await withSecrets(context, (secrets) => secrets.read(id, version)).catch((thrown: unknown) => {
@@ -87,19 +110,29 @@ export async function readVariables(context: SecretsContext, record: Stack | und
   });
 }
 
-/** Returns the compressed content, without the largest archives if it needs the room. Throws `too_large` if that is not enough. */
+/**
+ * Returns the compressed content, without the largest archives if it needs the room. Throws `too_large` if that is not
+ * enough.
+ */
 export function encodeContent({ bundle: { archives = {}, ...bundle }, ...content }: Content): Buffer {
   const kept = Object.entries(archives).sort(([, a], [, b]) => a.length - b.length);
   // By halves, so that hundreds of archives need few attempts.
   for (let count = kept.length; ; count = count > 8 ? count >> 1 : count - 1) {
-    const text = JSON.stringify({ ...content, bundle: { ...bundle, archives: Object.fromEntries(kept.slice(0, count)) } });
+    const text = JSON.stringify({
+      ...content,
+      bundle: { ...bundle, archives: Object.fromEntries(kept.slice(0, count)) },
+    });
     const value = Buffer.byteLength(text) <= largestPlainContent ? gzipSync(text) : undefined;
     if (value && value.length <= largestContent) return value;
-    if (count === 0) throw new PhotonError('too_large', `they have more than ${bytesText(largestContent)} after compression`);
+    if (count === 0)
+      throw new PhotonError('too_large', `they have more than ${bytesText(largestContent)} after compression`);
   }
 }
 
-/** Reads a deployment, by default the latest one. Throws `not_found` unless it is kept, `invalid_record`, and as `Secrets.read`. */
+/**
+ * Reads a deployment, by default the latest one. Throws `not_found` unless it is kept, `invalid_record`, and as
+ * `Secrets.read`.
+ */
 export async function readContent(
   context: SecretsContext,
   { deployments = [], stack }: Stack,
@@ -109,10 +142,14 @@ export async function readContent(
   const version = deployment?.version;
   if (!deployment || version === undefined) {
     const which = number === undefined ? 'no deployment' : `no deployment ${number}`;
-    throw new PhotonError('not_found', deployment ? `the files of deployment ${deployment.number} were not kept` : `has ${which}`, {
-      where: `stack ${stack}`,
-      next: `To list its deployments: photoncloud-ctl stack history ${stack}`,
-    });
+    throw new PhotonError(
+      'not_found',
+      deployment ? `the files of deployment ${deployment.number} were not kept` : `has ${which}`,
+      {
+        where: `stack ${stack}`,
+        next: `To list its deployments: photoncloud-ctl stack history ${stack}`,
+      },
+    );
   }
   const { value } = await withSecrets(context, (secrets) => secrets.read(deploymentsSecret(stack), version));
   // Loaded on demand: the schema of compose files is large.
@@ -121,7 +158,8 @@ export async function readContent(
     const found = parseJson(gunzipSync(value, { maxOutputLength: largestPlainContent }).toString()) as Content;
     checkBundle(found.bundle);
     const { directories, overrides = {}, source = {}, variables } = found;
-    const isSource = validateRecord('stack', { stack, source, overrides }, { unknownFields: 'refuse' }).ok && !source.git;
+    const isSource =
+      validateRecord('stack', { stack, source, overrides }, { unknownFields: 'refuse' }).ok && !source.git;
     return isSource && [variables, directories].every(isTextsByName) ? found : undefined;
   });
   if (content) return { deployment, content };
@@ -131,4 +169,5 @@ export async function readContent(
   });
 }
 
-const isTextsByName = (value: unknown): boolean => isObject(value) && Object.values(value).every((one) => typeof one === 'string');
+const isTextsByName = (value: unknown): boolean =>
+  isObject(value) && Object.values(value).every((one) => typeof one === 'string');

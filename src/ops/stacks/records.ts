@@ -58,7 +58,11 @@ export async function* findStack(context: OpContext, name: string): AsyncGenerat
   const stacks = await servicesByStack(context);
   if (stacks.has(name)) return found;
   const near = nearest(name, stacks.keys());
-  throw new PhotonError('not_found', `there is no stack ${name} in cluster ${context.clusterId}${near ? `; did you mean ${near}?` : ''}`, {
-    next: 'To list all stacks: photoncloud-ctl stack list',
-  });
+  throw new PhotonError(
+    'not_found',
+    `there is no stack ${name} in cluster ${context.clusterId}${near ? `; did you mean ${near}?` : ''}`,
+    {
+      next: 'To list all stacks: photoncloud-ctl stack list',
+    },
+  );
 }

@@ -1,5 +1,5 @@
-// Deploys kept content again: with an edited file, with other variables, or as it was. None of this needs the machine with the files.
-// Each operation returns as `deployStack`, and throws as it and `readContent`.
+// Deploys kept content again: with an edited file, with other variables, or as it was. None of this needs the machine
+// with the files. Each operation returns as `deployStack`, and throws as it and `readContent`.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
@@ -22,7 +22,10 @@ import { planVariables, putVariables } from './variables.ts';
 type RedeployContext = AgentsContext & SecretsContext;
 type Redeployed = AsyncGenerator<ChangeEvent, Written[]>;
 
-/** Deploys a bundle that is made of kept content. Each service keeps the image of its tag, unless a rollback has another. */
+/**
+ * Deploys a bundle that is made of kept content. Each service keeps the image of its tag, unless a rollback has
+ * another.
+ */
 export async function* redeploy(
   given: RedeployContext,
   content: Content,
@@ -50,19 +53,30 @@ export interface StackFile {
   files: string[];
 }
 
-/** Looks up a file, by default the first compose file. Throws `invalid_argument` if an edit of it could have no effect. */
+/**
+ * Looks up a file, by default the first compose file. Throws `invalid_argument` if an edit of it could have no effect.
+ */
 function fileIn({ bundle, directories }: Content, stack: string, name: string | undefined) {
-  const resolve = (from: string, path: string): string => normalizePath(path.startsWith('/') ? path : `${from}/${path}`);
+  const resolve = (from: string, path: string): string =>
+    normalizePath(path.startsWith('/') ? path : `${from}/${path}`);
   const first = resolve(bundle.directory, bundle.names[0] ?? '');
   const directory = resolve(first, '..');
   const path = name === undefined ? first : resolve(directory, name);
   const found = Object.hasOwn(bundle.files, path) ? bundle.files[path] : undefined;
   const file = relativePath(directory, path);
-  if (found ? found.text === undefined : Object.keys(directories).some((one) => one !== directory && isWithin(path, one)))
-    throw new PhotonError('invalid_argument', `${file} is no text file of the deployment, or is in a mounted directory`, {
-      next: `Change it on the machine with the files, and deploy them. To get those that are kept: photoncloud-ctl stack export ${stack}`,
-    });
-  const files = Object.entries(bundle.files).flatMap(([one, { text }]) => (text === undefined ? [] : relativePath(directory, one)));
+  if (
+    found ? found.text === undefined : Object.keys(directories).some((one) => one !== directory && isWithin(path, one))
+  )
+    throw new PhotonError(
+      'invalid_argument',
+      `${file} is no text file of the deployment, or is in a mounted directory`,
+      {
+        next: `Change it on the machine with the files, and deploy them. To get those that are kept: photoncloud-ctl stack export ${stack}`,
+      },
+    );
+  const files = Object.entries(bundle.files).flatMap(([one, { text }]) =>
+    text === undefined ? [] : relativePath(directory, one),
+  );
   return { path, found, file, files };
 }
 
@@ -70,30 +84,48 @@ function fileIn({ bundle, directories }: Content, stack: string, name: string | 
  * Returns a file of the latest deployment, by default its first compose file. The read is audited.
  * @role deployer for stacks, secret
  */
-export async function readStackFile(context: SecretsContext, input: { stack: string; file?: string | undefined }): Promise<StackFile> {
+export async function readStackFile(
+  context: SecretsContext,
+  input: { stack: string; file?: string | undefined },
+): Promise<StackFile> {
   const { content, deployment } = await readContent(context, await recordOrEmpty(context, input.stack));
   const { file, files, found } = fileIn(content, input.stack, input.file);
   return { number: deployment.number, file, files, ...(found?.text !== undefined && { text: found.text }) };
 }
 
 /**
- * Deploys the latest deployment with another text of one file, or with one more file. Throws `conflict` unless `basedOn` is its number.
+ * Deploys the latest deployment with another text of one file, or with one more file. Throws `conflict` unless
+ * `basedOn` is its number.
  * @role deployer for stacks, changes, secret
  */
 export async function* editStack(
   context: RedeployContext,
-  { file: name, text, ...input }: { stack: string; basedOn: number; file: string; text: string; prune?: boolean } & Consent & DryRun,
+  {
+    file: name,
+    text,
+    ...input
+  }: { stack: string; basedOn: number; file: string; text: string; prune?: boolean } & Consent & DryRun,
 ): Redeployed {
   const record = await recordOrEmpty(context, input.stack);
   refuseOthers(context, record, input.basedOn);
   yield* findStack(context, input.stack);
   const { content } = await readContent(context, record);
-  const { file, found: { base64: _previous, ...found } = { kind: 'file', mode: '0644' }, path } = fileIn(content, input.stack, name);
+  const {
+    file,
+    found: { base64: _previous, ...found } = { kind: 'file', mode: '0644' },
+    path,
+  } = fileIn(content, input.stack, name);
   const seen = { [path]: { ...found, text } };
   const bundle = { ...content.bundle, files: { ...content.bundle.files, ...seen } };
   const origin = { type: 'edit', subject: subjectOf([file]) } as const;
-  const written = yield* redeploy(context, content, { ...input, bundle, origin }, { type: 'edit', seen, changed: [path] });
-  if (!input.dryRun && isUnchanged(written)) yield { type: 'warning', message: `The edit of ${file} has changed no service` };
+  const written = yield* redeploy(
+    context,
+    content,
+    { ...input, bundle, origin },
+    { type: 'edit', seen, changed: [path] },
+  );
+  if (!input.dryRun && isUnchanged(written))
+    yield { type: 'warning', message: `The edit of ${file} has changed no service` };
   return written;
 }
 
@@ -102,8 +134,9 @@ const isUnchanged = (written: readonly Written[]): boolean =>
 export const subjectOf = (names: readonly string[]): string => names.join(', ').slice(0, 200).toWellFormed();
 
 /**
- * Sets variables in the cluster, or with null removes them, and deploys the latest deployment with them. If the stack has no service, or
- * its files were not kept, it only stores them. Throws `not_found` for the removal of one that is not set.
+ * Sets variables in the cluster, or with null removes them, and deploys the latest deployment with them. If the stack
+ * has no service, or its files were not kept, it only stores them. Throws `not_found` for the removal of one that is
+ * not set.
  * @role deployer for stacks, changes, secret
  */
 export async function* setStackVariables(
@@ -128,14 +161,22 @@ export async function* setStackVariables(
   if (input.dryRun) await planVariables(context, read, setVariables, true);
   else await storeVariables(context, read, setVariables);
   const isNew = !read.source && !read.variables && !read.deployments;
-  const why = services.length > 0 ? 'has no kept files' : `${isNew ? 'did not exist until now, and ' : ''}has no services yet`;
+  const why =
+    services.length > 0 ? 'has no kept files' : `${isNew ? 'did not exist until now, and ' : ''}has no services yet`;
   const next = `its next deployment${read.source?.git ? `. To start that: photoncloud-ctl stack resume ${stack}` : ''}`;
-  yield { type: 'warning', message: `The stack ${stack} ${why}, so the change of ${listed(names)} takes effect with ${next}` };
+  yield {
+    type: 'warning',
+    message: `The stack ${stack} ${why}, so the change of ${listed(names)} takes effect with ${next}`,
+  };
   return [];
 }
 
 /** Stores variables without a deployment. Throws as `planVariables` and `refuseChanged`. */
-export async function storeVariables(context: SecretsContext, read: Stack, changes: Record<string, string | null>): Promise<void> {
+export async function storeVariables(
+  context: SecretsContext,
+  read: Stack,
+  changes: Record<string, string | null>,
+): Promise<void> {
   const variables = await putVariables(context, read, await planVariables(context, read, changes, true));
   await changeStackRecord(context, read.stack, (record) => {
     refuseChanged(context, record, read);
@@ -147,15 +188,18 @@ export async function storeVariables(context: SecretsContext, read: Stack, chang
 export interface RollbackInput extends Consent, DryRun, Pick<DeployInput, 'stack' | 'prune' | 'basedOn'> {
   /** The number of a kept deployment. Default: the last one without a failure before the last change of a service. */
   to?: number | undefined;
-  /** The variables of the cluster that get the value of that deployment, or are removed if it had none. All others stay as they are. */
+  /**
+   * The variables of the cluster that get the value of that deployment, or are removed if it had none. All others stay
+   * as they are.
+   */
   restoreEnv?: readonly string[] | undefined;
   /** Instead of `restoreEnv`: all that it uses, and that have changed since. */
   restoreAllEnv?: boolean | undefined;
 }
 
 /**
- * Deploys the files and images of a kept deployment, and ends pauses of the changed rollouts. Throws `not_found`, and `invalid_argument` if
- * the last change was that of a variable, and the input has neither `to` nor `restoreEnv`.
+ * Deploys the files and images of a kept deployment, and ends pauses of the changed rollouts. Throws `not_found`, and
+ * `invalid_argument` if the last change was that of a variable, and the input has neither `to` nor `restoreEnv`.
  * @role deployer for stacks, changes
  */
 export async function* rollbackStack(
@@ -176,23 +220,37 @@ export async function* rollbackStack(
   const isRepeated = to === undefined && number === deployments[lastChangeAt(deployments)]?.number;
   const restored = (to === undefined && deployment.origin.to) || number;
   const stored = await readVariables(context, record);
-  const { usedVariables } = await parse(context, 'compose', bundle, { stack, clusterVariables: { ...stored, ...variables } });
+  const { usedVariables } = await parse(context, 'compose', bundle, {
+    stack,
+    clusterVariables: { ...stored, ...variables },
+  });
   const [then, now] = [new Map(Object.entries(variables)), new Map(Object.entries(stored))];
   const differing = usedVariables.filter((name) => then.get(name) !== now.get(name));
   const restoreEnv = restoreAllEnv === true ? differing : named;
   if (restoreEnv.some((name) => !differing.includes(name)))
-    throw new PhotonError('invalid_argument', `that variable has not changed since deployment ${number}; nothing was written`, {
-      next: `Of those that it uses, these have: ${differing.join(', ') || 'none'}. For another deployment, add --to`,
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `that variable has not changed since deployment ${number}; nothing was written`,
+      {
+        next: `Of those that it uses, these have: ${differing.join(', ') || 'none'}. For another deployment, add --to`,
+      },
+    );
   const kept = differing.filter((name) => !restoreEnv.includes(name));
   const toRestore = `To undo the change of a variable: photoncloud-ctl stack rollback ${stack} --to ${number} --restore-env NAME`;
   if (to === undefined && restoreEnv.length === 0 && kept.length > 0 && onlyVariablesSince(deployments, number))
-    throw new PhotonError('invalid_argument', `the last change was that of ${listed(kept)}, which a rollback keeps; nothing was written`, {
-      next: `${toRestore}. For older files with the current variables, choose one of photoncloud-ctl stack history ${stack} with --to`,
-    });
-  const further = isRepeated ? ' again, because the last change was this rollback. For another deployment, add --to' : '';
+    throw new PhotonError(
+      'invalid_argument',
+      `the last change was that of ${listed(kept)}, which a rollback keeps; nothing was written`,
+      {
+        next: `${toRestore}. For older files with the current variables, choose one of photoncloud-ctl stack history ${stack} with --to`,
+      },
+    );
+  const further = isRepeated
+    ? ' again, because the last change was this rollback. For another deployment, add --to'
+    : '';
   yield { type: 'note', message: `stack/${stack} rolls back to deployment ${restored}${further}` };
-  if (kept.length > 0) yield { type: 'warning', message: `It keeps the later change of ${listed(kept)} in the cluster. ${toRestore}` };
+  if (kept.length > 0)
+    yield { type: 'warning', message: `It keeps the later change of ${listed(kept)} in the cluster. ${toRestore}` };
   const given: DeployInput & DryRun = {
     ...input,
     bundle,
@@ -201,7 +259,10 @@ export async function* rollbackStack(
     setVariables: Object.fromEntries(restoreEnv.map((name) => [name, then.get(name) ?? null])),
     ...(source && !record.source?.git && { source }),
   };
-  const written = yield* redeploy(context, content, given, { type: 'rollback', images: imagesAfter(deployments, number) });
+  const written = yield* redeploy(context, content, given, {
+    type: 'rollback',
+    images: imagesAfter(deployments, number),
+  });
   if (!input.dryRun && isComplete(written) && isUnchanged(written) && !isRepeated)
     yield { type: 'warning', message: 'The rollback has changed no service' };
   return written;

@@ -26,12 +26,16 @@ function withNamedBuilders(errors: Record<string, PhotonError['code']> = {}) {
     yield Buffer.from(JSON.stringify({ ref: node, commit: anyCommit }));
   };
   const context = { ...opContext(), openAgents: agents.openAgents };
-  return { context, builder: async () => (await (await openRepository(context, { stack: 'shop', remote: { url } })).resolve()).ref };
+  return {
+    context,
+    builder: async () => (await (await openRepository(context, { stack: 'shop', remote: { url } })).resolve()).ref,
+  };
 }
 
 test('a stack keeps its builder while that node runs, and an error says how to get one', async () => {
   const { builder, context } = withNamedBuilders();
-  const putNode = (id: string, fields: object) => putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', ...fields });
+  const putNode = (id: string, fields: object) =>
+    putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', ...fields });
   await putNode('plain', {});
   await putNode('strict', { roles: ['builder'], policy: { git: false } });
   for (const id of ['plain', 'strict']) await putAlive(context, id);
@@ -65,7 +69,9 @@ test('a builder that lacks git or disk passes a request on, but not one that the
 test('a service keeps the volumes of an image that the builder cannot read', async () => {
   const git = new MemoryGit();
   git.imageVolumes = { 'public:1': [] };
-  const commit = git.push(url, { 'compose.yaml': 'services: { db: { image: "private:1" }, web: { image: "public:1" } }' });
+  const commit = git.push(url, {
+    'compose.yaml': 'services: { db: { image: "private:1" }, web: { image: "public:1" } }',
+  });
   const { context, repository } = await setUp(git);
   const { bundle } = await repository.readProject({ commit });
   const { result } = await collect(convertRecords(context, { bundle, stack: 'shop' }, []));
@@ -79,12 +85,16 @@ test('a builder gets no variables, and is asked for the volumes of the images th
   const git = new MemoryGit();
   git.imageVolumes = { 'db:1': ['/data'], 'not-asked:1': ['/other'] };
   const commit = git.push(url, {
-    'docker-compose.yml': 'services:\n  web: { build: ., environment: [PASSWORD] }\n  db: { image: "db:1", env_file: "${STAGE}.env" }\n',
+    'docker-compose.yml':
+      'services:\n  web: { build: ., environment: [PASSWORD] }\n  db: { image: "db:1", env_file: "${STAGE}.env" }\n',
     'prod.env': 'A=1\n',
   });
   const { agents, repository } = await setUp(git);
   const { bundle } = await repository.readProject({ commit, variables: { PASSWORD: 'very secret', STAGE: 'prod' } });
-  assert.deepEqual([bundle.files['/repository/prod.env']?.text, bundle.image_volumes], ['A=1\n', { 'db:1': ['/data'] }]);
+  assert.deepEqual(
+    [bundle.files['/repository/prod.env']?.text, bundle.image_volumes],
+    ['A=1\n', { 'db:1': ['/data'] }],
+  );
   assert.doesNotMatch(JSON.stringify(git.requests), /very secret|shop-web/);
   assert.equal(agents.opened, 0);
 });
@@ -95,7 +105,10 @@ test('a missing compose file, a path outside and an endless chain of includes ar
   const commit = git.push(url, Object.fromEntries(chain));
   const { repository } = await setUp(git);
   await assert.rejects(repository.readProject({ commit }), { code: 'invalid_argument', next: /--path/ });
-  await assert.rejects(repository.readProject({ commit, path: '../etc' }), { code: 'invalid_argument', message: /out of/ });
+  await assert.rejects(repository.readProject({ commit, path: '../etc' }), {
+    code: 'invalid_argument',
+    message: /out of/,
+  });
   await assert.rejects(repository.readProject({ commit, names: ['0.yaml'] }), { code: 'too_large' });
 });
 
@@ -106,11 +119,21 @@ test('a hostile builder causes an error with an invalid or endless answer, or wi
       yield* chunks;
     },
   });
-  const fields = { ref: '--option', commit: anyCommit, host_key: 'ssh-rsa\n*', '/repository/compose.yaml': { kind: 'file', base64: 1 } };
+  const fields = {
+    ref: '--option',
+    commit: anyCommit,
+    host_key: 'ssh-rsa\n*',
+    '/repository/compose.yaml': { kind: 'file', base64: 1 },
+  };
   for (const answer of ['[', JSON.stringify(fields)]) {
     chunks = [Buffer.from(answer)];
     const [resolve, scan] = [() => repository.resolve(), () => repository.scanHostKey()];
-    for (const ask of [resolve, scan, () => repository.readProject({ commit: anyCommit }), () => repository.readTexts(anyCommit, [])])
+    for (const ask of [
+      resolve,
+      scan,
+      () => repository.readProject({ commit: anyCommit }),
+      () => repository.readTexts(anyCommit, []),
+    ])
       await assert.rejects(ask, { code: 'api_unreachable' });
   }
   const spaces = Buffer.alloc(2 ** 20, ' ');

@@ -1,6 +1,6 @@
 // Reads a git repository through a builder.
-// Guarantees: each answer is checked, and limited in size and time. Compose files are parsed here, so a builder gets no variables. Archives
-// only pass through.
+// Guarantees: each answer is checked, and limited in size and time. Compose files are parsed here, so a builder gets no
+// variables. Archives only pass through.
 import { createHash } from 'node:crypto';
 import { largestArchive, plainText } from '#api/agent-protocol.ts';
 import { type GitQuestion, mostContent } from '#api/git-protocol.ts';
@@ -65,7 +65,8 @@ export async function openRepository(context: AgentsContext, source: RepositoryS
 
 /**
  * Each method throws:
- * - `git_unreachable` if the server does not respond or responds with 404, and `api_unreachable` if the builder does not;
+ * - `git_unreachable` if the server does not respond or responds with 404, and `api_unreachable` if the builder does
+ *   not;
  * - `git_denied` if the server refuses the credentials, and `host_key_changed`;
  * - `not_found` for an unknown ref or commit, and `too_large` or `invalid_argument` for its content;
  * - `policy_refused` for the server's address, and `unsupported` or `disk_full` for the builder's machine.
@@ -89,7 +90,10 @@ export class Repository {
     return { host_key: key, fingerprint: `SHA256:${digest.digest('base64').replace(/=+$/, '')}` };
   }
 
-  /** Returns the commit of a branch, or else of a tag; by default that of the default branch. A commit id resolves to itself. */
+  /**
+   * Returns the commit of a branch, or else of a tag; by default that of the default branch. A commit id resolves to
+   * itself.
+   */
   async resolve(name?: string): Promise<{ ref: string; commit: string }> {
     if (name !== undefined) checkRef(name);
     const { commit, ref } = await this.#ask({ type: 'resolve', ref: name });
@@ -107,7 +111,9 @@ export class Repository {
       });
   }
 
-  /** Throws `invalid_argument` unless a commit has the compose files and the files with variables that a source names. */
+  /**
+   * Throws `invalid_argument` unless a commit has the compose files and the files with variables that a source names.
+   */
   async checkFiles(
     commit: string,
     { env_files = [], files = [], path = '.' }: Pick<GitSource, 'env_files' | 'files' | 'path'>,
@@ -115,7 +121,8 @@ export class Repository {
     const directory = directoryOf(path);
     for (const name of [...files, ...env_files]) {
       const file = normalizePath(name.startsWith('/') ? name : `${directory}/${name}`);
-      const found = isWithin(file, repositoryRoot) && ownField(await this.#ask({ type: 'files', commit, paths: [file] }), file);
+      const found =
+        isWithin(file, repositoryRoot) && ownField(await this.#ask({ type: 'files', commit, paths: [file] }), file);
       if (isFile(found) && found.kind === 'file') continue;
       throw new PhotonError('invalid_argument', `the repository has no file ${name}; nothing was written`, {
         next: files.includes(name)
@@ -126,18 +133,39 @@ export class Repository {
   }
 
   /** Collects the bundle of a commit. As with local files, its conversion reports the problems of the compose files. */
-  async readProject({ commit, env_files = [], names, path = '.', profiles = [], variables = {} }: ProjectQuery): Promise<GitProject> {
+  async readProject({
+    commit,
+    env_files = [],
+    names,
+    path = '.',
+    profiles = [],
+    variables = {},
+  }: ProjectQuery): Promise<GitProject> {
     const directory = directoryOf(path);
     const { author, subject } = await this.#ask({ type: 'describe', commit });
-    const line = (text: unknown): string => plainText(typeof text === 'string' ? text.slice(0, 200) : '').toWellFormed();
-    const project = { directory, names: names?.length ? names : undefined, env_files, profiles, variables, stack: this.#source.stack };
+    const line = (text: unknown): string =>
+      plainText(typeof text === 'string' ? text.slice(0, 200) : '').toWellFormed();
+    const project = {
+      directory,
+      names: names?.length ? names : undefined,
+      env_files,
+      profiles,
+      variables,
+      stack: this.#source.stack,
+    };
     const known = new Map<string, RepositoryFile | undefined>();
     for (let [round, size] = [0, 0]; round < mostRounds && size <= mostContent; round++) {
       const packed = await parse(this.#context, 'repository', project, known);
       if ('bundle' in packed) {
         const { builds, bundle, images } = packed;
         const volumes = await this.imageVolumes(images.filter((image) => !builds.some((one) => one.image === image)));
-        return { commit, author: line(author), subject: line(subject), bundle: { ...bundle, image_volumes: volumes }, builds };
+        return {
+          commit,
+          author: line(author),
+          subject: line(subject),
+          bundle: { ...bundle, image_volumes: volumes },
+          builds,
+        };
       }
       const files = await this.#ask({ type: 'files', commit, paths: packed.missing });
       for (const one of packed.missing) {
@@ -147,12 +175,16 @@ export class Repository {
         size += one.length + (file?.base64?.length ?? 0);
       }
     }
-    throw new PhotonError('too_large', 'the compose files use too many or too large files, or include each other too deeply');
+    throw new PhotonError(
+      'too_large',
+      'the compose files use too many or too large files, or include each other too deeply',
+    );
   }
 
   /** Returns the directories of a commit, for `deployStack`. */
   directories(commit: string): LocalDirectories {
-    const read = (path: string) => this.#builders.stream(this.#question({ type: 'archive', commit, path }), largestArchive);
+    const read = (path: string) =>
+      this.#builders.stream(this.#question({ type: 'archive', commit, path }), largestArchive);
     const measure = async (path: string) => {
       const hash = createHash('sha256');
       let bytes = 0;
@@ -165,18 +197,25 @@ export class Repository {
     return { read, measure, isMissing: () => Promise.resolve(false), writers: () => Promise.resolve([]) };
   }
 
-  /** Returns the text files of up to 1 MiB that match, by relative path. Each part of a pattern may have one `*`. Follows no symlink. */
+  /**
+   * Returns the text files of up to 1 MiB that match, by relative path. Each part of a pattern may have one `*`.
+   * Follows no symlink.
+   */
   async readTexts(commit: string, patterns: readonly string[]): Promise<Record<string, string>> {
     const texts = await this.#ask({ type: 'texts', commit, patterns });
     if (!Object.values(texts).every((text) => typeof text === 'string')) return this.#builders.refuse();
     return texts as Record<string, string>;
   }
 
-  /** Returns the `image_volumes` of a bundle. An image that the builder can't read has no entry, so its service keeps every `VOLUME`. */
+  /**
+   * Returns the `image_volumes` of a bundle. An image that the builder can't read has no entry, so its service keeps
+   * every `VOLUME`.
+   */
   async imageVolumes(images: readonly string[]): Promise<Record<string, string[]>> {
     if (images.length === 0) return {};
     const found = await this.#ask({ type: 'volumes', images: images.slice(0, mostImages) });
-    const isPaths = (value: unknown): value is string[] => Array.isArray(value) && value.every((one) => typeof one === 'string');
+    const isPaths = (value: unknown): value is string[] =>
+      Array.isArray(value) && value.every((one) => typeof one === 'string');
     return Object.fromEntries(images.flatMap((image) => (isPaths(found[image]) ? [[image, found[image]]] : [])));
   }
 
@@ -186,13 +225,17 @@ export class Repository {
 
   #question(question: GitQuestion): Question {
     const { remote, stack } = this.#source;
-    return { ask: (agents, node, signal) => agents.git(node, stack, { ...question, remote }, signal), limitMs: answerMs };
+    return {
+      ask: (agents, node, signal) => agents.git(node, stack, { ...question, remote }, signal),
+      limitMs: answerMs,
+    };
   }
 }
 
 function directoryOf(path: string): string {
   const directory = normalizePath(`${repositoryRoot}/${path}`);
-  if (!isWithin(directory, repositoryRoot)) throw new PhotonError('invalid_argument', 'the path leads out of the repository');
+  if (!isWithin(directory, repositoryRoot))
+    throw new PhotonError('invalid_argument', 'the path leads out of the repository');
   return directory;
 }
 

@@ -19,7 +19,8 @@ const refused = {
 async function cluster(copy: string) {
   const context = opContext();
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: at });
-  for (const id of ['a', 'b']) await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', state: 'active' });
+  for (const id of ['a', 'b'])
+    await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', state: 'active' });
   const deploy = (services: object, { prune = false, stack = 'shop' } = {}) => {
     const text = JSON.stringify({ services, volumes: { data: { name: 'shop_data' } } });
     const files = { '/shop/compose.yaml': { kind: 'file' as const, text } };
@@ -29,11 +30,21 @@ async function cluster(copy: string) {
   };
   await deploy({ db });
   const ids = { service: 'shop-db', node_id: 'a', copies: { shop_data: copy } };
-  await putAs(context, keyOf('demo', 'volume', 'shop-db', '0'), { ...ids, slot: '0', sources: ['shop_data'], created_at: at });
+  await putAs(context, keyOf('demo', 'volume', 'shop-db', '0'), {
+    ...ids,
+    slot: '0',
+    sources: ['shop_data'],
+    created_at: at,
+  });
   const instance = keyOf('demo', 'instance', 'shop-db', 'i');
   await putAs(context, instance, { ...ids, instance_id: 'i', slot: 0, ip: '10.0.0.1', port: 1, state: 'ready' });
   const remove = (key: string) => context.store.transact([], [{ type: 'delete', key }]);
-  return { context, deploy, endInstance: () => remove(instance), deleteService: () => remove(keyOf('demo', 'service', 'shop-db')) };
+  return {
+    context,
+    deploy,
+    endInstance: () => remove(instance),
+    deleteService: () => remove(keyOf('demo', 'service', 'shop-db')),
+  };
 }
 
 test('a renamed service is refused while the previous one runs, also with prune', async () => {

@@ -1,5 +1,6 @@
 // Keeps a deployment from starting a second writer on the data of a service that its compose files do not have.
-// Guarantees: writes nothing. `--prune` is no exception, because it deletes the previous service after the new one is written.
+// Guarantees: writes nothing. `--prune` is no exception, because it deletes the previous service after the new one is
+// written.
 import type { Service } from '#model/core/generated.ts';
 import type { Change } from '#ops/write/change.ts';
 import { readInstances } from '#ops/write/warnings.ts';
@@ -10,8 +11,8 @@ import { writtenByOthers } from '#plan/volumes/second-writers.ts';
 import type { LeftFacts } from './left-behind.ts';
 
 /**
- * Throws `invalid_argument` until the other service is deleted and has no instance: `stack start` or `scale` would run a stopped one again.
- * `others`: the services outside of the stack.
+ * Throws `invalid_argument` until the other service is deleted and has no instance: `stack start` or `scale` would run
+ * a stopped one again. `others`: the services outside of the stack.
  */
 export async function refuseSecondWriters(
   context: OpContext,

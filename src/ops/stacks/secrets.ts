@@ -1,5 +1,6 @@
 // The secrets that a deployment makes of the variables and secret files of a stack.
-// Guarantees: needs a controller only for a stack that has some. Never writes or deletes a secret that a person created.
+// Guarantees: needs a controller only for a stack that has some. Never writes or deletes a secret that a person
+// created.
 import type { Conversion } from '#compose/convert.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
@@ -27,7 +28,10 @@ export type PlannedSecret = SecretContent & SecretVersionId;
 
 const hasVariables = ({ run }: Service): boolean => Object.keys(run?.env ?? {}).length > 0;
 
-/** Moves the variables of each service into a secret. Writes nothing. Throws `api_unreachable`, `api_denied` and `too_large`. */
+/**
+ * Moves the variables of each service into a secret. Writes nothing. Throws `api_unreachable`, `api_denied` and
+ * `too_large`.
+ */
 export async function protectValues(
   context: SecretsContext,
   stack: string,
@@ -44,7 +48,10 @@ export async function protectValues(
       const content = { scope: stack, name: deploymentSecretName('env', service.name), value: encodeVariables(env) };
       const { variables, version } = await port.fingerprintsOf(content);
       secrets.push({ ...content, version });
-      return { ...service, run: { ...run, secrets: [{ name: content.name, version, variables }, ...(run.secrets ?? [])] } };
+      return {
+        ...service,
+        run: { ...run, secrets: [{ name: content.name, version, variables }, ...(run.secrets ?? [])] },
+      };
     };
     const protectedServices: Service[] = [];
     for (const service of services) protectedServices.push(await protect(service));
@@ -53,7 +60,11 @@ export async function protectValues(
 }
 
 /** Stores the secrets. No service gets a value before its record names the version. Throws as `protectValues`. */
-export async function putSecrets(context: SecretsContext, stack: string, secrets: readonly PlannedSecret[]): Promise<void> {
+export async function putSecrets(
+  context: SecretsContext,
+  stack: string,
+  secrets: readonly PlannedSecret[],
+): Promise<void> {
   if (secrets.length === 0) return;
   await withController(context, stack, async (port) => {
     for (const secret of secrets) await port.put(secret);
@@ -63,11 +74,15 @@ export async function putSecrets(context: SecretsContext, stack: string, secrets
 function withController<R>(context: SecretsContext, stack: string, use: (port: Secrets) => Promise<R>): Promise<R> {
   return withSecrets(context, use).catch((thrown: unknown) => {
     if (!(thrown instanceof PhotonError) || !['api_unreachable', 'api_denied'].includes(thrown.code)) throw thrown;
-    throw new PhotonError(thrown.code, `could not have its variables and secrets encrypted by a controller: ${thrown.message}`, {
-      where: `stack ${stack}`,
-      next: `No service was changed. ${thrown.next ?? (thrown.code === 'api_denied' ? 'Ask a deployer' : 'See: photoncloud-ctl status')}`,
-      cause: thrown,
-    });
+    throw new PhotonError(
+      thrown.code,
+      `could not have its variables and secrets encrypted by a controller: ${thrown.message}`,
+      {
+        where: `stack ${stack}`,
+        next: `No service was changed. ${thrown.next ?? (thrown.code === 'api_denied' ? 'Ask a deployer' : 'See: photoncloud-ctl status')}`,
+        cause: thrown,
+      },
+    );
   });
 }
 
@@ -77,7 +92,11 @@ export async function secretNames(context: OpContext, stack: string): Promise<st
 }
 
 /** Returns the data that deleted services of a stack leave. `services`: those that the caller deletes now. */
-export async function readKeptData(context: OpContext, stack: string, services: readonly Found<'service'>[]): Promise<KeptData> {
+export async function readKeptData(
+  context: OpContext,
+  stack: string,
+  services: readonly Found<'service'>[],
+): Promise<KeptData> {
   const [all, volumes, stacks] = await Promise.all([
     listKind(context, 'service'),
     listKind(context, 'volume'),
@@ -85,7 +104,9 @@ export async function readKeptData(context: OpContext, stack: string, services: 
   ]);
   const deleted = recordsIn(services);
   const existing = all.map((one) => keyIdsOf(one)[0] ?? '').filter((one) => !deleted.some(({ name }) => name === one));
-  const slots = volumes.map((one) => recordIn(one) ?? { service: keyIdsOf(one)[0] ?? '', slot: keyIdsOf(one)[1] ?? '' });
+  const slots = volumes.map(
+    (one) => recordIn(one) ?? { service: keyIdsOf(one)[0] ?? '', slot: keyIdsOf(one)[1] ?? '' },
+  );
   return keptData(stack, { deleted, existing, slots, stacks });
 }
 
@@ -102,8 +123,8 @@ export async function* deleteWithSecrets(
 }
 
 /**
- * Deletes those of the secrets that a deployment made, and that no service, instance, kept revision or data needs. `services`: those that the
- * caller has just deleted. A failure is only a warning.
+ * Deletes those of the secrets that a deployment made, and that no service, instance, kept revision or data needs.
+ * `services`: those that the caller has just deleted. A failure is only a warning.
  */
 async function* deleteUnused(
   context: SecretsContext,
@@ -117,7 +138,8 @@ async function* deleteUnused(
   if (unused.length === 0) return [];
   const kept = await readKeptData(context, scope, services);
   if (kept.slots.length + kept.services.length > 0) {
-    const message = 'The passwords of the compose file stay with the data of deleted services; secret show prints them. To delete them:';
+    const message =
+      'The passwords of the compose file stay with the data of deleted services; secret show prints them. To delete them:';
     yield { type: 'note', message };
     for (const name of unused) yield { type: 'note', message: `  ${secretCommand('delete', { scope, name })}` };
     return [];
@@ -131,8 +153,12 @@ async function* deleteUnused(
       }
     });
   } catch (thrown) {
-    yield { type: 'warning', message: `could not delete unused secrets: ${asPhotonError(thrown).message}. To delete them:` };
-    for (const name of unused.slice(deleted.length)) yield { type: 'warning', message: `  ${secretCommand('delete', { scope, name })}` };
+    yield {
+      type: 'warning',
+      message: `could not delete unused secrets: ${asPhotonError(thrown).message}. To delete them:`,
+    };
+    for (const name of unused.slice(deleted.length))
+      yield { type: 'warning', message: `  ${secretCommand('delete', { scope, name })}` };
   }
   return deleted;
 }

@@ -9,7 +9,13 @@ test('in a WireGuard mesh, a published port is shown at the address that its nod
   const context = opContext();
   const ip = '10.212.0.3';
   const run = { image: 'x:1', publish: [{ port: 80, host_port: 8080 }] };
-  await putAs(context, keyOf('demo', 'service', 'a'), { name: 'a', protocol: 'http', ports: { http: 80 }, run, replicas: 1 });
+  await putAs(context, keyOf('demo', 'service', 'a'), {
+    name: 'a',
+    protocol: 'http',
+    ports: { http: 80 },
+    run,
+    replicas: 1,
+  });
   const status = { observed_mod_revision: 100, desired: 1, ready: 1, updated: 1, blocked: [], conditions: [] };
   await putAs(context, keyOf('demo', 'service-status', 'a'), status);
   await putAs(context, keyOf('demo', 'instance', 'a', 'a-0'), {

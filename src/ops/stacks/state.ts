@@ -53,7 +53,10 @@ export async function readStates(context: OpContext, services: readonly Found<'s
     const [own, ownRuns] = [instances.get(name) ?? [], recordsIn(runs.get(name) ?? [])];
     if (awaited === 'run') return stateOfJob(entry.record, ownRuns);
     if (awaited === 'schedule') return stateOfCronJob(entry, status, recordsIn(own), ownRuns);
-    const state = stateOfService(entry, status, endpoints, { valid: recordsIn(own), unreadable: own.filter(({ ok }) => !ok).length });
+    const state = stateOfService(entry, status, endpoints, {
+      valid: recordsIn(own),
+      unreadable: own.filter(({ ok }) => !ok).length,
+    });
     if (state.state !== 'ready') return state;
     const { missing, refused, served } = streamStates(entry.record, nodes, status?.conditions);
     const obstacle = refused[0] ?? missing[0]?.reason;
@@ -112,7 +115,8 @@ function stateOfCronJob(
   if (active?.message !== undefined) return stateOfJob(job, [active]);
   const reason = active && `${active.run_id}: ${runProgress(active).text}`;
   if (job.stopped || job.schedule?.paused) return { ...common, state: 'stopped', reason: reason ?? text };
-  if (last && last.revision === status?.revision) return { ...common, state: 'succeeded', ready: 1, ...(reason && { reason }) };
+  if (last && last.revision === status?.revision)
+    return { ...common, state: 'succeeded', ready: 1, ...(reason && { reason }) };
   return { ...common, state: 'scheduled', reason: reason ?? `not tested by a run yet; ${text}` };
 }
 
@@ -124,7 +128,13 @@ function stateOfService(
 ): ServiceState {
   const { name, run } = record;
   const replicas = run && !isGlobal(record) ? { replicas: replicasOf(record) } : undefined;
-  const observed = { service: modRevision, status, instances: instances.valid, unreadable: instances.unreadable, ...replicas };
+  const observed = {
+    service: modRevision,
+    status,
+    instances: instances.valid,
+    unreadable: instances.unreadable,
+    ...replicas,
+  };
   const { state, text } = progressOf({ service: name, modRevision }, observed);
   const common = {
     service: name,
@@ -138,10 +148,20 @@ function stateOfService(
     const published = instances.valid.flatMap((one) =>
       one.state === 'ready' ? describePublished(run, endpoints.get(one.node_id) ?? one.ip, one.listening_ports) : [],
     );
-    return { ...common, state: record.stopped ? 'stopped' : 'ready', ...(published.length > 0 && { published: [...new Set(published)] }) };
+    return {
+      ...common,
+      state: record.stopped ? 'stopped' : 'ready',
+      ...(published.length > 0 && { published: [...new Set(published)] }),
+    };
   }
   const obstacles = status ? obstaclesOf(name, status, instances.valid) : [];
   const [found, crash] = [obstacles[0], obstacles.find(({ reason }) => crashes.has(reason))];
-  const advice = crash && adviceOn(crash.reason, { ...crash.about, ...aboutRollback(record.stack, status) }, crash.details);
-  return { ...common, state, reason: found ? `${found.what}${found.reason}: ${found.message}` : text, ...(advice && { advice }) };
+  const advice =
+    crash && adviceOn(crash.reason, { ...crash.about, ...aboutRollback(record.stack, status) }, crash.details);
+  return {
+    ...common,
+    state,
+    reason: found ? `${found.what}${found.reason}: ${found.message}` : text,
+    ...(advice && { advice }),
+  };
 }

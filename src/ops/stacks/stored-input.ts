@@ -1,5 +1,7 @@
-// What a deployment takes from the store instead of from its user: kept content, the variables of the cluster, and the stack's settings.
-// Guarantees: a deployer who writes these gains nothing by the deployment of a user with more rights, unless that user grants it.
+// What a deployment takes from the store instead of from its user: kept content, the variables of the cluster, and the
+// stack's settings.
+// Guarantees: a deployer who writes these gains nothing by the deployment of a user with more rights, unless that user
+// grants it.
 import type { ComposeBundle } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -29,13 +31,19 @@ export type Basis =
   /** A committer, even if an operator approves it. */
   | { type: 'commit' }
   /**
-   * Any deployer, except for the files in `seen`, which a grant may cover, and the databases of `jobs`. `changed`: the paths whose new
-   * content must take effect. `overrides` replace those of the stack.
+   * Any deployer, except for the files in `seen`, which a grant may cover, and the databases of `jobs`. `changed`: the
+   * paths whose new content must take effect. `overrides` replace those of the stack.
    */
-  | { type: 'edit'; seen: ComposeBundle['files']; changed: readonly string[]; jobs?: readonly string[]; overrides?: Stack['overrides'] }
+  | {
+      type: 'edit';
+      seen: ComposeBundle['files'];
+      changed: readonly string[];
+      jobs?: readonly string[];
+      overrides?: Stack['overrides'];
+    }
   /**
-   * Any deployer. `images`: as `imagesAfter` returns them. `narrow` returns the changes to write, instead of those of the files. `review`
-   * gets the final plan, and may refuse it.
+   * Any deployer. `images`: as `imagesAfter` returns them. `narrow` returns the changes to write, instead of those of
+   * the files. `review` gets the final plan, and may refuse it.
    */
   | {
       type: 'rollback';
@@ -59,15 +67,26 @@ export interface Writes {
 /** Compares whole records with the store, and with the secrets of the deployment. */
 export type Replan = (manifests: readonly Manifest[]) => Promise<Change[]>;
 
-/** Says what the deployment does with variables, settings and edits, and returns its backup settings. Throws `invalid_argument`. */
+/**
+ * Says what the deployment does with variables, settings and edits, and returns its backup settings. Throws
+ * `invalid_argument`.
+ */
 export function* remarkSettings(
   { origin: { type } = { type: 'files' }, stack }: { stack: string; origin?: { type: string } },
-  { converted, read, variables: { changed, values } }: { read: Stack; converted: Conversion; variables: PlannedVariables },
+  {
+    converted,
+    read,
+    variables: { changed, values },
+  }: { read: Stack; converted: Conversion; variables: PlannedVariables },
 ): Generator<MessageEvent, Stack['backup']> {
   const { usedVariables: used } = converted;
-  const { set = [], removed = [] } = Object.groupBy(changed, (name) => (Object.hasOwn(values, name) ? 'set' : 'removed'));
-  if (removed.length > 0) yield { type: 'note', message: `Removes ${listed(removed)} from the variables of the cluster` };
-  if (type === 'rollback' && set.length > 0) yield { type: 'note', message: `Restores the previous value of ${listed(set)}` };
+  const { set = [], removed = [] } = Object.groupBy(changed, (name) =>
+    Object.hasOwn(values, name) ? 'set' : 'removed',
+  );
+  if (removed.length > 0)
+    yield { type: 'note', message: `Removes ${listed(removed)} from the variables of the cluster` };
+  if (type === 'rollback' && set.length > 0)
+    yield { type: 'note', message: `Restores the previous value of ${listed(set)}` };
   for (const name of type === 'variables' ? set.filter((one) => !used.includes(one)) : [])
     yield {
       type: 'warning',
@@ -81,15 +100,17 @@ export function* remarkSettings(
     };
   const backup = backupAfter(read, converted.backup);
   const [problem] = converted.backup ? scheduleProblems({ stack, backup: converted.backup }) : [];
-  if (problem) throw new PhotonError('invalid_argument', `x-photoncloud: ${describeProblem(problem)}; nothing was written`);
+  if (problem)
+    throw new PhotonError('invalid_argument', `x-photoncloud: ${describeProblem(problem)}; nothing was written`);
   for (const one of read.deployments || read.backup ? differences(read.backup ?? {}, backup ?? {}, '$.backup') : [])
     yield { type: 'note', message: `stack/${stack}: ${describeDifference(one)}` };
   return backup;
 }
 
 /**
- * Throws `invalid_argument` if a service would get a volume, network, host name or database that a deployer of only this stack could not
- * give it. `variables`: those that a deployer may have set. `isKept`: the files are from the history.
+ * Throws `invalid_argument` if a service would get a volume, network, host name or database that a deployer of only
+ * this stack could not give it. `variables`: those that a deployer may have set. `isKept`: the files are from the
+ * history.
  */
 export async function refuseBeyondStack(
   context: OpContext,
@@ -100,10 +121,12 @@ export async function refuseBeyondStack(
   // The jobs of its databases belong to the stack of their server.
   const services = changes.filter(
     ({ manifest, record, verdict }) =>
-      manifest.kind === 'service' && (verdict === 'create' || (verdict === 'update' && (record as Service).stack === stack)),
+      manifest.kind === 'service' &&
+      (verdict === 'create' || (verdict === 'update' && (record as Service).stack === stack)),
   );
   const owners = new Owners();
-  for (const kind of services.length > 0 ? ownedKinds : []) for (const found of await listKind(context, kind)) owners.put(found);
+  for (const kind of services.length > 0 ? ownedKinds : [])
+    for (const found of await listKind(context, kind)) owners.put(found);
   const scope = new StackScope([stack], owners);
   for (const { base, manifest, record } of services) {
     const refusal = scope.serviceRefusal(record as Service, base as Service | undefined);
@@ -120,12 +143,17 @@ export async function refuseBeyondStack(
   }
 }
 
-/** Stores the variables of the services that need a grant beside their current ones, so that the operator can read them first. */
+/**
+ * Stores the variables of the services that need a grant beside their current ones, so that the operator can read them
+ * first.
+ */
 export async function stageVariables(
   context: SecretsContext,
   secrets: readonly PlannedSecret[],
   requests: readonly AccessRequest[],
 ): Promise<void> {
-  for (const secret of secrets.filter(({ name }) => requests.some(({ service }) => name === deploymentSecretName('env', service))))
+  for (const secret of secrets.filter(({ name }) =>
+    requests.some(({ service }) => name === deploymentSecretName('env', service)),
+  ))
     await withSecrets(context, (port) => port.stage(secret));
 }

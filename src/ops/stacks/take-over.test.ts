@@ -20,8 +20,20 @@ const at = '2026-12-01T00:00:00Z';
 const hash = (digit: string): string => `sha256:${digit.repeat(64)}`;
 const anonymous = 'f'.repeat(64);
 const takeOver = { timeoutMs: 60_000 };
-const common = { project: 'my_shop', is_here: true, is_running: true, restart: 'always', digests: [], written: [], files: [], ports: [] };
-const files = { db: { image: 'postgres:17', volumes: ['data:/data', '/cache'] }, web: { image: 'web', depends_on: ['db'] } };
+const common = {
+  project: 'my_shop',
+  is_here: true,
+  is_running: true,
+  restart: 'always',
+  digests: [],
+  written: [],
+  files: [],
+  ports: [],
+};
+const files = {
+  db: { image: 'postgres:17', volumes: ['data:/data', '/cache'] },
+  web: { image: 'web', depends_on: ['db'] },
+};
 
 /** Creates the nodes `a` and `b`. Docker Compose runs `files` on `a`. */
 async function cluster() {
@@ -32,7 +44,14 @@ async function cluster() {
   ];
   const ofDb = { image: 'postgres:17', image_id: hash('1'), digests: [`postgres@${hash('a')}`], written };
   const db: ComposeContainer = { ...common, id: '1'.repeat(64), name: 'db-1', service: 'db', ...ofDb };
-  const web: ComposeContainer = { ...common, id: '2'.repeat(64), name: 'web-1', service: 'web', image: 'web', image_id: hash('2') };
+  const web: ComposeContainer = {
+    ...common,
+    id: '2'.repeat(64),
+    name: 'web-1',
+    service: 'web',
+    image: 'web',
+    image_id: hash('2'),
+  };
   const use = { container: 'db-1', project: 'my_shop', service: 'db' };
   const foreign = written.map(({ source, target }) => ({
     source,
@@ -43,14 +62,40 @@ async function cluster() {
   const node = { containers: [db, web], foreign, networks: [] as ExternalNetwork[] };
   const registry: { answer: ImageAnswer } = { answer: { digest: `postgres@${hash('b')}` } };
   const openSecrets: SecretsContext['openSecrets'] = async () =>
-    Object.assign(await base.openSecrets(), { digestsOf: async (_: string, tags: readonly unknown[]) => tags.map(() => registry.answer) });
-  const context = { ...base, openSecrets, openAgents: new MemoryAgents({ a: node, b: {} }).openAgents, directories: noDirectories };
+    Object.assign(await base.openSecrets(), {
+      digestsOf: async (_: string, tags: readonly unknown[]) => tags.map(() => registry.answer),
+    });
+  const context = {
+    ...base,
+    openSecrets,
+    openAgents: new MemoryAgents({ a: node, b: {} }).openAgents,
+    directories: noDirectories,
+  };
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: at });
   for (const id of ['a', 'b'])
-    await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', state: 'active', machine_id: id, last_heartbeat: at });
-  const inputOf = ({ machine = 'a', services = files, ...more }: Partial<DeployInput> & { machine?: string; services?: object }) => {
-    const found = { '/my_shop/compose.yaml': { kind: 'file' as const, text: JSON.stringify({ services, volumes: { data: {} } }) } };
-    const bundle = { names: ['compose.yaml'], directory: '/my_shop', env_files: [], profiles: [], variables: {}, files: found };
+    await putAs(context, keyOf('demo', 'node', id), {
+      node_id: id,
+      ip: '10.0.0.1',
+      state: 'active',
+      machine_id: id,
+      last_heartbeat: at,
+    });
+  const inputOf = ({
+    machine = 'a',
+    services = files,
+    ...more
+  }: Partial<DeployInput> & { machine?: string; services?: object }) => {
+    const found = {
+      '/my_shop/compose.yaml': { kind: 'file' as const, text: JSON.stringify({ services, volumes: { data: {} } }) },
+    };
+    const bundle = {
+      names: ['compose.yaml'],
+      directory: '/my_shop',
+      env_files: [],
+      profiles: [],
+      variables: {},
+      files: found,
+    };
     return { stack: 'shop', bundle: { ...bundle, machine_id: machine }, ...more };
   };
   const deploy = async (given: Parameters<typeof inputOf>[0] = {}) => {
@@ -58,7 +103,10 @@ async function cluster() {
     const { events, result } = await run([]).catch((error: Error) =>
       error instanceof GrantNeeded ? run(error.requests.map(({ id }) => id)) : Promise.reject(error),
     );
-    return { said: JSON.stringify(events), actions: result.flatMap(({ action, kind }) => (kind === 'service' ? action : [])) };
+    return {
+      said: JSON.stringify(events),
+      actions: result.flatMap(({ action, kind }) => (kind === 'service' ? action : [])),
+    };
   };
   const service = async (name: string): Promise<Service> =>
     (await readRecords(context, 'service')).find((one) => one.name === name) ?? assert.fail();
@@ -66,8 +114,10 @@ async function cluster() {
   /** Plays the controller and the agent. */
   const finish = async (): Promise<void> => {
     await putAs(context, keyOf('demo', 'takeover', 'shop'), { ...(await takeover()), phase: 'running' });
-    for (const one of [db, web]) Object.assign(one, { name: `${one.name}.taken-over`, is_running: false, restart: 'no' });
-    for (const one of foreign) Object.assign(one, { writers: [], uses: one.uses.map((own) => ({ ...own, container: db.name })) });
+    for (const one of [db, web])
+      Object.assign(one, { name: `${one.name}.taken-over`, is_running: false, restart: 'no' });
+    for (const one of foreign)
+      Object.assign(one, { writers: [], uses: one.uses.map((own) => ({ ...own, container: db.name })) });
   };
   return { context, db, deploy, finish, inputOf, node, registry, service, takeover, web };
 }
@@ -101,7 +151,8 @@ test('the services get the node, the images and all volumes of their containers,
   );
   await assert.rejects(deploy(), { code: 'conflict' });
   await finish();
-  for (const again of [{}, { takeOver }, { machine: 'b' }]) assert.deepEqual((await deploy(again)).actions, ['unchanged', 'unchanged']);
+  for (const again of [{}, { takeOver }, { machine: 'b' }])
+    assert.deepEqual((await deploy(again)).actions, ['unchanged', 'unchanged']);
   await deploy({ services: { ...files, web: { image: 'web:2' } } });
   assert.equal((await service('shop-web')).run?.image, 'web:2');
 });
@@ -109,7 +160,10 @@ test('the services get the node, the images and all volumes of their containers,
 test('a hook gets the image that the container of its service was built with', async () => {
   const { deploy, service } = await cluster();
   await deploy({ takeOver, services: { ...files, web: { build: '.', pre_start: [{ command: ['migrate'] }] } } });
-  assert.deepEqual([(await service('shop-web')).run?.image, (await service('shop-web-pre-start-1')).run?.image], [hash('2'), hash('2')]);
+  assert.deepEqual(
+    [(await service('shop-web')).run?.image, (await service('shop-web-pre-start-1')).run?.image],
+    [hash('2'), hash('2')],
+  );
 });
 
 test('an image whose registry refuses runs by its id', async () => {
@@ -130,9 +184,15 @@ test('a node attracts the stack only if it is the machine of the command with th
 test('if the files do not match the containers, nothing is written', async () => {
   const cases: [RegExp, object][] = [
     [/runs the service web, which the compose files do not have/, { db: files.db }],
-    [/runs postgres:17, but the compose files name postgres:18/, { ...files, db: { ...files.db, image: 'postgres:18' } }],
+    [
+      /runs postgres:17, but the compose files name postgres:18/,
+      { ...files, db: { ...files.db, image: 'postgres:18' } },
+    ],
     [/has my_shop_data at \/data, which shop-db would not get/, { ...files, db: { ...files.db, volumes: ['/cache'] } }],
-    [/shop-web may not run on a/, { ...files, web: { image: 'web', deploy: { placement: { constraints: ['node.id==b'] } } } }],
+    [
+      /shop-web may not run on a/,
+      { ...files, web: { image: 'web', deploy: { placement: { constraints: ['node.id==b'] } } } },
+    ],
     [/shop-new is built, and has no container/, { ...files, new: { build: '.' } }],
   ];
   for (const [message, services] of cases) {
@@ -203,10 +263,23 @@ test('a hand-back needs the old containers, and a confirmation if the stack or t
   await finish();
   await deploy({ services: { ...files, web: { image: 'web:2' } } });
   const volume = (service: string, id: string) =>
-    putAs(context, keyOf('demo', 'volume', service, '0'), { service, slot: '0', node_id: id, sources: ['my_shop_data'], created_at: at });
+    putAs(context, keyOf('demo', 'volume', service, '0'), {
+      service,
+      slot: '0',
+      node_id: id,
+      sources: ['my_shop_data'],
+      created_at: at,
+    });
   await Promise.all([volume('shop-db', 'b'), volume('other', 'a')]);
-  await putAs(context, keyOf('demo', 'service', 'other'), { name: 'other', protocol: 'tcp', ports: {}, run: { image: 'db' } });
-  await assert.rejects(handBack(), { message: /shop-web has another image.*other writes to my_shop_data.*data of shop-db is on b/ });
+  await putAs(context, keyOf('demo', 'service', 'other'), {
+    name: 'other',
+    protocol: 'tcp',
+    ports: {},
+    run: { image: 'db' },
+  });
+  await assert.rejects(handBack(), {
+    message: /shop-web has another image.*other writes to my_shop_data.*data of shop-db is on b/,
+  });
   node.containers.shift();
   await assert.rejects(handBack(true), { message: /a no longer has the container db-1/ });
   node.containers.push(db);
@@ -216,7 +289,9 @@ test('a hand-back needs the old containers, and a confirmation if the stack or t
 
 test('a second stack that may run on the same node does not get the container name of the first', async () => {
   const { deploy, service } = await cluster();
-  const on = (id: string) => ({ db: { image: 'db', container_name: 'main', deploy: { placement: { constraints: [`node.id==${id}`] } } } });
+  const on = (id: string) => ({
+    db: { image: 'db', container_name: 'main', deploy: { placement: { constraints: [`node.id==${id}`] } } },
+  });
   const nameIn = async (stack: string, id: string) => {
     const { said } = await deploy({ stack, machine: 'b', ignoreDataOn: ['a'], services: on(id) });
     return [(await service(`${stack}-db`)).run?.container_name, said.includes('because first-db has that name')];

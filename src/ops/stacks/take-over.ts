@@ -1,5 +1,6 @@
 // The part of a deployment that finds the containers of Docker Compose for its files, and requests their takeover.
-// Guarantees: only `requestTakeover` writes. Only the machine of the command is asked, and the nodes that the operator names.
+// Guarantees: only `requestTakeover` writes. Only the machine of the command is asked, and the nodes that the operator
+// names.
 import type { Conversion } from '#compose/convert.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { count } from '#model/core/count.ts';
@@ -53,8 +54,8 @@ export async function readLastTakeover(context: OpContext, stack: string): Promi
 }
 
 /**
- * Returns the project that a new stack replaces; undefined for any other deployment. Throws `invalid_argument` if it can't be taken over,
- * or if it runs in the directory of the files and the user has not asked for a takeover.
+ * Returns the project that a new stack replaces; undefined for any other deployment. Throws `invalid_argument` if it
+ * can't be taken over, or if it runs in the directory of the files and the user has not asked for a takeover.
  */
 export async function* findOldProject(
   context: AgentsContext,
@@ -62,7 +63,8 @@ export async function* findOldProject(
   { isAsked, last }: { isAsked: boolean; last: OldProject['last'] },
 ): AsyncGenerator<MessageEvent, OldProject | undefined> {
   const { dataOn = [], ignoreDataOn = [], machineId, mayGrant, present, project, stack } = facts;
-  if (isAsked && !mayGrant) throw refusal('only an operator can take over containers', 'Ask an operator to deploy the stack');
+  if (isAsked && !mayGrant)
+    throw refusal('only an operator can take over containers', 'Ask an operator to deploy the stack');
   if (isAsked && present.length > 0) {
     if (last.record?.phase !== 'running')
       throw refusal(
@@ -74,12 +76,22 @@ export async function* findOldProject(
   if (!mayGrant || present.length > 0) return undefined;
   const isNamed = isAsked && dataOn.length > 0;
   const nodes = facts.nodes
-    .filter(({ machine_id: machine, node_id: id }) => (isNamed ? dataOn.includes(id) : machine !== undefined && machine === machineId))
-    .filter((one) => one.last_heartbeat !== undefined && !ignoreDataOn.includes(one.node_id) && !lacksDriver(one, driverOfRun({})));
+    .filter(({ machine_id: machine, node_id: id }) =>
+      isNamed ? dataOn.includes(id) : machine !== undefined && machine === machineId,
+    )
+    .filter(
+      (one) =>
+        one.last_heartbeat !== undefined && !ignoreDataOn.includes(one.node_id) && !lacksDriver(one, driverOfRun({})),
+    );
   const query = { projects: isAsked ? [stack, project.name] : [], directory: project.directory };
-  const { answers, errors } = await askAll(context, nodes, (agents, id, signal) => agents.findContainers(id, query, signal));
+  const { answers, errors } = await askAll(context, nodes, (agents, id, signal) =>
+    agents.findContainers(id, query, signal),
+  );
   for (const [id, { message }] of isAsked ? errors : [])
-    throw refusal(`could not ask ${id} for its containers: ${message}`, 'Repair that; or stop the project, and deploy without --take-over');
+    throw refusal(
+      `could not ask ${id} for its containers: ${message}`,
+      'Repair that; or stop the project, and deploy without --take-over',
+    );
   const found = nodes.filter(({ node_id: id }) => answers.get(id)?.some((one) => isAsked || one.is_running));
   const [node] = found;
   if (!node && !isAsked) return undefined;
@@ -88,7 +100,8 @@ export async function* findOldProject(
       `Docker Compose has no container of the project ${project.name} on ${nodes.map(({ node_id: id }) => id).join(', ') || 'a node of this machine'}`,
       'If it runs on another node, add --data-on NODE. Otherwise leave out --take-over',
     );
-  if (isNamed && found.length > 1) throw refusal('several nodes have containers of the project', 'Name only one with --data-on');
+  if (isNamed && found.length > 1)
+    throw refusal('several nodes have containers of the project', 'Name only one with --data-on');
   const containers = projectAmong(answers.get(node.node_id) ?? [], facts);
   if (!isAsked && !containers.some((one) => one.is_running)) return undefined;
   const title = `Docker Compose has ${count(containers.length, 'container')} of the project ${containers[0]?.project} on ${node.node_id}`;
@@ -110,8 +123,8 @@ export async function* findOldProject(
 }
 
 /**
- * Returns the services with the images and host names of the containers that they are about to replace. Throws as `checkMounts`,
- * `checkSources` and `withOldImage`.
+ * Returns the services with the images and host names of the containers that they are about to replace. Throws as
+ * `checkMounts`, `checkSources` and `withOldImage`.
  */
 export async function withOldImages(
   context: SecretsContext,
@@ -132,7 +145,12 @@ export async function withOldImages(
     // With containerd's image store, an image that no registry has gets a digest too.
     const isRefused = 'refusal' in (answers.get(service.name) ?? {});
     const withData = old.containers.filter(({ record, written }) => record === service.name && written.length > 0);
-    return withOldImage(old, withOldHostname(service, withData), files, isRefused ? undefined : oldDigestOf(old, service, files));
+    return withOldImage(
+      old,
+      withOldHostname(service, withData),
+      files,
+      isRefused ? undefined : oldDigestOf(old, service, files),
+    );
   });
 }
 
@@ -166,7 +184,9 @@ export function withTakenHostnames({ containers }: Takeover, services: readonly 
   );
 }
 
-/** Writes the record of a takeover. Throws `invalid_argument` if a node has reported invalid containers, and `conflict`. */
+/**
+ * Writes the record of a takeover. Throws `invalid_argument` if a node has reported invalid containers, and `conflict`.
+ */
 export async function requestTakeover(context: OpContext, { record, replaces }: PlannedTakeover): Promise<void> {
   const value = encodeRecord(validated('takeover', { ...record, since: timestamp(context.clock.now()) }));
   await commitWrite(context, { key: keyOf(context.clusterId, 'takeover', record.stack), expect: replaces, value });

@@ -15,18 +15,33 @@ const at = '2026-12-01T00:00:00Z';
 async function cluster(nodes: Record<string, MemoryNode> = { a: {} }) {
   const context = { ...opContext(), openAgents: new MemoryAgents(nodes).openAgents, directories: noDirectories };
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: at });
-  await putAs(context, keyOf('demo', 'node', 'a'), { node_id: 'a', ip: '10.0.0.1', state: 'active', last_heartbeat: at });
+  await putAs(context, keyOf('demo', 'node', 'a'), {
+    node_id: 'a',
+    ip: '10.0.0.1',
+    state: 'active',
+    last_heartbeat: at,
+  });
   /** Returns the warnings. `services`: in YAML's flow style. */
   const deploy = async (services: string, stack = 'shop'): Promise<string[]> => {
     const text = `services: { ${services} }\nnetworks: { proxy: { external: true } }`;
     const files = { '/shop/compose.yaml': { kind: 'file' as const, text } };
     const image_volumes = { web: [] };
-    const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files, image_volumes };
+    const bundle = {
+      names: ['compose.yaml'],
+      directory: '/shop',
+      env_files: [],
+      profiles: [],
+      variables: {},
+      files,
+      image_volumes,
+    };
     const run = (confirmed: string[]) => collect(deployStack(context, { stack, bundle, confirmed }));
     const { events } = await run([]).catch((error: Error) =>
       error instanceof GrantNeeded ? run(error.requests.map(({ id }) => id)) : Promise.reject(error),
     );
-    return events.flatMap((event) => (event.type === 'warning' && !event.message.startsWith('could not ask') ? event.message : []));
+    return events.flatMap((event) =>
+      event.type === 'warning' && !event.message.startsWith('could not ask') ? event.message : [],
+    );
   };
   const routes = async () =>
     (JSON.parse((await context.store.get(keyOf('demo', 'service', 'shop-web'))).kv?.value ?? '') as Service).routes;
@@ -43,7 +58,12 @@ const translations: [labels: string[], keys: string, routes: string, ...more: Re
   [['enable=true', host, port], '', '{ host: "shop.example.org", port: 8080 }'],
   [[host], 'expose: [9000, 3000],', '{ host: "shop.example.org", port: 3000 }'],
   [
-    [rule('Host(`a.lan`)'), port, 'http.routers.web.middlewares=tls', 'http.middlewares.tls.redirectscheme.scheme=https'],
+    [
+      rule('Host(`a.lan`)'),
+      port,
+      'http.routers.web.middlewares=tls',
+      'http.middlewares.tls.redirectscheme.scheme=https',
+    ],
     '',
     '{ host: "a.lan", port: 8080 }',
     /: tls \(redirectscheme\)/,
@@ -73,9 +93,11 @@ const translations: [labels: string[], keys: string, routes: string, ...more: Re
       rule('Host(`shop.example.org`)', 'plain'),
       'http.routers.plain.middlewares=tls',
       'http.routers.plain.service=noop@internal',
-      ...['tls.redirectscheme.scheme=https', 'lan.ipallowlist.sourcerange=10.0.0.0/8, ::1', 'auth.basicauth.users=a:b'].map(
-        (one) => `http.middlewares.${one}`,
-      ),
+      ...[
+        'tls.redirectscheme.scheme=https',
+        'lan.ipallowlist.sourcerange=10.0.0.0/8, ::1',
+        'auth.basicauth.users=a:b',
+      ].map((one) => `http.middlewares.${one}`),
     ],
     '',
     '{ host: "shop.example.org", port: 8080, allow: ["10.0.0.0/8","::1"] }',
@@ -111,13 +133,17 @@ test('labels that nothing reads lead to a route that is accepted, and to the nam
 
 test('a service that has x-photoncloud gets only the field, and one that can have no route gets none', async () => {
   const { deploy } = await cluster();
-  assert.match((await deploy(web([host, port], 'x-photoncloud: { restart: 1 }'))).join('\n'), /its x-photoncloud:\n {2}routes: \[/);
+  assert.match(
+    (await deploy(web([host, port], 'x-photoncloud: { restart: 1 }'))).join('\n'),
+    /its x-photoncloud:\n {2}routes: \[/,
+  );
   const impossible = [
     web([host, port, 'http.services.web.loadbalancer.server.scheme=https']),
     web([host, port], 'network_mode: none'),
     web([host, port], 'ports: [{ target: 8080, app_protocol: https }]'),
   ];
-  for (const service of impossible) assert.match((await deploy(service)).join('\n'), /or write a route.*\n.*these routers: web$/);
+  for (const service of impossible)
+    assert.match((await deploy(service)).join('\n'), /or write a route.*\n.*these routers: web$/);
 });
 
 test('there is no warning if the labels are off, or if a Traefik may share a network', async () => {
@@ -144,7 +170,9 @@ test('a node that does not respond has no Traefik for a service without a networ
 });
 
 test('a node that does not respond may have a Traefik for a service that is attached to a network of Docker', async () => {
-  const nodes: Record<string, MemoryNode> = { a: { networks: [{ name: 'proxy', has_ipv6: false, is_internal: false, containers: [] }] } };
+  const nodes: Record<string, MemoryNode> = {
+    a: { networks: [{ name: 'proxy', has_ipv6: false, is_internal: false, containers: [] }] },
+  };
   const { deploy } = await cluster(nodes);
   const shared = web([host], 'networks: [proxy]');
   assert.notDeepEqual(await deploy(shared), []);

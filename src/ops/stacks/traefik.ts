@@ -10,7 +10,10 @@ import { mayReach, mayReachFromOutside, traefikNetworksOf } from '#plan/stacks/t
 
 const limits = { limitMs: 10_000, atOnce: 32 };
 
-/** Yields the warnings for the services of a stack. `others`: the cluster's services that the compose files do not replace. */
+/**
+ * Yields the warnings for the services of a stack. `others`: the cluster's services that the compose files do not
+ * replace.
+ */
 export async function* warnOfUnreadLabels(
   context: AgentsContext,
   stack: string,
@@ -33,7 +36,9 @@ export async function* warnOfUnreadLabels(
 /** Returns the networks of the Traefiks that other programs run on the nodes. */
 async function askNodes(context: AgentsContext, stack: string): Promise<{ networks: string[]; isPartial: boolean }> {
   const nodes = await readRecords(context, 'node');
-  const ids = nodes.flatMap(({ last_heartbeat: seen, node_id: id, state }) => (seen === undefined || state === 'failed' ? [] : id));
+  const ids = nodes.flatMap(({ last_heartbeat: seen, node_id: id, state }) =>
+    seen === undefined || state === 'failed' ? [] : id,
+  );
   if (ids.length === 0) return { networks: [], isPartial: false };
   // A viewer's preview may not ask them.
   const asked = await withAgents(context, (agents) =>
@@ -42,9 +47,14 @@ async function askNodes(context: AgentsContext, stack: string): Promise<{ networ
   return { networks: [...(asked?.answers.values() ?? [])].flat(), isPartial: asked?.errors.size !== 0 };
 }
 
-function describe(service: string, { hasFields, isPortGuessed, middlewares, routers, routes }: TraefikRoutes): string[] {
+function describe(
+  service: string,
+  { hasFields, isPortGuessed, middlewares, routers, routes }: TraefikRoutes,
+): string[] {
   const unread = `${service} has labels for Traefik, but no Traefik shares its network, so nothing reads them`;
-  const items = routes.map((route) => Object.entries(route).map(([name, value]) => `${name}: ${JSON.stringify(value)}`));
+  const items = routes.map((route) =>
+    Object.entries(route).map(([name, value]) => `${name}: ${JSON.stringify(value)}`),
+  );
   const field = `routes: [${items.map((fields) => `{ ${fields.join(', ')} }`).join(', ')}]`;
   const add = `${unread}. To publish it without Traefik, add this to ${hasFields ? 'its x-photoncloud' : 'the service'}:`;
   return [
@@ -53,7 +63,9 @@ function describe(service: string, { hasFields, isPortGuessed, middlewares, rout
       : [`${unread}. Run Traefik on that network, or write a route: see docs/guides/routes.md`]),
     ...(isPortGuessed ? ['  The compose file names no port: check that the app listens at the one in the route'] : []),
     ...(middlewares.length > 0
-      ? [`  The route would lack these middlewares: ${middlewares.join(', ')}. Its options are in docs/guides/routes.md`]
+      ? [
+          `  The route would lack these middlewares: ${middlewares.join(', ')}. Its options are in docs/guides/routes.md`,
+        ]
       : []),
     ...(routers.length > 0 ? [`  No route is equivalent to these routers: ${routers.join(', ')}`] : []),
   ];

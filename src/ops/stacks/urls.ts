@@ -10,11 +10,18 @@ import { defaultTls } from '#plan/ingress/cluster/https.ts';
  * Returns a function that lists the URLs of HTTP routes without redirects, the shortest first.
  * Any of `services` may choose the scheme of a host.
  */
-export async function readUrls(context: OpContext, services: readonly Service[]): Promise<(routes?: Service['routes']) => string[]> {
+export async function readUrls(
+  context: OpContext,
+  services: readonly Service[],
+): Promise<(routes?: Service['routes']) => string[]> {
   const { acme } = (await readRecord(context, 'cluster', [])) ?? {};
   const ingress = (await readRecords(context, 'node')).find(({ caddy }) => caddy !== undefined);
-  const { plain = installPorts.routes, secure } = ingress ? ingressPortsOf(ingress) : { secure: installPorts.secureRoutes };
-  const chosen = new Map(services.flatMap(({ routes = [] }) => routes.flatMap(({ host, tls }) => (tls ? [[host, tls] as const] : []))));
+  const { plain = installPorts.routes, secure } = ingress
+    ? ingressPortsOf(ingress)
+    : { secure: installPorts.secureRoutes };
+  const chosen = new Map(
+    services.flatMap(({ routes = [] }) => routes.flatMap(({ host, tls }) => (tls ? [[host, tls] as const] : []))),
+  );
   const urlOf = (host: string): string =>
     (chosen.get(host) ?? defaultTls(host, acme)) !== 'off' && secure !== undefined
       ? `https://${host}`
@@ -25,7 +32,10 @@ export async function readUrls(context: OpContext, services: readonly Service[])
       .sort((a, b) => a.length - b.length);
 }
 
-/** Lists the URLs of the HTTP routes of a stack, with the scheme and the port of the ingress nodes. @role viewer for stacks */
+/**
+ * Lists the URLs of the HTTP routes of a stack, with the scheme and the port of the ingress nodes.
+ * @role viewer for stacks
+ */
 export async function stackUrls(context: OpContext, { stack }: { stack: string }): Promise<string[]> {
   const services = (await readRecords(context, 'service')).filter((one) => one.stack === stack);
   return (await readUrls(context, services))(services.flatMap(({ routes = [] }) => routes));

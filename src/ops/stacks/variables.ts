@@ -26,19 +26,28 @@ export async function planVariables(
   const { names = [] } = record.variables ?? {};
   // The removal of all does not read them, so it also ends damaged ones.
   const unread = names.every((name) => changes[name] === null) && Object.fromEntries(names.map((name) => [name, '']));
-  const planned = variablesAfter(unread ? { values: unread, of_operators: [] } : await storedIn(context, record), changes, {
-    isChosen,
-    isOperator,
-  });
+  const planned = variablesAfter(
+    unread ? { values: unread, of_operators: [] } : await storedIn(context, record),
+    changes,
+    {
+      isChosen,
+      isOperator,
+    },
+  );
   const isName = (name: string): boolean => isVariableName(name) || isServiceVariable(name);
-  if (given.some(([name, value]) => !isName(name) || value?.includes('\0')) || Object.keys(planned.values).length > mostVariables)
+  if (
+    given.some(([name, value]) => !isName(name) || value?.includes('\0')) ||
+    Object.keys(planned.values).length > mostVariables
+  )
     throw new PhotonError('invalid_argument', 'the name or the value of a variable is invalid; nothing was written', {
       expected: `at most ${mostVariables} names of letters, digits and underscores, and values without a null byte`,
     });
   return planned;
 }
 
-/** Stores the values, and returns the field of the record. They count once the record has it. Throws as `Secrets.put`. */
+/**
+ * Stores the values, and returns the field of the record. They count once the record has it. Throws as `Secrets.put`.
+ */
 export async function putVariables(
   context: SecretsContext,
   { stack, variables: stored }: Stack,
@@ -47,14 +56,20 @@ export async function putVariables(
   const names = Object.keys(values).sort();
   if (names.length === 0) return undefined;
   if (stored && changed.length === 0 && sameJson(ofOperators, stored.of_operators ?? [])) return stored;
-  const { version } = await withSecrets(context, (secrets) => secrets.put({ ...variablesSecret(stack), value: encodeVariables(values) }));
+  const { version } = await withSecrets(context, (secrets) =>
+    secrets.put({ ...variablesSecret(stack), value: encodeVariables(values) }),
+  );
   return { version, names, ...(ofOperators.length > 0 && { of_operators: ofOperators }) };
 }
 
 /**
- * Returns the variables that are set in the cluster, with their values. If there are any, it needs the role `deployer`, and is audited.
+ * Returns the variables that are set in the cluster, with their values. If there are any, it needs the role `deployer`,
+ * and is audited.
  * @role viewer for stacks, secret
  */
-export async function readStackVariables(context: SecretsContext, { stack }: { stack: string }): Promise<StoredVariables> {
+export async function readStackVariables(
+  context: SecretsContext,
+  { stack }: { stack: string },
+): Promise<StoredVariables> {
   return storedIn(context, await readStackRecord(context, stack));
 }

@@ -36,7 +36,10 @@ export function changeOf({ clusterId }: OpContext, { key, value }: Write, before
   };
 }
 
-/** Returns the audit entry for a grant. It names each access by itself, even at a renewal: the text of a whole list would be cut. */
+/**
+ * Returns the audit entry for a grant. It names each access by itself, even at a renewal: the text of a whole list
+ * would be cut.
+ */
 function grantAct(subject: string, before: unknown, value: string | undefined): OwnAct {
   const [had, has] = [before, fieldsIn(value)].map((fields) => {
     const { access, granted_at: _at, granted_by: _by, service: _service, ...terms } = isObject(fields) ? fields : {};
@@ -61,20 +64,29 @@ export function commitChange(context: OpContext, write: Write, before: string | 
   return commitActs(context, { writes: [write] }, [changeOf(context, write, before)]);
 }
 
-/** Writes or deletes one record, together with its audit record, and returns the revision. Throws as `commitAudited`. */
+/**
+ * Writes or deletes one record, together with its audit record, and returns the revision. Throws as `commitAudited`.
+ */
 export function commitWrite(context: OpContext, write: Write, before?: string): Promise<number> {
   return commitAudited(context, { writes: [write] }, [changeOf(context, write, before)]);
 }
 
 /** Writes the group together with its audit records. Never rejects. */
-export function commitActs({ audit, operator }: OpContext, group: WriteGroup, acts: readonly OwnAct[]): Promise<Outcome> {
+export function commitActs(
+  { audit, operator }: OpContext,
+  group: WriteGroup,
+  acts: readonly OwnAct[],
+): Promise<Outcome> {
   return audit.commit(
     group,
     acts.map((act) => ({ ...act, actor: operator, result: 'done' })),
   );
 }
 
-/** Writes the group together with its audit records. Throws if the write fails: `conflict` if a record has changed since the read. */
+/**
+ * Writes the group together with its audit records. Throws if the write fails: `conflict` if a record has changed since
+ * the read.
+ */
 export async function commitAudited(context: OpContext, group: WriteGroup, acts: readonly OwnAct[]): Promise<number> {
   const outcome = await commitActs(context, group, acts);
   if (outcome.status === 'done') return outcome.revision;

@@ -1,5 +1,6 @@
 // Changes one record for operations such as `rollout pause` and `node drain`.
-// Guarantees: writes only if the record has not changed since the read, keeps all other fields, and never writes an invalid record.
+// Guarantees: writes only if the record has not changed since the read, keeps all other fields, and never writes an
+// invalid record.
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
@@ -32,7 +33,11 @@ export interface Changed {
 }
 
 /** Reads a record. If the record is missing or invalid, throws an error that names the next step. */
-export async function readValid<K extends Kind>(context: OpContext, kind: K, ids: readonly string[]): Promise<Entry<RecordByKind[K]>> {
+export async function readValid<K extends Kind>(
+  context: OpContext,
+  kind: K,
+  ids: readonly string[],
+): Promise<Entry<RecordByKind[K]>> {
   return validOf(await readExisting(context, kind, ids), kind, ids);
 }
 
@@ -50,7 +55,10 @@ export function validOf<K extends Kind>(found: Found<K>, kind: K, ids: readonly 
 export function validated<K extends Kind>(kind: K, record: RecordByKind[K]): RecordByKind[K] {
   const result = validateInput(kind, record);
   if (result.ok) return result.record;
-  throw new PhotonError('invalid_argument', `the options give an invalid record: ${result.problems.map(describeProblem).join('; ')}`);
+  throw new PhotonError(
+    'invalid_argument',
+    `the options give an invalid record: ${result.problems.map(describeProblem).join('; ')}`,
+  );
 }
 
 /** Validates the record of a new cluster. Throws `invalid_argument`; `where`: the flags that it is made from. */
@@ -65,10 +73,15 @@ export function checkChange(kind: Kind, ids: readonly string[], next: AnyRecord)
   const checked = validateRecord(kind, next, { unknownFields: 'keep' });
   if (checked.ok) return;
   const problems = checked.problems.map(({ path, message }) => `${path} ${message}`).join('; ');
-  throw new PhotonError('invalid_record', `this change would make the record invalid: ${problems}`, { where: nameOf(kind, ids) });
+  throw new PhotonError('invalid_record', `this change would make the record invalid: ${problems}`, {
+    where: nameOf(kind, ids),
+  });
 }
 
-/** Changes a record with its audit record; may call `change` several times. Throws `not_found`, `invalid_record`, and as `write`. */
+/**
+ * Changes a record with its audit record; may call `change` several times. Throws `not_found`, `invalid_record`, and as
+ * `write`.
+ */
 export async function changeRecord<K extends Kind>(
   context: OpContext,
   kind: K,
@@ -94,11 +107,22 @@ export async function changeRecord<K extends Kind>(
     { write },
   );
   const request = kind === 'service' && { request: requestIn(next as Service) };
-  return { kind, id: ids.join('/'), changed, mod_revision: changed ? revision : (before?.modRevision ?? revision), ...request };
+  return {
+    kind,
+    id: ids.join('/'),
+    changed,
+    mod_revision: changed ? revision : (before?.modRevision ?? revision),
+    ...request,
+  };
 }
 
 /** Deletes a record and the secret that belongs to it. Throws `not_found` if neither exists. */
-export async function deleteWithSecret(context: SecretsContext, kind: Kind, name: string, secret: SecretId): Promise<void> {
+export async function deleteWithSecret(
+  context: SecretsContext,
+  kind: Kind,
+  name: string,
+  secret: SecretId,
+): Promise<void> {
   const existed = await writeNamed(context, kind, name);
   if (await hasSecret(context, secret)) await withSecrets(context, (secrets) => secrets.delete(secret));
   else if (!existed) throw notFound(context, kind, [name], await listKind(context, kind));

@@ -33,7 +33,9 @@ export function describeDifference({ path, ...difference }: Difference): string 
   const verb = 'before' in difference ? ('after' in difference ? 'changed' : 'removed') : 'added';
   // Its fingerprints say no more than this.
   if (variable !== undefined) return `variable ${variable.replace(/^\[(.*)\]$/, '$1')} ${verb}`;
-  const listed = path.startsWith('$.run.secrets') ? listedIn(difference.before ?? difference.after, path.endsWith('.variables')) : [];
+  const listed = path.startsWith('$.run.secrets')
+    ? listedIn(difference.before ?? difference.after, path.endsWith('.variables'))
+    : [];
   if (listed.length > 0) return `${path} ${verb}, with the variables ${listed.join(', ')}`;
   const [, name] = /(?:^|[.\]])env[.[]"?([^"]*)/.exec(path) ?? [];
   const text = (value: unknown): string => show(withoutPasswords(value, name, path.endsWith('.env')));
@@ -42,7 +44,9 @@ export function describeDifference({ path, ...difference }: Difference): string 
   return `${path}: ${text(difference.before)} → ${text(difference.after)}`;
 }
 
-/** Formats the differences of one record, without the version of a secret whose changed environment variables they name. */
+/**
+ * Formats the differences of one record, without the version of a secret whose changed environment variables they name.
+ */
 export function differenceLines(all: readonly Difference[]): string[] {
   const isExplained = ({ path }: Difference): boolean =>
     path.endsWith('].version') && all.some((other) => other.path.startsWith(path.replace(/version$/, 'variables')));
@@ -56,16 +60,21 @@ function listedIn(part: unknown, isVariables: boolean): string[] {
 }
 
 /** Checks whether the name of an environment variable suggests a password. */
-export const isPasswordName = (name: string): boolean => /PASS|PWD|SECRET|TOKEN|KEY|CREDENTIAL|SALT|PRIVATE/i.test(name);
+export const isPasswordName = (name: string): boolean =>
+  /PASS|PWD|SECRET|TOKEN|KEY|CREDENTIAL|SALT|PRIVATE/i.test(name);
 
 /** Hides the password of each URL in a text. */
 export const withoutUrlPasswords = (text: string): string => text.replace(/(:\/\/[^:/@\s]*:)[^/\s]+@/g, '$1(hidden)@');
 
 /** Hides what looks like a password. `variable`: the name of the environment variable with this value. */
 function withoutPasswords(value: unknown, variable?: string, isEnv = false): unknown {
-  if (typeof value === 'string' && variable !== undefined) return isPasswordName(variable) ? '(hidden)' : withoutUrlPasswords(value);
+  if (typeof value === 'string' && variable !== undefined)
+    return isPasswordName(variable) ? '(hidden)' : withoutUrlPasswords(value);
   if (Array.isArray(value)) return value.map((one) => withoutPasswords(one));
   if (!isObject(value)) return value;
-  const entries = Object.entries(value).map(([name, one]) => [name, withoutPasswords(one, isEnv ? name : undefined, name === 'env')]);
+  const entries = Object.entries(value).map(([name, one]) => [
+    name,
+    withoutPasswords(one, isEnv ? name : undefined, name === 'env'),
+  ]);
   return Object.fromEntries(entries) as unknown;
 }

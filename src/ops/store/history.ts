@@ -23,7 +23,11 @@ export async function lastReadable(
 }
 
 /** Returns the record at an earlier revision; undefined if it did not exist or the store has compacted it. */
-export async function previousRecord({ store, clusterId }: OpContext, key: string, revision: number): Promise<ParsedEntry | undefined> {
+export async function previousRecord(
+  { store, clusterId }: OpContext,
+  key: string,
+  revision: number,
+): Promise<ParsedEntry | undefined> {
   try {
     const { kvs } = await store.list(key, { revision });
     const kv = kvs.find((one) => one.key === key);

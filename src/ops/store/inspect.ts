@@ -4,9 +4,15 @@ import type { OpContext, StoreInspector } from '#ops/core/context.ts';
 import { known } from './known.ts';
 
 /** Returns the inspector's answer, or why there is none. */
-export async function inspectStore<T>({ inspector }: OpContext, ask: (inspector: StoreInspector) => Promise<T>): Promise<Known<T>> {
+export async function inspectStore<T>(
+  { inspector }: OpContext,
+  ask: (inspector: StoreInspector) => Promise<T>,
+): Promise<Known<T>> {
   if (inspector) return known(() => ask(inspector));
-  return { unknown: 'this connection reads only records', next: 'run photoncloud-ctl doctor store with direct access to the store' };
+  return {
+    unknown: 'this connection reads only records',
+    next: 'run photoncloud-ctl doctor store with direct access to the store',
+  };
 }
 
 /** Returns whether the store is known to be full. */

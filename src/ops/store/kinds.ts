@@ -10,7 +10,8 @@ const byName = new Map<string, Kind>();
 for (const kind of allKinds) {
   const info = kinds[kind];
   // Two kinds share the title CertificateBinding, so the title identifies neither.
-  const titles = allKinds.filter((other) => kinds[other].title === info.title).length === 1 ? [info.title.toLowerCase()] : [];
+  const titles =
+    allKinds.filter((other) => kinds[other].title === info.title).length === 1 ? [info.title.toLowerCase()] : [];
   for (const name of [kind, ...titles, ...info.aliases]) byName.set(name, kind);
 }
 
@@ -24,10 +25,14 @@ export function kindOf(name: string, where?: string): Kind {
   const kind = findKind(name);
   if (kind) return kind;
   const near = nearest(name, byName.keys());
-  throw new PhotonError('invalid_argument', `${JSON.stringify(name)} is not a kind of record${near ? `; did you mean ${near}?` : ''}`, {
-    where,
-    ...(near === undefined && { expected: `one of ${allKinds.join(', ')}` }),
-  });
+  throw new PhotonError(
+    'invalid_argument',
+    `${JSON.stringify(name)} is not a kind of record${near ? `; did you mean ${near}?` : ''}`,
+    {
+      where,
+      ...(near === undefined && { expected: `one of ${allKinds.join(', ')}` }),
+    },
+  );
 }
 
 /** Returns the `kind` of a document: the schema title if it is unique, else the name of the kind. */
@@ -47,7 +52,9 @@ export function isOperatorKind(kind: Kind): boolean {
 
 /** Returns the program that writes records of a kind, for messages. */
 export function writerOf(kind: Kind): string {
-  if (['liveness', 'node-report', 'instance-report', 'job-output', 'calls', 'tls-report', 'order-report'].includes(kind))
+  if (
+    ['liveness', 'node-report', 'instance-report', 'job-output', 'calls', 'tls-report', 'order-report'].includes(kind)
+  )
     return 'the agent';
   if (kind === 'backup-target') return 'photoncloud-ctl backup target add';
   if (kind === 'backup-request') return 'photoncloud-ctl backup run';
@@ -60,13 +67,20 @@ export function writerOf(kind: Kind): string {
   return kind === 'event' ? 'controllers and agents' : 'the controller';
 }
 
-/** Throws `unsupported` for the records of secrets, users and credentials, even with `force`: a change needs checks of its own. */
+/**
+ * Throws `unsupported` for the records of secrets, users and credentials, even with `force`: a change needs checks of
+ * its own.
+ */
 export function refuseSecrets(kind: Kind): void {
   if (kind === 'credential' || kind === 'user')
-    throw new PhotonError('unsupported', 'users, tokens, sessions and passkeys have their own commands; nothing was changed', {
-      where: kind,
-      next: kind === 'user' ? 'See: photoncloud-ctl user list' : 'See: photoncloud-ctl token list',
-    });
+    throw new PhotonError(
+      'unsupported',
+      'users, tokens, sessions and passkeys have their own commands; nothing was changed',
+      {
+        where: kind,
+        next: kind === 'user' ? 'See: photoncloud-ctl user list' : 'See: photoncloud-ctl token list',
+      },
+    );
   if (kind !== 'secret' && kind !== 'secret-value') return;
   throw new PhotonError('unsupported', 'secrets have their own commands; nothing was changed', {
     where: kind,
@@ -74,7 +88,9 @@ export function refuseSecrets(kind: Kind): void {
   });
 }
 
-/** Parses a kind, and without `force` throws `unsupported` for one that only programs write. `verb` is for the message. */
+/**
+ * Parses a kind, and without `force` throws `unsupported` for one that only programs write. `verb` is for the message.
+ */
 export function writableKind(name: string, force: boolean | undefined, verb: 'write' | 'edit'): Kind {
   const kind = kindOf(name);
   refuseSecrets(kind);
@@ -86,8 +102,8 @@ export function writableKind(name: string, force: boolean | undefined, verb: 'wr
 }
 
 /**
- * Parses ids such as `creditservice/creditservice-0-abc`. Accepts fewer ids than the kind's key has, and the kind before them, as ctl
- * prints it: `node/node-1`.
+ * Parses ids such as `creditservice/creditservice-0-abc`. Accepts fewer ids than the kind's key has, and the kind
+ * before them, as ctl prints it: `node/node-1`.
  */
 export function parseIds(kind: Kind, argument: string): string[] {
   // Events name a run `SERVICE.RUN`.
@@ -97,7 +113,9 @@ export function parseIds(kind: Kind, argument: string): string[] {
   const named = first === kind || (given.length > fields.length && findKind(first) === kind);
   const ids = named && rest.length > 0 ? rest : given;
   if (ids.length > fields.length || ids.includes('')) {
-    throw new PhotonError('invalid_argument', `${JSON.stringify(argument)} is not a valid ${kind} id`, { expected: idsFormat(kind) });
+    throw new PhotonError('invalid_argument', `${JSON.stringify(argument)} is not a valid ${kind} id`, {
+      expected: idsFormat(kind),
+    });
   }
   return ids;
 }
@@ -112,7 +130,9 @@ export function idsFormat(kind: Kind): string {
 export function parseWholeIds(kind: Kind, argument: string): string[] {
   const ids = parseIds(kind, argument);
   if (ids.length === idFields(kind).length) return ids;
-  throw new PhotonError('invalid_argument', `${JSON.stringify(argument)} is an incomplete ${kind} id`, { expected: idsFormat(kind) });
+  throw new PhotonError('invalid_argument', `${JSON.stringify(argument)} is an incomplete ${kind} id`, {
+    expected: idsFormat(kind),
+  });
 }
 
 /** Returns the id of one record from a text such as `web` or `service/web`. Throws `invalid_argument`. */

@@ -13,7 +13,8 @@ export async function known<T>(ask: () => Promise<T> | T): Promise<Known<T>> {
 
 function unknownFrom(thrown: unknown): Unknown {
   const { code = '', path } = thrown as NodeJS.ErrnoException;
-  if (code === 'EACCES' || code === 'EPERM') return { unknown: `this user can't read ${path ?? 'it'}`, next: 'run the command as root' };
+  if (code === 'EACCES' || code === 'EPERM')
+    return { unknown: `this user can't read ${path ?? 'it'}`, next: 'run the command as root' };
   const error = asPhotonError(thrown);
   if ((error.cause as NodeJS.ErrnoException | undefined)?.code === 'EACCES') return unknownFrom(error.cause);
   if (error.code === 'internal' && code === '') throw thrown;

@@ -8,8 +8,15 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 
 const known = new WeakMap<KeyValue, ParsedEntry | undefined>();
 
-/** Returns the record in `kv`; undefined if it is invalid. Each is parsed once: a wait evaluates its rows after every change. */
-function validIn<K extends Kind>(clusterId: string, kind: K, kv: KeyValue | undefined): Entry<RecordByKind[K]> | undefined {
+/**
+ * Returns the record in `kv`; undefined if it is invalid. Each is parsed once: a wait evaluates its rows after every
+ * change.
+ */
+function validIn<K extends Kind>(
+  clusterId: string,
+  kind: K,
+  kv: KeyValue | undefined,
+): Entry<RecordByKind[K]> | undefined {
   if (kv && !known.has(kv)) known.set(kv, parseEntry(clusterId, kv));
   const parsed = kv && known.get(kv);
   return parsed?.ok && parsed.kind === kind ? (parsed.entry as Entry<RecordByKind[K]>) : undefined;

@@ -15,7 +15,11 @@ test('operations see the run spec of an assignment, and so does the check for se
   const spec = { node_id: 'a', service: 'shop-web', spec_id: specIdOf(run) };
   const [example] = schemaOf('assignment').examples as object[];
   // It has left the stack, whose secret its instance still has.
-  await putAs(context, keyOf('demo', 'service', 'shop-web'), { name: 'shop-web', protocol: 'http', ports: { http: 80 } });
+  await putAs(context, keyOf('demo', 'service', 'shop-web'), {
+    name: 'shop-web',
+    protocol: 'http',
+    ports: { http: 80 },
+  });
   await putAs(context, keyOf('demo', 'run-spec', 'a', 'shop-web', spec.spec_id), { ...spec, run });
   const assignment = { ...example, ...spec, stack: 'shop', instance_id: 'web-0', run: undefined };
   await putAs(context, keyOf('demo', 'assignment', 'a', 'shop-web', 'web-0'), assignment);
@@ -24,5 +28,7 @@ test('operations see the run spec of an assignment, and so does the check for se
     assert.deepEqual(runs, [run], ids.join('/'));
   }
   assert.deepEqual(await listKind(context, 'assignment', ['a', 'other']), []);
-  assert.deepEqual(await findUsers(context, 'shop', ['token']), [{ name: 'token', kind: 'assignment', service: 'shop-web', version }]);
+  assert.deepEqual(await findUsers(context, 'shop', ['token']), [
+    { name: 'token', kind: 'assignment', service: 'shop-web', version },
+  ]);
 });

@@ -33,7 +33,11 @@ export async function checkExists({ store, clusterId }: OpContext): Promise<void
 type Reader = Pick<OpContext, 'clusterId' | 'giveWay' | 'store'>;
 
 /** Lists all records of a kind, or those below the given ids, sorted by key. */
-export async function listKind<K extends Kind>(context: Reader, kind: K, ids: readonly string[] = []): Promise<Found<K>[]> {
+export async function listKind<K extends Kind>(
+  context: Reader,
+  kind: K,
+  ids: readonly string[] = [],
+): Promise<Found<K>[]> {
   const { store, clusterId } = context;
   if (isReportedKind(kind)) return among(await listReported(context, kind, ids), kind, ids);
   if (ids.length === idFields(kind).length) {
@@ -47,10 +51,15 @@ export async function listKind<K extends Kind>(context: Reader, kind: K, ids: re
 }
 
 function among<K extends Kind>(all: readonly Found[], kind: K, ids: readonly string[]): Found<K>[] {
-  return all.filter((found) => entryKindOf(found) === kind && ids.every((id, at) => keyIdsOf(found)[at] === id)) as Found<K>[];
+  return all.filter(
+    (found) => entryKindOf(found) === kind && ids.every((id, at) => keyIdsOf(found)[at] === id),
+  ) as Found<K>[];
 }
 
-/** Parses these values, which must include the run specs of their assignments. Thousands of them do not block the event loop. */
+/**
+ * Parses these values, which must include the run specs of their assignments. Thousands of them do not block the event
+ * loop.
+ */
 export async function parseAll({ clusterId, giveWay }: Reader, kvs: readonly KeyValue[]): Promise<Found[]> {
   const all: Found[] = [];
   for (const kv of kvs) {
@@ -74,7 +83,11 @@ async function listReported(context: Reader, kind: ReportedKind, ids: readonly s
 }
 
 /** Returns the valid records of a kind, or those below the given ids, sorted by key. */
-export async function readRecords<K extends Kind>(context: Reader, kind: K, ids: readonly string[] = []): Promise<RecordByKind[K][]> {
+export async function readRecords<K extends Kind>(
+  context: Reader,
+  kind: K,
+  ids: readonly string[] = [],
+): Promise<RecordByKind[K][]> {
   return recordsIn(await listKind(context, kind, ids));
 }
 
@@ -88,12 +101,20 @@ export async function readEntries<K extends Kind>(
 }
 
 /** Returns one record, or undefined if it does not exist or is invalid. */
-export async function readRecord<K extends Kind>(context: Reader, kind: K, ids: readonly string[]): Promise<RecordByKind[K] | undefined> {
+export async function readRecord<K extends Kind>(
+  context: Reader,
+  kind: K,
+  ids: readonly string[],
+): Promise<RecordByKind[K] | undefined> {
   return recordIn(await readOne(context, kind, ids));
 }
 
 /** Reads one record; undefined if it does not exist. */
-export async function readOne<K extends Kind>(context: Reader, kind: K, ids: readonly string[]): Promise<Found<K> | undefined> {
+export async function readOne<K extends Kind>(
+  context: Reader,
+  kind: K,
+  ids: readonly string[],
+): Promise<Found<K> | undefined> {
   return (await readJoined(context, keyOf(context.clusterId, kind, ...ids))) as Found<K> | undefined;
 }
 
@@ -109,7 +130,10 @@ export async function readExisting<K extends Kind>(
   return found;
 }
 
-/** Finds records by their first ids, their whole id, or only the last part of it. `one`: the argument identifies a single record. */
+/**
+ * Finds records by their first ids, their whole id, or only the last part of it. `one`: the argument identifies a
+ * single record.
+ */
 export async function findRecords<K extends Kind>(
   context: OpContext,
   kind: K,
@@ -131,7 +155,10 @@ export async function findRecords<K extends Kind>(
   throw notFound(context, kind, ids, all);
 }
 
-/** Returns the `not_found` error for a record, with the nearest id among `others`. `ifNone`: the advice if there are none. */
+/**
+ * Returns the `not_found` error for a record, with the nearest id among `others`. `ifNone`: the advice if there are
+ * none.
+ */
 export function notFound<K extends Kind>(
   { clusterId }: OpContext,
   kind: Kind,
@@ -142,16 +169,26 @@ export function notFound<K extends Kind>(
   // An incomplete id is the first part of an id, or the last one.
   const known = others.map(keyIdsOf).flatMap((all) => [all.slice(0, ids.length).join('/'), all.at(-1) ?? '']);
   const near = nearest(ids.join('/'), known);
-  return new PhotonError('not_found', `there is no ${nameOf(kind, ids)} in cluster ${clusterId}${near ? `; did you mean ${near}?` : ''}`, {
-    ...(others.length === 0 && { next: ifNone }),
-  });
+  return new PhotonError(
+    'not_found',
+    `there is no ${nameOf(kind, ids)} in cluster ${clusterId}${near ? `; did you mean ${near}?` : ''}`,
+    {
+      ...(others.length === 0 && { next: ifNone }),
+    },
+  );
 }
 
 /** Returns an entry as a document: `kind`, the fields in the order of the schema, and the mod_revision of the read. */
-export function documentOf(kind: Kind, entry: Pick<Entry<AnyRecord>, 'record' | 'modRevision'>): Record<string, unknown> {
+export function documentOf(
+  kind: Kind,
+  entry: Pick<Entry<AnyRecord>, 'record' | 'modRevision'>,
+): Record<string, unknown> {
   const fields = entry.record as unknown as Record<string, unknown>;
   const order = Object.keys(schemaOf(kind).properties ?? {});
-  const names = [...order.filter((name) => Object.hasOwn(fields, name)), ...Object.keys(fields).filter((name) => !order.includes(name))];
+  const names = [
+    ...order.filter((name) => Object.hasOwn(fields, name)),
+    ...Object.keys(fields).filter((name) => !order.includes(name)),
+  ];
   const title = kind === 'service' && fields['kind'] === 'job' ? 'Job' : documentKind(kind);
   const document: Record<string, unknown> = kind === 'event' ? {} : { kind: title };
   // A service's own field `kind` is already part of the document's `kind`: Service or Job.
@@ -169,7 +206,14 @@ export function recordOfDocument<K extends Kind>(kind: K, document: object): Rec
 
 /** Returns the document that is printed for an invalid record. */
 export function invalidDocument({ kind, key, modRevision, problems, text }: InvalidRecord): Record<string, unknown> {
-  return { kind: documentKind(kind), key, invalid: true, problems, ...(text !== undefined && { text }), mod_revision: modRevision };
+  return {
+    kind: documentKind(kind),
+    key,
+    invalid: true,
+    problems,
+    ...(text !== undefined && { text }),
+    mod_revision: modRevision,
+  };
 }
 
 /** Returns the document of a record, valid or not. */

@@ -6,11 +6,14 @@ import { listKind, readOne } from './read.ts';
 import { keyIdsOf, recordsIn } from '#plan/core/entries.ts';
 
 /**
- * Returns the full name of a service: `shop-db` for `db`; the name itself if a service has it, even an invalid one, or no stack. `orNode`:
- * a node's id has precedence too. Throws `invalid_argument` if several stacks have the name.
+ * Returns the full name of a service: `shop-db` for `db`; the name itself if a service has it, even an invalid one, or
+ * no stack. `orNode`: a node's id has precedence too. Throws `invalid_argument` if several stacks have the name.
  * @role viewer for stacks
  */
-export async function completeName(context: OpContext, { name, orNode }: { name: string; orNode?: boolean }): Promise<string> {
+export async function completeName(
+  context: OpContext,
+  { name, orNode }: { name: string; orNode?: boolean },
+): Promise<string> {
   if (!/^[\w.-]+$/.test(name)) return name;
   const all = await listKind(context, 'service');
   if (all.some((one) => keyIdsOf(one)[0] === name)) return name;
@@ -19,5 +22,7 @@ export async function completeName(context: OpContext, { name, orNode }: { name:
   const [first] = names;
   if (first === undefined || (orNode === true && (await readOne(context, 'node', [name])))) return name;
   if (names.length === 1) return first;
-  throw new PhotonError('invalid_argument', `several stacks have a service ${name}`, { expected: `one of ${names.join(', ')}` });
+  throw new PhotonError('invalid_argument', `several stacks have a service ${name}`, {
+    expected: `one of ${names.join(', ')}`,
+  });
 }

@@ -18,7 +18,10 @@ export function readCluster(context: OpContext): Promise<{ kvs: KeyValue[]; revi
   });
 }
 
-/** Reads the cluster as the planner's snapshot. `leader`: the value of the leader key. `select`: chooses the entries that count. */
+/**
+ * Reads the cluster as the planner's snapshot. `leader`: the value of the leader key. `select`: chooses the entries
+ * that count.
+ */
 export async function readSnapshot(
   context: OpContext,
   select = (all: ParsedEntry[], _nowMs: number): ParsedEntry[] => all,
@@ -35,7 +38,16 @@ export async function readSnapshot(
   const [nowMs, monotonicMs] = [clock.now(), clock.monotonic()];
   const leader = kvs.find(({ key }) => key === leaderKey(clusterId));
   const memory = memoryOfRecords(tables, events, leader?.createRevision, { nowMs, monotonicMs });
-  const snapshot = { revision, nowMs, monotonicMs, nonce: 'why', newUid: 'preview0', schedules: cronSchedules, tables, memory };
+  const snapshot = {
+    revision,
+    nowMs,
+    monotonicMs,
+    nonce: 'why',
+    newUid: 'preview0',
+    schedules: cronSchedules,
+    tables,
+    memory,
+  };
   return { all, snapshot: { ...snapshot, isPartial: context.stacks !== undefined }, events, leader: leader?.value };
 }
 
@@ -51,7 +63,10 @@ export function tableReader(
     for (const prefix of prefixes) {
       for (const kv of mirror.entries(prefix)) {
         const before = known.get(kv.key);
-        const one = before?.modRevision === kv.modRevision ? before : { modRevision: kv.modRevision, parsed: parseEntry(clusterId, kv) };
+        const one =
+          before?.modRevision === kv.modRevision
+            ? before
+            : { modRevision: kv.modRevision, parsed: parseEntry(clusterId, kv) };
         now.set(kv.key, one);
         if (one.parsed) putParsed(tables, one.parsed);
       }

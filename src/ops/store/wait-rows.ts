@@ -43,7 +43,9 @@ export type Wait = AsyncGenerator<WaitEvent, WaitResult>;
 export function waitRows(context: OpContext, { rows, watched }: Rows, timeoutMs: number): Wait {
   return stream(context.signal, async (emit, signal) => {
     // The prefixes of a mirror must not overlap.
-    const prefixes = [...new Set(watched)].filter((one) => !watched.some((other) => other !== one && covers(other, one)));
+    const prefixes = [...new Set(watched)].filter(
+      (one) => !watched.some((other) => other !== one && covers(other, one)),
+    );
     const result = await withMirror(context, prefixes, emit, (mirror) =>
       evaluateRows({ ...context, signal }, mirror, rows, timeoutMs, emit),
     );
@@ -95,7 +97,10 @@ async function evaluateRows(
   return {
     outcome,
     ...(first && {
-      pending: { ...(first.about !== undefined && { about: first.about }), ...(first.advice !== undefined && { advice: first.advice }) },
+      pending: {
+        ...(first.about !== undefined && { about: first.about }),
+        ...(first.advice !== undefined && { advice: first.advice }),
+      },
     }),
     ...(unfinished.length > 0 && { unfinished }),
     ...(isUnreachable && { cause: 'store_unreachable' }),

@@ -1,5 +1,11 @@
 // Agents in memory, for tests of operations and commands.
-import { type GoneInstance, goneNamesOf, type LogItem, type LogQuery, type VolumeArchive } from '#api/agent-protocol.ts';
+import {
+  type GoneInstance,
+  goneNamesOf,
+  type LogItem,
+  type LogQuery,
+  type VolumeArchive,
+} from '#api/agent-protocol.ts';
 import type { GitRequest } from '#api/git-protocol.ts';
 import type { BuildQuestion } from '#api/build-protocol.ts';
 import type { ImageOfStack, PushRequest } from '#api/image-protocol.ts';
@@ -63,14 +69,20 @@ export class MemoryAgents implements Agents<never> {
     return this;
   };
 
-  async *logs({ instance_id: id, node_id: nodeId }: PlacedInstance, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
+  async *logs(
+    { instance_id: id, node_id: nodeId }: PlacedInstance,
+    query: LogQuery,
+    signal: AbortSignal,
+  ): AsyncGenerator<LogItem[]> {
     const read = this.#node(nodeId).logs?.[id];
     if (!read) throw new PhotonError('not_found', 'no output');
     yield* read(query, signal);
   }
 
   async goneInstances(nodeId: string, name: string): Promise<GoneInstance[]> {
-    return (this.#node(nodeId).gone ?? []).filter((one) => name.split(',').some((asked) => goneNamesOf(one).includes(asked)));
+    return (this.#node(nodeId).gone ?? []).filter((one) =>
+      name.split(',').some((asked) => goneNamesOf(one).includes(asked)),
+    );
   }
 
   async usage(nodeId: string): Promise<NodeLoad> {
@@ -105,7 +117,9 @@ export class MemoryAgents implements Agents<never> {
 
   async findData(nodeId: string, { projects, sources }: DataQuery): Promise<ForeignData[]> {
     const { foreign = [] } = this.#node(nodeId);
-    return foreign.filter(({ source, uses }) => sources.includes(source) || uses.some(({ project }) => projects.includes(project)));
+    return foreign.filter(
+      ({ source, uses }) => sources.includes(source) || uses.some(({ project }) => projects.includes(project)),
+    );
   }
 
   async findContainers(nodeId: string, { projects }: Omit<DataQuery, 'sources'>): Promise<ComposeContainer[]> {
@@ -125,7 +139,8 @@ export class MemoryAgents implements Agents<never> {
   }
 
   async deleteVolume(nodeId: string, name: string): Promise<void> {
-    if (!this.#node(nodeId).volumes?.some(({ source }) => source === name)) throw new PhotonError('not_found', 'no such volume');
+    if (!this.#node(nodeId).volumes?.some(({ source }) => source === name))
+      throw new PhotonError('not_found', 'no such volume');
     this.deleted.push(`${name} on ${nodeId}`);
   }
 
@@ -155,11 +170,14 @@ export class MemoryAgents implements Agents<never> {
     else if (question.type === 'build') {
       node.buildLog = question.builds.map(({ image }) => `building ${image} from commit ${question.commit}`);
       if (node.buildFailure) throw node.buildFailure;
-      const ids = question.builds.map(({ image }) => [image, `sha256:${sha256Hex(`${stack} ${image} ${question.commit}`)}`] as const);
+      const ids = question.builds.map(
+        ({ image }) => [image, `sha256:${sha256Hex(`${stack} ${image} ${question.commit}`)}`] as const,
+      );
       node.images = [...new Set([...(node.images ?? []), ...ids.map(([, id]) => id)])];
       yield Buffer.from(JSON.stringify(Object.fromEntries(ids.map(([image, id]) => [image, { id, volumes: [] }]))));
     } else if (question.type === 'log' && node.buildLog) yield Buffer.from(`${node.buildLog.join('\n')}\n`);
-    else if (question.type === 'image' && node.images?.includes(question.id)) yield* ['2', '{}'].map((text) => Buffer.from(text));
+    else if (question.type === 'image' && node.images?.includes(question.id))
+      yield* ['2', '{}'].map((text) => Buffer.from(text));
     else throw new PhotonError('not_found', 'the node does not have it');
   }
 
@@ -188,11 +206,22 @@ export class MemoryAgents implements Agents<never> {
 
 /** Writes the cluster, its nodes, and a service `web` with a ready instance `web-NODE` on each. */
 export async function putWebOn(context: OpContext, ...nodeIds: string[]): Promise<void> {
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: '2026-11-01T00:00:00Z' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'dev',
+    created_at: '2026-11-01T00:00:00Z',
+  });
   await putAs(context, keyOf('demo', 'service', 'web'), { name: 'web', protocol: 'http', ports: { http: 80 } });
   for (const node_id of nodeIds) {
     await putAs(context, keyOf('demo', 'node', node_id), { node_id, ip: '10.0.0.1', api_port: 9102 });
-    const instance = { instance_id: `web-${node_id}`, service: 'web', node_id, ip: '10.0.0.1', port: 1, state: 'ready' };
+    const instance = {
+      instance_id: `web-${node_id}`,
+      service: 'web',
+      node_id,
+      ip: '10.0.0.1',
+      port: 1,
+      state: 'ready',
+    };
     await putAs(context, keyOf('demo', 'instance', 'web', instance.instance_id), instance);
   }
 }
@@ -213,10 +242,17 @@ export async function putAlive(context: OpContext, nodeId: string): Promise<void
     version: '0.1.0',
   };
   const lease = await context.store.leaseGrant(3600);
-  await context.store.transact([], [{ type: 'put', key: keyOf('demo', 'liveness', nodeId), value: JSON.stringify(session), lease }]);
+  await context.store.transact(
+    [],
+    [{ type: 'put', key: keyOf('demo', 'liveness', nodeId), value: JSON.stringify(session), lease }],
+  );
 }
 
 /** Finds images without content. `ids`: by name. */
 export function imagesOf(ids: Readonly<Record<string, string>>): ImagesContext['findImage'] {
-  return async (name) => ({ id: ids[name] ?? '', name, open: async () => ({ sizes: [0], read: async function* () {} }) });
+  return async (name) => ({
+    id: ids[name] ?? '',
+    name,
+    open: async () => ({ sizes: [0], read: async function* () {} }),
+  });
 }

@@ -1,4 +1,5 @@
-// Plays the controller for operations on databases: ends each run, reports each service as ready, and advances the changes of servers.
+// Plays the controller for operations on databases: ends each run, reports each service as ready, and advances the
+// changes of servers.
 import type { JobRun, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { listKind } from '#ops/store/read.ts';
@@ -21,18 +22,33 @@ async function advance(context: TestOpContext): Promise<void> {
 }
 
 /** Runs the operation to its end. The runs of jobs, and the rollouts of services, that match `failing` fail. */
-export async function withController<R>(context: TestOpContext, operation: AsyncGenerator<unknown, R>, failing = /^$/): Promise<R> {
+export async function withController<R>(
+  context: TestOpContext,
+  operation: AsyncGenerator<unknown, R>,
+  failing = /^$/,
+): Promise<R> {
   const ending = collect(operation);
   const state = { isOver: false };
   void Promise.allSettled([ending]).then(() => (state.isOver = true));
   for (let turn = 0; turn < 1000 && !state.isOver; turn++) {
     for (const found of await listKind(context, 'service')) {
       const observed = entryIn(found)?.modRevision ?? 0;
-      const status: ServiceStatus = { observed_mod_revision: observed, desired: 1, ready: 1, updated: 1, blocked: [], conditions: [] };
+      const status: ServiceStatus = {
+        observed_mod_revision: observed,
+        desired: 1,
+        ready: 1,
+        updated: 1,
+        blocked: [],
+        conditions: [],
+      };
       const isStopped = found.ok && found.kind === 'service' && found.entry.record.stopped;
       const revision = '0'.repeat(16);
       const rollout = { revision, state: 'failed', since: '2026-12-01T00:00:00Z' };
-      const hasFailed = found.ok && found.kind === 'service' && found.entry.record.kind !== 'job' && failing.test(found.entry.record.name);
+      const hasFailed =
+        found.ok &&
+        found.kind === 'service' &&
+        found.entry.record.kind !== 'job' &&
+        failing.test(found.entry.record.name);
       await putAs(context, keyOf('demo', 'service-status', ...keyIdsOf(found)), {
         ...status,
         ...(isStopped && { ready: 0, updated: 0 }),
@@ -55,6 +71,19 @@ export async function putArchive(context: TestOpContext, service: string): Promi
   const at = '2025-12-01T08:00:00.000Z';
   const target = { name: 'far', storage: { type: 'directory', location: '/far' }, created_at: at };
   await putAs(context, keyOf('demo', 'backup-target', 'far'), target);
-  const bases = [{ id: '4bba301e', target: 'far', image: 'postgres:17', at, wal: [{ id: '14fc713d', until: '2025-12-01T09:00:00.000Z' }] }];
-  await putAs(context, keyOf('demo', 'archive', service, '0'), { service, slot: '0', repository: `demo/_/${service}/0-wal`, bases });
+  const bases = [
+    {
+      id: '4bba301e',
+      target: 'far',
+      image: 'postgres:17',
+      at,
+      wal: [{ id: '14fc713d', until: '2025-12-01T09:00:00.000Z' }],
+    },
+  ];
+  await putAs(context, keyOf('demo', 'archive', service, '0'), {
+    service,
+    slot: '0',
+    repository: `demo/_/${service}/0-wal`,
+    bases,
+  });
 }

@@ -41,7 +41,8 @@ export class MemoryGit {
     archive.entry({ ...header, name: `${archiveRoot}/`, type: 'directory' });
     for (const [name, text] of Object.entries(this.#commitOf(request).files)) {
       const path = `${repositoryRoot}/${name}`;
-      const rest = path === request.path ? singleFile : path.startsWith(`${request.path}/`) && path.slice(request.path.length + 1);
+      const rest =
+        path === request.path ? singleFile : path.startsWith(`${request.path}/`) && path.slice(request.path.length + 1);
       if (rest) archive.entry({ ...header, name: `${archiveRoot}/${rest}`, type: 'file' }, Buffer.from(text));
     }
     archive.finalize();
@@ -67,7 +68,9 @@ export class MemoryGit {
     const fileAt = (path: string): RepositoryFile | undefined => {
       const text = files[path.slice(repositoryRoot.length + 1)];
       if (text !== undefined) return { kind: 'file', base64: Buffer.from(text).toString('base64') };
-      return all.some(([name]) => `${repositoryRoot}/${name}`.startsWith(`${path}/`)) ? { kind: 'directory' } : undefined;
+      return all.some(([name]) => `${repositoryRoot}/${name}`.startsWith(`${path}/`))
+        ? { kind: 'directory' }
+        : undefined;
     };
     return Object.fromEntries(request.paths.map((path) => [path, fileAt(path)]));
   }
@@ -81,6 +84,11 @@ export class MemoryGit {
 
 /** Writes a running node with the role `builder`. */
 export async function putBuilder(context: OpContext, nodeId: string): Promise<void> {
-  await putAs(context, keyOf('demo', 'node', nodeId), { node_id: nodeId, ip: '10.0.0.1', api_port: 9102, roles: [builderRole] });
+  await putAs(context, keyOf('demo', 'node', nodeId), {
+    node_id: nodeId,
+    ip: '10.0.0.1',
+    api_port: 9102,
+    roles: [builderRole],
+  });
   await putAlive(context, nodeId);
 }

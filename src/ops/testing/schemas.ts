@@ -6,7 +6,14 @@ import { operationSchemas } from '#model/validation/operation-schemas.ts';
 import { openSchemas } from '#model/validation/schema.ts';
 
 const schemas = [operationSchemas, ...openSchemas()];
-const ajv = new Ajv2020({ schemas, formats, strict: false, inlineRefs: false, validateSchema: false, code: { optimize: false } });
+const ajv = new Ajv2020({
+  schemas,
+  formats,
+  strict: false,
+  inlineRefs: false,
+  validateSchema: false,
+  code: { optimize: false },
+});
 const ofName = operationSchemas.properties as Record<string, { properties: Record<string, object> }>;
 
 /** Throws if the JSON of a value does not fit the schema. */

@@ -11,7 +11,10 @@ const guard = { key: 'absent', modRevision: 0 };
 
 /** Returns the vault of a test cluster. */
 export function vaultOf(context: OpContext): Vault {
-  return new Vault({ ...context, keys: { current: () => Promise.resolve({ key, guard }), find: () => Promise.resolve(key) } });
+  return new Vault({
+    ...context,
+    keys: { current: () => Promise.resolve({ key, guard }), find: () => Promise.resolve(key) },
+  });
 }
 
 export function memorySecrets(
@@ -21,7 +24,8 @@ export function memorySecrets(
   const vault = vaultOf(context);
   return () =>
     Promise.resolve({
-      versionsOf: async (contents) => vault.versionsOf(await Promise.all(contents.map((content) => decryptContent(vault, content)))),
+      versionsOf: async (contents) =>
+        vault.versionsOf(await Promise.all(contents.map((content) => decryptContent(vault, content)))),
       fingerprintsOf: (content) => vault.fingerprintsOf(content),
       put: async (content, isNew) => vault.put(await decryptContent(vault, content), context.operator, isNew),
       stage: (content) => vault.stage(content, context.operator),

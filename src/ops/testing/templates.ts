@@ -2,7 +2,8 @@
 
 /** Returns the files of the catalog, by path. `page`: the text that the app serves. */
 export function catalogFiles({ image = 'notes:1', page = 'first' } = {}): Record<string, string> {
-  const meta = (description: string, ...tags: string[]): string => JSON.stringify({ version: '1.0', description, tags });
+  const meta = (description: string, ...tags: string[]): string =>
+    JSON.stringify({ version: '1.0', description, tags });
   return {
     LICENSE: 'Harbour Licence\n\nCopyright (c) 2026 Ada\n',
     'blueprints/notes/meta.json': meta('Keeps short texts', 'wiki'),

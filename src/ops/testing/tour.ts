@@ -9,12 +9,16 @@ export type Tour = (ops: typeof operations, context: TestOpContext) => Promise<v
 
 type Operation = (...given: unknown[]) => Promise<unknown> | AsyncGenerator<unknown, unknown>;
 
-/** Throws if an operation never returned a result, or if input, progress or a result would not survive JSON or fit its schema. */
+/**
+ * Throws if an operation never returned a result, or if input, progress or a result would not survive JSON or fit its
+ * schema.
+ */
 export async function runTours(tours: readonly Tour[]): Promise<void> {
   const missing = new Set(Object.keys(operations));
   const checked = (name: string, operation: Operation): Operation => {
     const plain = <T>(value: T): T => {
-      if (value !== undefined) assert.deepEqual(JSON.parse(canonicalJson(value)), withoutUndefined(value), `${name} needs plain data`);
+      if (value !== undefined)
+        assert.deepEqual(JSON.parse(canonicalJson(value)), withoutUndefined(value), `${name} needs plain data`);
       return value;
     };
     const finish = (input: unknown, result: unknown): unknown => {
@@ -23,7 +27,10 @@ export async function runTours(tours: readonly Tour[]): Promise<void> {
       assertSchema(name, 'result', result);
       return plain(result);
     };
-    async function* progress(input: unknown, events: AsyncGenerator<unknown, unknown>): AsyncGenerator<unknown, unknown> {
+    async function* progress(
+      input: unknown,
+      events: AsyncGenerator<unknown, unknown>,
+    ): AsyncGenerator<unknown, unknown> {
       for (let next = await events.next(); ; next = await events.next()) {
         if (next.done) return finish(input, next.value);
         assertSchema(name, 'progress', next.value);
@@ -35,14 +42,22 @@ export async function runTours(tours: readonly Tour[]): Promise<void> {
       return result instanceof Promise ? result.then((value) => finish(input[0], value)) : progress(input[0], result);
     };
   };
-  const ops = Object.fromEntries(Object.entries(operations).map(([name, one]) => [name, checked(name, one as Operation)]));
+  const ops = Object.fromEntries(
+    Object.entries(operations).map(([name, one]) => [name, checked(name, one as Operation)]),
+  );
   for (const tour of tours) await tour(ops as unknown as typeof operations, opContext());
   assert.deepEqual([...missing], [], 'no tour runs these operations to their end');
 }
 
 function withoutUndefined(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutUndefined);
-  if (typeof value !== 'object' || value === null || ![Object.prototype, null].includes(Object.getPrototypeOf(value) as object | null))
+  if (
+    typeof value !== 'object' ||
+    value === null ||
+    ![Object.prototype, null].includes(Object.getPrototypeOf(value) as object | null)
+  )
     return value;
-  return Object.fromEntries(Object.entries(value).flatMap(([name, one]) => (one === undefined ? [] : [[name, withoutUndefined(one)]])));
+  return Object.fromEntries(
+    Object.entries(value).flatMap(([name, one]) => (one === undefined ? [] : [[name, withoutUndefined(one)]])),
+  );
 }

@@ -12,7 +12,8 @@ export async function putVolumes(context: OpContext): Promise<MemoryAgents> {
   const created_at = '2026-11-01T00:00:00Z';
   const key = (kind: Parameters<typeof keyOf>[1], ...ids: string[]): string => keyOf('demo', kind, ...ids);
   await putAs(context, key('cluster'), { cluster_id: 'demo', environment: 'dev', created_at, uid: 'uid00000' });
-  for (const [at, node_id] of ['n1', 'n2', 'n3'].entries()) await putAs(context, key('node', node_id), { node_id, ip: `10.0.0.${at + 1}` });
+  for (const [at, node_id] of ['n1', 'n2', 'n3'].entries())
+    await putAs(context, key('node', node_id), { node_id, ip: `10.0.0.${at + 1}` });
   const service = (name: string, ...sources: string[]): Service => ({
     name,
     protocol: 'tcp',

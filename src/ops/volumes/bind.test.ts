@@ -45,7 +45,10 @@ function lose(cluster: RestoringCluster, isDeleted = true): RestoringCluster {
 function reportMissing(cluster: RestoringCluster, services = ['db', 'cron']): RestoringCluster {
   const reason = reasonFields(reasonOf('copy_missing', { problem: 'missing', volumes: ['data'] }));
   for (const service of services) {
-    const [[instance = assert.fail()], [assignment = assert.fail()]] = [cluster.instances(service), cluster.assignments(service)];
+    const [[instance = assert.fail()], [assignment = assert.fail()]] = [
+      cluster.instances(service),
+      cluster.assignments(service),
+    ];
     cluster.put('assignment', { ...assignment, copies: { data: 'first' } }, 'n0', service, instance.instance_id);
     cluster.put('instance', { ...instance, state: 'unhealthy', ...reason });
   }
@@ -56,7 +59,11 @@ const full: NodeVolume = { source: 'data', is_own: true };
 
 /** `volumes`: what the agents of n0 and n1 find on their disks. */
 async function contextOf(cluster: RestoringCluster, volumes = [full]) {
-  const context = { ...opContext(), clusterId, openAgents: new MemoryAgents({ n0: { volumes }, n1: { volumes } }).openAgents };
+  const context = {
+    ...opContext(),
+    clusterId,
+    openAgents: new MemoryAgents({ n0: { volumes }, n1: { volumes } }).openAgents,
+  };
   const lease = await context.store.leaseGrant(3600);
   for (const [key, { value }] of cluster.store)
     await context.store.transact([], [{ type: 'put', key, value, ...(key.includes('/liveness/') && { lease }) }]);
@@ -65,8 +72,19 @@ async function contextOf(cluster: RestoringCluster, volumes = [full]) {
 
 async function adviceIn(cluster: RestoringCluster): Promise<string[]> {
   const { all } = await readSnapshot(await contextOf(cluster));
-  const facts = { all, nowMs: cluster.nowMs, leader: 'c', strays: [], waiting: 0, previousMeta: undefined, access: undefined };
-  const why = explain({ snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'c' }, { kind: 'service', ids: ['db'] });
+  const facts = {
+    all,
+    nowMs: cluster.nowMs,
+    leader: 'c',
+    strays: [],
+    waiting: 0,
+    previousMeta: undefined,
+    access: undefined,
+  };
+  const why = explain(
+    { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'c' },
+    { kind: 'service', ids: ['db'] },
+  );
   const problems = findProblems(facts).filter(({ subject }) => subject.startsWith('service/db'));
   return [problems, why?.blocked ?? []].map((list) => list.map(({ advice }) => advice).join('\n'));
 }
@@ -93,7 +111,9 @@ test('the copy on another node is named before a restore, and only a bind starts
     if (flag) await assert.rejects(bind(cluster, 'n1'), /may still run/);
     await bind(cluster, 'n1', flag !== '');
     for (const service of ['db', 'cron'])
-      assert.partialDeepStrictEqual(cluster.assignments(service), [{ node_id: 'n1', desired: 'running', copies: { data: 'any' } }]);
+      assert.partialDeepStrictEqual(cluster.assignments(service), [
+        { node_id: 'n1', desired: 'running', copies: { data: 'any' } },
+      ]);
   }
 });
 
@@ -102,7 +122,10 @@ test('a copy that the record of its node names is refused if the agent finds it 
   change(cluster, 'n0', { volumes: ['data'] });
   for (const volumes of [[], [{ ...full, is_empty: true }]])
     for (const node of ['n0', 'n1'])
-      await assert.rejects(bindVolume(await contextOf(cluster, volumes), { slot: 'db/0', node }), /data is missing or empty on node/);
+      await assert.rejects(
+        bindVolume(await contextOf(cluster, volumes), { slot: 'db/0', node }),
+        /data is missing or empty on node/,
+      );
 });
 
 test('one empty volume among several causes a warning, and a refusal if it had a database', async () => {
@@ -110,7 +133,10 @@ test('one empty volume among several causes a warning, and a refusal if it had a
   const record = cluster.tables.volumes.get('db')?.get('0')?.record ?? assert.fail();
   const bindWith = async (spool: string) => {
     cluster.put('volume', { ...record, sources: ['data', 'spool'], copies: { data: 'first', spool } }, 'db', '0');
-    return bindVolume(await contextOf(cluster, [full, { ...full, source: 'spool', is_empty: true }]), { slot: 'db/0', node: 'n1' });
+    return bindVolume(await contextOf(cluster, [full, { ...full, source: 'spool', is_empty: true }]), {
+      slot: 'db/0',
+      node: 'n1',
+    });
   };
   assert.match((await bindWith('second')).warnings.join('\n'), /^node n1 reports no data in spool,.*$/);
   await assert.rejects(bindWith('second.db'), /spool is missing or empty/);
@@ -157,7 +183,12 @@ test('a marked copy, that of another replica, and one beside usable data are nei
 
 test('no slot follows that can start on another volume of its own', async () => {
   const cluster = reportMissing(restored(), ['db']);
-  cluster.put('volume', { service: 'cron', slot: '0', node_id: 'n0', sources: ['data', 'mails'], created_at: at }, 'cron', '0');
+  cluster.put(
+    'volume',
+    { service: 'cron', slot: '0', node_id: 'n0', sources: ['data', 'mails'], created_at: at },
+    'cron',
+    '0',
+  );
   await assert.rejects(bind(cluster, 'n1'), /cron\/0 runs with it/);
 });
 
@@ -169,5 +200,7 @@ test('the deletion of a silent node advises no drain', async () => {
   const cluster = restored();
   cluster.die('n0');
   const context = await contextOf(cluster);
-  await assert.rejects(refuseNodeInUse(context, 'n0', await readExisting(context, 'node', ['n0'])), { next: /^The node does not respond/ });
+  await assert.rejects(refuseNodeInUse(context, 'n0', await readExisting(context, 'node', ['n0'])), {
+    next: /^The node does not respond/,
+  });
 });

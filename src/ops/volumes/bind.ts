@@ -1,5 +1,6 @@
 // Records which node has the data of a slot, if no record says so, or if the record names a copy that can't be used.
-// Guarantees: changes no file. No slot leaves a copy on which it can start, or a silent node that the operator has not declared off.
+// Guarantees: changes no file. No slot leaves a copy on which it can start, or a silent node that the operator has not
+// declared off.
 // The node's agent is asked: a volume that is missing or empty there is refused, or named in a warning.
 import { runOfSlot } from '#model/volumes/mounts.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -37,50 +38,83 @@ interface Binding {
 export type Bound = Changed & { warnings: string[] };
 
 /**
- * Lets `SERVICE/SLOT` start on this node only. Throws `not_found`, and `invalid_argument` if it has no volume, or is bound and can't adopt a
- * copy there.
+ * Lets `SERVICE/SLOT` start on this node only. Throws `not_found`, and `invalid_argument` if it has no volume, or is
+ * bound and can't adopt a copy there.
  * @role operator for stacks, changes
  */
 export async function bindVolume(context: AgentsContext, input: Binding): Promise<Bound> {
   const [id, node] = [input.slot, idOf('node', input.node)];
   const [service = '', slot = ''] = parseWholeIds('volume', id);
-  const [{ record }, found] = await Promise.all([readValid(context, 'service', [service]), readValid(context, 'node', [node])]);
+  const [{ record }, found] = await Promise.all([
+    readValid(context, 'service', [service]),
+    readValid(context, 'node', [node]),
+  ]);
   const subject = { run: record.run, slot: Number(slot) };
   const named = volumesWithData(runOfSlot(subject.run, subject.slot)).map(({ source }) => source);
   if (named.length === 0 && subject.run?.image_volumes === undefined)
     throw new PhotonError('invalid_argument', `service/${service} has no volume with data`);
   const ofImage = (found.record.unrecorded_volumes ?? []).filter((name) => isImageVolume(name, subject));
   const sources = [...new Set([...named, ...ofImage])].slice(0, mostSources);
-  if (await readOne(context, 'volume', [service, slot])) return adopt(context, { service, slot: subject.slot }, { ...input, node });
+  if (await readOne(context, 'volume', [service, slot]))
+    return adopt(context, { service, slot: subject.slot }, { ...input, node });
   const own = sources.filter((source) => ofImage.includes(source) || namedVolumesOf(subject).includes(source));
   const { warnings } = await checkData(context, node, own);
-  const volume = validated('volume', { service, slot, node_id: node, sources, created_at: timestamp(context.clock.now()) });
+  const volume = validated('volume', {
+    service,
+    slot,
+    node_id: node,
+    sources,
+    created_at: timestamp(context.clock.now()),
+  });
   const write = { key: keyOf(context.clusterId, 'volume', service, slot), expect: 0, value: encodeRecord(volume) };
   const revision = await commitWrite(context, write);
   return { kind: 'volume', id, changed: true, mod_revision: revision, warnings };
 }
 
-/** Returns those of these volumes that are missing or empty on a node. Its record has only names, and may be a minute old. */
-async function checkData(context: AgentsContext, node: string, names: string[]): Promise<{ empty: string[]; warnings: string[] }> {
+/**
+ * Returns those of these volumes that are missing or empty on a node. Its record has only names, and may be a minute
+ * old.
+ */
+async function checkData(
+  context: AgentsContext,
+  node: string,
+  names: string[],
+): Promise<{ empty: string[]; warnings: string[] }> {
   if (names.length === 0) return { empty: [], warnings: [] };
   try {
-    const found = await withAgents(context, (agents) => withTimeLimit(context, answerMs, (signal) => agents.volumes(node, signal)));
+    const found = await withAgents(context, (agents) =>
+      withTimeLimit(context, answerMs, (signal) => agents.volumes(node, signal)),
+    );
     const empty = names.filter((name) => !found.some((one) => one.source === name && !one.is_empty));
-    return { empty, warnings: empty.map((name) => `node ${node} reports no data in ${name}, so the app may start with an empty volume`) };
+    return {
+      empty,
+      warnings: empty.map(
+        (name) => `node ${node} reports no data in ${name}, so the app may start with an empty volume`,
+      ),
+    };
   } catch (thrown) {
     if (context.signal.aborted) throw thrown;
     // An agent may serve no API, and its data must remain usable.
-    return { empty: [], warnings: [`could not check that node ${node} has data in ${names.join(', ')}: ${asPhotonError(thrown).message}`] };
+    return {
+      empty: [],
+      warnings: [`could not check that node ${node} has data in ${names.join(', ')}: ${asPhotonError(thrown).message}`],
+    };
   }
 }
 
-/** Binds a slot, and all that share its data, to the copy on a node. The next app that starts there reports its identity. */
+/**
+ * Binds a slot, and all that share its data, to the copy on a node. The next app that starts there reports its
+ * identity.
+ */
 async function adopt(context: AgentsContext, slot: SlotId, binding: Binding): Promise<Bound> {
   const { tables } = (await readSnapshot(context)).snapshot;
   const { adopted, records } = recordsToAdopt(tables, slot, binding);
   const { empty, warnings } = await checkData(context, binding.node, adopted);
   // An app may leave one of several volumes empty, but not that of its database.
-  if (empty.length === adopted.length || records.some(({ record }) => empty.some((name) => isCopyOfDatabase(record, name))))
+  if (
+    empty.length === adopted.length ||
+    records.some(({ record }) => empty.some((name) => isCopyOfDatabase(record, name)))
+  )
     throw refusalOf(binding.slot)(
       `${empty.join(', ')} is missing or empty on node ${binding.node}`,
       `See how to restore a backup, or to start empty: photoncloud-ctl why ${slot.service}`,
@@ -100,10 +134,14 @@ async function adopt(context: AgentsContext, slot: SlotId, binding: Binding): Pr
 }
 
 function refusalOf(id: string): (why: string, next: string) => PhotonError {
-  return (why, next) => new PhotonError('invalid_argument', `could not bind ${id}: ${why}; nothing was written`, { next });
+  return (why, next) =>
+    new PhotonError('invalid_argument', `could not bind ${id}: ${why}; nothing was written`, { next });
 }
 
-/** Returns the records that change together, and the volumes that the slot adopts. Throws `invalid_argument` unless they may. */
+/**
+ * Returns the records that change together, and the volumes that the slot adopts. Throws `invalid_argument` unless they
+ * may.
+ */
 function recordsToAdopt(
   tables: ClusterTables,
   slot: SlotId,
@@ -116,12 +154,22 @@ function recordsToAdopt(
   if (tables.meta?.record.restore?.confirmed === false)
     throw refusal('the cluster is frozen', 'First run: photoncloud-ctl cluster confirm-restore');
   if (group.slots.some(({ service }) => !mayAdopt(tables.services.get(service)?.record ?? {})))
-    throw refusal('a global or replicated service uses its data', `See what to do: photoncloud-ctl why ${slot.service}`);
+    throw refusal(
+      'a global or replicated service uses its data',
+      `See what to do: photoncloud-ctl why ${slot.service}`,
+    );
   if (group.slots.some((one) => activeMoveOf(tables, one)))
-    throw refusal('a move or a restore of its data is under way', `Wait, or cancel that: photoncloud-ctl volume move ${id} --cancel`);
+    throw refusal(
+      'a move or a restore of its data is under way',
+      `Wait, or cancel that: photoncloud-ctl volume move ${id} --cancel`,
+    );
   const facts = dataFactsOf(tables);
   const why = whyUnusable(facts, own);
-  if (!why) throw refusal(`it is bound to node ${own.node_id} already`, `To move its data: photoncloud-ctl volume move ${id} --to NODE`);
+  if (!why)
+    throw refusal(
+      `it is bound to node ${own.node_id} already`,
+      `To move its data: photoncloud-ctl volume move ${id} --to NODE`,
+    );
   const usable = group.records
     .map(({ record }) => record)
     .find((one) => !whyUnusable(facts, one) && one.sources.some((source) => !own.sources.includes(source)));
@@ -131,7 +179,8 @@ function recordsToAdopt(
       `To do without that data: photoncloud-ctl volume release ${usable.service}/${usable.slot}`,
     );
   const target = facts.liveNodes.find((one) => one.node_id === node);
-  const isTaken = (record: Volume): boolean => !!target && record.node_id !== node && conflictsOn(facts, record, target);
+  const isTaken = (record: Volume): boolean =>
+    !!target && record.node_id !== node && conflictsOn(facts, record, target);
   const adopted = target ? adoptableOn(facts, own, target) : [];
   if (adopted.length === 0 || group.records.some(({ record }) => isTaken(record)))
     throw refusal(

@@ -22,7 +22,10 @@ test('delete refuses a volume in use, a directory, a volume of another program, 
     ['mails', true, /^nothing was deleted, because the node can't be asked: no response$/],
     ['old', false, /^this deletes 2 KiB on n2 permanently$/],
   ] as const)
-    await assert.rejects(deleteVolume(context, { name, confirm }), { code: confirm ? 'unsupported' : 'unconfirmed', message });
+    await assert.rejects(deleteVolume(context, { name, confirm }), {
+      code: confirm ? 'unsupported' : 'unconfirmed',
+      message,
+    });
   assert.deepEqual(agents.deleted, []);
   assert.ok((await context.store.get(keyOf('demo', 'volume', 'mail', '0'))).kv);
 });
@@ -41,7 +44,9 @@ test('delete removes the data, then the volume from the records, with an audit r
     const { kv } = await context.store.get(keyOf('demo', 'volume', 'app', '0'));
     return kv && (JSON.parse(kv.value) as Volume).sources;
   };
-  assert.deepEqual(await deleteVolume(context, { name: 'old', confirm: true }), [{ volume: 'old', node_id: 'n2', action: 'deleted' }]);
+  assert.deepEqual(await deleteVolume(context, { name: 'old', confirm: true }), [
+    { volume: 'old', node_id: 'n2', action: 'deleted' },
+  ]);
   assert.deepEqual([agents.deleted, await sources()], [['old on n2'], ['/srv/app']]);
   const { kvs } = await context.store.list(prefixOf('demo', 'audit-record'));
   assert.deepEqual(
@@ -56,13 +61,21 @@ test('delete removes the data, then the volume from the records, with an audit r
     sources: ['gone'],
     created_at: measured_at,
   });
-  assert.deepEqual(await deleteVolume(context, { name: 'gone', confirm: true }), [{ volume: 'gone', node_id: 'n2', action: 'deleted' }]);
+  assert.deepEqual(await deleteVolume(context, { name: 'gone', confirm: true }), [
+    { volume: 'gone', node_id: 'n2', action: 'deleted' },
+  ]);
   assert.equal(await sources(), undefined);
 });
 
 test('delete refuses while a service with `local: false` uses the volume, or while a record that may name it is invalid', async () => {
   const nas = { source: 'old', target: '/old', local: false };
-  const films: Service = { name: 'films', protocol: 'tcp', ports: { tcp: 1 }, replicas: 0, run: { image: 'x', volumes: [nas] } };
+  const films: Service = {
+    name: 'films',
+    protocol: 'tcp',
+    ports: { tcp: 1 },
+    replicas: 0,
+    run: { image: 'x', volumes: [nas] },
+  };
   for (const [record, message] of [
     [films, /^films uses it$/],
     [{ ...films, replicas: 'many' }, /^nothing was deleted, because service\/films is invalid and may use it$/],
@@ -82,7 +95,10 @@ test('delete refuses a service that was applied while the agents answered', asyn
     await putAs(context, keyOf('demo', 'service', 'late'), { name: 'late', protocol: 'tcp', ports: { tcp: 1 }, run });
     return volumes(node);
   };
-  await assert.rejects(deleteVolume(context, { name: 'old', confirm: true }), { code: 'unsupported', message: /^late uses it$/ });
+  await assert.rejects(deleteVolume(context, { name: 'old', confirm: true }), {
+    code: 'unsupported',
+    message: /^late uses it$/,
+  });
   assert.deepEqual(agents.deleted, []);
 });
 
@@ -90,8 +106,17 @@ test('delete refuses while a rollout may return to a revision that uses the volu
   const { agents, context } = await cluster();
   const created_at = '2026-11-01T00:00:00Z';
   const [from_revision, revision] = ['0000000000000001', '0000000000000002'];
-  const spec = { ports: { tcp: 1 }, protocol: 'tcp', run: { image: 'x', volumes: [{ source: 'old', target: '/old' }] } };
-  await putAs(context, keyOf('demo', 'revision', 'db', from_revision), { service: 'db', revision: from_revision, spec, created_at });
+  const spec = {
+    ports: { tcp: 1 },
+    protocol: 'tcp',
+    run: { image: 'x', volumes: [{ source: 'old', target: '/old' }] },
+  };
+  await putAs(context, keyOf('demo', 'revision', 'db', from_revision), {
+    service: 'db',
+    revision: from_revision,
+    spec,
+    created_at,
+  });
   const rollout = { state: 'progressing', revision, from_revision, since: created_at };
   await putAs(context, keyOf('demo', 'service-status', 'db'), {
     observed_mod_revision: 1,
@@ -103,13 +128,17 @@ test('delete refuses while a rollout may return to a revision that uses the volu
     revision,
     rollout,
   });
-  await assert.rejects(deleteVolume(context, { name: 'old', confirm: true }), { code: 'unsupported', message: /^db uses it$/ });
+  await assert.rejects(deleteVolume(context, { name: 'old', confirm: true }), {
+    code: 'unsupported',
+    message: /^db uses it$/,
+  });
   assert.deepEqual(agents.deleted, []);
 });
 
 test('delete refuses the volume of another node on the same machine while a service uses it', async () => {
   const { agents, context } = await cluster();
-  for (const node_id of ['n1', 'n2']) await putAs(context, keyOf('demo', 'node', node_id), { node_id, ip: '10.0.0.1', machine_id: 'm' });
+  for (const node_id of ['n1', 'n2'])
+    await putAs(context, keyOf('demo', 'node', node_id), { node_id, ip: '10.0.0.1', machine_id: 'm' });
   await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'service', 'backup') }]);
   // The agent of n2 has created it first.
   agents.nodes['n1'] = { volumes: [{ source: 'db-data', is_own: false }] };

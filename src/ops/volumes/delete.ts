@@ -1,6 +1,6 @@
 // Deletes a volume with its data, through the agents of its nodes.
-// Guarantees: deletes nothing while a service uses the volume, or while one of its nodes does not respond. The volume records change only after
-// the data is gone, so that a repeated command completes an interrupted one.
+// Guarantees: deletes nothing while a service uses the volume, or while one of its nodes does not respond. The volume
+// records change only after the data is gone, so that a repeated command completes an interrupted one.
 import { encodeRecord } from '#model/validation/validate.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Volume } from '#model/core/generated.ts';
@@ -34,8 +34,9 @@ export interface DeletedVolume {
 }
 
 /**
- * Deletes the data of a volume. Throws `not_found`; `unsupported` with the reason if it refuses, and then nothing is deleted;
- * `unconfirmed` without `confirm`; `conflict` if a container uses the volume or a record has changed meanwhile; and the errors of `Agents`.
+ * Deletes the data of a volume. Throws `not_found`; `unsupported` with the reason if it refuses, and then nothing is
+ * deleted; `unconfirmed` without `confirm`; `conflict` if a container uses the volume or a record has changed
+ * meanwhile; and the errors of `Agents`.
  * @role operator for stacks, changes
  */
 export async function deleteVolume(context: AgentsContext, input: DeleteVolumeInput): Promise<DeletedVolume[]> {
@@ -45,7 +46,11 @@ export async function deleteVolume(context: AgentsContext, input: DeleteVolumeIn
   return withAgents(context, (agents) => deleteThrough(context, agents, input));
 }
 
-async function deleteThrough(context: OpContext, agents: Agents, { confirm, name, node }: DeleteVolumeInput): Promise<DeletedVolume[]> {
+async function deleteThrough(
+  context: OpContext,
+  agents: Agents,
+  { confirm, name, node }: DeleteVolumeInput,
+): Promise<DeletedVolume[]> {
   const found = await readVolumes(context, agents);
   const named = rowsNamed(found, name);
   const rows = named.filter((row) => node === undefined || row.node_id === node);
@@ -67,9 +72,13 @@ async function deleteThrough(context: OpContext, agents: Agents, { confirm, name
   for (const row of named) if (machines.has(machineOf(found.tables, row.node_id))) refuseUsed(row, found);
   for (const row of rows) refuse(row, found);
   if (confirm !== true) {
-    const what = rows.map((row) => `${row.size_bytes === undefined ? 'its data' : bytesText(row.size_bytes)} on ${row.node_id}`).join(', ');
+    const what = rows
+      .map((row) => `${row.size_bytes === undefined ? 'its data' : bytesText(row.size_bytes)} on ${row.node_id}`)
+      .join(', ');
     const only = node === undefined ? '' : ` --node ${node}`;
-    const unique = rows.some(({ mark }) => mark === 'diverged') ? ', with writes that no other copy or backup may have' : '';
+    const unique = rows.some(({ mark }) => mark === 'diverged')
+      ? ', with writes that no other copy or backup may have'
+      : '';
     throw new PhotonError('unconfirmed', `this deletes ${what} permanently${unique}`, {
       where: `volume ${name}`,
       next: `To confirm: photoncloud-ctl volume delete ${name}${only} --yes`,
@@ -121,7 +130,11 @@ function refuse(row: VolumeRow, { problems, tables }: Volumes): void {
         : `If the node is deleted, release its data: ${releaseVolumeCommand(...row.data_of)}`,
     );
   if (isOwn === false && !(row.mark && volume.startsWith('/')))
-    stopAt(row, 'PhotonCloud did not create it, so it does not delete it', `Delete it on ${node}: docker volume rm ${volume}`);
+    stopAt(
+      row,
+      'PhotonCloud did not create it, so it does not delete it',
+      `Delete it on ${node}: docker volume rm ${volume}`,
+    );
 }
 
 async function deleteAt(context: OpContext, agents: Agents, { node_id: node, volume }: VolumeRow): Promise<void> {

@@ -29,7 +29,10 @@ export function listVolumes(context: AgentsContext): AsyncGenerator<VolumeEvent,
 }
 
 /** Returns the volume on each node that has it. Throws as `rowsNamed`, and `api_denied`. @role viewer for stacks */
-export function showVolume(context: AgentsContext, { name }: { name: string }): AsyncGenerator<VolumeEvent, VolumeRow[]> {
+export function showVolume(
+  context: AgentsContext,
+  { name }: { name: string },
+): AsyncGenerator<VolumeEvent, VolumeRow[]> {
   return selectVolumes(context, (found) => rowsNamed(found, name));
 }
 
@@ -41,21 +44,32 @@ export interface PreviousData {
   unanswered: { node_id: string; problem: string }[];
 }
 
-/** Returns the copies of a service's data that restores and moves have left. Throws `api_denied`. @role viewer for stacks */
+/**
+ * Returns the copies of a service's data that restores and moves have left. Throws `api_denied`.
+ * @role viewer for stacks
+ */
 export async function listPreviousData(context: AgentsContext, input: { service: string }): Promise<PreviousData> {
   await checkExists(context);
   const service = await completeName(context, { name: input.service });
   const { problems, rows } = await withAgents(context, (agents) => readVolumes(context, agents));
-  return { copies: previousCopiesOf(rows, service), unanswered: [...problems].map(([node, problem]) => ({ node_id: node, problem })) };
+  return {
+    copies: previousCopiesOf(rows, service),
+    unanswered: [...problems].map(([node, problem]) => ({ node_id: node, problem })),
+  };
 }
 
-async function* selectVolumes(context: AgentsContext, select: (found: Volumes) => VolumeRow[]): AsyncGenerator<VolumeEvent, VolumeRow[]> {
+async function* selectVolumes(
+  context: AgentsContext,
+  select: (found: Volumes) => VolumeRow[],
+): AsyncGenerator<VolumeEvent, VolumeRow[]> {
   await checkExists(context);
   const found = await withAgents(context, (agents) => readVolumes(context, agents));
   const rows = select(found);
   for (const [node, problem] of found.problems)
     yield { type: 'unanswered', node_id: node, message: `the sizes on ${node} are unknown: ${problem}` };
-  const pending = rows.filter((row) => row.is_own !== undefined && row.size_bytes === undefined && !found.problems.has(row.node_id));
+  const pending = rows.filter(
+    (row) => row.is_own !== undefined && row.size_bytes === undefined && !found.problems.has(row.node_id),
+  );
   if (pending.some((row) => row.in_use || row.is_own))
     yield { type: 'measuring', message: 'some sizes are still being measured: run the command again in a while' };
   return rows;
@@ -73,14 +87,23 @@ export async function readVolumes(context: OpContext, agents: Agents): Promise<V
   return { rows: volumeRows(tables, answers), tables, problems };
 }
 
-/** Returns the rows of a volume. Throws `not_found` if there is none, and `api_unreachable` if a silent node may have it. */
+/**
+ * Returns the rows of a volume. Throws `not_found` if there is none, and `api_unreachable` if a silent node may have
+ * it.
+ */
 export function rowsNamed({ problems, rows }: Pick<Volumes, 'problems' | 'rows'>, name: string): VolumeRow[] {
   const found = rows.filter(({ volume }) => volume === name);
   if (found.length > 0) return found;
   const [node, problem] = [...problems][0] ?? [];
   if (node !== undefined)
-    throw new PhotonError('api_unreachable', `could not ask ${[...problems.keys()].join(', ')} for the volume ${name}: ${problem}`, {
-      next: `No other node has it. To see the cause: photoncloud-ctl why node/${node}`,
-    });
-  throw new PhotonError('not_found', `there is no volume ${name}`, { next: 'To see all volumes: photoncloud-ctl volume list' });
+    throw new PhotonError(
+      'api_unreachable',
+      `could not ask ${[...problems.keys()].join(', ')} for the volume ${name}: ${problem}`,
+      {
+        next: `No other node has it. To see the cause: photoncloud-ctl why node/${node}`,
+      },
+    );
+  throw new PhotonError('not_found', `there is no volume ${name}`, {
+    next: 'To see all volumes: photoncloud-ctl volume list',
+  });
 }

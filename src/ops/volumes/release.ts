@@ -1,6 +1,6 @@
 // Releases slots of services from the nodes that have their data.
-// Guarantees: deletes only the records that bind the slots; the files stay on the nodes. A service that replicates its data and
-// is not stopped keeps a copy, and that of its primary.
+// Guarantees: deletes only the records that bind the slots; the files stay on the nodes. A service that replicates its
+// data and is not stopped keeps a copy, and that of its primary.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Volume } from '#model/core/generated.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
@@ -16,25 +16,32 @@ import { subsetOf } from '#plan/core/observed-instance.ts';
 const noVolumes = 'No slot in this cluster has data on a node yet';
 
 /**
- * Lets the next instance of each `SERVICE/SLOT` start on any node, without its data; `notes` in the result say where the data stays. Looks
- * up all slots first, and releases none if it throws: `invalid_argument` or `not_found`.
+ * Lets the next instance of each `SERVICE/SLOT` start on any node, without its data; `notes` in the result say where
+ * the data stays. Looks up all slots first, and releases none if it throws: `invalid_argument` or `not_found`.
  * @role operator for stacks, changes
  */
 export async function releaseVolumes(context: OpContext, { slots }: { slots: readonly string[] }): Promise<Written[]> {
   const named = new Map(slots.map((slot) => parseWholeIds('volume', slot)).map((ids) => [ids.join('/'), ids]));
-  if (named.size === 0) throw new PhotonError('invalid_argument', 'the slot is missing', { expected: 'one or more of SERVICE/SLOT' });
+  if (named.size === 0)
+    throw new PhotonError('invalid_argument', 'the slot is missing', { expected: 'one or more of SERVICE/SLOT' });
   const releases: [Found, string | undefined][] = [];
   for (const ids of named.values()) {
     const found = await readExisting(context, 'volume', ids, noVolumes);
     const volume = recordIn(found);
     const all = new Set(named.keys());
-    releases.push([found, volume && ((await checkMember(context, volume, all)) ?? (await describeFiles(context, volume, all)))]);
+    releases.push([
+      found,
+      volume && ((await checkMember(context, volume, all)) ?? (await describeFiles(context, volume, all))),
+    ]);
   }
   const records = await Promise.all(releases.map(([found, note]) => deleteFound(context, found, note)));
   return records.map((record) => (record.action === 'deleted' ? { ...record, action: 'released' } : record));
 }
 
-/** Throws if a running service needs the copy of this member. Returns what becomes of the member; undefined if the slot has none. */
+/**
+ * Throws if a running service needs the copy of this member. Returns what becomes of the member; undefined if the slot
+ * has none.
+ */
 async function checkMember(
   context: OpContext,
   { node_id: node, service, slot }: Volume,
@@ -43,14 +50,25 @@ async function checkMember(
   const record = recordIn(await readOne(context, 'service', [service]));
   if (!replicatedVolumeOf(record?.run) || record?.stopped || record?.replicas === 0) return undefined;
   const refusal = (why: string, next: string): PhotonError =>
-    new PhotonError('invalid_argument', `could not release it: ${why}; nothing was released`, { where: `volume/${service}/${slot}`, next });
+    new PhotonError('invalid_argument', `could not release it: ${why}; nothing was released`, {
+      where: `volume/${service}/${slot}`,
+      next,
+    });
   if ((await readRecords(context, 'volume', [service])).every((one) => released.has(`${service}/${one.slot}`)))
-    throw refusal(`${service} would have no copy of its data`, 'Keep one slot. To release all, first set stopped: true');
-  const own = (await readRecords(context, 'instance', [service])).filter((one) => String(one.slot) === slot && one.state === 'ready');
+    throw refusal(
+      `${service} would have no copy of its data`,
+      'Keep one slot. To release all, first set stopped: true',
+    );
+  const own = (await readRecords(context, 'instance', [service])).filter(
+    (one) => String(one.slot) === slot && one.state === 'ready',
+  );
   const isPrimary = own.some((one) => subsetOf(one) === record?.subsets?.[0]?.name);
   // During a mass loss, instances keep their last state.
   if (isPrimary && (await readOne(context, 'liveness', [node])))
-    throw refusal('its member is the primary', `Let another member take over first: photoncloud-ctl rollout restart ${service} --wait`);
+    throw refusal(
+      'its member is the primary',
+      `Let another member take over first: photoncloud-ctl rollout restart ${service} --wait`,
+    );
   return `its member stops once the others are ready, and the next one clones the primary; the previous files stay on ${node}`;
 }
 
@@ -64,7 +82,9 @@ async function describeFiles(context: OpContext, volume: Volume, released: Reado
   return `the files in ${volume.sources.join(', ')} stay on ${volume.node_id}; ${next}`;
 }
 
-/** Returns the data of other services on the node in the same volumes, as `service/slot`, without those in `released`. */
+/**
+ * Returns the data of other services on the node in the same volumes, as `service/slot`, without those in `released`.
+ */
 async function sharingWith(
   context: OpContext,
   { node_id: node, service: own, sources }: Volume,
@@ -72,7 +92,10 @@ async function sharingWith(
 ): Promise<string[]> {
   const all = await readRecords(context, 'volume');
   return all
-    .filter((other) => other.service !== own && other.node_id === node && other.sources.some((source) => sources.includes(source)))
+    .filter(
+      (other) =>
+        other.service !== own && other.node_id === node && other.sources.some((source) => sources.includes(source)),
+    )
     .map(({ service, slot }) => `${service}/${slot}`)
     .filter((name) => !released.has(name));
 }

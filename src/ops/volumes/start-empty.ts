@@ -26,8 +26,8 @@ export interface StartedEmpty {
 }
 
 /**
- * Lets a slot start without its missing data. `slots`: `SERVICE`, `SERVICE/SLOT`, or a path that `install --restore` has listed. Throws
- * `invalid_argument` unless that path, or the data of exactly one of these slots, is missing.
+ * Lets a slot start without its missing data. `slots`: `SERVICE`, `SERVICE/SLOT`, or a path that `install --restore`
+ * has listed. Throws `invalid_argument` unless that path, or the data of exactly one of these slots, is missing.
  * @role operator, changes
  */
 export async function startEmpty(context: OpContext, { slots }: { slots: string }): Promise<StartedEmpty> {
@@ -35,7 +35,9 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
   const { service, slot } = await slotsNamed(context, slots);
   const { tables } = (await readSnapshot(context)).snapshot;
   const instances = [...(tables.instances.get(service)?.values() ?? [])].map(({ record }) => record);
-  const waiting = instances.filter((one) => (slot === undefined || String(one.slot) === slot) && missingCopies(one).length > 0);
+  const waiting = instances.filter(
+    (one) => (slot === undefined || String(one.slot) === slot) && missingCopies(one).length > 0,
+  );
   const [first] = waiting;
   if (!first)
     throw new PhotonError('invalid_argument', `no instance of ${slots} reports missing data; nothing was written`, {
@@ -56,17 +58,23 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
   const changes = [...tables.volumes.values()]
     .flatMap((row) => [...row.values()])
     .filter(({ record }) => record.node_id === node && volumes.some((source) => copiesOf(record).has(source)))
-    .map((entry) => change(entry, { ...withoutCopies(entry.record, volumes), created_at: timestamp(context.clock.now()) }));
+    .map((entry) =>
+      change(entry, { ...withoutCopies(entry.record, volumes), created_at: timestamp(context.clock.now()) }),
+    );
   const read = volumes.filter((source) => assignment && isOnlyRead(tables, assignment.record, source));
   if (assignment && read.length > 0) {
     // The next report would add a removed identity again.
-    const copies = { ...assignment.record.copies, ...Object.fromEntries(read.map((source) => [source, uncheckedCopy])) };
+    const copies = {
+      ...assignment.record.copies,
+      ...Object.fromEntries(read.map((source) => [source, uncheckedCopy])),
+    };
     changes.push(change(assignment, { ...assignment.record, copies }));
   }
   const audited = changes.map(({ record, write }) => changeOf(context, write, encodeRecord(record)));
   if (changes.length > 0) await commitAudited(context, { writes: changes.map(({ write }) => write) }, audited);
   const backup = backupOf(tables, { service, slot: first.slot ?? 0 });
-  const last = (backup?.saved_sources ?? backup?.sources)?.some((source) => volumes.includes(source)) && backup?.snapshots[0];
+  const last =
+    (backup?.saved_sources ?? backup?.sources)?.some((source) => volumes.includes(source)) && backup?.snapshots[0];
   return { node_id: node, volumes, ...(last && { last_backup: last.id }) };
 }
 

@@ -31,9 +31,13 @@ function changedOf(planned: readonly Planned[]): Planned[] {
 /** Throws `too_large` if a controller should not check so many records for one request. */
 export function checkCount({ person }: Pick<OpContext, 'person'>, records: number): void {
   if (!person || records <= mostRecords) return;
-  throw new PhotonError('too_large', `the input has ${records} records, and the API takes ${mostRecords} at once; nothing was written`, {
-    next: 'Split it into smaller files or stacks, or use direct access to the store',
-  });
+  throw new PhotonError(
+    'too_large',
+    `the input has ${records} records, and the API takes ${mostRecords} at once; nothing was written`,
+    {
+      next: 'Split it into smaller files or stacks, or use direct access to the store',
+    },
+  );
 }
 
 /** Throws `store_denied` if a role for stacks does not allow one of the changes. */
@@ -49,18 +53,25 @@ export async function checkServers(context: OpContext, planned: readonly Planned
 
 /** Throws `invalid_argument` if a changed service has `run.build` and host access. */
 export function checkBuilds(planned: readonly Planned[]): void {
-  for (const { kind, record } of changedOf(planned)) if (kind === 'service') refuse(buildRefusal(record as Service, nothingReserved));
+  for (const { kind, record } of changedOf(planned))
+    if (kind === 'service') refuse(buildRefusal(record as Service, nothingReserved));
 }
 
 /**
- * Throws `invalid_argument` if a stack would exceed its quota, or if a service or a stack would be too large. `deleted`: the services that
- * the same operation deletes.
+ * Throws `invalid_argument` if a stack would exceed its quota, or if a service or a stack would be too large.
+ * `deleted`: the services that the same operation deletes.
  */
-export async function checkQuotas(context: OpContext, planned: readonly Planned[], deleted: readonly string[] = []): Promise<void> {
+export async function checkQuotas(
+  context: OpContext,
+  planned: readonly Planned[],
+  deleted: readonly string[] = [],
+): Promise<void> {
   const changed = changedOf(planned).filter(({ kind }) => kind === 'service');
   const services = changed.map(({ record }) => record as Service);
   for (const { before, record } of changed)
-    refuse(changeBeyondSize('service', (record as Service).name, before ? [before as Service] : [], [record as Service]));
+    refuse(
+      changeBeyondSize('service', (record as Service).name, before ? [before as Service] : [], [record as Service]),
+    );
   const stacks = new Set(services.flatMap(({ stack }) => stack ?? []));
   if (stacks.size === 0) return;
   const given = planned.flatMap(({ kind, record }) => (kind === 'quota' ? [record as Quota] : []));

@@ -44,7 +44,12 @@ export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'no
 }
 
 /** Returns a change as the planning of grants reads it. */
-export function grantSubject({ base, isValid, manifest: { isStored = false, key, kind, supplied = [] }, record }: Change): Subject {
+export function grantSubject({
+  base,
+  isValid,
+  manifest: { isStored = false, key, kind, supplied = [] },
+  record,
+}: Change): Subject {
   return { kind, key, record, before: isValid ? base : undefined, isStored, supplied };
 }
 
@@ -52,11 +57,26 @@ export function grantSubject({ base, isValid, manifest: { isStored = false, key,
 export function plannedOf(change: Change): PlannedChange {
   const { manifest, verdict, differences, notes } = change;
   const { kind, ids, key } = manifest;
-  return { kind, id: ids.join('/'), key, action: verdict, differences, ...(notes.length > 0 && { notes }), ...inPlainWords(change) };
+  return {
+    kind,
+    id: ids.join('/'),
+    key,
+    action: verdict,
+    differences,
+    ...(notes.length > 0 && { notes }),
+    ...inPlainWords(change),
+  };
 }
 
-function inPlainWords({ base, differences, isValid, manifest: { isInternal, kind }, record }: Change): Partial<PlannedChange> {
-  if (isInternal) return { is_internal: true, ...(kind === 'service' && { title: databaseTitleOf(record as Service) }) };
+function inPlainWords({
+  base,
+  differences,
+  isValid,
+  manifest: { isInternal, kind },
+  record,
+}: Change): Partial<PlannedChange> {
+  if (isInternal)
+    return { is_internal: true, ...(kind === 'service' && { title: databaseTitleOf(record as Service) }) };
   if (kind !== 'service' || (base && !isValid)) return {};
   const [before, after] = [base as Service | undefined, record as Service];
   const summary = describeDatabases(before, after);

@@ -22,8 +22,15 @@ function errorOf({ message, next, service }: Objection, verb: 'written' | 'delet
   return new PhotonError('invalid_argument', `${message}; nothing was ${verb}`, { where: `service/${service}`, next });
 }
 
-/** Throws if the change adds instances to a single database server, or removes members of a replicated one, even a deleted one. */
-export async function refuseScaledServer(context: OpContext, before: Service | undefined, after: Service): Promise<void> {
+/**
+ * Throws if the change adds instances to a single database server, or removes members of a replicated one, even a
+ * deleted one.
+ */
+export async function refuseScaledServer(
+  context: OpContext,
+  before: Service | undefined,
+  after: Service,
+): Promise<void> {
   const isSingle = ({ run }: Assignment): boolean => !replicatedVolumeOf(run);
   const hasBegun =
     !!replicatedVolumeOf(before?.run) &&
@@ -42,14 +49,22 @@ export async function refuseServerInUse(context: OpContext, deleted: readonly st
 }
 
 /** Returns a warning if the change adds instances to a service that holds a database. */
-export async function scaledDatabaseNote(context: OpContext, before: Service | undefined, after: Service): Promise<string | undefined> {
+export async function scaledDatabaseNote(
+  context: OpContext,
+  before: Service | undefined,
+  after: Service,
+): Promise<string | undefined> {
   if (!scalesOut(before, after)) return undefined;
   const backups = after.run?.volumes ? await readRecords(context, 'backup', [after.name]) : [];
   return compute(context, () => scaleWarning(after, backups));
 }
 
 /** Throws the first refusal of `checkRenames`, or returns its warnings. */
-export async function refuseRenames(context: OpContext, stored: readonly Service[], desired: readonly Service[]): Promise<string[]> {
+export async function refuseRenames(
+  context: OpContext,
+  stored: readonly Service[],
+  desired: readonly Service[],
+): Promise<string[]> {
   const { refusals, warnings } = await compute(context, () => checkRenames(stored, desired));
   if (refusals[0]) throw errorOf(refusals[0], 'written');
   return warnings.map(({ message, next, service }) => `service/${service} ${message}. ${next}`);

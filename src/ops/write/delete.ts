@@ -26,11 +26,15 @@ export interface DeleteInput {
 }
 
 /**
- * Deletes records of one kind; `notes` in the result name data that remains. Looks up all of them first, and deletes none if it throws:
- * `not_found`, `invalid_argument`, or `unsupported` for a volume and for a record that the cluster needs.
+ * Deletes records of one kind; `notes` in the result name data that remains. Looks up all of them first, and deletes
+ * none if it throws: `not_found`, `invalid_argument`, or `unsupported` for a volume and for a record that the cluster
+ * needs.
  * @role deployer for stacks, changes
  */
-export async function deleteRecords(context: OpContext, { force, ids: args, ...input }: DeleteInput): Promise<Written[]> {
+export async function deleteRecords(
+  context: OpContext,
+  { force, ids: args, ...input }: DeleteInput,
+): Promise<Written[]> {
   const kind = kindOf(input.kind);
   refuseSecrets(kind);
   if (kind === 'volume')
@@ -48,10 +52,14 @@ export async function deleteRecords(context: OpContext, { force, ids: args, ...i
       },
     );
   if (!isOperatorKind(kind) && force !== true) {
-    throw new PhotonError('unsupported', `${kinds[kind].title} is written by ${writerOf(kind)}, which may need it or write it again`, {
-      where: kind,
-      next: 'Delete the record that it results from, or use --force',
-    });
+    throw new PhotonError(
+      'unsupported',
+      `${kinds[kind].title} is written by ${writerOf(kind)}, which may need it or write it again`,
+      {
+        where: kind,
+        next: 'Delete the record that it results from, or use --force',
+      },
+    );
   }
   const single = idFields(kind).length === 0;
   if (args.length === 0 && !single)
@@ -75,7 +83,10 @@ async function describeData(context: OpContext, service: string): Promise<string
   return places && `its data is kept, and used if the service is applied again: ${places}; ${toStartWithout}`;
 }
 
-/** Refuses to delete the cluster's meta record, a node that still has instances or data, its peer, or a grant without a confirmation. */
+/**
+ * Refuses to delete the cluster's meta record, a node that still has instances or data, its peer, or a grant without a
+ * confirmation.
+ */
 async function checkMayGo(context: OpContext, kind: Kind, ids: readonly string[], found: Found): Promise<void> {
   if (kind === 'cluster') {
     throw new PhotonError('unsupported', 'without this record, agents and controllers freeze', {
@@ -90,10 +101,14 @@ async function checkMayGo(context: OpContext, kind: Kind, ids: readonly string[]
     });
   }
   if (found.ok && found.kind === 'peer' && found.entry.record.type === 'node') {
-    throw new PhotonError('unsupported', 'without this record, the node is cut off from the WireGuard mesh, and may have to join again', {
-      where: nameOf(kind, ids),
-      next: `To remove the node from the cluster: photoncloud-ctl node leave ${found.entry.record.name}`,
-    });
+    throw new PhotonError(
+      'unsupported',
+      'without this record, the node is cut off from the WireGuard mesh, and may have to join again',
+      {
+        where: nameOf(kind, ids),
+        next: `To remove the node from the cluster: photoncloud-ctl node leave ${found.entry.record.name}`,
+      },
+    );
   }
   if (kind === 'node') await refuseNodeInUse(context, ids[0] ?? '', found);
 }
@@ -108,7 +123,10 @@ function commitDeletions(context: OpContext, all: readonly Found[]): Promise<Out
   return commitActs(context, { writes: deletions.map(({ write }) => write) }, acts);
 }
 
-/** Deletes a record; a service together with its grant, if this person may write grants. Adds to `notes` what became of the grant. */
+/**
+ * Deletes a record; a service together with its grant, if this person may write grants. Adds to `notes` what became of
+ * the grant.
+ */
 async function deleteWithGrant(context: OpContext, found: Found, notes: string[]): Promise<Outcome> {
   const ids = keyIdsOf(found);
   const grant = entryKindOf(found) === 'service' ? await readOne(context, 'grant', ids) : undefined;
@@ -119,7 +137,11 @@ async function deleteWithGrant(context: OpContext, found: Found, notes: string[]
   if (isOperator && outcome.status === 'conflict' && outcome.current.get(key)?.modRevision === modRevision)
     return deleteWithGrant(context, found, notes);
   if (grant && outcome.status === 'done')
-    notes.push(isOperator ? 'its grant is deleted too' : `its grant stays until an operator runs: photoncloud-ctl grant revoke ${ids[0]}`);
+    notes.push(
+      isOperator
+        ? 'its grant is deleted too'
+        : `its grant stays until an operator runs: photoncloud-ctl grant revoke ${ids[0]}`,
+    );
   return outcome;
 }
 
@@ -133,7 +155,8 @@ export async function deleteFound(context: OpContext, found: Found, note?: strin
   const record = { kind: entryKindOf(found), id: keyIdsOf(found).join('/'), key };
   if (outcome.status === 'failed')
     return { ...record, action: 'failed', error: { code: outcome.error.code, message: outcome.error.explain() } };
-  if (outcome.status === 'fenced') return { ...record, action: 'failed', error: { code: 'internal', message: 'was not deleted' } };
+  if (outcome.status === 'fenced')
+    return { ...record, action: 'failed', error: { code: 'internal', message: 'was not deleted' } };
   const current = outcome.status === 'conflict' ? outcome.current.get(key) : undefined;
   if (!current) return { ...record, action: 'deleted', ...(notes.length > 0 && { notes }) };
   const message = `was changed meanwhile (mod_revision ${modRevision} → ${current.modRevision}) and was not deleted`;

@@ -1,5 +1,6 @@
 // Defines the owner of each field in records with several writers. ctl changes only the operator's fields.
-// Guarantees: desiredRecord never deletes or changes a field of a controller or agent, nor a field that this version does not know.
+// Guarantees: desiredRecord never deletes or changes a field of a controller or agent, nor a field that this version
+// does not know.
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
@@ -8,13 +9,16 @@ import { timestamp } from '#model/core/time.ts';
 import { sameJson } from '#model/core/json.ts';
 
 /**
- * `operator`: a document that omits the field removes it. `kept`: a document that omits the field keeps it. `first`: the controller's, but
- * a document may restore it if it is missing. `controller`, `agent`: a document can't change it. `upgrade`, `install`: the same.
+ * `operator`: a document that omits the field removes it. `kept`: a document that omits the field keeps it. `first`:
+ * the controller's, but a document may restore it if it is missing. `controller`, `agent`: a document can't change it.
+ * `upgrade`, `install`: the same.
  */
 type Owner = 'operator' | 'kept' | 'first' | 'controller' | 'agent' | 'upgrade' | 'install' | 'deployment';
 
 /** The owner of each field; a missing field does not compile. In all other kinds, every field is the operator's. */
-const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run' | 'stack']: Readonly<Record<keyof RecordByKind[K], Owner>> } = {
+const owners: {
+  [K in 'cluster' | 'node' | 'instance' | 'job-run' | 'stack']: Readonly<Record<keyof RecordByKind[K], Owner>>;
+} = {
   cluster: {
     cluster_id: 'operator',
     environment: 'operator',
@@ -165,7 +169,12 @@ export interface WriteFacts {
 }
 
 /** Merges a document into the current record: takes the operator's fields from the document and keeps all others. */
-export function desiredRecord(kind: Kind, document: AnyRecord, current: AnyRecord | undefined, facts: WriteFacts): Desired {
+export function desiredRecord(
+  kind: Kind,
+  document: AnyRecord,
+  current: AnyRecord | undefined,
+  facts: WriteFacts,
+): Desired {
   const desired = { ...(document as unknown as Fields) };
   const notes: string[] = [];
   if (kind === 'node') takeDrain(desired, current as Fields | undefined, notes);
@@ -186,10 +195,16 @@ export function desiredRecord(kind: Kind, document: AnyRecord, current: AnyRecor
   }
   if (kind === 'policy') stamp(desired, current as Fields | undefined, facts.nowMs);
   const record = completed(kind, desired, facts.nowMs) as unknown as AnyRecord;
-  return { record: kind === 'service' && current ? withPinOfRestart(record as Service, current as Service) : record, notes };
+  return {
+    record: kind === 'service' && current ? withPinOfRestart(record as Service, current as Service) : record,
+    notes,
+  };
 }
 
-/** Keeps the pin of `rollout restart --keep-image` until a document replaces the instances anyway. A deployment decides that for a stack. */
+/**
+ * Keeps the pin of `rollout restart --keep-image` until a document replaces the instances anyway. A deployment decides
+ * that for a stack.
+ */
 function withPinOfRestart(desired: Service, current: Service): Service {
   const pin = current.run?.pinned_image;
   // An invalid record may lack its ports.
@@ -201,7 +216,9 @@ function withPinOfRestart(desired: Service, current: Service): Service {
 function whyIgnored(owner: ReturnType<typeof ownerOf>): string {
   if (owner === 'deployment') return 'only a deployment changes it';
   if (owner === 'install') return 'it is chosen when the cluster is installed';
-  return owner === 'upgrade' ? 'only an upgrade changes it' : `it belongs to the ${owner === 'first' ? 'controller' : owner}`;
+  return owner === 'upgrade'
+    ? 'only an upgrade changes it'
+    : `it belongs to the ${owner === 'first' ? 'controller' : owner}`;
 }
 
 /** Defaults for required fields that a document may omit. */
@@ -210,7 +227,9 @@ const madeUp: Partial<Record<Kind, (nowMs: number, fields: Fields) => Fields>> =
   instance: () => ({ state: 'starting' }),
   // A job or a queue worker has no callers.
   service: (_nowMs, { kind, ports, protocol, run }) =>
-    kind === 'job' || (run !== undefined && ports === undefined && protocol === undefined) ? { ports: {}, protocol: 'tcp' } : {},
+    kind === 'job' || (run !== undefined && ports === undefined && protocol === undefined)
+      ? { ports: {}, protocol: 'tcp' }
+      : {},
   'job-run': (nowMs) => ({ trigger: 'operator', created_at: timestamp(nowMs) }),
 };
 
@@ -220,8 +239,8 @@ export function completed(kind: Kind, fields: Fields, nowMs: number): Fields {
 }
 
 /**
- * Returns the operator's fields of a record: a concurrent change to them is a conflict. With a `document`, those that it would replace: the
- * controller may fill in others, such as a node's `arch`.
+ * Returns the operator's fields of a record: a concurrent change to them is a conflict. With a `document`, those that
+ * it would replace: the controller may fill in others, such as a node's `arch`.
  */
 export function operatorPart(kind: Kind, record: AnyRecord, facts: WriteFacts, document?: AnyRecord): Fields {
   const fields = Object.entries(record as unknown as Fields).filter(([name]) => {
@@ -246,7 +265,10 @@ function takeDrain(desired: Fields, current: Fields | undefined, notes: string[]
   notes.push('$.state: draining becomes $.intent: draining, because $.state belongs to the controller');
 }
 
-/** Keeps the values that `rollout pause`, `rollout restart`, `rollout undo` and `rollout promote` wrote, unless the document sets them. */
+/**
+ * Keeps the values that `rollout pause`, `rollout restart`, `rollout undo` and `rollout promote` wrote, unless the
+ * document sets them.
+ */
 function keepRollout(desired: Fields, current: Fields): void {
   // Jobs have none of these fields.
   if (desired['kind'] === 'job') return;
@@ -259,7 +281,8 @@ function keepRollout(desired: Fields, current: Fields): void {
 
 /** Keeps the image that the controller added to a grant, while the grant is for the same spec. */
 function keepImage(desired: Fields, { image, spec_sha256: spec }: Fields): void {
-  if (desired['image'] === undefined && image !== undefined && desired['spec_sha256'] === spec) desired['image'] = image;
+  if (desired['image'] === undefined && image !== undefined && desired['spec_sha256'] === spec)
+    desired['image'] = image;
 }
 
 /** Sets `updated_at` of a changed policy if the document omits it: among policies of equal rank, the newest wins. */

@@ -18,9 +18,11 @@ export function describeForeign(value: unknown): string | undefined {
   const explain = (what: string, part: string): string =>
     `this is ${what}, not a record. Write a document for each ${part}, such as ` +
     '{kind: Service, name: web, protocol: http, ports: {http: PORT}, run: {image: example/web:1}}';
-  if (typeof value === 'string') return /^\s*job\s+"[^"]*"\s*\{/.test(value) ? explain('a Nomad job', 'task') : undefined;
+  if (typeof value === 'string')
+    return /^\s*job\s+"[^"]*"\s*\{/.test(value) ? explain('a Nomad job', 'task') : undefined;
   if (!isObject(value)) return undefined;
-  if (isComposeFile(value)) return 'this is a compose file, not a record. Deploy it with: photoncloud-ctl stack deploy STACK -f FILE';
+  if (isComposeFile(value))
+    return 'this is a compose file, not a record. Deploy it with: photoncloud-ctl stack deploy STACK -f FILE';
   if ('apiVersion' in value) return explain('a Kubernetes manifest', 'workload');
   return isObject(value['Job']) ? explain('a Nomad job', 'task') : undefined;
 }

@@ -12,7 +12,12 @@ test("a secret from a previous user or token with the caller's name is not the c
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'test', created_at: timestamp(0) });
   await setSecret(context, { name: 'key', value: btoa('x') });
   const version = (await readRecords(context, 'secret'))[0]?.versions[0]?.version ?? '';
-  const service = { name: 'web', ports: {}, protocol: 'http' as const, run: { image: 'web:1', secrets: [{ name: 'key', version }] } };
+  const service = {
+    name: 'web',
+    ports: {},
+    protocol: 'http' as const,
+    run: { image: 'web:1', secrets: [{ name: 'key', version }] },
+  };
   const countSince = async (ms: number) => {
     const operatorSince = () => Promise.resolve(timestamp(context.clock.now() + ms));
     return (await new GrantRecords({ ...context, operatorSince }).othersSecrets(service, undefined, [])).length;

@@ -51,11 +51,16 @@ export class GrantRecords {
   /** Returns the valid records of a kind, with the pending ones; with `service`, only its own. */
   async valid<K extends Kind>(kind: K, service?: string): Promise<RecordByKind[K][]> {
     const stored = (await this.stored(kind, service)).flatMap((found) => entryIn(found) ?? []);
-    const pending = this.#pending.filter((one) => one.kind === kind && (service === undefined || serviceOf(one) === service));
+    const pending = this.#pending.filter(
+      (one) => one.kind === kind && (service === undefined || serviceOf(one) === service),
+    );
     return [...new Map([...stored, ...pending].map(({ key, record }) => [key, record])).values()] as RecordByKind[K][];
   }
 
-  /** Returns what is reserved once the pending services have their grants. Only an operator's change frees a granted alias. */
+  /**
+   * Returns what is reserved once the pending services have their grants. Only an operator's change frees a granted
+   * alias.
+   */
   reserved(): Promise<Reserved> {
     return (this.#reserved ??= this.valid('grant').then(async (grants) => {
       const stored = reservedBy(grants);
@@ -66,7 +71,9 @@ export class GrantRecords {
 
   /** Returns the grants as they count for the pending services. */
   grants(): Promise<Grant[]> {
-    return (this.#grants ??= this.valid('grant').then((grants) => grantsDuring(grants, this.#services(), this.#laterRevisions)));
+    return (this.#grants ??= this.valid('grant').then((grants) =>
+      grantsDuring(grants, this.#services(), this.#laterRevisions),
+    ));
   }
 
   #services(): Service[] {
@@ -79,17 +86,28 @@ export class GrantRecords {
     // The controller ends the instances that it has started.
     const instances = (await this.valid('instance', name)).filter(({ revision }) => revision === undefined);
     const nodes = instances.length === 0 ? [] : await this.valid('node');
-    const registered = instances.map((instance) => ({ instance, node: nodes.find(({ node_id: id }) => id === instance.node_id) }));
+    const registered = instances.map((instance) => ({
+      instance,
+      node: nodes.find(({ node_id: id }) => id === instance.node_id),
+    }));
     return { reserved, revisions: [], registered };
   }
 
   /** Returns the versions in `after` that this person neither supplies now nor has set. */
-  async othersSecrets(after: Service, before: Service | undefined, supplied: readonly SecretVersionId[]): Promise<OthersSecret[]> {
-    const used = new Map(secretsOf(after).flatMap(({ version, ...id }) => (version === undefined ? [] : [[version, id] as const])));
+  async othersSecrets(
+    after: Service,
+    before: Service | undefined,
+    supplied: readonly SecretVersionId[],
+  ): Promise<OthersSecret[]> {
+    const used = new Map(
+      secretsOf(after).flatMap(({ version, ...id }) => (version === undefined ? [] : [[version, id] as const])),
+    );
     const secrets = used.size === 0 ? [] : await this.valid('secret');
     const since = (used.size > 0 && (await this.#context.operatorSince?.())) || '';
     return [...used].flatMap(([version, id]) => {
-      const stored = secrets.find((one) => secretKey(one) === secretKey(id))?.versions.find((one) => one.version === version);
+      const stored = secrets
+        .find((one) => secretKey(one) === secretKey(id))
+        ?.versions.find((one) => one.version === version);
       const isOwn = stored?.created_by === this.#context.operator && stored.created_at >= since;
       if (isOwn || supplied.some((one) => one.version === version)) return [];
       const isNew = !secretsOf(before ?? {}).some((one) => one.version === version);

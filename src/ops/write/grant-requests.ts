@@ -19,7 +19,9 @@ export class GrantNeeded extends PhotonError {
   constructor(requests: readonly AccessRequest[], mayGrant: boolean, command?: string) {
     const names = requests.map(({ service }) => service).join(', ');
     const isSameAccess = requests.every(({ access, granted }) => access.length === granted.length);
-    const lack = isSameAccess ? 'is not granted for this image, these settings, these secrets or this placement' : 'is not granted';
+    const lack = isSameAccess
+      ? 'is not granted for this image, these settings, these secrets or this placement'
+      : 'is not granted';
     const problem = mayGrant ? lack : `${lack}, and only an operator can grant it`;
     const how = command === undefined ? 'run this command with --allow-host-access' : `run: ${command}`;
     super('invalid_argument', `the host access of ${names} ${problem}; nothing was written`, {

@@ -1,5 +1,6 @@
 // Plans the grants that go with changes of services, registered instances and runs of jobs.
-// Guarantees: a grant is written in the transaction of the change that needs it, and has exactly the terms that the operator confirmed.
+// Guarantees: a grant is written in the transaction of the change that needs it, and has exactly the terms that the
+// operator confirmed.
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Grant, Service } from '#model/core/generated.ts';
@@ -60,16 +61,20 @@ export interface GrantPlan {
 }
 
 /**
- * `isUndo`: as in `ServiceChange`. `deleted`: the services that the same operation deletes. `hasDocuments`: the subjects are the user's own
- * documents, except those with `isStored`.
+ * `isUndo`: as in `ServiceChange`. `deleted`: the services that the same operation deletes. `hasDocuments`: the
+ * subjects are the user's own documents, except those with `isStored`.
  */
 export type GrantOptions = Consent & { isUndo?: boolean; deleted?: readonly string[]; hasDocuments?: boolean };
 
 /**
- * Writes nothing. Throws as `checkServers` and `checkQuotas`, and `invalid_argument` if every node refuses a service, or if a Grant among the
- * subjects does not cover its service.
+ * Writes nothing. Throws as `checkServers` and `checkQuotas`, and `invalid_argument` if every node refuses a service,
+ * or if a Grant among the subjects does not cover its service.
  */
-export async function planGrants(context: OpContext, subjects: readonly Subject[], options: GrantOptions): Promise<GrantPlan> {
+export async function planGrants(
+  context: OpContext,
+  subjects: readonly Subject[],
+  options: GrantOptions,
+): Promise<GrantPlan> {
   checkBuilds(subjects);
   await checkServers(context, subjects);
   await checkQuotas(context, subjects, options.deleted);
@@ -92,10 +97,14 @@ export async function planGrants(context: OpContext, subjects: readonly Subject[
     if (!mayGrant) plan.mayGrant = false;
     const isStored = own.some((one) => one.isStored);
     const isOwn = options.hasDocuments === true && !isStored && own.some(({ kind }) => kind === 'service');
-    const asks = verdict === 'ask' && !(isOwn && isConsentImplied(change, (await records.valid('cluster'))[0]?.environment));
+    const asks =
+      verdict === 'ask' && !(isOwn && isConsentImplied(change, (await records.valid('cluster'))[0]?.environment));
     const supplied = own.flatMap((one) => one.supplied ?? []);
     if (!mayGrant || asks)
-      plan.requests.push({ ...accessRequestOf(termsAfter(change), change, supplied), ...(isStored && { is_stored: true }) });
+      plan.requests.push({
+        ...accessRequestOf(termsAfter(change), change, supplied),
+        ...(isStored && { is_stored: true }),
+      });
     plan.changes.push({ ...(await grantChangeOf(context, records, change)), with: carrier });
   }
   const hasGrants = plan.changes.length > 0 || subjects.some(({ kind }) => kind === 'grant');
@@ -103,18 +112,28 @@ export async function planGrants(context: OpContext, subjects: readonly Subject[
   return plan;
 }
 
-/** Throws if a grant would reserve what another service uses, and so stop it. A deployer may have written that one, so it gets no grant. */
-async function checkOthers(records: GrantRecords, subjects: readonly Subject[], deleted: readonly string[]): Promise<void> {
+/**
+ * Throws if a grant would reserve what another service uses, and so stop it. A deployer may have written that one, so
+ * it gets no grant.
+ */
+async function checkOthers(
+  records: GrantRecords,
+  subjects: readonly Subject[],
+  deleted: readonly string[],
+): Promise<void> {
   // The same listing as for `after`: another operator may write a grant between two.
   const stored = recordsIn(await records.stored('grant'));
   const before = { grants: stored, reserved: reservedBy(stored) };
   const after = { grants: await records.grants(), reserved: await records.reserved() };
   if (sameJson(before, after)) return;
   const written = new Set(subjects.map((one) => `${one.kind}/${serviceOf(one)}`));
-  const services = (await records.valid('service')).filter(({ name }) => !written.has(`service/${name}`) && !deleted.includes(name));
+  const services = (await records.valid('service')).filter(
+    ({ name }) => !written.has(`service/${name}`) && !deleted.includes(name),
+  );
   const uses = services.flatMap((service) => {
     const { name } = service;
-    const workloadIn = ({ reserved }: typeof before): Workload => requestedWorkload(service, { reserved, registered: [], revisions: [] });
+    const workloadIn = ({ reserved }: typeof before): Workload =>
+      requestedWorkload(service, { reserved, registered: [], revisions: [] });
     const grantIn = ({ grants }: typeof before): Grant | undefined => grants.find((one) => one.service === name);
     const [had, has] = [before, after].map((state) => requestGap(grantIn(state), service, workloadIn(state)));
     if (had || !has) return [];
@@ -122,16 +141,25 @@ async function checkOthers(records: GrantRecords, subjects: readonly Subject[], 
     return `service/${name} uses ${escapeInvisible(has.access.filter(isIndirect).join(', '))}`;
   });
   if (uses.length === 0) return;
-  throw new PhotonError('invalid_argument', `a grant would reserve what other services use: ${uses.join('; ')}; nothing was written`, {
-    next: 'Apply them in the same file, or name them all in photoncloud-ctl grant add; or remove the volume, alias or join from them',
-  });
+  throw new PhotonError(
+    'invalid_argument',
+    `a grant would reserve what other services use: ${uses.join('; ')}; nothing was written`,
+    {
+      next: 'Apply them in the same file, or name them all in photoncloud-ctl grant add; or remove the volume, alias or join from them',
+    },
+  );
 }
 
 /** Plans the grants after `checkClaims`, and throws `GrantNeeded` unless an operator has confirmed every request. */
-export async function confirmedGrants(context: OpContext, subjects: readonly Subject[], options: GrantOptions): Promise<GrantChange[]> {
+export async function confirmedGrants(
+  context: OpContext,
+  subjects: readonly Subject[],
+  options: GrantOptions,
+): Promise<GrantChange[]> {
   await checkClaims(context, subjects);
   const { changes, mayGrant, requests } = await planGrants(context, subjects, options);
-  if (!mayGrant || requests.some(({ id }) => !options.confirmed?.includes(id))) throw new GrantNeeded(requests, mayGrant);
+  if (!mayGrant || requests.some(({ id }) => !options.confirmed?.includes(id)))
+    throw new GrantNeeded(requests, mayGrant);
   return changes;
 }
 
@@ -150,16 +178,24 @@ async function changeOfService(
   if (!after || (carrier.kind === 'instance' && after.run)) return undefined;
   const before = given ? (given.before as Service | undefined) : after;
   const reserved = await records.reserved();
-  if (after.run && [after, before].every((one) => !one || workloadOfService(one, reserved).access.length === 0)) return undefined;
+  if (after.run && [after, before].every((one) => !one || workloadOfService(one, reserved).access.length === 0))
+    return undefined;
   const { registered } = await records.requested(after);
-  if (!after.run && !before?.run && registered.length === 0 && nameAccessOf(after, reserved).length === 0) return undefined;
+  if (!after.run && !before?.run && registered.length === 0 && nameAccessOf(after, reserved).length === 0)
+    return undefined;
   const [grants, revisions] = await Promise.all([records.grants(), records.valid('revision', name)]);
   const grant = grants.find(({ service }) => service === name);
   const othersSecrets = await records.othersSecrets(after, before, given?.supplied ?? []);
-  return { change: { grant, before, after, registered, reserved, revisions, isUndo, laterRevisions, othersSecrets }, carrier: carrier.key };
+  return {
+    change: { grant, before, after, registered, reserved, revisions, isUndo, laterRevisions, othersSecrets },
+    carrier: carrier.key,
+  };
 }
 
-/** Checks the access against the nodes' policies, which no grant goes beyond. Without `host_access`, a policy allows everything. */
+/**
+ * Checks the access against the nodes' policies, which no grant goes beyond. Without `host_access`, a policy allows
+ * everything.
+ */
 async function checkPolicies(records: GrantRecords, change: ServiceChange): Promise<void> {
   const { access } = requestedWorkload(change.after, change);
   if (access.length === 0) return;
@@ -184,7 +220,8 @@ async function checkDocument(records: GrantRecords, change: ServiceChange, own: 
   const gap = gapAfter(change);
   const stored = own.find(({ kind }) => kind === 'grant')?.before as Grant | undefined;
   const unwritten = { ...change, grant: stored };
-  if (gapAfter(unwritten) && !(await records.mayGrant())) throw new GrantNeeded([accessRequestOf(termsAfter(unwritten), unwritten)], false);
+  if (gapAfter(unwritten) && !(await records.mayGrant()))
+    throw new GrantNeeded([accessRequestOf(termsAfter(unwritten), unwritten)], false);
   if (gap) throw uncoveredError(change.after.name, gap, requestedWorkload(change.after, change));
 }
 
@@ -196,20 +233,31 @@ function uncoveredError(name: string, gap: GrantGap, { image, spec }: Workload):
     image: `image: ${image}`,
     placement: 'no role and no constraint that the service lacks',
   }[gap.lacks];
-  return new PhotonError('invalid_argument', `does not cover service/${name}; nothing was written`, { where: `grant/${name}`, expected });
+  return new PhotonError('invalid_argument', `does not cover service/${name}; nothing was written`, {
+    where: `grant/${name}`,
+    expected,
+  });
 }
 
-async function grantChangeOf(context: OpContext, records: GrantRecords, change: ServiceChange): Promise<Omit<GrantChange, 'with'>> {
+async function grantChangeOf(
+  context: OpContext,
+  records: GrantRecords,
+  change: ServiceChange,
+): Promise<Omit<GrantChange, 'with'>> {
   const { name: service } = change.after;
   const [found] = await records.stored('grant', service);
   const next = grantAfter(change, await records.inUse(service));
   const after = next && { ...next, granted_by: context.operator, granted_at: timestamp(context.clock.now()) };
   const checked = after && validateRecord('grant', after, { unknownFields: 'refuse' });
   if (checked && !checked.ok)
-    throw new PhotonError('invalid_record', `its grant would be invalid: ${checked.problems.map(describeProblem).join('; ')}`, {
-      where: `service/${service}`,
-      next: 'Wait until the instances of previous revisions have ended',
-    });
+    throw new PhotonError(
+      'invalid_record',
+      `its grant would be invalid: ${checked.problems.map(describeProblem).join('; ')}`,
+      {
+        where: `service/${service}`,
+        next: 'Wait until the instances of previous revisions have ended',
+      },
+    );
   const write = {
     key: keyOf(context.clusterId, 'grant', service),
     expect: modRevisionOf(found),
@@ -219,13 +267,21 @@ async function grantChangeOf(context: OpContext, records: GrantRecords, change: 
 }
 
 /**
- * Writes a record and its grant in one audited transaction. `before`: the text of the record. A write without `value` is only compared.
- * Never rejects.
+ * Writes a record and its grant in one audited transaction. `before`: the text of the record. A write without `value`
+ * is only compared. Never rejects.
  */
-export function commitGranted(context: OpContext, write: Write, before: string | undefined, grant?: GrantChange): Promise<Outcome> {
+export function commitGranted(
+  context: OpContext,
+  write: Write,
+  before: string | undefined,
+  grant?: GrantChange,
+): Promise<Outcome> {
   const own = write.value === undefined ? [] : [{ write, before }];
   const writes = grant
-    ? [...own, { write: grant.write, before: grant.write.expect === 0 ? undefined : JSON.stringify(grant.before ?? {}) }]
+    ? [
+        ...own,
+        { write: grant.write, before: grant.write.expect === 0 ? undefined : JSON.stringify(grant.before ?? {}) },
+      ]
     : own;
   const guards = own.length === 0 ? [{ key: write.key, modRevision: write.expect }] : [];
   return commitActs(
@@ -235,9 +291,17 @@ export function commitGranted(context: OpContext, write: Write, before: string |
   );
 }
 
-/** Throws `GrantNeeded` if the stored service would not be placed, and as `planGrants`. For operations that can't confirm. */
+/**
+ * Throws `GrantNeeded` if the stored service would not be placed, and as `planGrants`. For operations that can't
+ * confirm.
+ */
 export async function checkGranted(context: OpContext, service: Service): Promise<void> {
-  const subject = { kind: 'service', key: keyOf(context.clusterId, 'service', service.name), record: service, before: service } as const;
+  const subject = {
+    kind: 'service',
+    key: keyOf(context.clusterId, 'service', service.name),
+    record: service,
+    before: service,
+  } as const;
   const { mayGrant, requests } = await planGrants(context, [subject], {});
   if (requests.length > 0) throw new GrantNeeded(requests, mayGrant, `photoncloud-ctl grant add ${service.name}`);
 }

@@ -63,7 +63,10 @@ test('a problem shows file, line, document, path, the value found, the allowed v
     refused(`${service}routes:\n  - host: a\n  - path: /x\n`)[1] ?? '',
     /^f\.yaml:7: service\/a: \$\.routes\[1\]\.host is missing/,
   );
-  assert.match(refused('kind: Servise\nname: a\n')[1] ?? '', /^f\.yaml:1: \$\.kind "Servise" is not a kind of record; did you mean/);
+  assert.match(
+    refused('kind: Servise\nname: a\n')[1] ?? '',
+    /^f\.yaml:1: \$\.kind "Servise" is not a kind of record; did you mean/,
+  );
   assert.match(refused('name: a\n')[1] ?? '', /\$\.kind is missing/);
   assert.match(refused('kind: 3\n')[1] ?? '', /\$\.kind must be a string; found 3/);
   assert.match(refused('a: [1\n')[1] ?? '', /^f\.yaml:2:1: is neither YAML nor JSON/);
@@ -81,7 +84,10 @@ test('a file for another tool is recognized, and the error shows what to do inst
     assert.match(refused(text, { expected: { kind: 'service', ids: ['web'] } })[1] ?? '', example);
     assert.equal(refused(text).length, 2);
   }
-  for (const text of ['apiVersion: v1\nkind: Service\nmetadata: { name: web }\n', 'apiVersion: apps/v1\nkind: Deployment\n'])
+  for (const text of [
+    'apiVersion: v1\nkind: Service\nmetadata: { name: web }\n',
+    'apiVersion: apps/v1\nkind: Deployment\n',
+  ])
     assert.deepEqual(refused(text).length, 2);
   assert.match(refused('apiVersion: v1\nkind: Service\n')[1] ?? '', /this is a Kubernetes manifest/);
   for (const text of ['job "web" {\n  group "g" { count = 2 }\n}\n', '{"Job": {"ID": "web"}}'])
@@ -134,7 +140,9 @@ test('any text is parsed, or refused with a readable error', () => {
 });
 
 test('one invalid document of fifty makes the whole input invalid', () => {
-  const documents = Array.from({ length: 50 }, (_, at) => service.replace('name: a', `name: s${at}`).replace('80', at === 37 ? '0' : '80'));
+  const documents = Array.from({ length: 50 }, (_, at) =>
+    service.replace('name: a', `name: s${at}`).replace('80', at === 37 ? '0' : '80'),
+  );
   assert.deepEqual(refused(documents.join('---\n')).length, 2);
 });
 
@@ -151,7 +159,10 @@ test('YAML aliases that expand without limit are refused', () => {
       }]`,
   ).join('\n');
   assert.match(refused(`kind: Service\n${bomb}`)[1] ?? '', /Excessive alias count/);
-  assert.match(refused(`${service}metadata: { x: "${'x'.repeat(1_500_000)}" }`)[1] ?? '', /too large for the store.*1\.4 MiB/);
+  assert.match(
+    refused(`${service}metadata: { x: "${'x'.repeat(1_500_000)}" }`)[1] ?? '',
+    /too large for the store.*1\.4 MiB/,
+  );
 });
 
 test('the id on the command line and in the key must match the record', () => {
@@ -194,10 +205,16 @@ for (const kind of allKinds) {
   });
 
   test(`${kind}: apply ${isOperatorKind(kind) ? 'accepts it, and refuses each fault with its path' : 'refuses it: operators do not own this kind'}`, () => {
-    const document: Record<string, unknown> = { kind: documentKind(kind), ...(example(kind) as unknown as Record<string, unknown>) };
+    const document: Record<string, unknown> = {
+      kind: documentKind(kind),
+      ...(example(kind) as unknown as Record<string, unknown>),
+    };
     if (kind === 'event') document['kind'] = 'Event';
     if (!isOperatorKind(kind)) {
-      assert.match(refused(stringify(document))[1] ?? '', /is written by (the|controllers)|is not a kind|--force|secret encrypt/);
+      assert.match(
+        refused(stringify(document))[1] ?? '',
+        /is written by (the|controllers)|is not a kind|--force|secret encrypt/,
+      );
       return;
     }
     assert.equal(read(stringify(document)).length, 1);
@@ -209,6 +226,9 @@ for (const kind of allKinds) {
       refused(stringify({ ...document, [`${field}s`]: 1 }))[1] ?? '',
       new RegExp(`\\$\\.${field}s is not a field.*did you mean ${field}`),
     );
-    assert.match(refused(stringify({ ...document, [field]: 'x'.repeat(300) }))[1] ?? '', /must (have at most|agree|match|be an IPv4)/);
+    assert.match(
+      refused(stringify({ ...document, [field]: 'x'.repeat(300) }))[1] ?? '',
+      /must (have at most|agree|match|be an IPv4)/,
+    );
   });
 }

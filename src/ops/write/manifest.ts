@@ -1,6 +1,6 @@
 // Parses manifests: YAML or JSON with any number of documents such as `{kind: Service, ...the record's fields}`.
-// Guarantees: returns manifests only if all documents are valid. The error lists the problems of all documents, each with file, line, JSON
-// path, the value found and the allowed values.
+// Guarantees: returns manifests only if all documents are valid. The error lists the problems of all documents, each
+// with file, line, JSON path, the value found and the allowed values.
 import { type Document, isCollection, isNode, LineCounter, parseAllDocuments } from 'yaml';
 import { idsOf } from '#model/store/entry.ts';
 import { idProblems } from '#model/validation/parse-entry.ts';
@@ -42,13 +42,20 @@ export interface Manifest {
   supplied?: readonly SecretVersionId[];
   /** The record is from the store, so the person has not seen it. */
   isStored?: boolean;
-  /** `planDatabases` has made it. A marker in the record would not do: a deployer could hide its own records with it. */
+  /**
+   * `planDatabases` has made it. A marker in the record would not do: a deployer could hide its own records with it.
+   */
   isInternal?: boolean;
 }
 
 /** Returns the manifest of a service or a policy that an operation has made. */
-export function manifestOf({ clusterId }: { clusterId: string }, record: Service | MTLSPolicy, where: string): Manifest {
-  const [kind, id] = 'policy_id' in record ? (['policy', record.policy_id] as const) : (['service', record.name] as const);
+export function manifestOf(
+  { clusterId }: { clusterId: string },
+  record: Service | MTLSPolicy,
+  where: string,
+): Manifest {
+  const [kind, id] =
+    'policy_id' in record ? (['policy', record.policy_id] as const) : (['service', record.name] as const);
   return { kind, ids: [id], key: keyOf(clusterId, kind, id), name: nameOf(kind, [id]), record, where };
 }
 
@@ -71,13 +78,21 @@ export function parseManifests(sources: readonly Source[], options: ReadOptions)
   return parseDocuments(sources, options).manifests;
 }
 
-/** Parses all documents; there are no secrets with `expected`. Throws one `invalid_record` error that lists the problems of all. */
-export function parseDocuments(sources: readonly Source[], options: ReadOptions): { manifests: Manifest[]; contents: SecretContent[] } {
+/**
+ * Parses all documents; there are no secrets with `expected`. Throws one `invalid_record` error that lists the problems
+ * of all.
+ */
+export function parseDocuments(
+  sources: readonly Source[],
+  options: ReadOptions,
+): { manifests: Manifest[]; contents: SecretContent[] } {
   if (
     !Array.isArray(sources) ||
     !sources.every((one) => isObject(one) && typeof one['file'] === 'string' && typeof one['text'] === 'string')
   )
-    throw new PhotonError('invalid_argument', 'the documents are invalid', { expected: 'texts with names: {file, text}' });
+    throw new PhotonError('invalid_argument', 'the documents are invalid', {
+      expected: 'texts with names: {file, text}',
+    });
   const problems: string[] = [];
   const manifests = sources.flatMap((source) => parseSource(source, options, problems));
   const seen = new Map<string, Manifest | SecretManifest>();
@@ -111,14 +126,20 @@ interface Piece {
 
 function parseSource(source: Source, options: ReadOptions, problems: string[]): (Manifest | SecretManifest)[] {
   const lines = new LineCounter();
-  const documents = parseAllDocuments(source.text, { lineCounter: lines, prettyErrors: false, version: '1.2' }) as Document.Parsed[];
+  const documents = parseAllDocuments(source.text, {
+    lineCounter: lines,
+    prettyErrors: false,
+    version: '1.2',
+  }) as Document.Parsed[];
   const many = documents.length > 1;
   return documents.flatMap((document, at) => {
     const label = many ? `document ${at + 1}` : '';
     const [error] = document.errors;
     if (error) {
       const { line, col } = lines.linePos(error.pos[0]);
-      problems.push(`${source.file}:${line}:${col}: ${label ? `${label}: ` : ''}is neither YAML nor JSON: ${error.message}`);
+      problems.push(
+        `${source.file}:${line}:${col}: ${label ? `${label}: ` : ''}is neither YAML nor JSON: ${error.message}`,
+      );
       return [];
     }
     return piecesOf(document, label, lines).flatMap((piece) => parsePiece(source.file, piece, options, problems) ?? []);
@@ -146,13 +167,20 @@ function piecesOf(document: Document.Parsed, label: string, lines: LineCounter):
 /** Limits aliases, so that a small file can't expand into a huge one. */
 function toValue(document: Document.Parsed): unknown {
   try {
-    return isCollection(document.contents) || isNode(document.contents) ? document.toJS({ maxAliasCount: 100 }) : undefined;
+    return isCollection(document.contents) || isNode(document.contents)
+      ? document.toJS({ maxAliasCount: 100 })
+      : undefined;
   } catch (thrown) {
     return thrown instanceof Error ? `(${thrown.message})` : undefined;
   }
 }
 
-function parsePiece(file: string, piece: Piece, options: ReadOptions, problems: string[]): Manifest | SecretManifest | undefined {
+function parsePiece(
+  file: string,
+  piece: Piece,
+  options: ReadOptions,
+  problems: string[],
+): Manifest | SecretManifest | undefined {
   const refuse = (path: readonly (string | number)[], name: string, message: string): undefined => {
     const parts = [piece.label, name].filter(Boolean).join(', ');
     problems.push(`${file}:${piece.lineOf(path)}: ${parts ? `${parts}: ` : ''}${message}`);
@@ -162,14 +190,23 @@ function parsePiece(file: string, piece: Piece, options: ReadOptions, problems: 
   const foreign = describeForeign(value);
   if (foreign !== undefined) return refuse([], '', foreign);
   if (!isObject(value)) {
-    return refuse([], '', `$ must be an object such as {kind: Service, …}; found ${JSON.stringify(value)?.slice(0, 80)}`);
+    return refuse(
+      [],
+      '',
+      `$ must be an object such as {kind: Service, …}; found ${JSON.stringify(value)?.slice(0, 80)}`,
+    );
   }
   const fields = value;
   const where = `${file}:${piece.lineOf([])}`;
   if (!options.expected && typeof fields['kind'] === 'string' && findKind(fields['kind']) === 'secret') {
     const content = parseSecretDocument(fields);
     if (typeof content === 'string') return refuse([], 'Secret', content);
-    return { content, key: keyOf(options.clusterId, 'secret', content.scope, content.name), name: secretTitle(content), where };
+    return {
+      content,
+      key: keyOf(options.clusterId, 'secret', content.scope, content.name),
+      name: secretTitle(content),
+      where,
+    };
   }
   const kind = kindIn(fields, options, (message) => refuse(['kind'], '', message));
   if (!kind) return undefined;
@@ -207,7 +244,11 @@ function parsePiece(file: string, piece: Piece, options: ReadOptions, problems: 
 }
 
 /** Returns the kind from the document or the command line. */
-function kindIn(fields: Record<string, unknown>, options: ReadOptions, refuse: (message: string) => undefined): Kind | undefined {
+function kindIn(
+  fields: Record<string, unknown>,
+  options: ReadOptions,
+  refuse: (message: string) => undefined,
+): Kind | undefined {
   const { expected } = options;
   const named = expected?.kind === 'event' ? undefined : fields['kind'];
   if (named === undefined) {
@@ -246,7 +287,9 @@ function idsIn(kind: Kind, record: Record<string, unknown>, { expected }: ReadOp
 /** Splits a JSON path such as `$.routes[0]["a b"]`. */
 export function segmentsOf(path: string): (string | number)[] {
   const segments: (string | number)[] = [];
-  for (const [, name, index, quoted] of path.matchAll(/\.([A-Za-z_][A-Za-z0-9_]*)|\[(\d+)\]|\[("(?:[^"\\]|\\.)*")\]/g)) {
+  for (const [, name, index, quoted] of path.matchAll(
+    /\.([A-Za-z_][A-Za-z0-9_]*)|\[(\d+)\]|\[("(?:[^"\\]|\\.)*")\]/g,
+  )) {
     if (name !== undefined) segments.push(name);
     else if (index !== undefined) segments.push(Number(index));
     else if (quoted !== undefined) segments.push(JSON.parse(quoted) as string);

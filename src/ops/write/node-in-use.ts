@@ -33,7 +33,10 @@ export async function refuseNodeInUse(context: OpContext, id: string, found: Fou
     node?.state === 'failed' || !tables.liveness.has(id)
       ? `The node does not respond. If the machine is lost permanently, first recover its data, as photoncloud-ctl problems says. Then delete it; services with data on its disk keep waiting: photoncloud-ctl node delete ${id} --force`
       : `Drain it first: photoncloud-ctl node drain ${id} --wait; or use --force`;
-  throw new PhotonError('unsupported', `the node has ${count(left, 'instance')}`, { where: nameOf('node', [id]), next });
+  throw new PhotonError('unsupported', `the node has ${count(left, 'instance')}`, {
+    where: nameOf('node', [id]),
+    next,
+  });
 }
 
 async function readTables({ clusterId, store }: OpContext): Promise<ClusterTables> {

@@ -1,5 +1,5 @@
-// The steps that turn a person's text into records. A small text can need any amount of time and memory, so a controller runs them in
-// a worker.
+// The steps that turn a person's text into records. A small text can need any amount of time and memory, so a
+// controller runs them in a worker.
 // Guarantees: the arguments and the result of a parser are data that `structuredClone` copies.
 import type { OpContext } from '#ops/core/context.ts';
 

@@ -44,7 +44,13 @@ export interface Preview {
 /** The reason of a rollout that waits for its instances. */
 const rolloutReason = 'rollout_deadline';
 /** Reasons that only wait for time to pass. */
-const timers: ReadonlySet<string> = new Set([rolloutReason, 'job_timer', 'schedule', 'reboot_turn', 'database_changing']);
+const timers: ReadonlySet<string> = new Set([
+  rolloutReason,
+  'job_timer',
+  'schedule',
+  'reboot_turn',
+  'database_changing',
+]);
 
 /** Reasons of work that a change meets, although it does not cause it. */
 const underWay: ReadonlySet<string> = new Set(['moving', 'rebalancing']);
@@ -53,10 +59,15 @@ const underWay: ReadonlySet<string> = new Set(['moving', 'rebalancing']);
 const maxPasses = 8;
 
 /** Runs the controller's planner with and without the changes, and returns the difference. */
-export async function previewChanges(context: OpContext, changes: readonly Change[], consent: Consent = {}): Promise<Preview> {
+export async function previewChanges(
+  context: OpContext,
+  changes: readonly Change[],
+  consent: Consent = {},
+): Promise<Preview> {
   const { person } = context;
   // A viewer may preview what it can't write.
-  const isDeployed = ({ record }: Change): boolean => !!person && 'stack' in record && hasRole(person, 'deployer', record.stack);
+  const isDeployed = ({ record }: Change): boolean =>
+    !!person && 'stack' in record && hasRole(person, 'deployer', record.stack);
   await checkClaims(context, changes.filter(isDeployed).map(grantSubject));
   const planned = await planGrants(context, changes.map(grantSubject), consent);
   // A deployer can't write the grants, so the preview shows that its services would wait for them.
@@ -64,7 +75,8 @@ export async function previewChanges(context: OpContext, changes: readonly Chang
   const preview = await holdCluster(context, () => comparePlans(context, changes, grants));
   const isViewer = person && !hasRole(person, 'deployer') && stacksWith(person, 'deployer').length === 0;
   const keys = isViewer ? [] : firstKeysOf(changes);
-  const denied = keys.length === 0 ? undefined : await testWrite(context.store, keys).then(() => undefined, asPhotonError);
+  const denied =
+    keys.length === 0 ? undefined : await testWrite(context.store, keys).then(() => undefined, asPhotonError);
   const refused = planned.mayGrant ? denied : new GrantNeeded(planned.requests, false);
   if (!refused) return preview;
   const { code, message, next } = refused;
@@ -106,18 +118,26 @@ async function comparePlans(
     changes: [...changes.map(plannedOf), ...grants.changes.map(plannedGrant)],
     host_access: grants.requests,
     // Later passes write the same status again: show it once.
-    actions: [...new Map(fresh.map((action) => [nameOfAction(action), action])).values()].map(({ kind, key, reason }) => ({
-      kind,
-      key,
-      reason,
-    })),
+    actions: [...new Map(fresh.map((action) => [nameOfAction(action), action])).values()].map(
+      ({ kind, key, reason }) => ({
+        kind,
+        key,
+        reason,
+      }),
+    ),
     blocked: withChanges.blocked
-      .filter((one) => underWay.has(one.reason) || (!waiting.has(nameOfBlocked(one)) && !timers.has(one.reason) && !awaitsDatabase(one)))
+      .filter(
+        (one) =>
+          underWay.has(one.reason) ||
+          (!waiting.has(nameOfBlocked(one)) && !timers.has(one.reason) && !awaitsDatabase(one)),
+      )
       .map(({ key, reason, message }) => ({ key, reason, message })),
     due_anyway: withChanges.actions.filter((action) => dueActions.has(nameOfAction(action))).length,
     rollout: withChanges.blocked.some((one) => one.reason === rolloutReason),
     canaries: changes.flatMap(({ manifest: { ids, kind }, verdict }) =>
-      kind === 'service' && verdict !== 'unchanged' ? ids.filter((name) => draft.tables.statuses.get(name)?.record.rollout?.canary) : [],
+      kind === 'service' && verdict !== 'unchanged'
+        ? ids.filter((name) => draft.tables.statuses.get(name)?.record.rollout?.canary)
+        : [],
     ),
   };
 }
@@ -169,7 +189,11 @@ class Draft {
 }
 
 /** Plans until there is nothing left to write. Applies the writes of each pass to the draft. */
-async function passes(context: OpContext, draft: Draft, revision: number): Promise<{ actions: ClusterAction[]; blocked: Blocked[] }> {
+async function passes(
+  context: OpContext,
+  draft: Draft,
+  revision: number,
+): Promise<{ actions: ClusterAction[]; blocked: Blocked[] }> {
   const { clock } = context;
   const actions: ClusterAction[] = [];
   let blocked: Blocked[] = [];

@@ -17,10 +17,21 @@ export function scheduleProblems(record: AnyRecord): Problem[] {
     },
     { schedule: scheduleOf(record as Service), cron: 'schedule.cron', time_zone: 'schedule.time_zone' },
     { schedule: { cron, time_zone }, cron: 'backup.schedule', time_zone: 'backup.time_zone' },
-    { schedule: verify === undefined ? undefined : { cron: verify, time_zone: 'UTC' }, cron: 'backup.verify', time_zone: '' },
+    {
+      schedule: verify === undefined ? undefined : { cron: verify, time_zone: 'UTC' },
+      cron: 'backup.verify',
+      time_zone: '',
+    },
   ].flatMap(({ schedule, ...paths }) => {
     const problem = schedule && scheduleProblem(schedule);
     if (!problem) return [];
-    return [{ path: `$.${paths[problem.field]}`, found: show(schedule[problem.field]), rule: problem.field, message: problem.message }];
+    return [
+      {
+        path: `$.${paths[problem.field]}`,
+        found: show(schedule[problem.field]),
+        rule: problem.field,
+        message: problem.message,
+      },
+    ];
   });
 }

@@ -11,8 +11,10 @@ export function parseSecretDocument(fields: Readonly<Record<string, unknown>>): 
   const [, base64] = (typeof encrypted === 'string' && armored.exec(encrypted)) || [];
   if (base64 === undefined)
     return '$.encrypted must be a text of age --armor; create the document with photoncloud-ctl secret encrypt NAME';
-  if (Object.keys(fields).some((field) => !fieldNames.includes(field))) return `$ must have no other fields than ${fieldNames.join(', ')}`;
-  const id = typeof name === 'string' && (stack === undefined || typeof stack === 'string') && { name, scope: secretScopeOf(stack) };
+  if (Object.keys(fields).some((field) => !fieldNames.includes(field)))
+    return `$ must have no other fields than ${fieldNames.join(', ')}`;
+  const id = typeof name === 'string' &&
+    (stack === undefined || typeof stack === 'string') && { name, scope: secretScopeOf(stack) };
   if (!id || !isServiceSecret(id)) return '$.name or $.stack is missing or invalid';
   return { ...id, value: Buffer.from(base64, 'base64'), isEncrypted: true };
 }

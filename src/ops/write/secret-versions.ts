@@ -12,15 +12,23 @@ import { secretMissing, withVersions } from '#plan/secrets/versions.ts';
 /** The versions of a secret, the current one first; empty if it does not exist. */
 export type VersionsOf = (id: SecretId) => string[];
 
-/** Reads the secrets that these services can use. `supplied`: versions that count as current, because the operation stores them. */
+/**
+ * Reads the secrets that these services can use. `supplied`: versions that count as current, because the operation
+ * stores them.
+ */
 export async function readVersions(
   context: OpContext,
   services: readonly Service[],
   supplied: readonly SecretVersionId[] = [],
 ): Promise<VersionsOf> {
-  const scopes = new Set(services.flatMap((service) => [...secretsOf(service), ...routeSecretsOf(service)]).map(({ scope }) => scope));
+  const scopes = new Set(
+    services.flatMap((service) => [...secretsOf(service), ...routeSecretsOf(service)]).map(({ scope }) => scope),
+  );
   const stored = (await Promise.all([...scopes].map((scope) => readRecords(context, 'secret', [scope])))).flat();
-  const all = [...supplied, ...stored.flatMap(({ versions, ...id }) => versions.map(({ version }) => ({ ...id, version })))];
+  const all = [
+    ...supplied,
+    ...stored.flatMap(({ versions, ...id }) => versions.map(({ version }) => ({ ...id, version }))),
+  ];
   const byKey = Map.groupBy(all, secretKey);
   return (id) => (byKey.get(secretKey(id)) ?? []).map(({ version }) => version);
 }
@@ -41,10 +49,15 @@ export function outdatedVersions(service: Service, versionsOf: VersionsOf): stri
   });
 }
 
-/** Throws `invalid_argument` if a secret of the service, or its version, does not exist. `restored`: the revision of a rollback. */
+/**
+ * Throws `invalid_argument` if a secret of the service, or its version, does not exist. `restored`: the revision of a
+ * rollback.
+ */
 export function checkVersions(service: Service, versionsOf: VersionsOf, restored?: ServiceRevision): void {
   const ofRoutes = routeSecretsOf(service).map((id) => ({ ...id, version: versionsOf(id)[0] }));
-  const [missing] = [...secretsOf(service), ...ofRoutes].flatMap((used) => secretMissing(used, versionsOf(used), service) ?? []);
+  const [missing] = [...secretsOf(service), ...ofRoutes].flatMap(
+    (used) => secretMissing(used, versionsOf(used), service) ?? [],
+  );
   if (!missing) return;
   const [where, problem] = [`service/${service.name}`, `${explainReason(missing).message}; nothing was written`];
   // A new secret of that name would have another version.

@@ -13,33 +13,44 @@ export async function noteStalledRollouts(context: OpContext, changes: readonly 
   const services = changes.filter(({ manifest }) => manifest.kind === 'service');
   const isPaused = ({ record }: Change): boolean => updateSettingsOf(record as Service).paused;
   for (const change of services) {
-    if (change.verdict === 'update' && isPaused(change)) change.notes.push(`its rollout is paused; to resume it: ${resume(change)}`);
+    if (change.verdict === 'update' && isPaused(change))
+      change.notes.push(`its rollout is paused; to resume it: ${resume(change)}`);
   }
   const unchanged = services.filter(({ verdict }) => verdict === 'unchanged');
   if (unchanged.length === 0) return;
-  const statuses = new Map((await listKind(context, 'service-status')).map((found) => [keyIdsOf(found)[0], recordIn(found)]));
+  const statuses = new Map(
+    (await listKind(context, 'service-status')).map((found) => [keyIdsOf(found)[0], recordIn(found)]),
+  );
   for (const change of unchanged) {
     const status = statuses.get(change.manifest.ids[0]);
     const state = status?.rollout?.state;
-    if (!status || status.observed_mod_revision < change.readAt || (state !== 'failed' && state !== 'rolled_back')) continue;
+    if (!status || status.observed_mod_revision < change.readAt || (state !== 'failed' && state !== 'rolled_back'))
+      continue;
     const update = failedUpdateOf(status);
     if (update) {
       change.notes.push(`nothing changes, and its update failed; ${adviceOn(update.type, {}, update.details)}`);
       continue;
     }
     const how = isPaused(change) ? resume(change) : `photoncloud-ctl rollout restart ${nameOf(change)}`;
-    change.notes.push(`nothing changes, and its rollout ${state === 'failed' ? 'failed' : 'was rolled back'}; to retry: ${how}`);
+    change.notes.push(
+      `nothing changes, and its rollout ${state === 'failed' ? 'failed' : 'was rolled back'}; to retry: ${how}`,
+    );
   }
 }
 
-/** Adds a note to each change that builds on a revision whose rollout has failed: an automatic rollback leaves that in the record. */
+/**
+ * Adds a note to each change that builds on a revision whose rollout has failed: an automatic rollback leaves that in
+ * the record.
+ */
 export async function noteFailedBases(context: OpContext, changes: readonly Change[]): Promise<void> {
   for (const change of changes.filter(({ manifest, verdict }) => manifest.kind === 'service' && verdict === 'update')) {
     const status = await readRecord(context, 'service-status', change.manifest.ids);
     const { from_revision: previous, state } = status?.rollout ?? {};
     if (previous === undefined || failedUpdateOf(status) || (state !== 'failed' && state !== 'rolled_back')) continue;
     const undo = `photoncloud-ctl rollout undo ${nameOf(change)}`;
-    change.notes.push(`its last rollout has failed, and this change builds on that revision; to remove what has failed: ${undo}`);
+    change.notes.push(
+      `its last rollout has failed, and this change builds on that revision; to remove what has failed: ${undo}`,
+    );
   }
 }
 

@@ -1,7 +1,7 @@
-// Checks records against each other: dependency cycles, contradictory limits, data that stays on a node, routes of two services, and
-// policies without effect, or with more effect than expected.
-// Guarantees: refuses a dependency cycle and upstreams without ports, and only adds notes for other problems. Reads the store only if a
-// document needs the check. No note takes a service for absent that a role for stacks may hide.
+// Checks records against each other: dependency cycles, contradictory limits, data that stays on a node, routes of two
+// services, and policies without effect, or with more effect than expected.
+// Guarantees: refuses a dependency cycle and upstreams without ports, and only adds notes for other problems. Reads the
+// store only if a document needs the check. No note takes a service for absent that a role for stacks may hide.
 import type { Change } from './change.ts';
 import { changingFilesAdvice } from '#model/backups/words.ts';
 import { targetSpecOf } from '#model/network/call-target.ts';
@@ -26,7 +26,13 @@ import { missingModuleDriver } from '#plan/placement/filters.ts';
 import { describeConflict, settleRoutes } from '#plan/ingress/cluster/routes.ts';
 import { dashboardWarningOf } from '#plan/ingress/floating-address.ts';
 import { settleStreams, streamClaims } from '#plan/ingress/cluster/streams.ts';
-import { type AccessQuery, decideAccess, decideAnonymous, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
+import {
+  type AccessQuery,
+  decideAccess,
+  decideAnonymous,
+  describeAccess,
+  meshAccessOf,
+} from '#plan/network/policies/access-policy.ts';
 import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/network/policies/mtls-policy.ts';
 import { networkLookup, networksInServices } from '#plan/network/policies/networks.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
@@ -47,12 +53,15 @@ function mayBeHidden({ stacks }: OpContext, known: { has(name: string): boolean 
 
 /** Adds notes to the changes; throws `invalid_record` for a cycle, and for an upstream without ports. */
 export async function addWarnings(context: OpContext, changes: readonly Change[], stack?: Stack): Promise<void> {
-  const changed = (kind: string): Change[] => changes.filter(({ manifest, verdict }) => manifest.kind === kind && verdict !== 'unchanged');
+  const changed = (kind: string): Change[] =>
+    changes.filter(({ manifest, verdict }) => manifest.kind === kind && verdict !== 'unchanged');
   const services = changed('service');
   await checkDependencies(
     context,
     changes,
-    services.filter((change) => [...dependenciesOf(serviceOf(change)), ...(serviceOf(change).upstreams ?? [])].length > 0),
+    services.filter(
+      (change) => [...dependenciesOf(serviceOf(change)), ...(serviceOf(change).upstreams ?? [])].length > 0,
+    ),
   );
   await checkPorts(context, changes, services);
   for (const change of services) await remarkData(context, change);
@@ -86,7 +95,12 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   for (const change of calling) {
     await context.giveWay?.();
     if (meta)
-      remarkRefused(context, change, { environment: meta.environment, policies: all, meshAccess: meshAccessOf(meta), networksOf }, known);
+      remarkRefused(
+        context,
+        change,
+        { environment: meta.environment, policies: all, meshAccess: meshAccessOf(meta), networksOf },
+        known,
+      );
   }
   for (const change of policies) {
     await context.giveWay?.();
@@ -95,15 +109,23 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
     if (mode === 'disabled' && required)
       change.notes.push('$.mtls_required: true has no effect with mode disabled: these calls are in plaintext');
     for (const name of new Set([source, target]))
-      if (![anyService, peopleCaller, reservedService].includes(name) && !known?.has(name) && !mayBeHidden(context, known, name))
+      if (
+        ![anyService, peopleCaller, reservedService].includes(name) &&
+        !known?.has(name) &&
+        !mayBeHidden(context, known, name)
+      )
         change.notes.push(`this policy has no effect until the service ${name} exists`);
     if (access !== undefined && source !== peopleCaller && known?.get(target)?.mesh_mode === 'none')
       change.notes.push(`$.access has no effect: ${target} has mesh_mode none, so no sidecar checks its callers`);
     const open = access === 'deny' && [source, target].includes(anyService) ? [source, target].flatMap(networksOf) : [];
     if (open.length > 0)
-      change.notes.push(`$.access: deny with '*' refuses no call on the network ${open.join(' or ')}; for that, name both services`);
+      change.notes.push(
+        `$.access: deny with '*' refuses no call on the network ${open.join(' or ')}; for that, name both services`,
+      );
     if (meta && environment !== meta.environment)
-      change.notes.push(`$.environment: a policy for ${environment} has no effect here: this cluster is ${meta.environment}`);
+      change.notes.push(
+        `$.environment: a policy for ${environment} has no effect here: this cluster is ${meta.environment}`,
+      );
     else if (meta && !mayBeHidden(context, known, target)) {
       const [own, called] = [meta.environment, known?.get(target)];
       remarkAnonymous(change, {
@@ -117,9 +139,13 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   }
 }
 
-/** Throws if a service has an upstream that can't be called, and adds a note to each service that can't be called any more. */
+/**
+ * Throws if a service has an upstream that can't be called, and adds a note to each service that can't be called any
+ * more.
+ */
 async function checkPorts(context: OpContext, changes: readonly Change[], changed: readonly Change[]): Promise<void> {
-  const isPortless = (record: Change['base']): boolean => record !== undefined && calledProtocolOf(record as Service) === undefined;
+  const isPortless = (record: Change['base']): boolean =>
+    record !== undefined && calledProtocolOf(record as Service) === undefined;
   const portless = changed.filter(({ record }) => isPortless(record));
   for (const change of portless)
     if (
@@ -131,7 +157,12 @@ async function checkPorts(context: OpContext, changes: readonly Change[], change
     )
       change.notes.push('it no longer has ports, so no other service can call it');
   const hadExtraPorts = changed.some(({ base }) => ((base as Service | undefined)?.extra_ports ?? []).length > 0);
-  if (portless.length === 0 && !hadExtraPorts && changed.every((change) => (serviceOf(change).upstreams ?? []).length === 0)) return;
+  if (
+    portless.length === 0 &&
+    !hadExtraPorts &&
+    changed.every((change) => (serviceOf(change).upstreams ?? []).length === 0)
+  )
+    return;
   const [all, names] = [await servicesWith(context, changes), new Set(changed.map((change) => serviceOf(change).name))];
   for (const [name, caller] of all)
     for (const [at, { port, service }] of (caller?.upstreams ?? []).entries()) {
@@ -166,7 +197,10 @@ function remarkRefused(
   for (const { service: target } of upstreams) {
     if (mayBeHidden(context, known, target)) continue;
     const targetService = known?.get(target);
-    const { allowed, rule } = decideAccess({ ...query, target, targetService: targetService && targetSpecOf(targetService) }, name);
+    const { allowed, rule } = decideAccess(
+      { ...query, target, targetService: targetService && targetSpecOf(targetService) },
+      name,
+    );
     if (allowed || targetService?.mesh_mode === 'none') continue;
     change.notes.push(
       `$.upstreams: ${target} refuses calls of ${name}, by ${describeAccess(rule)}; to allow them, apply an MTLSPolicy with access: allow`,
@@ -187,7 +221,11 @@ function remarkAnonymous({ notes }: Change, query: Omit<PolicyQuery, 'source'>):
 const isClosed = (record: Change['base']): boolean => (record as ClusterMeta | undefined)?.mesh_access === 'deny';
 
 /** Adds notes about calls of the last day that a cluster with `mesh_access: deny` refuses. */
-async function remarkClosing(context: OpContext, { notes, record }: Change, written: readonly MTLSPolicy[]): Promise<void> {
+async function remarkClosing(
+  context: OpContext,
+  { notes, record }: Change,
+  written: readonly MTLSPolicy[],
+): Promise<void> {
   const found = await readSuggestions(context, record as ClusterMeta, written);
   const calls = [
     ...found.policies.map(({ policy }) => `${policy.source_service} → ${policy.target_service}`),
@@ -209,34 +247,56 @@ async function settleChanged(context: OpContext, changes: readonly Change[]) {
     const { key, kind } = manifest;
     const created = { key, createRevision: Number.MAX_SAFE_INTEGER, lease: '0', unknown: [] };
     if (kind === 'service')
-      entries.set(key, { ...(entries.get(key) ?? created), modRevision: Number.MAX_SAFE_INTEGER, record: record as Service });
+      entries.set(key, {
+        ...(entries.get(key) ?? created),
+        modRevision: Number.MAX_SAFE_INTEGER,
+        record: record as Service,
+      });
   }
   const statuses = new Map<string, Entry<ServiceStatus>>();
-  for (const found of await listKind(context, 'service-status')) if (found.ok) statuses.set(keyIdsOf(found)[0] ?? '', found.entry);
+  for (const found of await listKind(context, 'service-status'))
+    if (found.ok) statuses.set(keyIdsOf(found)[0] ?? '', found.entry);
   const all = [...entries.values()];
   return { all, conflicts: (await compute(context, () => settleRoutes(all, statuses))).conflicts };
 }
 
-/** Throws `invalid_argument` if a change adds a route that another service has. `leaving`: services that are deleted afterwards. */
-export async function refuseTakenRoutes(context: OpContext, changes: readonly Change[], leaving: readonly Service[] = []): Promise<void> {
+/**
+ * Throws `invalid_argument` if a change adds a route that another service has. `leaving`: services that are deleted
+ * afterwards.
+ */
+export async function refuseTakenRoutes(
+  context: OpContext,
+  changes: readonly Change[],
+  leaving: readonly Service[] = [],
+): Promise<void> {
   for (const conflict of (await settleChanged(context, changes)).conflicts) {
     const change = changes.find(({ manifest }) => manifest.key === conflict.key);
     if (!change || leaving.some(({ name }) => name === conflict.holder)) continue;
     if ((change.base as Service | undefined)?.routes?.some(({ host }) => host === conflict.claim.host)) continue;
-    throw new PhotonError('invalid_argument', `${conflict.claim.host} is in use by service/${conflict.holder}; nothing was written`, {
-      where: change.manifest.name,
-      next: 'Choose another host name, or first remove it from that service',
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `${conflict.claim.host} is in use by service/${conflict.holder}; nothing was written`,
+      {
+        where: change.manifest.name,
+        next: 'Choose another host name, or first remove it from that service',
+      },
+    );
   }
 }
 
 /** Adds a note to each changed service that does not get one of its routes. */
-async function remarkRoutes(context: OpContext, changes: readonly Change[], services: readonly Change[]): Promise<void> {
+async function remarkRoutes(
+  context: OpContext,
+  changes: readonly Change[],
+  services: readonly Change[],
+): Promise<void> {
   if (!services.some((change) => (serviceOf(change).routes ?? []).length > 0)) return;
   const { all, conflicts } = await settleChanged(context, changes);
   for (const conflict of conflicts) {
     const change = services.find(({ manifest }) => manifest.key === conflict.key);
-    const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', { edit: editCommand('service', conflict.claim.service) });
+    const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', {
+      edit: editCommand('service', conflict.claim.service),
+    });
     change?.notes.push(`$.routes[${conflict.at}]: ${describeConflict(conflict)}; ${advice}`);
   }
   await remarkStreams(context, all, services);
@@ -246,7 +306,9 @@ async function remarkRoutes(context: OpContext, changes: readonly Change[], serv
 /** Adds a note for each route whose host is a `.local` wildcard, or the name of a node that cannot announce it. */
 async function remarkLocalNames(context: OpContext, services: readonly Change[]): Promise<void> {
   const local = services.flatMap((change) =>
-    (serviceOf(change).routes ?? []).flatMap(({ host = '' }, at) => (host.endsWith('.local') ? [{ at, change, host }] : [])),
+    (serviceOf(change).routes ?? []).flatMap(({ host = '' }, at) =>
+      host.endsWith('.local') ? [{ at, change, host }] : [],
+    ),
   );
   if (local.length === 0) return;
   const nodes = await readRecords(context, 'node');
@@ -258,13 +320,20 @@ async function remarkLocalNames(context: OpContext, services: readonly Change[])
 }
 
 /** Adds notes about conflicts of TCP and UDP routes. Nodes report which service has a port. */
-async function remarkStreams(context: OpContext, all: readonly Entry<Service>[], services: readonly Change[]): Promise<void> {
+async function remarkStreams(
+  context: OpContext,
+  all: readonly Entry<Service>[],
+  services: readonly Change[],
+): Promise<void> {
   const claims = streamClaims(all);
   if (claims.length < 2) return;
   const served = (await readRecords(context, 'node')).map(({ streams }) => streams);
-  for (const { at, conflict, key, stream } of settleStreams(claims, (name) => served.find((one) => one?.[name])?.[name]).conflicts) {
+  for (const { at, conflict, key, stream } of settleStreams(claims, (name) => served.find((one) => one?.[name])?.[name])
+    .conflicts) {
     const advice = adviceOn('route_conflict', { edit: editCommand('service', stream.service) });
-    services.find(({ manifest }) => manifest.key === key)?.notes.push(`$.routes[${at}]: ${conflict.message}; ${advice}`);
+    services
+      .find(({ manifest }) => manifest.key === key)
+      ?.notes.push(`$.routes[${at}]: ${conflict.message}; ${advice}`);
   }
 }
 
@@ -279,7 +348,9 @@ async function remarkModules(context: OpContext, services: readonly Change[]): P
   }
 }
 
-/** Adds a note to each service whose backups begin to copy changing files. `stack`: a record that the caller writes too. */
+/**
+ * Adds a note to each service whose backups begin to copy changing files. `stack`: a record that the caller writes too.
+ */
 async function remarkBackups(context: OpContext, services: readonly Change[], stack: Stack | undefined): Promise<void> {
   if (services.every((change) => dataVolumes(serviceOf(change).run).length === 0)) return;
   const tables = settingsTablesOf(
@@ -289,7 +360,9 @@ async function remarkBackups(context: OpContext, services: readonly Change[], st
   for (const { base, notes, record } of services) {
     const service = record as Service;
     if (!copiesChangingFiles(service, after) || (base && copiesChangingFiles(base as Service, tables))) continue;
-    const exception = service.backup?.dump ? '' : 'PostgreSQL, MariaDB, MySQL and SQLite get their own tools. For other data, ';
+    const exception = service.backup?.dump
+      ? ''
+      : 'PostgreSQL, MariaDB, MySQL and SQLite get their own tools. For other data, ';
     notes.push(`backups: ${exception}${changingFilesAdvice}`);
   }
 }
@@ -300,10 +373,14 @@ async function checkProxyProtocol(context: OpContext, { base, record }: Change):
   if (before || !after) return;
   for (const node of await readRecords(context, 'node')) {
     if (node.caddy?.features.includes('proxy_protocol') !== false) continue;
-    throw new PhotonError('invalid_record', `$.ingress.proxy_protocol: the Caddy of node ${node.node_id} lacks the PROXY protocol`, {
-      where: 'cluster',
-      next: 'install Caddy 2.7 or newer there, or let the load balancer send X-Forwarded-For',
-    });
+    throw new PhotonError(
+      'invalid_record',
+      `$.ingress.proxy_protocol: the Caddy of node ${node.node_id} lacks the PROXY protocol`,
+      {
+        where: 'cluster',
+        next: 'install Caddy 2.7 or newer there, or let the load balancer send X-Forwarded-For',
+      },
+    );
   }
 }
 
@@ -311,14 +388,21 @@ async function checkProxyProtocol(context: OpContext, { base, record }: Change):
 async function remarkData(context: OpContext, { base, notes, record }: Change): Promise<void> {
   const [before, after] = [base as Service | undefined, record as Service];
   notes.push(...passwordWarnings(before, after));
-  const [had, has] = [before, after].map((service) => dataVolumes(service?.run).map(({ source }) => source)) as [string[], string[]];
+  const [had, has] = [before, after].map((service) => dataVolumes(service?.run).map(({ source }) => source)) as [
+    string[],
+    string[],
+  ];
   const hadImageVolumes = before?.run?.image_volumes !== undefined;
   if (had.length === 0 && !hadImageVolumes && (before || has.length === 0)) return;
   const places = await dataOf(context, after.name);
   if (places === undefined) return;
   if (!before) notes.push(`it gets its previous data: ${places}; ${toStartWithout}`);
   const left = hadImageVolumes
-    ? leftByUpdate({ before, after }, await readRecords(context, 'volume', [after.name]), await readInstances(context, after.name))
+    ? leftByUpdate(
+        { before, after },
+        await readRecords(context, 'volume', [after.name]),
+        await readInstances(context, after.name),
+      )
     : [];
   const dropped = had.filter((source) => !has.includes(source));
   const unused = [...new Set([...dropped, ...left.map(({ source }) => source)])];
@@ -341,19 +425,30 @@ async function remarkScaled(context: OpContext, { base, notes, record }: Change)
   if (note !== undefined) notes.push(note);
 }
 
-/** Adds a note to each service that now shares a volume with a service which these documents do not contain, if one of them writes to it. */
-async function remarkShared(context: OpContext, changes: readonly Change[], services: readonly Change[]): Promise<void> {
+/**
+ * Adds a note to each service that now shares a volume with a service which these documents do not contain, if one of
+ * them writes to it.
+ */
+async function remarkShared(
+  context: OpContext,
+  changes: readonly Change[],
+  services: readonly Change[],
+): Promise<void> {
   const added = services.map((change) => {
     const before = new Set(shareableVolumes((change.base as Service | undefined)?.run));
     return [change, shareableVolumes(serviceOf(change).run).filter((source) => !before.has(source))] as const;
   });
   if (added.every(([, sources]) => sources.length === 0)) return;
-  const given = new Set(changes.filter(({ manifest }) => manifest.kind === 'service').map((change) => serviceOf(change).name));
+  const given = new Set(
+    changes.filter(({ manifest }) => manifest.kind === 'service').map((change) => serviceOf(change).name),
+  );
   const others = [...(await servicesWith(context, []))].filter(([name]) => !given.has(name));
   for (const [change, sources] of added)
     for (const source of sources) {
       const sharing = others.filter(([, service]) => shareableVolumes(service?.run).includes(source));
-      const mounts = [serviceOf(change), ...sharing.map(([, service]) => service)].flatMap((service) => dataVolumes(service?.run));
+      const mounts = [serviceOf(change), ...sharing.map(([, service]) => service)].flatMap((service) =>
+        dataVolumes(service?.run),
+      );
       if (sharing.length > 0 && mounts.some((one) => one.source === source))
         change.notes.push(
           `$.run.volumes: ${source} is also used by ${sharing.map(([name]) => name).join(', ')}: they share its data, on the same node; for data of its own, choose another name`,
@@ -366,18 +461,29 @@ export const toStartWithout = 'to start without it, an operator deletes its volu
 
 /** Locations of a service's data, such as `db/0 on node-1`; undefined if it has none. */
 export async function dataOf(context: OpContext, service: string): Promise<string | undefined> {
-  const places = (await readRecords(context, 'volume', [service])).map(({ node_id: node, slot }) => `${service}/${slot} on ${node}`);
+  const places = (await readRecords(context, 'volume', [service])).map(
+    ({ node_id: node, slot }) => `${service}/${slot} on ${node}`,
+  );
   return places.length === 0 ? undefined : places.join(', ');
 }
 
 /** Returns the services in the store and in the changes, by name; undefined for an invalid record. */
-async function servicesWith(context: OpContext, changes: readonly Change[]): Promise<ReadonlyMap<string, Service | undefined>> {
-  const there = (await listKind(context, 'service')).map((found) => [keyIdsOf(found)[0] ?? '', recordIn(found)] as const);
+async function servicesWith(
+  context: OpContext,
+  changes: readonly Change[],
+): Promise<ReadonlyMap<string, Service | undefined>> {
+  const there = (await listKind(context, 'service')).map(
+    (found) => [keyIdsOf(found)[0] ?? '', recordIn(found)] as const,
+  );
   const changed = changes.filter(({ manifest }) => manifest.kind === 'service').map(serviceOf);
   return new Map([...there, ...changed.map((service) => [service.name, service] as const)]);
 }
 
-async function checkDependencies(context: OpContext, changes: readonly Change[], dependent: readonly Change[]): Promise<void> {
+async function checkDependencies(
+  context: OpContext,
+  changes: readonly Change[],
+  dependent: readonly Change[],
+): Promise<void> {
   if (dependent.length === 0) return;
   const after = new Map<string, readonly string[]>();
   const known = new Set<string>();
@@ -413,6 +519,7 @@ async function checkDependencies(context: OpContext, changes: readonly Change[],
     for (const [field, missing] of Map.groupBy(unknown, (one) => dependencyFieldOf(service, one)))
       change.notes.push(`$.${field}: no instance starts until these services exist: ${missing.join(', ')}`);
     const uncalled = upstreams.map((one) => one.service).filter(isAbsent);
-    if (uncalled.length > 0) change.notes.push(`$.upstreams: calls fail until these services exist: ${uncalled.join(', ')}`);
+    if (uncalled.length > 0)
+      change.notes.push(`$.upstreams: calls fail until these services exist: ${uncalled.join(', ')}`);
   }
 }

@@ -5,7 +5,10 @@ import type { OpContext } from '#ops/core/context.ts';
 import type { UpdateOptions } from '#store/update.ts';
 import { commitGranted, confirmedGrants, type GrantChange, type GrantOptions } from './grants.ts';
 
-/** Writes the record together with the grant that it needs. The write throws as `confirmedGrants`, and calls `onAttempt` before each commit. */
+/**
+ * Writes the record together with the grant that it needs. The write throws as `confirmedGrants`, and calls `onAttempt`
+ * before each commit.
+ */
 export function writeWithGrant(
   context: OpContext,
   options: GrantOptions,
@@ -13,10 +16,16 @@ export function writeWithGrant(
 ): NonNullable<UpdateOptions['write']> {
   return async (write, text) => {
     const { key } = write;
-    const parse = (value = '') => parseEntry(context.clusterId, { key, value, createRevision: 0, modRevision: 0, lease: '0' });
+    const parse = (value = '') =>
+      parseEntry(context.clusterId, { key, value, createRevision: 0, modRevision: 0, lease: '0' });
     const [before, after] = [parse(text), parse(write.value)];
     if (!after?.ok) return commitChange(context, write, text);
-    const subject = { kind: after.kind, key, record: after.entry.record, before: before?.ok ? before.entry.record : undefined };
+    const subject = {
+      kind: after.kind,
+      key,
+      record: after.entry.record,
+      before: before?.ok ? before.entry.record : undefined,
+    };
     const [grant] = await confirmedGrants(context, [subject], options);
     onAttempt?.(grant);
     return commitGranted(context, write, text, grant);

@@ -37,9 +37,10 @@ test('apply creates and updates records, and writes nothing without a change', a
   assert.deepEqual((await apply(context, document)).map(describeWritten), ['service/a created']);
   const after = context.memory.revision;
   assert.deepEqual((await apply(context, document)).map(describeWritten), ['service/a unchanged']);
-  assert.deepEqual((await apply(context, Object.fromEntries(Object.entries(document).reverse()))).map(describeWritten), [
-    'service/a unchanged',
-  ]);
+  assert.deepEqual(
+    (await apply(context, Object.fromEntries(Object.entries(document).reverse()))).map(describeWritten),
+    ['service/a unchanged'],
+  );
   assert.equal(context.memory.revision, after);
   assert.deepEqual((await apply(context, { ...document, replicas: 2 })).map(describeWritten), ['service/a updated']);
   assert.deepEqual(await stored(context, serviceKey), { ...service, replicas: 2 });
@@ -79,7 +80,11 @@ test('omitted fields get a generated value at first, and later applies keep it',
   assert.deepEqual(await stored(context, keyOf('demo', 'instance', 'a', 'i')), { ...instance, state: 'starting' });
   await putAs(context, keyOf('demo', 'instance', 'a', 'i'), { ...instance, state: 'ready' });
   await apply(context, { kind: 'Instance', ...instance, port: 81 });
-  assert.deepEqual(await stored(context, keyOf('demo', 'instance', 'a', 'i')), { ...instance, port: 81, state: 'ready' });
+  assert.deepEqual(await stored(context, keyOf('demo', 'instance', 'a', 'i')), {
+    ...instance,
+    port: 81,
+    state: 'ready',
+  });
   // With --force, the document must contain all required fields.
   await assert.rejects(plan(context, [cluster], true), /\$\.created_at is missing/);
 });
@@ -87,7 +92,13 @@ test('omitted fields get a generated value at first, and later applies keep it',
 test('a document that replaces a broken record keeps what other owners wrote before it broke', async () => {
   const context = opContext();
   const key = keyOf('demo', 'cluster');
-  const meta = { cluster_id: 'demo', environment: 'dev', created_at: '2026-01-01T00:00:00Z', uid: 'abcdefgh', epoch: 2 };
+  const meta = {
+    cluster_id: 'demo',
+    environment: 'dev',
+    created_at: '2026-01-01T00:00:00Z',
+    uid: 'abcdefgh',
+    epoch: 2,
+  };
   const cluster = { kind: 'Cluster', cluster_id: 'demo', environment: 'dev' };
   await putAs(context, key, meta);
   await putAs(context, key, 'not JSON');
@@ -133,7 +144,15 @@ test('after a failed rollout an unchanged document starts no retry, and apply sh
   const context = opContext();
   const observed = await putAs(context, serviceKey, service);
   const rollout = { state: 'failed', revision: '0'.repeat(16), since: '2026-12-01T00:00:00Z' };
-  const status = { observed_mod_revision: observed, desired: 1, ready: 0, updated: 0, blocked: [], conditions: [], rollout };
+  const status = {
+    observed_mod_revision: observed,
+    desired: 1,
+    ready: 0,
+    updated: 0,
+    blocked: [],
+    conditions: [],
+    rollout,
+  };
   await putAs(context, keyOf('demo', 'service-status', 'a'), status);
   const [change] = await plan(context, [{ kind: 'Service', ...service }]);
   assert.match(change?.notes.join() ?? '', /its rollout failed; to retry: photoncloud-ctl rollout restart a$/);
@@ -158,7 +177,10 @@ test('a heartbeat between read and write is no conflict; a change by another ope
   await putAs(context, nodeKey, { ...node, roles: [], labels: { zone: 'b' } });
   const written = await writeChanges(context, meanwhile);
   assert.equal(exitCodeOf(written), 4);
-  assert.match(written.map(describeWritten).join(), /was changed meanwhile \(mod_revision \d+ → \d+\): \$\.labels\.zone: "a" → "b"/);
+  assert.match(
+    written.map(describeWritten).join(),
+    /was changed meanwhile \(mod_revision \d+ → \d+\): \$\.labels\.zone: "a" → "b"/,
+  );
   assert.deepEqual(await stored(context, nodeKey), { ...node, roles: [], labels: { zone: 'b' } });
 });
 
@@ -211,10 +233,13 @@ test("a document that was read before another operator's write is refused with t
   const context = opContext();
   const read = await putAs(context, serviceKey, service);
   await putAs(context, serviceKey, { ...service, replicas: 3 });
-  await assert.rejects(plan(context, [{ kind: 'Service', ...service, drain_s: 1, mod_revision: read }]), (error: PhotonError) => {
-    assert.match(error.explain(), /service\/a has changed since it was read.*\$\.replicas: 1 → 3/);
-    return error.exitCode === 4;
-  });
+  await assert.rejects(
+    plan(context, [{ kind: 'Service', ...service, drain_s: 1, mod_revision: read }]),
+    (error: PhotonError) => {
+      assert.match(error.explain(), /service\/a has changed since it was read.*\$\.replicas: 1 → 3/);
+      return error.exitCode === 4;
+    },
+  );
   const nodeRead = await putAs(context, nodeKey, node);
   await putAs(context, nodeKey, { ...node, last_heartbeat: '2026-12-01T00:00:00Z' });
   assert.equal(exitCodeOf(await apply(context, { kind: 'Node', ...node, roles: [], mod_revision: nodeRead })), 0);
@@ -223,7 +248,10 @@ test("a document that was read before another operator's write is refused with t
     (error: PhotonError) => error.exitCode === 4,
   );
   await context.store.compact(context.memory.revision);
-  await assert.rejects(plan(context, [{ kind: 'Service', ...service, mod_revision: read }]), (error: PhotonError) => error.exitCode === 4);
+  await assert.rejects(
+    plan(context, [{ kind: 'Service', ...service, mod_revision: read }]),
+    (error: PhotonError) => error.exitCode === 4,
+  );
 });
 
 test('a broken record is repaired, and keeps the valid fields of other owners', async () => {
@@ -260,7 +288,11 @@ test('a service without ports gets a note only if it had some, and is no upstrea
   assert.deepEqual(changes[0]?.notes, ['it no longer has ports, so no other service can call it']);
   await writeChanges(context, changes);
   const { kind: _kind, ...record } = sender;
-  assert.deepEqual(await stored(context, keyOf('demo', 'service', 'sender')), { ports: {}, protocol: 'tcp', ...record });
+  assert.deepEqual(await stored(context, keyOf('demo', 'service', 'sender')), {
+    ports: {},
+    protocol: 'tcp',
+    ...record,
+  });
   assert.deepEqual((await plan(context, [{ ...sender, replicas: 2 }]))[0]?.notes, []);
   const caller = { kind: 'Service', ...service, upstreams: [{ service: 'sender' }] };
   await assert.rejects(plan(context, [caller]), /\$\.upstreams\[0\]: a can't call sender, which has no ports/);
@@ -274,7 +306,14 @@ test('a service without ports gets a note only if it had some, and is no upstrea
 
 test('a changed policy gets a new time, an unchanged one keeps its own', async () => {
   const context = opContext();
-  const policy = { policy_id: 'p', environment: 'dev', source_service: '*', target_service: 'a', mtls_required: true, mode: 'strict' };
+  const policy = {
+    policy_id: 'p',
+    environment: 'dev',
+    source_service: '*',
+    target_service: 'a',
+    mtls_required: true,
+    mode: 'strict',
+  };
   const key = keyOf('demo', 'policy', 'p');
   await apply(context, { kind: 'MTLSPolicy', ...policy });
   assert.equal((await stored(context, key))?.['updated_at'], '2026-12-01T00:00:00.000Z');
@@ -288,7 +327,13 @@ test('a changed policy gets a new time, an unchanged one keeps its own', async (
 
 test("the cluster's uid can't be changed by accident", async () => {
   const context = opContext();
-  const meta = { cluster_id: 'demo', environment: 'dev', created_at: '2026-12-01T00:00:00Z', uid: 'original', epoch: 2 };
+  const meta = {
+    cluster_id: 'demo',
+    environment: 'dev',
+    created_at: '2026-12-01T00:00:00Z',
+    uid: 'original',
+    epoch: 2,
+  };
   await putAs(context, keyOf('demo', 'cluster'), meta);
   await apply(context, { kind: 'ClusterMeta', ...meta, uid: 'another1', timings: { lease_s: 5 } });
   assert.deepEqual(await stored(context, keyOf('demo', 'cluster')), { ...meta, timings: { lease_s: 5 } });
@@ -297,8 +342,13 @@ test("the cluster's uid can't be changed by accident", async () => {
 test('a route with the local name of a node that serves no routes gets a note', async () => {
   const context = opContext();
   await putAs(context, nodeKey, node);
-  const [change] = await plan(context, [{ kind: 'Service', ...service, routes: [{ host: 'shop.local' }, { host: 'n1.local' }] }]);
-  assert.match(change?.notes.join('\n') ?? '', /^\$\.routes\[1\]: n1\.local is not announced: it is the name of n1, .*role ingress$/);
+  const [change] = await plan(context, [
+    { kind: 'Service', ...service, routes: [{ host: 'shop.local' }, { host: 'n1.local' }] },
+  ]);
+  assert.match(
+    change?.notes.join('\n') ?? '',
+    /^\$\.routes\[1\]: n1\.local is not announced: it is the name of n1, .*role ingress$/,
+  );
 });
 
 test('a module gets a note unless a node runs its driver', async () => {
@@ -308,7 +358,10 @@ test('a module gets a note unless a node runs its driver', async () => {
     await putAs(context, nodeKey, { ...node, drivers });
     return (await plan(context, [{ kind: 'Job', name: 'report', run }]))[0]?.notes.join();
   };
-  assert.match((await notesWith(['docker'])) ?? '', /^\$\.run\.driver: no node runs the driver wasi; set enabled = true/);
+  assert.match(
+    (await notesWith(['docker'])) ?? '',
+    /^\$\.run\.driver: no node runs the driver wasi; set enabled = true/,
+  );
   assert.equal(await notesWith(['docker', 'wasi']), '');
 });
 
@@ -316,5 +369,8 @@ test('a wildcard below .local gets a note, as it is not announced', async () => 
   const [change] = await plan(opContext(), [
     { kind: 'Service', ...service, routes: [{ host: '*.pics.example' }, { host: '*.pics.local' }] },
   ]);
-  assert.match(change?.notes.join('\n') ?? '', /^\$\.routes\[1\]: \*\.pics\.local is not announced: multicast DNS has no wildcards/);
+  assert.match(
+    change?.notes.join('\n') ?? '',
+    /^\$\.routes\[1\]: \*\.pics\.local is not announced: multicast DNS has no wildcards/,
+  );
 });

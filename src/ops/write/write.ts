@@ -1,6 +1,7 @@
 // Writes records without overwriting concurrent changes.
-// Guarantees: writes a record only if its mod_revision has not changed since the read. Reports a concurrent change to the operator's fields
-// as a conflict, keeps the fields of controllers and agents, and does not write unchanged records.
+// Guarantees: writes a record only if its mod_revision has not changed since the read. Reports a concurrent change to
+// the operator's fields as a conflict, keeps the fields of controllers and agents, and does not write unchanged
+// records.
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -34,14 +35,19 @@ const maxRounds = 20;
 const readsAtOnce = 32;
 
 /**
- * Compares each manifest with the store without writing. Throws `conflict` if an operator has changed the record since the document's
- * mod_revision. Unless `whole`, services get the versions of their secrets, and it throws as `pinVersions`. `supplied`: the versions that
- * the caller stores before it writes the changes, and `stack` the record of their stack by then.
+ * Compares each manifest with the store without writing. Throws `conflict` if an operator has changed the record since
+ * the document's mod_revision. Unless `whole`, services get the versions of their secrets, and it throws as
+ * `pinVersions`. `supplied`: the versions that the caller stores before it writes the changes, and `stack` the record
+ * of their stack by then.
  */
 export async function planChanges(
   context: OpContext,
   given: readonly Manifest[],
-  { stack, supplied = [], whole = false }: { whole?: boolean; supplied?: readonly SecretVersionId[]; stack?: Stack } = {},
+  {
+    stack,
+    supplied = [],
+    whole = false,
+  }: { whole?: boolean; supplied?: readonly SecretVersionId[]; stack?: Stack } = {},
 ): Promise<Change[]> {
   checkCount(context, given.length);
   const services = whole ? [] : given.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
@@ -70,9 +76,14 @@ async function planChange(context: OpContext, manifest: Manifest, whole: boolean
   return decide(context, manifest, kv, facts, whole, kv && (await recordBefore(context, kv)));
 }
 
-/** Returns the last valid version of an invalid record, if the store still has it, for the fields of controllers and agents. */
+/**
+ * Returns the last valid version of an invalid record, if the store still has it, for the fields of controllers and
+ * agents.
+ */
 async function recordBefore(context: OpContext, kv: KeyValue): Promise<AnyRecord | undefined> {
-  return parseEntry(context.clusterId, kv)?.ok ? undefined : (await lastReadable(context, kv.key, kv.modRevision))?.entry.record;
+  return parseEntry(context.clusterId, kv)?.ok
+    ? undefined
+    : (await lastReadable(context, kv.key, kv.modRevision))?.entry.record;
 }
 
 function decide(
@@ -85,7 +96,9 @@ function decide(
 ): Change {
   const existing = kv && existingRecord(context, kv, manifest.kind);
   const base = existing && !existing.valid && before ? { record: before, valid: false } : existing;
-  const desired = whole ? { record: manifest.record, notes: [] } : desiredRecord(manifest.kind, manifest.record, base?.record, facts);
+  const desired = whole
+    ? { record: manifest.record, notes: [] }
+    : desiredRecord(manifest.kind, manifest.record, base?.record, facts);
   const notes: string[] = desired.notes;
   if (base && !base.valid)
     notes.push(
@@ -120,7 +133,11 @@ function sameMeaning(kind: Kind, base: AnyRecord | undefined, desired: AnyRecord
 }
 
 /** Returns the current record of a key; if it is invalid, its valid fields. */
-function existingRecord({ clusterId }: OpContext, kv: KeyValue, kind: Kind): { record: AnyRecord | undefined; valid: boolean } {
+function existingRecord(
+  { clusterId }: OpContext,
+  kv: KeyValue,
+  kind: Kind,
+): { record: AnyRecord | undefined; valid: boolean } {
   const parsed = parseEntry(clusterId, kv);
   if (parsed?.ok) return { record: parsed.entry.record, valid: true };
   const raw = parseJsonObject(kv.value);
@@ -134,7 +151,10 @@ function soundFields(kind: Kind, raw: Record<string, unknown>): AnyRecord {
   return Object.fromEntries(Object.entries(raw).filter(([name]) => !broken.includes(name))) as unknown as AnyRecord;
 }
 
-/** Reads the facts for a write. An instance without an assignment has no agent that reports its state: the operator sets it. */
+/**
+ * Reads the facts for a write. An instance without an assignment has no agent that reports its state: the operator sets
+ * it.
+ */
 async function readWriteFacts({ store, clusterId, clock }: OpContext, { kind, record }: Manifest): Promise<WriteFacts> {
   const nowMs = clock.now();
   if (kind !== 'instance') return { nowMs, unattended: false };
@@ -144,7 +164,12 @@ async function readWriteFacts({ store, clusterId, clock }: OpContext, { kind, re
 }
 
 /** Refuses a document that would undo changes made since its mod_revision. */
-async function checkReadAt(context: OpContext, manifest: Manifest, kv: KeyValue | undefined, facts: WriteFacts): Promise<void> {
+async function checkReadAt(
+  context: OpContext,
+  manifest: Manifest,
+  kv: KeyValue | undefined,
+  facts: WriteFacts,
+): Promise<void> {
   const { readAt = 0, kind, key, name, where } = manifest;
   if (kv?.modRevision === readAt) return;
   const changed = `changed since it was read at mod_revision ${readAt}`;
@@ -156,8 +181,12 @@ async function checkReadAt(context: OpContext, manifest: Manifest, kv: KeyValue 
   const previous = await previousRecord(context, key, readAt);
   const current = parseEntry(context.clusterId, kv);
   const again = { where, next: 'Read it again and repeat the change' };
-  if (!previous?.ok || !current?.ok) throw new PhotonError('conflict', `${name} has ${changed} (now ${kv.modRevision})`, again);
-  const changes = differences(operatorPart(kind, previous.entry.record, facts), operatorPart(kind, current.entry.record, facts));
+  if (!previous?.ok || !current?.ok)
+    throw new PhotonError('conflict', `${name} has ${changed} (now ${kv.modRevision})`, again);
+  const changes = differences(
+    operatorPart(kind, previous.entry.record, facts),
+    operatorPart(kind, current.entry.record, facts),
+  );
   if (changes.length > 0)
     throw new PhotonError(
       'conflict',
@@ -167,9 +196,9 @@ async function checkReadAt(context: OpContext, manifest: Manifest, kv: KeyValue 
 }
 
 /**
- * Writes each changed record separately, so that a conflict does not stop the others. Returns results in the order of the changes, then
- * those of the grants that they need. Throws as `confirmedGrants`, before the first write. `planned`: its result for an
- * operation of which these changes are only a part.
+ * Writes each changed record separately, so that a conflict does not stop the others. Returns results in the order of
+ * the changes, then those of the grants that they need. Throws as `confirmedGrants`, before the first write. `planned`:
+ * its result for an operation of which these changes are only a part.
  */
 export async function writeChanges(
   context: OpContext,
@@ -189,13 +218,19 @@ export async function writeChanges(
       const { base, manifest, readAt, record, verdict } = change;
       const grant = grantOf.get(manifest.key);
       if (verdict === 'unchanged' && !grant) return { manifest, next: done(change, readAt) };
-      const write = { key: manifest.key, expect: readAt, ...(verdict !== 'unchanged' && { value: encodeRecord(record) }) };
+      const write = {
+        key: manifest.key,
+        expect: readAt,
+        ...(verdict !== 'unchanged' && { value: encodeRecord(record) }),
+      };
       const outcome = await commitGranted(context, write, readAt === 0 ? undefined : JSON.stringify(base ?? {}), grant);
       if (grant && outcome.status === 'done') granted.push(writtenGrant(grant, outcome.revision));
       return { manifest, next: settle(context, change, outcome, round) };
     };
     // Writing an instance grants its port for the service as it is stored then.
-    const { first = [], last = [] } = Object.groupBy(open, ({ manifest }) => (manifest.kind === 'instance' ? 'last' : 'first'));
+    const { first = [], last = [] } = Object.groupBy(open, ({ manifest }) =>
+      manifest.kind === 'instance' ? 'last' : 'first',
+    );
     const settled: Awaited<ReturnType<typeof writeOne>>[] = [];
     for (const stage of [...stagesOf(first), last]) settled.push(...(await Promise.all(stage.map(writeOne))));
     open = [];
@@ -204,9 +239,15 @@ export async function writeChanges(
       else results.set(manifest, next);
     }
     // Grant documents still count for their services.
-    const subjects = [...open, ...changes.filter(({ manifest }) => manifest.kind === 'grant' && results.has(manifest))].map(grantSubject);
+    const subjects = [
+      ...open,
+      ...changes.filter(({ manifest }) => manifest.kind === 'grant' && results.has(manifest)),
+    ].map(grantSubject);
     grants = await confirmedGrants(context, subjects, consent).catch((thrown: unknown) => {
-      const error = thrown instanceof GrantNeeded ? new PhotonError('conflict', 'its grant was changed meanwhile') : asPhotonError(thrown);
+      const error =
+        thrown instanceof GrantNeeded
+          ? new PhotonError('conflict', 'its grant was changed meanwhile')
+          : asPhotonError(thrown);
       for (const change of open.splice(0)) results.set(change.manifest, failed(change, error));
       return [];
     });
@@ -214,21 +255,29 @@ export async function writeChanges(
   return [...changes.flatMap((change) => results.get(change.manifest) ?? []), ...granted];
 }
 
-/** Splits changes into the stages of their writes. A service that was written before its dependency would start against the old one. */
+/**
+ * Splits changes into the stages of their writes. A service that was written before its dependency would start against
+ * the old one.
+ */
 export function stagesOf(changes: readonly Change[]): Change[][] {
-  return inDependencyOrder(changes, ({ manifest, record }) => (manifest.kind === 'service' ? (record as Service) : undefined));
+  return inDependencyOrder(changes, ({ manifest, record }) =>
+    manifest.kind === 'service' ? (record as Service) : undefined,
+  );
 }
 
 function writtenGrant({ after, service, write: { expect, key } }: GrantChange, revision: number): Written {
   const record = { kind: 'grant', id: service, key } as const;
-  return after ? { ...record, action: expect === 0 ? 'created' : 'updated', mod_revision: revision } : { ...record, action: 'deleted' };
+  return after
+    ? { ...record, action: expect === 0 ? 'created' : 'updated', mod_revision: revision }
+    : { ...record, action: 'deleted' };
 }
 
 /** Returns the result of a write, or a new change to write if only controllers or agents have changed the record. */
 function settle(context: OpContext, change: Change, outcome: Outcome, round: number): Written | Change {
   if (outcome.status === 'done') return done(change, change.verdict === 'unchanged' ? change.readAt : outcome.revision);
   if (outcome.status === 'failed') return failed(change, outcome.error);
-  if (outcome.status !== 'conflict') return failed(change, new PhotonError('internal', 'the store returned no result for the write'));
+  if (outcome.status !== 'conflict')
+    return failed(change, new PhotonError('internal', 'the store returned no result for the write'));
   const { manifest, facts, whole } = change;
   const kv = outcome.current.get(manifest.key);
   const current = kv && parseEntry(context.clusterId, kv);
@@ -249,8 +298,11 @@ function settle(context: OpContext, change: Change, outcome: Outcome, round: num
     ? differences(change.base, current.entry.record)
     : differences(before, operatorPart(manifest.kind, current.entry.record, facts, manifest.record));
   if (meanwhile.length > 0)
-    return conflict(`was changed meanwhile (mod_revision ${change.readAt} → ${kv.modRevision}): ${describeDifferences(meanwhile)}`);
-  if (round >= maxRounds) return conflict(`was changed by other clients during all ${maxRounds + 1} attempts to write it`);
+    return conflict(
+      `was changed meanwhile (mod_revision ${change.readAt} → ${kv.modRevision}): ${describeDifferences(meanwhile)}`,
+    );
+  if (round >= maxRounds)
+    return conflict(`was changed by other clients during all ${maxRounds + 1} attempts to write it`);
   return decided;
 }
 
@@ -259,9 +311,15 @@ function describeDifferences(found: readonly Difference[]): string {
   return found.length > 8 ? `${shown}; and ${found.length - 8} more` : shown;
 }
 
-const pastOf = { create: 'created', update: 'updated', unchanged: 'unchanged' } as const satisfies Record<Verdict, string>;
+const pastOf = { create: 'created', update: 'updated', unchanged: 'unchanged' } as const satisfies Record<
+  Verdict,
+  string
+>;
 
-function resultOf({ manifest: { kind, ids, key }, notes }: Change, result: Pick<Written, 'action' | 'mod_revision' | 'error'>): Written {
+function resultOf(
+  { manifest: { kind, ids, key }, notes }: Change,
+  result: Pick<Written, 'action' | 'mod_revision' | 'error'>,
+): Written {
   return { kind, id: ids.join('/'), key, ...result, ...(notes.length > 0 && { notes }) };
 }
 

@@ -16,14 +16,26 @@ export interface GenerationFacts {
   issuing: CaFacts & Pick<AuthorityRecord, 'external_issuer'>;
 }
 
-/** The public facts of a generation's certificates. An external CA expires with the first certificate of its chain that does. */
+/**
+ * The public facts of a generation's certificates. An external CA expires with the first certificate of its chain that
+ * does.
+ */
 export function generationFacts({ root, issuing }: Authorities): GenerationFacts {
-  const external = issuing.externalRootPem !== undefined && { external_issuer: oneLine(new X509Certificate(issuing.certPem).issuer) };
-  return { root: factsOf(root), issuing: { ...factsOf(issuing, readCertificates(wholeChainOf(issuing))), ...external } };
+  const external = issuing.externalRootPem !== undefined && {
+    external_issuer: oneLine(new X509Certificate(issuing.certPem).issuer),
+  };
+  return {
+    root: factsOf(root),
+    issuing: { ...factsOf(issuing, readCertificates(wholeChainOf(issuing))), ...external },
+  };
 }
 
 /** Root and issuing CA of a generation. Its root is to be trusted at once; `state` is that of the issuing CA. */
-export function recordsOf({ root, issuing }: GenerationFacts, state: AuthorityRecord['state'], nowMs: number): AuthorityRecord[] {
+export function recordsOf(
+  { root, issuing }: GenerationFacts,
+  state: AuthorityRecord['state'],
+  nowMs: number,
+): AuthorityRecord[] {
   const since = timestamp(nowMs);
   return [
     { ...root, role: 'root', state: 'published', since },
@@ -32,9 +44,15 @@ export function recordsOf({ root, issuing }: GenerationFacts, state: AuthorityRe
 }
 
 /** The record of a cluster that has none: all roots are trusted, and one of the generations signs. */
-export function firstRecord(generations: readonly Authorities[], signingId: string | undefined, nowMs: number): CertificateAuthorities {
+export function firstRecord(
+  generations: readonly Authorities[],
+  signingId: string | undefined,
+  nowMs: number,
+): CertificateAuthorities {
   const signing = generations.find(({ issuing }) => issuing.caId === signingId) ?? generations.at(-1);
-  const authorities = generations.flatMap((one) => recordsOf(generationFacts(one), one === signing ? 'signing' : 'retired', nowMs));
+  const authorities = generations.flatMap((one) =>
+    recordsOf(generationFacts(one), one === signing ? 'signing' : 'retired', nowMs),
+  );
   return { authorities: [...new Map(authorities.map((authority) => [authority.ca_id, authority])).values()] };
 }
 

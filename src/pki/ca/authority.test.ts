@@ -55,7 +55,10 @@ describe('a CA directory', () => {
     await assert.rejects(saveAuthorities(dirname(dir), authorities), { code: 'already_exists' });
     assert.deepEqual((await readdir(dir)).sort(), ['issuing.crt', 'issuing.key']);
     const rootOut = join(dir, 'issuing.key');
-    await assert.rejects(saveAuthorities(dirname(dir), others, { rootOut }), { code: 'already_exists', where: rootOut });
+    await assert.rejects(saveAuthorities(dirname(dir), others, { rootOut }), {
+      code: 'already_exists',
+      where: rootOut,
+    });
     assert.deepEqual(await readdir(dirname(dir)), [basename(dir)], 'an incomplete generation is removed');
   });
 
@@ -73,9 +76,13 @@ describe('a CA directory', () => {
   test('has encrypted keys if a passphrase is given, and needs it to read them', async () => {
     const rootOut = join(await temporary(), 'offline.key');
     const dir = await saved({ passphrase: 'correct horse', rootOut });
-    for (const file of [rootOut, join(dir, 'issuing.key')]) assert.match(await readFile(file, 'utf8'), /BEGIN ENCRYPTED PRIVATE KEY/);
+    for (const file of [rootOut, join(dir, 'issuing.key')])
+      assert.match(await readFile(file, 'utf8'), /BEGIN ENCRYPTED PRIVATE KEY/);
     assert.ok((await loadGeneration(dir, 'correct horse')).issuing.key.equals(authorities.issuing.key));
-    await assert.rejects(loadGeneration(dir), refusal('issuing.key', /encrypted, and no passphrase was given.*systemd credential/));
+    await assert.rejects(
+      loadGeneration(dir),
+      refusal('issuing.key', /encrypted, and no passphrase was given.*systemd credential/),
+    );
     await assert.rejects(loadGeneration(dir, 'battery staple'), refusal('issuing.key', /does not decrypt/));
     const plain = await saved();
     assert.ok((await loadGeneration(plain, 'correct horse')).issuing.key, 'an unencrypted key needs no passphrase');
@@ -83,7 +90,9 @@ describe('a CA directory', () => {
 
   test('contains several generations of one cluster, oldest first', async () => {
     const dir = dirname(await saved());
-    const [earlier, later] = [-1, 1].map((days) => createAuthorities({ clusterId: 'demo', now: Date.now() + days * 86_400_000 }));
+    const [earlier, later] = [-1, 1].map((days) =>
+      createAuthorities({ clusterId: 'demo', now: Date.now() + days * 86_400_000 }),
+    );
     assert.ok(earlier && later);
     for (const one of [later, earlier]) await saveAuthorities(dir, one);
     await mkdir(join(dir, 'lost+found'));
@@ -94,7 +103,10 @@ describe('a CA directory', () => {
     );
     const foreign = createAuthorities({ clusterId: 'other', now: Date.now() });
     await saveAuthorities(dir, foreign);
-    await assert.rejects(loadAuthorities(dir), refusal('', /to the cluster (other|demo), but other generations belong to (other|demo)/));
+    await assert.rejects(
+      loadAuthorities(dir),
+      refusal('', /to the cluster (other|demo), but other generations belong to (other|demo)/),
+    );
   });
 
   test('is refused without a generation, or if a generation has the name of another', async () => {
@@ -110,7 +122,12 @@ describe('a CA directory', () => {
   });
 
   const faults: [name: string, where: string, words: RegExp, how: (dir: string) => Promise<void>][] = [
-    ['a key that the group may read', 'issuing.key', /mode is 0640.*0600.*chmod 600/, (dir) => chmod(join(dir, 'issuing.key'), 0o640)],
+    [
+      'a key that the group may read',
+      'issuing.key',
+      /mode is 0640.*0600.*chmod 600/,
+      (dir) => chmod(join(dir, 'issuing.key'), 0o640),
+    ],
     ['no certificate', 'root.crt', /ENOENT/, (dir) => rm(join(dir, 'root.crt'))],
     ['no key', 'issuing.key', /ENOENT/, (dir) => rm(join(dir, 'issuing.key'))],
     ['an empty certificate', 'issuing.crt', /no certificate/, (dir) => writeFile(join(dir, 'issuing.crt'), '')],
@@ -139,8 +156,18 @@ describe('a CA directory', () => {
       /not issued by root.crt/,
       (dir) => writeFile(join(dir, 'issuing.crt'), others.issuing.certPem),
     ],
-    ['an issuing CA as root', 'root.crt', /not self-signed/, (dir) => writeFile(join(dir, 'root.crt'), authorities.issuing.certPem)],
-    ['two certificates', 'root.crt', /exactly one/, (dir) => writeFile(join(dir, 'root.crt'), authorities.root.certPem.repeat(2))],
+    [
+      'an issuing CA as root',
+      'root.crt',
+      /not self-signed/,
+      (dir) => writeFile(join(dir, 'root.crt'), authorities.issuing.certPem),
+    ],
+    [
+      'two certificates',
+      'root.crt',
+      /exactly one/,
+      (dir) => writeFile(join(dir, 'root.crt'), authorities.root.certPem.repeat(2)),
+    ],
   ];
   for (const [name, where, words, how] of faults) {
     test(`is refused with ${name}`, async () => {

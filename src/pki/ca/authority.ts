@@ -1,8 +1,9 @@
-// The cluster's authorities: a root, which agents pin, and below it an issuing CA, which signs. Both are created together as one
-// generation, in a subdirectory named after the issuing CA's id.
-// Guarantees: a generation is written atomically, with key mode 0600, and never overwritten; it is refused if other users can read a key, a
-// key does not match its certificate, or the root did not issue the CA. The key of the root is never in the directory: no program
-// needs it. The root of an external CA is its anchor, which has the key of that CA (ADR 43).
+// The cluster's authorities: a root, which agents pin, and below it an issuing CA, which signs. Both are created
+// together as one generation, in a subdirectory named after the issuing CA's id.
+// Guarantees: a generation is written atomically, with key mode 0600, and never overwritten; it is refused if other
+// users can read a key, a key does not match its certificate, or the root did not issue the CA. The key of the root is
+// never in the directory: no program needs it. The root of an external CA is its anchor, which has the key of that CA
+// (ADR 43).
 import { type KeyObject, X509Certificate } from 'node:crypto';
 import { chown, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -33,7 +34,13 @@ export const authorityFiles = {
 } as const;
 
 /** Creates a root and an issuing CA, valid for ten years. `now`: milliseconds since 1970. */
-export function createAuthorities({ clusterId, now }: { clusterId: string; now: number }): Authorities & { root: Authority } {
+export function createAuthorities({
+  clusterId,
+  now,
+}: {
+  clusterId: string;
+  now: number;
+}): Authorities & { root: Authority } {
   const root = issueAuthority(undefined, { clusterId, name: 'root CA', pathLength: 1, now });
   const issuing = issueAuthority(root, { clusterId, name: 'issuing CA', pathLength: 0, now });
   return { clusterId, root, issuing };
@@ -53,7 +60,9 @@ export function generationOf(rootPem: string, issuingPem: string, key: KeyObject
   return { clusterId, root, issuing };
 }
 
-/** Returns the id of a root. That of an anchor is from its fingerprint, as the id of its key belongs to the issuing CA. */
+/**
+ * Returns the id of a root. That of an anchor is from its fingerprint, as the id of its key belongs to the issuing CA.
+ */
 export function rootIdOf(root: X509Certificate): string {
   return anchoredCluster(root) === undefined ? caIdOf(root.publicKey) : fingerprintSha256(root.raw).slice(0, 16);
 }
@@ -67,8 +76,8 @@ export interface SaveOptions {
 }
 
 /**
- * Adds a generation to a CA directory, which it creates if needed (0700). Resolves to the new subdirectory. Throws `already_exists` instead
- * of overwriting.
+ * Adds a generation to a CA directory, which it creates if needed (0700). Resolves to the new subdirectory. Throws
+ * `already_exists` instead of overwriting.
  */
 export async function saveAuthorities(
   caDir: string,
@@ -115,7 +124,10 @@ export async function listGenerations(caDir: string): Promise<string[]> {
   return names.filter((name) => /^[0-9a-f]{16}$/.test(name)).sort();
 }
 
-/** Checks whether a CA directory is readable, and has a generation of this cluster. Reads no key, and so needs no passphrase. */
+/**
+ * Checks whether a CA directory is readable, and has a generation of this cluster. Reads no key, and so needs no
+ * passphrase.
+ */
 export async function hasGenerationOf(caDir: string, clusterId: string): Promise<boolean> {
   const ids = await listGenerations(caDir).catch(() => []);
   const read = await Promise.allSettled(ids.map((id) => loadCertificate(join(caDir, id, authorityFiles.rootCert))));
@@ -168,7 +180,8 @@ export async function loadGeneration(dir: string, passphrase?: string): Promise<
   if (!issuing.certificate.checkIssued(root.certificate) || !issuing.certificate.verify(root.certificate.publicKey)) {
     throw refused(issuingFile, 'the certificate was not issued by root.crt');
   }
-  if (basename(dir) !== issuing.caId) throw refused(dir, `contains the issuing CA ${issuing.caId}, so it must have that name`);
+  if (basename(dir) !== issuing.caId)
+    throw refused(dir, `contains the issuing CA ${issuing.caId}, so it must have that name`);
   const clusterId = clusterOf(root.certificate);
   if (clusterId === undefined || clusterId !== clusterOf(issuing.certificate))
     throw refused(issuingFile, 'root and issuing CA must name the same cluster as their organization');
@@ -176,7 +189,8 @@ export async function loadGeneration(dir: string, passphrase?: string): Promise<
   if (!isExternal) return { clusterId, root, issuing: { ...issuing, key } };
   const chain = await readFile(issuingFile, 'utf8').catch(() => '');
   const generation = unlessThrown(() => generationOf(root.certPem, chain, key));
-  if (generation && unlessThrown(() => new X509Certificate(generation.issuing.certPem).checkPrivateKey(key))) return generation;
+  if (generation && unlessThrown(() => new X509Certificate(generation.issuing.certPem).checkPrivateKey(key)))
+    return generation;
   throw refused(issuingFile, 'the file must contain the certificate of this CA, then its issuers up to their root');
 }
 
@@ -241,7 +255,10 @@ async function loadKey(path: string, certificate: X509Certificate, passphrase: s
   return key;
 }
 
-/** The cluster id, from an anchor or from the organization of the subject. It is a DNS label, so node's text needs no unescaping. */
+/**
+ * The cluster id, from an anchor or from the organization of the subject. It is a DNS label, so node's text needs no
+ * unescaping.
+ */
 export function clusterOf(certificate: X509Certificate): string | undefined {
   return anchoredCluster(certificate) ?? /^O=([a-z0-9-]+)$/m.exec(certificate.subject)?.[1];
 }

@@ -16,10 +16,13 @@ const clock = new SimulatedClock();
 const dirs: string[] = [];
 after(() => Promise.all(dirs.map((dir) => rm(dir, { recursive: true, force: true }))));
 
-const made = (days: number, cluster = clusterId): Authorities => createAuthorities({ clusterId: cluster, now: clock.now() + days * dayMs });
+const made = (days: number, cluster = clusterId): Authorities =>
+  createAuthorities({ clusterId: cluster, now: clock.now() + days * dayMs });
 const [first, second] = [made(-1), made(0)];
 
-async function opened(...generations: Authorities[]): Promise<{ caDir: string; directory: CaDirectory; changes: () => number }> {
+async function opened(
+  ...generations: Authorities[]
+): Promise<{ caDir: string; directory: CaDirectory; changes: () => number }> {
   const caDir = await mkdtemp(join(tmpdir(), 'photoncloud-ca-'));
   dirs.push(caDir);
   for (const one of generations) await saveAuthorities(caDir, one);
@@ -40,7 +43,10 @@ test('signs only with the CA that the store names, once the record is known', as
   assert.throws(() => directory.signing(), { code: 'store_unreachable' });
   assert.throws(() => directory.bundlePem(), { code: 'store_unreachable' });
   const record = {
-    authorities: [...recordsOf(generationFacts(first), 'signing', 0), ...recordsOf(generationFacts(second), 'published', 0)],
+    authorities: [
+      ...recordsOf(generationFacts(first), 'signing', 0),
+      ...recordsOf(generationFacts(second), 'published', 0),
+    ],
   };
   directory.apply(record);
   directory.apply(structuredClone(record));
@@ -78,7 +84,9 @@ test('finds a generation that is copied into the directory, once it is complete,
   await saveAuthorities(caDir, made(0, 'other'));
   await reread();
   assert.deepEqual(directory.caIds(), [first.issuing.caId]);
-  await writeFile(join(dir, 'issuing.key'), String(second.issuing.key.export({ type: 'pkcs8', format: 'pem' })), { mode: 0o600 });
+  await writeFile(join(dir, 'issuing.key'), String(second.issuing.key.export({ type: 'pkcs8', format: 'pem' })), {
+    mode: 0o600,
+  });
   await reread();
   assert.deepEqual(directory.caIds(), [first.issuing.caId, second.issuing.caId]);
   assert.equal(changes(), 1);

@@ -1,14 +1,22 @@
 // The controller's CA directory: the issuing CA that signs now, and the trusted roots.
-// Guarantees: signs only with the CA that the store names; finds a generation copied into the directory within seconds; logs an unusable
-// generation once, and uses the others.
-// Callers must: call `apply` with every new version of the record `mtls/ca`, but not with an unreadable one, and call `close` at the end.
+// Guarantees: signs only with the CA that the store names; finds a generation copied into the directory within seconds;
+// logs an unusable generation once, and uses the others.
+// Callers must: call `apply` with every new version of the record `mtls/ca`, but not with an unreadable one, and call
+// `close` at the end.
 import type { Authority } from './issue.ts';
 import { join } from 'node:path';
 import type { ClusterPorts, Timer } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { signingCa, trustedRoots } from '#plan/certificates/ca-record.ts';
-import { type Authorities, createdAt, listGenerations, loadGeneration, noGeneration, type RootAuthority } from './authority.ts';
+import {
+  type Authorities,
+  createdAt,
+  listGenerations,
+  loadGeneration,
+  noGeneration,
+  type RootAuthority,
+} from './authority.ts';
 import { MasterKeyFiles } from './master-keys.ts';
 
 const rereadMs = 3000;
@@ -49,7 +57,10 @@ export class CaDirectory {
     return directory;
   }
 
-  /** Returns the CA that signs. Throws `store_unreachable` before the first `apply`, and `store_foreign` if the directory lacks its key. */
+  /**
+   * Returns the CA that signs. Throws `store_unreachable` before the first `apply`, and `store_foreign` if the
+   * directory lacks its key.
+   */
   signing(): Authority {
     const { authorities } = this.#storeRecord();
     const named = signingCa({ authorities });
@@ -113,17 +124,23 @@ export class CaDirectory {
   }
 
   #storeRecord(): CertificateAuthorities {
-    if (this.#record === 'unread') throw new PhotonError('store_unreachable', 'the signing CA has not been read from the store yet');
+    if (this.#record === 'unread')
+      throw new PhotonError('store_unreachable', 'the signing CA has not been read from the store yet');
     return this.#record ?? { authorities: [] };
   }
 
   #foreign(caId: string | undefined): PhotonError {
     const { caDir } = this.#options;
-    if (caId === undefined) return new PhotonError('store_foreign', 'the store has no record of a signing CA for this cluster');
-    return new PhotonError('store_foreign', `the cluster's signing CA ${caId} is missing from this controller's CA directory`, {
-      where: caDir,
-      next: `Copy the directory ${caId} from another controller. If that CA is lost, delete the record mtls/ca`,
-    });
+    if (caId === undefined)
+      return new PhotonError('store_foreign', 'the store has no record of a signing CA for this cluster');
+    return new PhotonError(
+      'store_foreign',
+      `the cluster's signing CA ${caId} is missing from this controller's CA directory`,
+      {
+        where: caDir,
+        next: `Copy the directory ${caId} from another controller. If that CA is lost, delete the record mtls/ca`,
+      },
+    );
   }
 
   #scheduleRead(): void {

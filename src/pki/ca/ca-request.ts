@@ -1,6 +1,6 @@
 // The request to an external PKI, and the files of its answer.
-// Guarantees: each request is for the same key until the cluster uses it. Until then the key is beside the CA directory, so neither
-// controllers nor backups copy it.
+// Guarantees: each request is for the same key until the cluster uses it. Until then the key is beside the CA
+// directory, so neither controllers nor backups copy it.
 import { type KeyObject, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
@@ -35,9 +35,13 @@ export async function closeRequest(place: Place): Promise<void> {
 /** Throws `invalid_argument` if a request is open: its sender expects an external CA. */
 export function refuseOpenRequest(place: Place): void {
   if (!existsSync(keyFileOf(place))) return;
-  throw new PhotonError('invalid_argument', 'a request for an external CA is open, and this command would create a self-signed CA', {
-    next: `Give the answer of the PKI with --signed-ca FILE. To cancel the request, delete ${dirname(keyFileOf(place))}`,
-  });
+  throw new PhotonError(
+    'invalid_argument',
+    'a request for an external CA is open, and this command would create a self-signed CA',
+    {
+      next: `Give the answer of the PKI with --signed-ca FILE. To cancel the request, delete ${dirname(keyFileOf(place))}`,
+    },
+  );
 }
 
 /** A request that was written. `is_repeated`: an earlier run has created its key. */
@@ -47,11 +51,17 @@ export interface WrittenRequest {
   is_repeated: boolean;
 }
 
-/** Writes a request to `file`, and creates its key unless a request is open. Throws `already_exists` rather than replace another kind of file. */
+/**
+ * Writes a request to `file`, and creates its key unless a request is open. Throws `already_exists` rather than replace
+ * another kind of file.
+ */
 export async function writeRequest(place: Place, clusterId: string, file: string): Promise<WrittenRequest> {
   const before = await readFile(file, 'utf8').catch(() => '');
   if (before !== '' && !before.startsWith('-----BEGIN CERTIFICATE REQUEST-----'))
-    throw new PhotonError('already_exists', 'the file exists, and is no certificate request', { where: file, next: 'Name another file' });
+    throw new PhotonError('already_exists', 'the file exists, and is no certificate request', {
+      where: file,
+      next: 'Name another file',
+    });
   const [keyFile, kept] = [keyFileOf(place), await readKey(place)];
   const key = kept ?? generateKey().privateKey;
   makeDirectory(dirname(keyFile));
@@ -64,7 +74,10 @@ export async function writeRequest(place: Place, clusterId: string, file: string
 }
 
 /** Describes a request and the next steps. `command`: the one that takes the answer. */
-export function describeRequest({ csr_file: csr, is_repeated: isRepeated, key_file: key }: WrittenRequest, command: string): string {
+export function describeRequest(
+  { csr_file: csr, is_repeated: isRepeated, key_file: key }: WrittenRequest,
+  command: string,
+): string {
   return `wrote the certificate request ${csr}
 Its private key ${isRepeated ? 'is still that of the earlier request' : 'stays on this machine'}: ${key}
 
@@ -91,7 +104,10 @@ export async function readAnswer(files: readonly string[]): Promise<X509Certific
 }
 
 /** Returns the generation of the CA directory that has the key of one of these certificates; undefined if none has. */
-export async function findAnswered({ caDir, passphrase }: Place, answer: readonly X509Certificate[]): Promise<Authorities | undefined> {
+export async function findAnswered(
+  { caDir, passphrase }: Place,
+  answer: readonly X509Certificate[],
+): Promise<Authorities | undefined> {
   const dir = answer.map(({ publicKey }) => join(caDir, caIdOf(publicKey))).find((path) => existsSync(path));
   return dir === undefined ? undefined : loadGeneration(dir, passphrase);
 }

@@ -1,6 +1,7 @@
 // Checks the certificate that an external PKI has issued for the cluster's CA, and makes a generation of it (ADR 43).
-// Guarantees: the root of the generation is a self-signed certificate for the CA's own key, so the cluster trusts nothing else that the PKI
-// issues. That root is valid for ten years, so the cluster continues to work when the PKI's certificates expire. Writes nothing.
+// Guarantees: the root of the generation is a self-signed certificate for the CA's own key, so the cluster trusts
+// nothing else that the PKI issues. That root is valid for ten years, so the cluster continues to work when the PKI's
+// certificates expire. Writes nothing.
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { isIP } from 'node:net';
@@ -15,7 +16,10 @@ import { isIssuedBy, oneLine } from '#pki/verify.ts';
 import { type Authorities, generationOf } from './authority.ts';
 import { type Authority, issueAnchor, issueServerCertificate, wholeChainOf } from './issue.ts';
 
-/** With the API's own certificate and the cluster's root instead of the PKI's, this is the most that a client of the cluster reads. */
+/**
+ * With the API's own certificate and the cluster's root instead of the PKI's, this is the most that a client of the
+ * cluster reads.
+ */
 const maxChain = 5;
 /** The PKI needs time for the next answer, and a rotation takes time too. */
 const minLifetimeDays = 60;
@@ -31,10 +35,19 @@ export interface ExternalRequest {
 }
 
 const refused = (message: string, ask: string): PhotonError =>
-  new PhotonError('invalid_argument', message, { where: '--signed-ca', next: `Nothing was changed. Ask the PKI for ${ask}` });
+  new PhotonError('invalid_argument', message, {
+    where: '--signed-ca',
+    next: `Nothing was changed. Ask the PKI for ${ask}`,
+  });
 
-/** Returns the generation for the PKI's certificates, which may have any order. Throws `invalid_argument`, with what to ask the PKI for. */
-export async function externalGeneration(certificates: readonly X509Certificate[], request: ExternalRequest): Promise<Authorities> {
+/**
+ * Returns the generation for the PKI's certificates, which may have any order. Throws `invalid_argument`, with what to
+ * ask the PKI for.
+ */
+export async function externalGeneration(
+  certificates: readonly X509Certificate[],
+  request: ExternalRequest,
+): Promise<Authorities> {
   const { clusterId, key, names, now } = request;
   const chain = chainOf(certificates, key);
   for (const [below, certificate] of chain.entries()) checkAuthority(certificate, below, request);
@@ -43,9 +56,14 @@ export async function externalGeneration(certificates: readonly X509Certificate[
   return generation;
 }
 
-/** Checks whether the name constraints of a CA and of its issuers allow a host name or an address. The cluster's own CAs allow all. */
+/**
+ * Checks whether the name constraints of a CA and of its issuers allow a host name or an address. The cluster's own CAs
+ * allow all.
+ */
 export function mayCertify(authority: Authority, name: string): boolean {
-  return readCertificates(wholeChainOf(authority)).every((bytes) => permitsName(readCertificate(bytes).nameConstraints, name));
+  return readCertificates(wholeChainOf(authority)).every((bytes) =>
+    permitsName(readCertificate(bytes).nameConstraints, name),
+  );
 }
 
 /** Returns the certificate of the key, then its issuers up to a root. */
@@ -54,7 +72,10 @@ function chainOf(certificates: readonly X509Certificate[], key: KeyObject): [X50
   const latestFirst = certificates.toSorted((a, b) => b.validToDate.getTime() - a.validToDate.getTime());
   let last = latestFirst.find((one) => one.checkPrivateKey(key));
   if (!last)
-    throw refused('no certificate is for the key of the request', 'a certificate for the request that --ca-csr writes on this machine');
+    throw refused(
+      'no certificate is for the key of the request',
+      'a certificate for the request that --ca-csr writes on this machine',
+    );
   const chain: [X509Certificate, ...X509Certificate[]] = [last];
   do {
     const at: X509Certificate = last;
@@ -81,7 +102,10 @@ function checkAuthority(certificate: X509Certificate, below: number, { names, no
     try {
       return read();
     } catch (thrown) {
-      return fail(`is unreadable: ${asPhotonError(thrown).message}`, 'of X.509 version 3, with basicConstraints CA:TRUE');
+      return fail(
+        `is unreadable: ${asPhotonError(thrown).message}`,
+        'of X.509 version 3, with basicConstraints CA:TRUE',
+      );
     }
   };
   const { basicConstraints, extendedKeyUsage, keyUsage, nameConstraints, notAfter, notBefore } = readable(() =>
@@ -96,14 +120,22 @@ function checkAuthority(certificate: X509Certificate, below: number, { names, no
       `has pathlen:${basicConstraints?.pathLength}, and this chain needs ${below}`,
       'that allows one more CA: its root may have to sign the request',
     );
-  if (notBefore > now) fail(`is valid from ${timestamp(notBefore)}, and this clock shows ${timestamp(now)}`, 'that is valid now, or wait');
+  if (notBefore > now)
+    fail(`is valid from ${timestamp(notBefore)}, and this clock shows ${timestamp(now)}`, 'that is valid now, or wait');
   if (notAfter < now + minLifetimeDays * dayMs)
-    fail(`is valid only until ${timestamp(notAfter)}`, `that is valid for at least ${minLifetimeDays} more days, better for years`);
+    fail(
+      `is valid only until ${timestamp(notAfter)}`,
+      `that is valid for at least ${minLifetimeDays} more days, better for years`,
+    );
   const forbidden = readable(() => names.filter((name) => !permitsName(nameConstraints, name))).join(', ');
-  if (forbidden !== '') fail(`has name constraints that forbid ${forbidden}, where the API is reached`, `that permits ${forbidden}`);
+  if (forbidden !== '')
+    fail(`has name constraints that forbid ${forbidden}, where the API is reached`, `that permits ${forbidden}`);
 }
 
-/** Lets OpenSSL verify a certificate for the API as a client would that trusts only the PKI's root. It also knows weak keys and digests. */
+/**
+ * Lets OpenSSL verify a certificate for the API as a client would that trusts only the PKI's root. It also knows weak
+ * keys and digests.
+ */
 async function tryHandshake(issuing: Authority, names: readonly string[], now: number): Promise<void> {
   const { privateKey: publicKey, privateKeyPem: key } = generateKey();
   const [dns, ips] = [names.filter((name) => isIP(name) === 0), names.filter((name) => isIP(name) !== 0)];

@@ -26,7 +26,16 @@ const dayMs = 86_400_000;
 
 /** What `openssl verify` has against a certificate, or undefined. */
 function doubts(certPem: string, ...more: string[]): string | undefined {
-  return openssl.failure('verify', '-x509_strict', ...more, '-CAfile', rootFile, '-untrusted', issuingFile, openssl.write(certPem));
+  return openssl.failure(
+    'verify',
+    '-x509_strict',
+    ...more,
+    '-CAfile',
+    rootFile,
+    '-untrusted',
+    issuingFile,
+    openssl.write(certPem),
+  );
 }
 
 const text = (pem: string): string => openssl.run('x509', '-in', openssl.write(pem), '-noout', '-text');
@@ -41,7 +50,8 @@ describe('issuing', () => {
       publicKey: key.privateKey,
       now,
     });
-    for (const purpose of ['sslserver', 'sslclient']) assert.equal(doubts(node.certPem, '-purpose', purpose), undefined);
+    for (const purpose of ['sslserver', 'sslclient'])
+      assert.equal(doubts(node.certPem, '-purpose', purpose), undefined);
     const server = issueServerCertificate(authorities.issuing, {
       dns: ['api.example'],
       ips: ['127.0.0.1', '2001:db8::1'],
@@ -51,7 +61,10 @@ describe('issuing', () => {
     assert.equal(doubts(server.certPem, '-purpose', 'sslserver', '-verify_hostname', 'api.example'), undefined);
     assert.equal(doubts(server.certPem, '-verify_ip', '2001:db8::1'), undefined);
     assert.match(doubts(server.certPem, '-verify_hostname', 'other.example') ?? '', /hostname mismatch/i);
-    assert.match(doubts(server.certPem, '-purpose', 'sslclient') ?? '', /unsuitable certificate purpose|unsupported certificate purpose/);
+    assert.match(
+      doubts(server.certPem, '-purpose', 'sslclient') ?? '',
+      /unsuitable certificate purpose|unsupported certificate purpose/,
+    );
     assert.equal(openssl.failure('verify', '-x509_strict', '-CAfile', rootFile, rootFile, issuingFile), undefined);
   });
 
@@ -97,7 +110,12 @@ describe('issuing', () => {
     );
     for (const { certPem } of [long, client, member]) assert.equal(doubts(certPem, '-purpose', 'sslclient'), undefined);
     assert.equal(doubts(member.certPem, '-purpose', 'sslserver', '-verify_ip', '10.0.0.1'), undefined);
-    const rules = { anchors: trustAnchors(authorities.root.certPem), clusterId: 'demo', now, revoked: new Set<string>() };
+    const rules = {
+      anchors: trustAnchors(authorities.root.certPem),
+      clusterId: 'demo',
+      now,
+      revoked: new Set<string>(),
+    };
     const check = (pem: string) => verifyPeer([...readCertificates(pem), authorities.issuing.certificate.raw], rules);
     const [one, other, identity] = [check(client.certPem), check(member.certPem), check(service.certPem)];
     assert.equal(!one.ok && one.reason, 'wrong_extended_key_usage');
@@ -113,7 +131,18 @@ describe('issuing', () => {
         const { privateKey } = generateKey();
         const leaf = issueLeaf(issuing, { identity, publicKey: privateKey, now: at, lifetimeMs });
         const file = openssl.write(leaf.certPem);
-        const read = openssl.run('x509', '-in', file, '-noout', '-serial', '-dates', '-dateopt', 'iso_8601', '-ext', extensionNames);
+        const read = openssl.run(
+          'x509',
+          '-in',
+          file,
+          '-noout',
+          '-serial',
+          '-dates',
+          '-dateopt',
+          'iso_8601',
+          '-ext',
+          extensionNames,
+        );
         const keyId = (key: KeyObject) =>
           keyIdentifier(publicKeyInfo(key))
             .toString('hex')
@@ -135,7 +164,10 @@ describe('issuing', () => {
             '',
           ],
         );
-        assert.deepEqual(elementsByOpenssl(file), elementsOf(der.parseDer(readCertificates(leaf.certPem)[0] ?? Buffer.alloc(0))));
+        assert.deepEqual(
+          elementsByOpenssl(file),
+          elementsOf(der.parseDer(readCertificates(leaf.certPem)[0] ?? Buffer.alloc(0))),
+        );
       }),
       { numRuns: 20 },
     );

@@ -63,7 +63,9 @@ describe('issuing', () => {
         assert.equal(fingerprintSha256(leaf.certPem), leaf.fingerprintSha256);
         assert.equal(read.ca, false);
         assert.ok(
-          read.verify(issuing.certificate.publicKey) && read.checkIssued(issuing.certificate) && read.checkPrivateKey(key.privateKey),
+          read.verify(issuing.certificate.publicKey) &&
+            read.checkIssued(issuing.certificate) &&
+            read.checkPrivateKey(key.privateKey),
         );
         const facts = factsOf(leaf.certPem);
         assert.deepEqual(
@@ -78,7 +80,12 @@ describe('issuing', () => {
   test('addresses of a server certificate read back as they are', () => {
     fc.assert(
       fc.property(fc.array(fc.oneof(fc.ipV4(), fc.ipV6()), { minLength: 1, maxLength: 5 }), (ips) => {
-        const { certPem } = issueServerCertificate(authorities.issuing, { dns: [], ips, publicKey: key.privateKey, now });
+        const { certPem } = issueServerCertificate(authorities.issuing, {
+          dns: [],
+          ips,
+          publicKey: key.privateKey,
+          now,
+        });
         const read = new X509Certificate(certPem);
         for (const ip of ips) assert.ok(read.checkIP(ip), `${ip}: ${read.subjectAltName}`);
       }),

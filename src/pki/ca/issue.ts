@@ -1,7 +1,7 @@
 // Issues certificates: authorities, X509-SVIDs for services and nodes, and the API's server certificate.
-// Guarantees: a leaf (SPIFFE X509-SVID §3–4) has exactly one URI SAN and no other name; CA false and keyUsage digitalSignature, both
-// critical; EKU serverAuth and clientAuth; a new 16-byte serial; and expires no later than its issuer. All fields come from the arguments:
-// of a request, only the public key is used.
+// Guarantees: a leaf (SPIFFE X509-SVID §3–4) has exactly one URI SAN and no other name; CA false and keyUsage
+// digitalSignature, both critical; EKU serverAuth and clientAuth; a new 16-byte serial; and expires no later than its
+// issuer. All fields come from the arguments: of a request, only the public key is used.
 import { randomBytes, sign, type KeyObject, X509Certificate } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
 import { oncePer } from '#model/core/once-per.ts';
@@ -70,18 +70,31 @@ export function issueLeaf(
   return { ...issued, subject };
 }
 
-/** Issues a certificate for a listener, by default the API's. Without a URI and clientAuth, no peer accepts it as an identity. */
+/**
+ * Issues a certificate for a listener, by default the API's. Without a URI and clientAuth, no peer accepts it as an
+ * identity.
+ */
 export function issueServerCertificate(
   issuer: Authority,
-  request: { name?: string; dns: readonly string[]; ips: readonly string[]; publicKey: KeyObject; now: number; lifetimeMs?: number },
+  request: {
+    name?: string;
+    dns: readonly string[];
+    ips: readonly string[];
+    publicKey: KeyObject;
+    now: number;
+    lifetimeMs?: number;
+  },
 ): IssuedCertificate {
   if (request.dns.length + request.ips.length === 0)
     throw new PhotonError('invalid_argument', 'a server certificate needs a host name or an IP address');
   return issue(issuer, {
     ...request,
     lifetimeMs: request.lifetimeMs ?? leafLifetimeMs,
-    // If a certificate has only addresses, GnuTLS checks its common name against the name constraints of an external CA.
-    subject: ext.distinguishedName(request.name ? [ext.oids.commonName, request.name] : [ext.oids.organizationalUnit, 'PhotonCloud API']),
+    // If a certificate has only addresses, GnuTLS checks its common name against the name constraints of an external
+    // CA.
+    subject: ext.distinguishedName(
+      request.name ? [ext.oids.commonName, request.name] : [ext.oids.organizationalUnit, 'PhotonCloud API'],
+    ),
     extensions: [
       ext.basicConstraints(undefined),
       ext.keyUsage('digitalSignature'),
@@ -92,8 +105,8 @@ export function issueServerCertificate(
 }
 
 /**
- * Issues a certificate for etcd itself, which uses it as server and client under `names`, or for a client of etcd. Without a URI, no peer
- * in the mesh accepts it as an identity.
+ * Issues a certificate for etcd itself, which uses it as server and client under `names`, or for a client of etcd.
+ * Without a URI, no peer in the mesh accepts it as an identity.
  */
 export function issueStoreCertificate(
   issuer: Authority,
@@ -131,12 +144,19 @@ export function selfSigned(
       now,
       lifetimeMs,
       subject: ext.distinguishedName([ext.oids.commonName, name]),
-      extensions: [ext.basicConstraints(undefined), ext.keyUsage('digitalSignature'), ext.extendedKeyUsage('clientAuth')],
+      extensions: [
+        ext.basicConstraints(undefined),
+        ext.keyUsage('digitalSignature'),
+        ext.extendedKeyUsage('clientAuth'),
+      ],
     },
   );
 }
 
-/** Issues an authority, self-signed if there is no issuer. `pathLength`: how many levels of authorities may follow below. */
+/**
+ * Issues an authority, self-signed if there is no issuer. `pathLength`: how many levels of authorities may follow
+ * below.
+ */
 export function issueAuthority(
   issuer: Authority | undefined,
   request: { clusterId: string; name: string; pathLength: number; now: number },
@@ -155,14 +175,20 @@ export function issueAuthority(
 
 /** The id makes the name unique, so that chains of two generations are never mixed up by name. */
 function authorityName(clusterId: string, name: string, caId: string): der.Asn1 {
-  return ext.distinguishedName([ext.oids.organization, clusterId], [ext.oids.commonName, `PhotonCloud ${name} ${caId}`]);
+  return ext.distinguishedName(
+    [ext.oids.organization, clusterId],
+    [ext.oids.commonName, `PhotonCloud ${name} ${caId}`],
+  );
 }
 
 function authorityExtensions(pathLength: number): der.Asn1[] {
   return [ext.basicConstraints({ pathLength }), ext.keyUsage('keyCertSign', 'crlSign')];
 }
 
-/** Returns the request for an external CA, in PEM. It asks only for servers: the cluster verifies its clients by the anchor. */
+/**
+ * Returns the request for an external CA, in PEM. It asks only for servers: the cluster verifies its clients by the
+ * anchor.
+ */
 export function requestAuthority(clusterId: string, key: KeyObject): string {
   const extensions = [...authorityExtensions(0), ext.extendedKeyUsage('serverAuth')];
   return createCsr(key, { subject: authorityName(clusterId, 'issuing CA', caIdOf(key)), extensions });
@@ -171,10 +197,14 @@ export function requestAuthority(clusterId: string, key: KeyObject): string {
 const anchorPrefix = `spiffe://${trustDomain}/`;
 
 /**
- * Issues the anchor of an external CA, in PEM: a self-signed certificate with the name and the key of `signed`, which is DER. The PKI
- * chooses that name, so a URI names the cluster. The anchor excludes the certificates of routes, whose host names deployers choose.
+ * Issues the anchor of an external CA, in PEM: a self-signed certificate with the name and the key of `signed`, which
+ * is DER. The PKI chooses that name, so a URI names the cluster. The anchor excludes the certificates of routes, whose
+ * host names deployers choose.
  */
-export function issueAnchor(signed: Uint8Array, { clusterId, key, now }: { clusterId: string; key: KeyObject; now: number }): string {
+export function issueAnchor(
+  signed: Uint8Array,
+  { clusterId, key, now }: { clusterId: string; key: KeyObject; now: number },
+): string {
   const { subjectKeyId } = readCertificate(signed);
   const extensions = [
     ...authorityExtensions(0),
@@ -183,7 +213,10 @@ export function issueAnchor(signed: Uint8Array, { clusterId, key, now }: { clust
     ext.extension(ext.oids.nameConstraints, false, ext.withoutRoutes),
   ];
   const keyId = subjectKeyId === undefined ? undefined : Buffer.from(subjectKeyId, 'hex');
-  return issue({ key }, { publicKey: key, now, lifetimeMs: authorityLifetimeMs, subject: subjectOf(signed), extensions, keyId }).certPem;
+  return issue(
+    { key },
+    { publicKey: key, now, lifetimeMs: authorityLifetimeMs, subject: subjectOf(signed), extensions, keyId },
+  ).certPem;
 }
 
 /** Returns the cluster that the anchor of an external CA names; undefined for any other certificate. */
@@ -208,9 +241,13 @@ function issue(
   const from = 'certificate' in issuer ? issuerFacts(issuer) : { name: subject, keyId: undefined, validity: undefined };
   const validity = validityOf({ now, lifetimeMs, ...(from.validity && { issuer: from.validity }) });
   if (!validity)
-    throw new PhotonError('certificate_invalid', 'the authority has expired or is not valid yet, so it cannot issue certificates', {
-      next: 'Check the clock, then renew the CA',
-    });
+    throw new PhotonError(
+      'certificate_invalid',
+      'the authority has expired or is not valid yet, so it cannot issue certificates',
+      {
+        next: 'Check the clock, then renew the CA',
+      },
+    );
   const serial = newSerial();
   const publicKeyDer = publicKeyInfo(publicKey);
   const ownKeyId = keyId ?? keyIdentifier(publicKeyDer);
@@ -226,7 +263,9 @@ function issue(
     der.parseDer(publicKeyDer),
     der.explicit(3, der.sequence(...all)),
   );
-  const bytes = der.encodeDer(der.sequence(body, algorithm, der.bitString(sign('sha256', der.encodeDer(body), issuer.key))));
+  const bytes = der.encodeDer(
+    der.sequence(body, algorithm, der.bitString(sign('sha256', der.encodeDer(body), issuer.key))),
+  );
   return {
     certPem: writePem(bytes, 'CERTIFICATE'),
     serial: serial.toString('hex'),
@@ -245,7 +284,9 @@ interface IssuerFacts {
 /** One authority signs thousands of certificates and never changes. */
 const issuerFacts = oncePer(readIssuerFacts);
 
-/** What a certificate copies from its issuer: the exact bytes of the name, the key id, and the limits of its validity. */
+/**
+ * What a certificate copies from its issuer: the exact bytes of the name, the key id, and the limits of its validity.
+ */
 function readIssuerFacts(issuer: Authority): IssuerFacts {
   const facts = readCertificate(issuer.certificate.raw);
   if (facts.subjectKeyId === undefined) throw der.malformed('the authority has no key id');

@@ -1,5 +1,6 @@
 // The master keys of secrets, in the CA directory of controllers: one file for each, named after its id.
-// Guarantees: a file is written atomically, belongs to the owner of the directory, and has the passphrase of the CA's keys.
+// Guarantees: a file is written atomically, belongs to the owner of the directory, and has the passphrase of the CA's
+// keys.
 import { createPrivateKey, randomBytes } from 'node:crypto';
 import { lchown, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -23,11 +24,16 @@ export function masterKeyOf(key: Buffer = randomBytes(32)): MasterKey {
 const header = Buffer.from('302e020100300506032b657004220420', 'hex');
 
 export function writeMasterKey({ key }: MasterKey, passphrase?: string): string {
-  return writePrivateKey(createPrivateKey({ key: Buffer.concat([header, key]), format: 'der', type: 'pkcs8' }), passphrase);
+  return writePrivateKey(
+    createPrivateKey({ key: Buffer.concat([header, key]), format: 'der', type: 'pkcs8' }),
+    passphrase,
+  );
 }
 
 export function readMasterKey(pem: string, passphrase = ''): MasterKey {
-  return masterKeyOf(createPrivateKey({ key: pem, passphrase }).export({ type: 'pkcs8', format: 'der' }).subarray(header.length));
+  return masterKeyOf(
+    createPrivateKey({ key: pem, passphrase }).export({ type: 'pkcs8', format: 'der' }).subarray(header.length),
+  );
 }
 
 /** Every call throws `invalid_config` if a file is unusable. */
@@ -64,7 +70,8 @@ export class MasterKeyFiles {
 
   /** Also removes the temporary file of an interrupted `save`. */
   async remove(id: string): Promise<void> {
-    for (const name of await readdir(this.#dir)) if (name.startsWith(`master-${id}.`)) await diskFiles.remove(join(this.#dir, name));
+    for (const name of await readdir(this.#dir))
+      if (name.startsWith(`master-${id}.`)) await diskFiles.remove(join(this.#dir, name));
   }
 
   #pathOf(id: string): string {

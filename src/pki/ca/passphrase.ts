@@ -6,12 +6,19 @@ import { readSecretFile } from './authority.ts';
 
 const credential = 'photoncloud-ca-passphrase';
 
-/** Undefined if there is none: then the keys are not encrypted. Throws `invalid_config` if the file is unusable or empty. */
-export async function readPassphrase(env: Readonly<Record<string, string | undefined>>, file?: string): Promise<string | undefined> {
+/**
+ * Undefined if there is none: then the keys are not encrypted. Throws `invalid_config` if the file is unusable or
+ * empty.
+ */
+export async function readPassphrase(
+  env: Readonly<Record<string, string | undefined>>,
+  file?: string,
+): Promise<string | undefined> {
   const given = file === undefined ? env['PHOTONCLOUD_CA_PASSPHRASE'] : await readSecretFile(file, 4096);
   const found = given || (await readCredential(env['CREDENTIALS_DIRECTORY']));
   const line = found?.replace(/\r?\n$/, '');
-  if (file !== undefined && !line) throw new PhotonError('invalid_config', 'contains no passphrase', { where: file, expected: 'one line' });
+  if (file !== undefined && !line)
+    throw new PhotonError('invalid_config', 'contains no passphrase', { where: file, expected: 'one line' });
   return line || undefined;
 }
 

@@ -6,7 +6,10 @@ import { diskFiles } from '#platform/system/files.ts';
 export interface BackupKeys {
   /** The public half, in the format of `age`. */
   recipient: string;
-  /** Authenticates backups, because any holder of the public half can encrypt a file. Derived from the recovery key, in hex. */
+  /**
+   * Authenticates backups, because any holder of the public half can encrypt a file. Derived from the recovery key, in
+   * hex.
+   */
   macKey: string;
 }
 
@@ -16,7 +19,10 @@ export const recoveryFileIn = (caDir: string): string => join(caDir, 'recovery.k
 export function parseBackupKeys(text: string, where: string): BackupKeys {
   const [, recipient, macKey] = /^(age1[a-z0-9]{58}) ([0-9a-f]{64})\n$/.exec(text) ?? [];
   if (recipient !== undefined && macKey !== undefined) return { recipient, macKey };
-  throw new PhotonError('invalid_config', 'the file is damaged', { where, next: 'Create a new key: photoncloud-ctl cluster recovery-key' });
+  throw new PhotonError('invalid_config', 'the file is damaged', {
+    where,
+    next: 'Create a new key: photoncloud-ctl cluster recovery-key',
+  });
 }
 
 export const backupKeysText = ({ macKey, recipient }: BackupKeys): string => `${recipient} ${macKey}\n`;

@@ -1,6 +1,6 @@
 // The CA for routes with `tls: internal` (ADR 19).
-// Guarantees: it has a root of its own, which no program of the cluster trusts. A certificate has one host name, and is only for servers.
-// If an external CA issues it instead, the anchor of that CA excludes its subject (ADR 43).
+// Guarantees: it has a root of its own, which no program of the cluster trusts. A certificate has one host name, and is
+// only for servers. If an external CA issues it instead, the anchor of that CA excludes its subject (ADR 43).
 import { type KeyObject, X509Certificate } from 'node:crypto';
 import { routeName } from '#pki/x509/extensions.ts';
 import { caIdOf, readPrivateKey, writePrivateKey } from '#pki/x509/keys.ts';

@@ -12,10 +12,22 @@ export const derOf = (pem: string): Buffer => readPem(pem, label)[0] ?? Buffer.a
 
 export const invalidRequests: [name: string, reason: RegExp, make: () => string][] = [
   ['nothing', /must contain exactly one/, () => ''],
-  ['P-384', /another curve than P-256/, () => createCsr(generateKeyPairSync('ec', { namedCurve: 'secp384r1' }).privateKey)],
-  ['secp256k1, of the same size', /another curve/, () => createCsr(generateKeyPairSync('ec', { namedCurve: 'secp256k1' }).privateKey)],
+  [
+    'P-384',
+    /another curve than P-256/,
+    () => createCsr(generateKeyPairSync('ec', { namedCurve: 'secp384r1' }).privateKey),
+  ],
+  [
+    'secp256k1, of the same size',
+    /another curve/,
+    () => createCsr(generateKeyPairSync('ec', { namedCurve: 'secp256k1' }).privateKey),
+  ],
   ['an attribute twice', /duplicate attribute /, () => request([extensionRequest(), extensionRequest()])],
-  ['two lists of extensions in one attribute', /lists its extensions more than once/, () => request([extensionRequest(2)])],
+  [
+    'two lists of extensions in one attribute',
+    /lists its extensions more than once/,
+    () => request([extensionRequest(2)]),
+  ],
   ['a signature of another key', /signature .* does not match its key/, () => request([], generateKey().privateKey)],
   ['two requests', /must contain exactly one/, () => createCsr(generateKey().privateKey).repeat(2)],
   ['text before the request', /not PEM/, () => `x\n${createCsr(generateKey().privateKey)}`],
@@ -27,7 +39,11 @@ export const invalidRequests: [name: string, reason: RegExp, make: () => string]
   ],
   ['a point that is not on the curve', /not a point on P-256/, offCurve],
   ['five hundred levels', /invalid DER/, () => writePem(der.encodeDer(deep(500)), label)],
-  ['five hundred levels in an attribute', /invalid DER/, () => request([der.sequence(der.oid('1.2.3'), der.setOf(deep(500)))])],
+  [
+    'five hundred levels in an attribute',
+    /invalid DER/,
+    () => request([der.sequence(der.oid('1.2.3'), der.setOf(deep(500)))]),
+  ],
   ['indefinite lengths', /invalid DER/, () => writePem(indefinite(derOf(createCsr(generateKey().privateKey))), label)],
   ['a length of 2 GiB', /invalid DER/, () => writePem(Buffer.from('30847fffffff', 'hex'), label)],
   [
@@ -52,13 +68,18 @@ function indefinite(request: Buffer): Buffer {
 }
 
 function extensionRequest(lists = 1): der.Asn1 {
-  return der.sequence(der.oid(oids.extensionRequest), der.setOf(...Array.from({ length: lists }, () => der.sequence())));
+  return der.sequence(
+    der.oid(oids.extensionRequest),
+    der.setOf(...Array.from({ length: lists }, () => der.sequence())),
+  );
 }
 
 /** A request with these attributes, signed by its own key or by `signer`. */
 function request(attributes: der.Asn1[], signer?: KeyObject): string {
   const { privateKey } = generateKey();
-  return assemble(der.parseDer(publicKeyInfo(privateKey)), attributes, (bytes) => sign('sha256', bytes, signer ?? privateKey));
+  return assemble(der.parseDer(publicKeyInfo(privateKey)), attributes, (bytes) =>
+    sign('sha256', bytes, signer ?? privateKey),
+  );
 }
 
 function offCurve(): string {
@@ -70,6 +91,10 @@ function offCurve(): string {
 
 function assemble(publicKey: der.Asn1, attributes: der.Asn1[], signature: (bytes: Buffer) => Buffer): string {
   const info = der.sequence(der.integer(Buffer.from([0])), der.sequence(), publicKey, der.explicit(0, ...attributes));
-  const all = der.sequence(info, der.sequence(der.oid(oids.ecdsaWithSha256)), der.bitString(signature(der.encodeDer(info))));
+  const all = der.sequence(
+    info,
+    der.sequence(der.oid(oids.ecdsaWithSha256)),
+    der.bitString(signature(der.encodeDer(info))),
+  );
   return writePem(der.encodeDer(all), label);
 }

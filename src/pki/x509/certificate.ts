@@ -1,6 +1,6 @@
 // Reads certificates from DER, as node's own texts escape and join the fields.
-// Guarantees: the result is complete; a duplicate extension, a second certificate or trailing bytes are errors. Signatures and chains are
-// not checked here.
+// Guarantees: the result is complete; a duplicate extension, a second certificate or trailing bytes are errors.
+// Signatures and chains are not checked here.
 import { createHash } from 'node:crypto';
 import * as der from './der.ts';
 import * as ext from './extensions.ts';
@@ -31,7 +31,10 @@ export interface CertificateFacts {
   authorityKeyId: string | undefined;
   /** The DER of that extension, for `permitsName`. */
   nameConstraints: Buffer | undefined;
-  /** Object identifiers of extensions that a reader must understand: the critical ones, and name constraints that may concern an identity. */
+  /**
+   * Object identifiers of extensions that a reader must understand: the critical ones, and name constraints that may
+   * concern an identity.
+   */
   critical: Set<string>;
 }
 
@@ -57,7 +60,8 @@ export function readCertificate(bytes: Uint8Array): CertificateFacts {
   if (parts.length !== 3) throw der.malformed('the certificate must have three parts');
   const body = der.elementsOf(parts[0], der.tags.sequence, 'the body of the certificate');
   const version = der.contextElementsOf(body[0], 0, 'the version of the certificate');
-  if (der.smallIntegerOf(version[0], 'the version of the certificate') !== 2) throw der.malformed('the certificate must have version 3');
+  if (der.smallIntegerOf(version[0], 'the version of the certificate') !== 2)
+    throw der.malformed('the certificate must have version 3');
   const validity = der.elementsOf(body[4], der.tags.sequence, 'the validity');
   const last = body.at(-1);
   const extensions = der.isContext(last, 3)
@@ -75,7 +79,10 @@ export function readCertificate(bytes: Uint8Array): CertificateFacts {
     notBefore: der.timeOf(validity[0], 'notBefore'),
     notAfter: der.timeOf(validity[1], 'notAfter'),
     signatureAlgorithm: algorithmOf(body[2], 'the signature algorithm'),
-    keyAlgorithm: algorithmOf(der.elementsOf(body[6], der.tags.sequence, 'the public key')[0], 'the algorithm of the public key'),
+    keyAlgorithm: algorithmOf(
+      der.elementsOf(body[6], der.tags.sequence, 'the public key')[0],
+      'the algorithm of the public key',
+    ),
     basicConstraints: read(ext.oids.basicConstraints, ext.readBasicConstraints),
     keyUsage: read(ext.oids.keyUsage, ext.readKeyUsage),
     extendedKeyUsage: read(ext.oids.extendedKeyUsage, ext.readExtendedKeyUsage),

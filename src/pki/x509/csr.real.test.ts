@@ -31,7 +31,11 @@ describe('certificate requests', () => {
     ['RSA', /not an elliptic curve key/, () => openssl.request({ key: 'rsa' })],
     ['RSA of 512 bits', /not an elliptic curve key/, () => newRequest('rsa:512')],
     ['Ed25519', /not an elliptic curve key/, () => newRequest('ed25519')],
-    ['an authority', /asks for the rights of an authority/, () => openssl.request({ extensions: ['basicConstraints = CA:true'] })],
+    [
+      'an authority',
+      /asks for the rights of an authority/,
+      () => openssl.request({ extensions: ['basicConstraints = CA:true'] }),
+    ],
     [
       'an extension twice',
       /duplicate extension 2\.5\.29\.17/,
@@ -40,7 +44,8 @@ describe('certificate requests', () => {
     ['a certificate', /contains a CERTIFICATE, expected/, () => openssl.certificate(undefined, {}).certPem],
   ];
   for (const [name, reason, make] of bad) {
-    test(`refused: ${name}`, () => assert.throws(() => readCsr(make()), { code: 'certificate_invalid', message: reason }));
+    test(`refused: ${name}`, () =>
+      assert.throws(() => readCsr(make()), { code: 'certificate_invalid', message: reason }));
   }
 
   test('refused before it is parsed: more than 4 KiB', () => {

@@ -1,6 +1,7 @@
-// Certificate requests (PKCS #10, RFC 2986). Only the public key is used; the signature proves that the requester owns it.
-// Guarantees: `readCsr` checks the size before it parses; accepts one block of canonical DER, P-256, and ECDSA with SHA-256; verifies the
-// signature; refuses duplicate attributes and extensions, and requests for an authority.
+// Certificate requests (PKCS #10, RFC 2986). Only the public key is used; the signature proves that the requester owns
+// it.
+// Guarantees: `readCsr` checks the size before it parses; accepts one block of canonical DER, P-256, and ECDSA with
+// SHA-256; verifies the signature; refuses duplicate attributes and extensions, and requests for an authority.
 import { sign, verify, type KeyObject } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
 import * as der from './der.ts';
@@ -18,13 +19,19 @@ export interface CertificateRequest {
   askedNames: { uris: string[]; dns: string[]; ips: string[]; others: number };
 }
 
-/** A PEM request for the key. By default it has an empty subject and no attributes: the cluster's signer decides every field. */
+/**
+ * A PEM request for the key. By default it has an empty subject and no attributes: the cluster's signer decides every
+ * field.
+ */
 export function createCsr(privateKey: KeyObject, asked?: { subject: der.Asn1; extensions: der.Asn1[] }): string {
   const info = der.sequence(
     der.integer(Buffer.from([0])),
     asked?.subject ?? der.sequence(),
     der.parseDer(publicKeyInfo(privateKey)),
-    der.explicit(0, ...(asked ? [der.sequence(der.oid(oids.extensionRequest), der.setOf(der.sequence(...asked.extensions)))] : [])),
+    der.explicit(
+      0,
+      ...(asked ? [der.sequence(der.oid(oids.extensionRequest), der.setOf(der.sequence(...asked.extensions)))] : []),
+    ),
   );
   const signature = sign('sha256', der.encodeDer(info), privateKey);
   return writePem(

@@ -61,7 +61,8 @@ describe('DER', () => {
     ['a length of 2 GiB', '3084 7fffffff'],
     ['nesting beyond the limit', nested(30)],
   ];
-  for (const [name, bytes] of bad) test(`refused: ${name}`, () => assert.throws(() => der.parseDer(hex(bytes)), refused));
+  for (const [name, bytes] of bad)
+    test(`refused: ${name}`, () => assert.throws(() => der.parseDer(hex(bytes)), refused));
 
   test('accessors check tag, form and content', () => {
     const node = (bytes: string) => der.parseDer(hex(bytes));
@@ -83,7 +84,8 @@ describe('DER', () => {
     assert.throws(() => der.smallIntegerOf(node('020180'), 'x'), refused);
     for (const text of ['260230000000Z', '2612010000Z', '261201000000', '261201000060Z', '261201000000+0000']) {
       assert.throws(
-        () => der.timeOf(node(`17${text.length.toString(16).padStart(2, '0')}${Buffer.from(text).toString('hex')}`), 'x'),
+        () =>
+          der.timeOf(node(`17${text.length.toString(16).padStart(2, '0')}${Buffer.from(text).toString('hex')}`), 'x'),
         refused,
         text,
       );

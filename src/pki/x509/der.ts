@@ -1,6 +1,6 @@
 // Reads and writes DER with node-forge's ASN.1 codec.
-// Guarantees: `parseDer` accepts only canonical DER (encoding the result yields the same bytes), without trailing bytes, up to a maximum
-// depth; accessors check tag and form; all errors are PhotonError `certificate_invalid`.
+// Guarantees: `parseDer` accepts only canonical DER (encoding the result yields the same bytes), without trailing
+// bytes, up to a maximum depth; accessors check tag and form; all errors are PhotonError `certificate_invalid`.
 // Callers must: limit the size of the input.
 import asn1, { type Asn1 } from 'node-forge/lib/asn1.js';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -32,7 +32,8 @@ export function malformed(message: string, cause?: unknown): PhotonError {
 
 // ---------------------------------------------------------------- writing
 
-const text = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
+const text = (bytes: Uint8Array): string =>
+  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
 
 function primitive(type: number, value: string): Asn1 {
   return asn1.create(universal, type, false, value);
@@ -116,7 +117,8 @@ export function parseDer(bytes: Uint8Array): Asn1 {
   }
   refuseHighTags(node);
   // With several encodings of one value, the reader could see other content than the signature covers.
-  if (asn1.toDer(node).getBytes() !== input) throw malformed('invalid DER: an element is not in its canonical encoding');
+  if (asn1.toDer(node).getBytes() !== input)
+    throw malformed('invalid DER: an element is not in its canonical encoding');
   return node;
 }
 
@@ -138,13 +140,15 @@ export function isContext(node: Asn1 | undefined, tag: number): node is Asn1 {
 
 /** The elements of a constructed value with this universal type. */
 export function elementsOf(node: Asn1 | undefined, type: number, what: string): Asn1[] {
-  if (!isTag(node, type) || !node.constructed || typeof node.value === 'string') throw malformed(`${what} has the wrong ASN.1 type`);
+  if (!isTag(node, type) || !node.constructed || typeof node.value === 'string')
+    throw malformed(`${what} has the wrong ASN.1 type`);
   return node.value;
 }
 
 /** The elements of a constructed value with this context-specific tag. */
 export function contextElementsOf(node: Asn1 | undefined, tag: number, what: string): Asn1[] {
-  if (!isContext(node, tag) || !node.constructed || typeof node.value === 'string') throw malformed(`${what} has the wrong ASN.1 type`);
+  if (!isContext(node, tag) || !node.constructed || typeof node.value === 'string')
+    throw malformed(`${what} has the wrong ASN.1 type`);
   return node.value;
 }
 
@@ -186,10 +190,13 @@ export function bitsOf(node: Asn1 | undefined, what: string): Set<number> {
   const unused = bytes[0];
   const last = bytes.length > 1 ? (bytes.at(-1) ?? 0) : 0;
   // DER omits trailing zero bits, so that each set of bits has one encoding (X.690 §11.2.2).
-  if (unused === undefined || unused > 7 || (bytes.length === 1 && unused !== 0)) throw malformed(`${what} is not a bit string`);
-  if (bytes.length > 1 && (last & ((1 << (unused + 1)) - 1)) !== 1 << unused) throw malformed(`${what} is not in its canonical encoding`);
+  if (unused === undefined || unused > 7 || (bytes.length === 1 && unused !== 0))
+    throw malformed(`${what} is not a bit string`);
+  if (bytes.length > 1 && (last & ((1 << (unused + 1)) - 1)) !== 1 << unused)
+    throw malformed(`${what} is not in its canonical encoding`);
   const set = new Set<number>();
-  for (let bit = 0; bit < (bytes.length - 1) * 8; bit++) if (((bytes[1 + (bit >> 3)] ?? 0) & (0x80 >> (bit & 7))) !== 0) set.add(bit);
+  for (let bit = 0; bit < (bytes.length - 1) * 8; bit++)
+    if (((bytes[1 + (bit >> 3)] ?? 0) & (0x80 >> (bit & 7))) !== 0) set.add(bit);
   return set;
 }
 
@@ -203,7 +210,8 @@ export function trueOf(node: Asn1 | undefined, what: string): true {
 /** Small non-negative INTEGER. */
 export function smallIntegerOf(node: Asn1 | undefined, what: string): number {
   const bytes = bytesOf(node, tags.integer, what);
-  if (bytes.length < 1 || bytes.length > 4 || (bytes[0] ?? 0) >= 0x80) throw malformed(`${what} is not a small positive number`);
+  if (bytes.length < 1 || bytes.length > 4 || (bytes[0] ?? 0) >= 0x80)
+    throw malformed(`${what} is not a small positive number`);
   return bytes.readUIntBE(0, bytes.length);
 }
 

@@ -52,7 +52,9 @@ export function extension(id: string, critical: boolean, value: Asn1): Asn1 {
 
 /** Critical. Undefined for a leaf; `pathLength`: the number of CAs allowed below this one. */
 export function basicConstraints(authority: { pathLength: number } | undefined): Asn1 {
-  const value = authority ? der.sequence(der.isTrue(), der.integer(Buffer.from([authority.pathLength]))) : der.sequence();
+  const value = authority
+    ? der.sequence(der.isTrue(), der.integer(Buffer.from([authority.pathLength])))
+    : der.sequence();
   return extension(oids.basicConstraints, true, value);
 }
 
@@ -79,7 +81,11 @@ export function authorityKeyId(id: Uint8Array): Asn1 {
 }
 
 /** Not critical. URIs and DNS names must be ASCII. */
-export function subjectAltName(names: { uris?: readonly string[]; dns?: readonly string[]; ips?: readonly string[] }): Asn1 {
+export function subjectAltName(names: {
+  uris?: readonly string[];
+  dns?: readonly string[];
+  ips?: readonly string[];
+}): Asn1 {
   const encoded = [
     ...(names.uris ?? []).map((uri) => der.implicit(generalNames.uri, Buffer.from(uri, 'latin1'))),
     ...(names.dns ?? []).map((dns) => der.implicit(generalNames.dns, Buffer.from(dns, 'latin1'))),
@@ -109,10 +115,14 @@ export function readExtensions(node: Asn1 | undefined): Map<string, Extension> {
   for (const element of der.elementsOf(node, der.tags.sequence, 'the list of extensions')) {
     const parts = der.elementsOf(element, der.tags.sequence, 'an extension');
     const id = der.oidOf(parts[0], 'the id of an extension');
-    if (parts.length < 2 || parts.length > 3) throw der.malformed(`the extension ${id} does not consist of an id, a flag and a value`);
+    if (parts.length < 2 || parts.length > 3)
+      throw der.malformed(`the extension ${id} does not consist of an id, a flag and a value`);
     const critical = parts.length === 3 ? der.trueOf(parts[1], `the flag critical of the extension ${id}`) : false;
     if (found.has(id)) throw der.malformed(`duplicate extension ${id}`);
-    found.set(id, { critical, value: der.bytesOf(parts.at(-1), der.tags.octetString, `the value of the extension ${id}`) });
+    found.set(id, {
+      critical,
+      value: der.bytesOf(parts.at(-1), der.tags.octetString, `the value of the extension ${id}`),
+    });
   }
   return found;
 }
@@ -123,7 +133,10 @@ export function readBasicConstraints(value: Uint8Array): { authority: boolean; p
   if (parts.length === 0) return { authority: false, pathLength: undefined };
   if (parts.length > 2) throw der.malformed('basicConstraints has more than two parts');
   der.trueOf(parts[0], 'CA of basicConstraints');
-  return { authority: true, pathLength: parts.length === 2 ? der.smallIntegerOf(parts[1], 'the path length') : undefined };
+  return {
+    authority: true,
+    pathLength: parts.length === 2 ? der.smallIntegerOf(parts[1], 'the path length') : undefined,
+  };
 }
 
 /** Numbers of the set bits. */
@@ -143,7 +156,8 @@ export function readSubjectAltNames(value: Uint8Array): SubjectAltNames {
   for (const name of der.elementsOf(der.parseDer(value), der.tags.sequence, 'subjectAltName')) {
     if (der.isContext(name, generalNames.uri)) names.uris.push(asciiOf(name, 'a URI of subjectAltName'));
     else if (der.isContext(name, generalNames.dns)) names.dns.push(asciiOf(name, 'a DNS name of subjectAltName'));
-    else if (der.isContext(name, generalNames.ip)) names.ips.push(ipText(der.contentOf(name, 'an address of subjectAltName')));
+    else if (der.isContext(name, generalNames.ip))
+      names.ips.push(ipText(der.contentOf(name, 'an address of subjectAltName')));
     else names.others++;
   }
   return names;
@@ -160,7 +174,10 @@ export function readAuthorityKeyId(value: Uint8Array): Buffer | undefined {
   return der.isContext(first, 0) ? der.contentOf(first, 'the key id of authorityKeyIdentifier') : undefined;
 }
 
-/** Checks a host name or an address against the value of nameConstraints, if there is one (RFC 5280 §4.2.1.10). Throws `certificate_invalid`. */
+/**
+ * Checks a host name or an address against the value of nameConstraints, if there is one (RFC 5280 §4.2.1.10). Throws
+ * `certificate_invalid`.
+ */
 export function permitsName(value: Uint8Array | undefined, name: string): boolean {
   const what = 'nameConstraints';
   const lists = value ? der.elementsOf(der.parseDer(value), der.tags.sequence, what) : [];
@@ -169,9 +186,12 @@ export function permitsName(value: Uint8Array | undefined, name: string): boolea
     lists
       .flatMap((list) => (der.isContext(list, tag) ? der.contextElementsOf(list, tag, what) : []))
       .map((subtree) => der.elementsOf(subtree, der.tags.sequence, what)[0])
-      .flatMap((base) => (der.isContext(base, address ? generalNames.ip : generalNames.dns) ? [der.contentOf(base, what)] : [])),
+      .flatMap((base) =>
+        der.isContext(base, address ? generalNames.ip : generalNames.dns) ? [der.contentOf(base, what)] : [],
+      ),
   );
-  const covers = (base: Buffer): boolean => (address ? isInNetwork(address, base) : isInDomain(name, base.toString('latin1')));
+  const covers = (base: Buffer): boolean =>
+    address ? isInNetwork(address, base) : isInDomain(name, base.toString('latin1'));
   // OpenSSL lets a wildcard pass for an excluded name.
   const excludes = (base: Buffer): boolean => covers(base) || matchesHost(name, base.toString('latin1'));
   return (permitted.length === 0 || permitted.some(covers)) && !excluded.some(excludes);
@@ -187,7 +207,8 @@ export function matchesHost(name: string, host: string): boolean {
 function isInNetwork(address: Buffer, network: Buffer): boolean {
   const { length } = address;
   return (
-    network.length === 2 * length && address.every((byte, at) => ((byte ^ network.readUInt8(at)) & network.readUInt8(length + at)) === 0)
+    network.length === 2 * length &&
+    address.every((byte, at) => ((byte ^ network.readUInt8(at)) & network.readUInt8(length + at)) === 0)
   );
 }
 

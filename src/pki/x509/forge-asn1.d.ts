@@ -1,4 +1,5 @@
-// The one module of node-forge that is used: its ASN.1 codec. Importing it alone keeps the rest (RSA, TLS, PKCS) out of every program.
+// The one module of node-forge that is used: its ASN.1 codec. Importing it alone keeps the rest (RSA, TLS, PKCS) out of
+// every program.
 declare module 'node-forge/lib/asn1.js' {
   export interface Asn1 {
     tagClass: number;
@@ -12,7 +13,10 @@ declare module 'node-forge/lib/asn1.js' {
   }
   const asn1: {
     create(tagClass: number, type: number, constructed: boolean, value: string | Asn1[]): Asn1;
-    fromDer(bytes: string, options: { strict: boolean; parseAllBytes: boolean; decodeBitStrings: boolean; maxDepth: number }): Asn1;
+    fromDer(
+      bytes: string,
+      options: { strict: boolean; parseAllBytes: boolean; decodeBitStrings: boolean; maxDepth: number },
+    ): Asn1;
     toDer(node: Asn1): ByteBuffer;
     oidToDer(oid: string): ByteBuffer;
     derToOid(bytes: string): string;

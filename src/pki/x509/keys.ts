@@ -22,9 +22,13 @@ export function generateKey(): KeyPair {
 /** Reads a PEM private key. Throws `certificate_invalid` if it is not a P-256 key; the error never quotes the input. */
 export function readPrivateKey(pem: string, passphrase?: string): KeyObject {
   const encrypted = isEncrypted(pem);
-  if (encrypted && passphrase === undefined) throw der.malformed('the private key is encrypted, and no passphrase was given');
+  if (encrypted && passphrase === undefined)
+    throw der.malformed('the private key is encrypted, and no passphrase was given');
   const key = unlessThrown(() => createPrivateKey({ key: pem, ...(encrypted && { passphrase }) }));
-  if (!key) throw der.malformed(encrypted ? 'the passphrase does not decrypt the private key' : 'not a private key in PEM format');
+  if (!key)
+    throw der.malformed(
+      encrypted ? 'the passphrase does not decrypt the private key' : 'not a private key in PEM format',
+    );
   if (!isP256(key)) throw der.malformed('the private key is not on the curve P-256');
   return key;
 }
@@ -36,7 +40,13 @@ export function isEncrypted(pem: string): boolean {
 
 /** PKCS #8 in PEM, encrypted if a passphrase is given. */
 export function writePrivateKey(key: KeyObject, passphrase?: string): string {
-  return String(key.export({ type: 'pkcs8', format: 'pem', ...(passphrase !== undefined && { cipher: 'aes-256-cbc', passphrase }) }));
+  return String(
+    key.export({
+      type: 'pkcs8',
+      format: 'pem',
+      ...(passphrase !== undefined && { cipher: 'aes-256-cbc', passphrase }),
+    }),
+  );
 }
 
 /** For a public or a private key. */
@@ -64,7 +74,8 @@ export function readPublicKeyInfo(node: der.Asn1 | undefined): KeyObject {
   if (!der.isTag(curve, der.tags.oid) || der.oidOf(curve, 'the curve') !== oids.p256)
     throw der.malformed('the public key is on another curve than P-256');
   const bytes = der.wholeBytesOf(point, 'the point of the public key');
-  if (bytes.length !== 65 || bytes[0] !== 0x04) throw der.malformed('the point of the public key must have 64 bytes, uncompressed');
+  if (bytes.length !== 65 || bytes[0] !== 0x04)
+    throw der.malformed('the point of the public key must have 64 bytes, uncompressed');
   try {
     const info = der.encodeDer(node as der.Asn1);
     // OpenSSL checks here that the point is on the curve. PEM, as node parses binary input much more slowly.

@@ -14,7 +14,8 @@ export function readPem(pem: string, label: string): Buffer[] {
     if (found[1] !== label) throw malformed(`the PEM contains a ${found[1]}, expected a ${label}`);
     const base64 = (found[2] ?? '').replace(/[\r\n]/g, '');
     const der = Buffer.from(base64, 'base64');
-    if (der.length === 0 || der.toString('base64') !== base64) throw malformed(`the PEM of a ${label} is not valid base64`);
+    if (der.length === 0 || der.toString('base64') !== base64)
+      throw malformed(`the PEM of a ${label} is not valid base64`);
     blocks.push(der);
     rest = rest.slice(found[0].length).trimStart();
   }

@@ -57,7 +57,10 @@ describe('access rights in the store', () => {
     const rightsOf = (role: StoreRole): [string, StoreRight][] =>
       role.rights.map(({ prefix, write }) => [prefix, write ? 'readwrite' : 'read']);
     const excess = new Map<string, ReadonlyMap<string, StoreRight>>([
-      [shared.name, new Map([...rightsOf(shared), [clusterKey('instances/'), 'readwrite'], [clusterKey('events/'), 'readwrite']])],
+      [
+        shared.name,
+        new Map([...rightsOf(shared), [clusterKey('instances/'), 'readwrite'], [clusterKey('events/'), 'readwrite']]),
+      ],
       [own.name, new Map([...rightsOf(own), [clusterKey('nodes/a'), 'readwrite']])],
     ]);
     const users = new Map([[storeUser('prod', client), [shared.name, own.name]]]);

@@ -1,10 +1,21 @@
 // Access rights in the store: etcd's users, roles and permissions. Pure.
-// Guarantees: a user's name fits into a certificate's common name, and no two clients share a user, not even in different clusters. Every
-// role but `root` has rights only below the prefixes of its own cluster. A node writes no key that another node's agent or sidecar reads.
+// Guarantees: a user's name fits into a certificate's common name, and no two clients share a user, not even in
+// different clusters. Every role but `root` has rights only below the prefixes of its own cluster. A node writes no key
+// that another node's agent or sidecar reads.
 import { sha256Hex } from '#model/core/digest.ts';
-import { clusterPrefix, covers, deployerPrefix, keyOf, prefixOf, reportsPrefix, secretsPrefix } from '#model/core/keys.ts';
+import {
+  clusterPrefix,
+  covers,
+  deployerPrefix,
+  keyOf,
+  prefixOf,
+  reportsPrefix,
+  secretsPrefix,
+} from '#model/core/keys.ts';
 
-/** The roles that have direct access to the store, from the fewest rights to the most. Other users have only the API. */
+/**
+ * The roles that have direct access to the store, from the fewest rights to the most. Other users have only the API.
+ */
 export const directRoles = ['operator', 'admin'] as const;
 export type DirectRole = (typeof directRoles)[number];
 
@@ -86,7 +97,9 @@ export function storeRoles(clusterId: string, client: StoreClient): StoreRole[] 
             read(prefixOf(clusterId, 'volume-order', client.name)),
             read(keyOf(clusterId, 'ingress', client.name)),
             read(keyOf(clusterId, 'node', client.name)),
-            ...[reportsPrefix(clusterId, client.name), keyOf(clusterId, 'liveness', client.name)].map(client.isSuspended ? read : write),
+            ...[reportsPrefix(clusterId, client.name), keyOf(clusterId, 'liveness', client.name)].map(
+              client.isSuspended ? read : write,
+            ),
           ],
         },
       ];
@@ -116,10 +129,16 @@ export function storeRoles(clusterId: string, client: StoreClient): StoreRole[] 
 
 function rolesOfPerson(clusterId: string, role: DirectRole): StoreRole[] {
   const rights = [clusterPrefix, deployerPrefix, secretsPrefix].map((prefix) => write(prefix(clusterId)));
-  return [{ name: `${rolePrefix(clusterId)}operator`, rights }, ...(role === 'admin' ? [{ name: rootRole, rights: [write('')] }] : [])];
+  return [
+    { name: `${rolePrefix(clusterId)}operator`, rights },
+    ...(role === 'admin' ? [{ name: rootRole, rights: [write('')] }] : []),
+  ];
 }
 
-/** Returns the roles that must exist for a client. Operators share theirs, so that each is complete before a user gets it. */
+/**
+ * Returns the roles that must exist for a client. Operators share theirs, so that each is complete before a user gets
+ * it.
+ */
 export function rolesFor(clusterId: string, client: StoreClient): StoreRole[] {
   return client.kind === 'operator' ? rolesOfPerson(clusterId, 'admin') : storeRoles(clusterId, client);
 }

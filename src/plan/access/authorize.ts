@@ -1,5 +1,7 @@
-// Decides everything that a user asks of a controller. Neither the store nor an agent knows the roles below operator. Pure.
-// Guarantees: what no rule allows is refused. A role for a stack allows no more than the same role for the cluster, and no access to a machine.
+// Decides everything that a user asks of a controller. Neither the store nor an agent knows the roles below operator.
+// Pure.
+// Guarantees: what no rule allows is refused. A role for a stack allows no more than the same role for the cluster, and
+// no access to a machine.
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { parseJsonObject } from '#model/core/json.ts';
@@ -41,7 +43,9 @@ const agentFunctions = {
   catalog: 'viewer',
 } as const satisfies Record<string, PersonRole>;
 
-/** A request to an agent. Without `stack`, `service` and `volume`, its answer is about all stacks, unless `isFiltered`. */
+/**
+ * A request to an agent. Without `stack`, `service` and `volume`, its answer is about all stacks, unless `isFiltered`.
+ */
 export interface AgentCall {
   function: keyof typeof agentFunctions;
   stack?: string | undefined;
@@ -113,7 +117,12 @@ function isInReportsOfNode({ end, key }: { key: string; end: string }, { cluster
 
 function lackOf(person: Person, needed: PersonRole, stack?: string): string | undefined {
   if (hasRole(person, needed, stack)) return undefined;
-  const where = stacksWith(person, 'viewer').length === 0 ? '' : stack === undefined ? ' for the cluster' : ` for the stack ${stack}`;
+  const where =
+    stacksWith(person, 'viewer').length === 0
+      ? ''
+      : stack === undefined
+        ? ' for the cluster'
+        : ` for the stack ${stack}`;
   const stacks = stack === undefined ? stacksWith(person, needed) : [];
   const own = `${stacks.length === 1 ? 'the stack' : 'the stacks'} ${stacks.join(', ')}`;
   if (stacks.length > 0)
@@ -126,7 +135,10 @@ export function stackScopeOf(person: Person, role: PersonRole, { owners }: Acces
   return new StackScope(stacksWith(person, role), owners);
 }
 
-/** Returns the stack through which the user sees a service; undefined with a role for the cluster, or if the user does not see it. */
+/**
+ * Returns the stack through which the user sees a service; undefined with a role for the cluster, or if the user does
+ * not see it.
+ */
 export function limitingStackOf(person: Person, service: string, { owners }: AccessFacts): string | undefined {
   const stacks = roleIn(person) ? [] : stacksWith(person, 'viewer');
   return stacks.find((stack) => stack === owners.stackOf(service, stacks));
@@ -137,7 +149,11 @@ export function isOfViewers(clusterId: string, prefix: string): boolean {
   return [clusterPrefix, deployerPrefix].some((of) => prefix.startsWith(of(clusterId)));
 }
 
-function mayRead(person: Person, { key, value }: { key: string; value?: string | undefined }, facts: AccessFacts): boolean {
+function mayRead(
+  person: Person,
+  { key, value }: { key: string; value?: string | undefined },
+  facts: AccessFacts,
+): boolean {
   const { clusterId } = facts;
   const parsed = parseKey(clusterId, key);
   const rule = parsed && recordRules[parsed.kind];
@@ -153,11 +169,17 @@ function mayRead(person: Person, { key, value }: { key: string; value?: string |
 }
 
 function recordIn(clusterId: string, key: string, value: string | undefined): AnyRecord | undefined {
-  const parsed = value === undefined ? undefined : parseEntry(clusterId, { key, value, createRevision: 0, modRevision: 0, lease: '0' });
+  const parsed =
+    value === undefined
+      ? undefined
+      : parseEntry(clusterId, { key, value, createRevision: 0, modRevision: 0, lease: '0' });
   return parsed?.ok ? parsed.entry.record : undefined;
 }
 
-/** Returns what the person sees of a value that the person may read; undefined if that is all of it. An invalid one becomes empty. */
+/**
+ * Returns what the person sees of a value that the person may read; undefined if that is all of it. An invalid one
+ * becomes empty.
+ */
 export function redactionOf(person: Person, key: string, facts: AccessFacts): ((value: string) => string) | undefined {
   const kind = roleIn(person) ? undefined : parseKey(facts.clusterId, key)?.kind;
   const rule = kind && (recordRules[kind] as RecordRule<AnyRecord>);
@@ -169,7 +191,11 @@ export function redactionOf(person: Person, key: string, facts: AccessFacts): ((
   };
 }
 
-function writeRefusal(person: Person, { after, before, key }: Request & { type: 'write' }, facts: AccessFacts): string | undefined {
+function writeRefusal(
+  person: Person,
+  { after, before, key }: Request & { type: 'write' },
+  facts: AccessFacts,
+): string | undefined {
   const { clusterId } = facts;
   const parsed = parseKey(clusterId, key);
   const rule = parsed && (recordRules[parsed.kind] as RecordRule<AnyRecord>);
@@ -201,10 +227,12 @@ function agentRefusal(person: Person, call: AgentCall, facts: AccessFacts): stri
   const { hasGrant = true, instance, isFiltered, service, volume } = call;
   const role = agentFunctions[call.function];
   const isOfStack = call.stack !== undefined;
-  if (isOfStack && (service === undefined || !hasRole(person, role, call.stack))) return lackOf(person, role, call.stack);
+  if (isOfStack && (service === undefined || !hasRole(person, role, call.stack)))
+    return lackOf(person, role, call.stack);
   const lack = lackOf(person, role);
   if (lack === undefined) return undefined;
-  const own = service === undefined || (role === 'operator' && hasGrant) ? undefined : limitingStackOf(person, service, facts);
+  const own =
+    service === undefined || (role === 'operator' && hasGrant) ? undefined : limitingStackOf(person, service, facts);
   if (own !== undefined && !hasRole(person, role, own)) return lackOf(person, role, own);
   if (stacksWith(person, role).length === 0) return lack;
   const scope = stackScopeOf(person, role, facts);

@@ -1,4 +1,5 @@
-// Lists a service's claims, which another stack could need too: host names, machine ports, volumes, networks, and names on a network. Pure.
+// Lists a service's claims, which another stack could need too: host names, machine ports, volumes, networks, and names
+// on a network. Pure.
 import { hostPortsOf } from '#model/network/ports.ts';
 import { joinedNetworksOf } from '#model/network/defaults.ts';
 import { slotSuffix } from '#model/volumes/mounts.ts';
@@ -31,7 +32,9 @@ function portClaims(service: Service): Claim[] {
     ...hostPortsOf(service).map((listen) => ({ listen, protocol: 'tcp' as const })),
   ];
   return [
-    ...(service.routes ?? []).flatMap(({ host }): Claim[] => (host === undefined ? [] : [{ type: 'host name', value: host }])),
+    ...(service.routes ?? []).flatMap(({ host }): Claim[] =>
+      host === undefined ? [] : [{ type: 'host name', value: host }],
+    ),
     ...ports.map((port): Claim => ({ type: 'port', value: streamName(port) })),
   ];
 }
@@ -59,7 +62,10 @@ function networkClaims(service: Service): Claim[] {
   ]);
 }
 
-/** Returns the stack that a volume or a network is named after, as Docker Compose does it. The name of a stack has no underscore. */
+/**
+ * Returns the stack that a volume or a network is named after, as Docker Compose does it. The name of a stack has no
+ * underscore.
+ */
 export function stackInName(name: string): string | undefined {
   return /^([a-z0-9-]+)_/.exec(name)?.[1];
 }
@@ -67,12 +73,18 @@ export function stackInName(name: string): string | undefined {
 /** Checks whether the claim `held` already gives a stack everything that `asked` would. */
 export function includesClaim(held: Claim, asked: Claim): boolean {
   return (
-    held.type === asked.type && held.value === asked.value && held.network === asked.network && (!held.isReadOnly || !!asked.isReadOnly)
+    held.type === asked.type &&
+    held.value === asked.value &&
+    held.network === asked.network &&
+    (!held.isReadOnly || !!asked.isReadOnly)
   );
 }
 
 /** Checks whether two stacks with these claims would share something. */
 export function isRival(a: Claim, b: Claim): boolean {
   if (a.type !== b.type || a.network !== b.network) return false;
-  return a.value === b.value || (a.type === 'host name' && (wildcardOf(a.value) === b.value || wildcardOf(b.value) === a.value));
+  return (
+    a.value === b.value ||
+    (a.type === 'host name' && (wildcardOf(a.value) === b.value || wildcardOf(b.value) === a.value))
+  );
 }

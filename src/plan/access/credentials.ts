@@ -8,7 +8,10 @@ import { hasRole, personRoles, type RoleBinding } from './person.ts';
 
 export type CredentialType = Credential['type'];
 
-/** A person that has logged in: what a credential that the person creates inherits. `sources` ends with the credential in use. */
+/**
+ * A person that has logged in: what a credential that the person creates inherits. `sources` ends with the credential
+ * in use.
+ */
 export type Holder = Pick<Credential, 'user' | 'roles' | 'sources' | 'groups' | 'root_expires_at'>;
 
 const hourMs = 3_600_000;
@@ -57,15 +60,23 @@ export function describeRoles(roles: readonly RoleBinding[]): string {
 }
 
 export function rolesOfGroups({ roles }: OidcSettings, groups: readonly string[]): RoleBinding[] {
-  return roles.filter(({ group }) => groups.includes(group)).map(({ role, stack }) => ({ role, ...(stack !== undefined && { stack }) }));
+  return roles
+    .filter(({ group }) => groups.includes(group))
+    .map(({ role, stack }) => ({ role, ...(stack !== undefined && { stack }) }));
 }
 
-/** Returns the source id of sessions from an OIDC provider. It differs by provider, because the same group has other members there. */
+/**
+ * Returns the source id of sessions from an OIDC provider. It differs by provider, because the same group has other
+ * members there.
+ */
 export function oidcSource({ client_id: client, groups_claim: claim = 'groups', issuer }: OidcSettings): string {
   return `oidc/${sha256Hex(JSON.stringify([issuer, client, claim])).slice(0, 16)}`;
 }
 
-export function holderOfCertificate(client: ClientCertificate, type: 'certificate' | 'unlisted' = 'certificate'): Holder {
+export function holderOfCertificate(
+  client: ClientCertificate,
+  type: 'certificate' | 'unlisted' = 'certificate',
+): Holder {
   const { expires_at: end, fingerprint_sha256: fingerprint, role, user } = client;
   return { user, roles: [{ role }], sources: [`${type}/${fingerprint}`], root_expires_at: end };
 }
@@ -81,30 +92,55 @@ export interface DirectAccess {
   hasCaKeys: boolean;
 }
 
-/** Returns the user and role of direct access. An unlisted certificate or a password gets the least role that can write credentials. */
+/**
+ * Returns the user and role of direct access. An unlisted certificate or a password gets the least role that can write
+ * credentials.
+ */
 export function holderOfDirectAccess({ certificate, hasCaKeys, hasPassword, listed, user }: DirectAccess): Holder {
   if (!certificate) return { user, roles: [{ role: hasPassword && !hasCaKeys ? 'operator' : 'admin' }], sources: [] };
   if (listed && !hasCaKeys) return holderOfCertificate(listed);
-  return holderOfCertificate({ ...certificate, user: listed?.user ?? user, role: hasCaKeys ? 'admin' : 'operator' }, 'unlisted');
+  return holderOfCertificate(
+    { ...certificate, user: listed?.user ?? user, role: hasCaKeys ? 'admin' : 'operator' },
+    'unlisted',
+  );
 }
 
 /**
- * Checks whether a credential ends when a user of the store gets the role `kept`, or none. `listed`: its certificates before the change.
- * A renewal ends no invitation: root invites with an operator's certificate.
+ * Checks whether a credential ends when a user of the store gets the role `kept`, or none. `listed`: its certificates
+ * before the change. A renewal ends no invitation: root invites with an operator's certificate.
  */
 export function endsWithDirectAccess(
   { inviter, roles, user: owner }: Credential,
   { kept, listed, user }: { user: string; kept: RoleBinding['role'] | undefined; listed: readonly ClientCertificate[] },
 ): boolean {
-  if (inviter?.user === user) return kept === undefined || (kept !== 'admin' && listed.some(({ role }) => role === 'admin'));
+  if (inviter?.user === user)
+    return kept === undefined || (kept !== 'admin' && listed.some(({ role }) => role === 'admin'));
   return owner === user && !includesRoles(kept ? [{ role: kept }] : [], roles);
 }
 
-/** Returns the user and the roles of a credential. No session depends on a link or an invitation, which work only once, or on a password. */
-export function holderOfCredential({ expires_at, groups, id, roles, root_expires_at, sources, type, user }: Credential): Holder {
+/**
+ * Returns the user and the roles of a credential. No session depends on a link or an invitation, which work only once,
+ * or on a password.
+ */
+export function holderOfCredential({
+  expires_at,
+  groups,
+  id,
+  roles,
+  root_expires_at,
+  sources,
+  type,
+  user,
+}: Credential): Holder {
   const end = type === 'token' ? expires_at : root_expires_at;
   const own = ['link', 'invitation', 'password'].includes(type) ? [] : [`${type}/${id}`];
-  return { user, roles, sources: [...sources, ...own], ...(groups && { groups }), ...(end !== undefined && { root_expires_at: end }) };
+  return {
+    user,
+    roles,
+    sources: [...sources, ...own],
+    ...(groups && { groups }),
+    ...(end !== undefined && { root_expires_at: end }),
+  };
 }
 
 export function holderOfUser({ login_id: login, name, roles }: User): Holder {
@@ -112,14 +148,25 @@ export function holderOfUser({ login_id: login, name, roles }: User): Holder {
 }
 
 /** Returns the id of the last source of this type; undefined if there is none. */
-export function sourceIdOf({ sources }: Pick<Holder, 'sources'>, type: 'user' | 'token' | 'session'): string | undefined {
+export function sourceIdOf(
+  { sources }: Pick<Holder, 'sources'>,
+  type: 'user' | 'token' | 'session',
+): string | undefined {
   return sources.findLast((source) => source.startsWith(`${type}/`))?.slice(type.length + 1);
 }
 
 /** Returns the fields that bind an invitation to its creator. It outlives only that creator's sessions and passkeys. */
-export function boundToInviter({ groups, root_expires_at: end, sources, user }: Holder): Pick<Credential, 'inviter' | 'root_expires_at'> {
+export function boundToInviter({
+  groups,
+  root_expires_at: end,
+  sources,
+  user,
+}: Holder): Pick<Credential, 'inviter' | 'root_expires_at'> {
   const lasting = sources.filter((source) => !/^(session|passkey)\//.test(source));
-  return { inviter: { user, sources: lasting, ...(groups && { groups }) }, ...(end !== undefined && { root_expires_at: end }) };
+  return {
+    inviter: { user, sources: lasting, ...(groups && { groups }) },
+    ...(end !== undefined && { root_expires_at: end }),
+  };
 }
 
 /** Returns the login that must hold while an invitation is accepted; undefined for any other credential. */
@@ -127,7 +174,10 @@ export function inviterOf({ inviter }: Pick<Credential, 'inviter'>): Holder | un
   return inviter && { ...inviter, roles: [{ role: 'admin' }] };
 }
 
-/** Returns the fields that bind a pipeline's token to its creator. It ends with a pipeline's token, and outlives all other logins. */
+/**
+ * Returns the fields that bind a pipeline's token to its creator. It ends with a pipeline's token, and outlives all
+ * other logins.
+ */
 export function boundToPipeline(holder: Holder): Pick<Holder, 'sources' | 'root_expires_at'> {
   const { root_expires_at: end, sources } = holder;
   const tokens = isOfUser(holder) ? [] : sources.filter((source) => source.startsWith('token/'));
@@ -143,12 +193,19 @@ export function isOfUser(holder: Pick<Holder, 'sources'>): boolean {
 export function liveTokens(tokens: readonly Credential[], nowMs: number): Credential[] {
   const unexpired = tokens.filter((one) => !isExpired(one, nowMs));
   const known = new Set(unexpired.map(({ id }) => `token/${id}`));
-  return unexpired.filter(({ sources }) => sources.every((source) => !source.startsWith('token/') || known.has(source)));
+  return unexpired.filter(({ sources }) =>
+    sources.every((source) => !source.startsWith('token/') || known.has(source)),
+  );
 }
 
-/** Returns the present roles of a user's credential. A personal token, and what came from it, gets no more than it was created with. */
+/**
+ * Returns the present roles of a user's credential. A personal token, and what came from it, gets no more than it was
+ * created with.
+ */
 export function rolesOfUser(record: Holder & Partial<Credential>, { roles }: User): RoleBinding[] {
-  return record.type === 'token' || sourceIdOf(record, 'token') !== undefined ? commonRoles(record.roles, roles) : roles;
+  return record.type === 'token' || sourceIdOf(record, 'token') !== undefined
+    ? commonRoles(record.roles, roles)
+    : roles;
 }
 
 /** Checks whether a credential is a session that came from no other session or token, as it does by a link. */
@@ -161,7 +218,10 @@ export function isFreshLogin(session: Credential, nowMs: number): boolean {
   return isDirectLogin(session) && nowMs - (parseTimestamp(session.created_at) ?? 0) <= hourMs / 6;
 }
 
-/** Checks whether a credential is the caller's own. A token owns only itself and what came from it, not the other logins of its user. */
+/**
+ * Checks whether a credential is the caller's own. A token owns only itself and what came from it, not the other logins
+ * of its user.
+ */
 export function owns(holder: Holder, { id, sources, type, user }: Credential): boolean {
   const token = sourceIdOf(holder, 'token');
   return user === holder.user && (token === undefined || [...sources, `${type}/${id}`].includes(`token/${token}`));
@@ -175,7 +235,8 @@ export function manages(holder: Holder, roles: readonly RoleBinding[]): boolean 
 /** Returns why a user may not create a token with these roles; undefined if it is allowed. */
 export function tokenRefusal(holder: Holder, roles: readonly RoleBinding[]): string | undefined {
   const needed = roles.some(({ role }) => role === 'admin') ? 'admin' : 'operator';
-  if (!manages(holder, roles)) return `this token needs the role ${needed} for the cluster, and you are ${describeRoles(holder.roles)}`;
+  if (!manages(holder, roles))
+    return `this token needs the role ${needed} for the cluster, and you are ${describeRoles(holder.roles)}`;
   // A stolen token of a lower role must not multiply.
   return sourceIdOf(holder, 'token') !== undefined && !manages(holder, [{ role: 'admin' }])
     ? 'only a token with the role admin may create tokens; log in as a user, or with a certificate or OIDC'
@@ -187,7 +248,11 @@ export function isExpired({ expires_at }: Pick<Credential, 'expires_at'>, nowMs:
 }
 
 /** Returns whether a listed certificate has neither expired nor been revoked. */
-export function isAccepted(client: ClientCertificate, revocation: RevokedCertificate | undefined, nowMs: number): boolean {
+export function isAccepted(
+  client: ClientCertificate,
+  revocation: RevokedCertificate | undefined,
+  nowMs: number,
+): boolean {
   return !isExpired(client, nowMs) && !(revocation && isRefused(revocation, nowMs));
 }
 
@@ -201,17 +266,26 @@ export interface SourceRecords {
 }
 
 /** Checks whether a source of the credential still exists; a certificate or a provider also with all its roles. */
-export function isBackedBy({ groups = [], roles }: Holder, source: string, records: SourceRecords, nowMs: number): boolean {
+export function isBackedBy(
+  { groups = [], roles }: Holder,
+  source: string,
+  records: SourceRecords,
+  nowMs: number,
+): boolean {
   const { certificate, credential, oidc, revocation, user } = records;
   if (user) return user.disabled !== true && source === `user/${user.login_id}`;
   if (revocation === 'invalid') return false;
   if (source.startsWith('unlisted/')) return !revocation || !isRefused(revocation, nowMs);
-  if (certificate) return isAccepted(certificate, revocation, nowMs) && includesRoles([{ role: certificate.role }], roles);
+  if (certificate)
+    return isAccepted(certificate, revocation, nowMs) && includesRoles([{ role: certificate.role }], roles);
   if (oidc) return oidcSource(oidc) === source && includesRoles(rolesOfGroups(oidc, groups), roles);
   return credential !== undefined && !isExpired(credential, nowMs);
 }
 
-/** Returns the credentials to delete to make room for a new one, or a refusal as text. A session displaces the oldest like it. */
+/**
+ * Returns the credentials to delete to make room for a new one, or a refusal as text. A session displaces the oldest
+ * like it.
+ */
 export function makeRoom(existing: readonly Credential[], added: Credential, nowMs: number): Credential[] | string {
   const { type, user } = added;
   const { most, mostOfPerson } = credentialRules[type];

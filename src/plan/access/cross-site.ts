@@ -6,7 +6,10 @@ export interface BrowserHeaders {
   'sec-fetch-site'?: string | undefined;
 }
 
-/** Checks whether a request comes from another origin than `own`. Another port or subdomain counts: a deployer's app may run there. */
+/**
+ * Checks whether a request comes from another origin than `own`. Another port or subdomain counts: a deployer's app may
+ * run there.
+ */
 export function isCrossSite(headers: BrowserHeaders, own: string): boolean {
   const { origin = own, 'sec-fetch-site': site = 'none' } = headers;
   return origin !== own || !['same-origin', 'none'].includes(site);

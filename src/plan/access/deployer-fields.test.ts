@@ -1,5 +1,5 @@
-// Classes every field that a deployer can write, so that a new one cannot be forgotten. For a service, the class is also measured: the test
-// changes each field, and checks what the change needs of a grant.
+// Classes every field that a deployer can write, so that a new one cannot be forgotten. For a service, the class is
+// also measured: the test changes each field, and checks what the change needs of a grant.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/core/generated.ts';
@@ -13,7 +13,10 @@ import { whyForbidden } from './authorize.ts';
 
 type Class = 'harmless' | 'executes' | 'access';
 
-/** `executes`: it decides what runs with granted access, or on which machine. `access`: it can ask for host access, or for what a grant reserves. */
+/**
+ * `executes`: it decides what runs with granted access, or on which machine. `access`: it can ask for host access, or
+ * for what a grant reserves.
+ */
 const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   service: {
     access: `run.driver run.user run.env_file run.volumes.source run.volumes.read_only run.volumes.external
@@ -67,7 +70,8 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       tasks.retry_at`,
   },
   'backup-request': {
-    harmless: 'service request_id task slot snapshot created_at results.slot results.snapshot results.problem results.warning ended_at',
+    harmless:
+      'service request_id task slot snapshot created_at results.slot results.snapshot results.problem results.warning ended_at',
   },
   'database-change': {
     harmless: `service stack request_id upgrade.image upgrade.previous_volume cancelled phase since message outcome problem output
@@ -89,7 +93,9 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       deployments.origin.commit deployments.origin.subject deployments.origin.template deployments.origin.to deployments.state
       deployments.services deployments.dropped deployments.built_images deployments.sets_backup revisions deployments.origin.author`,
   },
-  policy: { harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at' },
+  policy: {
+    harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at',
+  },
 };
 
 function listed(kind: Kind): Record<string, string> {
@@ -107,13 +113,19 @@ function pathsOf(schema: Schema, path = ''): string[] {
   return fieldsOf(schema)?.flatMap(([name, part]) => pathsOf(part, path === '' ? name : `${path}.${name}`)) ?? [path];
 }
 
-/** A value with all fields. `variant` chooses among alternatives; the field at `changed` gets another value than without it. */
+/**
+ * A value with all fields. `variant` chooses among alternatives; the field at `changed` gets another value than without
+ * it.
+ */
 function sampleOf(given: Schema, variant: number, changed: string | undefined, path = ''): unknown {
   const schema = resolveSchema(given);
   if (schema.items) return [sampleOf(schema.items, variant, changed, path)];
   const fields = fieldsOf(schema);
   if (fields) {
-    const values = fields.map(([name, part]) => [name, sampleOf(part, variant, changed, path === '' ? name : `${path}.${name}`)]);
+    const values = fields.map(([name, part]) => [
+      name,
+      sampleOf(part, variant, changed, path === '' ? name : `${path}.${name}`),
+    ]);
     return Object.fromEntries(values.filter(([, value]) => value !== undefined));
   }
   const step = path === changed ? 1 : 0;
@@ -121,7 +133,8 @@ function sampleOf(given: Schema, variant: number, changed: string | undefined, p
   if (path === 'run.driver') return (variant + step) % 2 === 0 ? 'docker' : 'process';
   // Both of its values need the same access.
   if (path === 'run.volumes.relabel') return step === 0 ? undefined : 'shared';
-  if (schema.enum) return schema.enum.length === 1 && step === 1 ? undefined : schema.enum[(variant + step) % schema.enum.length];
+  if (schema.enum)
+    return schema.enum.length === 1 && step === 1 ? undefined : schema.enum[(variant + step) % schema.enum.length];
   // `run.privileged` would hide it.
   if (path === 'run.post_start.privileged') return step === 1;
   if (schema.type === 'boolean') return (variant + step) % 2 === 0;
@@ -136,7 +149,10 @@ function sampleOf(given: Schema, variant: number, changed: string | undefined, p
 
 function measure(path: string): Class {
   const lacks = Array.from({ length: 12 }, (_, variant) => {
-    const [before, after] = [undefined, path].map((changed) => sampleOf(schemaOf('service'), variant, changed)) as [Service, Service];
+    const [before, after] = [undefined, path].map((changed) => sampleOf(schemaOf('service'), variant, changed)) as [
+      Service,
+      Service,
+    ];
     return [[before, after] as const, [after, before] as const].map(([granted, changed]) => {
       const reserved = { ...nothingReserved, callers: [`${changed.stack}-granted`] };
       const { access, spec = '' } = workloadOfService(granted, reserved);
@@ -168,13 +184,25 @@ test('every field of every kind that a deployer can write has a class', () => {
 });
 
 test('a change of each field of a service needs what its class says: nothing, a renewed grant, or more access', () => {
-  assert.deepEqual(Object.fromEntries(pathsOf(schemaOf('service')).map((path) => [path, measure(path)])), listed('service'));
+  assert.deepEqual(
+    Object.fromEntries(pathsOf(schemaOf('service')).map((path) => [path, measure(path)])),
+    listed('service'),
+  );
 });
 
 test('a deployer cannot open all ports of a granted container by putting it into a stack', () => {
-  const granted: Service = { name: 'shop-db', protocol: 'tcp', ports: { tcp: 5432 }, run: { image: 'db', privileged: true } };
+  const granted: Service = {
+    name: 'shop-db',
+    protocol: 'tcp',
+    ports: { tcp: 5432 },
+    run: { image: 'db', privileged: true },
+  };
   const { access, spec = '' } = workloadOfService(granted, nothingReserved);
   const changed = { ...granted, stack: 'shop' };
-  const gap = requestGap({ service: granted.name, access, spec_sha256: spec }, changed, workloadOfService(changed, nothingReserved));
+  const gap = requestGap(
+    { service: granted.name, access, spec_sha256: spec },
+    changed,
+    workloadOfService(changed, nothingReserved),
+  );
   assert.equal(gap?.lacks, 'spec');
 });

@@ -9,8 +9,8 @@ export interface StoreFacts {
 }
 
 /**
- * Checks whether the store is photoncloud-chainfire. It also reports an etcd version, for compatibility, but unlike etcd it has no peer
- * address.
+ * Checks whether the store is photoncloud-chainfire. It also reports an etcd version, for compatibility, but unlike
+ * etcd it has no peer address.
  */
 export function isEmbedded({ peerUrls }: Pick<StoreFacts, 'peerUrls'>): boolean {
   return peerUrls.length === 0;
@@ -32,7 +32,9 @@ export interface StoreLimit {
 }
 
 interface Flaw extends Omit<StoreLimit, 'next'> {
-  /** Minor version → first patch release with the fix. Newer minor versions never had the flaw; all others have no fix. */
+  /**
+   * Minor version → first patch release with the fix. Newer minor versions never had the flaw; all others have no fix.
+   */
   mended: Readonly<Record<string, number>>;
 }
 
@@ -51,7 +53,8 @@ const flaws: readonly Flaw[] = [
   },
   {
     id: 'previous_values',
-    message: 'a write in a transaction returns the previous value, even to a client that has no permission to read it (CVE-2026-44283)',
+    message:
+      'a write in a transaction returns the previous value, even to a client that has no permission to read it (CVE-2026-44283)',
     mended: { '3.4': 44, '3.5': 30, '3.6': 11 },
   },
   {
@@ -66,7 +69,9 @@ const flaws: readonly Flaw[] = [
   },
 ];
 
-/** The embedded store ends a watch when its rights are revoked, checks whether certificates are, and limits each writer. */
+/**
+ * The embedded store ends a watch when its rights are revoked, checks whether certificates are, and limits each writer.
+ */
 const ofEtcdOnly = new Set(['lasting_watches', 'revoked_certificates', 'no_shares']);
 
 /** Limits of every version of etcd. */
@@ -83,17 +88,20 @@ const always: readonly StoreLimit[] = [
   },
   {
     id: 'revoked_certificates',
-    message: 'etcd does not check revocation: a stolen certificate gives access to the store until it expires or its node is deleted',
+    message:
+      'etcd does not check revocation: a stolen certificate gives access to the store until it expires or its node is deleted',
     next: 'If the key of a node was stolen, delete the node, and let the machine join under another id',
   },
   {
     id: 'no_shares',
-    message: 'etcd does not limit a client: a deployer can fill it, and so can a node with leases, or while no controller runs',
+    message:
+      'etcd does not limit a client: a deployer can fill it, and so can a node with leases, or while no controller runs',
     next: 'Keep the quota of etcd at 2 GiB or more, and alert on its size',
   },
   {
     id: 'controllers_are_root',
-    message: 'controllers have full access to the store, including other clusters in it, because only root can manage users',
+    message:
+      'controllers have full access to the store, including other clusters in it, because only root can manage users',
     next: 'Use separate stores for clusters that do not trust each other',
   },
 ];

@@ -21,11 +21,19 @@ export function keptData(
   const isOwn = (slot: Slot): boolean => {
     if (deleted.some(({ name }) => name === slot.service)) return true;
     const owners = stacksOf(slot, stacks);
-    return slot.service.startsWith(`${stack}-`) && (owners.includes(stack) || !owners.some((one) => one.length > stack.length));
+    return (
+      slot.service.startsWith(`${stack}-`) &&
+      (owners.includes(stack) || !owners.some((one) => one.length > stack.length))
+    );
   };
   // Neither a network volume nor a database on a shared server has a volume record.
-  const withData = deleted.filter(({ databases = [], run }) => databases.length > 0 || run?.volumes?.some((volume) => !volume.read_only));
-  return { slots: slots.filter((one) => !existing.includes(one.service) && isOwn(one)), services: withData.map(({ name }) => name) };
+  const withData = deleted.filter(
+    ({ databases = [], run }) => databases.length > 0 || run?.volumes?.some((volume) => !volume.read_only),
+  );
+  return {
+    slots: slots.filter((one) => !existing.includes(one.service) && isOwn(one)),
+    services: withData.map(({ name }) => name),
+  };
 }
 
 /** Returns the stacks that a slot's volumes, paths or history name. Its record has no stack. */
@@ -33,7 +41,9 @@ function stacksOf({ origins = {}, service, sources = [] }: Slot, stacks: readonl
   const named = [
     ...sources.flatMap((source) => stackInName(source) ?? []),
     ...Object.keys(origins).map((origin) => origin.split(':')[0] ?? ''),
-    ...stacks.filter(({ deployments }) => deployments?.some(({ services }) => services?.includes(service))).map(({ stack }) => stack),
+    ...stacks
+      .filter(({ deployments }) => deployments?.some(({ services }) => services?.includes(service)))
+      .map(({ stack }) => stack),
   ];
   return named.filter((stack) => service.startsWith(`${stack}-`));
 }

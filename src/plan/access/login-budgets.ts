@@ -1,6 +1,6 @@
 // Limits logins with a password. Pure.
-// Guarantees: names that exist and names that do not are counted alike, in a fixed number of records. Only a device with which the
-// user has logged in before counts against that device's budget, at any address.
+// Guarantees: names that exist and names that do not are counted alike, in a fixed number of records. Only a device
+// with which the user has logged in before counts against that device's budget, at any address.
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 
 /** `burst` attempts at once, then one in `refillMs`. `known`: one user with a known device. */
@@ -19,7 +19,9 @@ export interface Budget {
   refillMs: number;
 }
 
-/** Keyed hashes, in hexadecimal digits, of the client's address, of the name, and of the name with the device's secret. */
+/**
+ * Keyed hashes, in hexadecimal digits, of the client's address, of the name, and of the name with the device's secret.
+ */
 export interface AttemptHashes {
   source: string;
   account: string;
@@ -27,9 +29,14 @@ export interface AttemptHashes {
   known?: string;
 }
 
-/** Returns the budgets that an attempt counts against. `knownDevices`: those of the user's password, if there is one. */
+/**
+ * Returns the budgets that an attempt counts against. `knownDevices`: those of the user's password, if there is one.
+ */
 export function budgetsOf({ account, known, source }: AttemptHashes, knownDevices: readonly string[] = []): Budget[] {
-  const budget = (type: keyof typeof rules, hash: string): Budget => ({ id: `${type}-${hash.slice(0, 3)}`, ...rules[type] });
+  const budget = (type: keyof typeof rules, hash: string): Budget => ({
+    id: `${type}-${hash.slice(0, 3)}`,
+    ...rules[type],
+  });
   return known !== undefined && knownDevices.includes(known)
     ? [budget('known', known)]
     : [budget('source', source), budget('account', account)];
@@ -40,8 +47,15 @@ export function withDevice({ known }: AttemptHashes, knownDevices: readonly stri
   return [...new Set([known ?? [], knownDevices].flat())].slice(0, 8);
 }
 
-/** Returns when a budget is full again, after one more attempt. If it is used up, returns the milliseconds until it allows one. */
-export function spend({ burst, refillMs }: Omit<Budget, 'id'>, fullAt: string | undefined, nowMs: number): string | number {
+/**
+ * Returns when a budget is full again, after one more attempt. If it is used up, returns the milliseconds until it
+ * allows one.
+ */
+export function spend(
+  { burst, refillMs }: Omit<Budget, 'id'>,
+  fullAt: string | undefined,
+  nowMs: number,
+): string | number {
   const aheadMs = (parseTimestamp(fullAt ?? '') ?? 0) - nowMs;
   // Only a wrong clock writes a time that far ahead, and it must not lock a user out.
   const usedMs = aheadMs > 2 * burst * refillMs ? 0 : Math.max(0, aheadMs);

@@ -1,6 +1,6 @@
 // Turns the claims of an OpenID Connect provider into a person with roles. Pure.
-// Guarantees: a person without a listed group gets nothing. The name equals that of no user, certificate or token, and only a
-// verified address gives a name with `@`.
+// Guarantees: a person without a listed group gets nothing. The name equals that of no user, certificate or token, and
+// only a verified address gives a name with `@`.
 import type { OidcSettings } from '#model/core/generated.ts';
 import { type Holder, oidcSource, rolesOfGroups } from './credentials.ts';
 
@@ -19,9 +19,15 @@ export function groupsClaimOf({ groups_claim: claim = 'groups' }: OidcSettings):
 }
 
 /** Maps OIDC claims to a user with roles, or to a refusal. `signed`: the ID token. `info`: the user info. */
-export function admitClaims(settings: OidcSettings, signed: Claims & { sub: string }, info: Claims): Holder | RefusedClaims {
+export function admitClaims(
+  settings: OidcSettings,
+  signed: Claims & { sub: string },
+  info: Claims,
+): Holder | RefusedClaims {
   // At some providers people choose their own address.
-  const email = [signed, info].find((one) => one['email_verified'] === true && typeof one['email'] === 'string')?.['email'];
+  const email = [signed, info].find((one) => one['email_verified'] === true && typeof one['email'] === 'string')?.[
+    'email'
+  ];
   const user = `oidc/${typeof email === 'string' && email.includes('@') ? email : signed.sub.replaceAll(/[%@]/g, encodeURIComponent)}`;
   const claim = groupsClaimOf(settings);
   const stated = signed[claim] ?? info[claim];
@@ -40,7 +46,8 @@ export function admitClaims(settings: OidcSettings, signed: Claims & { sub: stri
   }
   const all = [stated].flat().filter((one) => typeof one === 'string');
   const groups = [...new Set(all)].filter((one) => settings.roles.some(({ group }) => group === one));
-  if (groups.length > 0) return { user, roles: rolesOfGroups(settings, groups), groups, sources: [oidcSource(settings)] };
+  if (groups.length > 0)
+    return { user, roles: rolesOfGroups(settings, groups), groups, sources: [oidcSource(settings)] };
   const refusal = `no group in the claim "${claim}" has a role in this cluster: ${all.join(', ').slice(0, 400) || 'it is empty'}`;
   return { user, reason: 'no_role', refusal, next: 'Ask an admin to add one of your groups to roles in OidcSettings' };
 }

@@ -1,6 +1,6 @@
 // Finds the stack that owns a service, and the resources that each stack has. Pure.
-// Guarantees: a name without a service belongs to the longest known stack with which it begins. A stack stays known, and a deleted service
-// stays with its stack, as long as this object lives.
+// Guarantees: a name without a service belongs to the longest known stack with which it begins. A stack stays known,
+// and a deleted service stays with its stack, as long as this object lives.
 import type { ParsedEntry } from '#model/store/entry.ts';
 import type { MTLSPolicy, Service, Volume } from '#model/core/generated.ts';
 import type { ParsedKey } from '#model/core/keys.ts';
@@ -38,11 +38,15 @@ export class Owners {
     else if (parsed.kind === 'quota') this.#stacks.add(parsed.entry.record.stack);
     else if (parsed.kind === 'backup') {
       const { service, stack } = parsed.entry.record;
-      this.#withBackups.set(service, (this.#withBackups.get(service) ?? new Map<string, string | undefined>()).set(key, stack));
+      this.#withBackups.set(
+        service,
+        (this.#withBackups.get(service) ?? new Map<string, string | undefined>()).set(key, stack),
+      );
     } else if (parsed.kind === 'volume') {
       const { service, sources } = parsed.entry.record;
       this.volumes.set(key, parsed.entry.record);
-      for (const stack of sources.map(stackInName)) if (stack !== undefined && service.startsWith(`${stack}-`)) this.#stacks.add(stack);
+      for (const stack of sources.map(stackInName))
+        if (stack !== undefined && service.startsWith(`${stack}-`)) this.#stacks.add(stack);
     }
   }
 
@@ -57,11 +61,16 @@ export class Owners {
     if (service.stack !== this.#longestStack(name, [])) this.#previous.set(name, service.stack);
   }
 
-  /** Returns the stack that owns a service name; undefined if none does. `stacks`: stacks that may have no record yet. */
+  /**
+   * Returns the stack that owns a service name; undefined if none does. `stacks`: stacks that may have no record yet.
+   */
   stackOf(name: string, stacks: readonly string[]): string | undefined {
     const service = this.services.get(name);
     if (service) return service.stack;
-    const known = [...(this.#withBackups.get(name)?.values() ?? []), ...(this.#previous.has(name) ? [this.#previous.get(name)] : [])];
+    const known = [
+      ...(this.#withBackups.get(name)?.values() ?? []),
+      ...(this.#previous.has(name) ? [this.#previous.get(name)] : []),
+    ];
     const stack = known.length > 0 ? known[0] : this.#longestStack(name, stacks);
     if (stack !== undefined && stacks.includes(stack)) this.guesses++;
     return stack;

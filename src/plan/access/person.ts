@@ -18,7 +18,9 @@ export interface Person {
 
 /** Returns the user's highest role in a stack or, without a stack, in the whole cluster. */
 export function roleIn({ roles }: Person, stack?: string): PersonRole | undefined {
-  return personRoles.findLast((role) => roles.some((one) => one.role === role && (one.stack === undefined || one.stack === stack)));
+  return personRoles.findLast((role) =>
+    roles.some((one) => one.role === role && (one.stack === undefined || one.stack === stack)),
+  );
 }
 
 /** Checks whether the user has at least this role in a stack or, without a stack, in the whole cluster. */
@@ -29,5 +31,7 @@ export function hasRole(person: Person, needed: PersonRole, stack?: string): boo
 
 /** Returns the stacks for which the user has a binding with at least this role. */
 export function stacksWith({ roles }: Person, needed: PersonRole): string[] {
-  return roles.flatMap(({ role, stack }) => (stack !== undefined && personRoles.indexOf(role) >= personRoles.indexOf(needed) ? stack : []));
+  return roles.flatMap(({ role, stack }) =>
+    stack !== undefined && personRoles.indexOf(role) >= personRoles.indexOf(needed) ? stack : [],
+  );
 }

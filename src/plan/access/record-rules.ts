@@ -18,7 +18,10 @@ export interface Shown {
 }
 
 export interface RecordRule<R> {
-  /** Below the prefix of secrets: the role for the cluster that reads it; by default none does. Elsewhere every such role reads. */
+  /**
+   * Below the prefix of secrets: the role for the cluster that reads it; by default none does. Elsewhere every such
+   * role reads.
+   */
   toRead?: PersonRole;
   /** The role that writes it; by default `operator`. `none`: only the controller. */
   toWrite?: PersonRole | 'none';
@@ -31,7 +34,8 @@ export interface RecordRule<R> {
   /** The record without what it says about other stacks. */
   redact?(scope: StackScope, record: R): R;
   /**
-   * Why a role for these stacks may not make this change of a record that it sees; undefined if it may. It needs `toWrite` too.
+   * Why a role for these stacks may not make this change of a record that it sees; undefined if it may. It needs
+   * `toWrite` too.
    * Without `after`, the record is deleted.
    */
   changeRefusal?(scope: StackScope, after: R | undefined, before: R | undefined): string | undefined;
@@ -47,14 +51,16 @@ const ofItsStack = {
 };
 /** Callers of routes: their records list all routed services. */
 const ofInstance = {
-  isSeen: (scope: StackScope, shown: Shown) => shown.ids['service'] === reservedService || ofService.isSeen(scope, shown),
+  isSeen: (scope: StackScope, shown: Shown) =>
+    shown.ids['service'] === reservedService || ofService.isSeen(scope, shown),
 };
 
 export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   // Invitations lead to the addresses in these two, and the page there reads their secret.
   cluster: {
     ...ofAll,
-    needsAdmin: ({ dashboard_host: host }, before) => (host && host !== before?.dashboard_host ? 'sets dashboard_host' : undefined),
+    needsAdmin: ({ dashboard_host: host }, before) =>
+      host && host !== before?.dashboard_host ? 'sets dashboard_host' : undefined,
   },
   controller: { ...ofAll, toWrite: 'admin' },
   history: ofAll,
@@ -77,18 +83,25 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   service: {
     toWrite: 'deployer',
     needsOperator: (after, before) =>
-      claimsContainerName(before, after) ? 'sets run.container_name, or changes the placement of a service with it' : undefined,
-    isSeen: (scope, shown) => (shown.fields() ? scope.hasStack(shown.fields()?.['stack']) : scope.hasService(shown.ids['name'])),
+      claimsContainerName(before, after)
+        ? 'sets run.container_name, or changes the placement of a service with it'
+        : undefined,
+    isSeen: (scope, shown) =>
+      shown.fields() ? scope.hasStack(shown.fields()?.['stack']) : scope.hasService(shown.ids['name']),
     changeRefusal: (scope, after, before) => after && scope.serviceRefusal(after, before),
   },
   policy: {
     toWrite: 'deployer',
     isSeen: (scope, shown) => {
-      const { source_service: source, target_service: target } = shown.fields() ?? { source_service: shown.ids['policy_id'] };
+      const { source_service: source, target_service: target } = shown.fields() ?? {
+        source_service: shown.ids['policy_id'],
+      };
       return scope.hasService(source) || scope.hasService(target) || (source === '*' && target === '*');
     },
     changeRefusal: (scope, after, before) =>
-      before && !scope.hasPolicy(before) ? 'it belongs to the cluster, or to another stack' : after && scope.policyRefusal(after),
+      before && !scope.hasPolicy(before)
+        ? 'it belongs to the cluster, or to another stack'
+        : after && scope.policyRefusal(after),
   },
   'job-run': { ...ofService, toWrite: 'deployer', changeRefusal: () => undefined },
   volume: { ...ofService, changeRefusal: (scope, after, before) => after && scope.volumeRefusal(after, before) },
@@ -97,7 +110,9 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
     ...ofInstance,
     redact: redactInstance,
     changeRefusal: (scope, after, before) =>
-      after || !scope.hasService(before?.service) ? 'an instance names an address, which needs the role for the cluster' : undefined,
+      after || !scope.hasService(before?.service)
+        ? 'an instance names an address, which needs the role for the cluster'
+        : undefined,
   },
   assignment: { ...ofInstance, redact: redactAssignment },
   'run-spec': ofService,
@@ -123,8 +138,10 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
     toWrite: 'deployer',
     needsOperator: (after, before) =>
       after.restore && !sameJson(after, { ...before, cancelled: true }) ? 'restores a database' : undefined,
-    isSeen: (scope, shown) => ofService.isSeen(scope, shown) && (!shown.fields() || hasStacksOf(scope, shown.fields() ?? {})),
-    changeRefusal: (scope, after) => (!after || hasStacksOf(scope, after) ? undefined : 'it would change records outside your stacks'),
+    isSeen: (scope, shown) =>
+      ofService.isSeen(scope, shown) && (!shown.fields() || hasStacksOf(scope, shown.fields() ?? {})),
+    changeRefusal: (scope, after) =>
+      !after || hasStacksOf(scope, after) ? undefined : 'it would change records outside your stacks',
   },
   'backup-target': ofAll,
   catalog: ofAll,
@@ -142,17 +159,23 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   stack: {
     toWrite: 'deployer',
     needsOperator: (after, before) =>
-      after.variables?.of_operators && !sameJson(after.variables, before?.variables) ? 'sets variables.of_operators' : undefined,
+      after.variables?.of_operators && !sameJson(after.variables, before?.variables)
+        ? 'sets variables.of_operators'
+        : undefined,
     isSeen: (scope, { ids }) => scope.hasStack(ids['stack']),
     changeRefusal: () => undefined,
   },
   // An operator approves the commit that it names.
   'stack-status': { toWrite: 'none', isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
   takeover: { isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
-  event: { isSeen: (scope, shown) => scope.hasService(shown.ids['kind'] === 'service' ? shown.ids['id'] : shown.fields()?.['service']) },
+  event: {
+    isSeen: (scope, shown) =>
+      scope.hasService(shown.ids['kind'] === 'service' ? shown.ids['id'] : shown.fields()?.['service']),
+  },
   // A login for all stacks holds for these too.
   secret: {
-    isSeen: (scope, { ids: { name = '', scope: of = '' } }) => scope.hasStack(of) || (of === '_' && !!loginIn({ name, scope: of })),
+    isSeen: (scope, { ids: { name = '', scope: of = '' } }) =>
+      scope.hasStack(of) || (of === '_' && !!loginIn({ name, scope: of })),
   },
   // Only the controller's chain writes them, so that the actor is true.
   'audit-record': {
@@ -180,14 +203,18 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   'secret-value': { toRead: 'operator' },
 };
 
-/** Checks whether a subject belongs to the scope's stacks. Examples: `service/web`, `secret/shop/key`, a service's SPIFFE id. */
+/**
+ * Checks whether a subject belongs to the scope's stacks. Examples: `service/web`, `secret/shop/key`, a service's
+ * SPIFFE id.
+ */
 function isAbout(scope: StackScope, subject: unknown): boolean {
   const [, kind = '', id] = /^(?:spiffe:\/\/photoncloud\/[^/]+\/)?([a-z-]+)\/([^/ ]+)/.exec(String(subject)) ?? [];
   if (kind === 'secret') return scope.hasStack(id) && String(subject).startsWith(`secret/${id}/`);
   if (kind === 'quota' || kind === 'stack' || kind === 'takeover') return scope.hasStack(id);
   return (
-    ['service', 'grant', 'instance', 'job-run', 'backup-request', 'database-change', 'volume', 'policy'].includes(kind) &&
-    scope.hasService(id)
+    ['service', 'grant', 'instance', 'job-run', 'backup-request', 'database-change', 'volume', 'policy'].includes(
+      kind,
+    ) && scope.hasService(id)
   );
 }
 
@@ -205,19 +232,29 @@ function isOwn(scope: StackScope): (one: { service: string }) => boolean {
   return ({ service }) => scope.hasService(service);
 }
 
-/** Hides the parts of a node's record that belong to other stacks, including images: the id of a pushed image is enough to run it. */
+/**
+ * Hides the parts of a node's record that belong to other stacks, including images: the id of a pushed image is enough
+ * to run it.
+ */
 function redactNode(scope: StackScope, node: t.Node): t.Node {
   const { caddy, images, local_names: names, reboot, streams, unrecorded_volumes: unrecorded, volumes } = node;
   const used = new Set(scope.services().map(({ run }) => run?.image));
   return {
     ...node,
-    ...(caddy?.unusable_certificates && { caddy: { ...caddy, unusable_certificates: caddy.unusable_certificates.filter(hasHost(scope)) } }),
+    ...(caddy?.unusable_certificates && {
+      caddy: { ...caddy, unusable_certificates: caddy.unusable_certificates.filter(hasHost(scope)) },
+    }),
     ...(images && { images: images.filter((id) => used.has(id)) }),
     ...(names?.hosts && {
-      local_names: { ...names, hosts: Object.fromEntries(Object.entries(names.hosts).filter(([host]) => hasHost(scope)({ host }))) },
+      local_names: {
+        ...names,
+        hosts: Object.fromEntries(Object.entries(names.hosts).filter(([host]) => hasHost(scope)({ host }))),
+      },
     }),
     ...(reboot && { reboot: { ...reboot, ready: {} } }),
-    ...(streams && { streams: Object.fromEntries(Object.entries(streams).filter(([, service]) => scope.hasService(service))) }),
+    ...(streams && {
+      streams: Object.fromEntries(Object.entries(streams).filter(([, service]) => scope.hasService(service))),
+    }),
     ...(volumes && { volumes: volumes.filter((name) => scope.hasVolume(name)) }),
     ...(node.marked_volumes && { marked_volumes: node.marked_volumes.filter((name) => scope.hasVolume(name)) }),
     ...(unrecorded && { unrecorded_volumes: unrecorded.filter((name) => scope.hasVolume(name)) }),

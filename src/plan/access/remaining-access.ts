@@ -27,23 +27,38 @@ export interface Remains {
   certificate: string | undefined;
 }
 
-/** Returns the user at the start of the chain that has created a token. A personal token, and one of version 1.0.0, has no chain. */
+/**
+ * Returns the user at the start of the chain that has created a token. A personal token, and one of version 1.0.0, has
+ * no chain.
+ */
 export function firstCreatorOf(token: Credential): string | undefined {
   return token.first_creator ?? token.created_by;
 }
 
-/** Returns the tokens of pipelines, the users and the certificate that came from the withdrawn access, and go beyond what is kept. */
-export function remainsOf(withdrawn: Withdrawn, { certificates, clusterId, ended, users, valid }: AccessRecords): Remains {
+/**
+ * Returns the tokens of pipelines, the users and the certificate that came from the withdrawn access, and go beyond
+ * what is kept.
+ */
+export function remainsOf(
+  withdrawn: Withdrawn,
+  { certificates, clusterId, ended, users, valid }: AccessRecords,
+): Remains {
   const name = 'user' in withdrawn ? withdrawn.user : undefined;
   const certificate = name && certificateNameOf(name);
   const inStore = certificate && storeUser(clusterId, { kind: 'operator', name: certificate });
-  const isFromIt = (creator: string | undefined, tokens: readonly string[] | undefined, roles: RoleBinding[]): boolean =>
+  const isFromIt = (
+    creator: string | undefined,
+    tokens: readonly string[] | undefined,
+    roles: RoleBinding[],
+  ): boolean =>
     'token' in withdrawn
       ? tokens?.includes(withdrawn.token) === true
       : (creator === name || creator === inStore) && !includesRoles(withdrawn.kept, [{ role: 'operator' }, ...roles]);
   const isItsToken = (one: Credential): boolean =>
     one.type === 'token' && !isOfUser(one) && isFromIt(firstCreatorOf(one), one.created_with, one.roles);
-  const invited = users.filter((one) => one.name !== name && isFromIt(one.invited_by, one.invited_with, [{ role: 'admin' }]));
+  const invited = users.filter(
+    (one) => one.name !== name && isFromIt(one.invited_by, one.invited_with, [{ role: 'admin' }]),
+  );
   const endedLogins = new Set(ended.filter(({ type }) => type === 'invitation').map(({ id }) => id));
   const hasCertificate = certificates.some(({ role, user }) => user === inStore && isFromIt(user, [], [{ role }]));
   return {

@@ -1,6 +1,12 @@
 // Decides what a user may do with a secret. Pure.
 import { isTargetSecret, repositoryPathIn } from '#model/backups/backups.ts';
-import { clusterScope, isAlertSecret, isLogReceiverSecret, isOidcSecret, type SecretId } from '#model/secrets/secrets.ts';
+import {
+  clusterScope,
+  isAlertSecret,
+  isLogReceiverSecret,
+  isOidcSecret,
+  type SecretId,
+} from '#model/secrets/secrets.ts';
 import { loginIn } from '#plan/secrets/registry-logins.ts';
 import type { PersonRole } from '#plan/access/person.ts';
 
@@ -13,12 +19,16 @@ export function secretRefusal(role: PersonRole, { name, scope }: SecretId, isCha
   if (isAlertSecret({ name, scope }) || isLogReceiverSecret({ name, scope })) {
     const what = isAlertSecret({ name, scope }) ? 'an alert channel' : 'the receiver of logs';
     if (!isChange) return `the URL of ${what} is only for controllers`;
-    return role === 'viewer' || role === 'deployer' ? `${what} needs the role operator, and you have ${role}` : undefined;
+    return role === 'viewer' || role === 'deployer'
+      ? `${what} needs the role operator, and you have ${role}`
+      : undefined;
   }
   const isTarget = isTargetSecret({ name, scope });
   if (isTarget && !isChange) return 'the keys of a backup target are only for controllers and nodes';
   if (isTarget || (!isChange && repositoryPathIn({ name, scope }) !== undefined))
-    return role === 'viewer' || role === 'deployer' ? `the keys of backups need the role operator, and you have ${role}` : undefined;
+    return role === 'viewer' || role === 'deployer'
+      ? `the keys of backups need the role operator, and you have ${role}`
+      : undefined;
   if (scope === clusterScope) return "the cluster's own keys are only for controllers";
   const login = loginIn({ name, scope });
   if (login && !isChange) return 'a registry login is only for controllers and nodes';

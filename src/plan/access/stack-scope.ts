@@ -1,5 +1,6 @@
 // Decides which records belong to a set of stacks, and what a user with a role for them may add. Pure.
-// Guarantees: a stack keeps what an operator has given it, and takes nothing that another stack has. No refusal names another stack.
+// Guarantees: a stack keeps what an operator has given it, and takes nothing that another stack has. No refusal names
+// another stack.
 import { joinedNetworksOf } from '#model/network/defaults.ts';
 import type { MTLSPolicy, Service, Volume } from '#model/core/generated.ts';
 import { allowedStacksOf, databasesOn, policyIdOf } from '#plan/databases/records.ts';
@@ -59,7 +60,9 @@ export class StackScope {
     if (before && before.stack !== stack) return 'it would move to another stack';
     if (!before && !this.hasService(name)) return 'its name belongs to another stack';
     if (run?.join && !this.hasService(run.join.service)) return `${run.join.service} is not a service of its stack`;
-    const added = claimsOf(service).filter((claim) => !before || !claimsOf(before).some((held) => includesClaim(held, claim)));
+    const added = claimsOf(service).filter(
+      (claim) => !before || !claimsOf(before).some((held) => includesClaim(held, claim)),
+    );
     for (const claim of added) {
       const refusal = this.#claimRefusal(claim);
       if (refusal !== undefined) return refusal;
@@ -76,14 +79,15 @@ export class StackScope {
     const records = type === 'volume' ? [...this.#owners.volumes.values()] : [];
     const withData = records.filter(({ sources }) => sources.some((source) => isRival(volumeClaim(source), claim)));
     if (withData.some(({ service }) => this.hasService(service))) return undefined;
-    const isTaken = (other: Service): boolean => !this.hasStack(other.stack) && claimsOf(other).some((held) => isRival(held, claim));
+    const isTaken = (other: Service): boolean =>
+      !this.hasStack(other.stack) && claimsOf(other).some((held) => isRival(held, claim));
     if (withData.length === 0 && ![...this.#owners.services.values()].some(isTaken)) return undefined;
     return `the ${type} ${value}${network === undefined ? '' : ` on the network ${network}`} is in use outside its stack`;
   }
 
   /**
-   * Returns why these stacks may not write a policy. The target's stack decides about a call; the caller's stack can only repeat a
-   * decision, or call a database server that it may use.
+   * Returns why these stacks may not write a policy. The target's stack decides about a call; the caller's stack can
+   * only repeat a decision, or call a database server that it may use.
    */
   policyRefusal(policy: MTLSPolicy): string | undefined {
     const { access, source_service: source, stack, target_service: target } = policy;
@@ -103,7 +107,9 @@ export class StackScope {
   #mayUseServer(name: string): boolean {
     const { services } = this.#owners;
     const server = services.get(name);
-    const stacks = server ? [...allowedStacksOf(server), ...databasesOn(server, services.values()).map(({ stack }) => stack)] : [];
+    const stacks = server
+      ? [...allowedStacksOf(server), ...databasesOn(server, services.values()).map(({ stack }) => stack)]
+      : [];
     return stacks.some((stack) => this.hasStack(stack));
   }
 
@@ -120,13 +126,15 @@ export class StackScope {
   }
 
   /**
-   * Returns why these stacks may not write a volume record. Other services start on the node that has a record of their volumes, and
-   * deployments take their paths from `origins`.
+   * Returns why these stacks may not write a volume record. Other services start on the node that has a record of their
+   * volumes, and deployments take their paths from `origins`.
    */
   volumeRefusal({ origins = {}, sources }: Volume, before: Volume | undefined): string | undefined {
     const foreign =
       sources.find((source) => !before?.sources.includes(source) && !this.hasVolume(source)) ??
-      Object.keys(origins).find((origin) => !this.hasStack(origin.split(':')[0]) || !sources.includes(origins[origin] ?? ''));
+      Object.keys(origins).find(
+        (origin) => !this.hasStack(origin.split(':')[0]) || !sources.includes(origins[origin] ?? ''),
+      );
     return foreign && `${foreign} is outside your stacks`;
   }
 }

@@ -1,7 +1,17 @@
 // Plans the changes in etcd that give its users the rights from src/plan/access/access-roles.ts. Pure.
-// Guarantees: at every step, a user has only complete roles; after a partial change, the next plan contains the rest. Users and roles that
-// this cluster does not name are never changed, and etcd's `root` is only created if it is missing.
-import { nodeOfRole, type DirectRole, personRoleOf, rolesFor, rootRole, type StoreClient, storeRoles, storeUser } from './access-roles.ts';
+// Guarantees: at every step, a user has only complete roles; after a partial change, the next plan contains the rest.
+// Users and roles that this cluster does not name are never changed, and etcd's `root` is only created if it is
+// missing.
+import {
+  nodeOfRole,
+  type DirectRole,
+  personRoleOf,
+  rolesFor,
+  rootRole,
+  type StoreClient,
+  storeRoles,
+  storeUser,
+} from './access-roles.ts';
 
 export type StoreUserStep =
   | { step: 'add_role' | 'delete_role'; role: string }
@@ -38,30 +48,47 @@ export function stepsToRestore({ users, roles }: SavedUsers, found: StoreUsers):
 /** Adds what these clients lack, and revokes excess rights of their roles. */
 export function stepsToGrant(clusterId: string, clients: readonly StoreClient[], found: StoreUsers): StoreUserStep[] {
   const steps: StoreUserStep[] = [];
-  const roles = new Map(clients.flatMap((client) => rolesFor(clusterId, client)).map((role) => [role.name, role.rights]));
+  const roles = new Map(
+    clients.flatMap((client) => rolesFor(clusterId, client)).map((role) => [role.name, role.rights]),
+  );
   for (const [role, rights] of roles) {
     const desired = new Map(rights.map(({ prefix, write }) => [prefix, write ? 'readwrite' : 'read'] as const));
     steps.push(...roleSteps(role, desired, found));
     if (role === rootRole) continue;
-    for (const prefix of found.roles.get(role)?.keys() ?? []) if (!desired.has(prefix)) steps.push({ step: 'revoke_right', role, prefix });
+    for (const prefix of found.roles.get(role)?.keys() ?? [])
+      if (!desired.has(prefix)) steps.push({ step: 'revoke_right', role, prefix });
   }
   for (const client of clients) {
     const own = storeRoles(clusterId, client).map(({ name }) => name);
     steps.push(
-      ...(client.kind === 'operator' ? personSteps(clusterId, client, found) : userSteps(storeUser(clusterId, client), own, found)),
+      ...(client.kind === 'operator'
+        ? personSteps(clusterId, client, found)
+        : userSteps(storeUser(clusterId, client), own, found)),
     );
   }
   return steps;
 }
 
-/** Plans the steps that give a user a role. The previous role is revoked first, so that an interruption leaves no excess rights. */
-function personSteps(clusterId: string, client: Extract<StoreClient, { kind: 'operator' }>, found: StoreUsers): StoreUserStep[] {
+/**
+ * Plans the steps that give a user a role. The previous role is revoked first, so that an interruption leaves no excess
+ * rights.
+ */
+function personSteps(
+  clusterId: string,
+  client: Extract<StoreClient, { kind: 'operator' }>,
+  found: StoreUsers,
+): StoreUserStep[] {
   const user = storeUser(clusterId, client);
   const has = found.users.get(user) ?? [];
   const role = client.role ?? personRoleOf(clusterId, has) ?? 'operator';
   const desired = storeRoles(clusterId, { kind: 'operator', role }).map(({ name }) => name);
-  const excess = new Set(rolesFor(clusterId, client).flatMap(({ name }) => (has.includes(name) && !desired.includes(name) ? [name] : [])));
-  return [...[...excess].map((name) => ({ step: 'revoke_role', user, role: name }) as const), ...userSteps(user, desired, found)];
+  const excess = new Set(
+    rolesFor(clusterId, client).flatMap(({ name }) => (has.includes(name) && !desired.includes(name) ? [name] : [])),
+  );
+  return [
+    ...[...excess].map((name) => ({ step: 'revoke_role', user, role: name }) as const),
+    ...userSteps(user, desired, found),
+  ];
 }
 
 /** A user of the store who is a person, with the role in this cluster. */
@@ -85,7 +112,13 @@ function roleSteps(role: string, desired: ReadonlyMap<string, StoreRight>, found
   if (role === rootRole) return steps;
   for (const [prefix, right] of desired) {
     if (has?.get(prefix) === right) continue;
-    steps.push({ step: 'grant_right', role, prefix, write: right !== 'read', ...(right === 'write' && { read: false }) });
+    steps.push({
+      step: 'grant_right',
+      role,
+      prefix,
+      write: right !== 'read',
+      ...(right === 'write' && { read: false }),
+    });
   }
   return steps;
 }
@@ -98,11 +131,16 @@ function userSteps(user: string, roles: readonly string[], found: StoreUsers): S
   ];
 }
 
-/** Deletes users and the roles that only they have. A node's role is deleted last, as it shows which node the user belonged to. */
+/**
+ * Deletes users and the roles that only they have. A node's role is deleted last, as it shows which node the user
+ * belonged to.
+ */
 export function stepsToRevoke(clusterId: string, clients: readonly StoreClient[], found: StoreUsers): StoreUserStep[] {
   return clients.flatMap((client) => {
     const user = storeUser(clusterId, client);
-    const own = storeRoles(clusterId, client).filter(({ name }) => nodeOfRole(clusterId, name) !== undefined && found.roles.has(name));
+    const own = storeRoles(clusterId, client).filter(
+      ({ name }) => nodeOfRole(clusterId, name) !== undefined && found.roles.has(name),
+    );
     return [
       ...(found.users.has(user) ? [{ step: 'delete_user', user } as const] : []),
       ...own.map(({ name }) => ({ step: 'delete_role', role: name }) as const),

@@ -11,7 +11,9 @@ export type LoginMethod = 'password' | 'totp' | 'passkey';
 
 export const mostUsers = 1000;
 
-/** Checks a name for a user or a token. All other actors have a `/` or an `@` in theirs, or one of the reserved names. */
+/**
+ * Checks a name for a user or a token. All other actors have a `/` or an `@` in theirs, or one of the reserved names.
+ */
 export function isValidName(name: string): boolean {
   return /^[a-z0-9][a-z0-9._-]{0,31}$/.test(name) && !['anonymous', 'controller'].includes(name);
 }

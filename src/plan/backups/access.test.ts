@@ -27,7 +27,12 @@ function isAllowed(roles: Person['roles'], request: Request): boolean {
   return whyForbidden({ name: 'anna', roles }, request, { clusterId: 'c', owners }) === undefined;
 }
 
-const write = (key: string, record: object): Request => ({ type: 'write', key, before: undefined, after: JSON.stringify(record) });
+const write = (key: string, record: object): Request => ({
+  type: 'write',
+  key,
+  before: undefined,
+  after: JSON.stringify(record),
+});
 
 test("a deployer neither sees nor requests the backups of another stack, and cannot take the name of that stack's deleted service", () => {
   const { service } = backup;
@@ -35,7 +40,13 @@ test("a deployer neither sees nor requests the backups of another stack, and can
     [
       { type: 'read' as const, ...stored },
       write(keyOf('c', 'backup-request', service, 'a'), { service, request_id: 'a', task: 'verify', created_at: at }),
-      write(keyOf('c', 'service', service), { name: service, stack, ports: {}, protocol: 'tcp', run: { image: 'app:1' } }),
+      write(keyOf('c', 'service', service), {
+        name: service,
+        stack,
+        ports: {},
+        protocol: 'tcp',
+        run: { image: 'app:1' },
+      }),
     ].map((request) => isAllowed([{ role: 'deployer', stack }], request));
   assert.deepEqual(allowed('shop'), [true, true, true]);
   assert.deepEqual(allowed('shop-db'), [false, false, false]);
@@ -44,12 +55,20 @@ test("a deployer neither sees nor requests the backups of another stack, and can
 test('only an operator of the cluster chooses where a repository is, or gets its password', () => {
   const requests: Request[] = [
     write(stored.key, backup),
-    write(keyOf('c', 'backup-target', 'etc'), { name: 'etc', storage: { type: 'directory', location: '/etc' }, created_at: at }),
+    write(keyOf('c', 'backup-target', 'etc'), {
+      name: 'etc',
+      storage: { type: 'directory', location: '/etc' },
+      created_at: at,
+    }),
     { type: 'secret', id: targetSecret('far'), isChange: true },
     { type: 'secret', id: passwordSecret('r'), isChange: false },
   ];
   for (const request of requests) {
-    const people: Person['roles'][] = [[{ role: 'deployer' }], [{ role: 'operator', stack: 'shop' }], [{ role: 'operator' }]];
+    const people: Person['roles'][] = [
+      [{ role: 'deployer' }],
+      [{ role: 'operator', stack: 'shop' }],
+      [{ role: 'operator' }],
+    ];
     assert.deepEqual(
       people.map((roles) => isAllowed(roles, request)),
       [false, false, true],

@@ -21,14 +21,26 @@ const stalledMs = 300_000;
 export const msOf = (time: string | undefined): number => parseTimestamp(time ?? '') ?? 0;
 
 /** Returns the archives of a service, by slot, without those that another stack has left under its name. */
-export function archivesOf({ archives, services }: Pick<ClusterTables, 'archives' | 'services'>, name: string): Archive[] {
+export function archivesOf(
+  { archives, services }: Pick<ClusterTables, 'archives' | 'services'>,
+  name: string,
+): Archive[] {
   const all = [...(archives.get(name)?.values() ?? [])].map(({ record }) => record);
-  return all.filter(({ stack }) => stack === services.get(name)?.record.stack).sort((a, b) => Number(a.slot) - Number(b.slot));
+  return all
+    .filter(({ stack }) => stack === services.get(name)?.record.stack)
+    .sort((a, b) => Number(a.slot) - Number(b.slot));
 }
 
 /** Returns the slot under which an archive answers requests for a verification, if it has anything to verify. */
-export function verifiedSlotOf({ active_since: since, bases, service, slot }: Archive): Pick<Archive, 'service' | 'slot'> | undefined {
-  return since !== undefined && bases.some(({ wal }) => wal.length > 0) ? { service, slot: slot + archiveSuffix } : undefined;
+export function verifiedSlotOf({
+  active_since: since,
+  bases,
+  service,
+  slot,
+}: Archive): Pick<Archive, 'service' | 'slot'> | undefined {
+  return since !== undefined && bases.some(({ wal }) => wal.length > 0)
+    ? { service, slot: slot + archiveSuffix }
+    : undefined;
 }
 
 /** Times that can be restored, with both ends. */
@@ -65,13 +77,16 @@ export interface Point {
 export const outsideWindow = 'the archive does not have that time';
 
 /**
- * Returns the backups for a time, if possible with a base backup that has not failed its replay. The WAL is the earliest that
- * reaches the time, so that a later intruder on the node has not written it.
+ * Returns the backups for a time, if possible with a base backup that has not failed its replay. The WAL is the
+ * earliest that reaches the time, so that a later intruder on the node has not written it.
  */
 export function pointOf(archives: readonly Archive[], { backupTargets }: Targets, at: string): Point | undefined {
   const points = archives.flatMap((archive) =>
     archive.bases.flatMap((base) => {
-      const [wal, target] = [base.wal.findLast(({ until }) => msOf(until) >= msOf(at)), backupTargets.get(base.target)?.record];
+      const [wal, target] = [
+        base.wal.findLast(({ until }) => msOf(until) >= msOf(at)),
+        backupTargets.get(base.target)?.record,
+      ];
       return wal && target && msOf(base.at) <= msOf(at) ? { archive, base, wal: wal.id, target, at } : [];
     }),
   );
@@ -101,19 +116,26 @@ function stalledSince({ active_since: since, base, bases, obstacle }: Archive, n
 
 const failedWork = { base: 'save a base backup', verify: 'replay the WAL', prune: 'delete the old WAL' };
 
-/** Returns the problems of an archive. A slot whose instance is down has none while another one of `all` archives its server. */
+/**
+ * Returns the problems of an archive. A slot whose instance is down has none while another one of `all` archives its
+ * server.
+ */
 export function archiveFindings(archive: Archive, all: readonly Archive[], nowMs: number): ExplainedReason[] {
   const { active_since: activeSince, bases, gap, obstacle, pruning_since: pruningSince, service, wal } = archive;
   if (activeSince === undefined) return [];
   const slot = `${service}/${archive.slot}`;
   const found = (['base', 'verify', 'prune'] as const).flatMap((task): ExplainedReason[] => {
     const { at, problem } = archive[task] ?? {};
-    return problem === undefined ? [] : [{ ...explain('archive_failed', { slot, work: failedWork[task], problem }), since: at }];
+    return problem === undefined
+      ? []
+      : [{ ...explain('archive_failed', { slot, work: failedWork[task], problem }), since: at }];
   });
   if (gap?.problem !== undefined && nowMs - msOf(gap.at) < dayMs)
     found.push({ ...explain('archive_gap', { slot, problem: gap.problem }), since: gap.at });
   const since = stalledSince(archive, nowMs);
-  const isCovered = all.some((one) => one.service === service && verifiedSlotOf(one) && stalledSince(one, nowMs) === undefined);
+  const isCovered = all.some(
+    (one) => one.service === service && verifiedSlotOf(one) && stalledSince(one, nowMs) === undefined,
+  );
   const own = bases.some(({ segment }) => segment !== undefined) ? wal?.problem : 'it waits for a base backup';
   if (since === undefined || (isCovered && (obstacle !== undefined || wal?.problem === undefined))) return found;
   const problem = obstacle ?? (pruningSince === undefined ? own : 'old WAL is being deleted');

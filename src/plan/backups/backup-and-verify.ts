@@ -1,5 +1,6 @@
 // Advances a running backup or verification, and records its end. Pure.
-// Guarantees: each end deletes the order and releases the hold, in one transaction. A backup counts only if the agent has reported its id.
+// Guarantees: each end deletes the order and releases the hold, in one transaction. A backup counts only if the agent
+// has reported its id.
 import { changingFilesAdvice } from '#model/backups/words.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Backup, VolumeOrder } from '#model/core/generated.ts';
@@ -35,37 +36,60 @@ export function advanceAttempt(context: PlanContext, entry: Entry<Backup>, runni
   const status = order && statusOfStep(order.record);
   const step = order?.record.step;
   if (status?.state === 'failed') return fail(attempt, status.problem ?? 'the agent reported no reason');
-  if (running.task === 'backup' && running.revision === undefined && !running.held_at && !running.snapshot && assignmentOf(context, record))
+  if (
+    running.task === 'backup' &&
+    running.revision === undefined &&
+    !running.held_at &&
+    !running.snapshot &&
+    assignmentOf(context, record)
+  )
     return cancel(attempt, 'an instance has started, and changes the files');
   if (order && status?.state === 'done' && step !== 'prepare') return succeed(attempt, order, status);
-  if (isMoving(context, record) || tables.volumes.get(record.service)?.get(record.slot)?.record.node_id !== running.node_id)
+  if (
+    isMoving(context, record) ||
+    tables.volumes.get(record.service)?.get(record.slot)?.record.node_id !== running.node_id
+  )
     return cancel(attempt, 'the data is moved, restored or released');
-  const isOver = (since: string | undefined, limitMs: number): boolean => nowMs - (parseTimestamp(since ?? '') ?? nowMs) > limitMs;
-  if (['lost', 'failed'].includes(context.nodes.get(running.node_id).health)) return fail(attempt, `the node ${running.node_id} is lost`);
+  const isOver = (since: string | undefined, limitMs: number): boolean =>
+    nowMs - (parseTimestamp(since ?? '') ?? nowMs) > limitMs;
+  if (['lost', 'failed'].includes(context.nodes.get(running.node_id).health))
+    return fail(attempt, `the node ${running.node_id} is lost`);
   if (isOver(running.held_at, longest.holdMs)) return fail(attempt, 'timed out after a stop of 1 hour');
   if (isOver(running.started_at, longest.attemptMs)) return fail(attempt, 'timed out after 24 hours');
   if (!order) return fail(attempt, 'its order is deleted or invalid');
   if (status?.state === 'done') stopUsers(attempt, order);
 }
 
-function write({ context, entry }: Attempt, reason: string, record: Backup | undefined, more: RecordWrite[] = []): void {
+function write(
+  { context, entry }: Attempt,
+  reason: string,
+  record: Backup | undefined,
+  more: RecordWrite[] = [],
+): void {
   planAction(context, 'backup_advance', entry.key, reason, [...(record ? [replace(entry, record)] : []), ...more]);
 }
 
-/** Stops the consumers of the data, then orders the last pass. Job tasks are never stopped, so services run until those have ended. */
+/**
+ * Stops the consumers of the data, then orders the last pass. Job tasks are never stopped, so services run until those
+ * have ended.
+ */
 function stopUsers(attempt: Attempt, order: Entry<VolumeOrder>): void {
   const { context, entry, running } = attempt;
   const { nowMs, tables } = context.snapshot;
   const hold = holdOfBackup(entry.record);
   if (running.held_at === undefined) {
-    const tasks = [...tables.assignments.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.job));
+    const tasks = [...tables.assignments.values()].flatMap((row) =>
+      [...row.values()].filter(({ record }) => record.job),
+    );
     if (!tasks.some(({ record }) => holdOn({ holds: [hold] }, record)))
       write(attempt, 'the first pass is done: stop the users of the data', {
         ...entry.record,
         running: { ...running, held_at: timestamp(nowMs) },
       });
   } else if (runningUsers(tables, hold).length === 0)
-    write(attempt, 'the users have stopped: run the last pass', undefined, [replace(order, { ...order.record, step: 'final' })]);
+    write(attempt, 'the users have stopped: run the last pass', undefined, [
+      replace(order, { ...order.record, step: 'final' }),
+    ]);
 }
 
 function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatus): void {
@@ -80,17 +104,22 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
   if (snapshot === undefined) return fail(attempt, 'the agent reported no backup');
   const { forget = [], repository } = order.record;
   const isKnown = entry.record.snapshots.some(({ id, target }) => id === snapshot && target === repository?.target);
-  if (isKnown && running.snapshot === undefined) return fail(attempt, 'the agent reported an earlier backup as the new one');
+  if (isKnown && running.snapshot === undefined)
+    return fail(attempt, 'the agent reported an earlier backup as the new one');
   const saved = { saved_at: running.started_at, saved_sources: order.record.volumes.map(({ source }) => source) };
   const record = { ...entry.record, ...saved, snapshots: snapshotsAfter(attempt, order.record, status) };
-  if (repository && isRemote(repository)) record.prune = { target: repository.target, saved: snapshot, forget, since: now };
+  if (repository && isRemote(repository))
+    record.prune = { target: repository.target, saved: snapshot, forget, since: now };
   if (record.verify) {
     // The check of a new backup does not wait for the pause after an earlier failure.
     const { failures: _failures, ...verify } = record.verify;
     record.verify = verify;
   }
   const missing = entry.record.snapshots.filter((one) => isMissing(one, order.record, status));
-  const problem = joinWarnings(hasMoved(entry.record, order.record) ? undefined : lossWarning(missing, forget), status.problem);
+  const problem = joinWarnings(
+    hasMoved(entry.record, order.record) ? undefined : lossWarning(missing, forget),
+    status.problem,
+  );
   const warning = problem ?? (status.snapshot?.content === 'files' ? changingFilesAdvice : undefined);
   if (order.record.step !== 'final') return end(attempt, record, { snapshot, warning }, problem);
   const { held_at: _held, ...rest } = running;
@@ -99,7 +128,10 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
   ]);
 }
 
-function withCheck({ entry: { record }, order }: Attempt, check: Pick<Snapshot, 'readable_at' | 'verified_at'>): Backup {
+function withCheck(
+  { entry: { record }, order }: Attempt,
+  check: Pick<Snapshot, 'readable_at' | 'verified_at'>,
+): Backup {
   const mark = (one: Snapshot): Snapshot => ({ ...unchecked(one), ...check });
   return { ...record, snapshots: record.snapshots.map((one) => (one.id === order?.record.snapshot ? mark(one) : one)) };
 }
@@ -108,7 +140,9 @@ const unchecked = ({ readable_at: _read, verified_at: _verified, ...one }: Snaps
 
 /** Returns whether the agent has listed the whole repository of a backup, without finding it. */
 function isMissing({ id, target }: Snapshot, { repository }: VolumeOrder, { snapshots: listed }: OrderStatus): boolean {
-  return target === repository?.target && !!listed && listed.length < most.reported && !listed.some((one) => one.id === id);
+  return (
+    target === repository?.target && !!listed && listed.length < most.reported && !listed.some((one) => one.id === id)
+  );
 }
 
 /** Returns whether the earlier backups may be in the directory of the slot's previous node. */
@@ -117,15 +151,16 @@ function hasMoved({ saved_sources: saved }: Backup, { repository }: VolumeOrder)
 }
 
 /**
- * Returns the snapshots to record after an attempt. The record may be from a restored store, so the agent lists the repository. At a remote
- * target that list removes nothing, and what it adds is only found: a node can forge snapshots and their times. A backup that it lacks
- * loses its check, as after a failed verification.
+ * Returns the snapshots to record after an attempt. The record may be from a restored store, so the agent lists the
+ * repository. At a remote target that list removes nothing, and what it adds is only found: a node can forge snapshots
+ * and their times. A backup that it lacks loses its check, as after a failed verification.
  */
 function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder, status: OrderStatus): Snapshot[] {
   const [target, { nowMs }] = [order.repository?.target ?? '', context.snapshot];
   const { snapshot: saved, snapshots: listed, total_bytes: bytes } = status;
   const isTrusted = !order.repository || !isRemote(order.repository);
-  const isForgotten = (id: string): boolean => order.step !== 'final' && status.problem === undefined && !!order.forget?.includes(id);
+  const isForgotten = (id: string): boolean =>
+    order.step !== 'final' && status.problem === undefined && !!order.forget?.includes(id);
   // The step after `final` reports the loss, so it must still find these backups in the record.
   const dropsMissing = isTrusted && (order.step !== 'final' || hasMoved(entry.record, order));
   const known = withLastOf(entry.record, order.volumes).flatMap((one): Snapshot[] => {
@@ -136,11 +171,21 @@ function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder
   const startedMs = parseTimestamp(running.started_at) ?? nowMs;
   if (saved && running.snapshot === undefined) {
     const at = timestamp(Math.min(Math.max(parseTimestamp(saved.at) ?? 0, startedMs), nowMs));
-    known.unshift({ ...saved, target, at, ...(bytes !== undefined && { bytes }), ...(running.revision && { revision: running.revision }) });
+    known.unshift({
+      ...saved,
+      target,
+      at,
+      ...(bytes !== undefined && { bytes }),
+      ...(running.revision && { revision: running.revision }),
+    });
   }
   for (const other of listed ?? []) {
     // They must not push recorded backups out of the record.
-    if (known.length >= most.recorded - most.reported || known.some((one) => one.id === other.id && one.target === target)) continue;
+    if (
+      known.length >= most.recorded - most.reported ||
+      known.some((one) => one.id === other.id && one.target === target)
+    )
+      continue;
     const at = timestamp(Math.min(parseTimestamp(other.at) ?? 0, startedMs));
     known.push({ ...other, target, at, ...(!isTrusted && { found_at: timestamp(nowMs) }) });
   }
@@ -166,7 +211,12 @@ function cancel(attempt: Attempt, reason: string): void {
   write(attempt, reason, record, attempt.order ? [remove(attempt.order)] : []);
 }
 
-function end(attempt: Attempt, { running: _running, ...record }: Backup, result: RequestResult, warning?: string): void {
+function end(
+  attempt: Attempt,
+  { running: _running, ...record }: Backup,
+  result: RequestResult,
+  warning?: string,
+): void {
   const { context, order, running } = attempt;
   const { problem, snapshot } = result;
   // An interrupted retry does not undo a finding.
@@ -174,7 +224,10 @@ function end(attempt: Attempt, { running: _running, ...record }: Backup, result:
   const outcome = {
     ended_at: timestamp(context.snapshot.nowMs),
     ...(problem !== undefined && { problem, failures: (record[running.task]?.failures ?? 0) + 1 }),
-    ...(problem !== undefined && running.task === 'verify' && !isRefuted(attempt) && !wasRefuted && { inconclusive: true }),
+    ...(problem !== undefined &&
+      running.task === 'verify' &&
+      !isRefuted(attempt) &&
+      !wasRefuted && { inconclusive: true }),
     ...(warning !== undefined && { warning }),
   };
   const results = resultWrites(context, record, running.requests ?? [], result);

@@ -13,10 +13,15 @@ export const backUpBeforeUpdate: BackUpBeforeUpdate = (context, service, revisio
   if (data.length === 0) return {};
   const backup = `the backup before the update to ${digest}`;
   const source = data.find((one) => coverageOf(one, service, tables) === 'undecided');
-  if (source !== undefined) return { problem: `${backup} would lack ${source}`, advice: adviceOn('bind_mount_no_backup', {}, { source }) };
-  const { ended_at: at, results = [] } = requestBackup(context, name, `update-${revision}`, `its tag names ${digest}`) ?? {};
+  if (source !== undefined)
+    return { problem: `${backup} would lack ${source}`, advice: adviceOn('bind_mount_no_backup', {}, { source }) };
+  const { ended_at: at, results = [] } =
+    requestBackup(context, name, `update-${revision}`, `its tag names ${digest}`) ?? {};
   if (at === undefined) return 'waits';
   const failed = results.find(({ snapshot }) => snapshot === undefined);
   if (results.length > 0 && !failed) return { at };
-  return { problem: `${backup} failed: ${failed?.problem}`, advice: `fix that, and test it: photoncloud-ctl backup run ${name}` };
+  return {
+    problem: `${backup} failed: ${failed?.problem}`,
+    advice: `fix that, and test it: photoncloud-ctl backup run ${name}`,
+  };
 };

@@ -1,5 +1,6 @@
 // Recognises databases, and gives their dumps and loads as scripts for `sh` in a container of the app's image. Pure.
-// Guarantees: a script fails if its dump or load does, and puts no password into an argument. It gets the app's command as its arguments.
+// Guarantees: a script fails if its dump or load does, and puts no password into an argument. It gets the app's command
+// as its arguments.
 import { sameJson } from '#model/core/json.ts';
 import type { Assignment, Run, VolumeOrder } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -19,7 +20,9 @@ export const databaseKinds = Object.keys(scripts) as DatabaseKind[];
 /** In the container of a script: the directory of the dump. A command of the user has one file in it. */
 export const dumpMount = { directory: '/photoncloud-dump', file: 'dump' };
 
-/** An image runs the scripts there when it creates a database. A load hides them: its dump has what they have created. */
+/**
+ * An image runs the scripts there when it creates a database. A load hides them: its dump has what they have created.
+ */
 export const initDirectory = '/docker-entrypoint-initdb.d';
 
 /** The exit code of a script that has done only a part of its work. Its last line of errors says what is missing. */
@@ -28,11 +31,14 @@ export const partialCode = 75;
 /** Returns the kind of database whose data directory has these entries. */
 export function kindOfDirectory(names: readonly string[]): DatabaseKind | undefined {
   if (names.includes('PG_VERSION') && names.includes('global')) return 'postgres';
-  return names.includes('mysql') && (names.includes('ibdata1') || names.includes('aria_log_control')) ? 'mysql' : undefined;
+  return names.includes('mysql') && (names.includes('ibdata1') || names.includes('aria_log_control'))
+    ? 'mysql'
+    : undefined;
 }
 
 /** Checks whether a data directory has a file that only a running PostgreSQL or InnoDB keeps there. */
-export const isInUse = (names: readonly string[]): boolean => names.includes('postmaster.pid') || names.includes('ibtmp1');
+export const isInUse = (names: readonly string[]): boolean =>
+  names.includes('postmaster.pid') || names.includes('ibtmp1');
 
 function optionOf({ args = [], command = [] }: Run, names: RegExp, value: RegExp): string | undefined {
   return new RegExp(` (?:${names.source})[ =](${value.source})`).exec(` ${[...command, ...args].join(' ')}`)?.[1];
@@ -71,7 +77,11 @@ export function scriptFor(kind: DatabaseKind, step: 'dump' | 'load', directory: 
 /** Returns a script of `scripts/archive.ts`, which logs in as a dump does. `variables`: its input. */
 export function archiveScript(body: string, run: Run, variables: Record<string, string | undefined>): Work {
   const input = Object.entries(variables).map(([name, value = '']) => `${name}=${quoted(value)}`);
-  return { script: [preambleOf('postgres', run, dumpMount.directory), postgres.login, ...input, body, reportFailures].join('\n') };
+  return {
+    script: [preambleOf('postgres', run, dumpMount.directory), postgres.login, ...input, body, reportFailures].join(
+      '\n',
+    ),
+  };
 }
 
 /** A command as a user wrote it, or a script of this module. */
@@ -84,7 +94,8 @@ export function dumpOf({ backup, run, service }: OrderApp, kind: DatabaseKind | 
   const { dump, login, programs } = scripts[kind];
   // A standby cancels a long dump, and lacks the rows of unlogged tables.
   const primary = kind === 'postgres' && replicatedVolumeOf(run) ? `PGHOST=${service}.mesh` : '';
-  // A load needs the entrypoint of the official image, which creates an empty database. Node.js has one of the same name.
+  // A load needs the entrypoint of the official image, which creates an empty database. Node.js has one of the same
+  // name.
   // An app without a health check counts as ready while its entrypoint still does so. The load may run as another user.
   const script = `${preambleOf(kind, run, dumpMount.directory)}
     need() { for program; do command -v "$program" >/dev/null && return; done; echo "the image has no $1" >&2; exit 1; }
@@ -102,8 +113,15 @@ export function dumpOf({ backup, run, service }: OrderApp, kind: DatabaseKind | 
 
 const mostStartTries = 3000;
 
-/** Returns the load, which for a known kind runs beside a new server. An own dump has none by default, because its format is unknown. */
-export function loadOf({ backup = {}, run }: OrderApp, kind: DatabaseKind | undefined, isOwnDump: boolean): Work | undefined {
+/**
+ * Returns the load, which for a known kind runs beside a new server. An own dump has none by default, because its
+ * format is unknown.
+ */
+export function loadOf(
+  { backup = {}, run }: OrderApp,
+  kind: DatabaseKind | undefined,
+  isOwnDump: boolean,
+): Work | undefined {
   const own = isOwnDump ? backup.load : undefined;
   if (!kind || (isOwnDump && !own)) return own && { command: own };
   const { load, login, prepare = '', ready, server = '"$@"' } = scripts[kind];
@@ -136,10 +154,15 @@ export function orderAppOf(from: AppFields & Pick<OrderApp, 'backup'>): OrderApp
   const { backup, image_digest, resources, revision, run = {}, service, slot = 0, stack } = from;
   const { after, before, dump, load } = backup ?? {};
   const commands = backup && { after, before, dump, load };
-  return JSON.parse(JSON.stringify({ service, slot, stack, revision, run, image_digest, resources, backup: commands })) as OrderApp;
+  return JSON.parse(
+    JSON.stringify({ service, slot, stack, revision, run, image_digest, resources, backup: commands }),
+  ) as OrderApp;
 }
 
-/** Checks whether an instance runs the order's app. Another revision of its slot may have a grant, whose access the order must not get. */
+/**
+ * Checks whether an instance runs the order's app. Another revision of its slot may have a grant, whose access the
+ * order must not get.
+ */
 export function isSameApp(app: OrderApp, instance: AppFields): boolean {
   const { image_digest: digest, run = {}, service, slot = 0 } = instance;
   return service === app.service && slot === app.slot && digest === app.image_digest && sameJson(run, app.run);

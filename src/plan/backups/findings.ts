@@ -37,7 +37,10 @@ export function agesOf(backups: readonly Backup[]): BackupAges {
   };
 }
 
-/** Checks whether a slot's record may lack backups: it is from a restored store, and no backup has listed its repository since. */
+/**
+ * Checks whether a slot's record may lack backups: it is from a restored store, and no backup has listed its repository
+ * since.
+ */
 export function mayLackBackups(meta: ClusterMeta | undefined, record: Backup | undefined): boolean {
   return (record?.saved_at ?? '') < (meta?.restore?.restored_at ?? '');
 }
@@ -45,15 +48,21 @@ export function mayLackBackups(meta: ClusterMeta | undefined, record: Backup | u
 function explainFailure(record: Backup, task: 'backup' | 'verify', problem: string): Explained {
   const { backup, due_at: due = '', stops, verify } = record;
   const details = { slot: `${record.service}/${record.slot}`, problem };
-  if (task === 'verify') return explain(verify?.inconclusive ? 'data_verify_inconclusive' : 'data_verify_failed', details);
+  if (task === 'verify')
+    return explain(verify?.inconclusive ? 'data_verify_inconclusive' : 'data_verify_failed', details);
   return explain('data_backup_failed', { ...details, ...(stops && due > (backup?.ended_at ?? '') && { due }) });
 }
 
-/** Returns a warning about those of the backups that a target lacks which the controller has recorded, and was not about to delete. */
+/**
+ * Returns a warning about those of the backups that a target lacks which the controller has recorded, and was not about
+ * to delete.
+ */
 export function lossWarning(missing: readonly Snapshot[], forget: readonly string[]): string | undefined {
   const lost = missing.filter(({ found_at: foundAt, id }) => foundAt === undefined && !forget.includes(id));
   const [newest] = lost;
-  return newest && `the target ${newest.target} has lost ${lost.length} of the earlier backups, up to that of ${newest.at}`;
+  return (
+    newest && `the target ${newest.target} has lost ${lost.length} of the earlier backups, up to that of ${newest.at}`
+  );
 }
 
 /** Joins warnings, within the limit of the schemas. */
@@ -61,7 +70,10 @@ export function joinWarnings(...warnings: (string | undefined)[]): string | unde
   return warnings.filter(Boolean).join('. ').slice(0, 1000) || undefined;
 }
 
-/** Returns the reasons for a slot's failed or overdue backups. A failure counts as long as the controller plans another attempt. */
+/**
+ * Returns the reasons for a slot's failed or overdue backups. A failure counts as long as the controller plans another
+ * attempt.
+ */
 export function backupFindings(record: Backup, nowMs: number): ExplainedReason[] {
   const slot = `${record.service}/${record.slot}`;
   const found = (['backup', 'verify'] as const).flatMap((task): ExplainedReason[] => {
@@ -76,9 +88,13 @@ export function backupFindings(record: Backup, nowMs: number): ExplainedReason[]
   return problem === undefined ? found : [...found, { ...explain('data_backup_warning', { slot, problem }), since }];
 }
 
-/** Returns the event for a backup attempt that the action ends. `tables`: the tables that the action was planned with. */
+/**
+ * Returns the event for a backup attempt that the action ends. `tables`: the tables that the action was planned with.
+ */
 export function backupEvents({ action, tables }: { action: ClusterAction; tables: ClusterTables }): EventNote[] {
-  const after = action.writes.find(({ key }) => parseKey(tables.clusterId, key)?.kind === 'backup')?.record as Backup | undefined;
+  const after = action.writes.find(({ key }) => parseKey(tables.clusterId, key)?.kind === 'backup')?.record as
+    | Backup
+    | undefined;
   const before = after && tables.backups.get(after.service)?.get(after.slot)?.record;
   const task = before?.running?.task;
   if (!after || !before || task === undefined || after[task] === before[task]) return [];

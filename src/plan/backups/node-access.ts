@@ -1,14 +1,19 @@
 // Decides what a node may do in the repository of its order (ADR 27). Pure.
-// Guarantees: no path leaves the repository. Only a backup adds files, and never a key, the configuration or a lock. Nothing is deleted.
+// Guarantees: no path leaves the repository. Only a backup adds files, and never a key, the configuration or a lock.
+// Nothing is deleted.
 import type { VolumeOrder } from '#model/core/generated.ts';
 
 export const addsBackups = (task: VolumeOrder['task']): boolean => task === 'backup' || task === 'archive';
 
 /**
- * Decides how a node's request to a repository is handled. `ignore`: it succeeds without an effect, because a node's lock could block all
- * later backups, and the planner already orders them.
+ * Decides how a node's request to a repository is handled. `ignore`: it succeeds without an effect, because a node's
+ * lock could block all later backups, and the planner already orders them.
  */
-export function repositoryAccessOf(task: VolumeOrder['task'], method: string, path: string): 'read' | 'add' | 'ignore' | 'refuse' {
+export function repositoryAccessOf(
+  task: VolumeOrder['task'],
+  method: string,
+  path: string,
+): 'read' | 'add' | 'ignore' | 'refuse' {
   const [isValid, folder, name] = /^\/(?:config|(data|index|keys|locks|snapshots)\/([0-9a-f]{64})?)$/.exec(path) ?? [];
   if (!isValid) return 'refuse';
   if (method === 'GET' || (method === 'HEAD' && !path.endsWith('/'))) return 'read';

@@ -1,5 +1,6 @@
 // Builds the containers in which dumps, loads and hooks run: the app's own, with another command. Pure.
-// Guarantees: such a container has no device, published port, namespace of the machine or further capability, except the app's network.
+// Guarantees: such a container has no device, published port, namespace of the machine or further capability, except
+// the app's network.
 // A load has no network, and can write to no volume of the app.
 import { capabilitiesOf, containerOptionsOf, dockerCapabilities, resolveRun } from '#model/apps/run.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -28,7 +29,13 @@ export function appSpecOf(app: OrderApp, { clusterId, nodeId, orderId, secretsDi
   const { no_new_privileges: noNewPrivileges, pids_limit: pidsLimit, read_only_root: readOnlyRoot } = run.sandbox;
   return withoutUndefined({
     order: orderId,
-    labels: { cluster: clusterId, node: nodeId, service, instance: `order-${sha256Hex(`${nodeId}/${orderId}`).slice(0, 16)}`, revision },
+    labels: {
+      cluster: clusterId,
+      node: nodeId,
+      service,
+      instance: `order-${sha256Hex(`${nodeId}/${orderId}`).slice(0, 16)}`,
+      revision,
+    },
     image: digest ?? run.image,
     command: run.command,
     args: run.args,
@@ -41,7 +48,12 @@ export function appSpecOf(app: OrderApp, { clusterId, nodeId, orderId, secretsDi
     volumePaths: run.volume_paths,
     cpuMillicores: resources.cpu_millicores,
     memoryBytes: resources.memory_bytes,
-    sandbox: { capAdd: capabilitiesOf(run).filter((name) => dockerCapabilities.includes(name)), noNewPrivileges, pidsLimit, readOnlyRoot },
+    sandbox: {
+      capAdd: capabilitiesOf(run).filter((name) => dockerCapabilities.includes(name)),
+      noNewPrivileges,
+      pidsLimit,
+      readOnlyRoot,
+    },
     container: { files, group_add, shm_bytes, tmpfs, unset_env, working_dir, network: 'none', attached: true },
   });
 }
@@ -77,7 +89,13 @@ export function withDump(spec: UnitSpec, source: string, readOnly: boolean): Uni
 }
 
 /** Returns the spec of a container that runs a dump or a hook. `unit`: the running app, whose network it joins. */
-export function specBesideApp(spec: UnitSpec, work: Work, app: OrderApp, described: Described, unit: Unit | undefined): UnitSpec {
+export function specBesideApp(
+  spec: UnitSpec,
+  work: Work,
+  app: OrderApp,
+  described: Described,
+  unit: Unit | undefined,
+): UnitSpec {
   const alone = withWork(spec, work, described, described.volumes);
   if (!unit) return alone;
   const join = { service: app.service, network: true };
@@ -90,8 +108,16 @@ export function specBesideApp(spec: UnitSpec, work: Work, app: OrderApp, describ
   };
 }
 
-/** Returns the spec of a container that loads a dump. `scratch`: maps the source of a volume to the volume that replaces it. */
-export function specForLoad(spec: UnitSpec, work: Work, described: Described, scratch: ReadonlyMap<string, string>): UnitSpec {
+/**
+ * Returns the spec of a container that loads a dump. `scratch`: maps the source of a volume to the volume that replaces
+ * it.
+ */
+export function specForLoad(
+  spec: UnitSpec,
+  work: Work,
+  described: Described,
+  scratch: ReadonlyMap<string, string>,
+): UnitSpec {
   const volumes = described.volumes.flatMap((volume) => {
     const { content: _content, isExternal: _external, ...plain } = volume;
     const source = scratch.get(volume.source);
@@ -120,7 +146,11 @@ export function snapshotPathOf(source: string): string {
 }
 
 /** Returns the data directory of a kind whose files do not tell it; undefined if no volume has it. */
-export function configuredFilesOf(kind: DatabaseKind, app: OrderApp, { volumes }: Described): DatabaseFiles | undefined {
+export function configuredFilesOf(
+  kind: DatabaseKind,
+  app: OrderApp,
+  { volumes }: Described,
+): DatabaseFiles | undefined {
   const directory = dataDirectoryOf(kind, app.run);
   if (directory === undefined) return undefined;
   const [holder] = volumes
@@ -132,5 +162,7 @@ export function configuredFilesOf(kind: DatabaseKind, app: OrderApp, { volumes }
 
 /** Returns the patterns of restic for the files that a load creates again. */
 export function loadedFilesOf({ below, kind, source }: DatabaseFiles): string[] {
-  return loadedPatternsOf(kind).map((pattern) => `${snapshotPathOf(source)}${below.replaceAll(/[*?[\\]/g, '\\$&')}/${pattern}`);
+  return loadedPatternsOf(kind).map(
+    (pattern) => `${snapshotPathOf(source)}${below.replaceAll(/[*?[\\]/g, '\\$&')}/${pattern}`,
+  );
 }

@@ -1,5 +1,6 @@
 // Lets the controller delete old backups at an S3 or SFTP target, and records which ones stay (ADR 27). Pure.
-// Guarantees: a slot has no attempt meanwhile. The repositories of one node are pruned in turn, so a node delays only its own slots.
+// Guarantees: a slot has no attempt meanwhile. The repositories of one node are pruned in turn, so a node delays only
+// its own slots.
 import type { PruneResult } from '#model/backups/backups.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Backup } from '#model/core/generated.ts';
@@ -21,11 +22,13 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
     const { prune, ...record } = entry.record;
     if (!prune || record.running) continue;
     const id = `${entry.key} ${entry.modRevision}`;
-    const end = (reason: string, next: Backup): void => planAction(context, 'backup_advance', entry.key, reason, [replace(entry, next)]);
+    const end = (reason: string, next: Backup): void =>
+      planAction(context, 'backup_advance', entry.key, reason, [replace(entry, next)]);
     const target = tables.backupTargets.get(prune.target)?.record;
     const isLate = nowMs - (parseTimestamp(prune.since) ?? 0) > longestPruneMs;
     const result = memory.pruned?.get(id) ?? (isLate ? { problem: 'timed out after 6 hours' } : undefined);
-    if (prune.since < (tables.meta?.record.restore?.restored_at ?? '')) end('the repository has changed since this record', record);
+    if (prune.since < (tables.meta?.record.restore?.restored_at ?? ''))
+      end('the repository has changed since this record', record);
     else if (result) end('the deletion of old backups has ended', recordAfter(record, prune, result));
     // A restore takes no lock, and may read an old backup.
     else if (!target || !isRemote(target) || isMoving(context, record) || whyReadOnly(tables.meta?.record))
@@ -37,7 +40,11 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
   }
 }
 
-function recordAfter(record: Backup, { forget, saved, since, target }: NonNullable<Backup['prune']>, result: PruneResult): Backup {
+function recordAfter(
+  record: Backup,
+  { forget, saved, since, target }: NonNullable<Backup['prune']>,
+  result: PruneResult,
+): Backup {
   const warned = (text: string | undefined): Backup => {
     const known = record.backup?.warning;
     const warning = text && !known?.includes(text) && joinWarnings(text, known);
@@ -53,6 +60,10 @@ function recordAfter(record: Backup, { forget, saved, since, target }: NonNullab
   return {
     ...rest,
     snapshots,
-    backup: { ended_at: since, problem: `the target ${target} lacks ${saved}, which the node has reported`, failures: 1 },
+    backup: {
+      ended_at: since,
+      problem: `the target ${target} lacks ${saved}, which the node has reported`,
+      failures: 1,
+    },
   };
 }

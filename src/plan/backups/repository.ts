@@ -4,7 +4,10 @@ import type { Backup, BackupRepository, BackupTarget, ClusterMeta } from '#model
 import { secretScopeOf } from '#model/secrets/secrets.ts';
 
 /** Returns the path of a slot's repository. It is computed once, and then kept in the slot's record. */
-export function repositoryPathOf(meta: ClusterMeta, { service, slot, stack }: Pick<Backup, 'service' | 'slot' | 'stack'>): string {
+export function repositoryPathOf(
+  meta: ClusterMeta,
+  { service, slot, stack }: Pick<Backup, 'service' | 'slot' | 'stack'>,
+): string {
   return `${folderOf(meta)}/${secretScopeOf(stack)}/${service}/${slot}`;
 }
 
@@ -13,7 +16,10 @@ export function folderOf({ cluster_id: cluster, uid = '' }: ClusterMeta): string
   return `${cluster}-${uid.slice(0, 8)}`;
 }
 
-export function repositoryOf({ repository }: Pick<Backup, 'repository'>, { name, storage }: BackupTarget): BackupRepository {
+export function repositoryOf(
+  { repository }: Pick<Backup, 'repository'>,
+  { name, storage }: BackupTarget,
+): BackupRepository {
   return { target: name, storage, path: repository };
 }
 

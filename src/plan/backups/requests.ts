@@ -1,5 +1,6 @@
 // Plans the requests for an immediate backup or verification, and records their results. Pure.
-// Guarantees: a request is answered only by an attempt that started after it, and ends when each of its slots has a result.
+// Guarantees: a request is answered only by an attempt that started after it, and ends when each of its slots has a
+// result.
 import type { BackupRequest, Volume } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
@@ -18,13 +19,24 @@ export interface RequestResult {
 
 const kept = { requests: 10, withoutServiceMs: 3_600_000 };
 
-/** Returns the request with this id, or plans it if there is none. With `ended_at`, it has succeeded unless a result has a problem. */
-export function requestBackup(context: PlanContext, service: string, id: string, reason: string): BackupRequest | undefined {
+/**
+ * Returns the request with this id, or plans it if there is none. With `ended_at`, it has succeeded unless a result has
+ * a problem.
+ */
+export function requestBackup(
+  context: PlanContext,
+  service: string,
+  id: string,
+  reason: string,
+): BackupRequest | undefined {
   const { nowMs, tables } = context.snapshot;
   const found = tables.backupRequests.get(service)?.get(id)?.record;
   const key = context.key('backup-request', service, id);
   const record: BackupRequest = { service, request_id: id, task: 'backup', created_at: timestamp(nowMs) };
-  if (!found) planAction(context, 'backup_request', key, reason, [{ key, record, expect: tables.invalid.get(key)?.modRevision ?? 0 }]);
+  if (!found)
+    planAction(context, 'backup_request', key, reason, [
+      { key, record, expect: tables.invalid.get(key)?.modRevision ?? 0 },
+    ]);
   return found;
 }
 
@@ -42,7 +54,9 @@ export function openRequests({ backupRequests }: ClusterTables, { service, slot 
   return all.filter((one) => lacksResult(one, slot)).sort(isOlder);
 }
 
-/** Returns the writes that add a slot's result to requests; undefined if another slot writes one of them in this plan. */
+/**
+ * Returns the writes that add a slot's result to requests; undefined if another slot writes one of them in this plan.
+ */
 export function resultWrites(
   context: PlanContext,
   { service, slot }: Slot,
@@ -72,17 +86,27 @@ export function endRequests(context: PlanContext, slots: readonly Slot[]): void 
   const { nowMs, tables } = context.snapshot;
   for (const service of [...tables.backupRequests.keys()].sort()) {
     if (context.invalid.services.has(service)) continue;
-    const entries = [...(tables.backupRequests.get(service)?.values() ?? [])].sort((a, b) => isOlder(b.record, a.record));
+    const entries = [...(tables.backupRequests.get(service)?.values() ?? [])].sort((a, b) =>
+      isOlder(b.record, a.record),
+    );
     let ended = 0;
     for (const entry of entries) {
       const { key, record } = entry;
       if (record.ended_at !== undefined) {
-        const isStale = !tables.services.has(service) && nowMs - (parseTimestamp(record.ended_at) ?? 0) > kept.withoutServiceMs;
-        if (++ended > kept.requests || isStale) planAction(context, 'backup_request', key, 'it is old', [remove(entry)]);
-      } else if (!slots.some((one) => one.service === service && lacksResult(record, one.slot)) && !isWritten(context, key)) {
-        const problem = 'it has no data in a volume that is backed up. To add a bind mount: photoncloud-ctl backup include PATH';
+        const isStale =
+          !tables.services.has(service) && nowMs - (parseTimestamp(record.ended_at) ?? 0) > kept.withoutServiceMs;
+        if (++ended > kept.requests || isStale)
+          planAction(context, 'backup_request', key, 'it is old', [remove(entry)]);
+      } else if (
+        !slots.some((one) => one.service === service && lacksResult(record, one.slot)) &&
+        !isWritten(context, key)
+      ) {
+        const problem =
+          'it has no data in a volume that is backed up. To add a bind mount: photoncloud-ctl backup include PATH';
         const results = record.results ?? [{ problem }];
-        planAction(context, 'backup_request', key, 'it has ended', [replace(entry, { ...record, results, ended_at: timestamp(nowMs) })]);
+        planAction(context, 'backup_request', key, 'it has ended', [
+          replace(entry, { ...record, results, ended_at: timestamp(nowMs) }),
+        ]);
       }
     }
   }

@@ -1,5 +1,6 @@
 // Decides which backups of a slot stay. Pure.
-// Guarantees: the last readable and the last verified backup stay, and the target's minimum retention, whatever `keep` says.
+// Guarantees: the last readable and the last verified backup stay, and the target's minimum retention, whatever `keep`
+// says.
 // Periods count only if they have a backup, so a pause deletes nothing.
 import type { Backup, BackupSettings, BackupTarget } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
@@ -22,25 +23,44 @@ const periodOf: Record<keyof Keep, (atMs: number, index: number) => number | str
 /** Returns the number of days whose first backup a target keeps. */
 export const minRetentionDaysOf = ({ min_retention_days: days = 7 }: BackupTarget): number => days;
 
-/** Returns the backups to delete after a new one. `snapshots`: of one target, newest first. `needed`: the time a restore must reach. */
-export function surplusSnapshots(snapshots: readonly Snapshot[], retention: Retention, nowMs: number, needed?: string): Snapshot[] {
+/**
+ * Returns the backups to delete after a new one. `snapshots`: of one target, newest first. `needed`: the time a restore
+ * must reach.
+ */
+export function surplusSnapshots(
+  snapshots: readonly Snapshot[],
+  retention: Retention,
+  nowMs: number,
+  needed?: string,
+): Snapshot[] {
   const recorded = snapshots.filter((one) => one.found_at === undefined);
   const surplus = surplusByTime(recorded, retention, nowMs, needed);
-  // The time of a found backup may be forged. So it displaces no recorded one, and stays until it is certainly older than all of them.
+  // The time of a found backup may be forged. So it displaces no recorded one, and stays until it is certainly older
+  // than all of them.
   const oldest = recorded.findLast((one) => !surplus.includes(one))?.at ?? '';
-  const found = surplusByTime(snapshots, retention, nowMs, needed).filter((one) => one.found_at !== undefined && one.found_at < oldest);
+  const found = surplusByTime(snapshots, retention, nowMs, needed).filter(
+    (one) => one.found_at !== undefined && one.found_at < oldest,
+  );
   return [...surplus, ...found];
 }
 
-function surplusByTime(snapshots: readonly Snapshot[], { keep, minDays }: Retention, nowMs: number, needed?: string): Snapshot[] {
+function surplusByTime(
+  snapshots: readonly Snapshot[],
+  { keep, minDays }: Retention,
+  nowMs: number,
+  needed?: string,
+): Snapshot[] {
   const times = [nowMs, ...snapshots.map(({ at }) => parseTimestamp(at) ?? 0)];
   const kept = new Set(
-    (['readable_at', 'verified_at'] as const).map((check) => 1 + snapshots.findIndex((one) => one[check] !== undefined)),
+    (['readable_at', 'verified_at'] as const).map(
+      (check) => 1 + snapshots.findIndex((one) => one[check] !== undefined),
+    ),
   );
   // The first one of each day, because an intruder can add later ones.
   const days = Map.groupBy(times.keys(), (index) => periodOf.daily(times[index] ?? 0, index));
   for (const day of [...days.values()].slice(0, minDays)) kept.add(day.at(-1) ?? 0);
-  if (needed !== undefined) kept.add(1 + snapshots.findIndex(({ at }) => (parseTimestamp(at) ?? 0) <= (parseTimestamp(needed) ?? 0)));
+  if (needed !== undefined)
+    kept.add(1 + snapshots.findIndex(({ at }) => (parseTimestamp(at) ?? 0) <= (parseTimestamp(needed) ?? 0)));
   for (const [name, period] of Object.entries(periodOf)) {
     const periods = Map.groupBy(times.keys(), (index) => period(times[index] ?? 0, index));
     for (const [newest = 0] of [...periods.values()].slice(0, keep[name as keyof Keep] ?? 0)) kept.add(newest);
@@ -48,11 +68,19 @@ function surplusByTime(snapshots: readonly Snapshot[], { keep, minDays }: Retent
   return snapshots.filter((_, index) => !kept.has(index + 1));
 }
 
-/** Returns the backups of a slot, each with the volumes of which it is the last backup once a new one has saved `volumes`. */
-export function withLastOf({ saved_sources: saved = [], snapshots }: Backup, volumes: readonly { source: string }[]): Snapshot[] {
+/**
+ * Returns the backups of a slot, each with the volumes of which it is the last backup once a new one has saved
+ * `volumes`.
+ */
+export function withLastOf(
+  { saved_sources: saved = [], snapshots }: Backup,
+  volumes: readonly { source: string }[],
+): Snapshot[] {
   const newest = snapshots.findIndex((one) => one.found_at === undefined);
   return snapshots.map(({ last_of: own = [], ...one }, index) => {
-    const sources = (index === newest ? saved : own).filter((source) => !volumes.some((volume) => volume.source === source));
+    const sources = (index === newest ? saved : own).filter(
+      (source) => !volumes.some((volume) => volume.source === source),
+    );
     return { ...one, ...(sources.length > 0 && { last_of: sources }) };
   });
 }

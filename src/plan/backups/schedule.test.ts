@@ -66,7 +66,11 @@ class Cluster extends ModelCluster {
   report(more: Partial<OrderStatus> = {}): void {
     const [order = assert.fail('no order')] = this.orders();
     const saves = order.task === 'backup' && more.state !== 'failed' && (order.step ?? 'final') === 'final';
-    const snapshot = saves && { id: String(++this.#saved).padStart(8, '0'), at: timestamp(this.nowMs), content: order.content ?? 'files' };
+    const snapshot = saves && {
+      id: String(++this.#saved).padStart(8, '0'),
+      at: timestamp(this.nowMs),
+      content: order.content ?? 'files',
+    };
     const status: OrderStatus = {
       ...(order.step && { step: order.step }),
       state: 'done',
@@ -83,7 +87,13 @@ class Cluster extends ModelCluster {
   }
 
   request(id: string, more: Partial<BackupRequest> = {}): () => BackupRequest['results'] {
-    const record: BackupRequest = { service: 'db', request_id: id, task: 'backup', created_at: timestamp(this.nowMs), ...more };
+    const record: BackupRequest = {
+      service: 'db',
+      request_id: id,
+      task: 'backup',
+      created_at: timestamp(this.nowMs),
+      ...more,
+    };
     this.put('backup-request', record, record.service, id);
     this.run();
     return () => {
@@ -95,8 +105,18 @@ class Cluster extends ModelCluster {
   /** Those that send an alert. */
   problems(of = 'backup/'): string[] {
     const all = [...this.store].flatMap(([key, stored]) => parseEntry('test', { key, ...stored, lease: '1' }) ?? []);
-    const found = findProblems({ all, leader: 'c', nowMs: this.nowMs, strays: [], waiting: 0, previousMeta: undefined, access: undefined });
-    return found.filter(({ severity, subject }) => severity !== 'notice' && subject.startsWith(of)).map(({ reason }) => reason);
+    const found = findProblems({
+      all,
+      leader: 'c',
+      nowMs: this.nowMs,
+      strays: [],
+      waiting: 0,
+      previousMeta: undefined,
+      access: undefined,
+    });
+    return found
+      .filter(({ severity, subject }) => severity !== 'notice' && subject.startsWith(of))
+      .map(({ reason }) => reason);
   }
 }
 
@@ -104,10 +124,19 @@ test("an image's volume is listed as not backed up while it is empty, and is bac
   const cluster = new Cluster({ run: { image: 'app:1', image_volumes: 'shop_db' } });
   const source = volumeAt('shop_db', '/data');
   const row = () => volumeRows(cluster.tables, new Map([['n1', [{ source, is_own: true }]]]))[0];
-  assert.deepEqual([cluster.tasks(), cluster.problems(), row()?.no_backups], [[], [], 'its node has found no data in it yet']);
+  assert.deepEqual(
+    [cluster.tasks(), cluster.problems(), row()?.no_backups],
+    [[], [], 'its node has found no data in it yet'],
+  );
   const [now, id = ''] = [timestamp(cluster.nowMs), cluster.instances('db')[0]?.instance_id];
   const written = { has_image_volumes: true, written_volumes: [source] };
-  cluster.put('instance-report', { state: 'ready', container_id: 'abcdef123456', reported_at: now, ...written }, 'n1', 'db', id);
+  cluster.put(
+    'instance-report',
+    { state: 'ready', container_id: 'abcdef123456', reported_at: now, ...written },
+    'n1',
+    'db',
+    id,
+  );
   cluster.put('node-report', { last_heartbeat: now }, 'n1');
   cluster.copyReports();
   cluster.run();
@@ -122,11 +151,15 @@ test('each volume that no schedule backs up says why', () => {
     { source: 'fonts', target: '/fonts', read_only: true },
   ];
   const cluster = new Cluster({ run: { image: 'app:1', volumes }, backup: { exclude: ['cache'] } });
-  const { access, spec = '' } = workloadOfService(cluster.tables.services.get('db')?.record ?? assert.fail(), nothingReserved);
+  const { access, spec = '' } = workloadOfService(
+    cluster.tables.services.get('db')?.record ?? assert.fail(),
+    nothingReserved,
+  );
   cluster.put('grant', { service: 'db', access, spec_sha256: spec });
   cluster.run();
   const reports = new Map([['n1', [{ source: 'left', is_own: true }]]]);
-  const reasons = () => Object.fromEntries(volumeRows(cluster.tables, reports).map((row) => [row.volume, row.no_backups]));
+  const reasons = () =>
+    Object.fromEntries(volumeRows(cluster.tables, reports).map((row) => [row.volume, row.no_backups]));
   assert.deepEqual(reasons(), {
     '/srv/media': 'it is a bind mount, which is backed up only on request',
     cache: 'it is excluded from backups',
@@ -174,7 +207,10 @@ test('data without a target is one problem; with the first target, its volumes a
   cluster.put('service', { ...films, backup: { include: ['/srv/media'] } });
   cluster.run();
   cluster.finish();
-  assert.deepEqual([cluster.record('films').saved_sources?.toSorted(), cluster.problems()], [['/srv/media', 'config'], []]);
+  assert.deepEqual(
+    [cluster.record('films').saved_sources?.toSorted(), cluster.problems()],
+    [['/srv/media', 'config'], []],
+  );
 });
 
 test('the first remote target replaces a directory as the default, and gets a backup at once', () => {
@@ -212,7 +248,10 @@ test('a backup in which no database opens is only readable, and is not checked a
   cluster.report();
   cluster.report({ opened: false });
   const [row] = volumeRows(cluster.tables, new Map());
-  assert.deepEqual([!!row?.readable_backup_at, row?.verified_backup_at, cluster.tasks(), cluster.problems()], [true, undefined, [], []]);
+  assert.deepEqual(
+    [!!row?.readable_backup_at, row?.verified_backup_at, cluster.tasks(), cluster.problems()],
+    [true, undefined, [], []],
+  );
   assert.equal(cluster.events.at(-1), 'the backup 00000001 of db/0 is readable');
   const results = cluster.request('a', { task: 'verify' });
   cluster.report({ opened: false });
@@ -251,9 +290,17 @@ test("neither a service's keep nor many new backups delete those of the target's
 test('only scheduled backups without a dump or a stop copy changing files', () => {
   const copies = (backup: NonNullable<Service['backup']>, image = 'app:1') =>
     copiesChangingFiles(serviceOf('db', { run: { ...run, image }, backup }), new Cluster().tables);
-  assert.deepEqual([copies({}), copies({ before: ['flush'] }), copies({ dump: [] }, 'postgres:17')], [true, true, true]);
   assert.deepEqual(
-    [copies({ stop: true }), copies({ enabled: false }), copies({ dump: ['export'], load: ['import'] }), copies({}, 'postgres:17')],
+    [copies({}), copies({ before: ['flush'] }), copies({ dump: [] }, 'postgres:17')],
+    [true, true, true],
+  );
+  assert.deepEqual(
+    [
+      copies({ stop: true }),
+      copies({ enabled: false }),
+      copies({ dump: ['export'], load: ['import'] }),
+      copies({}, 'postgres:17'),
+    ],
     [false, false, false, false],
   );
   assert.ok(copies({ dump: ['pg_dumpall'] }, 'postgres:17'), 'a restore can not use a dump without a load');
@@ -283,7 +330,10 @@ test('a failed backup is a problem, and is retried with growing pauses until one
   for (const pauseS of [60, 120, 240]) {
     cluster.report({ state: 'failed', problem: 'no bucket' });
     cluster.run(pauseS - 10);
-    assert.deepEqual([cluster.tasks(), cluster.problems(), cluster.record().snapshots], [[], ['data_backup_failed'], []]);
+    assert.deepEqual(
+      [cluster.tasks(), cluster.problems(), cluster.record().snapshots],
+      [[], ['data_backup_failed'], []],
+    );
     cluster.run(10);
   }
   cluster.finish();
@@ -326,7 +376,10 @@ test('a backup that fails a later verification no longer counts as verified', ()
   cluster.finish();
   const results = cluster.request('a', { task: 'verify' });
   cluster.report({ state: 'failed', problem: 'damaged' });
-  assert.deepEqual([results(), cluster.record().snapshots[0]?.verified_at], [[{ slot: '0', problem: 'damaged' }], undefined]);
+  assert.deepEqual(
+    [results(), cluster.record().snapshots[0]?.verified_at],
+    [[{ slot: '0', problem: 'damaged' }], undefined],
+  );
   assert.deepEqual(cluster.problems(), ['data_verify_failed']);
 });
 
@@ -374,11 +427,17 @@ test('a request is answered by a backup that starts after it, also without a sch
   assert.deepEqual([first(), second()], [[{ slot: '0', snapshot: '00000001' }], undefined]);
   cluster.finish();
   assert.deepEqual(second(), [{ slot: '0', snapshot: '00000002' }]);
-  assert.match(cluster.request('c', { service: 'none' })()?.[0]?.problem ?? '', /no data in a volume that is backed up/);
+  assert.match(
+    cluster.request('c', { service: 'none' })()?.[0]?.problem ?? '',
+    /no data in a volume that is backed up/,
+  );
 });
 
 test('a request for several slots ends with the last one, and scheduled backups of a stack on a node run in turn', () => {
-  const cluster = new Cluster({ replicas: 2, run: { ...run, volumes: [{ source: 'data', target: '/data', per_slot: true }] } });
+  const cluster = new Cluster({
+    replicas: 2,
+    run: { ...run, volumes: [{ source: 'data', target: '/data', per_slot: true }] },
+  });
   assert.deepEqual(cluster.tasks(), ['backup']);
   cluster.finish();
   const results = cluster.request('a');
@@ -406,7 +465,8 @@ test('with stop, all users of the volume stop only for the last pass', () => {
   const cluster = new Cluster({ backup: { schedule: String(hourS), stop: true } });
   cluster.put('service', serviceOf('cron', { run }));
   cluster.run();
-  const running = () => [...cluster.instances('db'), ...cluster.instances('cron')].filter(({ state }) => state !== 'gone').length;
+  const running = () =>
+    [...cluster.instances('db'), ...cluster.instances('cron')].filter(({ state }) => state !== 'gone').length;
   assert.deepEqual([cluster.tasks(), running()], [['backup:prepare'], 2]);
   cluster.asleep.add('n1');
   cluster.report();
@@ -429,7 +489,10 @@ test('a last pass that fails or hangs releases the users', () => {
     const cluster = new Cluster({ backup: { schedule: String(hourS), stop: true } });
     cluster.report();
     end(cluster);
-    assert.deepEqual([cluster.tasks(), cluster.instances('db')[0]?.state, cluster.problems()], [[], 'ready', ['data_backup_failed']]);
+    assert.deepEqual(
+      [cluster.tasks(), cluster.instances('db')[0]?.state, cluster.problems()],
+      [[], 'ready', ['data_backup_failed']],
+    );
   }
 });
 
@@ -440,7 +503,15 @@ test('a move ends a running backup without a failure, and none starts during it'
   cluster.put('node', { ...(cluster.node('n2') ?? assert.fail()), api_port: 7443 });
   cluster.put(
     'move',
-    { service: 'db', move_id: 'm', slot: 0, from: 'n1', to: 'n2', trigger: 'operator', created_at: timestamp(cluster.nowMs) },
+    {
+      service: 'db',
+      move_id: 'm',
+      slot: 0,
+      from: 'n1',
+      to: 'n2',
+      trigger: 'operator',
+      created_at: timestamp(cluster.nowMs),
+    },
     'db',
     'm',
   );
@@ -461,7 +532,10 @@ test('a lost node loses its order, and the backups outlive the node and the serv
   cluster.delete(cluster.key('service', 'db'));
   cluster.delete(cluster.key('node', 'n1'));
   cluster.run(48 * hourS);
-  assert.deepEqual([cluster.record().snapshots.length, cluster.problems(), cluster.tables.backupRequests.size], [1, [], 0]);
+  assert.deepEqual(
+    [cluster.record().snapshots.length, cluster.problems(), cluster.tables.backupRequests.size],
+    [1, [], 0],
+  );
 });
 
 test('a slot that starts again without its data waits for the next time of its schedule', () => {
@@ -534,7 +608,10 @@ test('hooks add to the dump, and only a stop or an empty dump replaces it', () =
 });
 
 test('a command that the grant does not cover reaches no order', () => {
-  const service = serviceOf('db', { run: { ...run, privileged: true }, backup: { schedule: String(hourS), before: ['sync'] } });
+  const service = serviceOf('db', {
+    run: { ...run, privileged: true },
+    backup: { schedule: String(hourS), before: ['sync'] },
+  });
   const cluster = new Cluster(service);
   const { access, spec = '' } = workloadOfService(service, nothingReserved);
   cluster.put('grant', { service: 'db', access, spec_sha256: spec });
@@ -603,7 +680,10 @@ class RemoteCluster extends Cluster {
 
   constructor() {
     super({ backup: { schedule: String(24 * hourS), keep: { last: 1 }, target: 's3' } });
-    this.addTarget('s3', { storage: { type: 's3', location: 'https://s3.example.com/backups' }, min_retention_days: 3 });
+    this.addTarget('s3', {
+      storage: { type: 's3', location: 'https://s3.example.com/backups' },
+      min_retention_days: 3,
+    });
     this.run();
     this.save();
   }
@@ -732,12 +812,21 @@ test('keep retains the newest backup of each period, and the last verified one',
     const at = timestamp(nowMs - (index + 1) * 12 * hourS * 1000);
     return { id: at.slice(5, 13), target: 'far', at, ...(index >= 20 && { verified_at: at }) };
   });
-  const surplus = surplusSnapshots(snapshots, { keep: { last: 2, daily: 3, weekly: 3, monthly: 3 }, minDays: 0 }, nowMs);
+  const surplus = surplusSnapshots(
+    snapshots,
+    { keep: { last: 2, daily: 3, weekly: 3, monthly: 3 }, minDays: 0 },
+    nowMs,
+  );
   assert.deepEqual(
     snapshots.filter((one) => !surplus.includes(one)).map(({ id }) => id),
     ['12-16T00', '12-15T12', '12-14T12', '12-13T12', '12-06T12', '12-06T00', '11-30T12', '10-31T12'],
   );
-  const beforeUpdate = surplusSnapshots(snapshots, { keep: { last: 1 }, minDays: 0 }, nowMs, timestamp(nowMs - 30 * hourS * 1000));
+  const beforeUpdate = surplusSnapshots(
+    snapshots,
+    { keep: { last: 1 }, minDays: 0 },
+    nowMs,
+    timestamp(nowMs - 30 * hourS * 1000),
+  );
   assert.deepEqual(
     snapshots.filter((one) => !beforeUpdate.includes(one)).map(({ id }) => id),
     ['12-15T00', '12-06T00'],
@@ -750,7 +839,10 @@ test('the settings of a stack hold between those of the cluster and a service, a
   const { keep, schedule } = backupSettingsOf({ stack: 'shop', backup: { schedule: '60' } }, cluster.tables);
   assert.deepEqual([keep, schedule?.cron], [{ last: 9 }, '60']);
   cluster.putText(keyOf(clusterId, 'stack', 'shop'), '{');
-  cluster.put('service', serviceOf('shop-db', { stack: 'shop', run: { ...run, volumes: [{ source: 'shop_data', target: '/data' }] } }));
+  cluster.put(
+    'service',
+    serviceOf('shop-db', { stack: 'shop', run: { ...run, volumes: [{ source: 'shop_data', target: '/data' }] } }),
+  );
   cluster.run();
   assert.equal(cluster.tables.backups.has('shop-db'), false);
   cluster.put('stack', { stack: 'shop', backup: { exclude: ['data'] } }, 'shop');
@@ -776,7 +868,10 @@ test("a field of a service replaces the cluster's, and the oldest target is the 
       ['@daily', 'far'],
     ],
   );
-  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), backup: { schedule: '60', target: 'added' } });
+  cluster.put('cluster', {
+    ...(cluster.tables.meta?.record ?? assert.fail()),
+    backup: { schedule: '60', target: 'added' },
+  });
   assert.deepEqual(
     [settings(), settings({ target: 'far' }), settings({ enabled: false })],
     [

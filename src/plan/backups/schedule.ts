@@ -1,6 +1,6 @@
 // Decides when the data of each slot is backed up, and when a backup is verified (ADR 22). Pure.
-// Guarantees: a slot has one attempt at a time, and none during a move. However many times of a schedule were missed, one backup follows.
-// No record of backups is ever deleted here.
+// Guarantees: a slot has one attempt at a time, and none during a move. However many times of a schedule were missed,
+// one backup follows. No record of backups is ever deleted here.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Backup, BackupRequest, BackupTarget, VolumeOrder } from '#model/core/generated.ts';
@@ -40,7 +40,8 @@ const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key
 export function planBackups(context: PlanContext): void {
   const { tables } = context.snapshot;
   // An invalid target may be the default one.
-  const isKnown = tables.meta?.record.uid !== undefined && ![...tables.invalid.values()].some(({ kind }) => kind === 'backup-target');
+  const isKnown =
+    tables.meta?.record.uid !== undefined && ![...tables.invalid.values()].some(({ kind }) => kind === 'backup-target');
   const subjects = slotsToBackUp(context);
   const busy = new Set<string>();
   for (const entry of entriesOf(tables.backups).sort(byKey)) {
@@ -57,7 +58,8 @@ export function planBackups(context: PlanContext): void {
       planRecord(context, entry.key, entry, withoutPlans(record));
   }
   for (const [key, subject] of subjects)
-    if (isKnown && !tables.invalid.has(key) && !hasInvalidStack(context, subject.service)) planSlot(context, key, subject, busy);
+    if (isKnown && !tables.invalid.has(key) && !hasInvalidStack(context, subject.service))
+      planSlot(context, key, subject, busy);
   const archives = entriesOf(tables.archives).flatMap(({ record }) => verifiedSlotOf(record) ?? []);
   endRequests(context, [...[...subjects.values()].map(({ volume }) => volume), ...archives]);
   planPrunes(context, entriesOf(tables.backups).sort(byKey));
@@ -86,18 +88,28 @@ function slotsToBackUp(context: PlanContext): Map<string, Subject> {
   return subjects;
 }
 
-/** Returns the lane of a backup: its node and stack. Scheduled attempts of a lane run in turn, so a hung dump delays no other stack. */
+/**
+ * Returns the lane of a backup: its node and stack. Scheduled attempts of a lane run in turn, so a hung dump delays no
+ * other stack.
+ */
 function laneOf({ node_id: node, stack = '' }: Backup): string {
   return `${node} ${stack}`;
 }
 
-function withoutPlans({ due_at: _due, obstacle: _obstacle, stops: _stops, verify_due_at: _verify, ...record }: Backup): Backup {
+function withoutPlans({
+  due_at: _due,
+  obstacle: _obstacle,
+  stops: _stops,
+  verify_due_at: _verify,
+  ...record
+}: Backup): Backup {
   return record;
 }
 
 function planRecord(context: PlanContext, key: string, entry: Entry<Backup> | undefined, record: Backup): void {
   if (entry && sameJson(entry.record, record)) return;
-  const reason = record.obstacle ?? (record.due_at === undefined ? 'it has no schedule' : `it is due at ${record.due_at}`);
+  const reason =
+    record.obstacle ?? (record.due_at === undefined ? 'it has no schedule' : `it is due at ${record.due_at}`);
   planAction(context, 'backup_schedule', key, reason, [{ key, record, expect: entry?.modRevision ?? 0 }]);
 }
 
@@ -105,7 +117,8 @@ function planSlot(context: PlanContext, key: string, subject: Subject, busy: Set
   const { nowMs, tables } = context.snapshot;
   const entry = tables.backups.get(subject.service.name)?.get(subject.volume.slot);
   const requests = openRequests(tables, subject.volume);
-  if (entry?.record.running || entry?.record.prune || (!entry && !subject.settings.schedule && requests.length === 0)) return;
+  if (entry?.record.running || entry?.record.prune || (!entry && !subject.settings.schedule && requests.length === 0))
+    return;
   const record = plannedRecord(context, subject, entry?.record);
   const times = (['backup', 'verify'] as const).flatMap((task) => {
     const atMs = nextAttemptMs(record, task);
@@ -135,10 +148,22 @@ function planSlot(context: PlanContext, key: string, subject: Subject, busy: Set
 }
 
 /** Returns the record of a slot, with the times of its schedules. */
-function plannedRecord(context: PlanContext, { service, settings, volume }: Subject, before: Backup | undefined): Backup {
+function plannedRecord(
+  context: PlanContext,
+  { service, settings, volume }: Subject,
+  before: Backup | undefined,
+): Backup {
   const { nowMs, tables } = context.snapshot;
-  const ids = { service: service.name, slot: volume.slot, ...(service.stack !== undefined && { stack: service.stack }) };
-  const first = { repository: tables.meta ? repositoryPathOf(tables.meta.record, ids) : '', created_at: timestamp(nowMs), snapshots: [] };
+  const ids = {
+    service: service.name,
+    slot: volume.slot,
+    ...(service.stack !== undefined && { stack: service.stack }),
+  };
+  const first = {
+    repository: tables.meta ? repositoryPathOf(tables.meta.record, ids) : '',
+    created_at: timestamp(nowMs),
+    snapshots: [],
+  };
   // Another stack may have had a service of this name.
   const kept = before && before.stack === service.stack ? withoutPlans(before) : first;
   const record: Backup = { ...kept, ...ids, node_id: volume.node_id, sources: sourcesOf(tables, { service, volume }) };
@@ -153,34 +178,60 @@ function plannedRecord(context: PlanContext, { service, settings, volume }: Subj
     .sort()
     .at(-1);
   // A slot that has started again without its data must not at once make an empty backup its newest one.
-  const last = record.saved_at !== undefined && record.saved_at < volume.created_at ? volume.created_at : record.saved_at;
+  const last =
+    record.saved_at !== undefined && record.saved_at < volume.created_at ? volume.created_at : record.saved_at;
   const scheduled = settings.schedule && (nextRun(context, before, settings.schedule, last) ?? record.created_at);
-  const hasNewTarget = !!newest && !!settings.target && record.snapshots.every(({ target }) => target !== settings.target?.name);
+  const hasNewTarget =
+    !!newest && !!settings.target && record.snapshots.every(({ target }) => target !== settings.target?.name);
   const isEarly =
-    scheduled !== undefined && last === record.saved_at && (hasNewTarget || hasUnsavedVolume(context, { service, volume }, record));
+    scheduled !== undefined &&
+    last === record.saved_at &&
+    (hasNewTarget || hasUnsavedVolume(context, { service, volume }, record));
   const due = isEarly ? [scheduled, before?.due_at ?? scheduled, timestamp(nowMs)].sort()[0] : scheduled;
   const unchecked = newest?.readable_at === undefined ? newest?.at : undefined;
-  const verifyDue = newest && (settings.verify ? (nextRun(context, before, settings.verify, checked) ?? newest.at) : unchecked);
-  return { ...record, ...(due !== undefined && { due_at: due }), ...(verifyDue !== undefined && { verify_due_at: verifyDue }) };
+  const verifyDue =
+    newest && (settings.verify ? (nextRun(context, before, settings.verify, checked) ?? newest.at) : unchecked);
+  return {
+    ...record,
+    ...(due !== undefined && { due_at: due }),
+    ...(verifyDue !== undefined && { verify_due_at: verifyDue }),
+  };
 }
 
 /**
- * Checks whether a slot has a volume that no backup has saved, as after `db upgrade`. Only the instance's volumes count, because the next
- * backup saves no others.
+ * Checks whether a slot has a volume that no backup has saved, as after `db upgrade`. Only the instance's volumes
+ * count, because the next backup saves no others.
  */
-function hasUnsavedVolume(context: PlanContext, subject: Omit<Subject, 'settings'>, { saved_sources: saved }: Backup): boolean {
+function hasUnsavedVolume(
+  context: PlanContext,
+  subject: Omit<Subject, 'settings'>,
+  { saved_sources: saved }: Backup,
+): boolean {
   const assignment = saved && assignmentOf(context, subject.volume);
-  return !!assignment && sourcesOf(context.snapshot.tables, subject, assignment).some((source) => !saved.includes(source));
+  return (
+    !!assignment && sourcesOf(context.snapshot.tables, subject, assignment).some((source) => !saved.includes(source))
+  );
 }
 
 /** A calendar takes a tenth of a millisecond, and each plan asks it for each slot. */
 const nextRuns = new WeakMap<Backup, Map<string, string>>();
 
-/** Returns the first scheduled time after the last success. An invalid schedule, which only a handwritten record has, counts as daily. */
-function nextRun({ snapshot }: PlanContext, record: Backup | undefined, schedule: Schedule, last: string | undefined): string | undefined {
+/**
+ * Returns the first scheduled time after the last success. An invalid schedule, which only a handwritten record has,
+ * counts as daily.
+ */
+function nextRun(
+  { snapshot }: PlanContext,
+  record: Backup | undefined,
+  schedule: Schedule,
+  last: string | undefined,
+): string | undefined {
   const lastMs = parseTimestamp(last ?? '');
   if (!record || lastMs === undefined) return undefined;
-  const [known, key] = [nextRuns.get(record) ?? new Map<string, string>(), `${schedule.cron} ${schedule.time_zone} ${last}`];
+  const [known, key] = [
+    nextRuns.get(record) ?? new Map<string, string>(),
+    `${schedule.cron} ${schedule.time_zone} ${last}`,
+  ];
   const next = known.get(key) ?? timestamp(snapshot.schedules.nextRun(schedule, lastMs) ?? lastMs + 86_400_000);
   nextRuns.set(record, known.set(key, next));
   return next;
@@ -215,12 +266,15 @@ function startOf(
   const { settings } = subject;
   const refusal = whyReadOnly(context.snapshot.tables.meta?.record);
   if (refusal) return { problem: refusal };
-  const snapshot = asked.task === 'verify' ? record.snapshots.find(({ id }) => id === (asked.snapshot ?? id)) : undefined;
+  const snapshot =
+    asked.task === 'verify' ? record.snapshots.find(({ id }) => id === (asked.snapshot ?? id)) : undefined;
   if (asked.task === 'verify' && !snapshot) return { problem: `it has no backup ${asked.snapshot ?? 'yet'}` };
   const target = snapshot ? context.snapshot.tables.backupTargets.get(snapshot.target)?.record : settings.target;
   if (!target) {
     const name = snapshot?.target ?? settings.targetName;
-    return { problem: `there is no backup target${name === undefined ? '' : ` ${name}`}; add it with photoncloud-ctl backup target add` };
+    return {
+      problem: `there is no backup target${name === undefined ? '' : ` ${name}`}; add it with photoncloud-ctl backup target add`,
+    };
   }
   const approach = approachOf(context, subject, asked.task);
   if ('problem' in approach) return approach;
@@ -281,8 +335,13 @@ function planStart(
     { key: context.key('volume-order', node, id), record: order, expect: 0 },
   ];
   // The order gives the node the password of the repository.
-  const guard = { key: context.key('volume', service, slot), modRevision: tables.volumes.get(service)?.get(slot)?.modRevision ?? 0 };
-  planAction(context, 'backup_start', key, `${requests.length > 0 ? 'on request' : 'it is due'}: ${what}`, writes, [guard]);
+  const guard = {
+    key: context.key('volume', service, slot),
+    modRevision: tables.volumes.get(service)?.get(slot)?.modRevision ?? 0,
+  };
+  planAction(context, 'backup_start', key, `${requests.length > 0 ? 'on request' : 'it is due'}: ${what}`, writes, [
+    guard,
+  ]);
 }
 
 /** Deletes the orders of backup records that an operator has deleted. */
@@ -290,7 +349,8 @@ function deleteStrayOrders(context: PlanContext): void {
   const { backups, invalid, orders } = context.snapshot.tables;
   for (const entry of entriesOf(orders).sort(byKey)) {
     const [kind, service = '', slot = ''] = entry.record.owner.split('/');
-    if (kind !== 'backup' || backups.get(service)?.get(slot)?.record.running?.order_id === entry.record.order_id) continue;
+    if (kind !== 'backup' || backups.get(service)?.get(slot)?.record.running?.order_id === entry.record.order_id)
+      continue;
     if (!service || !slot || !invalid.has(context.key('backup', service, slot)))
       planAction(context, 'backup_advance', entry.key, 'no backup has this order', [remove(entry)]);
   }

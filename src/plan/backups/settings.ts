@@ -43,7 +43,10 @@ export function ownSettingsOf(
   return ofStack ? { ...ofStack, ...backup } : backup;
 }
 
-export function backupSettingsOf(service: Pick<Service, 'backup' | 'metadata' | 'stack'>, tables: SettingsTables): EffectiveBackup {
+export function backupSettingsOf(
+  service: Pick<Service, 'backup' | 'metadata' | 'stack'>,
+  tables: SettingsTables,
+): EffectiveBackup {
   const [ofCluster, own] = [tables.meta?.record.backup, ownSettingsOf(service, tables)];
   const {
     enabled = true,
@@ -87,9 +90,9 @@ export function settingsTablesOf(all: readonly ParsedEntry[]): SettingsTables {
 }
 
 /**
- * Returns whether the backups of a service contain one of its volumes. A bind mount may hold terabytes, so it is `undecided` until a list
- * names it. A directory of the stack counts as a volume. No backup can contain the bind mount of a single file, or a network
- * file system.
+ * Returns whether the backups of a service contain one of its volumes. A bind mount may hold terabytes, so it is
+ * `undecided` until a list names it. A directory of the stack counts as a volume. No backup can contain the bind mount
+ * of a single file, or a network file system.
  */
 export function coverageOf(
   source: string,
@@ -100,8 +103,10 @@ export function coverageOf(
   const name = source.replace(slotSuffix, '');
   const { origin } = dataVolumes(run).find((one) => one.source === name) ?? {};
   const isFullName = (entry: string): boolean => entry === source || entry === name;
-  const isOwnName = (entry: string): boolean => isFullName(entry) || `${stack}_${entry}` === name || `${stack}:${entry}` === origin;
-  const isIn = (list: 'include' | 'exclude') => backup?.[list]?.some(isOwnName) || meta?.record.backup?.[list]?.some(isFullName);
+  const isOwnName = (entry: string): boolean =>
+    isFullName(entry) || `${stack}_${entry}` === name || `${stack}:${entry}` === origin;
+  const isIn = (list: 'include' | 'exclude') =>
+    backup?.[list]?.some(isOwnName) || meta?.record.backup?.[list]?.some(isFullName);
   if (isSingleFile(source, run) || networkDataOf(run).includes(name)) return isIn('exclude') ? 'excluded' : 'undecided';
   if (isIn('include')) return 'included';
   if (isIn('exclude')) return 'excluded';
@@ -119,7 +124,10 @@ export function isSingleFile(source: string, run: Service['run']): boolean {
   return source.startsWith('/') && dataVolumes(run).some((one) => one.source === source && one.file);
 }
 
-/** Checks whether scheduled backups copy a service's files while they change (unless the agent finds a database in them). */
+/**
+ * Checks whether scheduled backups copy a service's files while they change (unless the agent finds a database in
+ * them).
+ */
 export function copiesChangingFiles(service: Service, tables: SettingsTables): boolean {
   const { backup, kind, run } = service;
   const { schedule, stops } = backupSettingsOf(service, tables);
@@ -130,7 +138,9 @@ export function copiesChangingFiles(service: Service, tables: SettingsTables): b
 
 /** Returns why the cluster must neither write nor delete backups, if it is a drill. */
 export function whyReadOnly(meta: ClusterMeta | undefined): string | undefined {
-  return meta?.restore?.is_drill ? 'this cluster is a drill, and only reads the backups of the original one' : undefined;
+  return meta?.restore?.is_drill
+    ? 'this cluster is a drill, and only reads the backups of the original one'
+    : undefined;
 }
 
 /** The time limit of each of the hooks `before` and `after`. */

@@ -46,10 +46,17 @@ export function usedSourcesOf({ slot, sources }: Volume, { run }: Pick<Service, 
   return sources.filter((source) => used.includes(source) || isImageVolume(source, { run, slot: Number(slot) }));
 }
 
-/** Returns the names and paths of the data that a service writes. The volumes of its image count once the app has written to them. */
+/**
+ * Returns the names and paths of the data that a service writes. The volumes of its image count once the app has
+ * written to them.
+ */
 export function dataOf(service: Service, { volumes }: Pick<ClusterTables, 'volumes'>): string[] {
-  const recorded = [...(volumes.get(service.name)?.values() ?? [])].flatMap(({ record }) => usedSourcesOf(record, service));
-  return [...new Set([...dataVolumes(service.run).map(({ source }) => source), ...recorded])].filter((source) => !isMachineFile(source));
+  const recorded = [...(volumes.get(service.name)?.values() ?? [])].flatMap(({ record }) =>
+    usedSourcesOf(record, service),
+  );
+  return [...new Set([...dataVolumes(service.run).map(({ source }) => source), ...recorded])].filter(
+    (source) => !isMachineFile(source),
+  );
 }
 
 /** Returns the volumes that a backup of the slot contains. `app`: the revision that runs. */
@@ -61,7 +68,9 @@ export function sourcesOf(
   // The other slots have the same data.
   if (volume.slot !== '0' && replicatedVolumeOf(service.run)) return [];
   const running = { ...service, ...(app.run && { run: app.run }) };
-  return usedSourcesOf(volume, app).filter((source) => !isMachineFile(source) && coverageOf(source, running, tables) === 'included');
+  return usedSourcesOf(volume, app).filter(
+    (source) => !isMachineFile(source) && coverageOf(source, running, tables) === 'included',
+  );
 }
 
 export function assignmentOf(
@@ -73,7 +82,10 @@ export function assignmentOf(
   return own.sort((a, b) => (a.instance_id < b.instance_id ? -1 : 1))[0];
 }
 
-/** Checks whether a move of the slot is under way. A pending move does not count: it may wait forever, and must not block backups. */
+/**
+ * Checks whether a move of the slot is under way. A pending move does not count: it may wait forever, and must not
+ * block backups.
+ */
 export function isMoving({ snapshot }: PlanContext, { service, slot }: Pick<Volume, 'service' | 'slot'>): boolean {
   return [...snapshot.tables.moves.values()].some(
     ({ record: { phase = 'pending', ...move } }) =>
@@ -82,7 +94,10 @@ export function isMoving({ snapshot }: PlanContext, { service, slot }: Pick<Volu
   );
 }
 
-/** Returns why a dump may not be loaded: a deployer must not use a confined revision to read what a revision with a grant wrote. */
+/**
+ * Returns why a dump may not be loaded: a deployer must not use a confined revision to read what a revision with a
+ * grant wrote.
+ */
 export function whyNotLoaded(
   { snapshot: { tables } }: PlanContext,
   { revision, run, service }: Pick<OrderApp, 'run' | 'service'> & Pick<Approach, 'revision'>,
@@ -93,11 +108,18 @@ export function whyNotLoaded(
 }
 
 /** `ignoresMoves`: the work may run while a move copies the data, as the app does. */
-export function approachOf(context: PlanContext, subject: Subject, task: 'backup' | 'verify', ignoresMoves = false): Approach | Obstacle {
+export function approachOf(
+  context: PlanContext,
+  subject: Subject,
+  task: 'backup' | 'verify',
+  ignoresMoves = false,
+): Approach | Obstacle {
   const { service, settings, volume } = subject;
   const [{ node_id: node }, slot] = [volume, Number(volume.slot)];
-  if (context.nodes.get(node).health !== 'alive') return { problem: `the node ${node}, which has the data, is not alive` };
-  if (!ignoresMoves && isMoving(context, volume)) return { problem: 'its data is being moved or restored', isPassing: true };
+  if (context.nodes.get(node).health !== 'alive')
+    return { problem: `the node ${node}, which has the data, is not alive` };
+  if (!ignoresMoves && isMoving(context, volume))
+    return { problem: 'its data is being moved or restored', isPassing: true };
   const hold = holdOn(context, { service: service.name, slot, run: service.run, node_id: node });
   if (hold) return { problem: hold.reason.message, isPassing: true };
   const assignment = assignmentOf(context, volume);
@@ -106,8 +128,10 @@ export function approachOf(context: PlanContext, subject: Subject, task: 'backup
   if (wait) return { problem: wait.message };
   const { after, before, dump } = assignment.backup ?? {};
   const isDump = dump ? dump.length > 0 : !settings.stops;
-  const needsApp = [before, after, dump].some((command) => command?.length) || (isDump && kindOfImage(assignment.run) !== undefined);
-  const { state = 'starting' } = context.snapshot.tables.instances.get(service.name)?.get(assignment.instance_id)?.record ?? {};
+  const needsApp =
+    [before, after, dump].some((command) => command?.length) || (isDump && kindOfImage(assignment.run) !== undefined);
+  const { state = 'starting' } =
+    context.snapshot.tables.instances.get(service.name)?.get(assignment.instance_id)?.record ?? {};
   const isUsable = needsApp ? state === 'ready' : state !== 'starting';
   if (task === 'backup' && (!isUsable || assignment.desired !== 'running'))
     return { problem: 'its instance is not ready', isPassing: true };
@@ -119,8 +143,14 @@ export function approachOf(context: PlanContext, subject: Subject, task: 'backup
   };
 }
 
-/** Plans the backup of a slot without a running instance: its files are consistent, and need neither a dump nor hooks. */
-function withoutInstance(context: PlanContext, { service, settings, volume }: Subject, task: 'backup' | 'verify'): Approach | Obstacle {
+/**
+ * Plans the backup of a slot without a running instance: its files are consistent, and need neither a dump nor hooks.
+ */
+function withoutInstance(
+  context: PlanContext,
+  { service, settings, volume }: Subject,
+  task: 'backup' | 'verify',
+): Approach | Obstacle {
   const { revisions, statuses } = context.snapshot.tables;
   const [{ name, stack }, slot] = [service, Number(volume.slot)];
   const known = revisions.get(name)?.get(statuses.get(name)?.record.revision ?? '')?.record;

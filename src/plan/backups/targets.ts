@@ -37,7 +37,10 @@ export function locationOf(given: string): Pick<BackupStorage, 'type' | 'locatio
   return { type, location };
 }
 
-/** Parses the location and options of a backup target. At the `previous` location, absent options stay. Throws `invalid_argument`. */
+/**
+ * Parses the location and options of a backup target. At the `previous` location, absent options stay. Throws
+ * `invalid_argument`.
+ */
 export function storageOf(given: NewStorage, previous?: BackupStorage): BackupStorage {
   const { location, type } = locationOf(given.location);
   const kept = previous?.location === location ? previous : undefined;

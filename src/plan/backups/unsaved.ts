@@ -1,4 +1,5 @@
-// Finds data that no schedule backs up, unless a user has opted out for it, and data for which `recover` would fail. Pure.
+// Finds data that no schedule backs up, unless a user has opted out for it, and data for which `recover` would fail.
+// Pure.
 import { dataVolumes, isMachineFile } from '#model/volumes/mounts.ts';
 import type { Service, Volume } from '#model/core/generated.ts';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
@@ -33,7 +34,9 @@ export function unsavedData(
   const saved = new Set(
     writers
       .filter(({ schedule, service }) => schedule && service.kind !== 'job')
-      .flatMap(({ data }) => data.flatMap(({ coverage, place, source }) => (coverage === 'included' ? [place, source] : []))),
+      .flatMap(({ data }) =>
+        data.flatMap(({ coverage, place, source }) => (coverage === 'included' ? [place, source] : [])),
+      ),
   );
   const found = new Map<string, ExplainedReason[]>();
   for (const { data, isEnabled, schedule, service } of writers) {
@@ -53,7 +56,10 @@ export function unsavedData(
   return found;
 }
 
-/** Returns why no schedule backs up the volume `source` of a node; undefined if one does. `consumers`: the services that use it there. */
+/**
+ * Returns why no schedule backs up the volume `source` of a node; undefined if one does. `consumers`: the services that
+ * use it there.
+ */
 export function whyNoBackups(
   tables: SettingsTables & Pick<ClusterTables, 'instances' | 'services' | 'volumes'>,
   { node, source }: { node: string; source: string },
@@ -77,7 +83,9 @@ export function whyNoBackups(
   const writer = writers.find(({ coverage, isEnabled }) => isEnabled && coverage !== 'excluded');
   if (writers.length === 0) {
     const instances = services.flatMap(({ name }) => [...(tables.instances.get(name)?.values() ?? [])]);
-    const isWritten = instances.some(({ record }) => record.node_id === node && record.written_volumes?.includes(source));
+    const isWritten = instances.some(
+      ({ record }) => record.node_id === node && record.written_volumes?.includes(source),
+    );
     // A volume of an image enters the record of its slot with its first file.
     if (volumePrefixOf(source) !== undefined && !isWritten) return 'its node has found no data in it yet';
     return 'it is only read, or is not the current copy of any service';
@@ -85,7 +93,9 @@ export function whyNoBackups(
   if (!writer) return 'it is excluded from backups';
   if (isMachineFile(source) || isSingleFile(source, writer.service.run)) return 'it is a single file';
   if (!writer.schedule) return 'the cluster has no backup target';
-  return writer.coverage === 'undecided' ? 'it is a bind mount, which is backed up only on request' : 'slot 0 has the same data';
+  return writer.coverage === 'undecided'
+    ? 'it is a bind mount, which is backed up only on request'
+    : 'slot 0 has the same data';
 }
 
 function whyUnsaved({ kind, run }: Service, source: string) {
@@ -95,8 +105,9 @@ function whyUnsaved({ kind, run }: Service, source: string) {
 }
 
 /**
- * Returns why a restore must not let a volume without backups start empty. An entry in the cluster's list may only acknowledge a problem, so
- * it counts only after a total loss, when no disk has the data. `records`: those of the service.
+ * Returns why a restore must not let a volume without backups start empty. An entry in the cluster's list may only
+ * acknowledge a problem, so it counts only after a total loss, when no disk has the data. `records`: those of the
+ * service.
  */
 export function whyNotEmpty(
   tables: SettingsTables,
@@ -104,14 +115,19 @@ export function whyNotEmpty(
   source: string,
   loss: 'node' | 'total',
 ): string | undefined {
-  if (source.startsWith('/') || service.run?.volumes?.some((one) => one.external && one.source === source)) return 'belongs to the machine';
+  if (source.startsWith('/') || service.run?.volumes?.some((one) => one.external && one.source === source))
+    return 'belongs to the machine';
   if (records.some((record) => copiesOf(record).get(source)?.endsWith(databaseSuffix)))
     return 'has held a database, or a file such as *.db';
   const lists = loss === 'total' ? [tables] : [tables, { ...tables, meta: undefined }];
-  return lists.every((one) => coverageOf(source, service, one) === 'excluded') ? undefined : `is not in backup.exclude of ${service.name}`;
+  return lists.every((one) => coverageOf(source, service, one) === 'excluded')
+    ? undefined
+    : `is not in backup.exclude of ${service.name}`;
 }
 
-/** Returns a reason for each volume for which `recover` would fail after the loss of its node. `records`: by service. */
+/**
+ * Returns a reason for each volume for which `recover` would fail after the loss of its node. `records`: by service.
+ */
 function recoverBlocks(
   own: Service,
   services: readonly Service[],
@@ -123,7 +139,9 @@ function recoverBlocks(
     const writersOf = (source: string) =>
       services
         .map((service) => ({ service, records: records.get(service.name) ?? [] }))
-        .filter((one) => one.records.some((it) => it.node_id === volume.node_id && usedSourcesOf(it, one.service).includes(source)));
+        .filter((one) =>
+          one.records.some((it) => it.node_id === volume.node_id && usedSourcesOf(it, one.service).includes(source)),
+        );
     const sources = usedSourcesOf(volume, own).filter((source) => !isMachineFile(source));
     const unsaved = sources.filter(
       (source) => !writersOf(source).some(({ service }) => coverageOf(source, service, tables) === 'included'),
@@ -133,7 +151,8 @@ function recoverBlocks(
       else if (unsaved.includes(source)) {
         const [why] = writersOf(source).flatMap((writer) => whyNotEmpty(tables, writer, source, 'node') ?? []);
         if (why !== undefined) problems.set(source, `is not backed up, and ${why}`);
-        else if (unsaved.length === sources.length) problems.set(source, 'is not backed up, and the service has no other data to restore');
+        else if (unsaved.length === sources.length)
+          problems.set(source, 'is not backed up, and the service has no other data to restore');
       }
   }
   return [...problems].map(([source, problem]) => explain('recover_blocked', { source, problem }));

@@ -1,4 +1,5 @@
-// Reads the record `mtls/ca`: which issuing CA signs, which roots are trusted, and what a change of the record means. Pure.
+// Reads the record `mtls/ca`: which issuing CA signs, which roots are trusted, and what a change of the record means.
+// Pure.
 import type { CertificateAuthorities } from '#model/core/generated.ts';
 
 export type AuthorityRecord = CertificateAuthorities['authorities'][number];
@@ -32,9 +33,14 @@ export function isRotating(record: CertificateAuthorities): boolean {
 const maxAuthorities = 16;
 
 /** Adds a generation to the record. If the record would become too long, drops the CAs that were retired first. */
-export function withGeneration(record: CertificateAuthorities, added: readonly AuthorityRecord[]): CertificateAuthorities {
+export function withGeneration(
+  record: CertificateAuthorities,
+  added: readonly AuthorityRecord[],
+): CertificateAuthorities {
   const room = maxAuthorities - added.length;
-  const retired = record.authorities.filter(({ state }) => state === 'retired').sort((a, b) => (a.since < b.since ? -1 : 1));
+  const retired = record.authorities
+    .filter(({ state }) => state === 'retired')
+    .sort((a, b) => (a.since < b.since ? -1 : 1));
   const dropped = new Set(retired.slice(0, Math.max(0, record.authorities.length - room)));
   return { ...record, authorities: [...record.authorities.filter((authority) => !dropped.has(authority)), ...added] };
 }
@@ -48,7 +54,10 @@ export interface CaAuditEntry {
 }
 
 /** Returns the audit entries for a change of the record. */
-export function caAuditEntries(before: CertificateAuthorities | undefined, after: CertificateAuthorities): CaAuditEntry[] {
+export function caAuditEntries(
+  before: CertificateAuthorities | undefined,
+  after: CertificateAuthorities,
+): CaAuditEntry[] {
   const previousStates = new Map(before?.authorities.map(({ ca_id, state }) => [ca_id, state]));
   return after.authorities.flatMap((authority): CaAuditEntry[] => {
     const { ca_id: id, state } = authority;
@@ -59,9 +68,14 @@ export function caAuditEntries(before: CertificateAuthorities | undefined, after
       const reason = issuing ? `the issuing CA ${id} no longer signs` : `the root ${id} is no longer trusted`;
       return [{ action: 'ca_retired', subject, reason }];
     }
-    if (!before) return [{ action: 'ca_created', subject, reason: issuing ? `the issuing CA ${id} signs` : `the root ${id} is trusted` }];
+    if (!before)
+      return [
+        { action: 'ca_created', subject, reason: issuing ? `the issuing CA ${id} signs` : `the root ${id} is trusted` },
+      ];
     if (state === 'signing') return [{ action: 'ca_signing', subject, reason: `the issuing CA ${id} signs now` }];
-    const reason = issuing ? `the issuing CA ${id} signs once every node trusts its root` : `the root ${id} is trusted now`;
+    const reason = issuing
+      ? `the issuing CA ${id} signs once every node trusts its root`
+      : `the root ${id} is trusted now`;
     return [{ action: 'ca_published', subject, reason }];
   });
 }

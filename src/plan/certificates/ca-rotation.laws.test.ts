@@ -1,5 +1,5 @@
-// The laws of a CA rotation, with nodes that fail, return and join, slow agents, controllers without the key of the next CA, operators who
-// start or finish rotations, and leaders that fail at any moment.
+// The laws of a CA rotation, with nodes that fail, return and join, slow agents, controllers without the key of the
+// next CA, operators who start or finish rotations, and leaders that fail at any moment.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
@@ -25,7 +25,10 @@ const stepArb: fc.Arbitrary<Step> = fc.oneof(
   { weight: 4, arbitrary: fc.record({ do: fc.constantFrom('rotate' as const, 'finish' as const) }) },
   { weight: 8, arbitrary: fc.record({ do: fc.constantFrom('lead' as const, 'copy' as const) }) },
   { weight: 4, arbitrary: fc.record({ do: fc.constantFrom(...deeds), node }) },
-  { weight: 8, arbitrary: fc.record({ do: fc.constant('work' as const), slow: fc.oneof(node, fc.constant('nobody')) }) },
+  {
+    weight: 8,
+    arbitrary: fc.record({ do: fc.constant('work' as const), slow: fc.oneof(node, fc.constant('nobody')) }),
+  },
   { weight: 6, arbitrary: fc.record({ do: fc.constant('pass' as const), seconds: fc.constantFrom(1, 20, 61, 130) }) },
 );
 
@@ -45,7 +48,11 @@ class Story {
 
   made(state: AuthorityRecord['state']): AuthorityRecord[] {
     const name = this.generations++;
-    const common = { fingerprint_sha256: '0'.repeat(64), not_after: '2036-01-01T00:00:00.000Z', since: timestamp(this.cluster.nowMs) };
+    const common = {
+      fingerprint_sha256: '0'.repeat(64),
+      not_after: '2036-01-01T00:00:00.000Z',
+      since: timestamp(this.cluster.nowMs),
+    };
     return [
       { ...common, ca_id: `root-${name}`, role: 'root', state: 'published' },
       { ...common, ca_id: `ca-${name}`, role: 'issuing', root_id: `root-${name}`, state },
@@ -68,7 +75,8 @@ class Story {
   }
 
   work(slow: string): void {
-    for (const id of this.bundles.keys()) if (id !== slow) for (const deed of ['bundle', 'report', 'renew'] as const) this.doOn(id, deed);
+    for (const id of this.bundles.keys())
+      if (id !== slow) for (const deed of ['bundle', 'report', 'renew'] as const) this.doOn(id, deed);
   }
 
   doOn(id: string, deed: (typeof deeds)[number]): void {
@@ -103,7 +111,15 @@ class Story {
     for (const name of ['one', 'two'])
       this.cluster.put(
         'controller',
-        { controller_id: name, api: [], master_key_ids: [], endpoints: [], node_addresses: [], ca_ids: caIds, version: '1' },
+        {
+          controller_id: name,
+          api: [],
+          master_key_ids: [],
+          endpoints: [],
+          node_addresses: [],
+          ca_ids: caIds,
+          version: '1',
+        },
         name,
       );
   }
@@ -164,7 +180,10 @@ class Story {
       const held = this.cluster.tables.nodeBindings.get(id)?.record;
       if (!held || (parseTimestamp(held.expires_at) ?? 0) <= this.cluster.nowMs) continue;
       const root = held.ca_id.replace('ca-', 'root-');
-      assert.ok(roots.includes(root), `${id} holds a valid certificate below ${root}, which the cluster no longer trusts`);
+      assert.ok(
+        roots.includes(root),
+        `${id} holds a valid certificate below ${root}, which the cluster no longer trusts`,
+      );
     }
   }
 }
@@ -178,7 +197,10 @@ test('living nodes always trust the signing CA and have certificates that others
         story.check();
       }
       for (let round = 0; isRotating(story.record); round++) {
-        assert.ok(round < 10, `not over: ${JSON.stringify(evaluateRotation(createContext(story.cluster.snapshot()))?.waits)}`);
+        assert.ok(
+          round < 10,
+          `not over: ${JSON.stringify(evaluateRotation(createContext(story.cluster.snapshot()))?.waits)}`,
+        );
         for (const id of story.bundles.keys()) story.live(id);
         story.copy();
         story.work('nobody');

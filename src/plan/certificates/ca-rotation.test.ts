@@ -12,7 +12,11 @@ const dayMs = 86_400_000;
 
 /** The records of one generation. */
 export function generation(name: string, state: AuthorityRecord['state'], sinceMs: number): AuthorityRecord[] {
-  const common = { fingerprint_sha256: '0'.repeat(64), not_after: '2036-01-01T00:00:00.000Z', since: timestamp(sinceMs) };
+  const common = {
+    fingerprint_sha256: '0'.repeat(64),
+    not_after: '2036-01-01T00:00:00.000Z',
+    since: timestamp(sinceMs),
+  };
   return [
     { ...common, ca_id: `root-${name}`, role: 'root', state: 'published' },
     { ...common, ca_id: `ca-${name}`, role: 'issuing', root_id: `root-${name}`, state },
@@ -32,7 +36,16 @@ class Rotating extends ModelCluster {
   controller(name: string, ...caIds: string[]): void {
     this.put(
       'controller',
-      { controller_id: `c-${name}`, name, api: [], master_key_ids: [], endpoints: [], node_addresses: [], ca_ids: caIds, version: '1' },
+      {
+        controller_id: `c-${name}`,
+        name,
+        api: [],
+        master_key_ids: [],
+        endpoints: [],
+        node_addresses: [],
+        ca_ids: caIds,
+        version: '1',
+      },
       `c-${name}`,
     );
   }
@@ -55,7 +68,9 @@ class Rotating extends ModelCluster {
       ca_id: ca,
       expires_at: at(days),
       fingerprint_sha256: fingerprint(ca),
-      ...(previous && { previous: [{ fingerprint_sha256: fingerprint(previous.ca), expires_at: at(previous.days), ca_id: previous.ca }] }),
+      ...(previous && {
+        previous: [{ fingerprint_sha256: fingerprint(previous.ca), expires_at: at(previous.days), ca_id: previous.ca }],
+      }),
     };
     if (service === undefined) this.put('node-certificate', { ...common, last_rotated_at: at(0) }, nodeId);
     else
@@ -100,7 +115,10 @@ test('a CA signs only when every living node trusts its root and every controlle
   assert.deepEqual(cluster.waits(), ['controller/two', 'node/n2']);
   assert.equal(cluster.step(), false);
   const [blocked] = cluster.plan().blocked.filter(({ reason }) => reason === 'ca_rotation');
-  assert.match(blocked?.message ?? '', /to the CA ca-b waits: the controller two lacks the directory ca-b.*, and 1 more/);
+  assert.match(
+    blocked?.message ?? '',
+    /to the CA ca-b waits: the controller two lacks the directory ca-b.*, and 1 more/,
+  );
   cluster.controller('two', 'ca-a', 'ca-b');
   cluster.trust('n2', 'root-b');
   const step = cluster.plan().actions.find(({ kind }) => kind === 'ca_step');
@@ -142,7 +160,12 @@ test('a root is trusted until all certificates below it are replaced, revoked or
   cluster.pass(2 * 86_400);
   assert.deepEqual(cluster.waits(), ['node/n1']);
   const fingerprint = cluster.tables.nodeBindings.get('n1')?.record.fingerprint_sha256 ?? '';
-  const revoked = { fingerprint_sha256: fingerprint, subject: 'spiffe://x', reason: 'r', until: timestamp(cluster.nowMs + dayMs) };
+  const revoked = {
+    fingerprint_sha256: fingerprint,
+    subject: 'spiffe://x',
+    reason: 'r',
+    until: timestamp(cluster.nowMs + dayMs),
+  };
   cluster.put('revoked-certificate', { ...revoked, revoked_at: timestamp(cluster.nowMs + 600_000) }, fingerprint);
   assert.equal(cluster.step(), false);
   cluster.pass(600);
@@ -231,7 +254,10 @@ test('each step is reported once, and the size of the record is limited', () => 
   };
   assert.deepEqual(reported(), []);
   cluster.step();
-  assert.deepEqual(reported(), ['ca_retired: the issuing CA ca-a no longer signs', 'ca_signing: the issuing CA ca-b signs now']);
+  assert.deepEqual(reported(), [
+    'ca_retired: the issuing CA ca-a no longer signs',
+    'ca_signing: the issuing CA ca-b signs now',
+  ]);
   cluster.step();
   assert.deepEqual(reported(), ['ca_retired: the root root-a is no longer trusted']);
   for (let more = 0; more < 20; more++) {

@@ -1,8 +1,8 @@
-// Replaces the cluster's CA step by step. Trust: every living node must trust the next root. Renewal: the next issuing CA signs. When no
-// certificate of the previous CA is valid, the previous root is retired.
-// Guarantees: pure; each step is one write of `mtls/ca`. All state is in the store, so a new leader continues the rotation. A CA signs only
-// if every living node trusts its root and a controller has its key. A root is trusted while a certificate below it may be in use.
-// Unreadable records block a step.
+// Replaces the cluster's CA step by step. Trust: every living node must trust the next root. Renewal: the next issuing
+// CA signs. When no certificate of the previous CA is valid, the previous root is retired.
+// Guarantees: pure; each step is one write of `mtls/ca`. All state is in the store, so a new leader continues the
+// rotation. A CA signs only if every living node trusts its root and a controller has its key. A root is trusted while
+// a certificate below it may be in use. Unreadable records block a step.
 import type { CertificateAuthorities, Controller } from '#model/core/generated.ts';
 import { explain, type Explained, explainReason } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
@@ -24,7 +24,9 @@ export interface Waiting extends Explained {
 
 /** The current step of a CA rotation, and what it waits for. */
 export interface Rotation {
-  /** trust: nodes learn the next root. renewal: the next CA signs, and the certificates of the previous CA are replaced. */
+  /**
+   * trust: nodes learn the next root. renewal: the next CA signs, and the certificates of the previous CA are replaced.
+   */
   step: 'trust' | 'renewal';
   /** Ids of issuing CAs. */
   from: string[];
@@ -56,9 +58,13 @@ export function planAuthorities(context: CoreContext): void {
   const { step, to, waits, next } = rotation;
   if (waits.length === 0) {
     const reason =
-      step === 'trust' ? `every live node trusts the CA ${to}` : 'all certificates of the previous CA have expired or are revoked';
+      step === 'trust'
+        ? `every live node trusts the CA ${to}`
+        : 'all certificates of the previous CA have expired or are revoked';
     const writes = [replace(authorities, next)];
-    const acts = caAuditEntries(authorities.record, next).map((one): Act => ({ ...one, actor: 'controller', result: 'done' }));
+    const acts = caAuditEntries(authorities.record, next).map(
+      (one): Act => ({ ...one, actor: 'controller', result: 'done' }),
+    );
     context.actions.push({ kind: 'ca_step', key: authorities.key, reason, writes, guards: [], acts });
     return;
   }
@@ -90,7 +96,12 @@ function withState(
 
 // ---------------------------------------------------------------- trust
 
-function evaluateTrust(context: CoreContext, record: CertificateAuthorities, next: AuthorityRecord, { finish }: RotationOptions): Rotation {
+function evaluateTrust(
+  context: CoreContext,
+  record: CertificateAuthorities,
+  next: AuthorityRecord,
+  { finish }: RotationOptions,
+): Rotation {
   const previous = record.authorities
     .filter((authority) => isIssuing(authority) && authority.state === 'signing')
     .map(({ ca_id }) => ca_id);
@@ -113,7 +124,9 @@ function evaluateTrust(context: CoreContext, record: CertificateAuthorities, nex
 
 /** Lists the signing controllers that lack the key of this CA. */
 function withoutKey({ snapshot }: CoreContext, caId: string): Waiting[] {
-  const signing = [...snapshot.tables.controllers.values()].map(({ record }) => record).filter(({ ca_ids }) => ca_ids.length > 0);
+  const signing = [...snapshot.tables.controllers.values()]
+    .map(({ record }) => record)
+    .filter(({ ca_ids }) => ca_ids.length > 0);
   if (signing.length === 0) return [{ who: 'controller', ...explain('ca_signer_missing') }];
   return signing
     .filter(({ ca_ids }) => !ca_ids.includes(caId))
@@ -141,10 +154,14 @@ function withoutTrust({ invalid, nodes }: CoreContext, rootId: string, finish: b
     const trusted = entry?.record.trusted_cas;
     // A node that reports an empty list has no certificates and checks none.
     if (trusted?.includes(rootId) || trusted?.length === 0) continue;
-    const why = health === 'alive' ? explain('ca_node_distrusts', { node: id, root: rootId }) : explain('ca_node_absent', { node: id });
+    const why =
+      health === 'alive'
+        ? explain('ca_node_distrusts', { node: id, root: rootId })
+        : explain('ca_node_absent', { node: id });
     waits.push({ who: `node/${id}`, ...why });
   }
-  for (const [id, broken] of finish ? [] : invalid.nodes) waits.push({ who: `node/${id}`, ...explainReason(invalidReason(broken)) });
+  for (const [id, broken] of finish ? [] : invalid.nodes)
+    waits.push({ who: `node/${id}`, ...explainReason(invalidReason(broken)) });
   return waits;
 }
 
@@ -161,13 +178,19 @@ interface Holding {
   isIdle?: boolean;
 }
 
-function evaluateRenewal(context: CoreContext, record: CertificateAuthorities, options: RotationOptions): Rotation | undefined {
+function evaluateRenewal(
+  context: CoreContext,
+  record: CertificateAuthorities,
+  options: RotationOptions,
+): Rotation | undefined {
   const signing = signingCa(record);
   const kept = signing?.root_id;
   const roots = new Set(trustedRoots(record).map(({ ca_id }) => ca_id));
   // Without a signing CA, no replacement for the roots is known.
   if (!signing || kept === undefined || !roots.delete(kept) || roots.size === 0) return undefined;
-  const issuing = record.authorities.filter(isIssuing).map((authority) => ({ id: authority.ca_id, rootId: authority.root_id }));
+  const issuing = record.authorities
+    .filter(isIssuing)
+    .map((authority) => ({ id: authority.ca_id, rootId: authority.root_id }));
   const existing = new Set(issuing.filter(({ rootId }) => rootId === kept).map(({ id }) => id));
   return {
     step: 'renewal',

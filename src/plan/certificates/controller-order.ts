@@ -11,7 +11,10 @@ export interface KnownApis {
   answered: string | undefined;
 }
 
-/** Returns the controllers' addresses, each once. The one that responded last comes first, as an unreachable one can cost a timeout. */
+/**
+ * Returns the controllers' addresses, each once. The one that responded last comes first, as an unreachable one can
+ * cost a timeout.
+ */
 export function controllersToAsk({ configured, living, answered }: KnownApis): string[] {
   const known = new Set([...configured, ...living].map((api) => api.replace(/\/$/, '')));
   return answered !== undefined && known.has(answered) ? [...new Set([answered, ...known])] : [...known];

@@ -1,5 +1,10 @@
 // Lists the certificates of nodes and services with their states, from the records of a cluster. Pure.
-import type { CertificateAuthorities, CertificateBinding, IssuedCertificate, RevokedCertificate } from '#model/core/generated.ts';
+import type {
+  CertificateAuthorities,
+  CertificateBinding,
+  IssuedCertificate,
+  RevokedCertificate,
+} from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { signingCa } from './ca-record.ts';
 import { backdateMs, renewalAt } from './lifetime.ts';
@@ -27,7 +32,10 @@ export interface InventoryEntry {
   revocation?: Pick<RevokedCertificate, 'reason' | 'revoked_at' | 'revoked_by' | 'reissue'>;
 }
 
-/** Lists all certificates, sorted by holder and node, then current ones before replaced ones, then by expiry, latest first. */
+/**
+ * Lists all certificates, sorted by holder and node, then current ones before replaced ones, then by expiry, latest
+ * first.
+ */
 export function certificateInventory(records: CertificateRecords, nowMs: number): InventoryEntry[] {
   const { nodes, issued, revoked, authorities } = records;
   const revocations = new Map(revoked.map((record) => [record.fingerprint_sha256, record]));
@@ -36,7 +44,11 @@ export function certificateInventory(records: CertificateRecords, nowMs: number)
   const add = (one: Omit<InventoryEntry, 'state' | 'revocation'>): void => {
     const revocation = revocations.get(one.fingerprint_sha256);
     revocations.delete(one.fingerprint_sha256);
-    found.push({ ...one, state: stateOf(one, revocation, signing, nowMs), ...(revocation && { revocation: shortOf(revocation) }) });
+    found.push({
+      ...one,
+      state: stateOf(one, revocation, signing, nowMs),
+      ...(revocation && { revocation: shortOf(revocation) }),
+    });
   };
   const addAll = (record: CertificateBinding | IssuedCertificate, node_id: string, issuedMs: number): void => {
     const { ca_id, expires_at, fingerprint_sha256, previous = [] } = record;
@@ -47,7 +59,13 @@ export function certificateInventory(records: CertificateRecords, nowMs: number)
   for (const record of nodes) addAll(record, nodeOfBinding(record), parseTimestamp(record.last_rotated_at) ?? 0);
   for (const record of issued) addAll(record, record.node_id, (parseTimestamp(record.not_before) ?? 0) + backdateMs);
   for (const { subject, node_id, until, fingerprint_sha256 } of revocations.values())
-    add({ holder: holderOf(subject), ...(node_id !== undefined && { node_id }), expires_at: until, fingerprint_sha256, previous: true });
+    add({
+      holder: holderOf(subject),
+      ...(node_id !== undefined && { node_id }),
+      expires_at: until,
+      fingerprint_sha256,
+      previous: true,
+    });
   return found.sort((a, b) => {
     const [left, right] = [a, b].map(({ holder, node_id = '' }) => `${holder} ${node_id}`) as [string, string];
     if (left !== right) return left < right ? -1 : 1;
@@ -76,6 +94,11 @@ function stateOf(
   return isOld || revocation || (signing !== undefined && ca_id !== signing) ? 'due' : 'valid';
 }
 
-function shortOf({ reason, revoked_at, revoked_by, reissue }: RevokedCertificate): NonNullable<InventoryEntry['revocation']> {
+function shortOf({
+  reason,
+  revoked_at,
+  revoked_by,
+  reissue,
+}: RevokedCertificate): NonNullable<InventoryEntry['revocation']> {
   return { reason, revoked_at, ...(revoked_by !== undefined && { revoked_by }), reissue: reissue !== false };
 }

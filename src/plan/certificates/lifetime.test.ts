@@ -3,7 +3,15 @@ import { describe, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { timestamp } from '#model/core/time.ts';
-import { backdateMs, certificateState, jitterOf, previousCertificates, leafLifetimeMs, renewalAt, validityOf } from './lifetime.ts';
+import {
+  backdateMs,
+  certificateState,
+  jitterOf,
+  previousCertificates,
+  leafLifetimeMs,
+  renewalAt,
+  validityOf,
+} from './lifetime.ts';
 
 const now = 1_800_000_000_000;
 const dayMs = 86_400_000;
@@ -13,20 +21,29 @@ const jitter = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
 
 describe('certificate timing', () => {
   test('a leaf is backdated, valid for 90 days, and never beyond the validity of its issuer', () => {
-    assert.deepEqual(validityOf({ now, lifetimeMs: leafLifetimeMs }), { notBefore: now - backdateMs, notAfter: now + 90 * dayMs });
+    assert.deepEqual(validityOf({ now, lifetimeMs: leafLifetimeMs }), {
+      notBefore: now - backdateMs,
+      notAfter: now + 90 * dayMs,
+    });
     const issuer = { notBefore: now - 1000, notAfter: now + 2000 };
     assert.deepEqual(validityOf({ now, lifetimeMs: leafLifetimeMs, issuer }), issuer);
   });
 
   test('an issuer that has expired or is not yet valid issues nothing', () => {
-    assert.equal(validityOf({ now, lifetimeMs: dayMs, issuer: { notBefore: now + 1, notAfter: now + dayMs } }), undefined);
+    assert.equal(
+      validityOf({ now, lifetimeMs: dayMs, issuer: { notBefore: now + 1, notAfter: now + dayMs } }),
+      undefined,
+    );
     assert.equal(validityOf({ now, lifetimeMs: dayMs, issuer: { notBefore: now - dayMs, notAfter: now } }), undefined);
   });
 
   test('a validity has whole seconds, includes now and stays within that of the issuer', () => {
     fc.assert(
       fc.property(times, lifetimes, times, lifetimes, (at, lifetimeMs, start, span) => {
-        const issuer = { notBefore: Math.floor(start / 1000) * 1000, notAfter: Math.floor((start + span) / 1000) * 1000 };
+        const issuer = {
+          notBefore: Math.floor(start / 1000) * 1000,
+          notAfter: Math.floor((start + span) / 1000) * 1000,
+        };
         const validity = validityOf({ now: at, lifetimeMs, issuer });
         if (!validity) return;
         assert.ok(validity.notBefore <= at && at < validity.notAfter);

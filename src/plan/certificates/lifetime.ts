@@ -21,8 +21,8 @@ export interface Validity {
 }
 
 /**
- * Returns the validity of a new certificate, in whole seconds. It starts in the past and stays within the issuer's validity. Returns
- * undefined if the issuer has expired or is not yet valid.
+ * Returns the validity of a new certificate, in whole seconds. It starts in the past and stays within the issuer's
+ * validity. Returns undefined if the issuer has expired or is not yet valid.
  */
 export function validityOf(request: { now: number; lifetimeMs: number; issuer?: Validity }): Validity | undefined {
   const { now, lifetimeMs, issuer } = request;
@@ -32,8 +32,9 @@ export function validityOf(request: { now: number; lifetimeMs: number; issuer?: 
 }
 
 /**
- * Returns when to renew a certificate: two thirds of the lifetime after the issue, or up to a tenth of the lifetime earlier, so that
- * certificates that were issued together are not renewed together. `jitter` must be constant for a certificate.
+ * Returns when to renew a certificate: two thirds of the lifetime after the issue, or up to a tenth of the lifetime
+ * earlier, so that certificates that were issued together are not renewed together. `jitter` must be constant for a
+ * certificate.
  */
 export function renewalAt(certificate: Validity & { issuedAt?: number }, jitter: number): number {
   const issuedAt = certificate.issuedAt ?? issuedAtOf(certificate);
@@ -41,8 +42,15 @@ export function renewalAt(certificate: Validity & { issuedAt?: number }, jitter:
   return issuedAt + Math.floor((lifetimeMs * (20 - 3 * jitter)) / 30);
 }
 
-/** Returns whether a certificate is good, due for renewal or expired. An expired one is never served, even if there is no other. */
-export function certificateState(certificate: Validity & { issuedAt?: number }, jitter: number, now: number): 'good' | 'renew' | 'expired' {
+/**
+ * Returns whether a certificate is good, due for renewal or expired. An expired one is never served, even if there is
+ * no other.
+ */
+export function certificateState(
+  certificate: Validity & { issuedAt?: number },
+  jitter: number,
+  now: number,
+): 'good' | 'renew' | 'expired' {
   if (now >= certificate.notAfter) return 'expired';
   return now >= renewalAt(certificate, jitter) ? 'renew' : 'good';
 }
@@ -54,12 +62,18 @@ export function jitterOf(fingerprint: string): number {
 
 const maxReplacementDelayMs = 3_600_000;
 
-/** Returns the delay of a replacement if all certificates are replaced at once: up to a tenth of the lifetime, at most 1 h, never 0. */
+/**
+ * Returns the delay of a replacement if all certificates are replaced at once: up to a tenth of the lifetime, at most 1
+ * h, never 0.
+ */
 export function replacementDelayMs({ notAfter }: Validity, issuedAt: number, jitter: number): number {
   return Math.min(maxReplacementDelayMs, (notAfter - issuedAt) / 10) * (0.1 + 0.9 * jitter);
 }
 
-/** Estimates when a certificate was issued. It assumes our backdating, which would otherwise shorten the life of short certificates. */
+/**
+ * Estimates when a certificate was issued. It assumes our backdating, which would otherwise shorten the life of short
+ * certificates.
+ */
 export function issuedAtOf({ notBefore, notAfter }: Validity): number {
   return Math.min(notBefore + backdateMs, notAfter);
 }
@@ -76,12 +90,15 @@ export interface NamedCertificate {
   ca_id: string;
 }
 
-/** Valid certificates of one holder. A holder that loses the answers requests again and again; then its oldest ones are revoked. */
+/**
+ * Valid certificates of one holder. A holder that loses the answers requests again and again; then its oldest ones are
+ * revoked.
+ */
 const maxValid = 16;
 
 /**
- * Splits a holder's earlier valid certificates, newest first, into those to keep and those beyond the limit. The certificate
- * in use (a fingerprint) is always kept, because the holder may never receive the new one.
+ * Splits a holder's earlier valid certificates, newest first, into those to keep and those beyond the limit. The
+ * certificate in use (a fingerprint) is always kept, because the holder may never receive the new one.
  */
 export function previousCertificates(
   before: (NamedCertificate & { previous?: readonly NamedCertificate[] }) | undefined,
@@ -90,7 +107,9 @@ export function previousCertificates(
 ): { previous: NamedCertificate[]; tooMany: NamedCertificate[] } {
   if (!before) return { previous: [], tooMany: [] };
   const { fingerprint_sha256, expires_at, ca_id, previous = [] } = before;
-  const valid = [{ fingerprint_sha256, expires_at, ca_id }, ...previous].filter((one) => (parseTimestamp(one.expires_at) ?? 0) > nowMs);
+  const valid = [{ fingerprint_sha256, expires_at, ca_id }, ...previous].filter(
+    (one) => (parseTimestamp(one.expires_at) ?? 0) > nowMs,
+  );
   const kept = (one: NamedCertificate, at: number): boolean => at < maxValid - 1 || one.fingerprint_sha256 === inUse;
   return { previous: valid.filter(kept), tooMany: valid.filter((one, at) => !kept(one, at)) };
 }

@@ -12,7 +12,13 @@ export const identityKey = 'identity';
 export function planIdentity({ identity, trustLevel, monotonicMs }: NodeSnapshot): Steps {
   const steps: Steps = { actions: [], blocked: [] };
   const certificate = identity?.certificate;
-  if (trustLevel === 'waiting' || !certificate || certificate.state === 'expired' || certificate.revoked?.reissue === false) return steps;
+  if (
+    trustLevel === 'waiting' ||
+    !certificate ||
+    certificate.state === 'expired' ||
+    certificate.revoked?.reissue === false
+  )
+    return steps;
   if (isReplaceDue(certificate, monotonicMs))
     steps.actions.push({ kind: 'renew_identity', key: identityKey, reason: whyReplaced(certificate) });
   else if (certificate.state === 'renew')
@@ -21,12 +27,16 @@ export function planIdentity({ identity, trustLevel, monotonicMs }: NodeSnapshot
 }
 
 /** Returns why controllers refuse this node, and the commands that fix it; undefined if they accept it. */
-export function identityProblem(nodeId: string, { certificate, joinLine }: IdentityView): { message: string; next: string } | undefined {
+export function identityProblem(
+  nodeId: string,
+  { certificate, joinLine }: IdentityView,
+): { message: string; next: string } | undefined {
   const barred = certificate?.revoked?.reissue === false ? certificate.revoked : undefined;
   const distrusted = certificate?.superseded?.isTrusted === false;
   if (certificate && certificate.state !== 'expired' && !barred && !distrusted) return undefined;
   const message = `${describeCertificateProblem(certificate)}${certificate ? '; running apps continue' : ''}`;
-  const otherwise = barred?.reason === nodeDeleted ? 'Stop photoncloud-agent on this machine, or join it again: run' : 'Run';
+  const otherwise =
+    barred?.reason === nodeDeleted ? 'Stop photoncloud-agent on this machine, or join it again: run' : 'Run';
   const next = `${otherwise} photoncloud-ctl node token create --node ${nodeId} --replace, then on this machine, with the printed token: ${joinLine}`;
   return { message, next };
 }
@@ -35,7 +45,9 @@ function describeCertificateProblem(certificate: CertificateView | undefined): s
   if (!certificate) return 'this node has no certificate: it has not joined the cluster';
   const { revoked } = certificate;
   if (revoked?.reissue === false)
-    return revoked.reason === nodeDeleted ? 'an operator deleted this node' : `the certificate of this node is revoked: ${revoked.reason}`;
+    return revoked.reason === nodeDeleted
+      ? 'an operator deleted this node'
+      : `the certificate of this node is revoked: ${revoked.reason}`;
   if (certificate.state === 'expired') return `the certificate of this node expired ${timestamp(certificate.notAfter)}`;
   return 'the CA that issued the certificate of this node was retired while the node was offline';
 }

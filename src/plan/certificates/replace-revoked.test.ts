@@ -14,7 +14,10 @@ const certificate = { fingerprint: '', state: 'good', notAfter: 0, certFile: '',
 
 test('one revoked certificate is replaced at once, many are spread over time, and none if reissue is off', () => {
   const due = (together: number, chance: number, afterMs: number, change: Partial<RevokedCertificate> = {}): boolean =>
-    isReplaceDue({ ...certificate, revoked: revokedView({ ...record, ...change }, { seenMs: 1000, together, chance }) }, 1000 + afterMs);
+    isReplaceDue(
+      { ...certificate, revoked: revokedView({ ...record, ...change }, { seenMs: 1000, together, chance }) },
+      1000 + afterMs,
+    );
   assert.deepEqual([due(1, 0.99, 0), due(1, 0, 0, { reissue: false })], [true, false]);
   assert.deepEqual([due(2001, 0.5, 4999), due(2001, 0.5, 5000), due(2001, 0, 0)], [false, true, true]);
   assert.equal(due(1_000_000, 0.99, 60_000), true);

@@ -1,6 +1,6 @@
 // Decides which revoked certificates of this node are replaced, and when. Pure.
-// Guarantees: a single revoked certificate is replaced at once. If many are revoked together, their owners spread their requests. A
-// certificate revoked without reissue is not requested again.
+// Guarantees: a single revoked certificate is replaced at once. If many are revoked together, their owners spread their
+// requests. A certificate revoked without reissue is not requested again.
 import type { ClusterMeta, RevokedCertificate } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import type { CertificateView, IssuerView, RevokedView, SupersededView } from '#plan/core/node/snapshot.ts';
@@ -10,8 +10,8 @@ const spreadMs = 5;
 const longestMs = 60_000;
 
 /**
- * Returns a revocation with the time at which the agent replaces the certificate. `seenMs`: when the agent learned of it. `together`: how
- * many were revoked at once. `chance`, in [0, 1), must stay the same for a certificate.
+ * Returns a revocation with the time at which the agent replaces the certificate. `seenMs`: when the agent learned of
+ * it. `together`: how many were revoked at once. `chance`, in [0, 1), must stay the same for a certificate.
  */
 export function revokedView(
   { reason, reissue }: RevokedCertificate,
@@ -21,7 +21,10 @@ export function revokedView(
   return { reason, reissue: reissue !== false, replaceAtMs: seenMs + waitMs };
 }
 
-/** Returns when to replace a revoked or superseded certificate, in monotonic ms; undefined if it waits for its normal renewal. */
+/**
+ * Returns when to replace a revoked or superseded certificate, in monotonic ms; undefined if it waits for its normal
+ * renewal.
+ */
 export function replaceAtMs({ revoked, superseded }: CertificateView): number | undefined {
   return revoked ? (revoked.reissue ? revoked.replaceAtMs : undefined) : superseded?.replaceAtMs;
 }
@@ -42,9 +45,17 @@ export function whyReplaced({ revoked, superseded }: CertificateView): string {
 /** Between the clocks of controllers. */
 const skewMs = 60_000;
 
-/** Marks a certificate that was issued after the backup: without a record, it could not be revoked, and would not identify its agent. */
-export function unrecordedView(restore: ClusterMeta['restore'], issuer: IssuerView | undefined): SupersededView | undefined {
+/**
+ * Marks a certificate that was issued after the backup: without a record, it could not be revoked, and would not
+ * identify its agent.
+ */
+export function unrecordedView(
+  restore: ClusterMeta['restore'],
+  issuer: IssuerView | undefined,
+): SupersededView | undefined {
   if (!restore || !issuer || issuer.atMs < (parseTimestamp(restore.backup_at) ?? 0) - skewMs) return undefined;
   // Certificates have whole seconds.
-  return issuer.atMs <= (parseTimestamp(restore.restored_at) ?? 0) - 1000 ? { replaceAtMs: 0, isTrusted: true } : undefined;
+  return issuer.atMs <= (parseTimestamp(restore.restored_at) ?? 0) - 1000
+    ? { replaceAtMs: 0, isTrusted: true }
+    : undefined;
 }

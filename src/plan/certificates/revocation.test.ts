@@ -42,7 +42,11 @@ test('all valid certificates of a holder are revoked, replaced ones too, but no 
       ['5', issued.subject, 'node-1.rack-2', ahead],
     ],
   );
-  assert.ok(revoked.every((one) => validateRecord('revoked-certificate', one, { unknownFields: 'refuse' }).ok && one.reissue === false));
+  assert.ok(
+    revoked.every(
+      (one) => validateRecord('revoked-certificate', one, { unknownFields: 'refuse' }).ok && one.reissue === false,
+    ),
+  );
 });
 
 test('a node can use a revoked certificate once to get its own new one, but not if reissue is off', () => {

@@ -22,7 +22,10 @@ export interface Revocation {
 /** Reason for revoking the certificates of a deleted node. */
 export const nodeDeleted = 'node_deleted';
 
-/** Largest difference between clocks. Revocations apply this much earlier, so that a new one applies at once on every node. */
+/**
+ * Largest difference between clocks. Revocations apply this much earlier, so that a new one applies at once on every
+ * node.
+ */
 const clockSkewMs = 90_000;
 
 /** Returns the time at which peers begin to refuse a revoked certificate. */
@@ -36,8 +39,8 @@ export function isRefused(record: RevokedCertificate, nowMs: number): boolean {
 }
 
 /**
- * Decides whether a new certificate may be issued although this one is revoked. `isShown`: the caller authenticates with the revoked
- * certificate. 'once': allowed one time. 'broken': the revocation record can't be read.
+ * Decides whether a new certificate may be issued although this one is revoked. `isShown`: the caller authenticates
+ * with the revoked certificate. 'once': allowed one time. 'broken': the revocation record can't be read.
  */
 export function checkReissue(
   record: RevokedCertificate | 'broken',
@@ -56,8 +59,14 @@ export function nodeOfBinding({ subject }: CertificateBinding): string {
   return subject.slice(subject.lastIndexOf('/') + 1);
 }
 
-/** Returns a revocation record for each certificate of these holders, previous ones included, that is still valid at that time. */
-export function revocationsOf({ nodes, issued }: IssuanceRecords, { reason, by, atMs, reissue }: Revocation): RevokedCertificate[] {
+/**
+ * Returns a revocation record for each certificate of these holders, previous ones included, that is still valid at
+ * that time.
+ */
+export function revocationsOf(
+  { nodes, issued }: IssuanceRecords,
+  { reason, by, atMs, reissue }: Revocation,
+): RevokedCertificate[] {
   const owners = [
     ...nodes.map((binding) => ({ held: binding, nodeId: nodeOfBinding(binding) })),
     ...issued.map((record) => ({ held: record, nodeId: record.node_id })),

@@ -20,7 +20,9 @@ class Certified extends ModelCluster {
       ca_id: 'ca',
       expires_at: timestamp(expiresMs),
       fingerprint_sha256: fingerprint(name),
-      previous: [{ fingerprint_sha256: fingerprint(`${name}-previous`), expires_at: timestamp(expiresMs - dayMs), ca_id: 'ca' }],
+      previous: [
+        { fingerprint_sha256: fingerprint(`${name}-previous`), expires_at: timestamp(expiresMs - dayMs), ca_id: 'ca' },
+      ],
     };
     const rotated = { ...common, last_rotated_at: timestamp(this.nowMs) };
     if (service === undefined) return this.put('node-certificate', rotated, nodeId);
@@ -144,7 +146,8 @@ test('on a deleted node a revoked certificate needs no change, and a planned rev
   assert.deepEqual([cluster.look(), cluster.look(60)], [[], ['delete certs/nodes/b']]);
   assert.deepEqual(cluster.look(), []);
   // As if the owner could still get another certificate.
-  for (const record of cluster.revoked()) cluster.put('revoked-certificate', { ...record, reissue: true }, record.fingerprint_sha256);
+  for (const record of cluster.revoked())
+    cluster.put('revoked-certificate', { ...record, reissue: true }, record.fingerprint_sha256);
   cluster.certify('b');
   assert.deepEqual([cluster.look(), cluster.look(60)], [[], ['revoke certs/nodes/b']]);
   assert.ok(cluster.revoked().every(({ reissue }) => reissue === false));

@@ -1,8 +1,8 @@
-// Revokes the certificates of deleted nodes and services, and deletes the records of expired certificates. Runs periodically, not with
-// every change.
-// Guarantees: pure; deletes the record of a valid certificate only if the certificate is revoked. An owner that is missing only for a
-// moment, as after a mistake or a move, keeps its certificates. An unreadable owner counts as present. Writes only what is due, and a
-// limited number of records at once.
+// Revokes the certificates of deleted nodes and services, and deletes the records of expired certificates. Runs
+// periodically, not with every change.
+// Guarantees: pure; deletes the record of a valid certificate only if the certificate is revoked. An owner that is
+// missing only for a moment, as after a mistake or a move, keeps its certificates. An unreadable owner counts as
+// present. Writes only what is due, and a limited number of records at once.
 import type { Entry } from '#model/store/entry.ts';
 import type { CertificateBinding, IssuedCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -38,10 +38,23 @@ interface Look {
   forgotten: ClusterAction[];
 }
 
-/** Plans the revocation of certificates without an owner, and the deletion of expired records. `before`: `since` of the previous call. */
-export function planCertificates(snapshot: ClusterSnapshot, before: OwnerlessSince): { actions: ClusterAction[]; since: OwnerlessSince } {
+/**
+ * Plans the revocation of certificates without an owner, and the deletion of expired records. `before`: `since` of the
+ * previous call.
+ */
+export function planCertificates(
+  snapshot: ClusterSnapshot,
+  before: OwnerlessSince,
+): { actions: ClusterAction[]; since: OwnerlessSince } {
   const { tables } = snapshot;
-  const look: Look = { snapshot, overMs: confirmedNowMs(snapshot) - expiredMs, before, since: new Map(), revoked: [], forgotten: [] };
+  const look: Look = {
+    snapshot,
+    overMs: confirmedNowMs(snapshot) - expiredMs,
+    before,
+    since: new Map(),
+    revoked: [],
+    forgotten: [],
+  };
   const key = (kind: 'node' | 'service', id: string): string => keyOf(tables.clusterId, kind, id);
   const isThere = (kind: 'node' | 'service', id: string): boolean =>
     tables[`${kind}s`].has(id) || tables.invalid.has(key(kind, id)) || (kind === 'service' && id === reservedService);
@@ -61,7 +74,8 @@ export function planCertificates(snapshot: ClusterSnapshot, before: OwnerlessSin
   for (const [service, entry] of tables.bindings)
     if (isPast(look, entry.record.expires_at)) forget(look, entry, 'it has expired');
     else if (!isThere('service', service) && !tables.issued.has(service)) forget(look, entry, 'its service is deleted');
-  for (const entry of tables.revoked.values()) if (isPast(look, entry.record.until)) forget(look, entry, 'it has expired');
+  for (const entry of tables.revoked.values())
+    if (isPast(look, entry.record.until)) forget(look, entry, 'it has expired');
   const inOrder = (actions: ClusterAction[]): ClusterAction[] => actions.sort((a, b) => (a.key < b.key ? -1 : 1));
   return { actions: [...inOrder(look.revoked), ...inOrder(look.forgotten)].slice(0, mostAtOnce), since: look.since };
 }
@@ -69,13 +83,15 @@ export function planCertificates(snapshot: ClusterSnapshot, before: OwnerlessSin
 /** Returns the nodes that a service is assigned to, including those of unreadable assignments. */
 export function assignedNodesOf({ assignments, invalid }: ClusterTables, service: string): ReadonlySet<string> {
   const nodes = new Set([...(assignments.get(service)?.values() ?? [])].map(({ record }) => record.node_id));
-  for (const { kind, ids } of invalid.values()) if (kind === 'assignment' && ids['service'] === service) nodes.add(ids['node_id'] ?? '');
+  for (const { kind, ids } of invalid.values())
+    if (kind === 'assignment' && ids['service'] === service) nodes.add(ids['node_id'] ?? '');
   return nodes;
 }
 
 /** Returns when the last certificate in the record expires. There are thousands of records, and few are due. */
-const endOf = oncePer(({ record: { expires_at, previous = [] } }: Entry<CertificateBinding> | Entry<IssuedCertificate>) =>
-  Math.max(...[expires_at, ...previous.map((one) => one.expires_at)].map((at) => parseTimestamp(at) ?? 0)),
+const endOf = oncePer(
+  ({ record: { expires_at, previous = [] } }: Entry<CertificateBinding> | Entry<IssuedCertificate>) =>
+    Math.max(...[expires_at, ...previous.map((one) => one.expires_at)].map((at) => parseTimestamp(at) ?? 0)),
 );
 
 interface Ownerless {
@@ -83,7 +99,11 @@ interface Ownerless {
   afterMs: number;
 }
 
-function evaluate(look: Look, entry: Entry<CertificateBinding> | Entry<IssuedCertificate>, ownerless: Ownerless | undefined): void {
+function evaluate(
+  look: Look,
+  entry: Entry<CertificateBinding> | Entry<IssuedCertificate>,
+  ownerless: Ownerless | undefined,
+): void {
   const { monotonicMs } = look.snapshot;
   if (endOf(entry) < look.overMs) return forget(look, entry, 'it has expired');
   if (!ownerless) return;
@@ -92,19 +112,26 @@ function evaluate(look: Look, entry: Entry<CertificateBinding> | Entry<IssuedCer
   if (monotonicMs - sinceMs >= ownerless.afterMs) revoke(look, entry, ownerless.reason);
 }
 
-function revoke(look: Look, entry: Entry<CertificateBinding> | Entry<IssuedCertificate>, reason: Ownerless['reason']): void {
+function revoke(
+  look: Look,
+  entry: Entry<CertificateBinding> | Entry<IssuedCertificate>,
+  reason: Ownerless['reason'],
+): void {
   const { nowMs: atMs, tables } = look.snapshot;
-  const held = 'node_id' in entry.record ? { nodes: [], issued: [entry.record] } : { nodes: [entry.record], issued: [] };
+  const held =
+    'node_id' in entry.record ? { nodes: [], issued: [entry.record] } : { nodes: [entry.record], issued: [] };
   const isService = held.nodes.length === 0;
   // The service may be assigned to the node again, but a deleted node must join again.
-  const writes = revocationsOf(held, { reason, by: 'controller', atMs, reissue: isService }).flatMap((record): RecordWrite[] => {
-    const existing = tables.revoked.get(record.fingerprint_sha256);
-    const key = keyOf(tables.clusterId, 'revoked-certificate', record.fingerprint_sha256);
-    if (!existing) return [{ key, record, expect: 0 }];
-    const { revoked_at } = isRefused(existing.record, atMs) ? existing.record : record;
-    const next = { ...existing.record, revoked_at, ...(!isService && { reissue: false }) };
-    return sameJson(next, existing.record) ? [] : [replace(existing, next)];
-  });
+  const writes = revocationsOf(held, { reason, by: 'controller', atMs, reissue: isService }).flatMap(
+    (record): RecordWrite[] => {
+      const existing = tables.revoked.get(record.fingerprint_sha256);
+      const key = keyOf(tables.clusterId, 'revoked-certificate', record.fingerprint_sha256);
+      if (!existing) return [{ key, record, expect: 0 }];
+      const { revoked_at } = isRefused(existing.record, atMs) ? existing.record : record;
+      const next = { ...existing.record, revoked_at, ...(!isService && { reissue: false }) };
+      return sameJson(next, existing.record) ? [] : [replace(existing, next)];
+    },
+  );
   if (writes.length === 0) return forget(look, entry, 'it is no longer used, and already revoked');
   const { subject } = entry.record;
   look.revoked.push({

@@ -17,7 +17,11 @@ function generation(
   issuing: AuthorityRecord['state'],
   sinceMs = base.nowMs,
 ): AuthorityRecord[] {
-  const common = { not_after: '2036-01-01T00:00:00.000Z', since: timestamp(sinceMs), fingerprint_sha256: `fingerprint-${name}` };
+  const common = {
+    not_after: '2036-01-01T00:00:00.000Z',
+    since: timestamp(sinceMs),
+    fingerprint_sha256: `fingerprint-${name}`,
+  };
   return [
     { ...common, ca_id: `root-${name}`, role: 'root', state: root },
     { ...common, ca_id: `ca-${name}`, role: 'issuing', root_id: `root-${name}`, state: issuing },
@@ -37,8 +41,15 @@ const serves = (...trusts: string[]): ServedView => ({
 /** A node whose sidecar serves one service. */
 function node(bundle: string[], served: ServedView, change: Partial<NodeSnapshot['mesh']> = {}): NodeSnapshot {
   const sidecar = { known: true, value: new Map([['mesh-agent', { state: 'running' as const }]]) } as const;
-  const files = { files: new Map([['web', sidecarFile()]]), asked: new Set(['web']), served: new Map([['web', served]]) };
-  return nodeState({ mesh: { ...base.mesh, processes: sidecar, ...files, ...change }, trust: { record: rotating, bundle } });
+  const files = {
+    files: new Map([['web', sidecarFile()]]),
+    asked: new Set(['web']),
+    served: new Map([['web', served]]),
+  };
+  return nodeState({
+    mesh: { ...base.mesh, processes: sidecar, ...files, ...change },
+    trust: { record: rotating, bundle },
+  });
 }
 
 test('a root counts as trusted if the bundle has it and every sidecar has read it; unknown trust is not reported', () => {
@@ -46,7 +57,11 @@ test('a root counts as trusted if the bundle has it and every sidecar has read i
   assert.deepEqual(trustedHere(node([a, b], serves(a, b))), ['root-a', 'root-b']);
   assert.deepEqual(trustedHere(node([a, b], serves(a))), ['root-a']);
   assert.deepEqual(trustedHere(node([a], serves(a, b))), ['root-a']);
-  assert.equal(trustedHere(node([a, b], serves(a, b), { asked: new Set() })), undefined, 'a sidecar that does not respond');
+  assert.equal(
+    trustedHere(node([a, b], serves(a, b), { asked: new Set() })),
+    undefined,
+    'a sidecar that does not respond',
+  );
   assert.equal(trustedHere(node([a, b], serves(a), { processes: { known: false, reason: 'x' } })), undefined);
   const stopped = { known: true, value: new Map([['mesh-agent', { state: 'exited' as const }]]) } as const;
   const ended = node([a, b], serves(a), { processes: stopped, asked: new Set(), served: new Map() });
@@ -68,18 +83,34 @@ test('the bundle follows only a trusted store, and is never emptied', () => {
 
 test('certificates of a previous CA are replaced in order; without trust in that CA the node must join again', () => {
   const sinceMs = base.nowMs - 10_000;
-  const changed = of(generation('a', 'published', 'retired', sinceMs), generation('b', 'published', 'signing', sinceMs));
+  const changed = of(
+    generation('a', 'published', 'retired', sinceMs),
+    generation('b', 'published', 'signing', sinceMs),
+  );
   const issuer = { caId: 'ca-a', atMs: base.nowMs - 86_400_000, turnMs: 30_000 };
   assert.equal(supersededView(rotating, issuer, base), undefined);
   assert.equal(supersededView(changed, { ...issuer, caId: 'ca-b' }, base), undefined);
-  assert.deepEqual(supersededView(changed, issuer, base), { by: 'ca-b', replaceAtMs: base.monotonicMs + 20_000, isTrusted: true });
+  assert.deepEqual(supersededView(changed, issuer, base), {
+    by: 'ca-b',
+    replaceAtMs: base.monotonicMs + 20_000,
+    isTrusted: true,
+  });
   assert.equal(supersededView(changed, { ...issuer, atMs: base.nowMs }, base)?.replaceAtMs, base.monotonicMs + 30_000);
   const over = of(generation('a', 'retired', 'retired'), generation('b', 'published', 'signing'));
   const superseded = supersededView(over, issuer, base);
   assert.equal(superseded?.isTrusted, false);
-  const certificate: CertificateView = { fingerprint: 'f', state: 'good', notAfter: base.nowMs + 1, certFile: '', keyFile: '' };
+  const certificate: CertificateView = {
+    fingerprint: 'f',
+    state: 'good',
+    notAfter: base.nowMs + 1,
+    certFile: '',
+    keyFile: '',
+  };
   assert.equal(identityProblem('n', { certificate, joinLine: 'LINE' }), undefined);
-  const problem = identityProblem('n', { certificate: { ...certificate, ...(superseded && { superseded }) }, joinLine: 'LINE' });
+  const problem = identityProblem('n', {
+    certificate: { ...certificate, ...(superseded && { superseded }) },
+    joinLine: 'LINE',
+  });
   assert.match(
     `${problem?.message} ${problem?.next}`,
     /was retired while the node was offline; running apps continue .*token create --node n --replace.*LINE/,

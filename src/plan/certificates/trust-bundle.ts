@@ -1,6 +1,7 @@
 // Decides which roots this node's programs trust, and which certificates come from a CA that no longer signs. Pure.
-// Guarantees: a root is removed only if the store reports it as retired. A root is reported as trusted only if every sidecar of the node
-// trusts it. Nodes replace certificates of a previous CA at different times, so that they do not all ask at once.
+// Guarantees: a root is removed only if the store reports it as retired. A root is reported as trusted only if every
+// sidecar of the node trusts it. Nodes replace certificates of a previous CA at different times, so that they do not
+// all ask at once.
 import type { Steps } from '#plan/core/node/local-instance.ts';
 import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -26,7 +27,10 @@ export function hasBundle({ trusts }: ServedView, bundle: readonly string[]): bo
   return trusts.length === 0 || isSame(trusts, bundle);
 }
 
-/** Returns the ids of the roots that all programs here trust; empty if this node is not part of the mesh, undefined if unknown. */
+/**
+ * Returns the ids of the roots that all programs here trust; empty if this node is not part of the mesh, undefined if
+ * unknown.
+ */
 export function trustedHere({ mesh, trust }: NodeSnapshot): string[] | undefined {
   if (!trust) return [];
   if (!trust.record || trust.bundle.length === 0 || (mesh.enabled && !mesh.processes.known)) return undefined;
@@ -47,7 +51,10 @@ function isSame(one: readonly string[], other: readonly string[]): boolean {
 
 // ---------------------------------------------------------------- certificates of a previous CA
 
-/** Returns when to replace a certificate whose CA no longer signs; undefined if its issuer is the signing CA, or either is unknown. */
+/**
+ * Returns when to replace a certificate whose CA no longer signs; undefined if its issuer is the signing CA, or either
+ * is unknown.
+ */
 export function supersededView(
   record: CertificateAuthorities | undefined,
   issuer: IssuerView | undefined,

@@ -1,7 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { actionBackoff, afterFailure, type Backoff, crashBackoff, imageBackoff, pauseMs, portBackoff, processBackoff } from './backoff.ts';
+import {
+  actionBackoff,
+  afterFailure,
+  type Backoff,
+  crashBackoff,
+  imageBackoff,
+  pauseMs,
+  portBackoff,
+  processBackoff,
+} from './backoff.ts';
 
 const rules = [actionBackoff, crashBackoff, imageBackoff, portBackoff, processBackoff];
 const chance = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });

@@ -17,7 +17,10 @@ export interface BackoffRule {
 }
 
 export const actionBackoff: BackoffRule = { firstMs: 500, capMs: 30_000, factor: 2, forgetAfterMs: 300_000 };
-/** For crashes of an app: a quick first restart, at most five minutes between restarts, and a reset after ten stable minutes. */
+/**
+ * For crashes of an app: a quick first restart, at most five minutes between restarts, and a reset after ten stable
+ * minutes.
+ */
 export const crashBackoff: BackoffRule = { firstMs: 1000, capMs: 300_000, factor: 2, forgetAfterMs: 600_000 };
 /** For a missing image: more frequent requests would only load the registry. */
 export const imageBackoff: BackoffRule = { firstMs: 5000, capMs: 300_000, factor: 2, forgetAfterMs: 3_600_000 };
@@ -31,7 +34,10 @@ export interface Backoff {
   retryAt: number;
 }
 
-/** Returns the pause after `failures` failures in a row. `chance`, in [0, 1), selects a value in the upper half of the step. */
+/**
+ * Returns the pause after `failures` failures in a row. `chance`, in [0, 1), selects a value in the upper half of the
+ * step.
+ */
 export function pauseMs(rule: BackoffRule, failures: number, chance: number): number {
   if (failures <= 0) return 0;
   const step = Math.min(rule.capMs, rule.firstMs * rule.factor ** Math.min(failures - 1, 64));
@@ -46,8 +52,8 @@ export function afterFailure(rule: BackoffRule, before: Backoff | undefined, now
 /** For sidecars and Caddy: many apps need them, so they restart quickly, with pauses of 30 s at most. */
 export const processBackoff: BackoffRule = { firstMs: 200, capMs: 30_000, factor: 2, forgetAfterMs: 60_000 };
 /**
- * For a port in use: the controller reassigns a port as soon as the record of its previous instance is gone, but a sidecar or the engine's
- * proxy may keep it for some seconds.
+ * For a port in use: the controller reassigns a port as soon as the record of its previous instance is gone, but a
+ * sidecar or the engine's proxy may keep it for some seconds.
  */
 export const portBackoff: BackoffRule = { firstMs: 500, capMs: 60_000, factor: 2, forgetAfterMs: 600_000 };
 /** After this many failures, another process has the port: 8 to 16 seconds after the first failure. */
@@ -67,7 +73,9 @@ export function isTransientFailure(failure: { code: string; failures: number }):
 /** After this many attempts, a start needs a person: 15 to 35 seconds after the first failure. */
 const lastingAfter: Readonly<Record<string, number>> = { image_missing: 4, process_failed: 7 };
 
-/** Returns the attempts after which a failure counts as lasting, once it has had them. Later attempts change no report. */
+/**
+ * Returns the attempts after which a failure counts as lasting, once it has had them. Later attempts change no report.
+ */
 export function lastingAttempts({ code, failures }: { code: string; failures: number }): number | undefined {
   const least = lastingAfter[code];
   return least !== undefined && failures >= least ? least : undefined;

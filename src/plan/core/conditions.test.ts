@@ -20,7 +20,13 @@ test('the conditions of other programs stay; own conditions are updated in place
     { type: 'disk_full', reason: 'disk_full', message: 'new words', since: '2026-01-02T00:00:00Z' },
     existing[1],
   ]);
-  const many = Array.from({ length: 100 }, (_, n) => ({ type: 'own', reason: 'r', message: 'm', key: `k${n}`, since: '' }));
+  const many = Array.from({ length: 100 }, (_, n) => ({
+    type: 'own',
+    reason: 'r',
+    message: 'm',
+    key: `k${n}`,
+    since: '',
+  }));
   assert.equal(mergeConditions(existing, many, is('own')).length, 64);
 });
 
@@ -74,7 +80,9 @@ test('a condition that held at each of two rare checks has lasted for the time b
   const gone = { type: 'caddy_off', reason: 'caddy_off' };
   const lasting = { type: 'disk_full', reason: 'disk_full' };
   const first = steadyConditions([lasting], [], new Map(), { nowMs: 0, afterMs: 5000 });
-  assert.deepEqual(steadyConditions([lasting, gone], [], first.seen, { nowMs: 30_000, afterMs: 5000 }).steady, [lasting]);
+  assert.deepEqual(steadyConditions([lasting, gone], [], first.seen, { nowMs: 30_000, afterMs: 5000 }).steady, [
+    lasting,
+  ]);
 });
 
 test('a flapping condition is reported too; after a long enough absence it counts as new', () => {

@@ -1,6 +1,6 @@
 // Merges the conditions of a record that several programs write, each with its own types. Pure.
-// Guarantees: conditions of other writers keep their place. Existing conditions keep their place and their `since`. New ones come last. So
-// writers agree on the order, and no write only changes it.
+// Guarantees: conditions of other writers keep their place. Existing conditions keep their place and their `since`. New
+// ones come last. So writers agree on the order, and no write only changes it.
 import type { Condition } from '#model/core/generated.ts';
 
 export type ConditionView = Omit<Condition, 'since'>;
@@ -8,7 +8,11 @@ export type ConditionView = Omit<Condition, 'since'>;
 const mostConditions = 64;
 
 /** Replaces the conditions of one writer with `mine`. Only new conditions use the `since` of `mine`. */
-export function mergeConditions(existing: readonly Condition[], mine: readonly Condition[], isOwn: (type: string) => boolean): Condition[] {
+export function mergeConditions(
+  existing: readonly Condition[],
+  mine: readonly Condition[],
+  isOwn: (type: string) => boolean,
+): Condition[] {
   const left = [...mine].sort((a, b) => (identityOf(a) < identityOf(b) ? -1 : 1));
   const take = (test: (condition: Condition) => boolean): Condition | undefined => {
     const at = left.findIndex(test);
@@ -37,8 +41,9 @@ export interface Seen {
 }
 
 /**
- * Returns the conditions that have lasted for `afterMs`, and when each was seen, so that short problems are not reported. A condition that
- * returns within `afterMs` counts as continuous, however rarely this is called. Recorded conditions stay as long as they hold.
+ * Returns the conditions that have lasted for `afterMs`, and when each was seen, so that short problems are not
+ * reported. A condition that returns within `afterMs` counts as continuous, however rarely this is called. Recorded
+ * conditions stay as long as they hold.
  */
 export function steadyConditions<C extends ConditionIdentity>(
   now: readonly C[],

@@ -40,7 +40,9 @@ export function recordsIn<K extends Kind>(all: readonly ParsedEntry<K>[]): Recor
 /** Returns the records of a kind by id. An invalid record has an id but no value. */
 export function byId<K extends Kind>(all: readonly ParsedEntry[], kind: K): Map<string, RecordByKind[K] | undefined> {
   const some = all.filter((one) => entryKindOf(one) === kind);
-  return new Map(some.map((one) => [keyIdsOf(one).join('/'), one.ok ? (one.entry.record as RecordByKind[K]) : undefined]));
+  return new Map(
+    some.map((one) => [keyIdsOf(one).join('/'), one.ok ? (one.entry.record as RecordByKind[K]) : undefined]),
+  );
 }
 
 /** Returns the valid records of a kind. */

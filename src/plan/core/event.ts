@@ -5,12 +5,14 @@ import { explain } from '#model/explain/reasons.ts';
 export type EventKind = Event['kind'];
 
 /**
- * `id` is one segment of a key; see eventId. `service`: another service among whose events it is listed. A subject has at most one event
- * for each `reason`.
+ * `id` is one segment of a key; see eventId. `service`: another service among whose events it is listed. A subject has
+ * at most one event for each `reason`.
  */
 export type EventNote = Pick<Event, 'kind' | 'id' | 'service' | 'reason' | 'details' | 'message' | 'cause'>;
 
-/** Returns the id for an event's subject: the last part of the subject's own id, which is unique except for job runs. */
+/**
+ * Returns the id for an event's subject: the last part of the subject's own id, which is unique except for job runs.
+ */
 export function eventId(kind: EventKind, ids: readonly string[]): string {
   return kind === 'job-run' ? ids.join('.') : (ids.at(-1) ?? '');
 }
@@ -31,7 +33,9 @@ export interface BrokenFile {
 /** Reports all files in one event, as a subject has only one event per code. */
 export function brokenFileEvents(subject: Pick<EventNote, 'kind' | 'id'>, files: readonly BrokenFile[]): EventNote[] {
   if (files.length === 0) return [];
-  const descriptions = files.map(({ path, problem, aside }) => `${path}: ${problem}${aside === undefined ? '' : `; kept as ${aside}`}`);
+  const descriptions = files.map(
+    ({ path, problem, aside }) => `${path}: ${problem}${aside === undefined ? '' : `; kept as ${aside}`}`,
+  );
   return [{ ...subject, ...explain('file_broken', { files: descriptions }) }];
 }
 
@@ -51,7 +55,11 @@ export function conditionEvents(
       const known = type === reason ? details : { problem: message };
       return { ...subject, reason: type, ...(known && { details: known }), message };
     }),
-    ...ended.map(([type, { message }]) => ({ ...subject, reason: `${type}_over`.slice(0, 63), message: `resolved: ${message}` })),
+    ...ended.map(([type, { message }]) => ({
+      ...subject,
+      reason: `${type}_over`.slice(0, 63),
+      message: `resolved: ${message}`,
+    })),
   ];
 }
 

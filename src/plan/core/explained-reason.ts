@@ -12,7 +12,10 @@ export interface ExplainedReason {
   retry_at?: string;
 }
 
-/** Returns the reason of an instance or task with its text. Without a code, as in a record written by hand, `state` is the reason. */
+/**
+ * Returns the reason of an instance or task with its text. Without a code, as in a record written by hand, `state` is
+ * the reason.
+ */
 export function reasonIn(fields: ReasonFields, state: string): ExplainedReason {
   const { reason_code: code, reason_details: details } = fields;
   const known = readReason(code, details);

@@ -1,11 +1,12 @@
-// The fields of an instance that its node observes. The agent reports exactly these, and the controller copies no others. Pure.
+// The fields of an instance that its node observes. The agent reports exactly these, and the controller copies no
+// others. Pure.
 import type { InstanceReport, ServiceInstance } from '#model/core/generated.ts';
 
 export type ObservedInstance = Omit<InstanceReport, 'reported_at'>;
 
 /**
- * Checks whether an instance was ready until its app took too long to answer. On a busy machine, that can happen to all instances of a
- * service at the same time, and a slow answer is better than none.
+ * Checks whether an instance was ready until its app took too long to answer. On a busy machine, that can happen to all
+ * instances of a service at the same time, and a slow answer is better than none.
  */
 export function isSlow({
   reason_code: code,
@@ -22,7 +23,9 @@ export function mayAnswer({ reason_code: code, state }: Pick<ObservedInstance, '
 
 /** Returns the subset of an instance; undefined if it is in none, or if its last report may no longer hold. */
 export function subsetOf(instance: Pick<ObservedInstance, 'state' | 'reason_code' | 'subset'>): string | undefined {
-  return instance.state === 'gone' || mayAnswer(instance) || instance.reason_code === 'sidecar_down' ? undefined : instance.subset;
+  return instance.state === 'gone' || mayAnswer(instance) || instance.reason_code === 'sidecar_down'
+    ? undefined
+    : instance.subset;
 }
 
 const observedFields = [
@@ -56,8 +59,8 @@ export function observedPart(record: ServiceInstance | InstanceReport): Observed
 const mostListeningPorts = 64;
 
 /**
- * Returns the known ports of an instance, followed by new ones. The list only grows, up to its limit: each change makes all nodes rewrite
- * their firewall, so neither an app nor a node may cause endless changes.
+ * Returns the known ports of an instance, followed by new ones. The list only grows, up to its limit: each change makes
+ * all nodes rewrite their firewall, so neither an app nor a node may cause endless changes.
  */
 export function withListeningPorts(
   { listening_ports: known = [] }: Pick<ObservedInstance, 'listening_ports'>,

@@ -35,7 +35,10 @@ export function gatewayOf(subnet: Subnet): string {
   return addressOfNumber(subnet.base + 1);
 }
 
-/** Checks whether a route keeps others from its addresses. A VPN routes everything with two of prefix 1, as a default route does. */
+/**
+ * Checks whether a route keeps others from its addresses. A VPN routes everything with two of prefix 1, as a default
+ * route does.
+ */
 export const reservesAddresses = ({ prefix }: Subnet): boolean => prefix >= 8;
 
 /** Returns the first network of the machine that shares addresses with a range. */

@@ -44,7 +44,10 @@ export interface UnitHealth {
   failure?: CheckFailure;
   /** What the last check printed after `note: `, if it passed. */
   note?: string;
-  /** The check, while the container is starting and its engine waits a long interval for each one: Podman, and Docker before 25. */
+  /**
+   * The check, while the container is starting and its engine waits a long interval for each one: Podman, and Docker
+   * before 25.
+   */
   late?: { command: string[]; timeoutMs: number };
 }
 
@@ -67,7 +70,8 @@ export interface Unit {
   /** User of a process; absent: that of the agent which started it. */
   uid?: number;
   /**
-   * A container's address on its service's bridge, also while it is stopped if the address is fixed; absent if this machine can't reach it.
+   * A container's address on its service's bridge, also while it is stopped if the address is fixed; absent if this
+   * machine can't reach it.
    */
   address?: string;
   /** Set if the container is on the host network. */
@@ -89,11 +93,16 @@ export interface BesideResult {
   exitCode: number;
   /** The end of its output. */
   output: string;
-  /** The paths that differ from its image, with the directories above them. Its mounts and its working directory do not count. */
+  /**
+   * The paths that differ from its image, with the directories above them. Its mounts and its working directory do not
+   * count.
+   */
   changed: string[];
 }
 
-/** The health check of a new container. Without `command` it is that of the image, whose own times and retries count. */
+/**
+ * The health check of a new container. Without `command` it is that of the image, whose own times and retries count.
+ */
 export interface UnitCheck {
   command?: string[];
   intervalMs: number;
@@ -168,7 +177,9 @@ export interface UnitSpec {
   imageVolumes?: { prefix: string; slot: number };
   /** They count as volumes that the image declares. */
   volumePaths?: string[];
-  /** Port of the machine where callers reach the app. Absent for a container that is reached at its own address only. */
+  /**
+   * Port of the machine where callers reach the app. Absent for a container that is reached at its own address only.
+   */
   publish?: PublishedPort;
   /** The same for extra ports. */
   publishExtra?: PublishedPort[];
@@ -184,16 +195,24 @@ export interface UnitSpec {
   cgroup?: string;
   /** Fixed address on that network; the engine chooses one if it is absent. */
   address?: string;
-  /** The DNS server for names of services. It comes before those of `container.dns`; without both, the machine's count. */
+  /**
+   * The DNS server for names of services. It comes before those of `container.dns`; without both, the machine's count.
+   */
   dns?: string[];
-  /** A file that the container gets as /etc/resolv.conf, if the engine can mount it. Only Docker's own server then asks `dns`. */
+  /**
+   * A file that the container gets as /etc/resolv.conf, if the engine can mount it. Only Docker's own server then asks
+   * `dns`.
+   */
   resolvConf?: string;
   cpuMillicores?: number;
   memoryBytes?: number;
   /** Absent: that of the image, or else SIGTERM. */
   stopSignal?: string;
   check?: UnitCheck;
-  /** The order for which a container runs, or another id of its work beside an app. The agent does not take it for an app. */
+  /**
+   * The order for which a container runs, or another id of its work beside an app. The agent does not take it for an
+   * app.
+   */
   order?: string;
   /** The unit starts only once. Its exit code must stay available to the next agent too. */
   once?: boolean;

@@ -13,12 +13,18 @@ import { jobNameOf, databaseJobOf, newServer, type Server, serverOf, withDatabas
 import { describePreviousData, planDatabaseUpgrade } from './upgrade.ts';
 
 const versionOf = (digit: number): string => String(digit).repeat(16);
-const serviceIn = (cluster: ModelCluster, name: string): Service => cluster.tables.services.get(name)?.record ?? assert.fail(name);
-const changeIn = (cluster: ModelCluster): DatabaseChange => cluster.tables.databaseChanges.get('main')?.record ?? assert.fail();
+const serviceIn = (cluster: ModelCluster, name: string): Service =>
+  cluster.tables.services.get(name)?.record ?? assert.fail(name);
+const changeIn = (cluster: ModelCluster): DatabaseChange =>
+  cluster.tables.databaseChanges.get('main')?.record ?? assert.fail();
 const serverIn = (cluster: ModelCluster): Server => serverOf(serviceIn(cluster, 'main')) ?? assert.fail();
 
 function putSecret(cluster: ModelCluster, name: string, ...digits: number[]): void {
-  const versions = digits.map((digit) => ({ version: versionOf(digit), created_at: timestamp(cluster.nowMs), created_by: 'anna' }));
+  const versions = digits.map((digit) => ({
+    version: versionOf(digit),
+    created_at: timestamp(cluster.nowMs),
+    created_by: 'anna',
+  }));
   cluster.put('secret', { scope: '_', name, versions }, '_', name);
 }
 
@@ -29,7 +35,11 @@ const putService = (cluster: ModelCluster, service: Service): void =>
   );
 
 function request(cluster: ModelCluster, fields: Partial<DatabaseChange>): void {
-  cluster.put('database-change', { service: 'main', request_id: 'abcdef', since: timestamp(cluster.nowMs), ...fields }, 'main');
+  cluster.put(
+    'database-change',
+    { service: 'main', request_id: 'abcdef', since: timestamp(cluster.nowMs), ...fields },
+    'main',
+  );
 }
 
 function clusterWithServer(): ModelCluster {
@@ -67,7 +77,10 @@ test('an upgrade dumps only once the server has stopped, and leaves the new imag
   cluster.settle(200, () => (cluster.leaderSinceMs = cluster.monotonicMs));
   assert.partialDeepStrictEqual(changeIn(cluster), { outcome: 'done', upgrade: { previous_volume: 'main-data' } });
   const { after, placement, run } = serviceIn(cluster, 'main');
-  assert.deepEqual([after, placement, run?.image, [...cluster.tables.services.keys()]], [undefined, undefined, 'postgres:18', ['main']]);
+  assert.deepEqual(
+    [after, placement, run?.image, [...cluster.tables.services.keys()]],
+    [undefined, undefined, 'postgres:18', ['main']],
+  );
   assert.equal(cluster.instances('main')[0]?.state, 'ready');
   cluster.delete(cluster.key('service', 'main'));
   cluster.settle();
@@ -78,14 +91,22 @@ const cancel = (cluster: ModelCluster): void => request(cluster, { ...changeIn(c
 
 function crash(cluster: ModelCluster): void {
   const instance = cluster.instances('main')[0] ?? assert.fail();
-  cluster.put('instance', { ...instance, state: 'unhealthy', restarts: 30, reason_code: 'exited', reason: 'it has exited' });
+  cluster.put('instance', {
+    ...instance,
+    state: 'unhealthy',
+    restarts: 30,
+    reason_code: 'exited',
+    reason: 'it has exited',
+  });
 }
 
 /** `before` makes the upgrade fail or wait, and `later` acts while it waits. */
 const failures: Record<string, { before: (cluster: ModelCluster) => void; later?: (cluster: ModelCluster) => void }> = {
   'it did not stop': { before: (cluster) => cluster.asleep.add('a'), later: (cluster) => cluster.pass(180) },
   'main-dump-abcdef has failed': { before: (cluster) => (cluster.endsWith = () => 1) },
-  'main-load-abcdef has failed': { before: (cluster) => (cluster.endsWith = ({ service }) => Number(service.includes('load'))) },
+  'main-load-abcdef has failed': {
+    before: (cluster) => (cluster.endsWith = ({ service }) => Number(service.includes('load'))),
+  },
   'it was cancelled': { before: (cluster) => (cluster.endsWith = () => undefined), later: cancel },
   'the new version has failed': { before: (cluster) => (cluster.becomesReady = ({ job }) => !!job), later: crash },
 };
@@ -103,7 +124,11 @@ for (const [why, { before, later }] of Object.entries(failures))
     cluster.asleep.clear();
     cluster.becomesReady = () => true;
     cluster.settle();
-    assert.deepEqual([changeIn(cluster).outcome, changeIn(cluster).problem?.includes(why)], ['failed', true], changeIn(cluster).problem);
+    assert.deepEqual(
+      [changeIn(cluster).outcome, changeIn(cluster).problem?.includes(why)],
+      ['failed', true],
+      changeIn(cluster).problem,
+    );
     assert.deepEqual([serviceIn(cluster, 'main'), cluster.tables.services.size], [previous, 1]);
     assert.equal(cluster.instances('main')[0]?.state, 'ready');
     assert.deepEqual(blockedOf(cluster), later === cancel ? [] : ['database_change_failed']);
@@ -126,7 +151,10 @@ test('a new leader keeps the new version although it fails, because it may have 
   cluster.leaderSinceMs = cluster.monotonicMs;
   crash(cluster);
   cluster.settle();
-  assert.match(changeIn(cluster).problem ?? '', /its data is upgraded to postgres:18, but it is not ready.* The volume main-data/);
+  assert.match(
+    changeIn(cluster).problem ?? '',
+    /its data is upgraded to postgres:18, but it is not ready.* The volume main-data/,
+  );
   assert.equal(serviceIn(cluster, 'main').run?.image, 'postgres:18');
 });
 
@@ -148,7 +176,10 @@ test('if the previous record is applied during the dump, the jobs are deleted, a
   assert.deepEqual([cluster.instances('main-dump-abcdef').length, cluster.instances('main')], [1, []]);
   cluster.asleep.clear();
   cluster.settle();
-  assert.deepEqual([changeIn(cluster).outcome, cluster.tables.services.size, cluster.tables.jobRuns.size], ['failed', 1, 0]);
+  assert.deepEqual(
+    [changeIn(cluster).outcome, cluster.tables.services.size, cluster.tables.jobRuns.size],
+    ['failed', 1, 0],
+  );
   assert.equal(cluster.instances('main')[0]?.state, 'ready');
 });
 
@@ -174,7 +205,9 @@ test('a rollback during the dump fails the upgrade, and the server has its previ
   assert.deepEqual([changeIn(cluster).upgrade, serviceIn(cluster, 'main')], [{ image: 'postgres:18' }, previous]);
 });
 
-/** Returns a cluster whose new version has an instance that is not ready yet. Its rollout needs a minute more than that. */
+/**
+ * Returns a cluster whose new version has an instance that is not ready yet. Its rollout needs a minute more than that.
+ */
 function whileStarting(): { cluster: ModelCluster; previous: Service } {
   const cluster = clusterWithServer();
   const previous = { ...serviceIn(cluster, 'main'), update: { min_ready_s: 60 } };
@@ -216,7 +249,11 @@ const afterWrites: Record<string, ((cluster: ModelCluster) => void)[]> = {
   'its node is cut off but has its lease, and the upgrade is cancelled': [(cluster) => cluster.asleep.add('a'), cancel],
   'it has failed on a node that is cut off just then': [crash, cutOff, (cluster) => cluster.die('a')],
   'it has failed, and is ready before it stops': [crash, planOnce, planOnce, report({ state: 'ready' })],
-  'it has failed, and its node reports after an outage that it has listened': [crash, cutOff, report({ listening_ports: [5432] })],
+  'it has failed, and its node reports after an outage that it has listened': [
+    crash,
+    cutOff,
+    report({ listening_ports: [5432] }),
+  ],
   'it has failed after a reboot, during which sidecars call it': [
     report({ state: 'unhealthy', reason_code: 'rebooting' }),
     planOnce,
@@ -229,7 +266,10 @@ for (const [when, steps] of Object.entries(afterWrites))
     const { cluster } = whileStarting();
     for (const step of steps) step(cluster);
     cluster.settle();
-    assert.deepEqual([serviceIn(cluster, 'main').run?.image, changeIn(cluster).upgrade?.previous_volume], ['postgres:18', 'main-data']);
+    assert.deepEqual(
+      [serviceIn(cluster, 'main').run?.image, changeIn(cluster).upgrade?.previous_volume],
+      ['postgres:18', 'main-data'],
+    );
     assert.doesNotMatch(changeIn(cluster).problem ?? '', /could not upgrade/);
     assert.equal(serviceIn(cluster, 'main').stopped, undefined);
   });
@@ -283,7 +323,10 @@ test('a rollback after the new version was ready fails the upgrade', () => {
   planOnce(cluster);
   cluster.put('service', previous);
   cluster.settle();
-  assert.match(changeIn(cluster).problem ?? '', /its data is upgraded to postgres:18, but its image was changed to postgres:17/);
+  assert.match(
+    changeIn(cluster).problem ?? '',
+    /its data is upgraded to postgres:18, but its image was changed to postgres:17/,
+  );
 });
 
 test('an upgrade does not start a server that a user has stopped', () => {
@@ -292,7 +335,10 @@ test('an upgrade does not start a server that a user has stopped', () => {
   const stopped = { ...serviceIn(cluster, 'main'), stopped: true };
   cluster.put('service', stopped);
   cluster.settle();
-  assert.deepEqual([changeIn(cluster).outcome, serviceIn(cluster, 'main'), cluster.tables.services.size], ['failed', stopped, 1]);
+  assert.deepEqual(
+    [changeIn(cluster).outcome, serviceIn(cluster, 'main'), cluster.tables.services.size],
+    ['failed', stopped, 1],
+  );
 });
 
 test('a request without the jobs that its writer may write, or for another stack, changes no server', () => {
@@ -307,7 +353,10 @@ test('a request without the jobs that its writer may write, or for another stack
     requestUpgrade(cluster);
     forge(cluster);
     cluster.settle();
-    assert.deepEqual([changeIn(cluster).outcome, cluster.tables.services.get('main'), cluster.tables.jobRuns.size], ['failed', before, 0]);
+    assert.deepEqual(
+      [changeIn(cluster).outcome, cluster.tables.services.get('main'), cluster.tables.jobRuns.size],
+      ['failed', before, 0],
+    );
   }
 });
 
@@ -321,7 +370,12 @@ function clusterWithApps(apps: Service[], grants = false): ModelCluster {
   putSecret(cluster, logins, 1, 4, 2);
   putSecret(cluster, url, 1, 3);
   putService(cluster, databaseJobOf(serverIn(cluster), database));
-  cluster.put('job-run', { service: job, run_id: 'first', trigger: 'operator', created_at: timestamp(cluster.nowMs) }, job, 'first');
+  cluster.put(
+    'job-run',
+    { service: job, run_id: 'first', trigger: 'operator', created_at: timestamp(cluster.nowMs) },
+    job,
+    'first',
+  );
   for (const app of apps) {
     putService(cluster, withDatabases({ ...app, databases: [{ ...database, env: 'URL' }] }));
     const { access, spec = '' } = workloadOfService(serviceIn(cluster, app.name), nothingReserved);
@@ -356,7 +410,10 @@ test('a rotation adds a password, restarts each app once, and removes the previo
   cluster.settle();
   assert.deepEqual([currentIn(cluster), changeIn(cluster).outcome], ['4 3', 'done']);
   const apps = [...cluster.tables.services.values()].filter(({ record }) => record.name.startsWith('web'));
-  assert.deepEqual(new Set(apps.map(({ record }) => `${record.restart} ${record.run?.secrets?.[0]?.version?.[0]}`)), new Set(['1 3']));
+  assert.deepEqual(
+    new Set(apps.map(({ record }) => `${record.restart} ${record.run?.secrets?.[0]?.version?.[0]}`)),
+    new Set(['1 3']),
+  );
 });
 
 test('the end of a change has an event, and why shows a success for a day', () => {
@@ -402,16 +459,21 @@ test('if an app is written with the previous URL, the rotation fails while the s
   assert.deepEqual([currentIn(cluster), changeIn(cluster).outcome], ['2 3', 'failed']);
 });
 
-/** Starts a rollout of `web` to app:2 that stays unfinished, then a rotation. `settle` checks that no instance loses its password. */
+/**
+ * Starts a rollout of `web` to app:2 that stays unfinished, then a rotation. `settle` checks that no instance loses its
+ * password.
+ */
 function rotatingDuringRollout(update: Service['update'] = {}) {
   const cluster = clusterWithApps([serviceOf('web', { replicas: 2, update })]);
   const previous = cluster.instances('web').map(({ instance_id: id }) => id);
   /** An instance keeps the URL with which it has started. */
   const urls = new Map<string, string | undefined>();
   const check = (): void => {
-    for (const { instance_id: id, run } of cluster.assignments('web')) if (!urls.has(id)) urls.set(id, run?.secrets?.[0]?.version?.[0]);
+    for (const { instance_id: id, run } of cluster.assignments('web'))
+      if (!urls.has(id)) urls.set(id, run?.secrets?.[0]?.version?.[0]);
     const running = cluster.instances('web').filter(({ state }) => state !== 'gone');
-    if (currentIn(cluster).startsWith('4')) assert.deepEqual(new Set(running.map(({ instance_id: id }) => urls.get(id))), new Set(['3']));
+    if (currentIn(cluster).startsWith('4'))
+      assert.deepEqual(new Set(running.map(({ instance_id: id }) => urls.get(id))), new Set(['3']));
   };
   const settle = () => cluster.settle(200, check);
   check();
@@ -459,10 +521,16 @@ test('the controller renews a grant only for a version that the grant names, and
   cluster.put('grant', { ...grant.record, next_versions: [versionOf(3)] });
   requestRotation(cluster);
   cluster.settle();
-  assert.deepEqual([changeIn(cluster).outcome, cluster.instances('web').map(({ state }) => state)], ['done', ['ready']]);
+  assert.deepEqual(
+    [changeIn(cluster).outcome, cluster.instances('web').map(({ state }) => state)],
+    ['done', ['ready']],
+  );
 });
 
 test('the result of an upgrade names the previous volume of each member', () => {
   assert.match(describePreviousData('main-data'), /^the volume main-data keeps/);
-  assert.match(describePreviousData('main-data', 3), /^the volumes main-data, main-data.slot-1, main-data.slot-2 keep /);
+  assert.match(
+    describePreviousData('main-data', 3),
+    /^the volumes main-data, main-data.slot-1, main-data.slot-2 keep /,
+  );
 });

@@ -1,6 +1,7 @@
 // Carries out the upgrades, rotations and restores of database servers (ADR 23). Pure.
-// Guarantees: all progress is in the record of a change, and each step is one transaction with it. A change writes only records of the stacks
-// that it names, which the API has compared with the roles of its writer. Nothing changes while the server or one of its jobs is invalid.
+// Guarantees: all progress is in the record of a change, and each step is one transaction with it. A change writes only
+// records of the stacks that it names, which the API has compared with the roles of its writer. Nothing changes while
+// the server or one of its jobs is invalid.
 import type { Entry } from '#model/store/entry.ts';
 import type { DatabaseChange } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -42,9 +43,13 @@ function advance(context: PlanContext, entry: Entry<DatabaseChange>): void {
   context.blocked.push({ key, ...explainChange(before), ...(retryAt !== undefined && { retryAt }) });
   const next = { ...change };
   if (next.phase !== before.phase || next.outcome !== undefined) next.since = timestamp(context.snapshot.nowMs);
-  for (const field of ['message', 'problem'] as const) if (next[field] !== undefined) next[field] = next[field].slice(0, longestText);
+  for (const field of ['message', 'problem'] as const)
+    if (next[field] !== undefined) next[field] = next[field].slice(0, longestText);
   if (writes.length === 0 && sameJson(next, before)) return;
-  planAction(context, 'database_advance', key, next.outcome ?? next.message ?? 'it continues', [replace(entry, next), ...writes]);
+  planAction(context, 'database_advance', key, next.outcome ?? next.message ?? 'it continues', [
+    replace(entry, next),
+    ...writes,
+  ]);
 }
 
 function nextStep(context: PlanContext, change: DatabaseChange): Step {
@@ -52,9 +57,13 @@ function nextStep(context: PlanContext, change: DatabaseChange): Step {
   const { restore, rotation, service: name, stack, upgrade } = change;
   const entry = snapshot.tables.services.get(name);
   const server = serverOf(entry?.record);
-  if (!entry || !server || entry.record.stack !== stack) return ending(change, `${name} is no longer a database server of the same stack`);
-  const broken = [...invalid.services.keys(), ...invalid.partsOf.keys()].find((one) => one === name || isJobOf(one, change));
-  if (broken !== undefined) return { change: { ...change, message: `a record of ${broken} is invalid: fix it to continue` } };
+  if (!entry || !server || entry.record.stack !== stack)
+    return ending(change, `${name} is no longer a database server of the same stack`);
+  const broken = [...invalid.services.keys(), ...invalid.partsOf.keys()].find(
+    (one) => one === name || isJobOf(one, change),
+  );
+  if (broken !== undefined)
+    return { change: { ...change, message: `a record of ${broken} is invalid: fix it to continue` } };
   if (upgrade) return nextOfUpgrade(context, { change, upgrade, entry, server });
   if (restore) return nextOfRestore(context, { change, restore, entry, server });
   return rotation ? nextOfRotation(context, change, rotation, server) : ending(change, 'its record names no work');

@@ -1,5 +1,6 @@
 // Records the results of work on an archive, and decides which backups it keeps. Pure.
-// Guarantees: no report of a node moves a time into the future, or displaces the WAL of an earlier hour. The last verified base backup stays.
+// Guarantees: no report of a node moves a time into the future, or displaces the WAL of an earlier hour. The last
+// verified base backup stays.
 import type { Archive, VolumeOrder } from '#model/core/generated.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
@@ -20,7 +21,10 @@ export function closed(record: Archive, isSelected: (base: Base) => boolean = ()
 /** Returns the record after a failure. */
 export function failed(record: Archive, work: ArchiveWork['work'], problem: string, nowMs: number): Archive {
   const task = work === 'find' || work === 'restore' ? 'base' : work;
-  return { ...record, [task]: { at: timestamp(nowMs), problem: problem.slice(0, 1000), failures: (record[task]?.failures ?? 0) + 1 } };
+  return {
+    ...record,
+    [task]: { at: timestamp(nowMs), problem: problem.slice(0, 1000), failures: (record[task]?.failures ?? 0) + 1 },
+  };
 }
 
 /** Returns a base backup with a newer snapshot of its WAL. Of the earlier ones, the first of each hour stays. */
@@ -33,15 +37,17 @@ function withWal(base: Base, { id, until }: Base['wal'][number], nowMs: number):
 }
 
 /**
- * Returns the record without the base backups at a target that the last `days` do not need. Days count only if they have WAL, so an outage
- * deletes nothing. If there are too many, the first of each day stays.
+ * Returns the record without the base backups at a target that the last `days` do not need. Days count only if they
+ * have WAL, so an outage deletes nothing. If there are too many, the first of each day stays.
  */
 export function retained(record: Archive, target: string, days: number): Archive {
   const own = record.bases.filter((one) => one.target === target);
   const saved = new Set(own.flatMap(({ wal }) => wal.map(({ until }) => Math.floor(msOf(until) / dayMs))));
   const firstMs = ([...saved].sort((a, b) => b - a)[days] ?? 0) * dayMs;
   const verified = own.find((one) => one.verified_until !== undefined);
-  const needed = record.bases.filter((one) => !own.includes(one) || isOpen(one) || one === verified || msOf(one.wal[0]?.until) >= firstMs);
+  const needed = record.bases.filter(
+    (one) => !own.includes(one) || isOpen(one) || one === verified || msOf(one.wal[0]?.until) >= firstMs,
+  );
   const dayOf = (at: number): number => Math.floor(msOf(needed[at]?.at) / dayMs);
   const later = needed.filter((one, at) => !isOpen(one) && one !== verified && dayOf(at) === dayOf(at + 1));
   const surplus = later.toReversed().slice(0, Math.max(0, needed.length - mostListed));
@@ -92,7 +98,8 @@ function afterFind({ base: _failure, ...record }: Archive, { all, epoch, nowMs, 
   return { ...record, epoch, bases: [...added, ...known] };
 }
 
-// Its failures count until it has WAL, so that a spool that never continues does not cause one base backup after another.
+// Its failures count until it has WAL, so that a spool that never continues does not cause one base backup after
+// another.
 function afterBase({ prune: _due, ...record }: Archive, { nowMs, order, status, work }: Done): Archive {
   const [id, segment] = [status.snapshot?.id, status.archive?.segment];
   if (id === undefined || segment === undefined || record.bases.some((one) => one.id === id))
@@ -112,12 +119,15 @@ function afterWal({ is_large: _wasLarge, ...before }: Archive, { nowMs, order, s
     const hasWal = record.bases.some((one) => isOpen(one) && one.wal.length > 0);
     return hasWal ? { ...ended, gap: { at: timestamp(nowMs), problem } } : failed(ended, 'base', problem, nowMs);
   }
-  const bases = record.bases.map((one) => (isOpen(one) && work.bases?.includes(one.id) ? withWal(one, { id, until }, nowMs) : one));
+  const bases = record.bases.map((one) =>
+    isOpen(one) && work.bases?.includes(one.id) ? withWal(one, { id, until }, nowMs) : one,
+  );
   const current = bases.find((one) => isOpen(one) && one.wal.length > 0);
   const isFirst = current !== undefined && record.bases.some((one) => one.id === current.id && one.wal.length === 0);
   const next = { ...record, bases, last_order: order.order_id };
   // The spool shrinks only in the next round.
-  if (isFirst) return closed({ ...next, base: { at: current.at } }, (one) => one !== current && msOf(one.at) <= msOf(current.at));
+  if (isFirst)
+    return closed({ ...next, base: { at: current.at } }, (one) => one !== current && msOf(one.at) <= msOf(current.at));
   return { ...next, ...(isLarge && { is_large: true }) };
 }
 
@@ -127,8 +137,12 @@ export function recordAfter(record: Archive, done: Done): Archive {
   if (work.work === 'find') return afterFind(record, done);
   if (work.work === 'base') return afterBase(record, done);
   if (work.work === 'wal') return afterWal(record, done);
-  if (work.work === 'prune') return pruned(record, status.archive?.missing?.filter((id) => work.keep?.includes(id)) ?? [], nowMs);
-  const passed = ({ has_failed: _failed, ...base }: Base): Base => ({ ...base, ...(order.at && { verified_until: order.at }) });
+  if (work.work === 'prune')
+    return pruned(record, status.archive?.missing?.filter((id) => work.keep?.includes(id)) ?? [], nowMs);
+  const passed = ({ has_failed: _failed, ...base }: Base): Base => ({
+    ...base,
+    ...(order.at && { verified_until: order.at }),
+  });
   const bases = record.bases.map((one) => (one.id === order.snapshot ? passed(one) : one));
   return { ...record, bases, verify: { at: work.since } };
 }

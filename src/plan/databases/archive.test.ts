@@ -32,7 +32,11 @@ class Cluster extends ModelCluster {
   constructor(more: Partial<Service> = {}, image = 'postgres:17') {
     super();
     for (const id of ['a', 'b']) this.addNode(id, { api_port: 9102 });
-    const target = { name: 'far', storage: { type: 's3', location: 'https://s3.example/b' }, created_at: timestamp(this.nowMs) } as const;
+    const target = {
+      name: 'far',
+      storage: { type: 's3', location: 'https://s3.example/b' },
+      created_at: timestamp(this.nowMs),
+    } as const;
     this.put('backup-target', target, 'far');
     this.addServer('main', more, image);
     this.wait(30, 3);
@@ -65,7 +69,10 @@ class Cluster extends ModelCluster {
       if ((status && status.step === step) || answer === 'never' || !this.tables.liveness.has(node)) continue;
       const now = timestamp(this.nowMs);
       const snapshot = { id: String(++this.#saved).padStart(8, '0'), at: now, content: 'dump' } as const;
-      const result = { segment: String(this.#saved).padStart(24, '0'), ...(archive?.after !== undefined && { until: now }) };
+      const result = {
+        segment: String(this.#saved).padStart(24, '0'),
+        ...(archive?.after !== undefined && { until: now }),
+      };
       if (archive) this.seen.push(order);
       this.put(
         'volume-order',
@@ -105,7 +112,15 @@ class Cluster extends ModelCluster {
 
   get problems(): string[] {
     const all = [...this.store].flatMap(([key, stored]) => parseEntry('test', { key, ...stored, lease: '1' }) ?? []);
-    const found = findProblems({ all, leader: 'c', nowMs: this.nowMs, strays: [], waiting: 0, previousMeta: undefined, access: undefined });
+    const found = findProblems({
+      all,
+      leader: 'c',
+      nowMs: this.nowMs,
+      strays: [],
+      waiting: 0,
+      previousMeta: undefined,
+      access: undefined,
+    });
     return found.map(({ reason }) => reason).filter((reason) => /^(archive|restore|database)_/.test(reason));
   }
 
@@ -116,8 +131,18 @@ class Cluster extends ModelCluster {
   /** As the command does. */
   restore(service: string, more: Partial<DatabaseChange['restore']> = {}, other: Partial<RestoreRequest> = {}): void {
     const at = this.windows[0]?.until ?? assert.fail();
-    const request = { service, slot: 0, at, target: 'far', archive: { service: 'main', slot: '0' }, trigger: 'operator' } as const;
-    const move = more.database === undefined ? requestRestore(createContext(this.snapshot()), { ...request, ...other }, []) : undefined;
+    const request = {
+      service,
+      slot: 0,
+      at,
+      target: 'far',
+      archive: { service: 'main', slot: '0' },
+      trigger: 'operator',
+    } as const;
+    const move =
+      more.database === undefined
+        ? requestRestore(createContext(this.snapshot()), { ...request, ...other }, [])
+        : undefined;
     if (move && 'advice' in move) assert.fail(move.problem);
     const restore = { at, ...more, ...(move && { move_id: move.move_id }) };
     this.put('database-change', { service, request_id: 'abcdef', since: timestamp(this.nowMs), restore }, service);
@@ -131,7 +156,10 @@ const failure = { state: 'failed', problem: 'the target does not respond' } as c
 test('with a target, a server gets a base backup, its WAL and a verification, and its record does not change', () => {
   const cluster = new Cluster();
   assert.deepEqual([...new Set(cluster.seen.map(({ archive }) => archive?.work))], ['find', 'base', 'wal', 'verify']);
-  assert.deepEqual([cluster.windows.length, cluster.problems, cluster.record.repository], [1, [], 'test-uid00000/_/main/0-wal']);
+  assert.deepEqual(
+    [cluster.windows.length, cluster.problems, cluster.record.repository],
+    [1, [], 'test-uid00000/_/main/0-wal'],
+  );
   assert.ok(cluster.record.bases[0]?.verified_until);
   const { createRevision, modRevision } = cluster.tables.services.get('main') ?? assert.fail();
   assert.equal(modRevision, createRevision);
@@ -167,7 +195,10 @@ test('the WAL continues during a base backup and a verification, and the next ba
   cluster.answers = {};
   cluster.wait(30, 3);
   const [newer, older] = cluster.record.bases;
-  assert.deepEqual([cluster.windows.length, older?.segment, older?.verified_until], [1, undefined, older?.wal[0]?.until]);
+  assert.deepEqual(
+    [cluster.windows.length, older?.segment, older?.verified_until],
+    [1, undefined, older?.wal[0]?.until],
+  );
   assert.equal(cluster.seen.at(-1)?.archive?.segment, newer?.segment);
 });
 
@@ -246,7 +277,11 @@ test('a flood of base backups displaces neither the first of a day nor the verif
     at,
     wal: [{ id: '', until: at }],
   });
-  const bases = [...Array.from({ length: 200 }, (_one, at) => base(1700 - at)), { ...base(2), verified_until: '' }, base(1)];
+  const bases = [
+    ...Array.from({ length: 200 }, (_one, at) => base(1700 - at)),
+    { ...base(2), verified_until: '' },
+    base(1),
+  ];
   const kept = retained({ service: 'main', slot: '0', repository: '', bases }, 'far', 7).bases.map(({ id }) => id);
   assert.deepEqual([kept.length, kept[0], kept.slice(-3)], [200, '1700', ['1501', '2', '1']]);
 });
@@ -260,7 +295,11 @@ test('neither a long outage nor another target makes the earlier archive expire'
   cluster.addServer('main', {});
   cluster.wait(30, 4);
   const storage = { type: 'directory', location: '/near' } as const;
-  cluster.put('backup-target', { name: 'near', storage, min_retention_days: 0, created_at: timestamp(cluster.nowMs) }, 'near');
+  cluster.put(
+    'backup-target',
+    { name: 'near', storage, min_retention_days: 0, created_at: timestamp(cluster.nowMs) },
+    'near',
+  );
   cluster.addServer('main', { backup: { target: 'near', keep: { last: 1 } } });
   cluster.wait(12 * hourS, 6);
   assert.deepEqual([cluster.record.bases[0]?.target, cluster.windows[0]?.from], ['near', from]);
@@ -270,14 +309,22 @@ test('a base backup that fails its replay leaves the window, and a new one follo
   const cluster = new Cluster();
   const [{ id, verified_until: verified } = assert.fail()] = cluster.record.bases;
   cluster.answers = { verify: failure, base: 'never' };
-  cluster.put('backup-request', { service: 'main', request_id: 'r', task: 'verify', created_at: timestamp(cluster.nowMs) }, 'main', 'r');
+  cluster.put(
+    'backup-request',
+    { service: 'main', request_id: 'r', task: 'verify', created_at: timestamp(cluster.nowMs) },
+    'main',
+    'r',
+  );
   cluster.wait(30);
   assert.deepEqual([cluster.windows.map(({ until }) => until), cluster.problems], [[verified], ['archive_failed']]);
   cluster.answers = {};
   cluster.wait(1, 2);
   cluster.wait(30, 4);
   cluster.workIn(hourS, 3);
-  assert.deepEqual([cluster.windows.length, cluster.problems, cluster.seen.some(({ snapshot }) => snapshot === id)], [2, [], false]);
+  assert.deepEqual(
+    [cluster.windows.length, cluster.problems, cluster.seen.some(({ snapshot }) => snapshot === id)],
+    [2, [], false],
+  );
 });
 
 test('after the loss of its machine, the advice and recover use the archive instead of the dump', () => {
@@ -343,7 +390,10 @@ test('a stack without backups leaves those of its database server on', () => {
 
 test('the node of a new slot cannot add times that another slot has archived', () => {
   const { run } = newServer({ name: 'main' }, 'postgres:17', {})?.service ?? assert.fail();
-  const more = { placement: { max_per_node: 1 }, run: { ...run, volumes: run?.volumes?.map((one) => ({ ...one, per_slot: true })) ?? [] } };
+  const more = {
+    placement: { max_per_node: 1 },
+    run: { ...run, volumes: run?.volumes?.map((one) => ({ ...one, per_slot: true })) ?? [] },
+  };
   const cluster = new Cluster(more);
   const [{ from, until } = assert.fail()] = cluster.windows;
   cluster.answers = { find: { archive: { found: [{ id: 'ffffffff', at: from, wal: { id: 'eeeeeeee', until } }] } } };
@@ -380,7 +430,10 @@ test('each slot has an archive, so the loss of a machine leaves no gap and no al
   const { run } = newServer({ name: 'main' }, 'postgres:17', {})?.service ?? assert.fail();
   const volumes = run?.volumes?.map((one) => ({ ...one, per_slot: true })) ?? [];
   const cluster = new Cluster({ replicas: 2, placement: { max_per_node: 1 }, run: { ...run, volumes } });
-  assert.deepEqual(new Set(cluster.seen.map(({ archive }) => archive?.source)), new Set(['main-data', 'main-data.slot-1']));
+  assert.deepEqual(
+    new Set(cluster.seen.map(({ archive }) => archive?.source)),
+    new Set(['main-data', 'main-data.slot-1']),
+  );
   cluster.die(cluster.instances('main')[0]?.node_id ?? '');
   cluster.wait(60, 10);
   assert.deepEqual([cluster.windows.length, cluster.behindS < 60, cluster.problems], [1, true, []]);
@@ -392,13 +445,21 @@ test('each slot has an archive, so the loss of a machine leaves no gap and no al
 test('a request for a verification ends only after the WAL is replayed, and has its failure', () => {
   const cluster = new Cluster();
   cluster.answers = { verify: 'never' };
-  cluster.put('backup-request', { service: 'main', request_id: 'r', task: 'verify', created_at: timestamp(cluster.nowMs) }, 'main', 'r');
+  cluster.put(
+    'backup-request',
+    { service: 'main', request_id: 'r', task: 'verify', created_at: timestamp(cluster.nowMs) },
+    'main',
+    'r',
+  );
   const request = () => cluster.tables.backupRequests.get('main')?.get('r')?.record;
   cluster.wait(1);
   assert.deepEqual([request()?.results?.length, request()?.ended_at], [1, undefined]);
   cluster.answers = { verify: { ...failure, inconclusive: true } };
   cluster.wait(1);
-  assert.deepEqual([request()?.results?.[1], !!request()?.ended_at], [{ slot: '0-wal', problem: failure.problem }, true]);
+  assert.deepEqual(
+    [request()?.results?.[1], !!request()?.ended_at],
+    [{ slot: '0-wal', problem: failure.problem }, true],
+  );
   assert.deepEqual(cluster.problems, ['archive_failed']);
   cluster.answers = {};
   cluster.wait(60);
@@ -407,13 +468,20 @@ test('a request for a verification ends only after the WAL is replayed, and has 
 
 test('a restore in place replays while the server runs, and succeeds only after the jobs have set the present passwords', () => {
   const cluster = new Cluster();
-  const job = databaseJobOf(serverOf(cluster.tables.services.get('main')?.record) ?? assert.fail(), { server: 'main', name: 'web' });
+  const job = databaseJobOf(serverOf(cluster.tables.services.get('main')?.record) ?? assert.fail(), {
+    server: 'main',
+    name: 'web',
+  });
   cluster.addService(job);
   const { id, wal } = cluster.record.bases[0] ?? assert.fail();
   cluster.answers = { restore: 'never' };
   cluster.restore('main');
   const order = cluster.orders().find(({ task }) => task === 'restore');
-  assert.partialDeepStrictEqual(order, { snapshot: id, at: wal[0]?.until, archive: { wal: wal[0]?.id, source: 'main-data' } });
+  assert.partialDeepStrictEqual(order, {
+    snapshot: id,
+    at: wal[0]?.until,
+    archive: { wal: wal[0]?.id, source: 'main-data' },
+  });
   assert.equal(order?.repository?.path, cluster.record.repository);
   assert.deepEqual([cluster.workIn(hourS), cluster.plan().prunes.size, cluster.tables.jobRuns.size], [['wal'], 0, 0]);
   cluster.answers = {};
@@ -437,7 +505,10 @@ test('a new server starts only with its data, and a failed replay is one problem
     assert.deepEqual(cluster.instances('old'), []);
     cluster.answers = { restore: answer };
     cluster.wait(1, 2);
-    assert.deepEqual([cluster.change('old').outcome, cluster.instances('old').length, cluster.problems], [outcome, instances, problems]);
+    assert.deepEqual(
+      [cluster.change('old').outcome, cluster.instances('old').length, cluster.problems],
+      [outcome, instances, problems],
+    );
   }
 });
 
@@ -462,7 +533,10 @@ test('a cancelled restore leaves the server running, and no order', () => {
     cluster.restore('main', more);
     cluster.put('database-change', { ...cluster.change(), cancelled: true }, 'main');
     cluster.settle(200, () => (cluster.answers = cluster.change().outcome ? {} : cluster.answers));
-    assert.deepEqual([cluster.change().outcome, cluster.orders(), cluster.instances('main')], ['failed', [], [instance]]);
+    assert.deepEqual(
+      [cluster.change().outcome, cluster.orders(), cluster.instances('main')],
+      ['failed', [], [instance]],
+    );
   }
 });
 
@@ -470,7 +544,10 @@ test('one database is restored by an order that can only read the archive', () =
   const cluster = new Cluster();
   cluster.restore('main', { database: 'app_web' });
   const order = cluster.seen.find(({ archive }) => archive?.work === 'restore');
-  assert.partialDeepStrictEqual(order, { task: 'replay', archive: { database: 'app_web', kept_as: 'before_abcdef_app_web' } });
+  assert.partialDeepStrictEqual(order, {
+    task: 'replay',
+    archive: { database: 'app_web', kept_as: 'before_abcdef_app_web' },
+  });
   assert.deepEqual([cluster.change().outcome, cluster.tables.moves.size], ['done', 0]);
 });
 
@@ -491,7 +568,9 @@ class Members extends Cluster {
   override runAgents(): void {
     super.runAgents();
     this.seed = this.assignments('main').find(({ is_seed: isSeed }) => isSeed)?.slot ?? this.seed;
-    const ready = this.instances('main').filter((one) => one.extra_ports && one.state === 'ready' && this.tables.liveness.has(one.node_id));
+    const ready = this.instances('main').filter(
+      (one) => one.extra_ports && one.state === 'ready' && this.tables.liveness.has(one.node_id),
+    );
     if (ready[0] && !ready.some(({ subset }) => subset)) this.put('instance', { ...ready[0], subset: 'primary' });
   }
 
@@ -504,9 +583,15 @@ test('while the machine of slot 0 is lost, another member gets the restored data
   cluster.die(lost);
   cluster.wait(60, 2);
   assert.deepEqual(restoringSlotsOf(createContext(cluster.snapshot()), 'main'), ['1', '2']);
-  assert.throws(() => cluster.restore('main', {}, { slot: 1 }), new RegExp(`node ${lost}, which has the data, does not report`));
+  assert.throws(
+    () => cluster.restore('main', {}, { slot: 1 }),
+    new RegExp(`node ${lost}, which has the data, does not report`),
+  );
   cluster.restore('main', {}, { slot: 1, archive: { service: 'main', slot: '1' }, is_source_off: true });
-  assert.deepEqual([cluster.change().outcome, cluster.seed, cluster.status('main')?.ready, cluster.problems], ['done', 1, 2, []]);
+  assert.deepEqual(
+    [cluster.change().outcome, cluster.seed, cluster.status('main')?.ready, cluster.problems],
+    ['done', 1, 2, []],
+  );
   cluster.live(lost);
   cluster.wait(30, 3);
   assert.deepEqual([cluster.status('main')?.ready, cluster.problems], [3, []]);

@@ -1,6 +1,8 @@
-// Decides when each slot of a PostgreSQL server archives its WAL, saves a base backup, verifies it, and deletes old ones (ADR 34). Pure.
-// Guarantees: only the deletion delays the WAL, and no other order uses the repository meanwhile. After a restore of the store, nothing is
-// deleted before a node has searched the repository. No record of an archive is ever deleted here.
+// Decides when each slot of a PostgreSQL server archives its WAL, saves a base backup, verifies it, and deletes old
+// ones (ADR 34). Pure.
+// Guarantees: only the deletion delays the WAL, and no other order uses the repository meanwhile. After a restore of
+// the store, nothing is deleted before a node has searched the repository. No record of an archive is ever deleted
+// here.
 import { replicasOf } from '#model/apps/defaults.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Archive, BackupTarget, Volume, VolumeOrder } from '#model/core/generated.ts';
@@ -60,14 +62,19 @@ export interface ArchivedSlot extends Subject {
 export function whyNoArchive(server: Server, tables: ClusterTables): string | undefined {
   const { engine, service, version } = server;
   const [{ archives, schedule, target }, data] = [backupSettingsOf(service, tables), dataVolumeOf(server)];
-  if (engine.dumps !== 'postgres' || (version[0] ?? 0) < oldestVersion) return `only PostgreSQL ${oldestVersion} and newer has an archive`;
+  if (engine.dumps !== 'postgres' || (version[0] ?? 0) < oldestVersion)
+    return `only PostgreSQL ${oldestVersion} and newer has an archive`;
   if (!target) return 'it has no backup target';
   if (!schedule || !data || coverageOf(data.source, service, tables) !== 'included') return 'its data is not backed up';
   return archives ? undefined : 'it has backup.point_in_time: false';
 }
 
 /** Returns a slot of a server, if it has data. */
-export function archivedSlotOf(tables: ClusterTables, server: Server, volume: Volume | undefined): ArchivedSlot | undefined {
+export function archivedSlotOf(
+  tables: ClusterTables,
+  server: Server,
+  volume: Volume | undefined,
+): ArchivedSlot | undefined {
   const run = runOfSlot(server.service.run, Number(volume?.slot ?? 0));
   const source = dataVolumeOf({ ...server, service: { ...server.service, ...(run && { run }) } })?.source;
   if (!volume || source === undefined) return undefined;
@@ -81,7 +88,8 @@ export function whyNotReplayed(context: PlanContext, { app, revision }: Approach
 }
 
 /** Checks whether an image has the major version of a base backup. No other can replay it. */
-export const hasVersionOf = (base: Base, image = ''): boolean => parseImage(base.image)?.version[0] === parseImage(image)?.version[0];
+export const hasVersionOf = (base: Base, image = ''): boolean =>
+  parseImage(base.image)?.version[0] === parseImage(image)?.version[0];
 
 /** One archive in one plan. Its steps change `record`, and add to `writes`. */
 interface Turn {
@@ -99,7 +107,11 @@ const ownerOf = ({ service, slot }: Pick<Archive, 'service' | 'slot'>): string =
 export function planArchives(context: PlanContext): void {
   const { tables } = context.snapshot;
   // An invalid target may be the default one.
-  if (tables.meta?.record.uid === undefined || [...tables.invalid.values()].some(({ kind }) => kind === 'backup-target')) return;
+  if (
+    tables.meta?.record.uid === undefined ||
+    [...tables.invalid.values()].some(({ kind }) => kind === 'backup-target')
+  )
+    return;
   const orders = entriesOf(tables.orders)
     .filter(({ record }) => record.archive)
     .sort((a, b) => (a.key < b.key ? -1 : 1));
@@ -110,32 +122,43 @@ export function planArchives(context: PlanContext): void {
       const [id, slot] = [volume.slot, server && archivedSlotOf(tables, server, volume)];
       if (!slot || (whyNoArchive(slot.server, tables) !== undefined && !tables.archives.get(name)?.has(id))) continue;
       owners.add(ownerOf(slot.volume));
-      if (!tables.invalid.has(context.key('archive', name, id)) && !hasInvalidStack(context, slot.service)) planSlot(context, slot, orders);
+      if (!tables.invalid.has(context.key('archive', name, id)) && !hasInvalidStack(context, slot.service))
+        planSlot(context, slot, orders);
     }
   }
   for (const { key, modRevision, record } of entriesOf(tables.archives).sort((a, b) => (a.key < b.key ? -1 : 1))) {
     const { active_since: since, obstacle: _obstacle, pruning_since: _pruning, ...idle } = record;
     if (context.invalid.services.has(record.service)) owners.add(ownerOf(record));
     if (since !== undefined && !owners.has(ownerOf(record)))
-      planAction(context, 'archive_advance', key, 'its server or its data is deleted', [{ key, record: idle, expect: modRevision }]);
+      planAction(context, 'archive_advance', key, 'its server or its data is deleted', [
+        { key, record: idle, expect: modRevision },
+      ]);
   }
   for (const entry of orders.filter(({ record }) => isStray(tables, record, owners)))
     planAction(context, 'archive_advance', entry.key, 'its owner no longer needs it', [remove(entry)]);
 }
 
-/** Returns the data of a server's slots. After a restore of the store, one node also searches for the members that have no data yet. */
+/**
+ * Returns the data of a server's slots. After a restore of the store, one node also searches for the members that have
+ * no data yet.
+ */
 function archivedVolumesOf({ nodes, snapshot: { tables } }: PlanContext, server: Server): Volume[] {
   const [{ service }, epoch] = [server, tables.meta?.record.epoch];
   const own = recordsIn(tables.volumes.get(service.name)).sort((a, b) => (a.slot < b.slot ? -1 : 1));
   const host = own.find(({ node_id: id }) => nodes.get(id).health === 'alive');
   if (!epoch || !host || !replicatedVolumeOf(service.run) || whyNoArchive(server, tables) !== undefined) return own;
   const unsearched = Array.from({ length: replicasOf(service) }, (_, slot) => String(slot)).filter(
-    (slot) => !own.some((one) => one.slot === slot) && tables.archives.get(service.name)?.get(slot)?.record.epoch !== epoch,
+    (slot) =>
+      !own.some((one) => one.slot === slot) && tables.archives.get(service.name)?.get(slot)?.record.epoch !== epoch,
   );
   return [...own, ...unsearched.map((slot) => ({ ...host, slot }))];
 }
 
-function isStray({ databaseChanges }: ClusterTables, { order_id: id, owner }: VolumeOrder, owners: ReadonlySet<string>): boolean {
+function isStray(
+  { databaseChanges }: ClusterTables,
+  { order_id: id, owner }: VolumeOrder,
+  owners: ReadonlySet<string>,
+): boolean {
   const [kind, service = ''] = owner.split('/');
   if (kind !== 'database-change') return kind === 'archive' && !owners.has(owner);
   const change = databaseChanges.get(service)?.record;
@@ -145,23 +168,45 @@ function isStray({ databaseChanges }: ClusterTables, { order_id: id, owner }: Vo
 function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<VolumeOrder>[]): void {
   const { nowMs, tables } = context.snapshot;
   const { server, service, settings, volume } = slot;
-  const [key, entry] = [context.key('archive', service.name, volume.slot), tables.archives.get(service.name)?.get(volume.slot)];
-  const ids = { service: service.name, slot: volume.slot, ...(service.stack !== undefined && { stack: service.stack }) };
-  const first: Archive = { ...ids, repository: (tables.meta ? repositoryPathOf(tables.meta.record, ids) : '') + archiveSuffix, bases: [] };
+  const [key, entry] = [
+    context.key('archive', service.name, volume.slot),
+    tables.archives.get(service.name)?.get(volume.slot),
+  ];
+  const ids = {
+    service: service.name,
+    slot: volume.slot,
+    ...(service.stack !== undefined && { stack: service.stack }),
+  };
+  const first: Archive = {
+    ...ids,
+    repository: (tables.meta ? repositoryPathOf(tables.meta.record, ids) : '') + archiveSuffix,
+    bases: [],
+  };
   // Another stack may have had a service of this name.
-  const { active_since: since, obstacle: _obstacle, ...before } = entry && entry.record.stack === service.stack ? entry.record : first;
+  const {
+    active_since: since,
+    obstacle: _obstacle,
+    ...before
+  } = entry && entry.record.stack === service.stack ? entry.record : first;
   const target = whyNoArchive(server, tables) === undefined ? settings.target : undefined;
   const { outcome, upgrade } = tables.databaseChanges.get(service.name)?.record ?? {};
-  const isActive = target && !service.stopped && !(upgrade && outcome === undefined) && !whyReadOnly(tables.meta?.record);
+  const isActive =
+    target && !service.stopped && !(upgrade && outcome === undefined) && !whyReadOnly(tables.meta?.record);
   if (!isActive) delete before.pruning_since;
   const record = { ...before, ...(isActive && { active_since: since ?? timestamp(nowMs) }) };
   const turn: Turn = { context, key, slot, record, writes: [], orders: [] };
   for (const order of all)
     if (order.record.owner === ownerOf(volume)) advance(turn, order);
     else if (order.record.repository?.path === record.repository) turn.orders.push(order.record);
-  turn.record = closed(turn.record, (one) => (target ? one.target !== target.name : !tables.backupTargets.has(one.target)));
+  turn.record = closed(turn.record, (one) =>
+    target ? one.target !== target.name : !tables.backupTargets.has(one.target),
+  );
   if (target)
-    turn.record = retained(turn.record, target.name, Math.min(mostDays, Math.max(1, settings.keep.daily ?? 0, minRetentionDaysOf(target))));
+    turn.record = retained(
+      turn.record,
+      target.name,
+      Math.min(mostDays, Math.max(1, settings.keep.daily ?? 0, minRetentionDaysOf(target))),
+    );
   // An order ends in a transaction of its own, so that its repository is known to be free.
   if (turn.writes.length === 0) startWork(turn, target);
   const write = { key, record: turn.record, expect: entry?.modRevision ?? 0 };
@@ -173,7 +218,14 @@ function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<
     key: one.key,
     modRevision: one.modRevision,
   }));
-  planAction(context, 'archive_advance', key, turn.record.obstacle ?? 'it continues', [...(isSame ? [] : [write]), ...turn.writes], guards);
+  planAction(
+    context,
+    'archive_advance',
+    key,
+    turn.record.obstacle ?? 'it continues',
+    [...(isSame ? [] : [write]), ...turn.writes],
+    guards,
+  );
 }
 
 /** Ends an order that has a result, or can no longer get one. */
@@ -184,11 +236,14 @@ function advance(turn: Turn, entry: Entry<VolumeOrder>): void {
   const { archive: work, node_id: node, status } = order;
   if (!work) return;
   const needsApp = work.work === 'base' || work.work === 'wal';
-  const isObsolete = order.repository?.path !== record.repository || (needsApp && work.after !== undefined && !record.bases.some(isOpen));
+  const isObsolete =
+    order.repository?.path !== record.repository ||
+    (needsApp && work.after !== undefined && !record.bases.some(isOpen));
   const isLost = node !== slot.volume.node_id || ['lost', 'failed'].includes(context.nodes.get(node).health);
   const isInterrupted = isLost || (needsApp && assignmentOf(context, slot.volume)?.desired !== 'running');
   const isLate = nowMs - msOf(work.since) > (work.work === 'wal' ? hourMs : dayMs);
-  const problem = status?.state === 'failed' ? (status.problem ?? 'the agent reported no reason') : isLate ? 'timed out' : undefined;
+  const problem =
+    status?.state === 'failed' ? (status.problem ?? 'the agent reported no reason') : isLate ? 'timed out' : undefined;
   let next = record;
   let result: RequestResult | undefined;
   if (status?.state === 'done' && !isObsolete) {
@@ -197,24 +252,34 @@ function advance(turn: Turn, entry: Entry<VolumeOrder>): void {
     result = { snapshot: order.snapshot };
   } else if (!isObsolete && !isInterrupted) {
     if (problem === undefined) return void turn.orders.push(order);
-    const isRefuted = (base: Base): boolean => base.id === order.snapshot && status?.state === 'failed' && !status.inconclusive;
+    const isRefuted = (base: Base): boolean =>
+      base.id === order.snapshot && status?.state === 'failed' && !status.inconclusive;
     const bases = record.bases.map((one) => (isRefuted(one) ? { ...one, has_failed: true } : one));
     [next, result] = [failed({ ...record, bases }, work.work, problem, nowMs), { problem }];
   }
-  const answers = result ? resultWrites(context, { ...record, slot: record.slot + archiveSuffix }, work.requests ?? [], result) : [];
+  const answers = result
+    ? resultWrites(context, { ...record, slot: record.slot + archiveSuffix }, work.requests ?? [], result)
+    : [];
   if (!answers) return void turn.orders.push(order);
   const { pruning_since: _pruning, ...afterPrune } = next;
   turn.record = work.work === 'prune' ? afterPrune : next;
   turn.writes.push(remove(entry), ...answers);
 }
 
-const runs = ({ orders }: Turn, work: ArchiveWork['work']): boolean => orders.some(({ archive }) => archive?.work === work);
+const runs = ({ orders }: Turn, work: ArchiveWork['work']): boolean =>
+  orders.some(({ archive }) => archive?.work === work);
 
 /** Checks whether work is due, and no order does it. After a failure, it waits for a pause. */
-function isDue(turn: Turn, work: ArchiveWork['work'], dueMs: number, { at, failures }: Archive['base'] = { at: '' }): boolean {
+function isDue(
+  turn: Turn,
+  work: ArchiveWork['work'],
+  dueMs: number,
+  { at, failures }: Archive['base'] = { at: '' },
+): boolean {
   const retryAt = Math.max(dueMs, failures === undefined ? 0 : msOf(at) + pauseAfterMs(failures));
   if (runs(turn, work) || retryAt === Infinity) return false;
-  if (retryAt > turn.context.snapshot.nowMs) turn.context.blocked.push({ key: turn.key, ...explain('schedule'), retryAt });
+  if (retryAt > turn.context.snapshot.nowMs)
+    turn.context.blocked.push({ key: turn.key, ...explain('schedule'), retryAt });
   return retryAt <= turn.context.snapshot.nowMs;
 }
 
@@ -229,12 +294,24 @@ export function archiveOrderOf(
 ): VolumeOrder {
   const archive = { ...fields.archive, source, since: timestamp(snapshot.nowMs) };
   const id = `${archive.work}-${sha256Hex(`${snapshot.nonce} ${snapshot.revision} ${ownerOf(volume)}`).slice(0, 12)}`;
-  const order = { node_id: volume.node_id, order_id: id, owner: ownerOf(volume), task: 'archive', volumes: [], app, ...fields, archive };
+  const order = {
+    node_id: volume.node_id,
+    order_id: id,
+    owner: ownerOf(volume),
+    task: 'archive',
+    volumes: [],
+    app,
+    ...fields,
+    archive,
+  };
   return JSON.parse(JSON.stringify(order)) as VolumeOrder;
 }
 
 function give(turn: Turn, approach: Approach, target: BackupTarget, fields: Fields): void {
-  const record = archiveOrderOf(turn.context, turn.slot, approach, { repository: repositoryOf(turn.record, target), ...fields });
+  const record = archiveOrderOf(turn.context, turn.slot, approach, {
+    repository: repositoryOf(turn.record, target),
+    ...fields,
+  });
   turn.writes.push({ key: turn.context.key('volume-order', record.node_id, record.order_id), record, expect: 0 });
   turn.orders.push(record);
 }
@@ -246,7 +323,8 @@ function startWork(turn: Turn, target: BackupTarget | undefined): void {
   const [reading, isDrill] = [approachOf(context, slot, 'verify', true), whyReadOnly(meta?.record) !== undefined];
   const found = approachOf(context, slot, 'backup', true);
   const beside = 'problem' in found || found.revision !== undefined ? found : { problem: 'it has no instance' };
-  if ('problem' in beside && turn.record.active_since !== undefined) turn.record.obstacle = beside.problem.slice(0, 1000);
+  if ('problem' in beside && turn.record.active_since !== undefined)
+    turn.record.obstacle = beside.problem.slice(0, 1000);
   if (!target) {
     // An order needs a repository. A base backup that has failed may have left a spool.
     const last = backupTargets.get(turn.record.bases[0]?.target ?? '')?.record ?? slot.settings.target;
@@ -279,14 +357,17 @@ function save(turn: Turn, target: BackupTarget, approach: Approach): void {
   const open = record.bases.filter(isOpen);
   const [[newest], oldest, after = ''] = [open, open.at(-1), record.last_order];
   if (!newest || !oldest?.segment) {
-    if (!runs(turn, 'wal') && isDue(turn, 'base', 0, record.base)) give(turn, approach, target, { archive: { work: 'base' } });
+    if (!runs(turn, 'wal') && isDue(turn, 'base', 0, record.base))
+      give(turn, approach, target, { archive: { work: 'base' } });
     return;
   }
   const { at, failures } = record.wal ?? {};
   if (isDue(turn, 'wal', msOf(at) + (failures === 1 ? firstRetryMs : walEveryMs))) {
     const work = { work: 'wal', after, bases: open.map(({ id }) => id), segment: oldest.segment } as const;
     const previous = oldest.wal[0] && { wal: oldest.wal[0].id };
-    give(turn, approach, target, { archive: { ...work, ...previous, ...(failures !== undefined && { is_retry: true }) } });
+    give(turn, approach, target, {
+      archive: { ...work, ...previous, ...(failures !== undefined && { is_retry: true }) },
+    });
   }
   // A schedule of hours is meant for dumps.
   const isUrgent = record.is_large || (newest.has_failed && record.verify?.failures === 1);
@@ -295,7 +376,10 @@ function save(turn: Turn, target: BackupTarget, approach: Approach): void {
     give(turn, approach, target, { archive: { work: 'base', after } });
 }
 
-/** Replays each base backup once it has all its WAL; at once too, unless it continues a good one. On a schedule or a request: the newest. */
+/**
+ * Replays each base backup once it has all its WAL; at once too, unless it continues a good one. On a schedule or a
+ * request: the newest.
+ */
 function verify(turn: Turn, approach: Approach | Obstacle): void {
   const { context, record, slot } = turn;
   const { tables } = context.snapshot;
@@ -307,18 +391,22 @@ function verify(turn: Turn, approach: Approach | Obstacle): void {
   const isAsked = requests.length > 0;
   const points = record.bases.flatMap((base): Point[] => {
     const [[wal], target] = [base.wal, tables.backupTargets.get(base.target)?.record];
-    const isReplayable = wal && target && !('problem' in approach) && whyNotReplayed(context, approach, base) === undefined;
+    const isReplayable =
+      wal && target && !('problem' in approach) && whyNotReplayed(context, approach, base) === undefined;
     return isReplayable ? [{ archive: record, base, wal: wal.id, target, at: wal.until }] : [];
   });
   const follows = (base: Base): boolean =>
     record.bases.some((one) => one !== base && !one.has_failed && msOf(one.wal[0]?.until) >= msOf(base.at));
   const isUnchecked = ({ at, base }: Point): boolean =>
-    !base.has_failed && (isOpen(base) ? base.verified_until === undefined && !follows(base) : base.verified_until !== at);
+    !base.has_failed &&
+    (isOpen(base) ? base.verified_until === undefined && !follows(base) : base.verified_until !== at);
   const { verify: schedule } = slot.settings;
-  // A failure is reported until a verification passes. It may have been one of the target, so the newest one is tried again.
+  // A failure is reported until a verification passes. It may have been one of the target, so the newest one is tried
+  // again.
   const point = isAsked || schedule ? points[0] : (points.find(isUnchecked) ?? (record.verify?.problem && points[0]));
   if (point && !('problem' in approach)) {
-    const dueMs = schedule && record.verify && !record.verify.problem ? nextRunMs(turn, schedule, msOf(record.verify.at)) : 0;
+    const dueMs =
+      schedule && record.verify && !record.verify.problem ? nextRunMs(turn, schedule, msOf(record.verify.at)) : 0;
     if (isAsked || (!runs(turn, 'base') && !hasDumpRunning(turn) && isDue(turn, 'verify', dueMs, record.verify)))
       give(turn, approach, point.target, { task: 'replay', ...replayOf(point, { work: 'verify', requests } as const) });
   } else if (isAsked && !('problem' in approach && approach.isPassing)) {
@@ -327,7 +415,10 @@ function verify(turn: Turn, approach: Approach | Obstacle): void {
   }
 }
 
-/** Deletes the snapshots that the record does not list, once an hour, right after an upload. Returns whether that is under way. */
+/**
+ * Deletes the snapshots that the record does not list, once an hour, right after an upload. Returns whether that is
+ * under way.
+ */
 function prune(turn: Turn, target: BackupTarget, approach: Approach | Obstacle): boolean {
   const { context, key, orders } = turn;
   const { memory, nowMs } = context.snapshot;
@@ -339,9 +430,14 @@ function prune(turn: Turn, target: BackupTarget, approach: Approach | Obstacle):
   if (orders.length > 0 || !saved || 'problem' in approach) return false;
   const uploadedMs = record.wal?.problem === undefined ? msOf(record.wal?.at) : 0;
   if (since === undefined && uploadedMs - msOf(record.prune?.at) < hourMs) return false;
-  const [began, keep] = [since ?? timestamp(nowMs), [...new Set(own.flatMap(({ id, wal }) => [id, ...wal.map((one) => one.id)]))]];
+  const [began, keep] = [
+    since ?? timestamp(nowMs),
+    [...new Set(own.flatMap(({ id, wal }) => [id, ...wal.map((one) => one.id)]))],
+  ];
   const id = `${key} ${began}`;
-  const result = memory.pruned?.get(id) ?? (nowMs - msOf(began) > longestPruneMs ? { problem: 'timed out after 6 hours' } : undefined);
+  const result =
+    memory.pruned?.get(id) ??
+    (nowMs - msOf(began) > longestPruneMs ? { problem: 'timed out after 6 hours' } : undefined);
   if (result) {
     const missing = 'staying' in result ? keep.filter((one) => !result.staying.includes(one)) : [];
     turn.record = 'problem' in result ? failed(record, 'prune', result.problem, nowMs) : pruned(record, missing, nowMs);
@@ -350,6 +446,7 @@ function prune(turn: Turn, target: BackupTarget, approach: Approach | Obstacle):
   turn.record = { ...record, pruning_since: began };
   const repository = repositoryOf(record, target);
   if (!isRemote(target)) give(turn, approach, target, { archive: { work: 'prune', keep } });
-  else if (since !== undefined) context.prunes.set(id, { target: target.name, saved: saved.id, forget: [], keep, since, repository });
+  else if (since !== undefined)
+    context.prunes.set(id, { target: target.name, saved: saved.id, forget: [], keep, since, repository });
   return true;
 }

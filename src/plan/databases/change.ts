@@ -1,4 +1,5 @@
-// What upgrades, rotations and restores of a database server share: their record, their steps, and what they wait for. Pure.
+// What upgrades, rotations and restores of a database server share: their record, their steps, and what they wait for.
+// Pure.
 import { sha256Hex } from '#model/core/digest.ts';
 import { age } from '#model/core/duration.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -44,10 +45,15 @@ export function startRun(context: PlanContext, job: string): RecordWrite {
   return { key: context.key('job-run', job, run.run_id), record: run, expect: 0 };
 }
 
-/** Returns the failure of a service or a job that waits for a grant or a login, which only a person can add, or whose build fails. */
+/**
+ * Returns the failure of a service or a job that waits for a grant or a login, which only a person can add, or whose
+ * build fails.
+ */
 export function obstacleOf({ services, statuses }: ClusterTables, name: string): Progress | undefined {
   const status = statuses.get(name)?.record;
-  const blocked = status?.blocked.find(({ reason }) => reason === 'grant_missing' || reason === 'login_needed' || isBuildFailure(reason));
+  const blocked = status?.blocked.find(
+    ({ reason }) => reason === 'grant_missing' || reason === 'login_needed' || isBuildFailure(reason),
+  );
   const isCurrent = status?.observed_mod_revision === services.get(name)?.modRevision;
   return blocked && isCurrent ? { state: 'failed', text: `${blocked.reason}: ${blocked.message}` } : undefined;
 }
@@ -59,8 +65,14 @@ export function progressOfRun(tables: ClusterTables, job: string, run: JobRun | 
   return (isBlocked && obstacleOf(tables, job)) || progress;
 }
 
-/** Returns whether a service runs its present record. It fails as `--wait` does, but waits for the promotion of canaries. */
-export function progressOfService({ invalid, snapshot: { tables } }: PlanContext, { modRevision, record }: Entry<Service>): Progress {
+/**
+ * Returns whether a service runs its present record. It fails as `--wait` does, but waits for the promotion of
+ * canaries.
+ */
+export function progressOfService(
+  { invalid, snapshot: { tables } }: PlanContext,
+  { modRevision, record }: Entry<Service>,
+): Progress {
   const { name } = record;
   const [status, instances] = [tables.statuses.get(name)?.record, recordsIn(tables.instances.get(name))];
   const replicas = requestedReplicas(record);
@@ -71,9 +83,17 @@ export function progressOfService({ invalid, snapshot: { tables } }: PlanContext
   if (progress.state !== 'waiting' || !status || status.observed_mod_revision < modRevision) return progress;
   // The change has started the instances of this revision, so all their failures count.
   const none = new Map(instances.map(({ instance_id: id }) => [id, 0]));
-  const { looping } = findCrashLoop({ service: record, status, instances }, [], { past: none, starting: '', atChange: none });
+  const { looping } = findCrashLoop({ service: record, status, instances }, [], {
+    past: none,
+    starting: '',
+    atChange: none,
+  });
   const unstarted = findFailedStarts(instances, new Set()).failed.find(({ revision }) => revision === status.revision);
-  return looping ? failedProgressOf(looping, 'crash loop') : unstarted ? failedProgressOf(unstarted, 'not started') : progress;
+  return looping
+    ? failedProgressOf(looping, 'crash loop')
+    : unstarted
+      ? failedProgressOf(unstarted, 'not started')
+      : progress;
 }
 
 export function workOf({ restore, upgrade }: DatabaseChange): string {
@@ -102,5 +122,7 @@ export function describeChange(change: DatabaseChange, nowMs: number): string | 
 
 /** Returns why a change has failed within the last day, unless a user has cancelled it. */
 export function changeFailure(change: DatabaseChange, nowMs: number): Explained | undefined {
-  return change.outcome === 'failed' && !change.cancelled && ageMs(change, nowMs) < outcomeShownMs ? explainChange(change) : undefined;
+  return change.outcome === 'failed' && !change.cancelled && ageMs(change, nowMs) < outcomeShownMs
+    ? explainChange(change)
+    : undefined;
 }

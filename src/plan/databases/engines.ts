@@ -1,4 +1,5 @@
-// What differs between the official images of database servers: their settings, and the shell scripts that jobs run in them. Pure.
+// What differs between the official images of database servers: their settings, and the shell scripts that jobs run in
+// them. Pure.
 // Guarantees: no script has a password in an argument list or prints one. Each fails if one of its commands does.
 import { type DatabaseKind, parseServerImage } from '#plan/volumes/database-detection.ts';
 import type { Run } from '#model/core/generated.ts';

@@ -19,7 +19,8 @@ export interface Objection {
 export const isServer = ({ kind, metadata }: Service): boolean => kind !== 'job' && metadata?.[marker] === 'server';
 
 /** Returns how many instances a service can have. Ignores `stopped`, because a start is not checked again. */
-const mostInstances = (service: Service | undefined): number => (service?.mode === 'global' ? Infinity : (service?.replicas ?? 1));
+const mostInstances = (service: Service | undefined): number =>
+  service?.mode === 'global' ? Infinity : (service?.replicas ?? 1);
 
 /** Checks whether the change adds instances beyond the first. */
 export function scalesOut(before: Service | undefined, after: Service): boolean {
@@ -28,15 +29,21 @@ export function scalesOut(before: Service | undefined, after: Service): boolean 
 
 /** Checks whether the change adds instances to a server of `db create`. */
 export function scalesServer(before: Service | undefined, after: Service): boolean {
-  return isServer(after) && !replicatedVolumeOf(after.run) && (scalesOut(before, after) || isUndoneInPart(before, after));
+  return (
+    isServer(after) && !replicatedVolumeOf(after.run) && (scalesOut(before, after) || isUndoneInPart(before, after))
+  );
 }
 
 const isUndoneInPart = (before: Service | undefined, after: Service): boolean =>
   !!replicatedVolumeOf(before?.run) && mostInstances(after) > 1;
 
-/** Returns the refusal of a change that would break the etcd of a server's members. `hasBegun`: one of them may have started. */
+/**
+ * Returns the refusal of a change that would break the etcd of a server's members. `hasBegun`: one of them may have
+ * started.
+ */
 export function membersRefusal(before: Service | undefined, after: Service, hasBegun: boolean): Objection | undefined {
-  if (!before || !isServer(before) || !replicatedVolumeOf(before.run) || (!hasBegun && mostInstances(after) === 1)) return undefined;
+  if (!before || !isServer(before) || !replicatedVolumeOf(before.run) || (!hasBegun && mostInstances(after) === 1))
+    return undefined;
   const [had, has] = [mostInstances(before), mostInstances(after)];
   if (replicatedVolumeOf(after.run) && (has === had || (has > had && memberCounts.includes(has)))) return undefined;
   return {
@@ -46,7 +53,10 @@ export function membersRefusal(before: Service | undefined, after: Service, hasB
   };
 }
 
-/** Returns the refusal of a new server that lacks members of a deleted one: they may have the newest data. `left`: its volume records. */
+/**
+ * Returns the refusal of a new server that lacks members of a deleted one: they may have the newest data. `left`: its
+ * volume records.
+ */
 export function returnRefusal(server: Service, left: readonly Volume[]): Objection | undefined {
   const own = dataVolumes(server.run).map(({ source }) => source);
   const slots = left.flatMap(({ slot, sources }) =>
@@ -78,7 +88,10 @@ export function scaleRefusal(server: Service, services: readonly Service[]): Obj
   };
 }
 
-/** Returns a refusal if a deleted server has consumers that stay. `readable`: set if `services` has only those of these stacks. */
+/**
+ * Returns a refusal if a deleted server has consumers that stay. `readable`: set if `services` has only those of these
+ * stacks.
+ */
 export function deletionRefusal(
   deleted: readonly string[],
   services: readonly Service[],
@@ -86,7 +99,8 @@ export function deletionRefusal(
 ): Objection | undefined {
   for (const server of services.filter((one) => isServer(one) && deleted.includes(one.name))) {
     const staying = consumersOf(server, services).filter((name) => !deleted.includes(name));
-    const hasHidden = readable !== undefined && databasesOn(server, services).some(({ stack = '' }) => !readable.includes(stack));
+    const hasHidden =
+      readable !== undefined && databasesOn(server, services).some(({ stack = '' }) => !readable.includes(stack));
     if (staying.length === 0 && !hasHidden) continue;
     const [why, next] =
       staying.length > 0
@@ -107,7 +121,8 @@ const replicationOption = /--(replSet|replicaof|slaveof|sentinel|cluster-enabled
 export function scaleWarning({ name, run, subsets }: Service, backups: readonly Backup[]): string | undefined {
   if (!run || subsets || replicationOption.test(commandOf(run))) return undefined;
   const isDumped = ({ snapshots, sources }: Backup): boolean =>
-    ['dump', 'sqlite'].includes(snapshots[0]?.content ?? '') && dataVolumes(run).some(({ source }) => sources.includes(source));
+    ['dump', 'sqlite'].includes(snapshots[0]?.content ?? '') &&
+    dataVolumes(run).some(({ source }) => sources.includes(source));
   if (!runsDatabase(run) && !backups.some(isDumped)) return undefined;
   return `it holds a database, which the cluster does not replicate: calls to ${name} can reach a new instance without the data. Unless the database replicates itself, keep one instance`;
 }
@@ -120,10 +135,14 @@ const unnamedOf = (app: Service): Database[] =>
   requestedDatabasesOf({ ...app, databases: (app.databases ?? []).filter(({ name }) => !name) });
 
 /**
- * Finds the services of a stack that get a new database without naming it, although they may be renamed. That is a refusal if the same
- * deployment leaves a database on that server, and a warning if one was unused before. `desired`: all services of the compose files.
+ * Finds the services of a stack that get a new database without naming it, although they may be renamed. That is a
+ * refusal if the same deployment leaves a database on that server, and a warning if one was unused before. `desired`:
+ * all services of the compose files.
  */
-export function checkRenames(stored: readonly Service[], desired: readonly Service[]): { refusals: Objection[]; warnings: Objection[] } {
+export function checkRenames(
+  stored: readonly Service[],
+  desired: readonly Service[],
+): { refusals: Objection[]; warnings: Objection[] } {
   const found = { refusals: [] as Objection[], warnings: [] as Objection[] };
   for (const app of desired)
     for (const request of unnamedOf(app)) {
@@ -140,7 +159,8 @@ export function checkRenames(stored: readonly Service[], desired: readonly Servi
       const instead = `a new, empty database on ${request.server}, while the data in ${previous.map(sqlNameOf).join(', ')} stays behind`;
       const keep = `To use that data, add ${previous.map(({ name }) => `"name: ${name}"`).join(' or ')} to its entry in x-photoncloud.databases`;
       const next = `${keep}. To start empty, add "name: ${request.name}"`;
-      if (left.length > 0) found.refusals.push({ service, message: `could not deploy it: it would get ${instead}`, next });
+      if (left.length > 0)
+        found.refusals.push({ service, message: `could not deploy it: it would get ${instead}`, next });
       else found.warnings.push({ service, message: `gets ${instead}`, next: keep });
     }
   return found;
@@ -148,7 +168,8 @@ export function checkRenames(stored: readonly Service[], desired: readonly Servi
 
 /** Checks whether a database loses its last consumer, or the service that it is named after, and gains none. */
 function isLeft(database: Database, stored: readonly Service[], desired: readonly Service[]): boolean {
-  const consumers = (services: readonly Service[]): string[] => services.filter((one) => asksFor(one, database)).map(({ name }) => name);
+  const consumers = (services: readonly Service[]): string[] =>
+    services.filter((one) => asksFor(one, database)).map(({ name }) => name);
   const [before, after] = [consumers(stored), consumers(desired)];
   if (after.length === 0) return before.length > 0;
   const namesake = `${database.stack}-${database.name}`;

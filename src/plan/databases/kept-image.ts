@@ -19,11 +19,17 @@ export function registryTagOf(service: Service): string | undefined {
 export function withPin(service: Service, digest: string | undefined): Service {
   if (!service.run) return service;
   const { pinned_image: _pin, ...run } = service.run;
-  return { ...service, run: { ...run, ...(digest !== undefined && { pinned_image: `${run.image}@${referenceOf(digest).digest}` }) } };
+  return {
+    ...service,
+    run: { ...run, ...(digest !== undefined && { pinned_image: `${run.image}@${referenceOf(digest).digest}` }) },
+  };
 }
 
 /** Returns the record of the revision that a service requests. */
-export function requestedRecordOf(service: Service, revisions: readonly ServiceRevision[]): ServiceRevision | undefined {
+export function requestedRecordOf(
+  service: Service,
+  revisions: readonly ServiceRevision[],
+): ServiceRevision | undefined {
   const requested = requestedRevision(service, revisions);
   return revisions.find(({ revision }) => revision === requested);
 }
@@ -34,7 +40,9 @@ export function withKeptImage(service: Service, revisions: readonly ServiceRevis
   return digest === undefined ? service : withPin(service, digest);
 }
 
-/** Checks whether a service is a database server whose tag may move to any major version, as `latest` and `alpine` do. */
+/**
+ * Checks whether a service is a database server whose tag may move to any major version, as `latest` and `alpine` do.
+ */
 export function hasUnversionedTag(service: Service): boolean {
   const [{ run = {} }, image] = [service, registryTagOf(service)];
   return image !== undefined && runsDatabase(run) && !/^(pg)?\d/.test(referenceOf(image).tag);

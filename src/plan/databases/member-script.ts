@@ -1,6 +1,7 @@
 // The program of each member of a replicated PostgreSQL server: it starts the server's etcd and Patroni (ADR 33). Pure.
-// Guarantees: it elects and promotes no primary. Only a seed without peers founds an etcd, and runs initdb only in a new slot 0: Patroni has
-// no `bootstrap` section. It deletes only the files of a standby, and only while a primary runs that does not count on that standby.
+// Guarantees: it elects and promotes no primary. Only a seed without peers founds an etcd, and runs initdb only in a
+// new slot 0: Patroni has no `bootstrap` section. It deletes only the files of a standby, and only while a primary runs
+// that does not count on that standby.
 
 /** Patroni's settings at the founding. A user changes them later with `patronictl edit-config`. */
 export const patroniSettings = {
@@ -39,7 +40,10 @@ export const memberFiles = {
   caughtUp: '/tmp/caught-up',
 };
 
-/** Clones a member. The data directory appears only once it is on the disk: a torn one might start, and become the primary. */
+/**
+ * Clones a member. The data directory appears only once it is on the disk: a torn one might start, and become the
+ * primary.
+ */
 const clone = `for word; do case $word in --connstring=*) from=\${word#*=} ;; --datadir=*) to=\${word#*=} ;; esac; done
 rm -rf "$to.new"
 pg_basebackup --no-password --checkpoint=fast --dbname="$from" --pgdata="$to.new"
@@ -336,7 +340,8 @@ finally:
 export const memberScript = common + start + run;
 
 /**
- * Passes on the primary, and on a standby that streams. A standby prints a limit of its lag, so that the text seldom changes.
+ * Passes on the primary, and on a standby that streams. A standby prints a limit of its lag, so that the text seldom
+ * changes.
  * It warns of settings with which a failover loses writes, or does not happen.
  */
 export const memberCheck = `[ -e ${memberFiles.caughtUp} ] || { echo 'it is starting, or has not caught up with a primary'; exit 1; }

@@ -24,7 +24,10 @@ test('a new password of a database with data gets a warning, however the server 
       (version) => ({ env: { [`${name}_FILE`]: '/run/secrets/password' }, secrets: [{ name: 'password', version }] }),
     ] satisfies ((value: string) => Run)[]) {
       const [before, after] = [server(image, runOf('a')), server(image, runOf('b'))];
-      assert.match(passwordWarnings(before, after).join(), new RegExp(`${name}, so the old password stays valid.* exec db .*${client} -`));
+      assert.match(
+        passwordWarnings(before, after).join(),
+        new RegExp(`${name}, so the old password stays valid.* exec db .*${client} -`),
+      );
       assert.deepEqual([passwordWarnings(before, before), passwordWarnings(undefined, after)], [[], []]);
       assert.deepEqual(passwordWarnings(before, server(image, runOf('b'), 'empty')), []);
       assert.deepEqual(passwordWarnings(server('app:1', runOf('a')), server('app:1', runOf('b'))), []);

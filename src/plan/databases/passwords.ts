@@ -8,11 +8,15 @@ import { isOfDatabase } from './records.ts';
 
 const sql = (client: string, accounts: string) => (service: string) =>
   `photoncloud-ctl exec ${service} ${client} -u root -p, with root's old password, and there: ALTER USER ${accounts}`;
-const [ofRoot, ofUser] = ["IF EXISTS root@'%' IDENTIFIED BY 'NEW', root@localhost IDENTIFIED BY 'NEW';", "NAME IDENTIFIED BY 'NEW';"];
+const [ofRoot, ofUser] = [
+  "IF EXISTS root@'%' IDENTIFIED BY 'NEW', root@localhost IDENTIFIED BY 'NEW';",
+  "NAME IDENTIFIED BY 'NEW';",
+];
 
 /** How to change each password in the database. The images of MariaDB also read the variables of MySQL. */
 const steps: Readonly<Record<string, (service: string) => string>> = {
-  POSTGRES_PASSWORD: (service) => `photoncloud-ctl exec ${service} sh -c 'psql -U "\${POSTGRES_USER:-postgres}" -c "\\password" postgres'`,
+  POSTGRES_PASSWORD: (service) =>
+    `photoncloud-ctl exec ${service} sh -c 'psql -U "\${POSTGRES_USER:-postgres}" -c "\\password" postgres'`,
   MARIADB_ROOT_PASSWORD: sql('mariadb', ofRoot),
   MARIADB_PASSWORD: sql('mariadb', ofUser),
   MYSQL_ROOT_PASSWORD: sql('mysql', ofRoot),
@@ -21,10 +25,14 @@ const steps: Readonly<Record<string, (service: string) => string>> = {
     `photoncloud-ctl exec ${service} mongosh -u NAME admin, with the old password, and there: db.changeUserPassword("NAME", passwordPrompt())`,
 };
 
-/** Returns a text that changes with the value of an environment variable. With `NAME_FILE`, that is the secret file at its path. */
+/**
+ * Returns a text that changes with the value of an environment variable. With `NAME_FILE`, that is the secret file at
+ * its path.
+ */
 function fingerprintOf({ env = {}, secrets = [] }: Run, name: string): string | undefined {
   const valueOf = (variable: string): string | undefined =>
-    env[variable] ?? secrets.flatMap((use) => (use.env === variable ? use.version : use.variables?.[variable]) ?? [])[0];
+    env[variable] ??
+    secrets.flatMap((use) => (use.env === variable ? use.version : use.variables?.[variable]) ?? [])[0];
   if (valueOf(`${name}_FILE`) === undefined) return valueOf(name);
   const [path, files] = [env[`${name}_FILE`], secrets.filter((use) => secretPathOf(use) !== undefined)];
   if (path !== undefined) return files.find((use) => secretPathOf(use) === normalizePath(path))?.version ?? '';
@@ -42,7 +50,9 @@ export function passwordWarnings(before: Service | undefined, after: Service): s
   return Object.entries(steps).flatMap(([name, step]) => {
     const value = fingerprintOf(has, name);
     if (value === undefined || value === fingerprintOf(had, name)) return [];
-    const command = /mariadb/.test(has.image ?? '') ? step(after.name).replace(' mysql -u', ' mariadb -u') : step(after.name);
+    const command = /mariadb/.test(has.image ?? '')
+      ? step(after.name).replace(' mysql -u', ' mariadb -u')
+      : step(after.name);
     return `a database with data ignores a new ${name}, so the old password stays valid. Unless you have done so, change it in the database too: ${command} (all steps: photoncloud-ctl explain database-password)`;
   });
 }

@@ -1,6 +1,6 @@
 // The ordinary records that make a database server, and a database of an app (ADR 23). Pure.
-// Guarantees: the name of a database contains its stack, so no choice of names leads to that of another stack. Only records in the server's
-// stack name the administrator's password.
+// Guarantees: the name of a database contains its stack, so no choice of names leads to that of another stack. Only
+// records in the server's stack name the administrator's password.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Resources, SecretUse, Service } from '#model/core/generated.ts';
 import { marker } from '#model/databases/marker.ts';
@@ -40,7 +40,10 @@ const stacksField = `${marker}.stacks`;
 /** Each database is a job and a secret in the server's stack, so another stack gets only so many. */
 export const mostDatabasesOfStack = 20;
 
-/** Returns the stacks whose deployers may create databases on a server that they do not manage. Empty if the service is no server. */
+/**
+ * Returns the stacks whose deployers may create databases on a server that they do not manage. Empty if the service is
+ * no server.
+ */
 export function allowedStacksOf(service: Service | undefined): string[] {
   return serverOf(service)?.service.metadata?.[stacksField]?.split(',') ?? [];
 }
@@ -58,13 +61,18 @@ export function databasesOn(server: Service, services: Iterable<Service>): Datab
     const [of, scope = '', name = ''] = job.metadata?.[marker]?.split('/') ?? [];
     if (of !== server.name || job.stack !== server.stack) return [];
     const database = { server: of, ...(scope !== secretScopeOf(undefined) && { stack: scope }), name };
-    return job.name === jobNameOf(database) && /^[a-z0-9-]+$/.test(name) && /^(_|[a-z0-9-]+)$/.test(scope) ? [database] : [];
+    return job.name === jobNameOf(database) && /^[a-z0-9-]+$/.test(name) && /^(_|[a-z0-9-]+)$/.test(scope)
+      ? [database]
+      : [];
   });
 }
 
 const idOf = ({ name, server, stack }: Database): string => `${server}/${secretScopeOf(stack)}/${name}`;
 
-/** Returns a database's name in its server. Stacks and names have no underscore, and the prefix avoids the server's own names. */
+/**
+ * Returns a database's name in its server. Stacks and names have no underscore, and the prefix avoids the server's own
+ * names.
+ */
 export function sqlNameOf({ name, stack }: Database): string {
   const whole = ['app', ...(stack === undefined ? [] : [stack]), name].join('_');
   return whole.length <= 60 ? whole : `${whole.slice(0, 26)}__${sha256Hex(whole).slice(0, 32)}`;
@@ -82,7 +90,10 @@ export function adminSecretOf({ name, stack }: Pick<Service, 'name' | 'stack'>):
   return { scope: secretScopeOf(stack), name: `database.${name}.admin` };
 }
 
-/** Returns the id of the secret with the original passwords, in the server's stack. Omit `database` for a server that has only one. */
+/**
+ * Returns the id of the secret with the original passwords, in the server's stack. Omit `database` for a server that
+ * has only one.
+ */
 export function loginsSecretOf({ engine, service }: Pick<Server, 'engine' | 'service'>, database?: Database): SecretId {
   const part = database && !engine.isSingle ? `.${sqlNameOf(database)}` : '';
   return { scope: secretScopeOf(service.stack), name: `database.${service.name}${part}.logins` };
@@ -117,7 +128,10 @@ export function volumeNameOf(server: Pick<Service, 'name' | 'stack'>, suffix: st
   return `${server.stack === undefined ? '' : `${server.stack}_`}${shortNameOf(server)}-${suffix}`;
 }
 
-const adminUse = ({ engine, service }: Server): SecretUse => ({ name: adminSecretOf(service).name, env: engine.adminVariable });
+const adminUse = ({ engine, service }: Server): SecretUse => ({
+  name: adminSecretOf(service).name,
+  env: engine.adminVariable,
+});
 
 /** Builds the service of a new database server; undefined unless the image names a known engine and a version. */
 export function newServer(
@@ -185,7 +199,9 @@ export function withDatabases(app: Service): Service {
   if (requests.length === 0 || !app.run) return app;
   // A rollback must keep the current password, so its version is not part of the revision.
   const uses = requests.map((one): SecretUse => ({ name: urlSecretOf(one).name, env: one.env, on_change: 'none' }));
-  const others = (app.run.secrets ?? []).filter((use) => !uses.some(({ env, name }) => use.name === name && use.env === env));
+  const others = (app.run.secrets ?? []).filter(
+    (use) => !uses.some(({ env, name }) => use.name === name && use.env === env),
+  );
   const after = [...new Set([...(app.after ?? []), ...requests.map(jobNameOf)])];
   return { ...app, after, run: { ...app.run, secrets: [...others, ...uses] } };
 }

@@ -1,4 +1,5 @@
-// The record of a PostgreSQL server with failover: each slot runs Patroni, and a member of an etcd of the server's own (ADR 33). Pure.
+// The record of a PostgreSQL server with failover: each slot runs Patroni, and a member of an etcd of the server's own
+// (ADR 33). Pure.
 import type { Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { partHost, slotVariable } from '#model/network/subsets.ts';
@@ -31,12 +32,18 @@ export function whyNoReplicas({ engine, image, service, version: [major = 0] }: 
     return 'it has its own extra_ports or subsets, which other services would no longer reach. Remove these fields';
   if (service.disconnect?.stop_after_s !== undefined)
     return 'with disconnect.stop_after_s, all members would stop while the store is down. Remove the fields stop_after_s and recover';
-  if (run.publish ?? run.host_port) return 'its published port would lead to one member, and not to the primary. Use a TCP route';
+  if (run.publish ?? run.host_port)
+    return 'its published port would lead to one member, and not to the primary. Use a TCP route';
   if (run.sandbox?.read_only_root) return 'a member writes to /tmp, which sandbox.read_only_root forbids';
-  return run.volumes?.some(({ target }) => target === engine.dataPath(major)) ? undefined : 'it has no volume at its data directory';
+  return run.volumes?.some(({ target }) => target === engine.dataPath(major))
+    ? undefined
+    : 'it has no volume at its data directory';
 }
 
-/** Returns the record of a server with this many members. Slot 0 keeps the volume of a single server. Members only get the current scripts. */
+/**
+ * Returns the record of a server with this many members. Slot 0 keeps the volume of a single server. Members only get
+ * the current scripts.
+ */
 export function withReplicas({ engine, service, version: [major = 0] }: Server, replicas: number): Service {
   const { env, files: own = [], stop_timeout_s: stopS = 0, volumes = [] } = service.run ?? {};
   const scripts = [

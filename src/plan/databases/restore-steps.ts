@@ -1,6 +1,7 @@
-// Decides the next step of a restore to a point in time. A move restores a whole server, and an order a single database. Pure.
-// Guarantees: a new server starts only with its data. A restore has succeeded only once the server is ready, with each member that has
-// a node, and accepts the present passwords of its apps.
+// Decides the next step of a restore to a point in time. A move restores a whole server, and an order a single
+// database. Pure.
+// Guarantees: a new server starts only with its data. A restore has succeeded only once the server is ready, with each
+// member that has a node, and accepts the present passwords of its apps.
 import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
@@ -28,7 +29,8 @@ interface Restoring {
 const runsAtOnce = 20;
 
 /** Returns the name under which a restore keeps the database that it replaces. */
-export const keptNameOf = (requestId: string, database: string): string => `before_${requestId}_${database}`.slice(0, 63);
+export const keptNameOf = (requestId: string, database: string): string =>
+  `before_${requestId}_${database}`.slice(0, 63);
 
 /** A restore of one database. */
 export interface DatabaseRestore {
@@ -44,19 +46,35 @@ export interface DatabaseRestore {
 export function databaseRestoreOf({ outcome, request_id: id, restore }: DatabaseChange): DatabaseRestore | undefined {
   if (restore?.database === undefined) return undefined;
   const { at, database } = restore;
-  return { database, at, state: outcome ?? 'restoring', ...(outcome === 'done' && { kept_as: keptNameOf(id, database) }) };
+  return {
+    database,
+    at,
+    state: outcome ?? 'restoring',
+    ...(outcome === 'done' && { kept_as: keptNameOf(id, database) }),
+  };
 }
 
 /** Returns the slots of a replicated server that could start with restored data on their present nodes. */
 export function restoringSlotsOf({ nodes, snapshot: { tables } }: PlanContext, name: string): string[] {
-  return replicaCopiesOf(tables, tables.services.get(name)?.record ?? { name }).flatMap(({ record: { node_id: id, slot } }) =>
-    nodes.get(id).health === 'alive' && nodes.get(id).intent !== 'draining' ? slot : [],
+  return replicaCopiesOf(tables, tables.services.get(name)?.record ?? { name }).flatMap(
+    ({ record: { node_id: id, slot } }) =>
+      nodes.get(id).health === 'alive' && nodes.get(id).intent !== 'draining' ? slot : [],
   );
 }
 
-/** Returns the backups for a time, if possible of one of these slots: a directory may have only the archive of its own node. */
-export function restorePointOf(tables: ClusterTables, service: string, at: string, slots: readonly string[]): Point | undefined {
-  const archives = archivesOf(tables, service).sort((a, b) => Number(slots.includes(b.slot)) - Number(slots.includes(a.slot)));
+/**
+ * Returns the backups for a time, if possible of one of these slots: a directory may have only the archive of its own
+ * node.
+ */
+export function restorePointOf(
+  tables: ClusterTables,
+  service: string,
+  at: string,
+  slots: readonly string[],
+): Point | undefined {
+  const archives = archivesOf(tables, service).sort(
+    (a, b) => Number(slots.includes(b.slot)) - Number(slots.includes(a.slot)),
+  );
   return pointOf(archives, tables, at);
 }
 
@@ -66,9 +84,16 @@ export function warningsOn({ at, base }: Point): string[] {
   return isRefuted ? ['a verification could not replay the archive of that time, so the restore may fail too'] : [];
 }
 
-/** Returns the fields that a new server takes from its source: the copy goes to no node, caller or target from which that is kept. */
+/**
+ * Returns the fields that a new server takes from its source: the copy goes to no node, caller or target from which
+ * that is kept.
+ */
 export function inheritedByCopy({ backup, mtls_required: needsTls, placement }: Service): Partial<Service> {
-  return { ...(backup && { backup }), ...(needsTls !== undefined && { mtls_required: needsTls }), ...(placement && { placement }) };
+  return {
+    ...(backup && { backup }),
+    ...(needsTls !== undefined && { mtls_required: needsTls }),
+    ...(placement && { placement }),
+  };
 }
 
 const failure = ({ change, restore }: Restoring, why: string): Step =>
@@ -88,7 +113,8 @@ function followMove(context: PlanContext, at: Restoring): Step {
   const { record: move } = found;
   const cancel = move.desired === 'cancelled' ? [] : [replace(found, { ...move, desired: 'cancelled' })];
   const { message, problem = 'no reason is recorded' } = viewMove(tables, move);
-  if (!hasEnded(move)) return { ...waiting(change, message), writes: change.cancelled && isBeforeSwitch(move) ? cancel : [] };
+  if (!hasEnded(move))
+    return { ...waiting(change, message), writes: change.cancelled && isBeforeSwitch(move) ? cancel : [] };
   // The change reports the failure, so the move's own is dismissed.
   if (move.phase !== 'done') return { ...failure(at, problem), writes: cancel };
   const { stopped, ...running } = entry.record;
@@ -102,8 +128,10 @@ function followMove(context: PlanContext, at: Restoring): Step {
 function setPasswords(context: PlanContext, { change, entry, restore }: Restoring, restoredAt: number): Step {
   const { tables } = context.snapshot;
   const jobs = databasesOn(entry.record, recordsIn(tables.services)).map(jobNameOf).sort();
-  const advice = jobs.length > 0 ? `. Its apps may be unable to log in until: photoncloud-ctl db rotate ${change.service}` : '';
-  const runOf = (job: string) => [...(tables.jobRuns.get(job)?.values() ?? [])].find(({ createRevision }) => createRevision > restoredAt);
+  const advice =
+    jobs.length > 0 ? `. Its apps may be unable to log in until: photoncloud-ctl db rotate ${change.service}` : '';
+  const runOf = (job: string) =>
+    [...(tables.jobRuns.get(job)?.values() ?? [])].find(({ createRevision }) => createRevision > restoredAt);
   const due = jobs.filter((job) => !runOf(job));
   if (due.length > 0) return { change, writes: due.slice(0, runsAtOnce).map((job) => startRun(context, job)) };
   const status = tables.statuses.get(change.service)?.record;
@@ -115,7 +143,10 @@ function setPasswords(context: PlanContext, { change, entry, restore }: Restorin
   const open = all.find(({ state }) => state === 'failed') ?? all.find(({ state }) => state === 'waiting');
   if (!open) return ending(change);
   if (open.state === 'waiting' && !change.cancelled) return waiting(change, `waiting for ${open.name}: ${open.text}`);
-  return ending(change, `its data is restored to ${restore.at}, but ${open.name} is not done: ${open.text.slice(0, 600)}${advice}`);
+  return ending(
+    change,
+    `its data is restored to ${restore.at}, but ${open.name} is not done: ${open.text.slice(0, 600)}${advice}`,
+  );
 }
 
 /** Returns the slot that accepts writes; undefined during a failover. */
@@ -154,6 +185,11 @@ function followOrder(context: PlanContext, at: Restoring, database: string): Ste
   const refusal = point ? whyNotReplayed(context, approach, point.base) : outsideWindow;
   if (!point || refusal !== undefined) return failure(at, refusal ?? '');
   const work = { work: 'restore', database, kept_as: kept } as const;
-  const record = archiveOrderOf(context, slot, approach, { owner, order_id: id, task: 'replay', ...replayOf(point, work) });
+  const record = archiveOrderOf(context, slot, approach, {
+    owner,
+    order_id: id,
+    task: 'replay',
+    ...replayOf(point, work),
+  });
   return { change, writes: [{ key: context.key('volume-order', record.node_id, id), record, expect: 0 }] };
 }

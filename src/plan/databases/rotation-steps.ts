@@ -1,6 +1,6 @@
 // Decides the next step of a rotation, whose versions of secrets the requester has stored. Pure.
-// Guarantees: the server accepts the previous password until no instance has it. A grant is renewed only for a version that an operator has
-// written into it.
+// Guarantees: the server accepts the previous password until no instance has it. A grant is renewed only for a version
+// that an operator has written into it.
 import { count } from '#model/core/count.ts';
 import { isGlobal, replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -60,13 +60,23 @@ export function nextOfRotation(context: PlanContext, change: DatabaseChange, rot
   const fail = (why: string): Step =>
     ending(change, `could not replace the password of ${title}: ${why.slice(0, 800)}. Its apps can still log in`);
   if (change.cancelled) return fail('it was cancelled');
-  if (!databasesOn(server.service, recordsIn(services)).some((one) => jobNameOf(one) === job)) return fail(`its job ${job} was deleted`);
+  if (!databasesOn(server.service, recordsIn(services)).some((one) => jobNameOf(one) === job))
+    return fail(`its job ${job} was deleted`);
   const phase = rotationPhases.find((one) => one === change.phase) ?? 'adding';
   const secret = secretOfPhase(server, database, phase);
   const consumers = [...services.values()]
     .filter(({ record }) => secretsOf(record).some((used) => secretKey(used) === secretKey(secret)))
     .sort((a, b) => (a.record.name < b.record.name ? -1 : 1));
-  const turn = { context, change: { ...change, phase }, rotation, phase, job, secret, version: current[phase], consumers };
+  const turn = {
+    context,
+    change: { ...change, phase },
+    rotation,
+    phase,
+    job,
+    secret,
+    version: current[phase],
+    consumers,
+  };
   if (rotation.written_at === undefined) {
     const step = writeVersion(turn);
     return typeof step === 'string' ? fail(step) : step;
@@ -74,7 +84,8 @@ export function nextOfRotation(context: PlanContext, change: DatabaseChange, rot
   const { state, text } = progressOfTurn(turn, rotation.written_at);
   if (state === 'failed') return fail(text);
   if (state === 'waiting') return waiting(turn.change, `${title}: ${text}`);
-  const behind = phase === 'switching' && consumers.find(({ record }) => !isOneOff(record) && !hasVersion(turn, record));
+  const behind =
+    phase === 'switching' && consumers.find(({ record }) => !isOneOff(record) && !hasVersion(turn, record));
   if (behind) return fail(`${behind.record.name} was written with another version of ${secretTitle(secret)} meanwhile`);
   const next = rotationPhases[rotationPhases.indexOf(phase) + 1];
   const done = rotation.done + (next ? 0 : 1);
@@ -94,7 +105,8 @@ function writeVersion(turn: Turn): Step | string {
   const { revision, tables } = context.snapshot;
   const hasJob = phase !== 'switching';
   // An earlier run could set its passwords after this one.
-  if (hasJob && !recordsIn(tables.jobRuns.get(job)).every(hasEnded)) return waiting(change, `waiting for an earlier run of ${job}`);
+  if (hasJob && !recordsIn(tables.jobRuns.get(job)).every(hasEnded))
+    return waiting(change, `waiting for an earlier run of ${job}`);
   if (!hasJob && context.nodes.massLoss) return waiting(change, 'many nodes are lost');
   const stored = tables.secrets.get(secretKey(secret));
   const staged = stored?.record.versions.find((one) => one.version === version);
@@ -110,9 +122,15 @@ function writeVersion(turn: Turn): Step | string {
   ];
   const last = left.slice(0, servicesAtOnce).at(-1)?.record.name;
   if (last !== undefined || writes.length > 0)
-    return { change: { ...change, rotation: { ...rotation, ...(last !== undefined && { written_to: last }) } }, writes };
+    return {
+      change: { ...change, rotation: { ...rotation, ...(last !== undefined && { written_to: last }) } },
+      writes,
+    };
   // In a pass of its own, so that every task with the previous version is older than `revision`.
-  return { change: { ...change, rotation: { ...rotation, written_at: revision } }, writes: hasJob ? [startRun(context, job)] : [] };
+  return {
+    change: { ...change, rotation: { ...rotation, written_at: revision } },
+    writes: hasJob ? [startRun(context, job)] : [],
+  };
 }
 
 /** Returns the writes that give a service the version, or why it must not get it. */
@@ -132,14 +150,24 @@ function writesOf(turn: Turn, entry: Entry<Service>): RecordWrite[] | string {
   return [replace(entry, { ...kept, restart: (kept.restart ?? 0) + 1 }), ...renewal];
 }
 
-/** Returns the write that keeps a service within its grant, if it needs one, or why the controller must not write it. */
+/**
+ * Returns the write that keeps a service within its grant, if it needs one, or why the controller must not write it.
+ */
 function renewalOf({ context, version }: Turn, before: Service, after: Service): RecordWrite[] | string {
   const { invalid, reserved, snapshot } = context;
   const { assignments, grants, jobRuns, revisions, statuses } = snapshot.tables;
   const { name } = after;
   const entry = grants.get(name);
   const requested = { reserved, revisions: recordsIn(revisions.get(name)), registered: [] };
-  const change = { ...requested, grant: entry?.record, before, after, isUndo: false, laterRevisions: false, othersSecrets: [] };
+  const change = {
+    ...requested,
+    grant: entry?.record,
+    before,
+    after,
+    isUndo: false,
+    laterRevisions: false,
+    othersSecrets: [],
+  };
   if (!gapAfter(change)) return [];
   const { granted_at: at, granted_by: by, next_versions: allowed = [] } = entry?.record ?? {};
   const renewed =
@@ -151,7 +179,8 @@ function renewalOf({ context, version }: Turn, before: Service, after: Service):
       runs: recordsIn(jobRuns.get(name)).filter((run) => !hasEnded(run)),
       isIncomplete: invalid.partsOf.has(name),
     });
-  if (!entry || !renewed) return `the grant of ${name} does not cover the new password, so an operator must run the command`;
+  if (!entry || !renewed)
+    return `the grant of ${name} does not cover the new password, so an operator must run the command`;
   const others = allowed.filter((one) => one !== version);
   const author = { ...(by !== undefined && { granted_by: by }), ...(at !== undefined && { granted_at: at }) };
   return [replace(entry, { ...renewed, ...author, ...(others.length > 0 && { next_versions: others }) })];
@@ -165,14 +194,24 @@ function progressOfTurn({ consumers, context, job, phase }: Turn, writtenAt: num
     text: `${name}${state === 'failed' ? ' has failed' : ''}: ${text}`,
   });
   if (phase !== 'switching') {
-    const runs = [...(tables.jobRuns.get(job)?.values() ?? [])].filter(({ createRevision }) => createRevision > writtenAt);
+    const runs = [...(tables.jobRuns.get(job)?.values() ?? [])].filter(
+      ({ createRevision }) => createRevision > writtenAt,
+    );
     return named(job, progressOfRun(tables, job, runs.sort((a, b) => a.createRevision - b.createRevision)[0]?.record));
   }
   const all = consumers.map((entry): Progress => {
     const { name } = entry.record;
     if (restartsForPassword(entry.record)) return named(name, progressOfService(context, entry));
-    const left = [...(tables.instances.get(name)?.values() ?? [])].filter(({ createRevision }) => createRevision <= writtenAt).length;
-    return named(name, { state: left === 0 ? 'done' : 'waiting', text: `${count(left, 'instance')} with the previous password` });
+    const left = [...(tables.instances.get(name)?.values() ?? [])].filter(
+      ({ createRevision }) => createRevision <= writtenAt,
+    ).length;
+    return named(name, {
+      state: left === 0 ? 'done' : 'waiting',
+      text: `${count(left, 'instance')} with the previous password`,
+    });
   });
-  return all.find(({ state }) => state === 'failed') ?? all.find(({ state }) => state === 'waiting') ?? { state: 'done', text: '' };
+  return (
+    all.find(({ state }) => state === 'failed') ??
+    all.find(({ state }) => state === 'waiting') ?? { state: 'done', text: '' }
+  );
 }

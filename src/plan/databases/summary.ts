@@ -21,11 +21,14 @@ function hasVariable(service: Service | undefined, name: string): boolean {
 /** Returns a sentence for each database that a service gets or loses. Without `before`, the service is new. */
 export function describeDatabases(before: Service | undefined, after: Service): string[] {
   const [had, has] = [before ? requestedDatabasesOf(before) : [], requestedDatabasesOf(after)];
-  const missingIn = (others: typeof has, from: typeof has) => from.filter((one) => !others.some((other) => sameJson(one, other)));
+  const missingIn = (others: typeof has, from: typeof has) =>
+    from.filter((one) => !others.some((other) => sameJson(one, other)));
   const restarts = before !== undefined && restartsForPassword(after) && !updateSettingsOf(after).paused;
   const named = (one: (typeof has)[number]): string => `the database ${sqlNameOf(one)} on the server ${one.server}`;
   return [
-    ...missingIn(has, had).map((one) => `it ${restarts ? 'restarts without' : 'loses'} ${one.env}; ${named(one)} stays, with its data`),
+    ...missingIn(has, had).map(
+      (one) => `it ${restarts ? 'restarts without' : 'loses'} ${one.env}; ${named(one)} stays, with its data`,
+    ),
     ...missingIn(had, has).map(
       (one) =>
         `it ${restarts ? 'restarts with' : 'gets'} ${one.env}, the connection string of ${named(one)}${hasVariable(before, one.env) ? ', in place of its present value' : ''}`,
@@ -36,7 +39,10 @@ export function describeDatabases(before: Service | undefined, after: Service): 
 /** Returns a test for the JSON paths of those differences of a service that only follow from its `databases`. */
 export function followsFromDatabases(before: Service | undefined, after: Service): (path: string) => boolean {
   const replaced = requestedDatabasesOf(after).flatMap(({ env }) => (hasVariable(before, env) ? env : []));
-  /** The secret with the environment variables of a stack's service loses those that a database replaces, and may vanish. */
+  /**
+   * The secret with the environment variables of a stack's service loses those that a database replaces, and may
+   * vanish.
+   */
   const withoutReplaced = (use: SecretUse): unknown[] => {
     if (!use.variables || replaced.length === 0) return [use];
     return Object.entries(use.variables).filter(([name]) => !replaced.includes(name));

@@ -1,6 +1,7 @@
 // Decides the next step of an upgrade, whose jobs the requester has written. Pure.
-// Guarantees: the server has stopped before the dump, so no acknowledged write is lost. If a job fails, the server returns to the previous
-// image and volume. It returns only after the node has stopped the new version, and never if clients may have reached that.
+// Guarantees: the server has stopped before the dump, so no acknowledged write is lost. If a job fails, the server
+// returns to the previous image and volume. It returns only after the node has stopped the new version, and never if
+// clients may have reached that.
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, DatabaseChange, JobRun, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -50,17 +51,30 @@ function newAssignments({ assignments }: ClusterTables, begun: Upgrade): Assignm
   return recordsIn(assignments.get(begun.server.name)).filter(({ run }) => hasNewVolume(run, begun));
 }
 
-/** Checks whether clients can reach an instance. They need no sidecar for a port of the machine, and in a stack no passed health check. */
+/**
+ * Checks whether clients can reach an instance. They need no sidecar for a port of the machine, and in a stack no
+ * passed health check.
+ */
 function isReachable({ run }: Assignment, instance: ServiceInstance | undefined): boolean {
   if (run?.publish || run?.host_port !== undefined || run?.network === 'host') return true;
-  return !!instance && (instance.state === 'ready' || isSlow(instance) || mayAnswer(instance) || instance.listening_ports !== undefined);
+  return (
+    !!instance &&
+    (instance.state === 'ready' || isSlow(instance) || mayAnswer(instance) || instance.listening_ports !== undefined)
+  );
 }
 
-/** Checks whether the new version is reachable, or may be so unseen: on a lost node, before this leader, or when a user cancels. */
+/**
+ * Checks whether the new version is reachable, or may be so unseen: on a lost node, before this leader, or when a user
+ * cancels.
+ */
 function mayHaveTakenWrites({ nodes, snapshot }: PlanContext, change: DatabaseChange, begun: Upgrade): boolean {
   const { memory, monotonicMs, nowMs, tables } = snapshot;
   const [assigned, instances] = [newAssignments(tables, begun), tables.instances.get(begun.server.name)];
-  if (assigned.some((one) => isReachable(one, instances?.get(one.instance_id)?.record) || nodes.get(one.node_id).health !== 'alive'))
+  if (
+    assigned.some(
+      (one) => isReachable(one, instances?.get(one.instance_id)?.record) || nodes.get(one.node_id).health !== 'alive',
+    )
+  )
     return true;
   const loaded = recordsIn(tables.jobRuns.get(begun.load.name)).find(({ state }) => state === 'succeeded');
   const wasWatched = monotonicMs - memory.leaderSinceMs >= nowMs - (parseTimestamp(loaded?.ended_at ?? '') ?? 0);
@@ -75,17 +89,25 @@ function problemOf({ upgrade }: Upgrading, why: string): string {
 /** Returns the jobs of all upgrades of the server, also those of a request that was not completed. */
 export function jobsOfUpgrades({ snapshot }: PlanContext, { service, stack }: DatabaseChange): Entry<Service>[] {
   const jobs = [...snapshot.tables.services.values()].filter(
-    ({ record }) => record.metadata?.[marker] === 'upgrade' && record.stack === stack && isUpgradeJobName(record.name, service),
+    ({ record }) =>
+      record.metadata?.[marker] === 'upgrade' && record.stack === stack && isUpgradeJobName(record.name, service),
   );
   // A transaction is limited.
   return jobs.sort((a, b) => b.createRevision - a.createRevision || (a.key < b.key ? -1 : 1)).slice(0, 20);
 }
 
-/** Returns the records of the upgrade, if the stored jobs mount the same volumes: the requester's role has allowed only these. */
-function plannedOf({ snapshot: { tables } }: PlanContext, { change, server, upgrade: { image } }: Upgrading): Upgrade | undefined {
+/**
+ * Returns the records of the upgrade, if the stored jobs mount the same volumes: the requester's role has allowed only
+ * these.
+ */
+function plannedOf(
+  { snapshot: { tables } }: PlanContext,
+  { change, server, upgrade: { image } }: Upgrading,
+): Upgrade | undefined {
   const to = serverOf({ ...server.service, run: { ...server.service.run, image } });
   const node = tables.volumes.get(change.service)?.get('0')?.record.node_id;
-  const planned = to && node !== undefined ? planDatabaseUpgrade(server, to, { id: change.request_id, node }) : undefined;
+  const planned =
+    to && node !== undefined ? planDatabaseUpgrade(server, to, { id: change.request_id, node }) : undefined;
   const termsOf = ({ after, kind, metadata, placement, run, stack }: Partial<Service> = {}) => [
     { after, kind, metadata, placement, stack },
     run?.image,
@@ -102,7 +124,10 @@ function stopServer(context: PlanContext, at: Upgrading): Step {
   const isStopping = change.phase === 'stopping';
   const giveUp = (why: string): Step => ({
     ...ending(change, problemOf(at, `${why}; its data is unchanged`)),
-    writes: [...(isStopping && stopped ? [replace(entry, running)] : []), ...jobsOfUpgrades(context, change).map(remove)],
+    writes: [
+      ...(isStopping && stopped ? [replace(entry, running)] : []),
+      ...jobsOfUpgrades(context, change).map(remove),
+    ],
   });
   const planned = plannedOf(context, at);
   if (change.cancelled) return giveUp(cancelled);
@@ -111,13 +136,19 @@ function stopServer(context: PlanContext, at: Upgrading): Step {
   if (!isStopping && isShort && replicatedVolumeOf(running.run)) return giveUp('not all of its members are ready');
   if (!planned || (isStopping && !stopped)) return giveUp('the server or a job was changed meanwhile');
   if (!isStopping)
-    return { ...waiting({ ...change, phase: 'stopping' }, 'stopping the server'), writes: [replace(entry, { ...running, stopped: true })] };
+    return {
+      ...waiting({ ...change, phase: 'stopping' }, 'stopping the server'),
+      writes: [replace(entry, { ...running, stopped: true })],
+    };
   if (tables.instances.has(change.service) || tables.assignments.has(change.service)) {
     const retryAt = (parseTimestamp(change.since) ?? 0) + stopWithinMs;
     return nowMs < retryAt ? { change, retryAt } : giveUp('it did not stop');
   }
   const runs = [planned.dump, planned.load].map(({ name }) => startRun(context, name));
-  return { ...waiting({ ...change, phase: 'loading' }, 'starting the dump'), writes: [replace(entry, planned.server), ...runs] };
+  return {
+    ...waiting({ ...change, phase: 'loading' }, 'starting the dump'),
+    writes: [replace(entry, planned.server), ...runs],
+  };
 }
 
 function followJobs(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
@@ -134,7 +165,8 @@ function followJobs(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
     const run = lastRun(recordsIn(tables.jobRuns.get(name)));
     const { state, text } = progressOfRun(tables, name, run);
     if (state === 'failed') return goBack(`${name} has failed: ${text}`, run && lastOutputOf(tables, run));
-    if (state === 'waiting') return change.cancelled ? goBack(cancelled) : waiting({ ...change, phase: 'loading' }, `${name}: ${text}`);
+    if (state === 'waiting')
+      return change.cancelled ? goBack(cancelled) : waiting({ ...change, phase: 'loading' }, `${name}: ${text}`);
   }
   const { state, text } = progressOfService(context, entry);
   if (state === 'waiting') return waiting({ ...change, phase: 'loading' }, `starting the new version: ${text}`);
@@ -154,8 +186,8 @@ function lastOutputOf({ reports }: ClusterTables, { run_id: id, service, tasks }
 }
 
 /**
- * Stops the new version and the jobs, and waits for their end. A node that is cut off restarts the new version, and two servers must never
- * run on the previous volume.
+ * Stops the new version and the jobs, and waits for their end. A node that is cut off restarts the new version, and two
+ * servers must never run on the previous volume.
  */
 function stopAll(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
   const { change, entry } = at;
@@ -192,11 +224,17 @@ function finish(context: PlanContext, { change, entry, upgrade }: Upgrading, beg
 
 function settle(context: PlanContext, { change, entry, server, upgrade }: Upgrading): Step {
   if (change.problem === undefined && server.image !== upgrade.image)
-    return ending(change, `its data is upgraded to ${upgrade.image}, but its image was changed to ${server.image} meanwhile`);
+    return ending(
+      change,
+      `its data is upgraded to ${upgrade.image}, but its image was changed to ${server.image} meanwhile`,
+    );
   const { state, text } = progressOfService(context, entry);
   const isGivenUp = change.cancelled && change.problem === undefined;
   if (state === 'waiting' && !isGivenUp) return waiting(change, `waiting for the server: ${text}`);
   if (state === 'done' || change.problem !== undefined) return ending(change);
   const kept = `The volume ${upgrade.previous_volume} has the data from before the upgrade`;
-  return ending(change, `its data is upgraded to ${upgrade.image}, but it is not ready: ${text.slice(0, 600)}. ${kept}`);
+  return ending(
+    change,
+    `its data is upgraded to ${upgrade.image}, but it is not ready: ${text.slice(0, 600)}. ${kept}`,
+  );
 }

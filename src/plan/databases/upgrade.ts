@@ -1,4 +1,5 @@
-// The records of an upgrade: one job dumps the stopped server, another loads the dump into a new volume, and the server waits for it. Pure.
+// The records of an upgrade: one job dumps the stopped server, another loads the dump into a new volume, and the server
+// waits for it. Pure.
 // Guarantees: no client reaches the server of a job. A job that runs a second time fails before it changes a file.
 import type { Run, Service } from '#model/core/generated.ts';
 import { initDirectory, scriptFor } from '#plan/backups/dumps.ts';
@@ -17,7 +18,10 @@ export interface Upgrade {
   load: Service;
 }
 
-/** Fails unless the last checkpoint of a member is that of a primary's shutdown, which has no WAL between its start and its record. */
+/**
+ * Fails unless the last checkpoint of a member is that of a primary's shutdown, which has no WAL between its start and
+ * its record.
+ */
 const hasSeenShutdown = `[ "$(LC_ALL=C pg_controldata | sed -n 's/^Latest checkpoint.* location: *//p' | uniq | wc -l)" = 1 ] ||
   { echo 'slot 0 may lack writes: it has not seen the shutdown of the primary' >&2; exit 1; }
 `;
@@ -32,10 +36,14 @@ ${work}`;
 }
 
 /**
- * Plans the jobs and the server of an upgrade; undefined if the server has no volume at its data directory. `id` makes the names unique;
- * `node` has the data.
+ * Plans the jobs and the server of an upgrade; undefined if the server has no volume at its data directory. `id` makes
+ * the names unique; `node` has the data.
  */
-export function planDatabaseUpgrade(from: Server, to: Server, { id, node }: { id: string; node: string }): Upgrade | undefined {
+export function planDatabaseUpgrade(
+  from: Server,
+  to: Server,
+  { id, node }: { id: string; node: string },
+): Upgrade | undefined {
   const { engine, service } = from;
   const previous = dataVolumeOf(from);
   if (!previous) return undefined;
@@ -67,20 +75,34 @@ export function planDatabaseUpgrade(from: Server, to: Server, { id, node }: { id
   });
   const { dumps: kind } = engine;
   const copy = kind ? besideServer(from, scriptFor(kind, 'dump', '/upgrade/dump')) : `cp -a ${previous.target}/. .`;
-  const dump = jobOf('dump', `${previous.replicated ? hasSeenShutdown : ''}cd /upgrade; [ -z "$(ls -A)" ]; mkdir dump; cd dump\n${copy}`, {
-    image: from.image,
-    volumes: [previous, { ...next, target: '/upgrade' }],
-  });
+  const dump = jobOf(
+    'dump',
+    `${previous.replicated ? hasSeenShutdown : ''}cd /upgrade; [ -z "$(ls -A)" ]; mkdir dump; cd dump\n${copy}`,
+    {
+      image: from.image,
+      volumes: [previous, { ...next, target: '/upgrade' }],
+    },
+  );
   // A server initializes only an empty directory.
-  const fill = kind ? besideServer(to, scriptFor(kind, 'load', '/tmp/dump')) : `cp -a /tmp/dump/. ${target}\n${besideServer(to, '')}`;
-  const load = jobOf('load', `mv ${target}/dump /tmp/\n${fill}`, { image: to.image, volumes: [next], tmpfs: [{ path: initDirectory }] });
+  const fill = kind
+    ? besideServer(to, scriptFor(kind, 'load', '/tmp/dump'))
+    : `cp -a /tmp/dump/. ${target}\n${besideServer(to, '')}`;
+  const load = jobOf('load', `mv ${target}/dump /tmp/\n${fill}`, {
+    image: to.image,
+    volumes: [next],
+    tmpfs: [{ path: initDirectory }],
+  });
   const { stopped: _stopped, ...running } = service;
   const server: Service = {
     ...running,
     after: [...(service.after ?? []), load.name],
     placement: { ...service.placement, constraints: [...(service.placement?.constraints ?? []), here] },
     update: { ...service.update, deadline_s: rolloutS },
-    run: { ...service.run, image: to.image, volumes: (service.run?.volumes ?? []).map((one) => (one === previous ? next : one)) },
+    run: {
+      ...service.run,
+      image: to.image,
+      volumes: (service.run?.volumes ?? []).map((one) => (one === previous ? next : one)),
+    },
   };
   return { server, dump, load: { ...load, after: [dump.name] } };
 }
@@ -88,7 +110,9 @@ export function planDatabaseUpgrade(from: Server, to: Server, { id, node }: { id
 /** Returns the upgrade that is in progress for a server, if any. */
 export function upgradeOf(server: Service, services: readonly Service[]): Upgrade | undefined {
   const before = ({ after }: Service): Service | undefined =>
-    services.find((job) => job.metadata?.[marker] === 'upgrade' && job.stack === server.stack && after?.includes(job.name));
+    services.find(
+      (job) => job.metadata?.[marker] === 'upgrade' && job.stack === server.stack && after?.includes(job.name),
+    );
   const load = before(server);
   const dump = load && before(load);
   return dump && { server, dump, load };
@@ -97,10 +121,15 @@ export function upgradeOf(server: Service, services: readonly Service[]): Upgrad
 /** Says which volumes keep the data from before an upgrade: one for each member. */
 export function describePreviousData(volume: string, members = 1): string {
   const names = Array.from({ length: members }, (_, slot) => volumeOfSlot(volume, slot));
-  return members > 1 ? `the volumes ${names.join(', ')} keep its previous data` : `the volume ${volume} keeps its previous data`;
+  return members > 1
+    ? `the volumes ${names.join(', ')} keep its previous data`
+    : `the volume ${volume} keeps its previous data`;
 }
 
-/** Returns the server's record after its upgrade. If the upgrade has failed, it has the image and the volume that were dumped. */
+/**
+ * Returns the server's record after its upgrade. If the upgrade has failed, it has the image and the volume that were
+ * dumped.
+ */
 export function afterUpgrade({ dump, load, server }: Upgrade, hasFailed: boolean): Service {
   const {
     after = [],

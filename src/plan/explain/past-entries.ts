@@ -1,5 +1,6 @@
 // Decides which occurrences of events and problems share an entry of a controller's history. Pure.
-// Guarantees: an event that is added again changes nothing. No entry is in the future. An entry of a problem has one cause.
+// Guarantees: an event that is added again changes nothing. No entry is in the future. An entry of a problem has one
+// cause.
 // Problems, whose texts nodes choose, never take the room of events.
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { keptMs, type ListedEvent, type PastProblem } from './past-events.ts';
@@ -58,10 +59,14 @@ export const causesPerHour = 10;
 const longest = { details: 2000, message: 1000, cause: 200 };
 
 /**
- * Plans the entry of an event; undefined if there is nothing to save. `last`: the latest entry with its key. The store counts all
- * occurrences of an event, and an entry gets those since the previous entry.
+ * Plans the entry of an event; undefined if there is nothing to save. `last`: the latest entry with its key. The store
+ * counts all occurrences of an event, and an entry gets those since the previous entry.
  */
-export function planEvent(source: SourcedEvent, last: EventEntry | undefined, nowMs: number): EntryWrite<EventEntry> | undefined {
+export function planEvent(
+  source: SourcedEvent,
+  last: EventEntry | undefined,
+  nowMs: number,
+): EntryWrite<EventEntry> | undefined {
   const { key, node } = source;
   const { details, ...event } = source.event;
   const { count: total, first_at: began, id, kind, last_at: stamp, mark, reason, stack = null } = event;
@@ -82,7 +87,14 @@ export function planEvent(source: SourcedEvent, last: EventEntry | undefined, no
   const kept = details && JSON.stringify(details).length <= longest.details ? { details } : {};
   const value = { ...event, ...kept, count, first_at: timestamp(firstMs), last_at: timestamp(lastMs) };
   const service = kind === 'service' ? id : (event.service ?? null);
-  const about = { writer: node ?? '', owner: stack ?? service ?? '', stack, service, kind: mark === 'gap' ? mark : kind, id };
+  const about = {
+    writer: node ?? '',
+    owner: stack ?? service ?? '',
+    stack,
+    service,
+    kind: mark === 'gap' ? mark : kind,
+    id,
+  };
   const rank = mark ? (event.is_detail ? 1 : 2) : 0;
   const topic = mark === 'crash' || mark === 'failure' ? `${node ?? ''} ${service ?? id} ${reason}` : key;
   const entry = { key, ...about, rank, topic, first_ms: firstMs, last_ms: lastMs, total, began, stamp, value };
@@ -105,7 +117,10 @@ function causeKeyOf(one: ClusterProblem): string {
   return `${subjectKeyOf(one)}${reason} ${JSON.stringify([code, host, words.join(' ')]).slice(0, longest.cause)}`;
 }
 
-/** Returns the problems that begin or become more severe, by key, and the open entries that end. `problems`: the most severe first. */
+/**
+ * Returns the problems that begin or become more severe, by key, and the open entries that end. `problems`: the most
+ * severe first.
+ */
 export function diffProblems<O extends Pick<ProblemEntry, 'key'> & Pick<ClusterProblem, 'severity'>>(
   problems: readonly ClusterProblem[],
   open: readonly O[],
@@ -119,17 +134,20 @@ export function diffProblems<O extends Pick<ProblemEntry, 'key'> & Pick<ClusterP
 }
 
 /**
- * Returns the entry that a new cause displaces: the shortest, if its subject has had too many within an hour. `ended`: the subject's
- * last `causesPerHour` entries that have ended.
+ * Returns the entry that a new cause displaces: the shortest, if its subject has had too many within an hour. `ended`:
+ * the subject's last `causesPerHour` entries that have ended.
  */
-export function displacedOf<E extends Pick<ProblemEntry, 'first_ms' | 'last_ms'>>(ended: readonly E[], nowMs: number): E | undefined {
+export function displacedOf<E extends Pick<ProblemEntry, 'first_ms' | 'last_ms'>>(
+  ended: readonly E[],
+  nowMs: number,
+): E | undefined {
   if (ended.filter((one) => nowMs - one.last_ms < 3_600_000).length < causesPerHour) return undefined;
   return ended.toSorted((a, b) => a.last_ms - a.first_ms - (b.last_ms - b.first_ms))[0];
 }
 
 /**
- * Plans the entry of a problem that begins, returns, or becomes more severe. `last`: the latest entry with its key. `endedMs`: when a
- * problem of its subject last ended; the `since` of a new cause may be that of the previous one.
+ * Plans the entry of a problem that begins, returns, or becomes more severe. `last`: the latest entry with its key.
+ * `endedMs`: when a problem of its subject last ended; the `since` of a new cause may be that of the previous one.
  */
 export function planProblem(
   { key, problem }: { key: string; problem: ClusterProblem },
@@ -138,8 +156,16 @@ export function planProblem(
 ): EntryWrite<ProblemEntry> {
   const { message, reason, severity, since = '', stack, subject } = problem;
   const isSame = last !== undefined && nowMs - last.last_ms < relapseMs;
-  const firstMs = isSame ? last.first_ms : Math.min(nowMs, Math.max(parseTimestamp(since) ?? nowMs, endedMs, last?.last_ms ?? 0));
-  const found = { subject, ...(stack !== undefined && { stack }), severity, reason, message: message.slice(0, longest.message) };
+  const firstMs = isSame
+    ? last.first_ms
+    : Math.min(nowMs, Math.max(parseTimestamp(since) ?? nowMs, endedMs, last?.last_ms ?? 0));
+  const found = {
+    subject,
+    ...(stack !== undefined && { stack }),
+    severity,
+    reason,
+    message: message.slice(0, longest.message),
+  };
   const value = isSame && bySeverity(found, last.value) >= 0 ? last.value : found;
   const [kind = '', id = ''] = recordOfSubject(subject).split('/');
   const service = ['service', 'backup', 'archive'].includes(kind) ? id : null;

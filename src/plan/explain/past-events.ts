@@ -19,7 +19,10 @@ export interface ListedEvent extends Omit<Event, 'kind'> {
   mod_revision?: number;
   stack?: string;
   mark?: Mark;
-  /** The mark counts only for its service and stack: the cluster's list has another event for it, or it is of an internal job. */
+  /**
+   * The mark counts only for its service and stack: the cluster's list has another event for it, or it is of an
+   * internal job.
+   */
   is_detail?: true;
 }
 
@@ -76,14 +79,18 @@ function isOwn({ details, id, kind, reason }: Event, node: string): boolean {
   return reason !== 'rebooted' && (reason !== 'node_rebooted' || details?.['node'] === node);
 }
 
-/** Adds its mark to an event of the store. `node`: the one that has reported it. `service`: the one that it names, if that exists. */
+/**
+ * Adds its mark to an event of the store. `node`: the one that has reported it. `service`: the one that it names, if
+ * that exists.
+ */
 export function markEvent(event: Event, node: string | undefined, service: Service | undefined): ListedEvent {
   const marks = node === undefined ? ofControllers : ofAgents;
   const isOfOtherNode = node !== undefined && !isOwn(event, node);
   const mark = !isOfOtherNode && Object.hasOwn(marks, event.reason) ? marks[event.reason as ReasonCode] : undefined;
   // An internal job may be deleted before its last event arrives.
   const isInternal = service ? isInternalJob(service) : event.kind === 'job-run';
-  const isDetail = mark !== undefined && (isInternal || event.reason === 'node_lost' || event.reason === 'node_rebooted');
+  const isDetail =
+    mark !== undefined && (isInternal || event.reason === 'node_lost' || event.reason === 'node_rebooted');
   return { ...event, ...(mark && { mark }), ...(isDetail && { is_detail: true }) };
 }
 
@@ -101,19 +108,40 @@ export const storeOutage: ClusterProblem = {
   subject: 'store',
   severity: 'critical',
   reason: 'store_unreachable',
-  message: "the controller could not reach the cluster's store, so it could change nothing, and may have missed other problems",
+  message:
+    "the controller could not reach the cluster's store, so it could change nothing, and may have missed other problems",
   advice: '',
 };
 
-function deploymentEvent(stack: string, deployment: Deployment, reason: 'deployed' | 'deployment_failed' | 'deployment_incomplete') {
+function deploymentEvent(
+  stack: string,
+  deployment: Deployment,
+  reason: 'deployed' | 'deployment_failed' | 'deployment_incomplete',
+) {
   const { commit, rolled_back: service, to, type } = deployment.origin;
-  const explained = explain(reason, { number: deployment.number, user: deployment.created_by, origin: type, commit, to, service });
-  return { ...once('stack', stack, explained, deployment.created_at, reason === 'deployed' ? 'deployment' : 'failed_deployment'), stack };
+  const explained = explain(reason, {
+    number: deployment.number,
+    user: deployment.created_by,
+    origin: type,
+    commit,
+    to,
+    service,
+  });
+  return {
+    ...once(
+      'stack',
+      stack,
+      explained,
+      deployment.created_at,
+      reason === 'deployed' ? 'deployment' : 'failed_deployment',
+    ),
+    stack,
+  };
 }
 
 /**
- * Returns an event for each deployment of a stack that is no longer being written. The state `failed` counts as applied: the next
- * deployment sets it, for a failure at any time.
+ * Returns an event for each deployment of a stack that is no longer being written. The state `failed` counts as
+ * applied: the next deployment sets it, for a failure at any time.
  */
 export function deploymentEvents({ deployments = [], stack }: Stack, nowMs: number): ListedEvent[] {
   return deployments
@@ -122,8 +150,9 @@ export function deploymentEvents({ deployments = [], stack }: Stack, nowMs: numb
 }
 
 /**
- * Returns the event of the deployment that has started the failed rollout of a service; undefined if there is none. A rollout that
- * begins more than `longestWriteMs` from a deployment has another cause, such as a restart. The two times are from different clocks.
+ * Returns the event of the deployment that has started the failed rollout of a service; undefined if there is none. A
+ * rollout that begins more than `longestWriteMs` from a deployment has another cause, such as a restart. The two times
+ * are from different clocks.
  */
 export function failedDeploymentEvent({ deployments = [], stack }: Stack, service: string, { rollout }: ServiceStatus) {
   if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return undefined;
@@ -134,11 +163,16 @@ export function failedDeploymentEvent({ deployments = [], stack }: Stack, servic
     return services?.includes(service) && Math.abs(sinceMs - atMs) < longestWriteMs && atMs <= failedMs;
   });
   // A later one may only have scaled the service.
-  const own = near.find(({ changed_specs: specs = {}, origin }) => origin.type === 'pull' || Object.hasOwn(specs, service)) ?? near[0];
+  const own =
+    near.find(({ changed_specs: specs = {}, origin }) => origin.type === 'pull' || Object.hasOwn(specs, service)) ??
+    near[0];
   return own && isWhole(own) ? deploymentEvent(stack, own, 'deployment_failed') : undefined;
 }
 
-/** Returns the paths of the changed fields. Those of the secret with the environment variables of a stack's service become `run.env`. */
+/**
+ * Returns the paths of the changed fields. Those of the secret with the environment variables of a stack's service
+ * become `run.env`.
+ */
 function fieldsOf(changes: NonNullable<AuditRecord['changes']>): string[] {
   const secretOf = (path: string): string | undefined => /^\$\.run\.secrets(\[\d+\])?/.exec(path)?.[0];
   const ofVariables = changes.flatMap(({ path, before, after }) =>
@@ -147,8 +181,15 @@ function fieldsOf(changes: NonNullable<AuditRecord['changes']>): string[] {
   return changes.map(({ path }) => (ofVariables.includes(secretOf(path) ?? '') ? 'run.env' : path.slice('$.'.length)));
 }
 
-/** Returns the event of an audited change of a user or a service; undefined for other acts. `service`, `stack`: as they are now. */
-export function eventOfAct(act: AuditRecord, service: Service | undefined, stack: Stack | undefined): ListedEvent | undefined {
+/**
+ * Returns the event of an audited change of a user or a service; undefined for other acts. `service`, `stack`: as they
+ * are now.
+ */
+export function eventOfAct(
+  act: AuditRecord,
+  service: Service | undefined,
+  stack: Stack | undefined,
+): ListedEvent | undefined {
   const { action, actor: user, at, changes = [], result, subject } = act;
   const [kind, id = ''] = subject.split('/');
   const verb = /^(?:record|user)_(.+)/.exec(action)?.[1];
@@ -193,8 +234,8 @@ function levelOf(sizes: readonly number[], surplus: number): number {
 }
 
 /**
- * Returns the part that shares must lose to free a tenth of all bytes: the largest shares of the writers with the most. A node gains
- * nothing by naming many stacks.
+ * Returns the part that shares must lose to free a tenth of all bytes: the largest shares of the writers with the most.
+ * A node gains nothing by naming many stacks.
  */
 export function planTrim<S extends Share>(shares: readonly S[]): { share: S; part: number }[] {
   const sizesOf = (some: readonly S[]): number[] => some.map(({ bytes }) => bytes);

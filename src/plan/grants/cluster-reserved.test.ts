@@ -10,7 +10,10 @@ import { reservedIn } from './cluster-reserved.ts';
 
 const mounting = (name: string, ...sources: string[]): Service =>
   serviceOf(name, {
-    run: { image: `app@sha256:${'1'.repeat(64)}`, volumes: sources.map((source) => ({ source, target: `/to/${source}` })) },
+    run: {
+      image: `app@sha256:${'1'.repeat(64)}`,
+      volumes: sources.map((source) => ({ source, target: `/to/${source}` })),
+    },
   });
 const granted = mounting('mon-agent', '/srv', 'scripts');
 
@@ -61,11 +64,19 @@ test('a confined record under the name of a granted service does not get its vol
 });
 
 test('a grant reserves all volumes of its image, also against a confined record under its name', () => {
-  const keeping = ({ run, ...service }: Service): Service => ({ ...service, run: { ...run, image_volumes: 'mon_agent' } });
+  const keeping = ({ run, ...service }: Service): Service => ({
+    ...service,
+    run: { ...run, image_volumes: 'mon_agent' },
+  });
   const cluster = clusterOf();
   grant(cluster, keeping(mounting('mon-agent', '/srv')));
   const before = cluster.assignments('mon-agent');
-  put(cluster, keeping(mounting('mon-agent')), keeping(mounting('other')), mounting('named', volumeAt('mon_agent', '/data')));
+  put(
+    cluster,
+    keeping(mounting('mon-agent')),
+    keeping(mounting('other')),
+    mounting('named', volumeAt('mon_agent', '/data')),
+  );
   assert.deepEqual(cluster.assignments('mon-agent'), before);
   assert.deepEqual(
     ['mon-agent', 'other', 'named'].map((name) => stateOf(cluster, name)),
@@ -104,7 +115,9 @@ test('in a stack that a granted service could join, a fixed address leads nowher
   const service: Service = { ...mounting('mon-web'), stack: 'mon', fixed_addresses: { mon_default: '192.0.2.8' } };
   const cluster = clusterOf();
   const fixedNow = (): unknown => {
-    const records = planAddresses(cluster.snapshot()).flatMap(({ writes }) => writes.map(({ record }) => record as ServiceAddress));
+    const records = planAddresses(cluster.snapshot()).flatMap(({ writes }) =>
+      writes.map(({ record }) => record as ServiceAddress),
+    );
     return records.find((one) => one.service === service.name)?.fixed_addresses;
   };
   grant(cluster, granted);
@@ -116,10 +129,15 @@ test('in a stack that a granted service could join, a fixed address leads nowher
 
 test('in a stack that a granted service could join, an alias with a dot leads nowhere without a grant', () => {
   const aliases = ['short', 'updates.example'];
-  const [near, far] = ['mon', 'shop'].map((stack) => ({ ...mounting(`${stack}-web`), stack, aliases })) as [Service, Service];
+  const [near, far] = ['mon', 'shop'].map((stack) => ({ ...mounting(`${stack}-web`), stack, aliases })) as [
+    Service,
+    Service,
+  ];
   const cluster = clusterOf();
   const aliasesNow = (): unknown[] => {
-    const records = planAddresses(cluster.snapshot()).flatMap(({ writes }) => writes.map(({ record }) => record as ServiceAddress));
+    const records = planAddresses(cluster.snapshot()).flatMap(({ writes }) =>
+      writes.map(({ record }) => record as ServiceAddress),
+    );
     return [near, far].map(({ name }) => records.find(({ service }) => service === name)?.aliases);
   };
   grant(cluster, granted);
@@ -137,7 +155,10 @@ test('in a stack that a granted service could join, an alias with a dot leads no
 
 test('a grant for later revisions still reserves for the previous ones', () => {
   const previous = [{ access: ['data:old', 'pid'], spec_sha256: '' }];
-  assert.deepEqual(reservedBy([{ service: 'a', access: ['data:new', 'pid'], later_revisions: true, previous }]).volumes, ['old']);
+  assert.deepEqual(
+    reservedBy([{ service: 'a', access: ['data:new', 'pid'], later_revisions: true, previous }]).volumes,
+    ['old'],
+  );
 });
 
 test('a service with a granted alias runs nothing else, also without the alias, and its volumes are reserved', () => {
@@ -147,7 +168,10 @@ test('a service with a granted alias runs nothing else, also without the alias, 
   grant(cluster, site);
   const before = cluster.assignments('mon-site');
   put(cluster, mounting('mon-site'), mounting('writer', 'www'));
-  assert.deepEqual([cluster.assignments('mon-site'), stateOf(cluster, 'mon-site')], [before, [1, ['name:site.example']]]);
+  assert.deepEqual(
+    [cluster.assignments('mon-site'), stateOf(cluster, 'mon-site')],
+    [before, [1, ['name:site.example']]],
+  );
   assert.deepEqual(stateOf(cluster, 'writer'), [0, ['data:www']]);
 });
 
@@ -156,7 +180,8 @@ for (const broken of ['mon-frozen', 'other'])
     const cluster = clusterOf({ ...mounting('mon-frozen'), stack: 'mon', aliases: ['short', 'frozen.example'] });
     const aliasesNow = (): unknown => {
       for (const action of planAddresses(cluster.snapshot())) cluster.apply(action);
-      return [...cluster.tables.addresses.values()].find(({ record }) => record.service === 'mon-frozen')?.record.aliases;
+      return [...cluster.tables.addresses.values()].find(({ record }) => record.service === 'mon-frozen')?.record
+        .aliases;
     };
     assert.deepEqual(aliasesNow(), ['short', 'frozen.example']);
     cluster.delete(cluster.key('service', 'mon-frozen'));
@@ -173,7 +198,10 @@ test('a granted service starts only when the last confined instance on its volum
   cluster.put('service', granted);
   // No agent runs, so the writer does not stop.
   for (let round = 0; round < 5; round++) for (const action of cluster.plan().actions) cluster.apply(action);
-  assert.deepEqual([cluster.instances('mon-agent'), cluster.status('mon-agent')?.blocked[0]?.reason], [[], 'ungranted_writer']);
+  assert.deepEqual(
+    [cluster.instances('mon-agent'), cluster.status('mon-agent')?.blocked[0]?.reason],
+    [[], 'ungranted_writer'],
+  );
   cluster.settle();
   assert.deepEqual([stateOf(cluster, 'mon-agent'), cluster.assignments('writer')], [[1], []]);
 });
@@ -202,7 +230,8 @@ test('a rollout does not return to a confined revision on a reserved volume, and
   );
 });
 
-const inPod = (name: string, run: Run = {}): Service => serviceOf(name, { stack: 'pod', run: { ...granted.run, volumes: [], ...run } });
+const inPod = (name: string, run: Run = {}): Service =>
+  serviceOf(name, { stack: 'pod', run: { ...granted.run, volumes: [], ...run } });
 const join = { service: 'pod-main', pid: true };
 
 test('a joiner stops when its target gets a grant, and runs again if both have one for the join', () => {

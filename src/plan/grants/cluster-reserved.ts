@@ -5,7 +5,10 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
 const previous = new WeakMap<ClusterTables['grants'], Reserved>();
 
-/** Returns what the cluster's grants reserve: the same object as long as the result is the same, so that caches can compare it. */
+/**
+ * Returns what the cluster's grants reserve: the same object as long as the result is the same, so that caches can
+ * compare it.
+ */
 export function reservedIn({ grants }: ClusterTables): Reserved {
   const [before, reserved] = [previous.get(grants), reservedBy([...grants.values()].map(({ record }) => record))];
   if (before && sameJson(before, reserved)) return before;

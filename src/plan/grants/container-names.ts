@@ -1,4 +1,5 @@
-// Decides who may give a container a name of its own. The scripts of a machine trust such a name, so only operators give it. Pure.
+// Decides who may give a container a name of its own. The scripts of a machine trust such a name, so only operators
+// give it. Pure.
 import type { Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 

@@ -3,7 +3,18 @@ import { test } from 'node:test';
 import { describeHostAccess } from './describe-access.ts';
 
 test('access that leads to root is called full control, even if it is read-only', () => {
-  const paths = ['/', '/run', '/run/dbus', '/var', '/var/run/docker.sock', '/srv/podman.sock', '/etc', '/proc', '/dev', '/var/lib/docker'];
+  const paths = [
+    '/',
+    '/run',
+    '/run/dbus',
+    '/var',
+    '/var/run/docker.sock',
+    '/srv/podman.sock',
+    '/etc',
+    '/proc',
+    '/dev',
+    '/var/lib/docker',
+  ];
   const all = [
     ...[...paths, '/var/lib/photoncloud-store'].flatMap((path) => [`read:${path}`, `write:${path}`]),
     ...['/usr/local/bin', '/etc/cron.d', '/home/anna'].map((path) => `write:${path}`),
@@ -17,14 +28,28 @@ test('access that leads to root is called full control, even if it is read-only'
     'privileged',
   ];
   for (const access of all) assert.match(describeHostAccess(access), /full control of the machine$/, access);
-  assert.equal(describeHostAccess('write:/run/docker.sock'), 'the Docker socket /run/docker.sock: full control of the machine');
+  assert.equal(
+    describeHostAccess('write:/run/docker.sock'),
+    'the Docker socket /run/docker.sock: full control of the machine',
+  );
 });
 
 test('limited access says what it permits', () => {
-  for (const access of ['read:/srv/films', 'write:/srv/app', 'write:/running', 'device:/dev/dri', 'gpu:all', 'loopback:5432', 'user:app'])
+  for (const access of [
+    'read:/srv/films',
+    'write:/srv/app',
+    'write:/running',
+    'device:/dev/dri',
+    'gpu:all',
+    'loopback:5432',
+    'user:app',
+  ])
     assert.doesNotMatch(describeHostAccess(access), /full control/, access);
 });
 
 test('a hostile value can neither move the cursor nor reorder the text', () => {
-  assert.match(describeHostAccess('read:/srv/a\r\u001b[2K\n\u202e'), /^\/srv\/a\\u000d\\u001b\[2K\\u000a\\u202e, read-only: /);
+  assert.match(
+    describeHostAccess('read:/srv/a\r\u001b[2K\n\u202e'),
+    /^\/srv\/a\\u000d\\u001b\[2K\\u000a\\u202e, read-only: /,
+  );
 });

@@ -1,11 +1,13 @@
 // Says in plain words what host access permits. Pure.
-// Guarantees: the result is one line without control characters. An access that is not known to be limited is not called limited: the words
-// inform an operator, and enforce nothing.
+// Guarantees: the result is one line without control characters. An access that is not known to be limited is not
+// called limited: the words inform an operator, and enforce nothing.
 import { parseAccess } from './host-access.ts';
 
 const fullControl = 'full control of the machine';
 
-/** Each path, what is below it and the directories above it lead to root, even if read-only: sockets, keys and devices. */
+/**
+ * Each path, what is below it and the directories above it lead to root, even if read-only: sockets, keys and devices.
+ */
 const controlling = [
   '/run',
   '/var/run',
@@ -40,7 +42,8 @@ const executed = [
 ];
 
 /** Drivers that give no way to the machine's memory or disks. */
-const limitedDevices = /^\/dev\/(dri|snd|video\d|tty(USB|ACM)\d|serial|net\/tun$|fuse$|nvidia|kfd$|apex_\d|null$|zero$|u?random$)/;
+const limitedDevices =
+  /^\/dev\/(dri|snd|video\d|tty(USB|ACM)\d|serial|net\/tun$|fuse$|nvidia|kfd$|apex_\d|null$|zero$|u?random$)/;
 
 /** Their major numbers: video, sound, ttyACM, ttyUSB and dri. */
 const limitedRules = /^c (81|116|166|188|226):/;
@@ -87,23 +90,35 @@ function partsOf(access: string): [string, string] {
         "with SELinux, containers can then use every file there, and the machine's programs may not",
       ];
     case 'volume':
-      return [`the Docker volume ${value}, which the cluster did not create`, 'uses its data, or the directory to which it is bound'];
+      return [
+        `the Docker volume ${value}, which the cluster did not create`,
+        'uses its data, or the directory to which it is bound',
+      ];
     case 'docker_network':
       return [
         `the Docker network ${value}, which the cluster did not create`,
         'reaches all that its containers reach, takes their names and is called by them, without any policy',
       ];
     case 'data':
-      return [`the cluster's volume ${value}`, 'an app with access to the machine trusts it, and so every app that has used it before'];
+      return [
+        `the cluster's volume ${value}`,
+        'an app with access to the machine trusts it, and so every app that has used it before',
+      ];
     case 'name':
-      return [`the name ${value}`, 'answers the calls of an app with access to the machine, in place of a host outside of the cluster'];
+      return [
+        `the name ${value}`,
+        'answers the calls of an app with access to the machine, in place of a host outside of the cluster',
+      ];
     case 'namespaces':
       return [
         `the network or the processes of ${value}`,
         'all apps there act as that service, and may use the files and the access of the others',
       ];
     case 'device':
-      return [`the device ${value}`, limitedDevices.test(value) ? 'uses it and its driver directly' : `may give ${fullControl}`];
+      return [
+        `the device ${value}`,
+        limitedDevices.test(value) ? 'uses it and its driver directly' : `may give ${fullControl}`,
+      ];
     case 'device_rule':
       return [
         `all devices that match ${value}`,
@@ -123,41 +138,69 @@ function partsOf(access: string): [string, string] {
     case 'wasi':
       return ['a WebAssembly module outside of a container', 'a fault of wasmer makes it a process of the machine'];
     case 'unit':
-      return [`the machine's unit ${value}`, 'starts and stops it, reads its journal, and lets it call as this service'];
+      return [
+        `the machine's unit ${value}`,
+        'starts and stops it, reads its journal, and lets it call as this service',
+      ];
     case 'loopback':
       return [
         `port ${value} on the machine's loopback address`,
         "the app gets the machine's calls to it; or pulls of its image, its callers and routes reach the program that listens there",
       ];
     case 'network':
-      return ['the host network', 'reaches every loopback port, reads and forges local traffic, and calls as other services'];
+      return [
+        'the host network',
+        'reaches every loopback port, reads and forges local traffic, and calls as other services',
+      ];
     case 'pid':
       return ["the machine's processes", 'sees and kills them all, and reads the files and keys of other services'];
     case 'ipc':
-      return ["the machine's shared memory", `reads and changes /dev/shm and the memory that programs share; may give ${fullControl}`];
+      return [
+        "the machine's shared memory",
+        `reads and changes /dev/shm and the memory that programs share; may give ${fullControl}`,
+      ];
     case 'metadata':
-      return ["the cloud's metadata service", `reads the machine's cloud credentials and user data; may give ${fullControl}`];
+      return [
+        "the cloud's metadata service",
+        `reads the machine's cloud credentials and user data; may give ${fullControl}`,
+      ];
     case 'unconfined':
-      if (value === 'mounts') return ['mounts that the agent may be unable to check', `with an old runc, may give ${fullControl}`];
+      if (value === 'mounts')
+        return ['mounts that the agent may be unable to check', `with an old runc, may give ${fullControl}`];
       return [`a container without ${value}`, `the kernel restricts it less; may give ${fullControl}`];
     default:
       return ['a privileged container', fullControl];
   }
 }
 
-/** Describes an access: `the Docker socket /run/docker.sock: full control of the machine` for `write:/run/docker.sock`. */
+/**
+ * Describes an access: `the Docker socket /run/docker.sock: full control of the machine` for `write:/run/docker.sock`.
+ */
 export function describeHostAccess(access: string): string {
   return escapeInvisible(partsOf(access).join(': '));
 }
 
-/** Describes a secret that another user has set. The operator must see it: a secret decides what an app does, like its command. */
-export function describeSecret({ created_by: person = 'an unknown user', is_new: isNew, name, version }: OthersSecret): string {
-  return escapeInvisible(`The secret ${name} ${isNew ? 'changes to' : 'has'} version ${version}, which ${person} has set.`);
+/**
+ * Describes a secret that another user has set. The operator must see it: a secret decides what an app does, like its
+ * command.
+ */
+export function describeSecret({
+  created_by: person = 'an unknown user',
+  is_new: isNew,
+  name,
+  version,
+}: OthersSecret): string {
+  return escapeInvisible(
+    `The secret ${name} ${isNew ? 'changes to' : 'has'} version ${version}, which ${person} has set.`,
+  );
 }
 
 /** Escapes characters with which a text could hide or reorder what an operator confirms. */
 export function escapeInvisible(text: string): string {
-  return text.replaceAll(/[\p{C}\p{Zl}\p{Zp}]/gu, (one) => `\\u${(one.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`);
+  return text.replaceAll(
+    /[\p{C}\p{Zl}\p{Zp}]/gu,
+    (one) => `\\u${(one.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`,
+  );
 }
 
 /** A version of a secret that the operator has not set. */

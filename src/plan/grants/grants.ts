@@ -1,7 +1,7 @@
-// Decides whether a grant covers a workload. Pure: operations ask before they write, the controller before it places, and the agent before
-// each start.
-// Guarantees: a service and each of its assignments give the same workload. The digest is a whole SHA-256, because a deployer chooses its
-// input.
+// Decides whether a grant covers a workload. Pure: operations ask before they write, the controller before it places,
+// and the agent before each start.
+// Guarantees: a service and each of its assignments give the same workload. The digest is a whole SHA-256, because a
+// deployer chooses its input.
 import { isLoopback } from '#model/core/address.ts';
 import { healthOf, healthOfRevision } from '#model/apps/defaults.ts';
 import { appAddrOf } from '#model/nodes/defaults.ts';
@@ -25,7 +25,10 @@ export interface Workload {
   unreserved?: string[];
   /** Digest of what executes; absent if it is confined, or registered. */
   spec?: string;
-  /** The image that it runs: a digest, or else the tag. Absent if it has none, or if the controller has not chosen it yet. */
+  /**
+   * The image that it runs: a digest, or else the tag. Absent if it has none, or if the controller has not chosen it
+   * yet.
+   */
   image?: string;
 }
 
@@ -57,7 +60,10 @@ function workloadOf(
   return { access, ...(unreserved && { unreserved }), spec: sha256Hex(canonicalJson(executes)) };
 }
 
-/** Returns the access that needs a grant. If there is any, it includes all volumes and the join, so that the grant reserves them. */
+/**
+ * Returns the access that needs a grant. If there is any, it includes all volumes and the join, so that the grant
+ * reserves them.
+ */
 function accessOf(service: string, run: Run, reserved: Reserved, more: readonly string[]): Workload {
   const asked = [...new Set([...hostAccessOf(run), ...more])];
   const shared = [...sharedAccessOf(run), ...(reserved.joined.includes(service) ? [`namespaces:${service}`] : [])];
@@ -72,7 +78,10 @@ export function accessForLater({ access, unreserved = [] }: Workload): string[] 
   return access.filter((one) => !unreserved.includes(one));
 }
 
-/** Returns the workload of a service's new instances, by default of the requested revision. A service without `run` is confined. */
+/**
+ * Returns the workload of a service's new instances, by default of the requested revision. A service without `run` is
+ * confined.
+ */
 export function workloadOfService(
   service: Service,
   reserved: Reserved,
@@ -80,10 +89,15 @@ export function workloadOfService(
 ): Workload {
   if (!spec.run) return { access: [] };
   const protocol = calledProtocolOf(spec);
-  const health = service.kind === 'job' ? ({ type: 'none' } as const) : (healthOfRevision(service.health, spec.health) ?? {});
+  const health =
+    service.kind === 'job' ? ({ type: 'none' } as const) : (healthOfRevision(service.health, spec.health) ?? {});
   return workloadOf(
     withVersionsOf(spec.run, service.run),
-    accessOf(service.name, spec.run, reserved, [...nameAccessOf(service, reserved), ...routeAccessOf(service), ...unitAccessOf(spec)]),
+    accessOf(service.name, spec.run, reserved, [
+      ...nameAccessOf(service, reserved),
+      ...routeAccessOf(service),
+      ...unitAccessOf(spec),
+    ]),
     spec.ports[spec.protocol],
     hasEveryPort({ ...service, run: spec.run }) ? everyPort : meshModeOf(service),
     {
@@ -109,15 +123,18 @@ export interface Registered {
   node: Pick<Node, 'app_addr' | 'ip'> | undefined;
 }
 
-/** Returns what an operator grants by registering an instance: its port, for a sidecar with this protocol, or `none` without a sidecar. */
+/**
+ * Returns what an operator grants by registering an instance: its port, for a sidecar with this protocol, or `none`
+ * without a sidecar.
+ */
 export function grantedByRegistering(service: Service): NonNullable<ServiceInstance['granted_for']> {
   return service.run || meshModeOf(service) === 'none' ? 'none' : service.protocol;
 }
 
 /**
- * Returns the ports of a registered instance that need a grant. Its sidecar connects to the node's `app_addr`; without one, callers connect
- * to its `ip`. Its own port needs none while the service reaches it as the operator saw: another way could lead to another program, or let
- * callers forge the header with their identity.
+ * Returns the ports of a registered instance that need a grant. Its sidecar connects to the node's `app_addr`; without
+ * one, callers connect to its `ip`. Its own port needs none while the service reaches it as the operator saw: another
+ * way could lead to another program, or let callers forge the header with their identity.
  */
 export function registeredAccessOf(service: Service, { instance, node }: Registered): string[] {
   const { granted_for: granted = 'none', ip, port } = instance;
@@ -132,7 +149,10 @@ export function registeredAccessOf(service: Service, { instance, node }: Registe
 
 const workloads = new WeakMap<Assignment, { reserved: Reserved; workload: Workload }>();
 
-/** Returns what an instance runs, or what it needs beyond its registration. The caller must not change the assignment later. */
+/**
+ * Returns what an instance runs, or what it needs beyond its registration. The caller must not change the assignment
+ * later.
+ */
 export function workloadOfAssignment(assignment: Assignment, reserved: Reserved): Workload {
   const known = workloads.get(assignment);
   if (known?.reserved === reserved) return known.workload;
@@ -158,7 +178,10 @@ export function workloadWithRoute(assignment: Assignment, reserved: Reserved, of
   };
 }
 
-/** Why a grant does not cover a workload. `access`: it lacks some. `spec`, `image`: it is for another one. `placement`: for other nodes. */
+/**
+ * Why a grant does not cover a workload. `access`: it lacks some. `spec`, `image`: it is for another one. `placement`:
+ * for other nodes.
+ */
 export interface GrantGap {
   lacks: 'grant' | 'access' | 'spec' | 'image' | 'placement';
   /** The access that is not granted. */
@@ -179,13 +202,19 @@ function gapIn(terms: Terms, workload: Workload): GrantGap | undefined {
   if (beyond.length > 0) return { lacks: 'access', access: beyond };
   // An app may pull from a loopback port, or listen there, which is no reason to publish the program at that port.
   const isOfApp = !terms.later_revisions && (terms.spec_sha256 ?? withoutSpec) !== withoutSpec;
-  if (spec === undefined && isOfApp && access.some((one) => one.startsWith('loopback:'))) return { lacks: 'spec', access };
+  if (spec === undefined && isOfApp && access.some((one) => one.startsWith('loopback:')))
+    return { lacks: 'spec', access };
   if (terms.later_revisions || spec === undefined) return undefined;
   if (terms.spec_sha256 !== spec) return { lacks: 'spec', access };
-  return image !== undefined && terms.image !== undefined && image !== terms.image ? { lacks: 'image', access } : undefined;
+  return image !== undefined && terms.image !== undefined && image !== terms.image
+    ? { lacks: 'image', access }
+    : undefined;
 }
 
-/** Returns why a service may not request a workload; undefined if it may. `Grant.previous` does not count, so a deployer can't go back. */
+/**
+ * Returns why a service may not request a workload; undefined if it may. `Grant.previous` does not count, so a deployer
+ * can't go back.
+ */
 export function requestGap(grant: Grant | undefined, service: Service, workload: Workload): GrantGap | undefined {
   const { access } = workload;
   if (access.length === 0) return undefined;
@@ -202,12 +231,23 @@ export function runGap(grant: Grant | undefined, workload: Workload): GrantGap |
 }
 
 /** Returns the reason `grant_missing` for a workload that waits for its grant. */
-export function grantMissing(service: string, { spec }: Workload, { access, lacks }: StartGap): Reason<'grant_missing'> {
+export function grantMissing(
+  service: string,
+  { spec }: Workload,
+  { access, lacks }: StartGap,
+): Reason<'grant_missing'> {
   // As much as the details of a reason may have.
-  return reasonOf('grant_missing', { service, lacks, access: access.slice(0, 64).map((one) => one.slice(0, 1024)), spec_sha256: spec });
+  return reasonOf('grant_missing', {
+    service,
+    lacks,
+    access: access.slice(0, 64).map((one) => one.slice(0, 1024)),
+    spec_sha256: spec,
+  });
 }
 
 /** Checks whether the service's placement allows no node that the grant's does not. */
 export function isWithinPlacement({ placement: granted = {} }: Grant, { placement = {} }: Service): boolean {
-  return (['roles', 'constraints'] as const).every((field) => (granted[field] ?? []).every((one) => placement[field]?.includes(one)));
+  return (['roles', 'constraints'] as const).every((field) =>
+    (granted[field] ?? []).every((one) => placement[field]?.includes(one)),
+  );
 }

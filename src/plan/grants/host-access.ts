@@ -1,6 +1,6 @@
 // What a workload uses of its machine beyond its confinement, and what that permits. Pure.
-// Guarantees: each access has one spelling, `KIND` or `KIND:VALUE`, which grants, policies and messages share. Paths are compared as text:
-// only the agent can resolve links.
+// Guarantees: each access has one spelling, `KIND` or `KIND:VALUE`, which grants, policies and messages share. Paths
+// are compared as text: only the agent can resolve links.
 import { isLoopback } from '#model/core/address.ts';
 import { dockerCapabilities } from '#model/apps/run.ts';
 import type { PortsSpec } from '#model/network/ports.ts';
@@ -38,7 +38,9 @@ export function hostAccessOf(run: Run): string[] {
     ...(run.device_cgroup_rules ?? []).map((rule) => `device_rule:${rule}`),
     ...(run.external_networks ?? []).map(({ name }) => `docker_network:${name}`),
     ...gpus.map((gpu) => `gpu:${gpu}`),
-    ...(sandbox?.cap_add ?? []).filter((name) => !dockerCapabilities.includes(name)).map((name) => `capability:${name}`),
+    ...(sandbox?.cap_add ?? [])
+      .filter((name) => !dockerCapabilities.includes(name))
+      .map((name) => `capability:${name}`),
     ...(user !== undefined && abilitiesOf(run).usesMachineUsers ? [`user:${user}`] : []),
     ...(abilitiesOf(run).isContainer ? [] : [run.unit === undefined ? driverOfRun(run) : `unit:${run.unit}`]),
     ...(registryPort === undefined ? [] : [`loopback:${registryPort}`]),
@@ -53,7 +55,10 @@ export function hostAccessOf(run: Run): string[] {
   return [...new Set(access)].sort();
 }
 
-/** Returns the host access of a published port. Port 53 always counts: the machine sends its lookups there, even without a DNS server. */
+/**
+ * Returns the host access of a published port. Port 53 always counts: the machine sends its lookups there, even without
+ * a DNS server.
+ */
 function portAccessOf({ addr, port }: Pick<MachinePort, 'addr' | 'port'>): string[] {
   return isLoopback(addr) || port === 53 ? [`loopback:${port}`] : [];
 }
@@ -69,24 +74,35 @@ export function routeAccessOf({ routes = [] }: Pick<Service, 'routes'>): string[
 }
 
 /**
- * Returns the host access of an instance that is registered at a port of an address. Extra ports count at any address: a deployer can add
- * them, and a sidecar on that machine passes its firewall.
+ * Returns the host access of an instance that is registered at a port of an address. Extra ports count at any address:
+ * a deployer can add them, and a sidecar on that machine passes its firewall.
  */
 export function loopbackAccessOf(address: string, port: number, extra: readonly number[]): string[] {
   return [...new Set([...(isLoopback(address) ? [port] : []), ...extra].map((one) => `loopback:${one}`))].sort();
 }
 
-/** Returns the host access for the ports of an existing unit. The agent does not assign them, so any other program may listen there. */
+/**
+ * Returns the host access for the ports of an existing unit. The agent does not assign them, so any other program may
+ * listen there.
+ */
 export function unitAccessOf({ extra_ports: extra = [], run }: PortsSpec): string[] {
-  return run?.unit === undefined ? [] : [run, ...extra].flatMap(({ host_port: port }) => (port === undefined ? [] : [`loopback:${port}`]));
+  return run?.unit === undefined
+    ? []
+    : [run, ...extra].flatMap(({ host_port: port }) => (port === undefined ? [] : [`loopback:${port}`]));
 }
 
-/** Returns the part of `needed` that `granted` lacks. The right to write a path includes reading and relabeling it, but not the paths below it. */
+/**
+ * Returns the part of `needed` that `granted` lacks. The right to write a path includes reading and relabeling it, but
+ * not the paths below it.
+ */
 export function accessBeyond(granted: readonly string[], needed: readonly string[]): string[] {
   return needed.filter((one) => !granted.includes(one) && !granted.includes(one.replace(/^(read|relabel):/, 'write:')));
 }
 
-/** Splits an access into kind and value. The value is empty for `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` and `wasi`. */
+/**
+ * Splits an access into kind and value. The value is empty for `privileged`, `network`, `pid`, `ipc`, `metadata`,
+ * `process` and `wasi`.
+ */
 export function parseAccess(access: string): { kind: string; value: string } {
   const [kind = '', ...rest] = access.split(':');
   return { kind, value: rest.join(':') };

@@ -3,8 +3,14 @@ import { test } from 'node:test';
 import { isRuncFixed, runcVersionOf } from './runc.ts';
 import { targetProblem, userFileProblem } from './mount-targets.ts';
 
-/** A target with `!` is granted. `links`: by `TARGET:PATH`, or `:PATH` in the container's own files. `shared`: targets. */
-function problemOf(targets: string[], links: Record<string, string> = {}, shared: string[] = []): Promise<string | undefined> {
+/**
+ * A target with `!` is granted. `links`: by `TARGET:PATH`, or `:PATH` in the container's own files. `shared`: targets.
+ */
+function problemOf(
+  targets: string[],
+  links: Record<string, string> = {},
+  shared: string[] = [],
+): Promise<string | undefined> {
   const mounts = targets.map((target) => ({ target: target.replace('!', ''), isGranted: target.startsWith('!') }));
   return targetProblem(mounts, {
     linkAt: (mount, path) => Promise.resolve(links[`${mount?.target ?? ''}:${path}`]),
@@ -13,7 +19,10 @@ function problemOf(targets: string[], links: Record<string, string> = {}, shared
 }
 
 test('ordinary targets and links are accepted', async () => {
-  assert.equal(await problemOf(['/app', '/app/modules', 'data', '/device', '/dev/shm', '/dev/shm/a', '!/dev/dri', '!/sys']), undefined);
+  assert.equal(
+    await problemOf(['/app', '/app/modules', 'data', '/device', '/dev/shm', '/dev/shm/a', '!/dev/dri', '!/sys']),
+    undefined,
+  );
   assert.equal(await problemOf(['/run', '/var/run/a', '/x'], { ':var/run': '../run', ':x': '/dev/shm' }), undefined);
   // The volume hides the link of the image.
   assert.equal(await problemOf(['/a/b', '/a'], { ':a/b': '/dev' }), undefined);
@@ -41,7 +50,8 @@ test('each way to /dev, /proc, /sys or over the whole container is refused', asy
     [['/x'], { ':x': 'x' }, /too many symlinks/],
     [['/a'], { ':dev': '/a' }, /\/dev is a link/],
   ];
-  for (const [targets, links, expected] of cases) assert.match((await problemOf(targets, links)) ?? '', expected, targets.join());
+  for (const [targets, links, expected] of cases)
+    assert.match((await problemOf(targets, links)) ?? '', expected, targets.join());
 });
 
 test('a target is refused if its way leads through a shared volume', async () => {
@@ -64,7 +74,10 @@ test('the files of users are refused if they, or the ends of their links, are no
     );
   assert.equal(await problem({ 'etc/passwd': '../nix/passwd' }, '/etc/passwd'), undefined);
   assert.match((await problem({}, '/etc/group')) ?? '', /^\/etc\/group is not a regular file/);
-  assert.match((await problem({ etc: '/a', 'a/passwd': '../../fifo' }, '/fifo')) ?? '', /^\/etc\/passwd is not a regular file/);
+  assert.match(
+    (await problem({ etc: '/a', 'a/passwd': '../../fifo' }, '/fifo')) ?? '',
+    /^\/etc\/passwd is not a regular file/,
+  );
   assert.equal(await problem({ 'etc/passwd': '/dev/disk' }, ''), '/etc/passwd leads into /dev/disk');
   for (const link of ['/dev/shm/a/b', '/dev/shm/a/../../../b'])
     assert.equal(await problem({ 'etc/passwd': link }, ''), '/etc/passwd leads into /dev');

@@ -1,6 +1,8 @@
-// Decides whether an old runc may mount what a container has (ADR 14), and whether Docker may read its users. Pure: the caller reads the links.
-// Guarantees: follows links as runc does, through the container's own files and the mounts that come before. Accepts only targets that stay
-// outside of /dev, /proc and /sys, where runc uses files as root, and that no running container can replace meanwhile.
+// Decides whether an old runc may mount what a container has (ADR 14), and whether Docker may read its users. Pure: the
+// caller reads the links.
+// Guarantees: follows links as runc does, through the container's own files and the mounts that come before. Accepts
+// only targets that stay outside of /dev, /proc and /sys, where runc uses files as root, and that no running container
+// can replace meanwhile.
 import { isNetworkFile } from '#model/apps/joins.ts';
 import { isRuntimePath, isWithin, normalizePath } from '#model/core/path.ts';
 
@@ -12,9 +14,15 @@ export interface TargetMount {
   isGranted: boolean;
 }
 
-/** What the decision needs to know of a container. `path` is relative to the mount, and has no link before its last name. */
+/**
+ * What the decision needs to know of a container. `path` is relative to the mount, and has no link before its last
+ * name.
+ */
 export interface ContainerFiles<Mount> {
-  /** Returns the target of a symlink; undefined for anything else. Without a mount, the path is in the container's own files. */
+  /**
+   * Returns the target of a symlink; undefined for anything else. Without a mount, the path is in the container's own
+   * files.
+   */
   linkAt(mount: Mount | undefined, path: string): Promise<string | undefined>;
   /** Checks whether another container may be able to write to this mount. */
   isShared(mount: Mount): boolean;
@@ -35,10 +43,14 @@ export async function targetProblem<Mount extends TargetMount>(
   mounts: readonly Mount[],
   files: ContainerFiles<Mount>,
 ): Promise<string | undefined> {
-  for (const name of ['dev', 'proc', 'sys']) if ((await files.linkAt(undefined, name)) !== undefined) return `/${name} is a link`;
+  for (const name of ['dev', 'proc', 'sys'])
+    if ((await files.linkAt(undefined, name)) !== undefined) return `/${name} is a link`;
   const placed: Placed<Mount>[] = [];
   // Docker sorts mounts by the depth of their targets, and leaves the order open within one depth.
-  const levels = Map.groupBy(mounts, ({ target }) => (target.startsWith('/') ? normalizePath(target) : target).split('/').length);
+  const levels = Map.groupBy(
+    mounts,
+    ({ target }) => (target.startsWith('/') ? normalizePath(target) : target).split('/').length,
+  );
   for (const [, level] of [...levels].sort(([a], [b]) => a - b)) {
     const next: Placed<Mount>[] = [];
     for (const mount of level) {
@@ -54,15 +66,18 @@ export async function targetProblem<Mount extends TargetMount>(
 }
 
 /**
- * Returns why Docker must not open /etc/passwd or /etc/group of a stopped container, as it does as root at each start; undefined if it may.
- * `isHarmless`: whether nothing is at this path, which has no link, or a small regular file.
+ * Returns why Docker must not open /etc/passwd or /etc/group of a stopped container, as it does as root at each start;
+ * undefined if it may. `isHarmless`: whether nothing is at this path, which has no link, or a small regular file.
  */
 export async function userFileProblem(
   linkAt: (path: string) => Promise<string | undefined>,
   isHarmless: (path: string) => Promise<boolean>,
 ): Promise<string | undefined> {
   for (const target of ['/etc/passwd', '/etc/group']) {
-    const found = await follow({ target, isGranted: false }, [], { linkAt: (_mount, path) => linkAt(path), isShared: () => false });
+    const found = await follow({ target, isGranted: false }, [], {
+      linkAt: (_mount, path) => linkAt(path),
+      isShared: () => false,
+    });
     if (typeof found === 'string') return `${target} ${found}`;
     // There `follow` reads no links, as runc does not see them. Docker does.
     if (found.way.some((path) => isWithin(path, '/dev'))) return `${target} leads into /dev`;

@@ -28,6 +28,14 @@ test('a directory below /tmp or /run is scratch, unless it is on a disk that a b
   const mounted = ['/', '/tmp', '/run', '/run/lock', '/dev/shm', '/tmp/disk', '/run/user/1000'];
   for (const path of ['/tmp/cache', '/tmp/disk2', '/run/app/sockets', '/run/lock/app', '/dev/shm/app'])
     assert.ok(isScratch(path, mounted), path);
-  for (const path of ['/srv/tmp/a', '/tmpfiles/a', '/var/tmp/a', '/tmp/disk', '/tmp/disk/a', '/run/user/1000/a', '/run/media/anna/disk'])
+  for (const path of [
+    '/srv/tmp/a',
+    '/tmpfiles/a',
+    '/var/tmp/a',
+    '/tmp/disk',
+    '/tmp/disk/a',
+    '/run/user/1000/a',
+    '/run/media/anna/disk',
+  ])
     assert.ok(!isScratch(path, mounted), path);
 });

@@ -1,12 +1,18 @@
 // Decides whether the agent creates a missing directory that a container mounts. Pure.
-// Guarantees: creates nothing without a grant, nothing in place of a socket or device, and nothing that would stand in for a missing disk.
+// Guarantees: creates nothing without a grant, nothing in place of a socket or device, and nothing that would stand in
+// for a missing disk.
 import { isWithin, normalizePath } from '#model/core/path.ts';
 import { harmlessFiles } from './host-access.ts';
 
-/** A directory would keep the kernel or a program from creating its own file there. `/dev/shm` is an ordinary directory. */
+/**
+ * A directory would keep the kernel or a program from creating its own file there. `/dev/shm` is an ordinary directory.
+ */
 const ofOthers = /^\/(proc|sys|dev(?!\/shm\/))(\/|$)|\.sock(et)?$/;
 
-/** Checks whether the agent may create a missing directory. `named`: the path in the service; `real`: the same without symlinks. */
+/**
+ * Checks whether the agent may create a missing directory. `named`: the path in the service; `real`: the same without
+ * symlinks.
+ */
 export function mayCreate(named: string, real: string): boolean {
   return [normalizePath(named), real].every((path) => !harmlessFiles.includes(path) && !ofOthers.test(path));
 }
@@ -14,7 +20,10 @@ export function mayCreate(named: string, real: string): boolean {
 /** The directories that a boot empties, the innermost first. Desktops mount disks below /run/media. */
 const emptiedAtBoot = /^(\/tmp|\/run\/lock|\/run(?!\/media(?:\/|$))|\/dev\/shm)\//;
 
-/** Checks whether a boot may delete a directory with its files. One on a file system of its own is only hidden until that is mounted again. */
+/**
+ * Checks whether a boot may delete a directory with its files. One on a file system of its own is only hidden until
+ * that is mounted again.
+ */
 export function isScratch(real: string, mounted: readonly string[]): boolean {
   const top = emptiedAtBoot.exec(real)?.[1];
   return top !== undefined && !mounted.some((point) => point.startsWith(`${top}/`) && isWithin(real, point));
@@ -25,18 +34,25 @@ export function mountPointsIn(table: string): string[] {
   return table.split('\n').flatMap((line) => {
     const [device = '', point = '', type] = line.trim().split(/\s+/);
     if (device.startsWith('#') || !point.startsWith('/') || type === 'swap') return [];
-    return normalizePath(point.replaceAll(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8))));
+    return normalizePath(
+      point.replaceAll(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8))),
+    );
   });
 }
 
-/** Returns those of `points` that hold a branch of the mergerfs union in /etc/fstab that has `path`. A branch may be a pattern. */
+/**
+ * Returns those of `points` that hold a branch of the mergerfs union in /etc/fstab that has `path`. A branch may be a
+ * pattern.
+ */
 export function branchesOf(table: string, path: string, points: readonly string[]): string[] {
   return table.split('\n').flatMap((line) => {
     const [device = '', , type = ''] = line.trim().split(/\s+/);
     if (!/^(fuse\.)?mergerfs$/.test(type) || !mountPointsIn(line).some((point) => isWithin(path, point))) return [];
     return device.split(':').flatMap((branch) => {
       const names = normalizePath(branch.replace(/=.*/, '')).split('/');
-      const patterns = names.map((name) => new RegExp(`^${name.replaceAll(/[.+^$(){}|\\]/g, '\\$&').replaceAll(/[*?]/g, '.$&')}$`));
+      const patterns = names.map(
+        (name) => new RegExp(`^${name.replaceAll(/[.+^$(){}|\\]/g, '\\$&').replaceAll(/[*?]/g, '.$&')}$`),
+      );
       return points.filter((point) => point.split('/').every((name, at) => patterns[at]?.test(name)));
     });
   });
@@ -49,6 +65,12 @@ export function mountPointOfUnit(unit: string): string | undefined {
 }
 
 /** Returns an expected mount point above one of these paths that is not mounted. */
-export function unmountedAbove(paths: readonly string[], expected: readonly string[], mounted: readonly string[]): string | undefined {
-  return expected.find((point) => point !== '/' && !mounted.includes(point) && paths.some((path) => isWithin(path, point)));
+export function unmountedAbove(
+  paths: readonly string[],
+  expected: readonly string[],
+  mounted: readonly string[],
+): string | undefined {
+  return expected.find(
+    (point) => point !== '/' && !mounted.includes(point) && paths.some((path) => isWithin(path, point)),
+  );
 }

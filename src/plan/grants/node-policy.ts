@@ -1,7 +1,7 @@
-// What the configuration of a node's agent allows the cluster to run there. Pure: the controller evaluates it before it places an instance,
-// and the agent before each start.
-// Guarantees: a field of the policy does not compile unless it has a rule or is a switch. Paths are compared without `.`, `..` and repeated slashes; only the
-// agent can resolve symbolic links.
+// What the configuration of a node's agent allows the cluster to run there. Pure: the controller evaluates it before it
+// places an instance, and the agent before each start.
+// Guarantees: a field of the policy does not compile unless it has a rule or is a switch. Paths are compared without
+// `.`, `..` and repeated slashes; only the agent can resolve symbolic links.
 import { claimedPortsOf, type PortsSpec } from '#model/network/ports.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, NodePolicy, Run } from '#model/core/generated.ts';
@@ -40,7 +40,9 @@ export function ruleAgainstPushes(policy: NodePolicy): 'registries' | 'signed_by
 export function functionRefusal(asked: PolicySwitch | 'push' | 'takeover', policy: NodePolicy): string | undefined {
   // No entry of a list of host access covers the containers of other programs.
   if (asked === 'takeover')
-    return policy.host_access ? 'the policy of this node does not allow it (policy.host_access)' : functionRefusal('volumes', policy);
+    return policy.host_access
+      ? 'the policy of this node does not allow it (policy.host_access)'
+      : functionRefusal('volumes', policy);
   const against = asked === 'push' ? ruleAgainstPushes(policy) : policy[asked] === false ? asked : undefined;
   return against && `the policy of this node does not allow it (policy.${against})`;
 }
@@ -48,9 +50,13 @@ export function functionRefusal(asked: PolicySwitch | 'push' | 'takeover', polic
 const rules: Rules = {
   host_access: (ceiling, run, request) => beyondCeiling(ceiling, [...hostAccessOf(run), ...unitAccessOf(request)]),
   strict: (isRequired, run) =>
-    isRequired && abilitiesOf(run).isContainer && !run.sandbox?.strict ? 'a container without sandbox.strict' : undefined,
+    isRequired && abilitiesOf(run).isContainer && !run.sandbox?.strict
+      ? 'a container without sandbox.strict'
+      : undefined,
   registries: (allowed, run, { image_digest: digest }) =>
-    abilitiesOf(run).hasImage ? (pushed(run) ?? registriesOf(run.image, digest).find((host) => !allowed.includes(host))) : undefined,
+    abilitiesOf(run).hasImage
+      ? (pushed(run) ?? registriesOf(run.image, digest).find((host) => !allowed.includes(host)))
+      : undefined,
   // Only the agent can check signatures, once it has the image.
   signed_by: (_keys, run) => pushed(run),
   // It decides the way of calls.
@@ -76,7 +82,10 @@ export function policyRefusal(policy: NodePolicy, request: PolicyRequest): Polic
   return undefined;
 }
 
-/** Returns why a node refuses an assignment, even of an instance that is registered at loopback; undefined if it may run there. */
+/**
+ * Returns why a node refuses an assignment, even of an instance that is registered at loopback; undefined if it may run
+ * there.
+ */
 export function assignmentRefusal(policy: NodePolicy, assignment: Assignment): PolicyRefusal | undefined {
   if (assignment.managed) return policyRefusal(policy, assignment);
   const { app, extra_ports: extra = [], host_access: granted = [] } = assignment;
@@ -91,7 +100,9 @@ export function assignmentRefusal(policy: NodePolicy, assignment: Assignment): P
 export function streamRefusal(policy: NodePolicy, stream: Stream): PolicyRefusal | undefined {
   const value = policy.host_access && beyondCeiling(policy.host_access, streamAccessOf(stream));
   if (value !== undefined) return { rule: 'host_access', value };
-  return policy.low_ports === false && stream.listen < lowestOpenPort ? { rule: 'low_ports', value: `port ${stream.listen}` } : undefined;
+  return policy.low_ports === false && stream.listen < lowestOpenPort
+    ? { rule: 'low_ports', value: `port ${stream.listen}` }
+    : undefined;
 }
 
 /** Returns the first access in `needed` that no entry of `policy.host_access` covers. */
@@ -105,10 +116,17 @@ function covers(entry: string, access: string): boolean {
   const [allowed, needed] = [parseAccess(entry), parseAccess(access)];
   if (allowed.kind !== needed.kind && !(allowed.kind === 'write' && needed.kind === 'read')) return false;
   if (allowed.value === '') return true;
-  return pathKinds.includes(allowed.kind) ? isWithin(needed.value, normalizePath(allowed.value)) : allowed.value === needed.value;
+  return pathKinds.includes(allowed.kind)
+    ? isWithin(needed.value, normalizePath(allowed.value))
+    : allowed.value === needed.value;
 }
 
-/** Returns the registries of an image and its digest. A digest without a repository is the id of an image that the node already has. */
+/**
+ * Returns the registries of an image and its digest. A digest without a repository is the id of an image that the node
+ * already has.
+ */
 function registriesOf(image: string | undefined, digest: string | undefined): string[] {
-  return [image, digest?.includes('@') ? digest : undefined].flatMap((one) => (one === undefined ? [] : [registryHostOf(one)]));
+  return [image, digest?.includes('@') ? digest : undefined].flatMap((one) =>
+    one === undefined ? [] : [registryHostOf(one)],
+  );
 }

@@ -10,7 +10,10 @@ import { planNode } from '#plan/loops/node/node.ts';
 import { applied, assignment, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';
 import { nothingReserved } from './reserved.ts';
 
-const app = assignment('web-0', { run: { driver: 'process', command: ['app'], user: 'www-data' }, mesh: { mode: 'none' } });
+const app = assignment('web-0', {
+  run: { driver: 'process', command: ['app'], user: 'www-data' },
+  mesh: { mode: 'none' },
+});
 const grant: Grant = {
   service: 'web',
   access: ['process', 'user:www-data'],
@@ -20,8 +23,16 @@ const grant: Grant = {
 function stepsOf(one: Assignment, grants: Grant[], units: Unit[] = []): string[] {
   const empty = nodeState();
   const engines = { ...empty.engines, process: { known: true, value: units } } as const;
-  const { actions, blocked } = planNode({ ...empty, mesh: { ...empty.mesh, enabled: false }, engines, assignments: [one], grants });
-  return [...actions.map(({ kind }) => kind), ...blocked.map(({ reason }) => reason)].filter((step) => /_unit$|^grant/.test(step));
+  const { actions, blocked } = planNode({
+    ...empty,
+    mesh: { ...empty.mesh, enabled: false },
+    engines,
+    assignments: [one],
+    grants,
+  });
+  return [...actions.map(({ kind }) => kind), ...blocked.map(({ reason }) => reason)].filter((step) =>
+    /_unit$|^grant/.test(step),
+  );
 }
 
 test('an agent creates nothing that the grant does not cover', () => {
@@ -41,7 +52,14 @@ test('an agent checks the grant again at each start, and leaves the stop to the 
 
 function read(before: DesiredState | undefined, one: Assignment, found?: Grant | 'broken'): DesiredState {
   const grants = new Map(found && [['web', found] as const]);
-  const records = { environment: 'dev', appAddr: '127.0.0.1', assignments: [one], broken: [], grants, table: undefined };
+  const records = {
+    environment: 'dev',
+    appAddr: '127.0.0.1',
+    assignments: [one],
+    broken: [],
+    grants,
+    table: undefined,
+  };
   return desiredStateAfter(before, records, new Set(['process']));
 }
 
@@ -53,7 +71,9 @@ test('an unreadable grant keeps its last valid version, and a deleted one does n
 
 test('an instance that a deployer starts beside a registered one does not choose the protocol of their sidecar', () => {
   const { run: _run, ...registered } = assignment('z', { managed: false, protocol: 'http' });
-  let state = nodeState({ assignments: [assignment('a', { run: { driver: 'process', command: ['app'] }, protocol: 'tcp' }), registered] });
+  let state = nodeState({
+    assignments: [assignment('a', { run: { driver: 'process', command: ['app'] }, protocol: 'tcp' }), registered],
+  });
   for (let round = 0; round < 3; round++) for (const action of planNode(state).actions) state = applied(state, action);
   assert.equal(state.mesh.files.get('web')?.config?.service.protocol, 'http');
 });
@@ -66,7 +86,10 @@ test('a registered gRPC app gets the identity of its callers, whatever a deploye
 });
 
 test('an agent serves a registered instance at its own port, and beyond that only with a grant', () => {
-  const { run: _run, ...registered } = assignment('web-0', { managed: false, app: { addr: '127.0.0.1', port: 80, container_port: 80 } });
+  const { run: _run, ...registered } = assignment('web-0', {
+    managed: false,
+    app: { addr: '127.0.0.1', port: 80, container_port: 80 },
+  });
   const upstreams = [{ service: 'db', bind: 5432 }];
   const more = { ...registered, host_access: ['loopback:5432'], mesh: { ...registered.mesh, upstreams } };
   const served = (one: typeof registered, ...access: string[]): unknown[] => {
@@ -79,8 +102,14 @@ test('an agent serves a registered instance at its own port, and beyond that onl
 });
 
 test("an agent starts no app on the volume of another service's grant", () => {
-  const sharing = { ...app, run: { driver: 'process' as const, command: ['app'], volumes: [{ source: 'data', target: '/data' }] } };
+  const sharing = {
+    ...app,
+    run: { driver: 'process' as const, command: ['app'], volumes: [{ source: 'data', target: '/data' }] },
+  };
   const own = { service: 'web', access: ['process'], later_revisions: true };
   const other = { service: 'other', access: ['data:data', 'pid'] };
-  assert.deepEqual([stepsOf(sharing, [own]), stepsOf(sharing, [own, other])], [['create_unit', 'start_unit'], ['grant_missing']]);
+  assert.deepEqual(
+    [stepsOf(sharing, [own]), stepsOf(sharing, [own, other])],
+    [['create_unit', 'start_unit'], ['grant_missing']],
+  );
 });

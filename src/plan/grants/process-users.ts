@@ -1,6 +1,6 @@
 // Chooses the user of each service's processes. Pure.
-// Guarantees: a service keeps its user. No other service of the node gets it, even after the service is deleted: files of its user may
-// still exist.
+// Guarantees: a service keeps its user. No other service of the node gets it, even after the service is deleted: files
+// of its user may still exist.
 import { sha256Hex } from '#model/core/digest.ts';
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment } from '#model/core/generated.ts';
@@ -8,10 +8,16 @@ import type { UidRange } from '#plan/core/node/firewall-rules.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 
 /**
- * Adds a uid for each service that has none; a service stays without one if the range is used up. The search starts at a number that depends
- * on node and service: without its state files, an agent finds nearly all uids again, and several agents on one machine rarely choose the same.
+ * Adds a uid for each service that has none; a service stays without one if the range is used up. The search starts at
+ * a number that depends on node and service: without its state files, an agent finds nearly all uids again, and several
+ * agents on one machine rarely choose the same.
  */
-export function uidsAfter(before: ReadonlyMap<string, number>, services: Iterable<string>, node: string, { from, to }: UidRange) {
+export function uidsAfter(
+  before: ReadonlyMap<string, number>,
+  services: Iterable<string>,
+  node: string,
+  { from, to }: UidRange,
+) {
   const uids = new Map(before);
   const used = new Set(before.values());
   const count = to - from + 1;
@@ -29,7 +35,10 @@ export function uidsAfter(before: ReadonlyMap<string, number>, services: Iterabl
   return uids;
 }
 
-/** Checks whether the agent chooses the user of a process: its record names neither a user nor an existing unit, which has its own. */
+/**
+ * Checks whether the agent chooses the user of a process: its record names neither a user nor an existing unit, which
+ * has its own.
+ */
 export function needsUser(assignment: Assignment): boolean {
   const { unit, user } = assignment.run ?? {};
   return appAbilitiesOf(assignment)?.usesMachineUsers === true && user === undefined && unit === undefined;

@@ -10,7 +10,13 @@ const [url, token] = ['database.main.web.url', 'token'];
 function idOf(versions: Record<string, string>, supplied: string[], image = 'web:1'): string {
   const secrets = [url, token].map((name, at) => ({ name, env: `S${at}`, version: versions[name] ?? 'a' }));
   const run = { image, network: 'host', secrets } as const;
-  const after: Service = { name: 'web', protocol: 'http', ports: { http: 80 }, databases: [{ server: 'main', env: 'S0' }], run };
+  const after: Service = {
+    name: 'web',
+    protocol: 'http',
+    ports: { http: 80 },
+    databases: [{ server: 'main', env: 'S0' }],
+    run,
+  };
   const { access, spec = '' } = workloadOfService(after, nothingReserved);
   const change = { after, grant: undefined, othersSecrets: [], reserved: nothingReserved };
   const ids = supplied.map((name) => ({ scope: '_', name }));

@@ -28,7 +28,9 @@ export interface AccessRequest extends GrantTerms {
   /** The versions of secrets that another user has set. */
   secrets?: OthersSecret[];
   /** The fields of the service that decide what executes. */
-  executes: Partial<Pick<Service, 'run' | 'ports' | 'protocol' | 'extra_ports' | 'health' | 'pre_stop' | 'backup' | 'mesh_mode'>>;
+  executes: Partial<
+    Pick<Service, 'run' | 'ports' | 'protocol' | 'extra_ports' | 'health' | 'pre_stop' | 'backup' | 'mesh_mode'>
+  >;
 }
 
 /** Returns the request for a grant with these terms. `supplied`: the secrets that the same operation stores. */
@@ -42,8 +44,11 @@ export function accessRequestOf(
   }: { after: Service; grant: Grant | undefined; othersSecrets: readonly OthersSecret[]; reserved: Reserved },
   supplied: readonly SecretId[] = [],
 ): AccessRequest {
-  // The call that carries the confirmation draws the passwords of new databases again, so the id leaves out the versions of their URLs.
-  const drawn = new Set(requestedDatabasesOf(after).map(urlSecretOf).map(secretKey)).intersection(new Set(supplied.map(secretKey)));
+  // The call that carries the confirmation draws the passwords of new databases again, so the id leaves out the
+  // versions of their URLs.
+  const drawn = new Set(requestedDatabasesOf(after).map(urlSecretOf).map(secretKey)).intersection(
+    new Set(supplied.map(secretKey)),
+  );
   const stable = withVersions(after, (used) => (drawn.has(secretKey(used)) ? '' : undefined));
   const spec = terms.spec_sha256 && workloadOfService(stable, reserved).spec;
   const beyond = accessBeyond(grant?.access ?? [], terms.access);
@@ -59,5 +64,8 @@ export function accessRequestOf(
 
 function executesOf(service: Service): AccessRequest['executes'] {
   const names = ['run', 'ports', 'protocol', 'extra_ports', 'health', 'pre_stop', 'mesh_mode'];
-  return { ...Object.fromEntries(Object.entries(service).filter(([name]) => names.includes(name))), ...backupCommandsOf(service) };
+  return {
+    ...Object.fromEntries(Object.entries(service).filter(([name]) => names.includes(name))),
+    ...backupCommandsOf(service),
+  };
 }

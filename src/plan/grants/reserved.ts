@@ -1,6 +1,7 @@
-// What a grant reserves, because its service trusts it: its volumes, the namespaces that it has or joins, and the names that it calls. Pure.
-// Guarantees: a volume is reserved even if it leads to a granted service only through other services. A grant for later revisions reserves
-// only for its previous ones: every deployer has its access already.
+// What a grant reserves, because its service trusts it: its volumes, the namespaces that it has or joins, and the names
+// that it calls. Pure.
+// Guarantees: a volume is reserved even if it leads to a granted service only through other services. A grant for later
+// revisions reserves only for its previous ones: every deployer has its access already.
 import type { Grant, Run, Service } from '#model/core/generated.ts';
 import { volumeAt, volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { parseAccess } from './host-access.ts';
@@ -9,11 +10,20 @@ import { parseAccess } from './host-access.ts';
 export interface Reserved {
   /** Only a service with a grant may mount them. */
   volumes: readonly string[];
-  /** Services whose stack has no alias with a dot without a grant: it would answer their calls to a name outside of the cluster. */
+  /**
+   * Services whose stack has no alias with a dot without a grant: it would answer their calls to a name outside of the
+   * cluster.
+   */
   callers: readonly string[];
-  /** Services whose namespaces a granted service joins: they need a grant too. Only a granted service may join them, or `callers`. */
+  /**
+   * Services whose namespaces a granted service joins: they need a grant too. Only a granted service may join them, or
+   * `callers`.
+   */
   joined: readonly string[];
-  /** The `name:` access of each service that has some. Callers keep its address, so it needs its grant also without the alias. */
+  /**
+   * The `name:` access of each service that has some. Callers keep its address, so it needs its grant also without the
+   * alias.
+   */
   names: readonly (readonly [service: string, access: readonly string[]])[];
 }
 
@@ -26,18 +36,23 @@ export function isIndirect(access: string): boolean {
 
 type Holder = Pick<Grant, 'service' | 'access' | 'later_revisions' | 'previous'>;
 
-/** Returns the volumes, namespaces and names that these grants reserve, including those of the previous revisions that they cover. */
+/**
+ * Returns the volumes, namespaces and names that these grants reserve, including those of the previous revisions that
+ * they cover.
+ */
 export function reservedBy(grants: readonly Holder[]): Reserved {
   if (grants.length === 0) return nothingReserved;
   const open = new Set(grants.map(claimOf));
   const [volumes, callers, joined] = [new Set<string>(), new Set<string>(), new Set<string>()];
   const names: [string, string[]][] = [];
   // Two services can be in the same stack only if their names begin with the same word.
-  const mayBeCalled = (service: string): boolean => [...callers].some((caller) => caller.split('-')[0] === service.split('-')[0]);
+  const mayBeCalled = (service: string): boolean =>
+    [...callers].some((caller) => caller.split('-')[0] === service.split('-')[0]);
   for (let before = -1; before !== open.size; ) {
     before = open.size;
     for (const claim of open) {
-      const isTrusted = claim.volumes.some((one) => volumes.has(one)) || (claim.names.length > 0 && mayBeCalled(claim.service));
+      const isTrusted =
+        claim.volumes.some((one) => volumes.has(one)) || (claim.names.length > 0 && mayBeCalled(claim.service));
       const isJoined = claim.namespaces.some((one) => joined.has(one) || (one !== claim.service && callers.has(one)));
       if (!claim.hasHostAccess && !isTrusted && !isJoined) continue;
       open.delete(claim);
@@ -64,23 +79,33 @@ function claimOf({ access, later_revisions: isLater, previous = [], service }: H
   const own = isLater ? [] : access;
   const all = [...own, ...previous.flatMap((one) => one.access)];
   // An external volume that does not exist yet could be created by a confined service.
-  const volumes = all.map(parseAccess).flatMap(({ kind, value }) => (kind === 'data' || kind === 'volume' ? [reservedName(value)] : []));
+  const volumes = all
+    .map(parseAccess)
+    .flatMap(({ kind, value }) => (kind === 'data' || kind === 'volume' ? [reservedName(value)] : []));
   const namespaces = all.map(parseAccess).flatMap(({ kind, value }) => (kind === 'namespaces' ? [value] : []));
   return { service, volumes, namespaces, names: own.filter(isName), hasHostAccess: !all.every(isIndirect) };
 }
 
 /** Returns the volumes and namespaces that a run spec shares with other services, and so trusts, as access. */
 export function sharedAccessOf(run: Run): string[] {
-  return [...clusterVolumesOf(run).map((one) => `data:${one}`), ...(run.join ? [`namespaces:${run.join.service}`] : [])];
+  return [
+    ...clusterVolumesOf(run).map((one) => `data:${one}`),
+    ...(run.join ? [`namespaces:${run.join.service}`] : []),
+  ];
 }
 
 /** Checks whether an access is to a reserved volume, or to reserved namespaces. */
 export function isReserved(access: string, { callers, joined, volumes }: Reserved): boolean {
   const { kind, value } = parseAccess(access);
-  return kind === 'data' ? volumes.includes(value) : kind === 'namespaces' && (callers.includes(value) || joined.includes(value));
+  return kind === 'data'
+    ? volumes.includes(value)
+    : kind === 'namespaces' && (callers.includes(value) || joined.includes(value));
 }
 
-/** Returns the name by which a grant reserves a volume. Only the agent knows the volumes of an image, so a pattern covers them all. */
+/**
+ * Returns the name by which a grant reserves a volume. Only the agent knows the volumes of an image, so a pattern
+ * covers them all.
+ */
 function reservedName(volume: string): string {
   const prefix = volumePrefixOf(volume);
   return prefix === undefined ? volume : `${prefix}.at.*`;
@@ -93,11 +118,16 @@ export function clusterVolumesOf({ image_volumes: prefix, volumes = [] }: Run): 
 }
 
 /**
- * Returns the aliases and fixed addresses that need a grant, as `name:ALIAS`. A deployer can move a service to each stack with which its
- * name starts.
+ * Returns the aliases and fixed addresses that need a grant, as `name:ALIAS`. A deployer can move a service to each
+ * stack with which its name starts.
  */
-export function nameAccessOf(service: Pick<Service, 'aliases' | 'fixed_addresses' | 'stack'>, { callers }: Reserved): string[] {
+export function nameAccessOf(
+  service: Pick<Service, 'aliases' | 'fixed_addresses' | 'stack'>,
+  { callers }: Reserved,
+): string[] {
   const { aliases = [], fixed_addresses: fixed = {}, stack } = service;
   const outside = [...new Set([...aliases.filter((alias) => alias.includes('.')), ...Object.values(fixed)])];
-  return outside.length > 0 && callers.some((caller) => caller.startsWith(`${stack}-`)) ? outside.map((alias) => `name:${alias}`) : [];
+  return outside.length > 0 && callers.some((caller) => caller.startsWith(`${stack}-`))
+    ? outside.map((alias) => `name:${alias}`)
+    : [];
 }

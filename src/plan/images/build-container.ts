@@ -1,5 +1,6 @@
 // Describes the container in which a node runs the script of `run.build`. Pure.
-// Guarantees: it has no volume, variable or secret of its service, no capability that the service's own containers lack, and fixed limits.
+// Guarantees: it has no volume, variable or secret of its service, no capability that the service's own containers
+// lack, and fixed limits.
 import { capabilitiesOf, dockerCapabilities, resolveRun } from '#model/apps/run.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';

@@ -10,10 +10,16 @@ const naming: ReadonlySet<Kind> = new Set(['service', 'revision', 'assignment', 
 const mostForRollbacks = mostPushedImages / 4;
 
 /**
- * Returns the images of all services, kept revisions and instances, and the newest built ones of each stack, as full references; undefined
- * if such a record is unreadable.
+ * Returns the images of all services, kept revisions and instances, and the newest built ones of each stack, as full
+ * references; undefined if such a record is unreadable.
  */
-export function neededImages({ assignments, invalid, revisions, services, stacks }: ClusterTables): ReadonlySet<string> | undefined {
+export function neededImages({
+  assignments,
+  invalid,
+  revisions,
+  services,
+  stacks,
+}: ClusterTables): ReadonlySet<string> | undefined {
   if ([...invalid.values()].some(({ kind }) => naming.has(kind))) return undefined;
   const needed = new Set<string>();
   const add = (image: string | undefined): void => void (image !== undefined && needed.add(fullReference(image)));
@@ -22,7 +28,8 @@ export function neededImages({ assignments, invalid, revisions, services, stacks
     add(record.image_digest ?? record.spec.run.image);
     add(record.built_image);
   }
-  for (const { record } of [...assignments.values()].flatMap((all) => [...all.values()])) add(record.image_digest ?? record.run?.image);
+  for (const { record } of [...assignments.values()].flatMap((all) => [...all.values()]))
+    add(record.image_digest ?? record.run?.image);
   const built = [...stacks.values()].flatMap(({ record: { deployments = [] } }) => [
     ...[...new Set(deployments.flatMap(({ built_images: ids = [] }) => ids))].slice(0, mostForRollbacks).entries(),
   ]);

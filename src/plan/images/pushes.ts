@@ -23,7 +23,9 @@ export interface PushFacts {
   arriving: readonly number[];
   /** How many pushed images the node has. */
   present: number;
-  /** How many of those, and of the arriving ones, are private to the same stack as this one; absent if this one is not. */
+  /**
+   * How many of those, and of the arriving ones, are private to the same stack as this one; absent if this one is not.
+   */
   ofStack?: number | undefined;
   /** The disk with the images; undefined if it is unknown. */
   disk: DiskSpace | undefined;
@@ -33,7 +35,10 @@ export function sumOf(sizes: readonly number[]): number {
   return sizes.reduce((sum, size) => sum + size, 0);
 }
 
-/** Returns why the node refuses an image: `policy_refused` if it always would, `conflict` or `disk_full` if it has no room now. */
+/**
+ * Returns why the node refuses an image: `policy_refused` if it always would, `conflict` or `disk_full` if it has no
+ * room now.
+ */
 export function pushProblem({ arriving, disk, ofStack, present, sizes }: PushFacts): PhotonError | undefined {
   const [config = 0, ...layers] = sizes;
   const bytes = sumOf(sizes);
@@ -42,18 +47,32 @@ export function pushProblem({ arriving, disk, ofStack, present, sizes }: PushFac
     return new PhotonError('policy_refused', `the image is too large: the limits are ${limits}. Use a registry`);
   }
   if (present + arriving.length >= mostPushedImages)
-    return new PhotonError('conflict', `this node has ${mostPushedImages} pushed images. Wait until it has removed unused ones`);
+    return new PhotonError(
+      'conflict',
+      `this node has ${mostPushedImages} pushed images. Wait until it has removed unused ones`,
+    );
   if (ofStack !== undefined && ofStack >= mostOfStack)
-    return new PhotonError('conflict', `this node has ${mostOfStack} built images of the stack. Wait until it has removed unused ones`);
-  const problem = disk && roomProblem(bytes + sumOf(arriving), disk, ofStack === undefined ? keptFree : reservedSpace.bytes);
+    return new PhotonError(
+      'conflict',
+      `this node has ${mostOfStack} built images of the stack. Wait until it has removed unused ones`,
+    );
+  const problem =
+    disk && roomProblem(bytes + sumOf(arriving), disk, ofStack === undefined ? keptFree : reservedSpace.bytes);
   // With this code, the next builder builds.
   return problem && ofStack !== undefined ? new PhotonError('disk_full', problem.message) : problem;
 }
 
 /** Returns a `conflict` if a disk has no room to unpack an image: the archive stays until its layers are unpacked. */
-export function roomProblem(bytes: number, disk: Pick<DiskSpace, 'free_bytes' | 'path'>, kept = keptFree): PhotonError | undefined {
+export function roomProblem(
+  bytes: number,
+  disk: Pick<DiskSpace, 'free_bytes' | 'path'>,
+  kept = keptFree,
+): PhotonError | undefined {
   const needed = 2 * bytes + kept;
   if (needed <= disk.free_bytes) return undefined;
   const free = `${disk.path} has ${bytesText(disk.free_bytes)} free`;
-  return new PhotonError('conflict', `the image needs ${bytesText(needed)} while it is unpacked, and ${free}. Free space there`);
+  return new PhotonError(
+    'conflict',
+    `the image needs ${bytesText(needed)} while it is unpacked, and ${free}. Free space there`,
+  );
 }

@@ -35,7 +35,12 @@ export function referenceOf(image: string): ImageReference {
   const host = hostIn(name);
   const path = host === undefined ? name : name.slice(host.length + 1);
   const isOfficial = registryHostOf(name) === hubHost && !path.includes('/');
-  return { name, path: isOfficial ? `library/${path}` : path, tag: hasTag ? tagged.slice(colon + 1) : 'latest', digest };
+  return {
+    name,
+    path: isOfficial ? `library/${path}` : path,
+    tag: hasTag ? tagged.slice(colon + 1) : 'latest',
+    digest,
+  };
 }
 
 /** Checks whether a reference is an image id: no registry has such an image, and a user pushes it to nodes. */
@@ -48,18 +53,32 @@ export function isTagged(image: string): boolean {
   return !image.includes('@') && !image.startsWith('sha256:');
 }
 
-/** Returns the digest to which the tag of a run spec is pinned, as `NAME@sha256:…`. The pin of another tag does not count. */
-export function pinnedDigestOf({ image, pinned_image: pin = '' }: Pick<Run, 'image' | 'pinned_image'>): string | undefined {
+/**
+ * Returns the digest to which the tag of a run spec is pinned, as `NAME@sha256:…`. The pin of another tag does not
+ * count.
+ */
+export function pinnedDigestOf({
+  image,
+  pinned_image: pin = '',
+}: Pick<Run, 'image' | 'pinned_image'>): string | undefined {
   const [tag = '', digest] = pin.split('@');
   return tag === image && isTagged(tag) ? `${referenceOf(tag).name}@${digest}` : undefined;
 }
 
-/** Returns the `image_digest` of a revision's assignments and orders; undefined if each node chooses the image for the tag. */
-export function imageToRun(revision: Pick<ServiceRevision, 'built_image' | 'image_digest'> | undefined): string | undefined {
+/**
+ * Returns the `image_digest` of a revision's assignments and orders; undefined if each node chooses the image for the
+ * tag.
+ */
+export function imageToRun(
+  revision: Pick<ServiceRevision, 'built_image' | 'image_digest'> | undefined,
+): string | undefined {
   return revision?.built_image ?? revision?.image_digest;
 }
 
-/** Returns the canonical reference of an image: with registry, full path, and either digest or tag. An image id stays as it is. */
+/**
+ * Returns the canonical reference of an image: with registry, full path, and either digest or tag. An image id stays as
+ * it is.
+ */
 export function fullReference(image: string): string {
   if (image.startsWith('sha256:')) return image;
   const { digest, path, tag } = referenceOf(image);

@@ -1,6 +1,6 @@
 // Decides which local addresses a request for an image may reach. Pure.
-// Guarantees: only the name itself opens a local port, never what DNS or a registry answers. Loopback without a port, as in
-// `localhost/hello:1`, opens none.
+// Guarantees: only the name itself opens a local port, never what DNS or a registry answers. Loopback without a port,
+// as in `localhost/hello:1`, opens none.
 import { addressKindOf, metadataAddresses, normalizedIp } from '#model/core/address.ts';
 
 /** A TCP port of this machine, or of its link. */
@@ -12,7 +12,10 @@ export interface LocalPort {
 
 const isOwn = (ip: string): boolean => ['loopback', 'unspecified'].includes(addressKindOf(ip));
 
-/** Checks whether an IP address is loopback, unspecified, link-local, or that of a cloud's metadata. An invalid one counts too. */
+/**
+ * Checks whether an IP address is loopback, unspecified, link-local, or that of a cloud's metadata. An invalid one
+ * counts too.
+ */
 export function isLocalAddress(ip: string): boolean {
   const isMetadata = [...metadataAddresses.ipv4, ...metadataAddresses.ipv6].includes(normalizedIp(ip) ?? '');
   return isMetadata || !['unicast', 'reserved'].includes(addressKindOf(ip));
@@ -23,7 +26,10 @@ export function hostNameOf({ hostname }: URL): string {
   return hostname.replace(/^\[|\]$/g, '');
 }
 
-/** Splits a registry, `HOST` or `HOST:PORT`. It parses a URL, which has one spelling for `127.1`, `0x7f000001` and the like. */
+/**
+ * Splits a registry, `HOST` or `HOST:PORT`. It parses a URL, which has one spelling for `127.1`, `0x7f000001` and the
+ * like.
+ */
 function splitRegistry(registry: string): { name: string; port: number | undefined } {
   const url = URL.parse(`registry://${registry}`);
   const named = url && URL.parse(`http://${url.hostname}`);

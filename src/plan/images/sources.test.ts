@@ -15,7 +15,12 @@ test('a node gets an image only for its own assignment or order, and from runnin
   cluster.put('service', serviceOf('web', { run: { image }, placement: { constraints: ['node.id==user'] } }));
   cluster.settle();
   const order = { node_id: 'target', order_id: 'o', owner: 'test', task: 'receive' as const, volumes: [] };
-  cluster.put('volume-order', { ...order, images: [{ service: 'web', image: 'app:1', image_digest: image }] }, 'target', 'o');
+  cluster.put(
+    'volume-order',
+    { ...order, images: [{ service: 'web', image: 'app:1', image_digest: image }] },
+    'target',
+    'o',
+  );
   const holder = [{ node_id: 'holder', ip: '10.0.0.1', api_port: 9102 }];
   assert.deepEqual(
     ['user', 'target', 'stranger'].map((node) => imageSourcesFor(cluster.tables, image, node)),

@@ -54,7 +54,11 @@ test('a build gets no network of the machine, no entitlement, and no path outsid
     '--secret=id=a\n,env=A',
     '--build-arg=A=\0',
   ])
-    assert.throws(() => check(arg), { code: 'invalid_argument', message: /^could not build app: a builder does not allow / }, arg);
+    assert.throws(
+      () => check(arg),
+      { code: 'invalid_argument', message: /^could not build app: a builder does not allow / },
+      arg,
+    );
   for (const context of ['/', '.', 'https://git.example/app.git'])
     assert.throws(() => checkBuild({ image: 'app', args: [context] }), /a context outside the repository/);
 });
@@ -67,13 +71,19 @@ test('a build cannot make the agent read hundreds of secrets', () => {
 test('the registries of a build are found in its Dockerfile and its arguments, but not in its commands or secrets', () => {
   const dockerfile =
     '# syntax=a.example/front\nARG B\nFROM \\\n ${B:-b.example}/app\nCOPY --from=c.example:5000/lib / /\nRUN get x.example';
-  const words = registryWordsOf(dockerfile, check('--build-arg=B=d.example/team', '--build-arg=KEY=secret.example/A+b'));
+  const words = registryWordsOf(
+    dockerfile,
+    check('--build-arg=B=d.example/team', '--build-arg=KEY=secret.example/A+b'),
+  );
   assert.deepEqual(words, ['docker.io', 'a.example', 'b.example', 'c.example:5000', 'd.example']);
 });
 
 test('a build gets half of its machine, and its log says which limit the machine lacks', () => {
   const limits = stackBuildLimits({ disk_mb: 20_480 }, { cpuMillicores: 8000, memoryBytes: 16 * gibibyte });
-  assert.equal(describeLimits(limits, []), 'limits: CPUs 4, memory 8 GiB, processes 2048, disk 20 GiB, time 30 minutes');
+  assert.equal(
+    describeLimits(limits, []),
+    'limits: CPUs 4, memory 8 GiB, processes 2048, disk 20 GiB, time 30 minutes',
+  );
   assert.match(describeLimits(limits, ['CPU']), /CPUs unlimited \(no cgroup controller\), memory 8 GiB/);
   const small = stackBuildLimits({ disk_mb: 1024, memory_mb: 1024 }, { cpuMillicores: 1000, memoryBytes: gibibyte });
   assert.deepEqual([small.cpuMillicores, small.memoryBytes], [1000, gibibyte]);
@@ -84,22 +94,43 @@ test('a build leaves space and inodes for apps, and the least recently used cach
     { bytes: 2.5 * gibibyte, inodes: 0.5 },
     { firstBytes: 4 * gibibyte, limitBytes: 20 * gibibyte },
   ];
-  assert.deepEqual([diskShortage(free, running), diskShortage(free)], [undefined, 'the disk of the builder has less than 3 GiB free']);
+  assert.deepEqual(
+    [diskShortage(free, running), diskShortage(free)],
+    [undefined, 'the disk of the builder has less than 3 GiB free'],
+  );
   assert.match(diskShortage({ ...free, bytes: gibibyte }, running) ?? '', /less than 2 GiB/);
   assert.match(diskShortage({ ...free, inodes: 0.01 }, running) ?? '', /inodes/);
   assert.match(diskShortage(free, { ...running, limitBytes: gibibyte }) ?? '', /limit of 1 GiB/);
-  const image = { sizes: [1000], arriving: [], present: 0, disk: { path: '/', free_bytes: 2 * gibibyte, used_bytes: 0 } };
+  const image = {
+    sizes: [1000],
+    arriving: [],
+    present: 0,
+    disk: { path: '/', free_bytes: 2 * gibibyte, used_bytes: 0 },
+  };
   assert.deepEqual([pushProblem(image), pushProblem({ ...image, ofStack: 0 })?.code], [undefined, 'disk_full']);
-  const caches = Object.entries({ old: 4, used: 4, new: 4, huge: 11 }).map(([stack, bytes], usedAtMs) => ({ stack, bytes, usedAtMs }));
+  const caches = Object.entries({ old: 4, used: 4, new: 4, huge: 11 }).map(([stack, bytes], usedAtMs) => ({
+    stack,
+    bytes,
+    usedAtMs,
+  }));
   assert.deepEqual(cachesToRemove(caches, 10), ['huge', 'old']);
 });
 
 test('a registry that is down is no fault of the commit, but a missing base image or a failed step is', () => {
   const ofBase = (cause: string): boolean =>
-    isRegistryOutage(`ERROR: failed to solve: base: failed to resolve source metadata for registry.example:5000/base:503: ${cause}`);
-  const passing = ['429 Too Many Requests', '503 Service Unavailable', 'dial tcp: lookup registry.example: no such host'];
+    isRegistryOutage(
+      `ERROR: failed to solve: base: failed to resolve source metadata for registry.example:5000/base:503: ${cause}`,
+    );
+  const passing = [
+    '429 Too Many Requests',
+    '503 Service Unavailable',
+    'dial tcp: lookup registry.example: no such host',
+  ];
   assert.deepEqual([...passing, 'not found', '401 Unauthorized'].filter(ofBase), passing);
-  assert.equal(isRegistryOutage('ERROR: failed to solve: process "echo dial tcp" did not complete successfully: exit code: 1'), false);
+  assert.equal(
+    isRegistryOutage('ERROR: failed to solve: process "echo dial tcp" did not complete successfully: exit code: 1'),
+    false,
+  );
 });
 
 test('a full disk counts against a build only if its files are known to have used half of its room', () => {

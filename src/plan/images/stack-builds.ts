@@ -27,7 +27,17 @@ export interface CheckedBuild {
   ignored: string[];
 }
 
-const passed = ['--target', '--platform', '--label', '--no-cache', '--no-cache-filter', '--pull', '--shm-size', '--add-host', '--ulimit'];
+const passed = [
+  '--target',
+  '--platform',
+  '--label',
+  '--no-cache',
+  '--no-cache-filter',
+  '--pull',
+  '--shm-size',
+  '--add-host',
+  '--ulimit',
+];
 /** The builder has its own cache. */
 const ignored = ['--cache-from', '--cache-to'];
 const keysOfFlags: Readonly<Record<string, string>> = {
@@ -46,7 +56,10 @@ function splitAt(text: string): [string, string] {
   return at < 0 ? [text, ''] : [text.slice(0, at), text.slice(at + 1)];
 }
 
-/** Checks the arguments of `docker build`, of which the last is the context. Throws `invalid_argument`, without quoting a value. */
+/**
+ * Checks the arguments of `docker build`, of which the last is the context. Throws `invalid_argument`, without quoting
+ * a value.
+ */
 export function checkBuild({
   args,
   dockerfile: inline = '',
@@ -57,12 +70,18 @@ export function checkBuild({
   dockerfile?: string | undefined;
 }): CheckedBuild {
   const refuse = (what: string): never => {
-    throw new PhotonError('invalid_argument', `could not build ${image.slice(0, 200)}: a builder does not allow ${what}`, {
-      next: 'Change the compose file. A build has only the files of its repository, and the network of a container',
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `could not build ${image.slice(0, 200)}: a builder does not allow ${what}`,
+      {
+        next: 'Change the compose file. A build has only the files of its repository, and the network of a container',
+      },
+    );
   };
   const inside = (path: string, what: string): string =>
-    path.startsWith('/') && isWithin(normalizePath(path), repositoryRoot) ? normalizePath(path) : refuse(`${what} outside the repository`);
+    path.startsWith('/') && isWithin(normalizePath(path), repositoryRoot)
+      ? normalizePath(path)
+      : refuse(`${what} outside the repository`);
   if (!isImage(image)) refuse('this name of an image');
   if (args.some((one) => one.includes('\0'))) refuse('a null character');
   const context = inside(args.at(-1) ?? '', 'a context');
@@ -82,43 +101,57 @@ export function checkBuild({
     const [name, named] = splitAt(value);
     // Without `=`, a flag would take the next argument as its value.
     const isWhole = arg !== flag || ['--no-cache', '--pull'].includes(flag);
-    if ((passed.includes(flag) && isWhole) || arg === '--network=none' || (flag === '--tag' && isImage(value))) build.flags.push(arg);
+    if ((passed.includes(flag) && isWhole) || arg === '--network=none' || (flag === '--tag' && isImage(value)))
+      build.flags.push(arg);
     else if (ignored.includes(flag)) build.ignored.push(flag);
     else if (flag === '--build-arg') build.args.push([name, named]);
     else if (flag === '--file') build.dockerfile = value === '-' ? value : inside(value, 'a Dockerfile');
     else if (flag === '--build-context' && named.startsWith('docker-image://')) build.flags.push(arg);
     else if (flag === '--build-context') build.contexts.push([name, inside(named, 'a context')]);
     else if (flag === '--secret') {
-      const [, id = refuse('this name of a secret'), from, source = ''] = /^id=([\w./-]+),(src|env)=(.*)$/s.exec(value) ?? [];
-      build.secrets.push(from === 'env' ? { id, from, name: source } : { id, from: 'src', name: inside(source, 'a secret') });
-    } else if (arg !== '--network=default') refuse(Object.hasOwn(keysOfFlags, flag) ? `${keysOfFlags[flag]}` : `this ${flag.slice(0, 40)}`);
+      const [, id = refuse('this name of a secret'), from, source = ''] =
+        /^id=([\w./-]+),(src|env)=(.*)$/s.exec(value) ?? [];
+      build.secrets.push(
+        from === 'env' ? { id, from, name: source } : { id, from: 'src', name: inside(source, 'a secret') },
+      );
+    } else if (arg !== '--network=default')
+      refuse(Object.hasOwn(keysOfFlags, flag) ? `${keysOfFlags[flag]}` : `this ${flag.slice(0, 40)}`);
   }
-  return build.secrets.length + build.contexts.length > mostInputs ? refuse(`more than ${mostInputs} secrets and contexts`) : build;
+  return build.secrets.length + build.contexts.length > mostInputs
+    ? refuse(`more than ${mostInputs} secrets and contexts`)
+    : build;
 }
 
 /** Returns the words of a Dockerfile and its arguments that may be a registry. `docker.io` is the first. */
 export function registryWordsOf(dockerfile: string, { args, flags }: CheckedBuild): string[] {
   const lines = dockerfile.split(/(?<!\\\r?)\n/).filter((line) => /^\s*(from\s|arg\s|#\s*syntax)|from=/i.test(line));
   // An argument is often a secret, which must not become the host in a request.
-  const images = args.flatMap(([, value]) => (isImage(value) && /^[\w-]+\.[\w.-]+(:\d+)?(\/|$)/.test(value) ? value : []));
+  const images = args.flatMap(([, value]) =>
+    isImage(value) && /^[\w-]+\.[\w.-]+(:\d+)?(\/|$)/.test(value) ? value : [],
+  );
   const words = [...lines, ...images, ...flags].flatMap((text) => text.split(/:-|[\s="'/,{}]/));
   return [...new Set(['docker.io', ...words.filter((word) => /\.|:\d{3,5}$/.test(word))])];
 }
 
 /**
- * Returns the names of a machine's /etc/hosts by which the daemon of a build finds registries, each with its first IPv4 address. Local
- * addresses are left out: on the loopback of a build, its own steps would get the login. So are the services of the cluster.
+ * Returns the names of a machine's /etc/hosts by which the daemon of a build finds registries, each with its first IPv4
+ * address. Local addresses are left out: on the loopback of a build, its own steps would get the login. So are the
+ * services of the cluster.
  */
 export function registryHostsIn(hostsFile: string): Record<string, string> {
   const entries = hostsFile.split('\n').flatMap((line) => {
     const [address = '', ...names] = line.replace(/#.*/, '').trim().split(/\s+/);
     if (address.includes(':') || isLocalAddress(address)) return [];
-    return names.filter((name) => /^\w[\w.-]*$/.test(name) && !name.endsWith('.mesh')).map((name) => [name, address] as const);
+    return names
+      .filter((name) => /^\w[\w.-]*$/.test(name) && !name.endsWith('.mesh'))
+      .map((name) => [name, address] as const);
   });
   return Object.fromEntries(entries.reverse());
 }
 
-/** Checks whether the last line of a failed build says that the registry of a base image is unreachable or overloaded. */
+/**
+ * Checks whether the last line of a failed build says that the registry of a base image is unreachable or overloaded.
+ */
 export function isRegistryOutage(line: string): boolean {
   const cause = /\b(429|50\d) [A-Z]|toomanyrequests|dial tcp|(i\/o|handshake) timeout|connection reset/;
   return /failed to (resolve source metadata|do request|authorize|copy: httpRead)/.test(line) && cause.test(line);
@@ -147,7 +180,10 @@ export interface StackBuildLimits {
 const mebibyte = 1024 ** 2;
 
 /** Returns the limits of a build. At least half of the machine stays for apps, unless it has one CPU. */
-export function stackBuildLimits(settings: BuildSettings, machine: { cpuMillicores: number; memoryBytes: number }): StackBuildLimits {
+export function stackBuildLimits(
+  settings: BuildSettings,
+  machine: { cpuMillicores: number; memoryBytes: number },
+): StackBuildLimits {
   return {
     cpuMillicores: Math.max(1000, Math.floor(machine.cpuMillicores / 2)),
     memoryBytes: (settings.memory_mb ?? Math.floor(machine.memoryBytes / 2 / mebibyte)) * mebibyte,
@@ -157,10 +193,14 @@ export function stackBuildLimits(settings: BuildSettings, machine: { cpuMillicor
 }
 
 /** Describes the limits for the log. `missing`: those that the machine can't enforce. */
-export function describeLimits({ cpuMillicores, diskBytes, memoryBytes, processes }: StackBuildLimits, missing: readonly string[]): string {
+export function describeLimits(
+  { cpuMillicores, diskBytes, memoryBytes, processes }: StackBuildLimits,
+  missing: readonly string[],
+): string {
   const limits = { CPUs: cpuMillicores / 1000, memory: bytesText(memoryBytes), processes, disk: bytesText(diskBytes) };
   const parts = Object.entries(limits).map(
-    ([name, value]) => `${name} ${missing.includes(name.replace('CPUs', 'CPU')) ? 'unlimited (no cgroup controller)' : value}`,
+    ([name, value]) =>
+      `${name} ${missing.includes(name.replace('CPUs', 'CPU')) ? 'unlimited (no cgroup controller)' : value}`,
   );
   return `limits: ${parts.join(', ')}, time ${buildLimits.minutes} minutes`;
 }
@@ -172,12 +212,19 @@ export interface FreeSpace {
   inodes: number;
 }
 
-/** Returns why a fetch or a build must not begin or, with `running`, must stop. It begins only with more room than it may leave. */
-export function diskShortage({ bytes, inodes }: FreeSpace, running?: { firstBytes: number; limitBytes: number }): string | undefined {
+/**
+ * Returns why a fetch or a build must not begin or, with `running`, must stop. It begins only with more room than it
+ * may leave.
+ */
+export function diskShortage(
+  { bytes, inodes }: FreeSpace,
+  running?: { firstBytes: number; limitBytes: number },
+): string | undefined {
   const factor = running ? 1 : 1.5;
   if (running && running.firstBytes - bytes > running.limitBytes)
     return `the disk of the builder has lost more than the limit of ${bytesText(running.limitBytes)} (builds.disk_mb)`;
-  if (bytes < factor * reservedSpace.bytes) return `the disk of the builder has less than ${bytesText(factor * reservedSpace.bytes)} free`;
+  if (bytes < factor * reservedSpace.bytes)
+    return `the disk of the builder has less than ${bytesText(factor * reservedSpace.bytes)} free`;
   return inodes < factor * reservedSpace.inodes ? 'the disk of the builder has almost no free inodes' : undefined;
 }
 
@@ -187,13 +234,19 @@ export interface BuildStart {
   cacheBytes: number | undefined;
 }
 
-/** Checks whether the files of a stopped build have used half of its room. Any app can change the free space, so that does not count. */
+/**
+ * Checks whether the files of a stopped build have used half of its room. Any app can change the free space, so that
+ * does not count.
+ */
 export function hasFilledDisk({ cacheBytes, roomBytes }: BuildStart, ownBytes: number | undefined): boolean {
   return cacheBytes !== undefined && ownBytes !== undefined && ownBytes - cacheBytes > roomBytes / 2;
 }
 
 /** Returns the stacks whose caches a builder removes. The most recently used ones stay, as far as they fit. */
-export function cachesToRemove(caches: readonly { stack: string; bytes: number; usedAtMs: number }[], limitBytes: number): string[] {
+export function cachesToRemove(
+  caches: readonly { stack: string; bytes: number; usedAtMs: number }[],
+  limitBytes: number,
+): string[] {
   let left = limitBytes;
   return caches
     .toSorted((a, b) => b.usedAtMs - a.usedAtMs)

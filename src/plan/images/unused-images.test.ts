@@ -32,12 +32,23 @@ test('images that no container has used for a week go, those with the oldest use
     pulled: [pulled('new', 167), pulled('old', 168), pulled('older', 900), pulled('running', 900)],
   };
   assert.deepEqual(removed(facts), ['older', 'old']);
-  assert.deepEqual(removed({ ...facts, needed: new Set([digest('older')]) }), ['old'], 'a kept revision needs the other one');
-  assert.deepEqual(removed({ ...facts, needed: new Set(['older']) }), ['old'], 'a service names the other one by its id');
+  assert.deepEqual(
+    removed({ ...facts, needed: new Set([digest('older')]) }),
+    ['old'],
+    'a kept revision needs the other one',
+  );
+  assert.deepEqual(
+    removed({ ...facts, needed: new Set(['older']) }),
+    ['old'],
+    'a service names the other one by its id',
+  );
 });
 
 test('above the limit of the disk, younger images go too, but none that was just pulled', () => {
-  const facts = { stored: ['a', 'b', 'c'].map((id) => stored(id)), pulled: [pulled('a', 0.9), pulled('b', 1), pulled('c', 2)] };
+  const facts = {
+    stored: ['a', 'b', 'c'].map((id) => stored(id)),
+    pulled: [pulled('a', 0.9), pulled('b', 1), pulled('c', 2)],
+  };
   assert.deepEqual(removed({ ...facts, disk: disk(81) }), ['c', 'b']);
   assert.deepEqual(removed({ ...facts, disk: disk(80) }), []);
   assert.deepEqual(removed({ ...facts, disk: undefined }), [], 'an unknown disk is not a full one');
@@ -57,7 +68,11 @@ test('an image is removed only if this agent has pulled every name of it, and ca
     ['it has no name', { names: [] }, ['a:1'], false],
   ];
   for (const [what, change, names, goes] of cases)
-    assert.deepEqual(removed({ stored: [stored('a', change)], pulled: [pulled('a', 900, names)] }), goes ? ['a'] : [], what);
+    assert.deepEqual(
+      removed({ stored: [stored('a', change)], pulled: [pulled('a', 900, names)] }),
+      goes ? ['a'] : [],
+      what,
+    );
   assert.deepEqual(removed({ stored: [stored('a')] }), [], 'not pulled by this agent');
 });
 

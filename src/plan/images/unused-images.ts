@@ -1,6 +1,7 @@
 // Decides which images a node removes. Pure.
-// Guarantees: only images that this agent has pulled and can pull again, or that a person has pushed. A pulled image that another program
-// has used or tagged is not removed any more; of a pushed one, only the agent's tag is. No image is removed while this node needs it.
+// Guarantees: only images that this agent has pulled and can pull again, or that a person has pushed. A pulled image
+// that another program has used or tagged is not removed any more; of a pushed one, only the agent's tag is. No image
+// is removed while this node needs it.
 import type { Assignment } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { Steps } from '#plan/core/node/local-instance.ts';
@@ -21,8 +22,15 @@ export interface ImageSettings {
 
 const hourMs = 3_600_000;
 
-/** Returns the pulled images that are still the agent's own: not those that are deleted, or that another program uses or has tagged. */
-export function stillPulled(pulled: readonly PulledImage[], stored: readonly StoredImage[], nowMs: number): PulledImage[] {
+/**
+ * Returns the pulled images that are still the agent's own: not those that are deleted, or that another program uses or
+ * has tagged.
+ */
+export function stillPulled(
+  pulled: readonly PulledImage[],
+  stored: readonly StoredImage[],
+  nowMs: number,
+): PulledImage[] {
   const byId = new Map(stored.map((image) => [image.id, image]));
   return pulled.flatMap((image) => {
     const found = byId.get(image.id);
@@ -36,7 +44,8 @@ export function stillPulled(pulled: readonly PulledImage[], stored: readonly Sto
 function isOwn({ names }: StoredImage, pulled: PulledImage): boolean {
   const own = new Set(pulled.names.map(fullReference));
   const repositories = new Set(pulled.names.map(repositoryOf));
-  const isPulled = (name: string): boolean => own.has(fullReference(name)) || (name.includes('@') && repositories.has(repositoryOf(name)));
+  const isPulled = (name: string): boolean =>
+    own.has(fullReference(name)) || (name.includes('@') && repositories.has(repositoryOf(name)));
   return names.some((name) => name.includes('@')) && names.every(isPulled);
 }
 
@@ -61,10 +70,13 @@ export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: 
     pulled.filter(({ id, stacks }) => stacks && pushed.has(id)),
     ({ stacks }) => stacks?.[0],
   );
-  const ofBusyStacks = [...byStack.values()].flatMap((own) => (own.length > mostOfStack / 2 ? own.map(({ id }) => id) : []));
+  const ofBusyStacks = [...byStack.values()].flatMap((own) =>
+    own.length > mostOfStack / 2 ? own.map(({ id }) => id) : [],
+  );
   const crowded = pushed.size > mostPushedImages / 2 ? pushed : new Set(ofBusyStacks);
   const keepMs = ({ id }: StoredImage): number =>
-    hourMs * (isFull || crowded.has(id) ? settings.keep_at_least_h : Math.max(settings.keep_h, settings.keep_at_least_h));
+    hourMs *
+    (isFull || crowded.has(id) ? settings.keep_at_least_h : Math.max(settings.keep_h, settings.keep_at_least_h));
   const usedAtMs = new Map(stillPulled(pulled, stored, nowMs).map((image) => [image.id, image.usedAtMs]));
   return stored
     .flatMap((image) => {
@@ -73,7 +85,9 @@ export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: 
     })
     .filter(
       (image) =>
-        image.usedBy === 'none' && nowMs - image.usedAtMs >= keepMs(image) && ![image.id, ...image.names].some((name) => needed.has(name)),
+        image.usedBy === 'none' &&
+        nowMs - image.usedAtMs >= keepMs(image) &&
+        ![image.id, ...image.names].some((name) => needed.has(name)),
     )
     .sort((a, b) => a.usedAtMs - b.usedAtMs || (a.id < b.id ? -1 : 1));
 }
@@ -90,15 +104,22 @@ export function isAlmostFull(disk: DiskSpace): boolean {
   return usedPercent(disk) >= almostFullPercent;
 }
 
-/** Removes the image that was found last. `others`: the other actions of this plan, because starts and stops of instances go first. */
+/**
+ * Removes the image that was found last. `others`: the other actions of this plan, because starts and stops of
+ * instances go first.
+ */
 export function planImages(snapshot: NodeSnapshot, others: readonly NodeAction[]): Steps {
   const { assignments, busy, leaving, trustLevel, unusedImage: image } = snapshot;
-  const isWorking = [...busy].some((key) => key.startsWith('instance/')) || others.some((action) => 'instance' in action);
+  const isWorking =
+    [...busy].some((key) => key.startsWith('instance/')) || others.some((action) => 'instance' in action);
   if (!image || trustLevel !== 'trusted' || isWorking || isAssigned(image, [...assignments, ...leaving]))
     return { actions: [], blocked: [] };
   const { id, names, sizeBytes, usedAtMs } = image;
   const reason = `no container has used it since ${timestamp(usedAtMs)}`;
-  return { actions: [{ kind: 'remove_image', key: 'images', image: id, names: [...names], sizeBytes, reason }], blocked: [] };
+  return {
+    actions: [{ kind: 'remove_image', key: 'images', image: id, names: [...names], sizeBytes, reason }],
+    blocked: [],
+  };
 }
 
 function isAssigned({ id, names }: UnusedImage, assignments: readonly Assignment[]): boolean {

@@ -11,7 +11,9 @@ const address = '10.0.0.100';
 type State = NonNullable<Node['floating']>['state'];
 
 const meta: ClusterMeta = { cluster_id: 'c', environment: 'dev', created_at: timestamp(0), floating_address: address };
-const reporting = (state: State, sinceS = 0): Partial<Node> => ({ floating: { address, state, since: timestamp(sinceS * 1000) } });
+const reporting = (state: State, sinceS = 0): Partial<Node> => ({
+  floating: { address, state, since: timestamp(sinceS * 1000) },
+});
 
 /** The holders and the problem, at second 100, for nodes named by their index. */
 function seen(reports: readonly Partial<Node>[], absent: readonly string[] = []): unknown {
@@ -31,15 +33,32 @@ test('no holder is a problem, unless a node whose agent is absent may hold the a
   assert.deepEqual(seen([reporting('holding'), reporting('standby')], ['n0']), [[], undefined]);
   assert.deepEqual(seen([reporting('holding'), reporting('waiting')], ['n0']), [[], 'floating_unheld']);
   assert.deepEqual(seen([reporting('standby'), reporting('standby')]), [[], 'floating_unheld']);
-  assert.deepEqual(seen([reporting('holding'), reporting('moving'), reporting('standby')], ['n0']), [[], 'floating_unheld']);
+  assert.deepEqual(seen([reporting('holding'), reporting('moving'), reporting('standby')], ['n0']), [
+    [],
+    'floating_unheld',
+  ]);
   assert.deepEqual(seen([{ ip: address }]), [[], 'floating_of_node']);
   assert.deepEqual(seen([reporting('outside'), {}]), [[], 'floating_outside']);
-  assert.deepEqual(seen([{ floating: { address: '10.0.0.99', state: 'holding', since: timestamp(0) } }]), [[], 'floating_unheld']);
+  assert.deepEqual(seen([{ floating: { address: '10.0.0.99', state: 'holding', since: timestamp(0) } }]), [
+    [],
+    'floating_unheld',
+  ]);
 });
 
 test('an address that clients cannot reach is invalid', () => {
-  const isValid = (text: string): boolean => validateRecord('cluster', { ...meta, floating_address: text }, { unknownFields: 'keep' }).ok;
-  const invalid = ['127.0.0.1', '224.0.0.18', '10.211.0.5', '10.0.0.256', '10.0.0', '10.0.0.5/24', 'fd00::1', '*.a.example', 'a b.example'];
+  const isValid = (text: string): boolean =>
+    validateRecord('cluster', { ...meta, floating_address: text }, { unknownFields: 'keep' }).ok;
+  const invalid = [
+    '127.0.0.1',
+    '224.0.0.18',
+    '10.211.0.5',
+    '10.0.0.256',
+    '10.0.0',
+    '10.0.0.5/24',
+    'fd00::1',
+    '*.a.example',
+    'a b.example',
+  ];
   assert.deepEqual([address, 'shop.example', ...invalid].filter(isValid), [address, 'shop.example']);
 });
 
@@ -50,7 +69,8 @@ function serving() {
   const setMeta = (change: Partial<ClusterMeta>): void =>
     cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), ...change });
   setMeta({ floating_address: address });
-  const change = (id: string, fields: Partial<Node>): void => cluster.put('node', { ...(cluster.node(id) ?? assert.fail()), ...fields });
+  const change = (id: string, fields: Partial<Node>): void =>
+    cluster.put('node', { ...(cluster.node(id) ?? assert.fail()), ...fields });
   const floatingOf = (id: string) => {
     cluster.settle();
     return cluster.tables.ingress.get(id)?.record.floating;
@@ -106,10 +126,16 @@ test('a drain waits until another node holds the address, unless no other can', 
   assert.equal(drainAfter('n2', reporting('holding', 6)), 'done');
 });
 
-const faulty = (type: string, reason = type): Partial<Node> => ({ conditions: [{ type, reason, message: 'broken', since: timestamp(0) }] });
+const faulty = (type: string, reason = type): Partial<Node> => ({
+  conditions: [{ type, reason, message: 'broken', since: timestamp(0) }],
+});
 
 test('a drain does not wait for a standby that cannot win the address, and says that the address has stayed', () => {
-  for (const fault of [faulty('floating_command_failed'), faulty('sidecar_down', 'crashed'), faulty('sidecar_problem', 'port_taken')]) {
+  for (const fault of [
+    faulty('floating_command_failed'),
+    faulty('sidecar_down', 'crashed'),
+    faulty('sidecar_problem', 'port_taken'),
+  ]) {
     const { change, cluster } = serving();
     change('n1', { ...reporting('holding'), intent: 'draining' });
     change('n2', { ...reporting('standby'), ...fault });
@@ -130,7 +156,10 @@ test('a new address is done only once one node holds it, and the others can take
   assert.match(after('n1', reporting('outside')), /^failed \| .*in no subnet/);
   assert.match(after('n1', reporting('standby')), /^waiting \| waiting for a holder/);
   change('n1', reporting('holding'));
-  assert.match(after('n2', { ...reporting('waiting'), ...faulty('floating_failed') }), /^waiting \| n2: broken \| .*package keepalived/);
+  assert.match(
+    after('n2', { ...reporting('waiting'), ...faulty('floating_failed') }),
+    /^waiting \| n2: broken \| .*package keepalived/,
+  );
   assert.match(after('n2', faulty('caddy_refused')), /^waiting \| n2: broken/);
   assert.match(after('n2', { ...reporting('holding', 1), conditions: [] }), /^waiting \| .*only one of n1, n2 .*VRRP/);
   assert.equal(after('n2', reporting('standby')), `done | ${address} is held by n1; n2 can take over`);

@@ -27,10 +27,14 @@ const takenAtMs = ({ floating }: Node): number => parseTimestamp(floating?.since
 const givesWay = ({ conditions = [] }: Node): boolean =>
   conditions.some(
     ({ reason, type }) =>
-      ['floating_command_failed', 'sidecar_down'].includes(type) || (type === 'sidecar_problem' && reason === 'port_taken'),
+      ['floating_command_failed', 'sidecar_down'].includes(type) ||
+      (type === 'sidecar_problem' && reason === 'port_taken'),
   );
 
-/** Returns the state of the floating address; undefined if the cluster has none. `alive`: the ids of the nodes whose agent lives. */
+/**
+ * Returns the state of the floating address; undefined if the cluster has none. `alive`: the ids of the nodes whose
+ * agent lives.
+ */
 export function floatingStateOf(
   meta: ClusterMeta | undefined,
   nodes: readonly Node[],
@@ -54,16 +58,24 @@ export function ownerOfAddress(address: string, nodes: readonly Node[]): string 
 }
 
 /** Returns why the address has no holder or several; undefined if it has one, or may have one whose agent is absent. */
-export function floatingProblemOf({ address, holders, standbys }: FloatingState, nodes: readonly Node[], alive: Alive): Reason | undefined {
+export function floatingProblemOf(
+  { address, holders, standbys }: FloatingState,
+  nodes: readonly Node[],
+  alive: Alive,
+): Reason | undefined {
   const owner = ownerOfAddress(address, nodes);
   if (owner !== undefined) return reasonOf('floating_of_node', { address, node: owner });
-  if (holders.length > 0) return holders.length > 1 ? reasonOf('floating_split', { address, nodes: holders }) : undefined;
+  if (holders.length > 0)
+    return holders.length > 1 ? reasonOf('floating_split', { address, nodes: holders }) : undefined;
   const states = nodes.flatMap(({ floating, node_id: id }) =>
     floating?.address !== address ? [] : alive.has(id) || floating.state === 'outside' ? floating.state : 'unknown',
   );
   // A standby would take the address unless another node had it.
   if (standbys.length > 0 && states.includes('unknown') && !states.includes('moving')) return undefined;
-  return reasonOf(states.length > 0 && states.every((state) => state === 'outside') ? 'floating_outside' : 'floating_unheld', { address });
+  return reasonOf(
+    states.length > 0 && states.every((state) => state === 'outside') ? 'floating_outside' : 'floating_unheld',
+    { address },
+  );
 }
 
 /** Describes the state in a sentence. */
@@ -72,7 +84,10 @@ export function describeFloating({ address, holders, standbys }: FloatingState):
   return `${address} ${held}; ${standbys.length > 0 ? standbys.join(', ') : 'no other node'} can take over`;
 }
 
-/** Returns how far the nodes are with a new address. It is done once one holds it, and each other one that takes part can take over. */
+/**
+ * Returns how far the nodes are with a new address. It is done once one holds it, and each other one that takes part
+ * can take over.
+ */
 export function floatingProgressOf(
   { liveness, meta, nodes }: ClusterTables,
   nowMs: number,
@@ -81,7 +96,9 @@ export function floatingProgressOf(
   const state = floatingStateOf(meta?.record, all, liveness, nowMs);
   if (!state) return { state: 'failed', text: "the cluster's record no longer has it" };
   const { address, holders, standbys } = state;
-  const ingress = all.filter((node) => node.roles?.includes(ingressRole) && node.joined_from === undefined && liveness.has(node.node_id));
+  const ingress = all.filter(
+    (node) => node.roles?.includes(ingressRole) && node.joined_from === undefined && liveness.has(node.node_id),
+  );
   const open = ingress.filter(
     ({ floating, node_id: id }) =>
       ![...holders, ...standbys].includes(id) && !(floating?.address === address && floating.state === 'outside'),
@@ -96,27 +113,43 @@ export function floatingProgressOf(
     if (fault) return { state: 'waiting', text: `${node}: ${fault.message}`, advice: adviceOn(fault.reason, { node }) };
   }
   if (open.length === 0 && holders.length === 1) return { state: 'done', text: describeFloating(state) };
-  const holding = idsOf(ingress.filter(({ floating }) => floating?.address === address && floating.state === 'holding'));
+  const holding = idsOf(
+    ingress.filter(({ floating }) => floating?.address === address && floating.state === 'holding'),
+  );
   if (holding.length > 1)
-    return { state: 'waiting', text: `waiting until only one of ${holding.join(', ')} holds it`, advice: adviceOn('floating_split') };
+    return {
+      state: 'waiting',
+      text: `waiting until only one of ${holding.join(', ')} holds it`,
+      advice: adviceOn('floating_split'),
+    };
   const text = `waiting for ${idsOf(open).join(', ') || 'a holder'}`;
   return { state: 'waiting', text, advice: `photoncloud-ctl why node/${idsOf(open)[0] ?? 'NODE'}` };
 }
 
-/** Returns a warning for a change of the cluster's record after which each ingress node may be able to pose as the dashboard. */
+/**
+ * Returns a warning for a change of the cluster's record after which each ingress node may be able to pose as the
+ * dashboard.
+ */
 export function dashboardWarningOf(
   before: ClusterMeta | undefined,
   { dashboard_host: host, floating_address: address }: ClusterMeta,
 ): string | undefined {
-  if (host === undefined || address === undefined || (host === before?.dashboard_host && address === before.floating_address))
+  if (
+    host === undefined ||
+    address === undefined ||
+    (host === before?.dashboard_host && address === before.floating_address)
+  )
     return undefined;
   return `if ${host} points at ${address}, each ingress node can get the dashboard's certificate, and see sessions. Give the role ingress only to control-plane machines, or point that name at their own addresses`;
 }
 
 /** Checks whether keepalived runs on a node, and finds nothing wrong. */
-export const mayHold = ({ floating }: Node): boolean => ['holding', 'moving', 'standby'].includes(floating?.state ?? '');
+export const mayHold = ({ floating }: Node): boolean =>
+  ['holding', 'moving', 'standby'].includes(floating?.state ?? '');
 
-/** Checks whether the drain of a node must wait until another node holds the address. It does not if no other node can. */
+/**
+ * Checks whether the drain of a node must wait until another node holds the address. It does not if no other node can.
+ */
 export function awaitsFloatingAddress({ liveness, nodes }: ClusterTables, node: Node): boolean {
   if (!mayHold(node) || !liveness.has(node.node_id)) return false;
   const others = [...nodes.values()].flatMap(({ record }) =>
@@ -124,6 +157,9 @@ export function awaitsFloatingAddress({ liveness, nodes }: ClusterTables, node: 
   );
   const hasMoved = node.floating?.state === 'standby' && others.some(({ floating }) => floating?.state === 'holding');
   return (
-    !hasMoved && others.some((other) => mayHold(other) && !givesWay(other) && liveness.has(other.node_id) && intentOf(other) !== 'draining')
+    !hasMoved &&
+    others.some(
+      (other) => mayHold(other) && !givesWay(other) && liveness.has(other.node_id) && intentOf(other) !== 'draining',
+    )
   );
 }

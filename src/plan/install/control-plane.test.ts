@@ -5,7 +5,9 @@ import { checkVersions, controllerFileFor, type Member, planAdd, planRemove, tol
 const states = { u: 'follower', x: 'unreachable', j: 'joining' } as const;
 /** One letter for each member, at the addresses 1, 2 and so on. */
 const membersOf = (letters: string): Member[] =>
-  letters.split('').map((letter, at) => ({ ip: `${at + 1}`, isEmbedded: false, state: states[letter as keyof typeof states] }));
+  letters
+    .split('')
+    .map((letter, at) => ({ ip: `${at + 1}`, isEmbedded: false, state: states[letter as keyof typeof states] }));
 const embedded: Member[] = [{ ip: '1', isEmbedded: true, state: 'leader' }];
 
 test('machines join only if there are then three or five', () => {
@@ -29,7 +31,8 @@ test('with a lost member, no machine joins', () => {
 });
 
 test('a member leaves only with a quorum before and after', () => {
-  const staying = (letters: string, ip: string): string => planRemove(membersOf(letters), ip).reduce((all, one) => all + one.ip, '');
+  const staying = (letters: string, ip: string): string =>
+    planRemove(membersOf(letters), ip).reduce((all, one) => all + one.ip, '');
   assert.equal(staying('uux', '3'), '12');
   assert.equal(staying('uuuxx', '5'), '1234');
   assert.equal(staying('uj', '2'), '1');
@@ -44,7 +47,10 @@ test('a flawed etcd gets one warning; an ancient one, or another series than tha
   const running = (version: string): Member[] => membersOf('uuu').map((member) => ({ ...member, version }));
   const warned = (...input: Parameters<typeof checkVersions>): string[] =>
     checkVersions(...input).map((one) => `${one.result} ${one.message}`);
-  assert.deepEqual(warned(['3.6.14', '3.6.15'], [{ ip: '1', isEmbedded: true, state: 'leader', version: '3.5.0' }]), []);
+  assert.deepEqual(
+    warned(['3.6.14', '3.6.15'], [{ ip: '1', isEmbedded: true, state: 'leader', version: '3.5.0' }]),
+    [],
+  );
   assert.match(warned(['3.4.23', '3.4.23'], embedded).join('\n'), /^warn etcd 3\.4\.23 has known flaws.*$/);
   assert.match(warned(['3.6.14'], running('3.6.13')).join('\n'), /^warn etcd 3\.6\.13 has/);
   assert.throws(() => checkVersions(['3.3.27'], embedded), /too old/);

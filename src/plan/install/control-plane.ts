@@ -1,4 +1,5 @@
-// Decides which changes of the control plane are safe, and the settings of its machines. Each runs a member of etcd and a controller.
+// Decides which changes of the control plane are safe, and the settings of its machines. Each runs a member of etcd and
+// a controller.
 // Guarantees: refuses a change without a quorum before and after it.
 import { PhotonError } from '#model/core/errors.ts';
 import { etcdPaths, installPaths, installPorts } from '#model/install/installation.ts';
@@ -41,20 +42,33 @@ function requireQuorum(members: readonly Member[]): void {
     );
 }
 
-/** Returns the named addresses that must join, in order. If there are none, the members are only updated. Throws `invalid_argument`. */
+/**
+ * Returns the named addresses that must join, in order. If there are none, the members are only updated. Throws
+ * `invalid_argument`.
+ */
 export function planAdd(members: readonly Member[], named: readonly string[]): string[] {
   requireQuorum(members);
   const voters = votersOf(members).map(({ ip }) => ip);
-  const unfit = members.find((member) => !isHealthy(member) && (voters.includes(member.ip) || !named.includes(member.ip)));
-  if (unfit?.state === 'joining') throw refusal(`${unfit.ip} has not finished joining`, `Add it again, or remove it: ${removal(unfit.ip)}`);
-  if (unfit) throw refusal(`the member ${unfit.ip} is not healthy`, `Repair it, or remove it first: ${removal(unfit.ip)}`);
+  const unfit = members.find(
+    (member) => !isHealthy(member) && (voters.includes(member.ip) || !named.includes(member.ip)),
+  );
+  if (unfit?.state === 'joining')
+    throw refusal(`${unfit.ip} has not finished joining`, `Add it again, or remove it: ${removal(unfit.ip)}`);
+  if (unfit)
+    throw refusal(`the member ${unfit.ip} is not healthy`, `Repair it, or remove it first: ${removal(unfit.ip)}`);
   // etcd accepts only one member without a vote.
   const joining = [...new Set([...members.map(({ ip }) => ip), ...named])].filter((ip) => !voters.includes(ip));
   const size = voters.length + joining.length;
   if (joining.length === 0 && members.some(({ isEmbedded }) => isEmbedded))
-    throw refusal('this cluster has the embedded store', 'Name two or four other machines: photoncloud-ctl control-plane add MACHINE…');
+    throw refusal(
+      'this cluster has the embedded store',
+      'Name two or four other machines: photoncloud-ctl control-plane add MACHINE…',
+    );
   if (joining.length > 0 && size !== 3 && size !== 5)
-    throw refusal(`the control plane would have ${size} machines, but needs three or five`, 'To replace a machine, remove it first');
+    throw refusal(
+      `the control plane would have ${size} machines, but needs three or five`,
+      'To replace a machine, remove it first',
+    );
   return joining;
 }
 
@@ -71,14 +85,18 @@ export function planRemove(members: readonly Member[], ip: string): Member[] {
 
 const seriesOf = (version: string): string => version.split('.', 2).join('.');
 
-/** Checks that etcd in the `added` versions may join the members, and returns a warning about flaws. Throws `invalid_argument`. */
+/**
+ * Checks that etcd in the `added` versions may join the members, and returns a warning about flaws. Throws
+ * `invalid_argument`.
+ */
 export function checkVersions(added: readonly string[], members: readonly Member[]): Trouble[] {
   if (added.length === 0) return [];
   const ancient = added.find((version) => /^([0-2]\.|3\.[0-3]\.)/.test(version));
   if (ancient !== undefined) throw refusal(`etcd ${ancient} is too old`, `Name etcd ${fixedEtcd} with --etcd FILE`);
   const all = [...members.flatMap(({ isEmbedded, version }) => (isEmbedded ? [] : (version ?? []))), ...added];
   const series = [...new Set(all.map(seriesOf))];
-  if (series.length > 1) throw refusal(`the members would mix etcd ${series.join(' and ')}`, `Name etcd ${series[0]} with --etcd FILE`);
+  if (series.length > 1)
+    throw refusal(`the members would mix etcd ${series.join(' and ')}`, `Name etcd ${series[0]} with --etcd FILE`);
   const flawed = [...new Set(all.filter(isFlawed))];
   if (flawed.length === 0) return [];
   const message = `etcd ${flawed.join(', ')} has known flaws: a compromised node can bypass its permissions`;
@@ -88,14 +106,19 @@ export function checkVersions(added: readonly string[], members: readonly Member
 /** Checks a machine that gets a member. `hasEtcdUnit`: the unit of etcd's own package is enabled or runs. */
 export function planMember(facts: MachineFacts, hasEtcdUnit: boolean): Planned<MachineChange> {
   // The member takes the port of the embedded store.
-  const listeners = facts.listeners.filter(({ owner }) => owner !== 'photoncloud-chainfire.service' && owner !== 'etcd.service');
+  const listeners = facts.listeners.filter(
+    ({ owner }) => owner !== 'photoncloud-chainfire.service' && owner !== 'etcd.service',
+  );
   const programs = ['photoncloud-etcd', 'photoncloud-controller'] as const;
   const planned = planMachine({ ...facts, listeners }, { programs, isIngress: false });
   const troubles = planned.troubles.filter(({ result }) => result === 'fail');
   const { controller, store, storePeers } = installPorts;
   if (hasEtcdUnit)
     troubles.push(
-      failure(`etcd.service uses the ports ${store} and ${storePeers}`, 'if it has no data of yours: systemctl disable --now etcd'),
+      failure(
+        `etcd.service uses the ports ${store} and ${storePeers}`,
+        'if it has no data of yours: systemctl disable --now etcd',
+      ),
     );
   if (facts.firewall && facts.firewall.name !== 'ufw')
     troubles.push(
@@ -151,9 +174,17 @@ export interface ControllerFile {
 export const passphraseFile = `${installPaths.settings}/ca-passphrase`;
 
 /** Copies the settings of another controller, with the addresses of this machine. */
-export function controllerFileFor(other: ControllerFile, ip: string, portsInUse: readonly number[], place?: MeshPlace): ControllerFile {
+export function controllerFileFor(
+  other: ControllerFile,
+  ip: string,
+  portsInUse: readonly number[],
+  place?: MeshPlace,
+): ControllerFile {
   const { names: _names, store_endpoints: _endpoints, ...api } = other.api ?? {};
-  const health = (other.health?.listen ?? `127.0.0.1:${installPorts.controllerHealth}`).replace(/^(?!127\.|0\.)[\d.]+:/, `${ip}:`);
+  const health = (other.health?.listen ?? `127.0.0.1:${installPorts.controllerHealth}`).replace(
+    /^(?!127\.|0\.)[\d.]+:/,
+    `${ip}:`,
+  );
   const isInUse = portsInUse.some((port) => health.endsWith(`:${port}`));
   return {
     ...other,

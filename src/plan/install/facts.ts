@@ -14,7 +14,10 @@ export interface MachineFacts {
   podman?: { version: string; hasNetavark: boolean; isListening: boolean };
   /** Absent if Caddy is not installed. */
   caddyVersion?: string;
-  /** The unit of Caddy's package, if it is enabled or runs. `isUnused`: its command and its Caddyfile are still those of the package. */
+  /**
+   * The unit of Caddy's package, if it is enabled or runs. `isUnused`: its command and its Caddyfile are still those of
+   * the package.
+   */
   caddyUnit?: { isUnused: boolean };
   /** TCP listeners. `owner`: the unit of the process, or else its name. */
   listeners: readonly { port: number; owner: string }[];
@@ -27,7 +30,9 @@ export interface MachineFacts {
   firewall?: { name: 'ufw'; rules: string } | { name: 'firewalld' | 'pve-firewall' | 'nftables' };
   /** Absent unless the machine is an LXC container. */
   lxc?: LxcFacts;
-  /** Absent until the agent has settings. `networkPool`: the range of its containers. `servesRoutes`: its Caddy runs. */
+  /**
+   * Absent until the agent has settings. `networkPool`: the range of its containers. `servesRoutes`: its Caddy runs.
+   */
   node?: { networkPool: string; servesRoutes: boolean; caddyMode?: string | undefined };
   /** The programs with settings on this machine. */
   configured: readonly UnitProgram[];

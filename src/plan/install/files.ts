@@ -2,7 +2,13 @@
 import { etcdPaths, installPaths } from '#model/install/installation.ts';
 import { defaultDataDir } from '#model/nodes/node-files.ts';
 
-const dataDirs: string[] = [defaultDataDir, installPaths.store, installPaths.controller, installPaths.exports, etcdPaths.data];
+const dataDirs: string[] = [
+  defaultDataDir,
+  installPaths.store,
+  installPaths.controller,
+  installPaths.exports,
+  etcdPaths.data,
+];
 
 /** Checks whether a name in the directory of settings can be a key or a certificate that `init` has created. */
 export function isKeyFile(name: string): boolean {

@@ -4,7 +4,11 @@ import { type CreationFlags, hasCreationFlags, refuseInstallFlags } from './flag
 
 const meta = { cluster_id: 'prod', environment: 'prod', created_at: '2026-01-01T00:00:00Z' } as const;
 const check = (flags: Partial<CreationFlags>, ingressId?: string): void =>
-  refuseInstallFlags({ ingress: true, ...flags }, { ...meta, operator_networks: ['10.1.0.0/16', '10.2.0.0/16'] }, ingressId);
+  refuseInstallFlags(
+    { ingress: true, ...flags },
+    { ...meta, operator_networks: ['10.1.0.0/16', '10.2.0.0/16'] },
+    ingressId,
+  );
 
 test('each flag that differs from the installed cluster is refused with the way to change it', () => {
   for (const [flags, next] of [
@@ -19,6 +23,11 @@ test('each flag that differs from the installed cluster is refused with the way 
 });
 
 test('the flags of the first run, and no flags, are accepted', () => {
-  check({ environment: 'prod', serviceRange: '10.211.0.0/16', allowFrom: ['10.2.0.0/16', '10.1.0.0/16'], ingress: false });
+  check({
+    environment: 'prod',
+    serviceRange: '10.211.0.0/16',
+    allowFrom: ['10.2.0.0/16', '10.1.0.0/16'],
+    ingress: false,
+  });
   check({}, 'one');
 });

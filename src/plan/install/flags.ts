@@ -1,5 +1,6 @@
 // Compares the flags of a command that is run again with what its first run has set. Pure.
-// Guarantees: a flag that would have no effect is refused, with the way to change that setting. The same command can be repeated.
+// Guarantees: a flag that would have no effect is refused, with the way to change that setting. The same command can be
+// repeated.
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta, Labels, Node } from '#model/core/generated.ts';
 import { defaultServiceRange } from '#model/network/service-range.ts';
@@ -28,7 +29,10 @@ export function hasCreationFlags({ allowFrom, environment, ingress, serviceRange
   return (allowFrom ?? environment ?? serviceRange) !== undefined || !ingress;
 }
 
-/** Throws `invalid_argument` if a flag differs from the installed cluster. `ingressId`: the id of this node, if it has the role ingress. */
+/**
+ * Throws `invalid_argument` if a flag differs from the installed cluster. `ingressId`: the id of this node, if it has
+ * the role ingress.
+ */
 export function refuseInstallFlags(flags: CreationFlags, meta: ClusterMeta, ingressId: string | undefined): void {
   const settings = [
     ['--environment', flags.environment, 'environment', meta.environment],
@@ -39,21 +43,34 @@ export function refuseInstallFlags(flags: CreationFlags, meta: ClusterMeta, ingr
     if (given === undefined || given === actual) continue;
     const elsewhere = field === 'environment' ? 'in node-agent.toml of each node, and ' : '';
     const change = `set ${field} ${elsewhere}with: photoncloud-ctl edit cluster`;
-    throw refusal(`${flag} ${given}`, `the cluster ${meta.cluster_id} exists, and its ${field} is ${actual || 'empty'}`, change);
+    throw refusal(
+      `${flag} ${given}`,
+      `the cluster ${meta.cluster_id} exists, and its ${field} is ${actual || 'empty'}`,
+      change,
+    );
   }
   if (!flags.ingress && ingressId !== undefined)
-    throw refusal('--no-ingress', `this machine is node/${ingressId} already, with the role ingress`, changeRoles(ingressId));
+    throw refusal(
+      '--no-ingress',
+      `this machine is node/${ingressId} already, with the role ingress`,
+      changeRoles(ingressId),
+    );
 }
 
 /** Throws `invalid_argument` if the flags for a new node differ from its record, which a join keeps. */
-export function refuseNodeFlags({ labels = {}, roles }: { labels?: Labels | undefined; roles?: string[] | undefined }, node: Node): void {
+export function refuseNodeFlags(
+  { labels = {}, roles }: { labels?: Labels | undefined; roles?: string[] | undefined },
+  node: Node,
+): void {
   const exists = `node/${node.node_id} exists`;
   if (roles && listed(roles) !== listed(node.roles)) {
     const needsCaddy = roles.includes('ingress') && !node.roles?.includes('ingress');
     const change = `${needsCaddy ? 'install Caddy there (docs/guides/add-machines.md#make-a-node-an-ingress-node), and ' : ''}${changeRoles(node.node_id)}`;
     throw refusal(`--roles ${roles.join()}`, `${exists}, with the roles: ${listed(node.roles) || 'none'}`, change);
   }
-  const other = Object.entries(labels).flatMap(([name, value]) => (node.labels?.[name] === value ? [] : [`${name}=${value}`]));
+  const other = Object.entries(labels).flatMap(([name, value]) =>
+    node.labels?.[name] === value ? [] : [`${name}=${value}`],
+  );
   if (other.length > 0)
     throw refusal(
       `--labels ${other.join()}`,

@@ -40,7 +40,8 @@ function plan(facts: Partial<MachineFacts>, files: Partial<ClusterFiles> = {}, r
     ...planned,
     names: planned.changes.map((one) => ('program' in one ? `${one.change} ${one.program.slice(12)}` : one.change)),
     text: planned.troubles.map(({ message, result }) => `${result}: ${message}`).join('\n'),
-    find: (name: string) => planned.changes.find(({ change }) => change === name) as Record<string, unknown> | undefined,
+    find: (name: string) =>
+      planned.changes.find(({ change }) => change === name) as Record<string, unknown> | undefined,
   };
 }
 
@@ -78,7 +79,9 @@ test('a complete installation needs no change, even if its own programs use thei
 });
 
 test('on a node that has joined, only the agent is repaired', () => {
-  assert.deepEqual(plan({ configured: ['photoncloud-agent'] }, { hasJoined: true, userWithoutAccess: 'anna' }).names, ['start_unit agent']);
+  assert.deepEqual(plan({ configured: ['photoncloud-agent'] }, { hasJoined: true, userWithoutAccess: 'anna' }).names, [
+    'start_unit agent',
+  ]);
 });
 
 test('a cluster whose store is lost is never created again, but an interrupted creation is', () => {
@@ -88,16 +91,23 @@ test('a cluster whose store is lost is never created again, but an interrupted c
     assert.equal(lost.find('create_cluster'), undefined);
   }
   assert.match(plan({}, { hasStore: true }).text, /^fail: the CA .* is missing/);
-  const interrupted = plan({ listeners: [{ port: 2379, owner: 'process 7' }] }, { hasKeys: true, hasCa: true, hasUnfinishedStore: true });
+  const interrupted = plan(
+    { listeners: [{ port: 2379, owner: 'process 7' }] },
+    { hasKeys: true, hasCa: true, hasUnfinishedStore: true },
+  );
   assert.deepEqual([interrupted.names[0], interrupted.text], ['create_cluster', '']);
 });
 
 test('the range of services avoids the networks of the machine, and a named one that overlaps is refused', () => {
-  const rangeWith = (...cidrs: string[]): unknown => plan({ networks: networks(...cidrs) }).find('create_cluster')?.['serviceRange'];
+  const rangeWith = (...cidrs: string[]): unknown =>
+    plan({ networks: networks(...cidrs) }).find('create_cluster')?.['serviceRange'];
   assert.equal(rangeWith('0.0.0.0/1', '128.0.0.0/1'), '10.211.0.0/16');
   assert.equal(rangeWith('10.0.0.0/8'), '172.29.0.0/16');
   assert.equal(rangeWith('10.0.0.0/8', '172.16.0.0/12'), '198.19.0.0/16');
-  assert.match(plan({}, {}, { serviceRange: '192.168.0.0/16' }).text, /^fail: .*overlaps the network 192\.168\.1\.0\/24/);
+  assert.match(
+    plan({}, {}, { serviceRange: '192.168.0.0/16' }).text,
+    /^fail: .*overlaps the network 192\.168\.1\.0\/24/,
+  );
 });
 
 test('an unfit machine is refused, and a doubtful one gets a warning', () => {
@@ -131,14 +141,22 @@ test("Caddy's unit is disabled only if it serves its package's example, and the 
 
 test('live restore joins the settings of Docker, unless the owner or a swarm excludes it', () => {
   const after = (settings: string | undefined, isInSwarm = false): unknown =>
-    plan({ docker: { version: '26.1.5', info: { liveRestore: false, isInSwarm }, ...(settings !== undefined && { settings }) } }).find(
-      'live_restore',
-    )?.['settings'];
-  for (const empty of [undefined, '', ' { } ']) assert.deepEqual(JSON.parse(String(after(empty))), { 'live-restore': true });
+    plan({
+      docker: {
+        version: '26.1.5',
+        info: { liveRestore: false, isInSwarm },
+        ...(settings !== undefined && { settings }),
+      },
+    }).find('live_restore')?.['settings'];
+  for (const empty of [undefined, '', ' { } '])
+    assert.deepEqual(JSON.parse(String(after(empty))), { 'live-restore': true });
   assert.equal(after('{"a":{"b":"$1"}}'), '{"live-restore": true,"a":{"b":"$1"}}');
   assert.equal(after('{"live-restore": false}'), undefined);
   assert.equal(after('{}', true), undefined);
-  assert.match(plan({ docker: { version: '26.1.5', settings: '{"a": 1,}' } }).text, /^fail: .*daemon\.json is not a JSON object/);
+  assert.match(
+    plan({ docker: { version: '26.1.5', settings: '{"a": 1,}' } }).text,
+    /^fail: .*daemon\.json is not a JSON object/,
+  );
 });
 
 test('ufw gets the rules for public ports that it lacks, and another firewall gets none', () => {
@@ -150,27 +168,45 @@ test('ufw gets the rules for public ports that it lacks, and another firewall ge
   ]);
   const proxmox = plan({ firewall: { name: 'pve-firewall' } });
   assert.match(proxmox.text, /^warn: pve-firewall is active, and keeps its rules/);
-  assert.match(proxmox.troubles[0]?.advice ?? '', /2379, 9102, 20000-29999 only from the cluster's nodes.*; 8443, 80, 443 from everywhere/);
+  assert.match(
+    proxmox.troubles[0]?.advice ?? '',
+    /2379, 9102, 20000-29999 only from the cluster's nodes.*; 8443, 80, 443 from everywhere/,
+  );
   assert.equal(proxmox.find('open_firewall'), undefined);
 });
 
 test('on an existing node, ufw gets the ports of its routes and the range of its containers', () => {
-  const facts = { firewall: { name: 'ufw', rules: '' }, configured: ['photoncloud-agent'], caddyVersion: '2.5.2' } as const;
-  const repair = (servesRoutes: boolean) => plan({ ...facts, node: { networkPool: '172.30.0.0/16', servesRoutes } }, allFiles);
-  assert.match(String(repair(true).find('open_firewall')?.['rules']), /,allow 80\/tcp,allow 443\/tcp,allow from 172\.30\.0\.0\/16$/);
+  const facts = {
+    firewall: { name: 'ufw', rules: '' },
+    configured: ['photoncloud-agent'],
+    caddyVersion: '2.5.2',
+  } as const;
+  const repair = (servesRoutes: boolean) =>
+    plan({ ...facts, node: { networkPool: '172.30.0.0/16', servesRoutes } }, allFiles);
+  assert.match(
+    String(repair(true).find('open_firewall')?.['rules']),
+    /,allow 80\/tcp,allow 443\/tcp,allow from 172\.30\.0\.0\/16$/,
+  );
   assert.match(repair(true).text, /Caddy 2\.5\.2 is outside the tested range/);
   assert.doesNotMatch(String(repair(false).find('open_firewall')?.['rules']), /allow (80|443)\//);
 });
 
 test('with the settings of etcd, the embedded store does not start', () => {
-  assert.deepEqual(startablePrograms(['photoncloud-chainfire', 'photoncloud-agent']), ['photoncloud-chainfire', 'photoncloud-agent']);
+  assert.deepEqual(startablePrograms(['photoncloud-chainfire', 'photoncloud-agent']), [
+    'photoncloud-chainfire',
+    'photoncloud-agent',
+  ]);
   assert.deepEqual(startablePrograms(['photoncloud-chainfire', 'photoncloud-etcd']), ['photoncloud-etcd']);
 });
 
 test('without Docker, a usable Podman gets its socket, and any other a warning', () => {
   const { docker: _, ...bare } = fresh;
   const after = (podman: Partial<MachineFacts['podman']>): string[] => {
-    const facts = { ...bare, hasRelease: true, podman: { version: '4.10.0', hasNetavark: true, isListening: false, ...podman } };
+    const facts = {
+      ...bare,
+      hasRelease: true,
+      podman: { version: '4.10.0', hasNetavark: true, isListening: false, ...podman },
+    };
     const { changes, troubles } = planMachine(facts, { programs: [], isIngress: false });
     return [...changes.map(({ change }) => change), ...troubles.map(({ message }) => message)];
   };
@@ -202,8 +238,15 @@ test('Docker from a snap, or without a common API version, fails a new installat
 test("a node that gets the role ingress needs Caddy, free ports and its owner's consent", () => {
   const node = { networkPool: '10.210.0.0/16', servesRoutes: false };
   const planned = (facts: Partial<MachineFacts>, canInstall = true): string => {
-    const { changes, missing, troubles } = planIngressNode({ ...fresh, configured: ['photoncloud-agent'], node, ...facts }, canInstall);
-    return [...missing, ...troubles.map(({ message, result }) => `${result}: ${message}`), ...changes.flatMap(Object.values)].join('; ');
+    const { changes, missing, troubles } = planIngressNode(
+      { ...fresh, configured: ['photoncloud-agent'], node, ...facts },
+      canInstall,
+    );
+    return [
+      ...missing,
+      ...troubles.map(({ message, result }) => `${result}: ${message}`),
+      ...changes.flatMap(Object.values),
+    ].join('; ');
   };
   const listeners = [{ port: 443, owner: 'nginx.service' }];
   assert.equal(planned({}), '');
@@ -214,16 +257,29 @@ test("a node that gets the role ingress needs Caddy, free ports and its owner's 
   assert.match(planned({ caddyUnit: { isUnused: false } }), /^fail: port 80 is in use by caddy.service[^;]*$/);
   assert.equal(planned({ caddyUnit: { isUnused: true }, listeners, node: { ...node, caddyMode: 'external' } }), '');
   assert.match(planned({ missingTools: ['caddy'], node: { ...node, caddyMode: 'off' } }), /^fail: caddy.mode is off/);
-  assert.equal(planned({ firewall: { name: 'ufw', rules: 'ufw allow from 10.210.0.0/16' } }), 'open_firewall; allow 80/tcp,allow 443/tcp');
+  assert.equal(
+    planned({ firewall: { name: 'ufw', rules: 'ufw allow from 10.210.0.0/16' } }),
+    'open_firewall; allow 80/tcp,allow 443/tcp',
+  );
   assert.equal(planned({ firewall: { name: 'firewalld' } }), 'warn: firewalld is active');
 });
 
-const lxcWith = (map: string, dockerError?: string) => ({ uidMap: map, gidMap: map, dockerError, firewallError: undefined });
+const lxcWith = (map: string, dockerError?: string) => ({
+  uidMap: map,
+  gidMap: map,
+  dockerError,
+  firewallError: undefined,
+});
 
 test('an LXC container needs the ids of the daemons, in any number of ranges; a node is only warned', () => {
-  for (const map of ['0 0 4294967295', '0 100000 80000', '0 100000 1000\n1000 1000 1\n1001 101001 69000\n70001 500000 9999'])
+  for (const map of [
+    '0 0 4294967295',
+    '0 100000 80000',
+    '0 100000 1000\n1000 1000 1\n1001 101001 69000\n70001 500000 9999',
+  ])
     assert.equal(plan({ lxc: lxcWith(map) }).text, '');
-  for (const map of ['0 100000 79999', '0 100000 65536\n66000 166000 100000']) assert.match(plan({ lxc: lxcWith(map) }).text, /^fail: /);
+  for (const map of ['0 100000 79999', '0 100000 65536\n66000 166000 100000'])
+    assert.match(plan({ lxc: lxcWith(map) }).text, /^fail: /);
   const lxc = { ...lxcWith('0 231072 80000'), gidMap: '         0     331072      65536\n' };
   assert.match(plan({ lxc }).troubles[0]?.advice ?? '', /u 0 231072 80000 and lxc\.idmap = g 0 331072 80000/);
   assert.match(plan({ lxc, configured: all, running: all }, allFiles).text, /^warn: this LXC container lacks/);

@@ -1,6 +1,12 @@
 // Decides what `install` changes: on a new machine everything, later only what is missing.
 // Guarantees: never creates a cluster over the files of another one, and never replaces a file with settings.
-import { installPaths, installPorts, type UnitProgram, unitProgramNames, unitPrograms } from '#model/install/installation.ts';
+import {
+  installPaths,
+  installPorts,
+  type UnitProgram,
+  unitProgramNames,
+  unitPrograms,
+} from '#model/install/installation.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import { networkIn, subnetText } from '#plan/core/subnet.ts';
 import type { ClusterFiles, MachineFacts } from './facts.ts';
@@ -48,7 +54,10 @@ export function planInstall(facts: MachineFacts, files: ClusterFiles, request: I
   const joins = isFirst && !files.hasJoined;
   // The store of a killed run may still listen.
   const listeners = facts.listeners.filter(({ port }) => !files.hasUnfinishedStore || port !== installPorts.store);
-  const machine = planMachine({ ...facts, listeners }, { programs, isIngress: joins && request.isIngress, isInMesh: !!request.mesh });
+  const machine = planMachine(
+    { ...facts, listeners },
+    { programs, isIngress: joins && request.isIngress, isInMesh: !!request.mesh },
+  );
   const mesh = planMesh(facts, request, isNew);
   const created = isRestore ? planRestore(facts, files) : planCluster(facts, request);
   const cluster = isNew ? created : { troubles: checkFiles(facts, files), changes: [] };
@@ -60,7 +69,9 @@ export function planInstall(facts: MachineFacts, files: ClusterFiles, request: I
     ...mesh.changes,
     ...cluster.changes,
     ...(others.length > 0 && (isNew || !files.hasUsers) ? [{ change: 'create_users' } as const] : []),
-    ...others.filter((program) => !configured.includes(program)).map((program) => ({ change: 'write_settings', program }) as const),
+    ...others
+      .filter((program) => !configured.includes(program))
+      .map((program) => ({ change: 'write_settings', program }) as const),
     ...others.flatMap(start),
     ...(joins ? [{ change: 'join' } as const] : []),
     ...start('photoncloud-agent'),
@@ -68,7 +79,9 @@ export function planInstall(facts: MachineFacts, files: ClusterFiles, request: I
       ? [{ change: 'give_access', user: files.userWithoutAccess } as const]
       : []),
     // Last, so that the key is at the end of the output.
-    ...(!isRestore && (isNew || (files.hasCa && !files.hasRecoveryKey)) ? [{ change: 'create_recovery_key' } as const] : []),
+    ...(!isRestore && (isNew || (files.hasCa && !files.hasRecoveryKey))
+      ? [{ change: 'create_recovery_key' } as const]
+      : []),
   ];
   return { troubles: [...machine.troubles, ...mesh.troubles, ...cluster.troubles], changes };
 }
@@ -83,31 +96,48 @@ function planMesh({ networks }: MachineFacts, { mesh }: InstallRequest, isNew: b
 function planCluster({ networks }: MachineFacts, { serviceRange: named }: InstallRequest): Planned<ClusterChange> {
   const serviceRange = named ?? freeRange(serviceRanges, networks) ?? serviceRanges[0];
   const used = networkIn(serviceRange, networks);
-  const message = used && `the range of services ${serviceRange} overlaps the network ${subnetText(used)} of this machine`;
+  const message =
+    used && `the range of services ${serviceRange} overlaps the network ${subnetText(used)} of this machine`;
   return {
     troubles: message === undefined ? [] : [failure(message, 'choose another with --service-range')],
     changes: [{ change: 'create_cluster', serviceRange }],
   };
 }
 
-function planRestore({ configured }: MachineFacts, { hasJoined, hasStore, hasUnfinishedStore }: ClusterFiles): Planned<ClusterChange> {
+function planRestore(
+  { configured }: MachineFacts,
+  { hasJoined, hasStore, hasUnfinishedStore }: ClusterFiles,
+): Planned<ClusterChange> {
   const replace = `to replace it: systemctl stop photoncloud-chainfire; mv ${installPaths.store} ${installPaths.store}.old`;
   const { settings } = unitPrograms['photoncloud-etcd'];
   const leave = `restore on another machine. If most members are lost permanently, continue here, with this machine's volumes: photoncloud-ctl uninstall; mv ${settings} ${settings}.old`;
   const troubles = [
-    hasStore && failure(`this machine has a store: ${installPaths.store}`, `to continue with it, omit --restore; ${replace}`),
-    hasUnfinishedStore && failure('an install was interrupted on this machine', 'delete its files: photoncloud-ctl uninstall --purge'),
+    hasStore &&
+      failure(`this machine has a store: ${installPaths.store}`, `to continue with it, omit --restore; ${replace}`),
+    hasUnfinishedStore &&
+      failure('an install was interrupted on this machine', 'delete its files: photoncloud-ctl uninstall --purge'),
     configured.includes('photoncloud-etcd') && failure('this machine is a member of etcd', leave),
   ];
-  return { troubles: troubles.filter((trouble) => trouble !== false), changes: [{ change: 'restore_cluster', hasJoined }] };
+  return {
+    troubles: troubles.filter((trouble) => trouble !== false),
+    changes: [{ change: 'restore_cluster', hasJoined }],
+  };
 }
 
-/** Checks that a machine has both the CA and the store of its cluster. An empty store in place of a lost one would hide the loss. */
+/**
+ * Checks that a machine has both the CA and the store of its cluster. An empty store in place of a lost one would hide
+ * the loss.
+ */
 function checkFiles({ configured }: MachineFacts, { hasCa, hasStore }: ClusterFiles): Trouble[] {
   const advice = `restore its backup: photoncloud-ctl install --restore FILE (see ${installPaths.controller}/backups). To delete the cluster instead: photoncloud-ctl uninstall --purge`;
   if (hasStore && !hasCa) return [failure(`the CA of this cluster is missing: ${installPaths.ca}`, advice)];
   if (!hasStore && (configured.length === 0 || configured.includes('photoncloud-chainfire')))
-    return [failure(`${installPaths.settings} has the files of a cluster, but its store is missing: ${installPaths.store}`, advice)];
+    return [
+      failure(
+        `${installPaths.settings} has the files of a cluster, but its store is missing: ${installPaths.store}`,
+        advice,
+      ),
+    ];
   return [];
 }
 

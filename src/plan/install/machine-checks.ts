@@ -1,6 +1,6 @@
 // Decides whether a machine can become a node, and what must change on it first.
-// Guarantees: keeps every setting of the machine's owner. Only ufw gets rules, and only for public ports: the agent opens the others
-// (ufw.ts). For other firewalls the operator gets the list of ports.
+// Guarantees: keeps every setting of the machine's owner. Only ufw gets rules, and only for public ports: the agent
+// opens the others (ufw.ts). For other firewalls the operator gets the list of ports.
 import { portRangeOf } from '#model/nodes/defaults.ts';
 import { installPaths, installPorts, routePorts, type UnitProgram } from '#model/install/installation.ts';
 import { parseJsonObject } from '#model/core/json.ts';
@@ -46,7 +46,10 @@ const portsOf: Partial<Record<UnitProgram, number[]>> = {
 export const failure = (message: string, advice: string): Trouble => ({ result: 'fail', message, advice });
 export const warning = (message: string, advice: string): Trouble => ({ result: 'warn', message, advice });
 
-/** Returns the configured daemons that can start. A failed move to etcd leaves both stores enabled, but systemd starts only one. */
+/**
+ * Returns the configured daemons that can start. A failed move to etcd leaves both stores enabled, but systemd starts
+ * only one.
+ */
 export const startablePrograms = (configured: readonly UnitProgram[]): UnitProgram[] =>
   configured.filter((program) => program !== 'photoncloud-chainfire' || !configured.includes('photoncloud-etcd'));
 
@@ -60,21 +63,31 @@ export function planMachine(facts: MachineFacts, role: MachineRole): Planned<Mac
     planFirewall(facts, served),
     { troubles: checkVersions(facts, served) },
   ];
-  return { troubles: parts.flatMap(({ troubles = [] }) => troubles), changes: parts.flatMap(({ changes = [] }) => changes) };
+  return {
+    troubles: parts.flatMap(({ troubles = [] }) => troubles),
+    changes: parts.flatMap(({ changes = [] }) => changes),
+  };
 }
 
 const managesCaddy = ({ node }: MachineFacts): boolean => (node?.caddyMode ?? 'managed') === 'managed';
 
 /** Checks a node that gets the role ingress. `missing`: the packages to install first, if that is possible. */
-export function planIngressNode(facts: MachineFacts, canInstall: boolean): Planned<MachineChange> & { missing: string[] } {
+export function planIngressNode(
+  facts: MachineFacts,
+  canInstall: boolean,
+): Planned<MachineChange> & { missing: string[] } {
   const { firewall, missingTools, node } = facts;
   const role = { programs: [], isIngress: true };
   const isManaged = managesCaddy(facts);
   const missing = isManaged && canInstall && missingTools.includes('caddy') ? ['caddy'] : [];
   const later = { ...facts, missingTools: missingTools.filter((tool) => !missing.includes(tool)) };
-  const { changes, troubles }: Planned<MachineChange> = isManaged ? planPorts(later, role) : { changes: [], troubles: [] };
+  const { changes, troubles }: Planned<MachineChange> = isManaged
+    ? planPorts(later, role)
+    : { changes: [], troubles: [] };
   if (node?.caddyMode === 'off')
-    troubles.push(failure(`caddy.mode is off in ${defaultConfigFile}`, `remove that line and restart the agent, ${withoutRoutes}`));
+    troubles.push(
+      failure(`caddy.mode is off in ${defaultConfigFile}`, `remove that line and restart the agent, ${withoutRoutes}`),
+    );
   if (firewall && firewall.name !== 'ufw')
     troubles.push(warning(`${firewall.name} is active`, `let it accept the TCP ports ${routePorts.join(' and ')}`));
   return { missing, troubles, changes: [...changes, ...(planFirewall(facts, role).changes ?? [])] };
@@ -90,16 +103,32 @@ function checkSystem(facts: MachineFacts): Trouble[] {
     if (missingTools.includes(tool)) troubles.push(failure(`${tool} is not installed`, `install the package ${name}`));
   if (freeBytes < fewBytes)
     troubles.push(
-      (freeBytes < leastBytes ? failure : warning)(`/var/lib has only ${Math.floor(freeBytes / 2 ** 20)} MiB free`, 'free 5 GiB there'),
+      (freeBytes < leastBytes ? failure : warning)(
+        `/var/lib has only ${Math.floor(freeBytes / 2 ** 20)} MiB free`,
+        'free 5 GiB there',
+      ),
     );
   const setClock = `run${lxc ? ' on the host of this LXC container' : ''}: timedatectl set-ntp true`;
-  if (isClockSynchronized === false) troubles.push(warning('the clock is not synchronized, and certificates depend on it', setClock));
-  if ((docker ?? podman) && !configured.includes('photoncloud-agent') && freeRange(networkPools, networks) === undefined)
-    troubles.push(failure(`the networks of this machine use all ranges for containers: ${networkPools.join(', ')}`, 'free one of them'));
+  if (isClockSynchronized === false)
+    troubles.push(warning('the clock is not synchronized, and certificates depend on it', setClock));
+  if (
+    (docker ?? podman) &&
+    !configured.includes('photoncloud-agent') &&
+    freeRange(networkPools, networks) === undefined
+  )
+    troubles.push(
+      failure(
+        `the networks of this machine use all ranges for containers: ${networkPools.join(', ')}`,
+        'free one of them',
+      ),
+    );
   return troubles;
 }
 
-/** By default, Caddy, the sidecar, git and apps that are processes run with ids in this range. `to` is the first one above it. */
+/**
+ * By default, Caddy, the sidecar, git and apps that are processes run with ids in this range. `to` is the first one
+ * above it.
+ */
 const ownIds = { from: 65_900, to: 80_000 };
 
 /** Checks what an LXC container allows, and names the setting of its host for each refusal. */
@@ -114,10 +143,15 @@ export function checkLxc({ dockerError, firewallError, gidMap, uidMap }: LxcFact
       `set lxc.idmap = u 0 ${uids.root} ${ownIds.to} and lxc.idmap = g 0 ${gids.root} ${ownIds.to}, and allow these ranges in /etc/subuid and /etc/subgid`,
     );
   if (firewallError !== undefined)
-    add(`nftables does not work in this LXC container: ${firewallError}`, 'remove net_admin from lxc.cap.drop, and run modprobe nf_tables');
+    add(
+      `nftables does not work in this LXC container: ${firewallError}`,
+      'remove net_admin from lxc.cap.drop, and run modprobe nf_tables',
+    );
   if (dockerError !== undefined) {
     // runc names the cause last, and Docker's client adds a hint after it.
-    const cause = dockerError.replace(/^.*(container init|Error response from daemon): /, '').replace(/(: unknown)?\.?(;.*)?$/, '');
+    const cause = dockerError
+      .replace(/^.*(container init|Error response from daemon): /, '')
+      .replace(/(: unknown)?\.?(;.*)?$/, '');
     add(`Docker can't run a container in this LXC container: ${cause}`, lxcSettingFor(cause));
   }
   return troubles;
@@ -126,7 +160,9 @@ export function checkLxc({ dockerError, firewallError, gidMap, uidMap }: LxcFact
 /** Reads lines of an id inside, its id on the host, and a count. `root`: the host's id for 0. */
 function readIdMap(text: string): { root: number; hasOwnIds: boolean } {
   const ranges = [...text.matchAll(/(\d+) +(\d+) +(\d+)/g)].map((match) => match.slice(1).map(Number));
-  const overlaps = ranges.map(([from = 0, , count = 0]) => Math.max(0, Math.min(from + count, ownIds.to) - Math.max(from, ownIds.from)));
+  const overlaps = ranges.map(([from = 0, , count = 0]) =>
+    Math.max(0, Math.min(from + count, ownIds.to) - Math.max(from, ownIds.from)),
+  );
   return {
     root: ranges.find(([from]) => from === 0)?.[1] ?? 0,
     hasOwnIds: overlaps.reduce((sum, one) => sum + one, 0) === ownIds.to - ownIds.from,
@@ -136,7 +172,8 @@ function readIdMap(text: string): { root: number; hasOwnIds: boolean } {
 function lxcSettingFor(dockerError: string): string {
   const device = /failed to write "([^"]+)".*devices\.allow/.exec(dockerError)?.[1];
   if (device !== undefined) return `add lxc.cgroup.devices.allow = ${device}`;
-  if (dockerError.includes('session key')) return 'allow the system call keyctl in lxc.seccomp.profile (Proxmox VE: the feature keyctl)';
+  if (dockerError.includes('session key'))
+    return 'allow the system call keyctl in lxc.seccomp.profile (Proxmox VE: the feature keyctl)';
   return 'check that nesting is on: lxc.apparmor.profile = generated and lxc.apparmor.allow_nesting = 1 (Proxmox VE: the feature nesting)';
 }
 
@@ -148,18 +185,30 @@ function planPorts(facts: MachineFacts, { isIngress, programs }: MachineRole): P
       const owner = ownerOf(port);
       // A program with settings may have other ports.
       if (owner === undefined || facts.configured.includes(program)) return [];
-      return [failure(`port ${port} is in use by ${owner}, and ${program} needs it`, `stop ${owner}, or use another machine`)];
+      return [
+        failure(`port ${port} is in use by ${owner}, and ${program} needs it`, `stop ${owner}, or use another machine`),
+      ];
     }),
   );
   // apt starts the unit with the package that ours recommends. At a boot, it could take port 80 from another proxy.
-  if (!isIngress) return { troubles, changes: caddyUnit?.isUnused && managesCaddy(facts) ? [{ change: 'disable_caddy_unit' }] : [] };
-  const owners = routePorts.map((port) => ownerOf(port) ?? (port === installPorts.routes ? caddyUnit && 'caddy.service' : undefined));
+  if (!isIngress)
+    return { troubles, changes: caddyUnit?.isUnused && managesCaddy(facts) ? [{ change: 'disable_caddy_unit' }] : [] };
+  const owners = routePorts.map(
+    (port) => ownerOf(port) ?? (port === installPorts.routes ? caddyUnit && 'caddy.service' : undefined),
+  );
   const isFreed = caddyUnit?.isUnused === true && owners[0] === 'caddy.service';
   const at = owners.findIndex((owner) => owner !== undefined && !(isFreed && owner === 'caddy.service'));
   if (missingTools.includes('caddy'))
-    troubles.push(failure('caddy is not installed, and an ingress node needs it', `install the package caddy, ${withoutRoutes}`));
+    troubles.push(
+      failure('caddy is not installed, and an ingress node needs it', `install the package caddy, ${withoutRoutes}`),
+    );
   else if (at >= 0)
-    troubles.push(failure(`port ${routePorts[at]} is in use by ${owners[at]}, and routes need it`, `stop ${owners[at]}, ${withoutRoutes}`));
+    troubles.push(
+      failure(
+        `port ${routePorts[at]} is in use by ${owners[at]}, and routes need it`,
+        `stop ${owners[at]}, ${withoutRoutes}`,
+      ),
+    );
   return { troubles, changes: isFreed ? [{ change: 'disable_caddy_unit' }] : [] };
 }
 
@@ -199,19 +248,32 @@ function planDocker({ configured, docker }: MachineFacts): Partial<Planned<Machi
     };
   const unfit = docker.isSnap ? snapProblem : docker.api && apiMismatchOf(docker.api);
   // A machine that is a node already must still get its other changes.
-  if (unfit) return { troubles: [(configured.includes('photoncloud-agent') ? warning : failure)(unfit.message, unfit.advice)] };
+  if (unfit)
+    return { troubles: [(configured.includes('photoncloud-agent') ? warning : failure)(unfit.message, unfit.advice)] };
   const { info, settings = '{}\n' } = docker;
   const parsed = parseSettings(settings);
-  if (!parsed) return { troubles: [failure(`${daemonJson} is not a JSON object, so dockerd cannot start`, 'correct the file')] };
+  if (!parsed)
+    return { troubles: [failure(`${daemonJson} is not a JSON object, so dockerd cannot start`, 'correct the file')] };
   const start: MachineChange[] = info ? [] : [{ change: 'start_docker' }];
   // A swarm does not allow it. `doctor` reports it if it is off.
   if (info?.liveRestore === true || info?.isInSwarm === true || 'live-restore' in parsed) return { changes: start };
-  return { changes: [...start, { change: 'live_restore', settings: withLiveRestore(settings, Object.keys(parsed).length === 0) }] };
+  return {
+    changes: [
+      ...start,
+      { change: 'live_restore', settings: withLiveRestore(settings, Object.keys(parsed).length === 0) },
+    ],
+  };
 }
 
-function planPodman({ hasNetavark, isListening, version }: NonNullable<MachineFacts['podman']>): Partial<Planned<MachineChange>> {
+function planPodman({
+  hasNetavark,
+  isListening,
+  version,
+}: NonNullable<MachineFacts['podman']>): Partial<Planned<MachineChange>> {
   const without = (problem: string, advice: string): Partial<Planned<MachineChange>> => ({
-    troubles: [warning(`${problem}, so it can't run the cluster's containers`, `${advice}, and see docs/guides/podman.md`)],
+    troubles: [
+      warning(`${problem}, so it can't run the cluster's containers`, `${advice}, and see docs/guides/podman.md`),
+    ],
   });
   if (version.localeCompare('4.3', 'en', { numeric: true }) < 0)
     return without(`Podman ${version} is too old`, 'install Podman 4.3 or newer');
@@ -248,7 +310,11 @@ function planFirewall(
       ...(isInMesh ? [`the UDP port ${wireguardPort}`, `packets that ${wireguardInterface} forwards`] : []),
       `and everything from the containers: ${pool}, and this node's row of photoncloud-ctl get ranges`,
     ].join('; ')}`;
-    return { troubles: [warning(`${firewall.name} is active, and keeps its rules: it may refuse other nodes and containers`, advice)] };
+    return {
+      troubles: [
+        warning(`${firewall.name} is active, and keeps its rules: it may refuse other nodes and containers`, advice),
+      ],
+    };
   }
   // The owner may have allowed a port only for some sources, or denied it.
   const missing = ports.filter((port) => !new RegExp(`[ ,]${port}([/, ]|$)`, 'm').test(firewall.rules));

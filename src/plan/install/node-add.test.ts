@@ -25,7 +25,9 @@ const debian = {
 };
 
 function read(changed: Record<string, string | undefined> = {}, isIngress = false) {
-  const lines = Object.entries({ ...debian, ...changed }).flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${value}`]));
+  const lines = Object.entries({ ...debian, ...changed }).flatMap(([name, value]) =>
+    value === undefined ? [] : [`${name}=${value}`],
+  );
   return readRemote(['Welcome!', ...lines].join('\n'), { isIngress, nowMs: 1_000_000 });
 }
 
@@ -40,14 +42,18 @@ test('a machine with Podman gets no Docker', () => {
 });
 
 test('every machine gets keepalived, and stays a node if that fails', () => {
-  assert.match(packagesScript(read({ keepalived: undefined })), /keepalived 2>&1\) \|\| echo "WARN could not install keepalived/);
+  assert.match(
+    packagesScript(read({ keepalived: undefined })),
+    /keepalived 2>&1\) \|\| echo "WARN could not install keepalived/,
+  );
 });
 
 test('a machine that has only Docker gets the programs for moves, SSH, doctor, debug and the mesh', () => {
   const lacking = { rsync: undefined, ssh: undefined, ping: undefined, script: undefined, conntrack: undefined };
   const machine = read({ nft: 'yes', dockerd: 'yes', ...lacking });
   assert.deepEqual(machine.missing, ['rsync', 'openssh-client', 'iputils-ping', 'bsdutils', 'conntrack']);
-  for (const name of machine.missing) assert.ok(packagesScript(machine).includes(`${name} 2>&1) || echo "WARN could not install ${name}`));
+  for (const name of machine.missing)
+    assert.ok(packagesScript(machine).includes(`${name} 2>&1) || echo "WARN could not install ${name}`));
   for (const tool of Object.keys(lacking)) assert.match(describeScript, new RegExp(`for tool in [^;]* ${tool}[ ;]`));
 });
 
@@ -69,18 +75,29 @@ test("a machine's own words never make it another node", () => {
   const nodes = [{ node_id: 'web-1', machine_id: 'abc', wasAddedThere: true }];
   assert.deepEqual(nodeOfRemote(read(), [], {}), { nodeId: 'web-1', isNew: true });
   assert.deepEqual(nodeOfRemote(read(), nodes, { replace: true }), { nodeId: 'web-1', isNew: false });
-  assert.throws(() => nodeOfRemote(read({ id: 'other' }), nodes, { replace: true }), { next: /--node web-1 --replace/ });
+  assert.throws(() => nodeOfRemote(read({ id: 'other' }), nodes, { replace: true }), {
+    next: /--node web-1 --replace/,
+  });
   assert.throws(() => nodeOfRemote(read(), [{ node_id: 'web-1', wasAddedThere: false }], {}), /exists already/);
   const elsewhere = [{ node_id: 'web-1', machine_id: 'abc', wasAddedThere: false }];
   assert.throws(() => nodeOfRemote(read(), elsewhere, {}), /claims to be node\/web-1/);
   assert.deepEqual(nodeOfRemote(read(), elsewhere, { node: 'web-1' }), { nodeId: 'web-1', isNew: false });
-  assert.deepEqual(nodeOfRemote(read({ id: 'other' }), nodes, { node: 'web-1', replace: true }), { nodeId: 'web-1', isNew: true });
+  assert.deepEqual(nodeOfRemote(read({ id: 'other' }), nodes, { node: 'web-1', replace: true }), {
+    nodeId: 'web-1',
+    isNew: true,
+  });
 });
 
 test('a node is not added under another id, or with another named release', () => {
   const machine = read({ node: 'web-1', release: '2.0.0-a' });
   for (const named of [undefined, '2.0.0-a']) refuseOtherInstallation(machine, 'web-1', named);
   refuseOtherInstallation(read(), 'web-2', '2.1.0-b');
-  assert.throws(() => refuseOtherInstallation(machine, 'web-2', undefined), { code: 'invalid_argument', next: /--node web-1/ });
-  assert.throws(() => refuseOtherInstallation(machine, 'web-1', '2.1.0-b'), { code: 'invalid_argument', next: /upgrade/ });
+  assert.throws(() => refuseOtherInstallation(machine, 'web-2', undefined), {
+    code: 'invalid_argument',
+    next: /--node web-1/,
+  });
+  assert.throws(() => refuseOtherInstallation(machine, 'web-1', '2.1.0-b'), {
+    code: 'invalid_argument',
+    next: /upgrade/,
+  });
 });

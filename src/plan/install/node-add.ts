@@ -9,7 +9,10 @@ import { nodeIdOf } from '#plan/nodes/join-admission.ts';
 /** The Debian packages that a node needs, by a command of each. */
 const packageOf = { nft: 'nftables', ip: 'iproute2', dockerd: 'docker.io', caddy: 'caddy', wg: 'wireguard-tools' };
 const forBackups = 'backups need';
-/** A node runs without them. It may become a controller, an ingress node or a builder later. `tool`: a command of the package. */
+/**
+ * A node runs without them. It may become a controller, an ingress node or a builder later. `tool`: a command of the
+ * package.
+ */
 const optionalPackages = [
   { name: 'restic', tool: 'restic', use: forBackups },
   { name: 'rclone', tool: 'rclone', use: forBackups },
@@ -26,7 +29,10 @@ const optionalPackages = [
 const tools = [...Object.keys(packageOf), ...optionalPackages.map(({ tool }) => tool)];
 const largestSkewS = 30;
 
-/** Prints what `readRemote` reads. Changes nothing. If apt has lists, and those lack rclone, as on Debian testing, it is not missing. */
+/**
+ * Prints what `readRemote` reads. Changes nothing. If apt has lists, and those lack rclone, as on Debian testing, it is
+ * not missing.
+ */
 export const describeScript = `echo "arch=$(uname -m)"; echo "name=$(uname -n)"; echo "id=$(cat /etc/machine-id)"; echo "now=$(date +%s)"
   echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"; (. /etc/os-release; echo "system=$PRETTY_NAME")
   [ ! -d /run/systemd/system ] || echo systemd=yes; [ ! -d /etc/pve ] || echo proxmox=yes; [ ! -e ${dockerSnapUnit} ] || echo snap=yes
@@ -46,7 +52,10 @@ export interface RemoteMachine {
   missing: string[];
 }
 
-/** Parses the facts of a machine; throws `unsupported` if it can't become a node. `nowMs`: when the script ran, by this machine's clock. */
+/**
+ * Parses the facts of a machine; throws `unsupported` if it can't become a node. `nowMs`: when the script ran, by this
+ * machine's clock.
+ */
 export function readRemote(
   output: string,
   { isIngress, isInMesh = false, nowMs }: { isIngress: boolean; isInMesh?: boolean; nowMs: number },
@@ -54,17 +63,28 @@ export function readRemote(
   const said = new Map(output.split('\n').map((line) => line.split(/=(.*)/, 2) as [string, string]));
   const text = (name: string): string => (said.get(name) ?? '').replaceAll(/[^ -~]/g, '').slice(0, 100);
   const arch = Object.entries(architectures).find(([name]) => name === text('arch'))?.[1];
-  if (!arch) throw unsupported(`there is no release for its architecture ${text('arch')}`, 'Use a machine with amd64 or arm64');
+  if (!arch)
+    throw unsupported(`there is no release for its architecture ${text('arch')}`, 'Use a machine with amd64 or arm64');
   const [, major = 0, minor = 0] = (/^glibc (\d+)\.(\d+)/.exec(text('glibc')) ?? []).map(Number);
   if (major * 1000 + minor < 2034)
     throw unsupported(`${text('system')} has no glibc 2.34`, 'Use Debian 12, Ubuntu 22.04, or a newer system');
-  if (!said.has('systemd')) throw unsupported('systemd does not run there', 'Join it by hand: docs/guides/install-by-hand.md');
+  if (!said.has('systemd'))
+    throw unsupported('systemd does not run there', 'Join it by hand: docs/guides/install-by-hand.md');
   const skewS = Math.round(Number(text('now')) - nowMs / 1000);
   if (!(Math.abs(skewS) <= largestSkewS))
-    throw unsupported(`its clock differs from this one by ${skewS} s`, 'Run on both machines: timedatectl set-ntp true');
+    throw unsupported(
+      `its clock differs from this one by ${skewS} s`,
+      'Run on both machines: timedatectl set-ntp true',
+    );
   // Beside a snap, the package of Docker would take its socket. `machine prepare` says what to do.
-  const isNeeded: Record<string, boolean> = { caddy: isIngress, wg: isInMesh, dockerd: !said.has('podman') && !said.has('snap') };
-  const missing = Object.entries(packageOf).flatMap(([tool, name]) => (said.has(tool) || isNeeded[tool] === false ? [] : [name]));
+  const isNeeded: Record<string, boolean> = {
+    caddy: isIngress,
+    wg: isInMesh,
+    dockerd: !said.has('podman') && !said.has('snap'),
+  };
+  const missing = Object.entries(packageOf).flatMap(([tool, name]) =>
+    said.has(tool) || isNeeded[tool] === false ? [] : [name],
+  );
   if (missing.length > 0 && !said.has('apt-get'))
     throw unsupported(
       `it has no apt, and lacks ${missing.join(', ')}`,
@@ -83,13 +103,20 @@ export function readRemote(
   };
 }
 
-/** Throws `invalid_argument` if the machine would keep another node id, or another release than the one that the operator has `named`. */
+/**
+ * Throws `invalid_argument` if the machine would keep another node id, or another release than the one that the
+ * operator has `named`.
+ */
 export function refuseOtherInstallation({ installed }: RemoteMachine, nodeId: string, named: string | undefined): void {
   if (!installed) return;
   if (installed.nodeId !== nodeId)
-    throw new PhotonError('invalid_argument', `it is node/${installed.nodeId} already, and would not become node/${nodeId}`, {
-      next: `Use --node ${installed.nodeId}. For another id, first remove the node: docs/guides/remove-machine.md`,
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `it is node/${installed.nodeId} already, and would not become node/${nodeId}`,
+      {
+        next: `Use --node ${installed.nodeId}. For another id, first remove the node: docs/guides/remove-machine.md`,
+      },
+    );
   if (named !== undefined && ![named, ''].includes(installed.releaseId))
     throw new PhotonError(
       'invalid_argument',
@@ -106,16 +133,22 @@ const unsupported = (message: string, next: string): PhotonError => new PhotonEr
 const besideDocker = [
   // Docker needs apparmor_parser if the kernel has AppArmor, but only recommends it.
   '$(grep -qs Y /sys/module/apparmor/parameters/enabled && echo apparmor)',
-  // From Debian 13 on, the command `docker` is a package of its own, which Docker only recommends too. Debian 12 has no such package.
+  // From Debian 13 on, the command `docker` is a package of its own, which Docker only recommends too. Debian 12 has no
+  // such package.
   `$(LC_ALL=C apt-cache depends docker.io | sed -n 's/^ *Recommends: docker-cli$/docker-cli/p')`,
   // A builder needs it. Debian 12 has no such package, and its `docker` builds without it.
   '$(apt-cache madison docker-buildx | grep -q . && echo docker-buildx)',
 ];
 
-/** Returns a script that installs missing packages and keeps the machine's settings. It prints `WARN …` for each failed optional one. */
+/**
+ * Returns a script that installs missing packages and keeps the machine's settings. It prints `WARN …` for each failed
+ * optional one.
+ */
 export function packagesScript({ isProxmox, missing }: Pick<RemoteMachine, 'isProxmox' | 'missing'>): string {
-  // If Docker must turn forwarding on, it also drops all packets that no rule accepts, such as those of virtual machines.
-  const keepRules = 'echo net.ipv4.ip_forward=1 >/etc/sysctl.d/90-photoncloud.conf; echo 1 >/proc/sys/net/ipv4/ip_forward';
+  // If Docker must turn forwarding on, it also drops all packets that no rule accepts, such as those of virtual
+  // machines.
+  const keepRules =
+    'echo net.ipv4.ip_forward=1 >/etc/sysctl.d/90-photoncloud.conf; echo 1 >/proc/sys/net/ipv4/ip_forward';
   const apt = 'DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300';
   const install = `${apt} install --no-install-recommends --no-remove`;
   // Debian testing has no rclone. A backup names the program that it lacks.
@@ -132,8 +165,8 @@ export function packagesScript({ isProxmox, missing }: Pick<RemoteMachine, 'isPr
 }
 
 /**
- * Returns the node that a machine becomes. `isNew`: no other machine has its id, or this one replaces that machine. `wasAddedThere`: this
- * user has added that node at the same SSH destination. Throws `already_exists`.
+ * Returns the node that a machine becomes. `isNew`: no other machine has its id, or this one replaces that machine.
+ * `wasAddedThere`: this user has added that node at the same SSH destination. Throws `already_exists`.
  */
 export function nodeOfRemote(
   { hostname, machineId }: RemoteMachine,
@@ -141,16 +174,22 @@ export function nodeOfRemote(
   { node: named, replace = false }: { node?: string | undefined; replace?: boolean | undefined },
 ): { nodeId: string; isNew: boolean } {
   const nodeId = named ?? nodeIdOf(hostname);
-  if (nodeId === undefined) throw new PhotonError('invalid_argument', 'its host name gives no node id', { next: 'Name one with --node' });
+  if (nodeId === undefined)
+    throw new PhotonError('invalid_argument', 'its host name gives no node id', { next: 'Name one with --node' });
   const existing = nodes.find((node) => node.node_id === nodeId);
   // Only the operator may choose the node that a machine takes over.
-  if (!existing || (named !== undefined && (replace || existing.machine_id === undefined))) return { nodeId, isNew: true };
+  if (!existing || (named !== undefined && (replace || existing.machine_id === undefined)))
+    return { nodeId, isNew: true };
   if (existing.machine_id === machineId) {
     // Every node can read the machine ids of the others.
     if (named !== undefined || existing.wasAddedThere) return { nodeId, isNew: false };
-    throw new PhotonError('already_exists', `it claims to be node/${nodeId}, which you have not added at this address`, {
-      next: `If it is that node, add --node ${nodeId}`,
-    });
+    throw new PhotonError(
+      'already_exists',
+      `it claims to be node/${nodeId}, which you have not added at this address`,
+      {
+        next: `If it is that node, add --node ${nodeId}`,
+      },
+    );
   }
   throw new PhotonError('already_exists', `node/${nodeId} exists already, and is not this machine`, {
     next: `Choose another id with --node. If this machine takes its place: --node ${nodeId} --replace`,

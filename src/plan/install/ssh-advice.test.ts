@@ -6,7 +6,10 @@ const [hostKey, denied] = ['Host key verification failed.', 'root@b: Permission 
 
 test('without an SSH agent, a refused login leads to ssh -A, and under sudo to the option that keeps the agent', () => {
   assert.match(sshAdvice('root@b', denied, {}), /with ssh -A\. .*: ssh root@b$/);
-  assert.match(sshAdvice('root@b', denied, { SUDO_USER: 'anna' }), /ssh -A, .*: sudo --preserve-env=SSH_AUTH_SOCK ssh root@b$/);
+  assert.match(
+    sshAdvice('root@b', denied, { SUDO_USER: 'anna' }),
+    /ssh -A, .*: sudo --preserve-env=SSH_AUTH_SOCK ssh root@b$/,
+  );
 });
 
 test('with an unknown host key, the advice begins with that key, and then names ssh -A', () => {
@@ -14,7 +17,10 @@ test('with an unknown host key, the advice begins with that key, and then names 
 });
 
 test('with an SSH agent, or if the machine is unreachable, the advice does not speak of the key', () => {
-  assert.match(sshAdvice('root@b', hostKey, { SSH_AUTH_SOCK: '/s' }), /^To check and confirm the host key.*: ssh root@b$/);
+  assert.match(
+    sshAdvice('root@b', hostKey, { SSH_AUTH_SOCK: '/s' }),
+    /^To check and confirm the host key.*: ssh root@b$/,
+  );
   assert.match(sshAdvice('root@b', denied, { SSH_AUTH_SOCK: '/s' }), /^Check that this works/);
   assert.match(sshAdvice('root@b', 'Connection timed out', {}), /^Check that this works/);
 });

@@ -1,7 +1,11 @@
 // Says what to do if ssh could not connect to a machine. Pure.
 
 /** Returns the advice for the error output of ssh, which ran with this environment. */
-export function sshAdvice(destination: string, error: string, env: Readonly<Record<string, string | undefined>>): string {
+export function sshAdvice(
+  destination: string,
+  error: string,
+  env: Readonly<Record<string, string | undefined>>,
+): string {
   const keepAgent = 'sudo --preserve-env=SSH_AUTH_SOCK';
   const isSudo = env['SUDO_USER'] !== undefined;
   // Root has its own keys and known hosts.

@@ -3,9 +3,21 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { planUfw, sourceAddressesOf, type UfwFacts } from './ufw.ts';
 
-const controller = { api: ['https://10.0.0.1:8443'], endpoints: ['https://10.0.0.1:2379'], node_addresses: ['10.0.0.1', '10.0.0.2'] };
-const worker: UfwFacts = { meta: {}, node: {}, controllers: [controller], apiPort: 9102, hasStore: false, isTrusted: true };
-const rule = (source: string, ports = '9102,20000:29999'): string => `allow from ${source} to any port ${ports} proto tcp`;
+const controller = {
+  api: ['https://10.0.0.1:8443'],
+  endpoints: ['https://10.0.0.1:2379'],
+  node_addresses: ['10.0.0.1', '10.0.0.2'],
+};
+const worker: UfwFacts = {
+  meta: {},
+  node: {},
+  controllers: [controller],
+  apiPort: 9102,
+  hasStore: false,
+  isTrusted: true,
+};
+const rule = (source: string, ports = '9102,20000:29999'): string =>
+  `allow from ${source} to any port ${ports} proto tcp`;
 const own = (text: string): string => `ufw ${text} comment 'photoncloud'`;
 const plan = (facts: Partial<UfwFacts>, ...added: string[]): string[] =>
   planUfw({ ...worker, ...facts }, added.join('\n')).map((args) => args.join(' ').replace(/ comment photoncloud$/, ''));
@@ -20,11 +32,20 @@ test('each node gets one rule, and only nodes reach the port between the members
     rule('10.0.0.2', all),
     rule('192.0.2.0/24', '2379,9102,20000:29999'),
   ]);
-  assert.equal(plan({ apiPort: 40_000, node: { port_range: { from: 5000, to: 6000 } } })[0], rule('10.0.0.1', '5000:6000,40000'));
+  assert.equal(
+    plan({ apiPort: 40_000, node: { port_range: { from: 5000, to: 6000 } } })[0],
+    rule('10.0.0.1', '5000:6000,40000'),
+  );
 });
 
 test('rules for a previous address and for everyone go after the new ones, and the public ports stay', () => {
-  const added = [rule('10.0.0.1'), rule('10.0.0.9'), 'allow 9102/tcp', 'allow 8443/tcp', 'allow from 10.210.0.0/16'].map(own);
+  const added = [
+    rule('10.0.0.1'),
+    rule('10.0.0.9'),
+    'allow 9102/tcp',
+    'allow 8443/tcp',
+    'allow from 10.210.0.0/16',
+  ].map(own);
   assert.deepEqual(plan({}, ...added), [rule('10.0.0.2'), `delete ${rule('10.0.0.9')}`, 'delete allow 9102/tcp']);
 });
 
@@ -36,7 +57,13 @@ test('without a controller or a trusted store, no rule is deleted', () => {
 test("the owner's rules are neither replaced nor deleted", () => {
   const denied = rule('10.0.0.2').replace('allow', 'deny');
   assert.deepEqual(
-    plan({}, `ufw ${rule('10.0.0.1')} comment 'mine'`, `ufw ${denied}`, `ufw ${rule('10.0.0.9')}`, 'ufw allow 9102/tcp'),
+    plan(
+      {},
+      `ufw ${rule('10.0.0.1')} comment 'mine'`,
+      `ufw ${denied}`,
+      `ufw ${rule('10.0.0.9')}`,
+      'ufw allow 9102/tcp',
+    ),
     [],
   );
 });
@@ -44,19 +71,19 @@ test("the owner's rules are neither replaced nor deleted", () => {
 test('networks are spelled as ufw prints them, and a mesh needs one rule', () => {
   const sources = (meta: UfwFacts['meta']): unknown =>
     plan({ meta }, ...current).flatMap((one) => /^allow from (\S+)/.exec(one)?.[1] ?? []);
-  assert.deepEqual(sources({ operator_networks: ['192.0.2.7/24', '198.51.100.1/32', '2001:DB8:0::/48', '0.0.0.0/0'] }), [
-    '192.0.2.0/24',
-    '198.51.100.1',
-    '2001:db8::/48',
-    '0.0.0.0/1',
-    '128.0.0.0/1',
-  ]);
+  assert.deepEqual(
+    sources({ operator_networks: ['192.0.2.7/24', '198.51.100.1/32', '2001:DB8:0::/48', '0.0.0.0/0'] }),
+    ['192.0.2.0/24', '198.51.100.1', '2001:db8::/48', '0.0.0.0/1', '128.0.0.0/1'],
+  );
   assert.deepEqual(sources({ network: 'wireguard' }), ['10.212.0.0/16']);
 });
 
 test('an address that a machine only states is not admitted', () => {
   assert.deepEqual(sourceAddressesOf({ node_id: 'a', ip: '203.0.113.9', joined_from: '10.0.0.3' }), ['10.0.0.3']);
-  assert.deepEqual(sourceAddressesOf({ node_id: 'a', ip: '10.0.0.3', source_ip: '10.0.0.4' }), ['10.0.0.3', '10.0.0.4']);
+  assert.deepEqual(sourceAddressesOf({ node_id: 'a', ip: '10.0.0.3', source_ip: '10.0.0.4' }), [
+    '10.0.0.3',
+    '10.0.0.4',
+  ]);
 });
 
 test("the node's containers are admitted, and the port of a mesh that is turned on later, while the nodes keep their rules", () => {

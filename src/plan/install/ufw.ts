@@ -1,6 +1,7 @@
-// Decides which machines ufw admits to the ports that are not public: those of the store, the agent and the sidecars. Pure.
-// Guarantees: never changes a rule of the machine's owner. Deletes a rule only if the addresses of all nodes are known, and after the rules
-// that replace it.
+// Decides which machines ufw admits to the ports that are not public: those of the store, the agent and the sidecars.
+// Pure.
+// Guarantees: never changes a rule of the machine's owner. Deletes a rule only if the addresses of all nodes are known,
+// and after the rules that replace it.
 import { addressKindOf, normalizedIp } from '#model/core/address.ts';
 import { portRangeOf } from '#model/nodes/defaults.ts';
 import type { ClusterMeta, Controller, Node } from '#model/core/generated.ts';
@@ -16,7 +17,10 @@ export function ownUfwRules(added: string): string[] {
   return [...added.matchAll(new RegExp(`^ufw (.+) comment '${ufwComment}'$`, 'gm'))].map(([, rule = '']) => rule);
 }
 
-/** Returns the addresses from which a node connects. Until a controller has verified `ip`, it may be that of any machine. */
+/**
+ * Returns the addresses from which a node connects. Until a controller has verified `ip`, it may be that of any
+ * machine.
+ */
 export function sourceAddressesOf({ ip, joined_from: caller = ip, source_ip: source = caller }: Node): string[] {
   return [...new Set([caller, source])];
 }
@@ -41,7 +45,9 @@ export interface UfwFacts {
 export function planUfw(facts: UfwFacts, added: string): string[][] {
   const desired = desiredRules(facts);
   // ufw would replace a rule of the owner that differs only in its action or its comment.
-  const present = new Set([...added.matchAll(/^ufw \w+ (?:log\S* )?(.+?)(?: comment '.*')?$/gm)].map(([, rest]) => `allow ${rest}`));
+  const present = new Set(
+    [...added.matchAll(/^ufw \w+ (?:log\S* )?(.+?)(?: comment '.*')?$/gm)].map(([, rest]) => `allow ${rest}`),
+  );
   const isKnown = facts.isTrusted && facts.controllers.length > 0;
   const stale = isKnown ? ownUfwRules(added).filter((rule) => namesClosedPort(rule) && !desired.includes(rule)) : [];
   return [
@@ -54,16 +60,29 @@ export function planUfw(facts: UfwFacts, added: string): string[][] {
 function namesClosedPort(rule: string): boolean {
   const { from, to } = portRangeOf({});
   const closed = [installPorts.store, installPorts.storePeers, installPorts.agent, `${from}:${to}`];
-  return rule.includes(' to any port ') || rule.endsWith(' proto vrrp') || closed.some((port) => rule === `allow ${port}/tcp`);
+  return (
+    rule.includes(' to any port ') ||
+    rule.endsWith(' proto vrrp') ||
+    closed.some((port) => rule === `allow ${port}/tcp`)
+  );
 }
 
-/** Returns the desired rules as `ufw show added` prints them. Those for controllers come first: each rule takes ufw a moment. */
+/**
+ * Returns the desired rules as `ufw show added` prints them. Those for controllers come first: each rule takes ufw a
+ * moment.
+ */
 function desiredRules({ apiPort, controllers, hasStore, meta, node, range, vrrpPeers = [] }: UfwFacts): string[] {
   const { from, to } = portRangeOf(node);
-  const ports = [...(hasStore ? [installPorts.store] : []), ...(apiPort ? [apiPort] : []), from === to ? from : `${from}:${to}`];
+  const ports = [
+    ...(hasStore ? [installPorts.store] : []),
+    ...(apiPort ? [apiPort] : []),
+    from === to ? from : `${from}:${to}`,
+  ];
   const rule = (source: string, open: readonly (number | string)[]): string =>
     `allow from ${source} to any port ${open.map(String).sort(byFirstPort).join()} proto tcp`;
-  const hosts = controllers.flatMap(({ api, endpoints }) => [...api, ...endpoints]).map((url) => URL.parse(url)?.hostname ?? '');
+  const hosts = controllers
+    .flatMap(({ api, endpoints }) => [...api, ...endpoints])
+    .map((url) => URL.parse(url)?.hostname ?? '');
   const addresses = [...hosts, ...controllers.flatMap((one) => one.node_addresses)]
     .flatMap((host) => normalizedIp(host.replace(/^\[|\]$/g, '')) ?? [])
     .filter((ip) => addressKindOf(ip) === 'unicast');
@@ -85,7 +104,10 @@ function desiredRules({ apiPort, controllers, hasStore, meta, node, range, vrrpP
 
 const byFirstPort = (a: string, b: string): number => Number.parseInt(a) - Number.parseInt(b);
 
-/** Spells a network as ufw prints it. A network of all addresses becomes two halves, because ufw would print it without its source. */
+/**
+ * Spells a network as ufw prints it. A network of all addresses becomes two halves, because ufw would print it without
+ * its source.
+ */
 function spellingsOf(network: string): string[] {
   const [address = '', bits] = network.split('/');
   const isIpv6 = address.includes(':');

@@ -37,7 +37,9 @@ export function wireguardTroubles(facts: WireguardFacts, networks: readonly Subn
         "the kernel has no WireGuard, and wireguard-go can't open /dev/net/tun",
         'run modprobe wireguard; for an LXC container, run it on the host, or set lxc.mount.entry = /dev/net/tun dev/net/tun none bind,create=file',
       ),
-    isPortInUse && !hasInterface && failure(`UDP port ${wireguardPort} is in use, and the WireGuard mesh needs it`, 'free that port'),
+    isPortInUse &&
+      !hasInterface &&
+      failure(`UDP port ${wireguardPort} is in use, and the WireGuard mesh needs it`, 'free that port'),
     used !== undefined &&
       failure(
         `the WireGuard range ${range} overlaps the network ${subnetText(used)} of this machine`,
@@ -47,17 +49,28 @@ export function wireguardTroubles(facts: WireguardFacts, networks: readonly Subn
   return troubles.filter((trouble) => trouble !== false);
 }
 
-/** Warns if a new member of the store reaches other nodes only through another member: those paths fail with that member. */
+/**
+ * Warns if a new member of the store reaches other nodes only through another member: those paths fail with that
+ * member.
+ */
 export function memberTroubles(state: WireguardState | undefined): Trouble[] {
   const relayed = (state ? otherPeersOf(state) : []).filter(
     ({ public_key: key, type }) => type === 'node' && state?.seen[key] === undefined,
   );
   if (relayed.length === 0) return [];
   const names = relayed.map(({ name }) => name).join(', ');
-  return [warning(`it has no direct path to ${names}, and loses them with another member`, `let them dial its UDP port ${wireguardPort}`)];
+  return [
+    warning(
+      `it has no direct path to ${names}, and loses them with another member`,
+      `let them dial its UDP port ${wireguardPort}`,
+    ),
+  ];
 }
 
-/** Returns the `[api]` settings of a controller in the mesh, which machines join from outside. Agents use the first name. */
+/**
+ * Returns the `[api]` settings of a controller in the mesh, which machines join from outside. Agents use the first
+ * name.
+ */
 export function apiInMesh({ address, endpoint }: MeshPlace): { listen: string; names: string[] } {
   return { listen: `:${installPorts.controller}`, names: [address, endpoint] };
 }

@@ -1,6 +1,7 @@
 // The running attempt of a task: finds its state, then acts on it.
-// Guarantees: an attempt has ended if its agent reports `gone`, or if its node is failed and the store confirms that the node's agent is
-// still absent. One transaction records the end and deletes the instance, so that no end is lost or counted twice.
+// Guarantees: an attempt has ended if its agent reports `gone`, or if its node is failed and the store confirms that
+// the node's agent is still absent. One transaction records the end and deletes the instance, so that no end is lost or
+// counted twice.
 import { jobSettingsOf } from '#model/jobs/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment } from '#model/core/generated.ts';
@@ -62,14 +63,21 @@ export function advanceAttempt(step: Step, task: Task): void {
 
 function classifyAttempt({ pass, run }: Step, { instance_id: id, node_id: nodeId }: Task): Attempt {
   const { context, parts, views } = pass;
-  const deleted = (): Attempt => ({ state: 'ended', end: { reason: reasonFields(reasonOf('deleted_by_hand')), writes: [] } });
+  const deleted = (): Attempt => ({
+    state: 'ended',
+    end: { reason: reasonFields(reasonOf('deleted_by_hand')), writes: [] },
+  });
   if (id === undefined || nodeId === undefined) return deleted();
-  if ((context.invalid.partsOf.get(run.service) ?? []).some(({ ids }) => ids['instance_id'] === id)) return { state: 'unknown' };
+  if ((context.invalid.partsOf.get(run.service) ?? []).some(({ ids }) => ids['instance_id'] === id))
+    return { state: 'unknown' };
   const node = context.nodes.get(nodeId);
   const view = views.get(id);
   if (view?.gone) {
     const { exit_code: exitCode } = view.record;
-    return { state: 'ended', end: { exitCode, reason: reasonFieldsOf(view.record), isStopped: view.isEnding, writes: deletionOf(view) } };
+    return {
+      state: 'ended',
+      end: { exitCode, reason: reasonFieldsOf(view.record), isStopped: view.isEnding, writes: deletionOf(view) },
+    };
   }
   const lost = (on: NodeView, writes: RecordWrite[]): Attempt => {
     const reason = reasonFields(reasonOf('node_lost', { node: on.id }));
@@ -110,7 +118,13 @@ const startFailures = [
   'invalid_record',
 ];
 /** These may end at any moment, or begin after a long image pull: the time counts from their report. */
-const startWaits = ['engine_unreachable', 'sidecar_pending', 'certificate_pending', 'network_pending', 'secret_pending'];
+const startWaits = [
+  'engine_unreachable',
+  'sidecar_pending',
+  'certificate_pending',
+  'network_pending',
+  'secret_pending',
+];
 
 /** Passes on new versions of secrets, and ends an attempt that can't start. */
 function checkStart(step: Step, task: Task, view: InstanceView): void {
@@ -119,15 +133,25 @@ function checkStart(step: Step, task: Task, view: InstanceView): void {
   const { context, service, ungranted } = step.pass;
   if (!ungranted && view.assignment && passVersions(context, service, view.assignment)) return;
   const isAlive = node.health === 'alive';
-  const problem = isAlive ? reasonTextOf(record) : `node ${node.id} is unreachable; the task may still run until the node counts as failed`;
+  const problem = isAlive
+    ? reasonTextOf(record)
+    : `node ${node.id} is unreachable; the task may still run until the node counts as failed`;
   if (problem !== undefined && (record.state === 'starting' || !isAlive)) waitFor(step, task, problem);
   const sinceMs = record.state === 'starting' && isAlive ? failingSinceMs(view) : undefined;
   if (sinceMs === undefined) return;
   const isMissing = hasReason(record, 'process_failed') && record.reason_details?.['command'] !== undefined;
   if (!isMissing && context.snapshot.nowMs - sinceMs < startPatienceMs)
-    return wake(step, sinceMs + startPatienceMs, `attempt ${task.attempts} of task ${task.index} fails if it has not started`);
+    return wake(
+      step,
+      sinceMs + startPatienceMs,
+      `attempt ${task.attempts} of task ${task.index} fails if it has not started`,
+    );
   Object.assign(task, reasonFieldsOf(record));
-  endInstance(context, view, isMissing ? 'its command does not exist' : `it did not start within ${startPatienceMs / 1000} s`);
+  endInstance(
+    context,
+    view,
+    isMissing ? 'its command does not exist' : `it did not start within ${startPatienceMs / 1000} s`,
+  );
 }
 
 function failingSinceMs({ record }: InstanceView): number | undefined {

@@ -11,15 +11,23 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
 /** Returns the events of an action on a run. `tables`: those that the action was planned with. */
 export function runEvents({ action, tables }: { action: ClusterAction; tables: ClusterTables }): EventNote[] {
-  const after = action.writes.find(({ key, record }) => record && parseKey(tables.clusterId, key)?.kind === 'job-run')?.record as
-    | JobRun
-    | undefined;
+  const after = action.writes.find(({ key, record }) => record && parseKey(tables.clusterId, key)?.kind === 'job-run')
+    ?.record as JobRun | undefined;
   if (!after) return [];
   const before = tables.jobRuns.get(after.service)?.get(after.run_id)?.record;
-  const subject = { kind: 'job-run' as const, id: eventId('job-run', [after.service, after.run_id]), service: after.service };
+  const subject = {
+    kind: 'job-run' as const,
+    id: eventId('job-run', [after.service, after.run_id]),
+    service: after.service,
+  };
   const notes: EventNote[] = [];
   const add = (explained: Explained): void => void notes.push({ ...subject, ...explained });
-  if (!before) notes.push({ ...subject, ...explain('scheduled', { at: after.scheduled_at ?? after.created_at }), cause: action.reason });
+  if (!before)
+    notes.push({
+      ...subject,
+      ...explain('scheduled', { at: after.scheduled_at ?? after.created_at }),
+      cause: action.reason,
+    });
   if (after.started_at !== undefined && before?.started_at === undefined)
     add(explain('run_started', { tasks: after.tasks?.length ?? 0, revision: after.revision }));
   for (const task of after.tasks ?? []) {
@@ -29,7 +37,8 @@ export function runEvents({ action, tables }: { action: ClusterAction; tables: C
     const problem = reasonTextOf(task) ?? 'the reason is unknown';
     add(explain('attempt_failed', { task: index, attempt: attempts, node, problem, retry_at }));
   }
-  if (after.ending !== undefined && before?.ending === undefined) add(explain('run_ending', { problem: after.message ?? after.ending }));
+  if (after.ending !== undefined && before?.ending === undefined)
+    add(explain('run_ending', { problem: after.message ?? after.ending }));
   const ended = before?.state === after.state ? undefined : endOf(after);
   if (ended) add(ended);
   return notes;
@@ -38,11 +47,21 @@ export function runEvents({ action, tables }: { action: ClusterAction; tables: C
 function endOf({ message: problem, state, tasks = [] }: JobRun): Explained | undefined {
   if (state === 'succeeded') return explain('run_succeeded');
   if (state === 'stopped') return explain('run_stopped', { problem });
-  return state === 'failed' ? explain('run_failed', { started: tasks.filter(({ attempts }) => attempts > 0).length, problem }) : undefined;
+  return state === 'failed'
+    ? explain('run_failed', { started: tasks.filter(({ attempts }) => attempts > 0).length, problem })
+    : undefined;
 }
 
-/** Returns the event of a missed run: the job's schedule has moved to the next time, and no run exists for the previous one. */
-export function missedEvents(tables: ClusterTables, service: string, before: ServiceStatus | undefined, after: ServiceStatus): EventNote[] {
+/**
+ * Returns the event of a missed run: the job's schedule has moved to the next time, and no run exists for the previous
+ * one.
+ */
+export function missedEvents(
+  tables: ClusterTables,
+  service: string,
+  before: ServiceStatus | undefined,
+  after: ServiceStatus,
+): EventNote[] {
   const { next_run_at: missed, observed_mod_revision: observed } = before ?? {};
   const next = after.next_run_at;
   // After an edit of the service, its old schedule does not count.
@@ -50,8 +69,11 @@ export function missedEvents(tables: ClusterTables, service: string, before: Ser
   const [missedMs, nextMs] = [parseTimestamp(missed) ?? 0, parseTimestamp(next) ?? 0];
   const runId = scheduledRunId(service, missedMs);
   const runs = tables.jobRuns.get(service);
-  if (nextMs <= missedMs || runs?.has(runId) || tables.invalid.has(keyOf(tables.clusterId, 'job-run', service, runId))) return [];
-  const latest = [...(runs?.values() ?? [])].find(({ record: { scheduled_at: at } }) => at !== undefined && at > missed && at < next);
+  if (nextMs <= missedMs || runs?.has(runId) || tables.invalid.has(keyOf(tables.clusterId, 'job-run', service, runId)))
+    return [];
+  const latest = [...(runs?.values() ?? [])].find(
+    ({ record: { scheduled_at: at } }) => at !== undefined && at > missed && at < next,
+  );
   const waited = before?.blocked.some(({ reason }) => reason === 'run_under_way');
   const details = { at: missed, latest: latest?.record.run_id, concurrency: waited ? 'forbid' : undefined };
   return [{ kind: 'service', id: service, ...explain('run_missed', details) }];

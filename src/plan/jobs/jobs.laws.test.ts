@@ -1,5 +1,5 @@
-// The laws of jobs, with random exits, node failures, manual changes in the store, edits, and controllers that lose their memory or apply
-// only some actions of a plan.
+// The laws of jobs, with random exits, node failures, manual changes in the store, edits, and controllers that lose
+// their memory or apply only some actions of a plan.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
@@ -57,7 +57,10 @@ const stepArb: fc.Arbitrary<Step> = fc.oneof(
     }),
   },
   { weight: 4, arbitrary: fc.record({ do: fc.constant('pass' as const), seconds: fc.constantFrom(1, 3, 20, 40, 61) }) },
-  { weight: 10, arbitrary: fc.record({ do: fc.constant('act' as const), skip: fc.constantFrom(0, 0, 2, 3), order: fc.nat(100) }) },
+  {
+    weight: 10,
+    arbitrary: fc.record({ do: fc.constant('act' as const), skip: fc.constantFrom(0, 0, 2, 3), order: fc.nat(100) }),
+  },
   { weight: 6, arbitrary: fc.record({ do: fc.constant('agents' as const), exit: fc.constantFrom(-1, 0, 0, 1, 137) }) },
   { weight: 1, arbitrary: fc.constant({ do: 'forget' as const }) },
 );
@@ -173,7 +176,8 @@ class Story {
       const key = cluster.key('job-run', 'job', run.run_id);
       this.broken.set(key, JSON.stringify(run));
       cluster.putText(key, '{');
-    } else if (instance && what === 'delete_instance') cluster.delete(cluster.key('instance', 'job', instance.instance_id));
+    } else if (instance && what === 'delete_instance')
+      cluster.delete(cluster.key('instance', 'job', instance.instance_id));
     else if (instance && what === 'delete_pair') {
       cluster.delete(cluster.key('instance', 'job', instance.instance_id));
       cluster.delete(cluster.key('assignment', instance.node_id, 'job', instance.instance_id));
@@ -201,7 +205,8 @@ class Story {
       this.cluster.instances('job').filter(({ state, node_id }) => state !== 'gone' && this.#mayRun(node_id)),
       ({ job }) => `${job?.run_id}/${job?.index}`,
     );
-    for (const [task, some] of attempts) assert.ok(some.length === 1, `${task} runs ${some.length} times: ${JSON.stringify(some)}`);
+    for (const [task, some] of attempts)
+      assert.ok(some.length === 1, `${task} runs ${some.length} times: ${JSON.stringify(some)}`);
     for (const run of this.runs()) {
       const previous = before.find((one) => one.run_id === run.run_id);
       if (previous && hasEnded(previous)) assert.deepEqual(run, previous, 'an ended run changed');
@@ -221,11 +226,15 @@ class Story {
   calm(): void {
     const { cluster } = this;
     for (const [key, text] of this.broken) cluster.putText(key, text);
-    for (const { node_id: id, record } of [...cluster.tables.nodes.values()].map(({ record }) => ({ node_id: record.node_id, record }))) {
+    for (const { node_id: id, record } of [...cluster.tables.nodes.values()].map(({ record }) => ({
+      node_id: record.node_id,
+      record,
+    }))) {
       cluster.put('node', { ...record, intent: 'active' });
       cluster.live(id);
     }
-    if (this.service.schedule) cluster.put('service', { ...this.service, schedule: { ...this.service.schedule, paused: true } });
+    if (this.service.schedule)
+      cluster.put('service', { ...this.service, schedule: { ...this.service.schedule, paused: true } });
     cluster.endsWith = ({ slot }: ServiceInstance) => (slot === 1 ? 1 : 0);
   }
 }
@@ -295,7 +304,12 @@ test('the same records in another order give the same plan', () => {
       for (const step of steps) {
         story.take(step);
         const { cluster } = story;
-        assert.ok(sameJson(planCluster(cluster.snapshot()).actions, planCluster(cluster.snapshot(turned(cluster.tables))).actions));
+        assert.ok(
+          sameJson(
+            planCluster(cluster.snapshot()).actions,
+            planCluster(cluster.snapshot(turned(cluster.tables))).actions,
+          ),
+        );
       }
     }),
     { numRuns: 40 },

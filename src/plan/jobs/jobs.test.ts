@@ -24,7 +24,13 @@ function clusterWith(job: Service, nodes = 2): ModelCluster {
 }
 
 function ask(cluster: ModelCluster, id = 'run-1', more: Partial<JobRun> = {}): void {
-  const run: JobRun = { service: 'report', run_id: id, trigger: 'operator', created_at: timestamp(cluster.nowMs), ...more };
+  const run: JobRun = {
+    service: 'report',
+    run_id: id,
+    trigger: 'operator',
+    created_at: timestamp(cluster.nowMs),
+    ...more,
+  };
   cluster.put('job-run', run, 'report', id);
 }
 
@@ -224,7 +230,12 @@ test('a draining node keeps its task until the task ends', () => {
   ask(cluster);
   cluster.settle();
   const [first] = cluster.instances('report');
-  cluster.put('node', { ...cluster.node(first?.node_id ?? ''), node_id: first?.node_id ?? '', ip: first?.ip ?? '', intent: 'draining' });
+  cluster.put('node', {
+    ...cluster.node(first?.node_id ?? ''),
+    node_id: first?.node_id ?? '',
+    ip: first?.ip ?? '',
+    intent: 'draining',
+  });
   cluster.settle();
   cluster.pass(60);
   cluster.settle();
@@ -275,7 +286,8 @@ test('a task continues if its instance record is deleted by hand; without the as
   cluster.delete(cluster.key('instance', 'report', first.instance_id));
   cluster.delete(cluster.key('assignment', first.node_id, 'report', first.instance_id));
   step(cluster);
-  const assigned = (): unknown[] => cluster.assignments('report').map(({ instance_id, desired }) => [instance_id, desired]);
+  const assigned = (): unknown[] =>
+    cluster.assignments('report').map(({ instance_id, desired }) => [instance_id, desired]);
   assert.deepEqual(assigned(), [[first.instance_id, 'draining']]);
   const instanceKey = cluster.key('instance', 'report', first.instance_id);
   const written = cluster.store.get(instanceKey)?.modRevision;
@@ -366,7 +378,9 @@ test('an attempt whose command does not exist fails at once, and is retried', ()
   for (const attempt of [1, 2]) {
     const [instance] = cluster.instances('report');
     assert.equal(instance?.job?.attempt, attempt);
-    const reason = reasonFields(reasonOf('process_failed', { problem: 'no executable program x on this node', command: 'x' }));
+    const reason = reasonFields(
+      reasonOf('process_failed', { problem: 'no executable program x on this node', command: 'x' }),
+    );
     cluster.put('instance', { ...instance, ...reason });
     cluster.settle();
     cluster.pass(5);
@@ -391,13 +405,24 @@ test("an attempt that waits too long for its engine is cancelled, but only if it
     cluster.put('node', {
       ...node,
       conditions: [
-        { type: 'engine_unreachable', reason: 'engine_unreachable', details: { driver: 'docker' }, message: 'no response', since },
+        {
+          type: 'engine_unreachable',
+          reason: 'engine_unreachable',
+          details: { driver: 'docker' },
+          message: 'no response',
+          since,
+        },
       ],
     });
     // The image pull before that took long.
     cluster.pass(300);
     const reason = reasonFields(reasonOf('engine_unreachable', { problem: 'no response' }));
-    const reported = { ...first, ...reason, last_heartbeat: timestamp(cluster.nowMs), ...(begun && { container_id: 'c1' }) };
+    const reported = {
+      ...first,
+      ...reason,
+      last_heartbeat: timestamp(cluster.nowMs),
+      ...(begun && { container_id: 'c1' }),
+    };
     cluster.put('instance', reported);
     cluster.settle();
     cluster.pass(50);
@@ -472,7 +497,11 @@ test('a run of a deleted job does not continue under a new job of the same name'
     cluster.settle();
     cluster.asleep.delete(slow);
     const run = untilEnded(cluster);
-    assert.deepEqual([run.state, run.ending, run.message], ['stopped', 'job_deleted', 'its job was deleted, or became a service'], how);
+    assert.deepEqual(
+      [run.state, run.ending, run.message],
+      ['stopped', 'job_deleted', 'its job was deleted, or became a service'],
+      how,
+    );
     assert.deepEqual(
       run.tasks?.map(({ state, attempts, reason_code }) => [state, attempts, reason_code]),
       [0, 1].map(() => ['stopped', 1, 'task_stopped']),
@@ -486,7 +515,13 @@ test('a job that becomes a service ends its runs first; a service that becomes a
   cluster.endsWith = () => undefined;
   ask(cluster);
   cluster.settle();
-  const service: Service = { name: 'report', ports: { http: 80 }, protocol: 'http', run: { image: 'report:1' }, replicas: 2 };
+  const service: Service = {
+    name: 'report',
+    ports: { http: 80 },
+    protocol: 'http',
+    run: { image: 'report:1' },
+    replicas: 2,
+  };
   cluster.put('service', service);
   step(cluster);
   assert.equal(cluster.instances('report').length, 1);
@@ -540,7 +575,8 @@ test('after a time without a controller only the latest missed run starts, unles
     cluster.settle();
     const runs = [...(cluster.tables.jobRuns.get('report')?.values() ?? [])];
     assert.equal(runs.length, expected, `away for ${outageS} s`);
-    if (expected === 1) assert.equal(runs[0]?.record.scheduled_at, timestamp(Math.floor(cluster.nowMs / 60_000) * 60_000));
+    if (expected === 1)
+      assert.equal(runs[0]?.record.scheduled_at, timestamp(Math.floor(cluster.nowMs / 60_000) * 60_000));
   }
 });
 
@@ -653,7 +689,10 @@ test("a cron job's image is missing even if a grant names its tag, until a run s
   const cluster = new ModelCluster();
   cluster.addNode('n1');
   cluster.registry = () => absent;
-  const job = jobOf({ schedule: { cron: '86400' }, run: { image: 'report:1', volumes: [{ source: '/etc', target: '/etc' }] } });
+  const job = jobOf({
+    schedule: { cron: '86400' },
+    run: { image: 'report:1', volumes: [{ source: '/etc', target: '/etc' }] },
+  });
   const { access, spec } = workloadOfService(job, nothingReserved);
   cluster.put('grant', { service: 'report', access, spec_sha256: spec, placement: { constraints: [] } });
   cluster.put('service', job);

@@ -48,7 +48,11 @@ export function planJob(context: PlanContext, entry: Entry<Service>): ServiceRep
   endOthers(pass);
   prune(context, service, runs);
   const current = revisionOfStored(service);
-  deleteOldRevisions(context, service.name, (of) => of === current || active.some(({ record }) => record.revision === of));
+  deleteOldRevisions(
+    context,
+    service.name,
+    (of) => of === current || active.some(({ record }) => record.revision === of),
+  );
   count(pass, report);
   for (const { slot: _slot, ...reason } of report.blocked) context.blocked.push({ key: entry.key, ...reason });
   return report;
@@ -61,7 +65,9 @@ function checkNextRun(pass: JobPass, runs: readonly Entry<JobRun>[]): void {
   const image = imageOfRevision(context, service, revision);
   report.imageDigest = image?.image_digest;
   // Then a node has its own copy of the image, whatever the registry has.
-  const hasRun = runs.some(({ record }) => record.revision === revision && record.tasks?.some(({ exit_code: code }) => code !== undefined));
+  const hasRun = runs.some(
+    ({ record }) => record.revision === revision && record.tasks?.some(({ exit_code: code }) => code !== undefined),
+  );
   const wait =
     secretWait(context, service) ??
     (active.length === 0 ? dependencyWait(context, service) : undefined) ??
@@ -73,7 +79,16 @@ function checkNextRun(pass: JobPass, runs: readonly Entry<JobRun>[]): void {
 }
 
 function emptyReport(revision: string | undefined): ServiceReport {
-  return { revision, desired: 0, ready: 0, updated: 0, rollout: undefined, imageDigest: undefined, blocked: [], conditions: [] };
+  return {
+    revision,
+    desired: 0,
+    ready: 0,
+    updated: 0,
+    rollout: undefined,
+    imageDigest: undefined,
+    blocked: [],
+    conditions: [],
+  };
 }
 
 /** Returns the runs of a job, the oldest first. */
@@ -111,7 +126,11 @@ function endOthers({ context, parts, owned, service }: JobPass): void {
     if (!owned.has(id) && !isOfBrokenRun(context, service.name, job?.run_id)) endOrphan(context, orphan, drainS);
   }
   // Runs record the ends of their own instances; here only an operator's change of `desired` is passed on.
-  deleteEnded(context, parts, (view) => left(view) && (!owned.has(view.id) || view.gone || view.failedWithNode || !view.assignment));
+  deleteEnded(
+    context,
+    parts,
+    (view) => left(view) && (!owned.has(view.id) || view.gone || view.failedWithNode || !view.assignment),
+  );
 }
 
 /** Deletes the oldest ended runs. Their output is then deleted with the other obsolete reports. */
@@ -152,9 +171,13 @@ export function planPreviousJob(context: PlanContext, entry: Entry<Service>): Se
   return report;
 }
 
-/** Keeps the instance of an ended task as long as its run: if the job is restored, the run must know how the task ended. */
+/**
+ * Keeps the instance of an ended task as long as its run: if the job is restored, the run must know how the task ended.
+ */
 export function isHeldForRun({ snapshot }: PlanContext, { gone, record }: InstanceView): boolean {
-  return gone && record.job !== undefined && (snapshot.tables.jobRuns.get(record.service)?.has(record.job.run_id) ?? false);
+  return (
+    gone && record.job !== undefined && (snapshot.tables.jobRuns.get(record.service)?.has(record.job.run_id) ?? false)
+  );
 }
 
 /** Ends the runs of a deleted job, even if a job of the same name is created at once. */

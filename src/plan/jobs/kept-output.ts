@@ -1,4 +1,5 @@
-// Decides how much of the last output of a task or an app is kept: whole lines if possible, with invalid UTF-8 replaced. Pure.
+// Decides how much of the last output of a task or an app is kept: whole lines if possible, with invalid UTF-8
+// replaced. Pure.
 
 export const outputBytes = 65_536;
 /** For containers: the engine limits output by lines, not bytes. */

@@ -19,7 +19,15 @@ const web: Service & { run: Run } = {
   health: { type: 'http' },
   after: ['shop-setup'],
   after_started: ['shop-db'],
-  run: { ...kept, command: ['entry'], args: ['serve'], host_port: 8080, restart_policy: 'on-failure', tty: true, stdin_open: true },
+  run: {
+    ...kept,
+    command: ['entry'],
+    args: ['serve'],
+    host_port: 8080,
+    restart_policy: 'on-failure',
+    tty: true,
+    stdin_open: true,
+  },
 };
 const jobOf = (request: Partial<OneOff>, service = web, image?: string): Service =>
   oneOffJob(service, { id: 'a1', command: [], ...request }, image);
@@ -49,7 +57,12 @@ test('the job is on the external networks of its service, without its names and 
 
 test('an entrypoint replaces the arguments too, and a command replaces the program of a process', () => {
   const process = { ...web, run: { driver: 'process' as const, command: ['serve'], args: ['-v'] } };
-  const jobs = [jobOf({}), jobOf({ entrypoint: ['sh'] }), jobOf({ entrypoint: [], command: ['id'] }), jobOf({ command: ['id'] }, process)];
+  const jobs = [
+    jobOf({}),
+    jobOf({ entrypoint: ['sh'] }),
+    jobOf({ entrypoint: [], command: ['id'] }),
+    jobOf({ command: ['id'] }, process),
+  ];
   assert.deepEqual(
     jobs.map(({ run }) => [run?.command, run?.args]),
     [
@@ -65,7 +78,11 @@ test('the job gets the policies for the calls of its service, also those that de
   const policy = (source: string, target: string, access: 'allow' | 'deny'): MTLSPolicy => {
     return { policy_id: target, environment: 'prod', source_service: source, target_service: target, access };
   };
-  const all = [policy('shop-web', 'db', 'allow'), policy('shop-web', 'vault', 'deny'), policy('other', 'shop-web', 'allow')];
+  const all = [
+    policy('shop-web', 'db', 'allow'),
+    policy('shop-web', 'vault', 'deny'),
+    policy('other', 'shop-web', 'allow'),
+  ];
   assert.deepEqual(oneOffPolicies(web, jobOf({}), all), [
     { ...policy('shop-web-run-a1', 'db', 'allow'), policy_id: 'shop-web-run-a1-0' },
     { ...policy('shop-web-run-a1', 'vault', 'deny'), policy_id: 'shop-web-run-a1-1' },
@@ -78,7 +95,11 @@ test('the job gets new volumes instead of those of a slot', () => {
 });
 
 test("a given variable replaces the one in the service's secret", () => {
-  const use = { name: 'compose.env.shop-web', version: '0'.repeat(16), variables: { B: '1'.repeat(16), C: '2'.repeat(16) } };
+  const use = {
+    name: 'compose.env.shop-web',
+    version: '0'.repeat(16),
+    variables: { B: '1'.repeat(16), C: '2'.repeat(16) },
+  };
   const job = jobOf({ env: { B: '2' } }, { ...web, run: { image: 'web:1', secrets: [use] } });
   assert.deepEqual([job.run?.env, job.run?.secrets], [{ B: '2' }, [{ ...use, variables: { C: '2'.repeat(16) } }]]);
   assert.ok(validateRecord('service', job, { unknownFields: 'refuse' }).ok);

@@ -1,5 +1,6 @@
 // The records with which `run` runs one command as a service would: a job, and the service's policies for it. Pure.
-// Guarantees: the job has a name of its own, so the grant of the service does not cover it. It gets no calls and no port of the machine.
+// Guarantees: the job has a name of its own, so the grant of the service does not cover it. It gets no calls and no
+// port of the machine.
 import type { MTLSPolicy, Run, SecretUse, Service } from '#model/core/generated.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { marker } from '#model/databases/marker.ts';
@@ -10,7 +11,9 @@ import { isImageId } from '#plan/images/reference.ts';
 export interface OneOff {
   /** Up to eight letters and digits, which make the name of the job unique. */
   id: string;
-  /** Replaces the arguments of a container's entrypoint, or the whole command of a process. Empty: that of the service. */
+  /**
+   * Replaces the arguments of a container's entrypoint, or the whole command of a process. Empty: that of the service.
+   */
   command: readonly string[];
   entrypoint?: readonly string[] | undefined;
   env?: Record<string, string> | undefined;
@@ -18,26 +21,43 @@ export interface OneOff {
   workdir?: string | undefined;
   /** Does not wait for the services that it depends on. */
   noDeps?: boolean | undefined;
-  /** Connects the container's input and output with the caller. Absent: it has no input, and its output is in its logs. */
+  /**
+   * Connects the container's input and output with the caller. Absent: it has no input, and its output is in its logs.
+   */
   attach?: 'pipes' | 'terminal' | undefined;
 }
 
 /** In the metadata of the job: the name of its service. */
 const runOf = 'photoncloud.run_of';
 
-/** Checks whether a service is the job that `run` creates for one command. It has a stack only for its names and volumes. */
+/**
+ * Checks whether a service is the job that `run` creates for one command. It has a stack only for its names and
+ * volumes.
+ */
 export function isOneOff({ kind, metadata }: Service): boolean {
   return kind === 'job' && metadata?.[runOf] !== undefined;
 }
 
-/** Checks whether a service is a job that the cluster has created for its own work: for `run`, or for a managed database. */
+/**
+ * Checks whether a service is a job that the cluster has created for its own work: for `run`, or for a managed
+ * database.
+ */
 export function isInternalJob(service: Service): boolean {
   return isOneOff(service) || (service.kind === 'job' && service.metadata?.[marker] !== undefined);
 }
 
 /** Leaves room in a DNS label for the rest of the name, and for the number of a policy. */
 const longestStart = 44;
-const notInherited = [...serviceOnly, 'aliases', 'databases', 'drain_s', 'fixed_addresses', 'traffic', 'schedule', 'udp_ports'];
+const notInherited = [
+  ...serviceOnly,
+  'aliases',
+  'databases',
+  'drain_s',
+  'fixed_addresses',
+  'traffic',
+  'schedule',
+  'udp_ports',
+];
 const notInheritedOfRun = [
   'args',
   'command',
@@ -56,7 +76,10 @@ function without<T extends object>(record: T, fields: readonly string[]): Partia
   return Object.fromEntries(Object.entries(record).filter(([field]) => !fields.includes(field))) as Partial<T>;
 }
 
-/** Builds the job that runs one command as a service would. `image`: the digest that the service runs, if known; its tag may have moved. */
+/**
+ * Builds the job that runs one command as a service would. `image`: the digest that the service runs, if known; its tag
+ * may have moved.
+ */
 export function oneOffJob(service: Service & { run: Run }, request: OneOff, image: string | undefined): Service {
   const { attach, env, id, noDeps, user, workdir } = request;
   const inherited = without(service, [...notInherited, ...(noDeps ? ['after', 'after_started'] : [])]);
@@ -88,7 +111,9 @@ export function oneOffJob(service: Service & { run: Run }, request: OneOff, imag
 function withoutVariables(secrets: readonly SecretUse[], names: readonly string[]): SecretUse[] {
   return secrets
     .filter(({ env }) => env === undefined || !names.includes(env))
-    .map((use) => (use.variables ? { ...use, variables: without(use.variables, names) as Record<string, string> } : use));
+    .map((use) =>
+      use.variables ? { ...use, variables: without(use.variables, names) as Record<string, string> } : use,
+    );
 }
 
 function commandOf(run: Run, { command: words, entrypoint }: OneOff): Pick<Run, 'command' | 'args'> {
@@ -98,7 +123,10 @@ function commandOf(run: Run, { command: words, entrypoint }: OneOff): Pick<Run, 
   return { ...(run.command && { command: run.command }), ...(args && { args }) };
 }
 
-/** Copies a service's policies for its one-off job. With these and the same networks, it may call exactly what the service may call. */
+/**
+ * Copies a service's policies for its one-off job. With these and the same networks, it may call exactly what the
+ * service may call.
+ */
 export function oneOffPolicies(service: Service, job: Service, policies: readonly MTLSPolicy[]): MTLSPolicy[] {
   return policies
     .filter(({ source_service: source }) => source === service.name)

@@ -16,7 +16,8 @@ export function isOver(run: JobRun): boolean {
 export function tasksText({ tasks = [] }: JobRun): string {
   const count = (state: Task['state']): number => tasks.filter((task) => task.state === state).length;
   const parts = [`${count('succeeded')}/${tasks.length} succeeded`];
-  for (const state of ['running', 'pending', 'failed', 'stopped'] as const) if (count(state) > 0) parts.push(`${count(state)} ${state}`);
+  for (const state of ['running', 'pending', 'failed', 'stopped'] as const)
+    if (count(state) > 0) parts.push(`${count(state)} ${state}`);
   const attempts = Math.max(0, ...tasks.map((task) => task.attempts));
   return `${parts.join(', ')}${attempts > 1 ? `, ${attempts} attempts` : ''}`;
 }
@@ -46,7 +47,8 @@ export function scheduleProgress(
   status: ServiceStatus | undefined,
   instances: readonly ServiceInstance[],
 ): Progress {
-  if (!status || status.observed_mod_revision < modRevision) return { state: 'waiting', text: 'waiting for a controller' };
+  if (!status || status.observed_mod_revision < modRevision)
+    return { state: 'waiting', text: 'waiting for a controller' };
   if (stopped || schedule?.paused) return { state: 'done', text: 'its schedule is paused' };
   const blocked = status.blocked.filter(({ reason }) => reason !== 'run_under_way');
   const conditions = status.conditions.filter(({ type }) => type === 'invalid_schedule');
@@ -54,7 +56,10 @@ export function scheduleProgress(
   const [found] = obstaclesOf(name, { ...status, blocked, conditions }, starting);
   if (!found) {
     const isUnchecked = run?.image !== undefined && !isImageId(run.image) && status.image_digest === undefined;
-    return { state: 'done', text: `next run at ${status.next_run_at ?? 'no time'}${isUnchecked ? '; its image is not checked' : ''}` };
+    return {
+      state: 'done',
+      text: `next run at ${status.next_run_at ?? 'no time'}${isUnchecked ? '; its image is not checked' : ''}`,
+    };
   }
   const { about, details, message, reason, what } = found;
   // A run keeps its revision, so no change of the job helps it.

@@ -1,6 +1,6 @@
 // One run of a job: starts its tasks, retries failed ones, and ends when all tasks have ended.
-// Guarantees: each pass over a run is one transaction. The reason for an early end is recorded before any task stops, so that a clock
-// change can't reverse the decision. An ended run never changes.
+// Guarantees: each pass over a run is one transaction. The reason for an early end is recorded before any task stops,
+// so that a clock change can't reverse the decision. An ended run never changes.
 import { jobSettingsOf } from '#model/jobs/defaults.ts';
 import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -45,10 +45,14 @@ export function advanceRun(pass: JobPass, entry: Entry<JobRun>): void {
 
 // ---------------------------------------------------------------- start
 
-/** Returns the deadline of a run that has not begun. It counts from the first pass, so that it also ends a waiting run. */
+/**
+ * Returns the deadline of a run that has not begun. It counts from the first pass, so that it also ends a waiting run.
+ */
 function deadlineOf({ pass, run }: Step): string | undefined {
   const { deadline_s: deadlineS } = jobSettingsOf(pass.service);
-  return run.revision === undefined && deadlineS !== undefined ? timestamp(pass.context.snapshot.nowMs + 1000 * deadlineS) : undefined;
+  return run.revision === undefined && deadlineS !== undefined
+    ? timestamp(pass.context.snapshot.nowMs + 1000 * deadlineS)
+    : undefined;
 }
 
 /** Records the revision and the tasks of the run as soon as the run may start. */
@@ -72,15 +76,25 @@ function begin(step: Step): void {
   if (!recorded?.has(revision) && !context.snapshot.tables.invalid.has(key)) {
     const number = 1 + Math.max(0, ...[...(recorded?.values() ?? [])].map(({ record }) => record.number ?? 0));
     const created_at = timestamp(context.snapshot.nowMs);
-    step.writes.push({ key, record: { service: service.name, revision, number, created_at, ...image, spec }, expect: 0 });
+    step.writes.push({
+      key,
+      record: { service: service.name, revision, number, created_at, ...image, spec },
+      expect: 0,
+    });
   }
   run.revision = revision;
-  step.tasks = Array.from({ length: jobSettingsOf(service).parallelism }, (_, index): Task => ({ index, state: 'pending', attempts: 0 }));
+  step.tasks = Array.from(
+    { length: jobSettingsOf(service).parallelism },
+    (_, index): Task => ({ index, state: 'pending', attempts: 0 }),
+  );
 }
 
 function waitsForRun({ entry, pass }: Step): Explained | undefined {
   const replaced = pass.active.find((other) => other.record.ending === 'replaced' && other !== entry);
-  return replaced && explain('job_waits', { problem: `waits for the end of run ${replaced.record.run_id}, which it replaces` });
+  return (
+    replaced &&
+    explain('job_waits', { problem: `waits for the end of run ${replaced.record.run_id}, which it replaces` })
+  );
 }
 
 // ---------------------------------------------------------------- end
@@ -91,7 +105,10 @@ function whyEnding({ entry, pass, run }: Step): Ending | undefined {
   // The run belongs to a deleted job of the same name.
   if (entry.createRevision < (tables.services.get(run.service)?.createRevision ?? 0)) return 'job_deleted';
   // A run that hangs, or lacks its image, would keep its service stopped even after the job is corrected.
-  const isOutdated = pass.service.job?.stops !== undefined && run.revision !== undefined && run.revision !== revisionOfStored(pass.service);
+  const isOutdated =
+    pass.service.job?.stops !== undefined &&
+    run.revision !== undefined &&
+    run.revision !== revisionOfStored(pass.service);
   if (isOutdated && pass.active.some((other) => other.createRevision > entry.createRevision)) return 'replaced';
   const deadlineMs = run.deadline === undefined ? undefined : parseTimestamp(run.deadline);
   return deadlineMs !== undefined && nowMs >= deadlineMs ? 'deadline' : undefined;
@@ -155,8 +172,13 @@ function messageOf({ run, tasks, waits }: Step, running: number): string {
   // The message names the run that replaces this one.
   if (run.ending === 'replaced' && run.message !== undefined) return run.message;
   const failed = tasks.find(({ state }) => state === 'failed');
-  const why = failed ? `task ${failed.index} failed: ${reasonTextOf(failed) ?? 'the reason is unknown'}` : endings[run.ending];
-  return (running > 0 ? `${why}; waits for ${running} ${running === 1 ? 'task' : 'tasks'} to stop` : why).slice(0, 1000);
+  const why = failed
+    ? `task ${failed.index} failed: ${reasonTextOf(failed) ?? 'the reason is unknown'}`
+    : endings[run.ending];
+  return (running > 0 ? `${why}; waits for ${running} ${running === 1 ? 'task' : 'tasks'} to stop` : why).slice(
+    0,
+    1000,
+  );
 }
 
 // ---------------------------------------------------------------- transaction
@@ -164,7 +186,8 @@ function messageOf({ run, tasks, waits }: Step, running: number): string {
 function write(step: Step): void {
   const { entry, guards, pass, run, waits, writes } = step;
   const deadlineMs = run.deadline === undefined ? undefined : parseTimestamp(run.deadline);
-  if (deadlineMs !== undefined && run.ending === undefined && !hasEnded(run)) wake(step, deadlineMs, 'its deadline passes');
+  if (deadlineMs !== undefined && run.ending === undefined && !hasEnded(run))
+    wake(step, deadlineMs, 'its deadline passes');
   const [wait] = waits;
   if (wait) {
     const { task: _task, ...reason } = wait;

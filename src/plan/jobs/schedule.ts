@@ -1,7 +1,8 @@
 // Decides when the runs of a job start by schedule.
-// Guarantees: each time of a schedule starts at most one run, even if controllers fail: the run's id is derived from the time, and
-// `next_run_at` of the status changes only after the run is created. Of several missed times, only the latest starts a run, if it is recent
-// enough. Times before the last edit or resumption of the schedule do not count. A clock that is set back starts no run twice.
+// Guarantees: each time of a schedule starts at most one run, even if controllers fail: the run's id is derived from
+// the time, and `next_run_at` of the status changes only after the run is created. Of several missed times, only the
+// latest starts a run, if it is recent enough. Times before the last edit or resumption of the schedule do not count. A
+// clock that is set back starts no run twice.
 import { scheduleOf } from '#model/jobs/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
@@ -18,24 +19,40 @@ const mostSetBackMs = 2 * 3_600_000;
 /** Minimum time window for a start, as a run never starts exactly on time. */
 const leastWindowMs = 10_000;
 
-/** Returns `{job}-{YYYYMMDD}-{HHMM}` in UTC: unique for each time of a schedule, even if daylight saving time repeats an hour. */
+/**
+ * Returns `{job}-{YYYYMMDD}-{HHMM}` in UTC: unique for each time of a schedule, even if daylight saving time repeats an
+ * hour.
+ */
 export function scheduledRunId(service: string, atMs: number): string {
   const tail = `-${timestamp(atMs).replaceAll(/[-:]/g, '').replace('T', '-').slice(0, 13)}`;
   return `${service.slice(0, 63 - tail.length).replace(/-+$/, '')}${tail}`;
 }
 
-/** Returns the latest time of the schedule in (fromMs, toMs]. Searches back in growing steps, so that it needs few calls. */
+/**
+ * Returns the latest time of the schedule in (fromMs, toMs]. Searches back in growing steps, so that it needs few
+ * calls.
+ */
 function latestWithin(schedules: Schedules, schedule: Schedule, fromMs: number, toMs: number): number | undefined {
   for (let stepMs = 60_000; ; stepMs *= 8) {
     const startMs = Math.max(fromMs, toMs - stepMs);
     let found: number | undefined;
-    for (let at = schedules.nextRun(schedule, startMs); at !== undefined && at <= toMs; at = schedules.nextRun(schedule, at)) found = at;
+    for (
+      let at = schedules.nextRun(schedule, startMs);
+      at !== undefined && at <= toMs;
+      at = schedules.nextRun(schedule, at)
+    )
+      found = at;
     if (found !== undefined || startMs <= fromMs) return found;
   }
 }
 
 /** Creates the due run, and reports the time of the next one. */
-export function planSchedule(context: PlanContext, entry: Entry<Service>, active: readonly Entry<JobRun>[], report: ServiceReport): void {
+export function planSchedule(
+  context: PlanContext,
+  entry: Entry<Service>,
+  active: readonly Entry<JobRun>[],
+  report: ServiceReport,
+): void {
   const schedule = scheduleOf(entry.record);
   if (!schedule || schedule.paused) return;
   const { nowMs, schedules, tables } = context.snapshot;
@@ -73,7 +90,8 @@ function afterBegun(
   { nowMs, next, remembered }: { nowMs: number; next: number; remembered: string | undefined },
 ): number | undefined {
   const memoryMs = remembered === undefined ? undefined : parseTimestamp(remembered);
-  if (memoryMs === undefined || memoryMs <= next || schedules.nextRun(schedule, memoryMs - 1) !== memoryMs) return undefined;
+  if (memoryMs === undefined || memoryMs <= next || schedules.nextRun(schedule, memoryMs - 1) !== memoryMs)
+    return undefined;
   const begunMs = latestWithin(schedules, schedule, nowMs, memoryMs - 1) ?? next;
   return begunMs - nowMs <= mostSetBackMs ? memoryMs : undefined;
 }
@@ -87,7 +105,8 @@ function dueTime(
 ): { atMs: number; memoryMs: number; untilMs: number } | undefined {
   const memoryMs = parseTimestamp(remembered);
   // If the schedule has changed, the recorded time belongs to the old one.
-  if (memoryMs === undefined || memoryMs > nowMs || schedules.nextRun(schedule, memoryMs - 1) !== memoryMs) return undefined;
+  if (memoryMs === undefined || memoryMs > nowMs || schedules.nextRun(schedule, memoryMs - 1) !== memoryMs)
+    return undefined;
   const windowMs = Math.max(leastWindowMs, 1000 * schedule.start_within_s);
   const atMs = latestWithin(schedules, schedule, Math.max(memoryMs - 1, nowMs - windowMs - 1), nowMs);
   return atMs === undefined ? undefined : { atMs, memoryMs, untilMs: atMs + windowMs };
@@ -100,13 +119,23 @@ interface Due {
   key: string;
 }
 
-function begin(context: PlanContext, entry: Entry<Service>, due: Due, active: readonly Entry<JobRun>[], report: ServiceReport): void {
+function begin(
+  context: PlanContext,
+  entry: Entry<Service>,
+  due: Due,
+  active: readonly Entry<JobRun>[],
+  report: ServiceReport,
+): void {
   const { nowMs } = context.snapshot;
   const { name } = entry.record;
   const concurrency = scheduleOf(entry.record)?.concurrency;
   const [previous] = active;
   if (previous && concurrency === 'forbid') {
-    const reason = explain('run_under_way', { run: previous.record.run_id, due: timestamp(due.due), until: timestamp(due.untilMs) });
+    const reason = explain('run_under_way', {
+      run: previous.record.run_id,
+      due: timestamp(due.due),
+      until: timestamp(due.untilMs),
+    });
     report.blocked.push(reason);
     context.blocked.push({ key: entry.key, ...reason, retryAt: Math.max(due.untilMs, nowMs) + 1 });
     return;

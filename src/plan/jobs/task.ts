@@ -1,5 +1,6 @@
 // Starts the tasks of a run as instances, and writes their records.
-// Guarantees: the transaction that counts an attempt also creates its instance, so that two attempts of a task never run at once.
+// Guarantees: the transaction that counts an attempt also creates its instance, so that two attempts of a task never
+// run at once.
 import { resolveRun } from '#model/apps/run.ts';
 import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Assignment, Run, Service, ServiceInstance } from '#model/core/generated.ts';
@@ -13,7 +14,13 @@ import { type Placement, Placer } from '#plan/placement/placer.ts';
 import { type Home, joinedHomeOf } from '#plan/placement/joins.ts';
 import { holdOn, serviceStoppedBy } from '#plan/volumes/holds.ts';
 import { sharedHomeOf, whyNoNodeForData } from '#plan/volumes/placement.ts';
-import { managedAssignment, type OwnPorts, startingOn, takePorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
+import {
+  managedAssignment,
+  type OwnPorts,
+  startingOn,
+  takePorts,
+  withLocalPorts,
+} from '#plan/apps/services/assignments.ts';
 import { type InstanceSpec, revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import { dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
@@ -37,7 +44,8 @@ export function startTasks(step: Step): void {
   if (due.length === 0) return;
   const from = specOfRun(step);
   // A deployer can write the revision of a run too.
-  const wait = step.pass.ungranted ?? (from && startWait(context, from)) ?? dependencyWait(context, service) ?? stopWait(step);
+  const wait =
+    step.pass.ungranted ?? (from && startWait(context, from)) ?? dependencyWait(context, service) ?? stopWait(step);
   if (wait && isBuildFailure(wait.reason)) step.pass.report.blocked.push(wait);
   if (wait) step.waits.push(wait);
   else if (from) due.every((task) => startTask(step, task, from));
@@ -54,15 +62,24 @@ export function startTasks(step: Step): void {
     }
 }
 
-/** Returns why the tasks wait for the service of `job.stops`, or for another run. Until the store has the run's revision, nothing stops. */
+/**
+ * Returns why the tasks wait for the service of `job.stops`, or for another run. Until the store has the run's
+ * revision, nothing stops.
+ */
 function stopWait({ entry, pass: { context, service } }: Step): Explained | undefined {
   const { tables } = context.snapshot;
   const stopped = serviceStoppedBy(tables, service);
   if (stopped === undefined) return undefined;
-  const instancesOf = (name: string): ServiceInstance[] => [...(tables.instances.get(name)?.values() ?? [])].map(({ record }) => record);
-  const others = [...instancesOf(stopped), ...instancesOf(service.name).filter(({ job }) => job?.run_id !== entry.record.run_id)];
+  const instancesOf = (name: string): ServiceInstance[] =>
+    [...(tables.instances.get(name)?.values() ?? [])].map(({ record }) => record);
+  const others = [
+    ...instancesOf(stopped),
+    ...instancesOf(service.name).filter(({ job }) => job?.run_id !== entry.record.run_id),
+  ];
   const running = entry.record.revision === undefined ? stopped : others.find(({ state }) => state !== 'gone')?.service;
-  return running === undefined ? undefined : explain('job_waits', { problem: `waits until the instances of ${running} have ended` });
+  return running === undefined
+    ? undefined
+    : explain('job_waits', { problem: `waits until the instances of ${running} have ended` });
 }
 
 function waitToRetry(step: Step, task: Task): void {
@@ -142,13 +159,20 @@ function findNode(pass: JobPass, index: number, from: InstanceSpec): Placement |
   return homeless ? { ok: false, reason: homeless } : place(pass, index, from, home);
 }
 
-/** Returns an instance that this task still has. A deleted run may be created again, with the same id, while its instance still ends. */
+/**
+ * Returns an instance that this task still has. A deleted run may be created again, with the same id, while its
+ * instance still ends.
+ */
 function instanceOfDeletedRun({ pass, run }: Step, { index }: Task): string | undefined {
   const views = [...pass.views.values()];
-  return views.find(({ record }) => record.job?.run_id === run.run_id && record.job.index === index)?.record.instance_id;
+  return views.find(({ record }) => record.job?.run_id === run.run_id && record.job.index === index)?.record
+    .instance_id;
 }
 
-/** Chooses the node of a task. `home`: where the data is that the task shares with a service, or the container that it joins. */
+/**
+ * Chooses the node of a task. `home`: where the data is that the task shares with a service, or the container that it
+ * joins.
+ */
 function place(
   { context, parts, placers, service }: JobPass,
   index: number,
@@ -200,7 +224,11 @@ export function restoreTask(step: Step, task: Task, view: InstanceView | undefin
   const ports = view?.record ?? (use && takePorts(use, service, { run: {} }));
   if (!from || !use || !ports || step.left-- <= 0) return;
   const reason = reasonFields(reasonOf('deleted_by_hand'));
-  const instance: ServiceInstance = { ...(view?.record ?? instanceOf(step, task, use, ports)), desired: 'draining', ...reason };
+  const instance: ServiceInstance = {
+    ...(view?.record ?? instanceOf(step, task, use, ports)),
+    desired: 'draining',
+    ...reason,
+  };
   // A deployer can write a run that names any task. To end it, its agent needs no access to the machine.
   const spec = startWait(context, from) ? { ...from.spec, run: endingRun(from.spec.run) } : from.spec;
   // Its sidecar would open the ports of `upstreams` for an app that may never have run.

@@ -30,7 +30,9 @@ test('the pieces of a long line are joined, even if stderr has a line between th
 
 test('a line with the same or an earlier time than the line before keeps its time, and gets a later position', () => {
   const seconds = ['00.999999999', '00.500000000', '00.999999999', '02.000000000'];
-  const lines = new DockerFrames().push(Buffer.concat(seconds.map((second) => frame(1, `2026-12-01T00:00:${second}Z line\n`))));
+  const lines = new DockerFrames().push(
+    Buffer.concat(seconds.map((second) => frame(1, `2026-12-01T00:00:${second}Z line\n`))),
+  );
   assert.deepEqual(
     lines.map(({ at }) => at),
     ['1796083200.999999999', '1796083201.000000000', '1796083201.000000001', '1796083202.000000000'],

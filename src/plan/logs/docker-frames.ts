@@ -1,5 +1,7 @@
-// Separates the streams of a container without a terminal, and reads a container's lines from Docker's stream with timestamps. Pure.
-// Guarantees: joins the pieces in which Docker stores a long line, and keeps stdout and stderr apart. Keeps at most one frame.
+// Separates the streams of a container without a terminal, and reads a container's lines from Docker's stream with
+// timestamps. Pure.
+// Guarantees: joins the pieces in which Docker stores a long line, and keeps stdout and stderr apart. Keeps at most one
+// frame.
 import { timestamp, parseTimestamp } from '#model/core/time.ts';
 import { LineSplitter, type SplitLine } from './lines.ts';
 
@@ -30,7 +32,9 @@ interface Frame {
 export class FrameSplitter {
   #rest = Buffer.alloc(0);
 
-  /** Takes the next bytes and returns the frames that they complete. Throws if they are not a stream of Docker's frames. */
+  /**
+   * Takes the next bytes and returns the frames that they complete. Throws if they are not a stream of Docker's frames.
+   */
   push(chunk: Buffer): Frame[] {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
     const frames: Frame[] = [];
@@ -59,11 +63,15 @@ export class DockerFrames {
 
   /** Takes the next bytes and returns the lines that they complete. Throws like FrameSplitter. */
   push(chunk: Buffer): DockerLine[] {
-    // The stream of a terminal has no frames: it starts with the year of its first line, or with an error of the engine.
+    // The stream of a terminal has no frames: it starts with the year of its first line, or with an error of the
+    // engine.
     if (this.#isNew && /^[\dE]/.test(chunk.toString('latin1', 0, 1))) this.#terminal = new LineSplitter(0, false);
     this.#isNew &&= chunk.length === 0;
-    if (this.#terminal) return this.#terminal.push(chunk).flatMap((line) => (/^\d/.test(line.text) ? this.#terminalLine(line) : []));
-    return this.#frames.push(chunk).flatMap(({ bytes, stream }) => (stream === engineStream ? [] : this.#linesOf(stream, bytes)));
+    if (this.#terminal)
+      return this.#terminal.push(chunk).flatMap((line) => (/^\d/.test(line.text) ? this.#terminalLine(line) : []));
+    return this.#frames
+      .push(chunk)
+      .flatMap(({ bytes, stream }) => (stream === engineStream ? [] : this.#linesOf(stream, bytes)));
   }
 
   /** Parses a line of a terminal and removes its time, with which each piece of a long line starts. */
@@ -89,7 +97,10 @@ export class DockerFrames {
     };
   }
 
-  /** Returns the next position, always later than the last: Docker times stdout and stderr in separate threads, so their times can fall. */
+  /**
+   * Returns the next position, always later than the last: Docker times stdout and stderr in separate threads, so their
+   * times can fall.
+   */
   #advance(at: string): string {
     this.#at = at > this.#at ? at : nanosecondAfter(this.#at);
     return this.#at;
@@ -106,7 +117,10 @@ export function isBefore(at: string, other: string): boolean {
   return at < other && [at, other].every((one) => /^\d+\.\d{9}$/.test(one));
 }
 
-/** Returns Docker's `since` for the lines after a position: a second earlier, as Docker would omit later lines with an earlier time. */
+/**
+ * Returns Docker's `since` for the lines after a position: a second earlier, as Docker would omit later lines with an
+ * earlier time.
+ */
 export function sinceFor(at: string): string {
   return at.replace(/^\d+/, (seconds) => String(Math.max(0, Number(seconds) - 1)));
 }

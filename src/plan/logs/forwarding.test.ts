@@ -7,15 +7,21 @@ test('only a response that names skipped lines means that the others were kept',
     assert.equal(deliveryOf(400, body).refused, 'some');
   assert.deepEqual([deliveryOf(400, 'Bad Request').refused, deliveryOf(413).refused], ['all', 'all']);
   for (const status of [260, 302, 401, 429, 500])
-    assert.deepEqual(deliveryOf(status, 'total ignored: 2 out of 9'), { problem: `the receiver responded with ${status}` });
+    assert.deepEqual(deliveryOf(status, 'total ignored: 2 out of 9'), {
+      problem: `the receiver responded with ${status}`,
+    });
   assert.deepEqual([deliveryOf(200), deliveryOf(204)], [{}, {}]);
 });
 
 test('the halves of a batch have each line once, in order, and divide only a single stream', () => {
   const halves = (...texts: string[]): string => {
     const streams = texts.map((text): LogStream => ({ stream: {}, values: text.split('').map((one) => ['1', one]) }));
-    const textOf = (half: LogStream[]): string => half.map(({ values }) => values.map(([, one]) => one).join('')).join();
+    const textOf = (half: LogStream[]): string =>
+      half.map(({ values }) => values.map(([, one]) => one).join('')).join();
     return halvesOf(streams).map(textOf).join('|');
   };
-  assert.deepEqual([halves('ab'), halves('a', 'b'), halves('a', 'bcd', 'e'), halves('abcd', 'e')], ['a|b', 'a|b', 'a|bcd,e', 'abcd|e']);
+  assert.deepEqual(
+    [halves('ab'), halves('a', 'b'), halves('a', 'bcd', 'e'), halves('abcd', 'e')],
+    ['a|b', 'a|b', 'a|bcd,e', 'abcd|e'],
+  );
 });

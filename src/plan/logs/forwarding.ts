@@ -1,4 +1,5 @@
-// The form in which lines go to a receiver, which is Loki's push API, what its responses mean, and which nodes do not send. Pure.
+// The form in which lines go to a receiver, which is Loki's push API, what its responses mean, and which nodes do not
+// send. Pure.
 import type { Node } from '#model/core/generated.ts';
 import { logReasons } from '#model/logs/reasons.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
@@ -44,9 +45,10 @@ export function deliveryOf(status: number, body = ''): Delivery {
 }
 
 /**
- * Decides what follows a response. Lines are discarded only if the receiver refuses them directly after it has accepted a test line
- * (`isTested`), so one that refuses everything loses nothing. `discards`: how often the service of the first stream has lost lines
- * that way within `singleDiscards.perMs`; after too many, a refused stream is discarded whole.
+ * Decides what follows a response. Lines are discarded only if the receiver refuses them directly after it has accepted
+ * a test line (`isTested`), so one that refuses everything loses nothing. `discards`: how often the service of the
+ * first stream has lost lines that way within `singleDiscards.perMs`; after too many, a refused stream is discarded
+ * whole.
  */
 export function stepAfter(
   { problem, refused }: Delivery,
@@ -55,7 +57,8 @@ export function stepAfter(
 ): 'done' | 'retry' | 'split' | 'test' | 'discard' {
   if (problem === undefined) return 'done';
   if (refused === undefined) return 'retry';
-  const isDivisible = streams.length > 1 || (discards < singleDiscards.most && streams.some(({ values }) => values.length > 1));
+  const isDivisible =
+    streams.length > 1 || (discards < singleDiscards.most && streams.some(({ values }) => values.length > 1));
   if (refused === 'all' && isDivisible) return 'split';
   return isTested ? 'discard' : 'test';
 }
@@ -71,7 +74,10 @@ export function halvesOf(streams: readonly LogStream[]): [LogStream[], LogStream
 
 /** Returns a test line. It has a stream of its own: Loki would refuse the older lines that wait for the same stream. */
 export function testStream(nowMs: number): LogStream {
-  return { stream: { program: 'log-forwarding' }, values: [[nanosecondsOf(Math.floor(nowMs)), 'test of log forwarding']] };
+  return {
+    stream: { program: 'log-forwarding' },
+    values: [[nanosecondsOf(Math.floor(nowMs)), 'test of log forwarding']],
+  };
 }
 
 /** Few steps: each other text is a write to the store. */
@@ -99,7 +105,10 @@ export function whySilent({ api_port: port, policy = {} }: Node, isAlive: boolea
   return port === undefined ? 'its agent serves no API' : functionRefusal('logs', policy);
 }
 
-/** Returns the time of a line in ns. Within one millisecond, lines count up: receivers sort by time, and Loki drops equal lines of one time. */
+/**
+ * Returns the time of a line in ns. Within one millisecond, lines count up: receivers sort by time, and Loki drops
+ * equal lines of one time.
+ */
 export function nanosecondsOf(ms: number, previous = '0'): string {
   const last = BigInt(previous);
   return String(last / 1_000_000n === BigInt(ms) ? last + 1n : BigInt(ms) * 1_000_000n);

@@ -5,22 +5,26 @@ import { LineSplitter, longestLine } from './lines.ts';
 
 test('the lines are the same however the output is cut into pieces', () => {
   fc.assert(
-    fc.property(fc.array(fc.stringMatching(/^[a-zäöü\u{1F600} ]{0,9}$/u)), fc.array(fc.integer({ min: 1, max: 9 })), (lines, sizes) => {
-      const bytes = Buffer.from(lines.map((line) => `${line}\n`).join(''));
-      const splitter = new LineSplitter(7, false);
-      const found = [];
-      for (let [at, turn] = [0, 0]; at < bytes.length; turn++) {
-        const size = sizes[turn % Math.max(1, sizes.length)] ?? 5;
-        found.push(...splitter.push(bytes.subarray(at, at + size)));
-        at += size;
-      }
-      assert.deepEqual(
-        found.map(({ text }) => text),
-        lines,
-      );
-      assert.equal(found.at(-1)?.end ?? 7, 7 + bytes.length);
-      assert.deepEqual(splitter.end(), []);
-    }),
+    fc.property(
+      fc.array(fc.stringMatching(/^[a-zäöü\u{1F600} ]{0,9}$/u)),
+      fc.array(fc.integer({ min: 1, max: 9 })),
+      (lines, sizes) => {
+        const bytes = Buffer.from(lines.map((line) => `${line}\n`).join(''));
+        const splitter = new LineSplitter(7, false);
+        const found = [];
+        for (let [at, turn] = [0, 0]; at < bytes.length; turn++) {
+          const size = sizes[turn % Math.max(1, sizes.length)] ?? 5;
+          found.push(...splitter.push(bytes.subarray(at, at + size)));
+          at += size;
+        }
+        assert.deepEqual(
+          found.map(({ text }) => text),
+          lines,
+        );
+        assert.equal(found.at(-1)?.end ?? 7, 7 + bytes.length);
+        assert.deepEqual(splitter.end(), []);
+      },
+    ),
   );
 });
 

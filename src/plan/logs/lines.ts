@@ -22,7 +22,9 @@ export class LineSplitter {
   #skips: boolean;
   #held = nothing;
 
-  /** Starts at the position `at`. `skips`: drops everything up to the first newline, as it belongs to an earlier line. */
+  /**
+   * Starts at the position `at`. `skips`: drops everything up to the first newline, as it belongs to an earlier line.
+   */
   constructor(at: number, skips: boolean) {
     this.#at = at;
     this.#skips = skips;

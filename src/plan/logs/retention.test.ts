@@ -11,7 +11,13 @@ const files = [1, 2, 3, 4].map((at) => ({
   bytes: 100,
 }));
 const deleted = (limits: Partial<ArchiveLimits>): string[] =>
-  filesToDelete(files, { nowMs: 5000, keepMs: 10_000, keepBytes: 1000, disk: { bytes: 10_000, freeBytes: 5000 }, ...limits })
+  filesToDelete(files, {
+    nowMs: 5000,
+    keepMs: 10_000,
+    keepBytes: 1000,
+    disk: { bytes: 10_000, freeBytes: 5000 },
+    ...limits,
+  })
     .map(({ path }) => path)
     .sort();
 

@@ -24,7 +24,10 @@ export interface ArchiveLimits {
 const freeShare = 0.1;
 
 /** Returns the oldest archived files, which must be deleted so that the others fit the limits. */
-export function filesToDelete(files: readonly ArchivedFile[], { disk, keepBytes, keepMs, nowMs }: ArchiveLimits): ArchivedFile[] {
+export function filesToDelete(
+  files: readonly ArchivedFile[],
+  { disk, keepBytes, keepMs, nowMs }: ArchiveLimits,
+): ArchivedFile[] {
   const all = files.reduce((sum, { bytes }) => sum + bytes, 0);
   const missing = Math.max(0, disk.bytes * freeShare - disk.freeBytes);
   const most = Math.min(keepBytes, all - missing);

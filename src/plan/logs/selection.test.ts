@@ -21,7 +21,8 @@ test('a subject selects the instances of a service, one instance, or the tasks o
     instance('web-0-a', 'web-0-a-0-c'),
     instance('backup', 'backup-0-d', 'nightly'),
   ];
-  const selected = (subject: LogSubject): string[] => all.filter((one) => isSelected(subject, one)).map(({ instance_id: id }) => id);
+  const selected = (subject: LogSubject): string[] =>
+    all.filter((one) => isSelected(subject, one)).map(({ instance_id: id }) => id);
   assert.deepEqual(selected({ kind: 'any', name: 'web' }), ['web-0-a', 'web-1-b']);
   assert.deepEqual(selected({ kind: 'service', name: 'web-0-a' }), ['web-0-a-0-c']);
   assert.deepEqual(selected({ kind: 'instance', name: 'web-0-a' }), ['web-0-a']);

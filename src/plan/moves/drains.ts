@@ -1,5 +1,6 @@
 // Starts the moves of a draining node. Pure.
-// Guarantees: a drain never repeats a move that an operator has cancelled, and stops a service at most three times without success.
+// Guarantees: a drain never repeats a move that an operator has cancelled, and stops a service at most three times
+// without success.
 import type { Move } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -21,7 +22,9 @@ const mostNamed = 5;
 /** Adds the new moves to the plan, and to `underWay`. Notes for each slot why its data stays. */
 export function drainData(context: PlanContext, node: NodeView, underWay: Move[]): void {
   const { tables } = context.snapshot;
-  const moves = movesOf(tables).flatMap(({ record }) => ((record.from === node.id && !record.restore) || !hasEnded(record) ? record : []));
+  const moves = movesOf(tables).flatMap(({ record }) =>
+    (record.from === node.id && !record.restore) || !hasEnded(record) ? record : [],
+  );
   for (const group of groupsOn(tables, node.id)) {
     if (group.slots.some(({ service }) => isReplicated(tables, service))) continue;
     const own = moves.filter((move) => group.slots.some((slot) => concerns(move, slot)));
@@ -32,7 +35,12 @@ export function drainData(context: PlanContext, node: NodeView, underWay: Move[]
 }
 
 /** Returns why no move starts. `ended`: the previous moves of the group from this node. */
-function startMove(context: PlanContext, group: Group, ended: readonly Move[], underWay: Move[]): Explained | undefined {
+function startMove(
+  context: PlanContext,
+  group: Group,
+  ended: readonly Move[],
+  underWay: Move[],
+): Explained | undefined {
   const { nonce, nowMs, tables } = context.snapshot;
   const {
     node,
@@ -43,11 +51,13 @@ function startMove(context: PlanContext, group: Group, ended: readonly Move[], u
   const obstacle = obstacleOf(tables, group, options?.with_paths);
   // Commands without that option drain too, such as `node leave`.
   const drainWithPaths = { advice: `to move it too: photoncloud-ctl node drain ${node} --with-paths` };
-  if (obstacle) return explain('move_refused', { volume, ...obstacle, ...(obstacle.advice === addWithPaths && drainWithPaths) });
+  if (obstacle)
+    return explain('move_refused', { volume, ...obstacle, ...(obstacle.advice === addWithPaths && drainWithPaths) });
   const failed = ended.filter(({ phase }) => phase === 'failed');
   const final = ended.find(({ desired, phase }) => desired === 'cancelled' && phase !== 'done');
   const last = final ?? failed.at(-1);
-  if (last && (final || failed.filter(({ stopped_at: at }) => at !== undefined).length >= mostFailures)) return explainMove(tables, last);
+  if (last && (final || failed.filter(({ stopped_at: at }) => at !== undefined).length >= mostFailures))
+    return explainMove(tables, last);
   if (underWay.filter(({ from }) => from === node).length >= mostAtOnce) return explain('move_queued', { volume });
   const check = targetCheck(context, group, underWay);
   const lacks = new Map(context.nodes.known.flatMap(({ id }) => (id === node ? [] : [[id, check(id)]])));
@@ -55,7 +65,11 @@ function startMove(context: PlanContext, group: Group, ended: readonly Move[], u
   const untried = fitting.filter((id) => !failed.some(({ to }) => to === id));
   const retryAt = (parseTimestamp(last?.ended_at ?? '') ?? 0) + pauseMs(retryBackoff, failed.length, 1);
   if (last && nowMs < retryAt && (untried.length === 0 || failed.length >= mostFailures)) {
-    context.blocked.push({ key: context.key('move', last.service, last.move_id), ...explainMove(tables, last), retryAt });
+    context.blocked.push({
+      key: context.key('move', last.service, last.move_id),
+      ...explainMove(tables, last),
+      retryAt,
+    });
     return explainMove(tables, last);
   }
   const to = bestTarget(context, group, untried.length > 0 ? untried : fitting);

@@ -1,4 +1,5 @@
-// Finds the group that moves with a slot's data: its volumes, the slots that share one of them on its node, and their joiners. Pure.
+// Finds the group that moves with a slot's data: its volumes, the slots that share one of them on its node, and their
+// joiners. Pure.
 // Guarantees: the group is closed: nothing outside it uses one of its volumes on that node.
 import { isMachineFile, runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import { serviceKindOf } from '#model/jobs/defaults.ts';
@@ -42,7 +43,10 @@ function membersOn(tables: ClusterTables, node: string): Member[] {
     if (id !== node) continue;
     const member = memberOf({ service, slot: Number(slot) });
     member.record = entry;
-    member.mounts.push(...dataOf(member), ...shareableVolumes(runOfSlot(tables.services.get(service)?.record.run, Number(slot))));
+    member.mounts.push(
+      ...dataOf(member),
+      ...shareableVolumes(runOfSlot(tables.services.get(service)?.record.run, Number(slot))),
+    );
   }
   for (const { record } of [...tables.assignments.values()].flatMap((row) => [...row.values()])) {
     const { job, node_id: id, run, service, slot } = record;
@@ -51,7 +55,9 @@ function membersOn(tables: ClusterTables, node: string): Member[] {
     memberOf({ service, slot }).mounts.push(...shareableVolumes(runOfSlot(run, slot)));
   }
   const jobs = [...tables.services.values()].flatMap(({ record: job }): Member[] =>
-    serviceKindOf(job) === 'job' ? [{ service: job.name, job, mounts: shareableVolumes(job.run), assignments: [] }] : [],
+    serviceKindOf(job) === 'job'
+      ? [{ service: job.name, job, mounts: shareableVolumes(job.run), assignments: [] }]
+      : [],
   );
   const nameOf = ({ service, slot }: Member): string => (slot ? slotName(slot) : service);
   return [...slots.values(), ...jobs].sort((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
@@ -65,14 +71,17 @@ function dataOf({ record }: Member): string[] {
 export function groupsOn(tables: ClusterTables, node: string): Group[] {
   const members = membersOn(tables, node);
   const joined = joinGroupsOf(tables);
-  const uses = (one: Member, owner: Member): boolean => dataOf(owner).some((data) => one.mounts.some((source) => overlaps(source, data)));
-  const joins = (one: Member, other: Member): boolean => joined.get(one.service)?.some(({ name }) => name === other.service) ?? false;
+  const uses = (one: Member, owner: Member): boolean =>
+    dataOf(owner).some((data) => one.mounts.some((source) => overlaps(source, data)));
+  const joins = (one: Member, other: Member): boolean =>
+    joined.get(one.service)?.some(({ name }) => name === other.service) ?? false;
   const left = new Set(members);
   return members.flatMap((first) => {
     if (!first.record || !left.delete(first)) return [];
     const group = [first];
     for (const one of group)
-      for (const other of left) if ((uses(one, other) || uses(other, one) || joins(one, other)) && left.delete(other)) group.push(other);
+      for (const other of left)
+        if ((uses(one, other) || uses(other, one) || joins(one, other)) && left.delete(other)) group.push(other);
     return {
       node,
       slots: group.flatMap(({ slot }) => slot ?? []),
@@ -113,23 +122,36 @@ export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean)
   const broken = [...tables.invalid.values()].filter(
     ({ ids, kind, text = '' }) =>
       ['service', 'volume', 'move'].includes(kind) &&
-      (names.has(ids['service'] ?? ids['name'] ?? '') || volumes.some((source) => text.includes(JSON.stringify(source)))),
+      (names.has(ids['service'] ?? ids['name'] ?? '') ||
+        volumes.some((source) => text.includes(JSON.stringify(source)))),
   );
-  if (broken.length > 0) return { problem: `${broken.map(({ key }) => key).sort()[0]} is invalid`, advice: 'fix the record' };
+  if (broken.length > 0)
+    return { problem: `${broken.map(({ key }) => key).sort()[0]} is invalid`, advice: 'fix the record' };
   const global = services.find(({ mode }) => mode === 'global');
   if (global)
-    return { problem: `the global service ${global.name} uses it, which has data of its own on each node`, advice: 'leave it there' };
-  const pinned = assignments.find(({ instance_id: id, service }) => tables.instances.get(service)?.get(id)?.record.pinned);
+    return {
+      problem: `the global service ${global.name} uses it, which has data of its own on each node`,
+      advice: 'leave it there',
+    };
+  const pinned = assignments.find(
+    ({ instance_id: id, service }) => tables.instances.get(service)?.get(id)?.record.pinned,
+  );
   if (pinned) {
     const name = `${pinned.service}/${pinned.instance_id}`;
-    return { problem: `${name} uses it, and was placed by hand`, advice: `delete the instance: photoncloud-ctl delete instance ${name}` };
+    return {
+      problem: `${name} uses it, and was placed by hand`,
+      advice: `delete the instance: photoncloud-ctl delete instance ${name}`,
+    };
   }
-  const external = [...services, ...assignments].flatMap(({ run }) => (run?.volumes ?? []).filter((one) => one.external));
+  const external = [...services, ...assignments].flatMap(({ run }) =>
+    (run?.volumes ?? []).filter((one) => one.external),
+  );
   const foreign = [
     ...records.flatMap(({ record }) => record.sources.filter((source) => source.startsWith('/'))),
     ...volumes.filter((name) => external.some(({ source }) => source === name)),
   ];
-  if (foreign.length > 0 && !withPaths) return { problem: `${foreign[0]} belongs to the machine`, advice: addWithPaths };
+  if (foreign.length > 0 && !withPaths)
+    return { problem: `${foreign[0]} belongs to the machine`, advice: addWithPaths };
   if (records.length > mostVolumes || volumes.length > mostVolumes)
     return { problem: `more than ${mostVolumes} volumes or slots would move together`, advice: 'share fewer volumes' };
   return undefined;

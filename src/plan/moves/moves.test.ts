@@ -21,7 +21,9 @@ function clusterWith(services: Service[] = [db], node: Partial<Node> = {}): Movi
 }
 
 const placesOf = (cluster: MovingCluster, ...names: string[]): string =>
-  names.flatMap((name) => cluster.instances(name).map(({ node_id: node, state }) => (state === 'ready' ? node : state))).join();
+  names
+    .flatMap((name) => cluster.instances(name).map(({ node_id: node, state }) => (state === 'ready' ? node : state)))
+    .join();
 const endsOf = (cluster: MovingCluster): string[] =>
   cluster.moves().map(({ phase, problem }) => (problem ? `${phase}: ${problem}` : `${phase}`));
 const blockedOf = (cluster: MovingCluster, name = 'db'): string =>
@@ -49,10 +51,18 @@ test('a move passes its phases with an event for each, and leaves no order', () 
   cluster.request('db', 'b');
   for (let round = 0; round < 20; round++, cluster.pass(1), cluster.runAgents())
     for (const action of cluster.plan().actions) {
-      if (action.kind === 'move_advance') events.push(...eventsOfAction(action, cluster.tables).map(({ message }) => message));
+      if (action.kind === 'move_advance')
+        events.push(...eventsOfAction(action, cluster.tables).map(({ message }) => message));
       cluster.apply(action);
     }
-  assert.deepEqual(steps, ['a send prepare', 'b receive prepare', 'a send copy', 'a send final', 'a send commit', 'b receive commit']);
+  assert.deepEqual(steps, [
+    'a send prepare',
+    'b receive prepare',
+    'a send copy',
+    'a send final',
+    'a send commit',
+    'b receive commit',
+  ]);
   assert.equal(events.length, 6);
   assert.match(events[5] ?? '', /^db\/0 moved from a to b: 2 KiB, stopped for \d s$/);
   assert.deepEqual([placesOf(cluster, 'db'), cluster.homeOf('db'), cluster.orders()], ['b', 'b', []]);
@@ -62,7 +72,13 @@ test('a move passes its phases with an event for each, and leaves no order', () 
 
 test('the plan and why show bytes, rate and the expected stop', () => {
   const cluster = clusterWith();
-  const progress = { state: 'running', bytes: 2 ** 20, total_bytes: 2 ** 22, bytes_per_s: 2 ** 19, expected_stop_s: 3 } as const;
+  const progress = {
+    state: 'running',
+    bytes: 2 ** 20,
+    total_bytes: 2 ** 22,
+    bytes_per_s: 2 ** 19,
+    expected_stop_s: 3,
+  } as const;
   cluster.answer = ({ step }) => (step === 'copy' ? progress : { state: 'done' });
   cluster.request('db', 'b');
   cluster.settle();
@@ -76,7 +92,9 @@ test('the plan and why show bytes, rate and the expected stop', () => {
     { kind: 'service', ids: ['db'] },
     { kind: 'node', ids: ['b'] },
   ] as const)
-    assert.ok(explain({ snapshot: cluster.snapshot(), plan, events: [], leader: 'one' }, subject)?.actual.includes(text));
+    assert.ok(
+      explain({ snapshot: cluster.snapshot(), plan, events: [], leader: 'one' }, subject)?.actual.includes(text),
+    );
 });
 
 test('all that shares data moves in one transaction: writers, readers, stopped services and joiners', () => {
@@ -101,7 +119,12 @@ test('all that shares data moves in one transaction: writers, readers, stopped s
 test('services stop only after the tasks that share their volume have ended, and new tasks wait for the move', () => {
   const cluster = clusterWith([db, serviceWith('report', ['data'], { kind: 'job' })]);
   const run = (id: string): void =>
-    cluster.put('job-run', { service: 'report', run_id: id, trigger: 'operator', created_at: '2026-01-01T00:00:00Z' }, 'report', id);
+    cluster.put(
+      'job-run',
+      { service: 'report', run_id: id, trigger: 'operator', created_at: '2026-01-01T00:00:00Z' },
+      'report',
+      id,
+    );
   cluster.endsWith = () => undefined;
   run('first');
   cluster.request('db', 'b');
@@ -131,9 +154,16 @@ for (const phase of beforeSwitch) {
       cluster.settle();
       wait(cluster, 600);
       assert.deepEqual([placesOf(cluster, 'db'), cluster.homeOf('db')], ['a', 'a']);
-      assert.match(endsOf(cluster).join(), what === 'loses its target' ? /^failed: node b is [^,]*$/ : /^cancelled: [^,]*$/);
+      assert.match(
+        endsOf(cluster).join(),
+        what === 'loses its target' ? /^failed: node b is [^,]*$/ : /^cancelled: [^,]*$/,
+      );
       // The order of a lost node waits for it.
-      assert.ok(cluster.orders().every(({ node_id: node, step }) => node === 'b' && step === 'abort' && what === 'loses its target'));
+      assert.ok(
+        cluster
+          .orders()
+          .every(({ node_id: node, step }) => node === 'b' && step === 'abort' && what === 'loses its target'),
+      );
     });
 }
 
@@ -173,7 +203,11 @@ for (const node of ['a', 'b'])
     cluster.request('db', 'b');
     cluster.reach('finishing');
     cluster.runAgents();
-    cluster.put('liveness', { ...(cluster.tables.liveness.get(node)?.record ?? assert.fail()), machine_id: 'new' }, node);
+    cluster.put(
+      'liveness',
+      { ...(cluster.tables.liveness.get(node)?.record ?? assert.fail()), machine_id: 'new' },
+      node,
+    );
     cluster.settle();
     assert.deepEqual(endsOf(cluster), [`failed: node ${node} is another machine now`]);
   });
@@ -189,7 +223,9 @@ test('a last pass that reports a problem for a minute, or nothing for ten, ends 
     cluster.settle();
     wait(cluster, seconds - 15);
     assert.equal(placesOf(cluster, 'db'), 'gone');
-    assert.ok(cluster.plan().blocked.some(({ retryAt = 0 }) => retryAt > cluster.nowMs && retryAt <= cluster.nowMs + 15_000));
+    assert.ok(
+      cluster.plan().blocked.some(({ retryAt = 0 }) => retryAt > cluster.nowMs && retryAt <= cluster.nowMs + 15_000),
+    );
     wait(cluster, 15);
     assert.deepEqual([endsOf(cluster), placesOf(cluster, 'db')], [[`failed: ${problem}`], 'a']);
   }
@@ -206,7 +242,12 @@ test('no report of the target or of a third node completes a move', () => {
     ['c', 'a'],
     ['c', 'c'],
   ] as const) {
-    cluster.put('order-report', { node_id: named, order_id: id, status: { step: 'final', state: 'done' } }, reporter, id);
+    cluster.put(
+      'order-report',
+      { node_id: named, order_id: id, status: { step: 'final', state: 'done' } },
+      reporter,
+      id,
+    );
     cluster.copyReports();
     cluster.settle();
     assert.deepEqual([endsOf(cluster), cluster.homeOf('db')], [['finishing'], 'a']);
@@ -231,13 +272,18 @@ test('a service may be updated, scaled or deleted during a drain, but a new volu
     assert.deepEqual([placesOf(cluster, 'db'), drainOf(cluster)], [places && 'a', 'in_progress']);
     cluster.answer = () => ({ state: 'done' });
     cluster.settle();
-    assert.deepEqual([placesOf(cluster, 'db'), cluster.homeOf('db'), endsOf(cluster), drainOf(cluster)], [places, 'b', ends, 'done']);
+    assert.deepEqual(
+      [placesOf(cluster, 'db'), cluster.homeOf('db'), endsOf(cluster), drainOf(cluster)],
+      [places, 'b', ends, 'done'],
+    );
   }
 });
 
 test('a drain chooses a node with room for the whole group, and keeps that room free', () => {
   const resources = { cpu_millicores: 400 };
-  const cluster = clusterWith([{ ...db, resources }, serviceWith('cron', ['data'], { resources })], { capacity: { cpu_millicores: 1000 } });
+  const cluster = clusterWith([{ ...db, resources }, serviceWith('cron', ['data'], { resources })], {
+    capacity: { cpu_millicores: 1000 },
+  });
   cluster.change('b', { capacity: { cpu_millicores: 700 } });
   cluster.answer = ({ step }) => (step === 'copy' ? undefined : { state: 'done' });
   drain(cluster);
@@ -277,7 +323,10 @@ test('a drain that a bind mount blocks names the command that has --with-paths',
   cluster.deploy(serviceWith('db', ['/srv/db']));
   cluster.open();
   drain(cluster);
-  assert.match(JSON.stringify(cluster.status('db')?.blocked), /to move it too: photoncloud-ctl node drain a --with-paths/);
+  assert.match(
+    JSON.stringify(cluster.status('db')?.blocked),
+    /to move it too: photoncloud-ctl node drain a --with-paths/,
+  );
 });
 
 test('replicas with volumes of one name never move onto each other', () => {
@@ -290,16 +339,24 @@ test('replicas with volumes of one name never move onto each other', () => {
   cluster.change('c', { intent: 'active' });
   cluster.change('b', { intent: 'draining' });
   cluster.settle();
-  assert.deepEqual([endsOf(cluster), placesOf(cluster, 'db')], [['done'], cluster.homeOf('db') === 'c' ? 'c,b' : 'b,c']);
+  assert.deepEqual(
+    [endsOf(cluster), placesOf(cluster, 'db')],
+    [['done'], cluster.homeOf('db') === 'c' ? 'c,b' : 'b,c'],
+  );
 });
 
 test('a drain stops one replica at a time, and copies two volumes at once', () => {
   const cluster = clusterWith([
-    serviceOf('db', { replicas: 3, run: { image: 'app:1', volumes: [{ source: 'data', target: '/d', per_slot: true }] } }),
+    serviceOf('db', {
+      replicas: 3,
+      run: { image: 'app:1', volumes: [{ source: 'data', target: '/d', per_slot: true }] },
+    }),
   ]);
   cluster.change('a', { intent: 'draining' });
   cluster.settle(100, () => {
-    assert.ok(cluster.instances('db').filter(({ desired, state }) => state === 'ready' && desired === 'running').length >= 2);
+    assert.ok(
+      cluster.instances('db').filter(({ desired, state }) => state === 'ready' && desired === 'running').length >= 2,
+    );
     assert.ok(cluster.moves().filter(isBeforeSwitch).length <= 2);
   });
   assert.deepEqual([endsOf(cluster), drainOf(cluster)], [['done', 'done', 'done'], 'done']);
@@ -307,7 +364,8 @@ test('a drain stops one replica at a time, and copies two volumes at once', () =
 
 test('after a failure a drain tries another node, then pauses, and stops the service three times at most', () => {
   const cluster = clusterWith();
-  cluster.answer = ({ step }) => (step === 'final' ? { state: 'failed', problem: 'the copies differ' } : { state: 'done' });
+  cluster.answer = ({ step }) =>
+    step === 'final' ? { state: 'failed', problem: 'the copies differ' } : { state: 'done' };
   drain(cluster);
   assert.deepEqual(
     cluster
@@ -386,7 +444,20 @@ test('the orders of a move whose record is deleted are aborted', () => {
 const nodes = ['a', 'b', 'c', 'd'];
 const volumesOf = { db: ['data'], app: ['html', 'config'], cron: ['html'], web: ['html:ro'] };
 const stepArb = fc.record({
-  what: fc.constantFrom('move', 'move', 'drain', 'open', 'cancel', 'die', 'sleep', 'fail', 'wait', 'update', 'delete', 'nothing'),
+  what: fc.constantFrom(
+    'move',
+    'move',
+    'drain',
+    'open',
+    'cancel',
+    'die',
+    'sleep',
+    'fail',
+    'wait',
+    'update',
+    'delete',
+    'nothing',
+  ),
   service: fc.constantFrom('db', 'app', 'cron', 'web' as const),
   node: fc.constantFrom(...nodes),
   replicas: fc.integer({ min: 0, max: 2 }),
@@ -394,11 +465,15 @@ const stepArb = fc.record({
   plans: fc.array(fc.oneof(fc.constant(0), fc.nat(255)), { maxLength: 8, size: 'max' }),
 });
 
-function take(cluster: MovingCluster, { node, replicas, service, what }: typeof stepArb extends fc.Arbitrary<infer S> ? S : never): void {
+function take(
+  cluster: MovingCluster,
+  { node, replicas, service, what }: typeof stepArb extends fc.Arbitrary<infer S> ? S : never,
+): void {
   const running = cluster.moves().find(isBeforeSwitch);
   const isAlive = cluster.tables.liveness.has(node);
   if (what === 'move' && cluster.homeOf(service)) cluster.request(service, node);
-  else if (what === 'drain' || what === 'open') cluster.change(node, { intent: what === 'open' ? 'active' : 'draining' });
+  else if (what === 'drain' || what === 'open')
+    cluster.change(node, { intent: what === 'open' ? 'active' : 'draining' });
   else if (what === 'cancel' && running) cluster.putMove({ ...running, desired: 'cancelled' });
   else if (what === 'die') cluster[isAlive ? 'die' : 'live'](node);
   else if (what === 'sleep' && !cluster.asleep.delete(node)) cluster.asleep.add(node);
@@ -407,7 +482,8 @@ function take(cluster: MovingCluster, { node, replicas, service, what }: typeof 
       state: id === node && step === ['prepare', 'copy', 'final'][replicas] ? 'failed' : 'done',
     });
   else if (what === 'wait') cluster.pass(100);
-  else if (what === 'update') cluster.put('service', serviceWith(service, volumesOf[service], { replicas, run: { env: { NODE: node } } }));
+  else if (what === 'update')
+    cluster.put('service', serviceWith(service, volumesOf[service], { replicas, run: { env: { NODE: node } } }));
   else if (what === 'delete') cluster.delete(cluster.key('service', service));
 }
 
@@ -420,7 +496,8 @@ test('whatever happens during moves, no acknowledged write is lost, no two insta
       for (const step of steps) {
         take(cluster, step);
         for (const failing of step.plans) {
-          for (const [at, action] of cluster.plan().actions.entries()) if (!(failing & (1 << at))) cluster.apply(action);
+          for (const [at, action] of cluster.plan().actions.entries())
+            if (!(failing & (1 << at))) cluster.apply(action);
           cluster.runAgents();
         }
       }

@@ -1,6 +1,7 @@
 // Plans all moves of a cluster: advances them, starts those of drains, and cleans up after them. Pure.
-// Guarantees: an order is deleted only after its agent has committed or aborted it, however long its node is lost. An outdated copy is
-// deleted only at the time that an operator has set, and not while the node with the current copy is lost or lacks it.
+// Guarantees: an order is deleted only after its agent has committed or aborted it, however long its node is lost. An
+// outdated copy is deleted only at the time that an operator has set, and not while the node with the current copy is
+// lost or lacks it.
 import type { Entry } from '#model/store/entry.ts';
 import type { Move, VolumeOrder } from '#model/core/generated.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
@@ -17,7 +18,10 @@ import { advanceClone, advanceRevert } from './revert.ts';
 
 const keptMs = 86_400_000;
 
-/** Advances all moves. Must run before nodes, services and jobs are planned: it reserves room, and fills `context.moves`. */
+/**
+ * Advances all moves. Must run before nodes, services and jobs are planned: it reserves room, and fills
+ * `context.moves`.
+ */
 export function planMoves(context: PlanContext): void {
   const { orders } = context.snapshot.tables;
   const underWay: Move[] = [];
@@ -34,10 +38,13 @@ export function planMoves(context: PlanContext): void {
   }
   const advanced = underWay.length;
   for (const node of context.nodes.known)
-    if (node.intent === 'draining' && node.health === 'alive' && !node.entry?.record.leave_data) drainData(context, node, underWay);
+    if (node.intent === 'draining' && node.health === 'alive' && !node.entry?.record.leave_data)
+      drainData(context, node, underWay);
     else if (node.health === 'failed') recoverData(context, node, underWay);
   context.moves.underWay.push(...underWay.slice(advanced));
-  const owned = [...orders.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.owner.startsWith('move/')));
+  const owned = [...orders.values()].flatMap((row) =>
+    [...row.values()].filter(({ record }) => record.owner.startsWith('move/')),
+  );
   for (const entry of owned.sort((a, b) => (a.key < b.key ? -1 : 1))) closeOrder(context, entry);
 }
 
@@ -52,7 +59,9 @@ function closeOrder(context: PlanContext, entry: Entry<VolumeOrder>): void {
     if (state === 'done' || (state === 'failed' && step === 'delete'))
       planAction(context, 'order_close', entry.key, 'it has ended', [remove(entry)]);
   } else if (move ? hasEnded(move) : !invalid.has(key))
-    planAction(context, 'order_close', entry.key, 'its move is over', [replace(entry, { ...entry.record, step: 'abort' })]);
+    planAction(context, 'order_close', entry.key, 'its move is over', [
+      replace(entry, { ...entry.record, step: 'abort' }),
+    ]);
 }
 
 /** Cleans up after a move: orders the outdated copy deleted when it is due, and later deletes the record. */
@@ -65,8 +74,10 @@ function cleanUp(context: PlanContext, entry: Entry<Move>): void {
     const home = tables.volumes.get(service)?.get(String(slot))?.record.node_id ?? move.to;
     const retryAt = endedMs + 1000 * afterS;
     if (nowMs < retryAt) return void context.blocked.push({ key, ...explainMove(tables, move), retryAt });
-    if (context.nodes.get(home).health !== 'alive' || [from, move.to].some((node) => tables.orders.get(node)?.has(id))) return;
-    if ([...(tables.instances.get(service)?.values() ?? [])].some(({ record }) => missingCopies(record).length > 0)) return;
+    if (context.nodes.get(home).health !== 'alive' || [from, move.to].some((node) => tables.orders.get(node)?.has(id)))
+      return;
+    if ([...(tables.instances.get(service)?.values() ?? [])].some(({ record }) => missingCopies(record).length > 0))
+      return;
     const order: VolumeOrder = {
       node_id: from,
       order_id: `${id}-old`,
@@ -83,7 +94,9 @@ function cleanUp(context: PlanContext, entry: Entry<Move>): void {
   }
   // A drain or a recovery remembers by it what not to try again.
   const source = context.nodes.get(from ?? '');
-  const isNeeded = move.phase !== 'done' && (source.intent === 'draining' || (move.desired === 'cancelled' && source.state === 'failed'));
+  const isNeeded =
+    move.phase !== 'done' &&
+    (source.intent === 'draining' || (move.desired === 'cancelled' && source.state === 'failed'));
   if (!isNeeded && nowMs >= endedMs + keptMs && !outdatesBackups(tables, move))
     planAction(context, 'move_forget', key, 'it ended a day ago', [remove(entry)]);
 }

@@ -33,8 +33,15 @@ export function firstPassState(nowMs: number, missingBytes: number): PassState {
   return { firstMs: passMark(nowMs), sinceMs: 0, bootedMs: 0, peerBoot: '', missingBytes, found: [], linked: [] };
 }
 
-/** Returns the state for a pass that begins now. Without `saved`, the target may have files of passes that the sender has forgotten. */
-export function stateForPass(saved: PassState | undefined, nowMs: number, now: Pick<PassState, 'bootedMs' | 'peerBoot'>): PassState {
+/**
+ * Returns the state for a pass that begins now. Without `saved`, the target may have files of passes that the sender
+ * has forgotten.
+ */
+export function stateForPass(
+  saved: PassState | undefined,
+  nowMs: number,
+  now: Pick<PassState, 'bootedMs' | 'peerBoot'>,
+): PassState {
   const markMs = passMark(nowMs);
   if (!saved) return { ...firstPassState(nowMs, 0), ...now, firstMs: 0 };
   if (saved.peerBoot === '') return { ...saved, ...now, firstMs: markMs, sinceMs: markMs };
@@ -52,14 +59,18 @@ export function isCopiedEnough(tookMs: readonly number[]): boolean {
   return last <= shortPassMs || last > 0.75 * before || tookMs.length >= mostPasses;
 }
 
-/** Returns rsync's block size: 8 KiB like database pages, or more for large files, as rsync keeps a sum of each block in memory. */
+/**
+ * Returns rsync's block size: 8 KiB like database pages, or more for large files, as rsync keeps a sum of each block in
+ * memory.
+ */
 export function blockBytes(largestFile: number): number {
   return Math.min(131_072, Math.max(8192, 2 ** Math.ceil(Math.log2(largestFile / 2 ** 20))));
 }
 
 /**
- * Returns the flags for how rsync writes files. `--inplace` is much faster for large ones, but would write through a hard link that the
- * source no longer has. Together with `--sparse`, rsync 3.2.7 leaves old bytes in place of zeros, and exits with 0.
+ * Returns the flags for how rsync writes files. `--inplace` is much faster for large ones, but would write through a
+ * hard link that the source no longer has. Together with `--sparse`, rsync 3.2.7 leaves old bytes in place of zeros,
+ * and exits with 0.
  */
 export function writeFlags(isSparse: boolean, mayOverwrite: boolean): string[] {
   if (isSparse) return ['--partial', '--sparse'];

@@ -1,6 +1,8 @@
-// The data on a failed node: says for each slot what can be restored, and starts the restores of services with `recover`. Pure.
-// Guarantees: a restore starts by itself only after every user of the data must have stopped, while the machine is silent, without a mass
-// loss, and from backups that are young enough. One that an operator has cancelled is not repeated.
+// The data on a failed node: says for each slot what can be restored, and starts the restores of services with
+// `recover`. Pure.
+// Guarantees: a restore starts by itself only after every user of the data must have stopped, while the machine is
+// silent, without a mass loss, and from backups that are young enough. One that an operator has cancelled is not
+// repeated.
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import { age } from '#model/core/duration.ts';
 import type { Move } from '#model/core/generated.ts';
@@ -25,7 +27,10 @@ import { reserve } from './target.ts';
 const leastSilenceMs = 10_000;
 const retryBackoff: BackoffRule = { firstMs: 60_000, capMs: 3_600_000, factor: 2, forgetAfterMs: Infinity };
 
-/** Returns whether a failed node's machine responds at its address. A node that an operator has deleted counts as silent. */
+/**
+ * Returns whether a failed node's machine responds at its address. A node that an operator has deleted counts as
+ * silent.
+ */
 export function machineStateOf({ nodes, probes, snapshot }: PlanContext, id: string): 'answers' | 'silent' | 'unknown' {
   const { entry, health } = nodes.get(id);
   if (health !== 'failed' || nodes.massLoss) return 'unknown';
@@ -40,15 +45,22 @@ export function machineStateOf({ nodes, probes, snapshot }: PlanContext, id: str
 export function recoverData(context: PlanContext, node: NodeView, underWay: Move[]): void {
   const { tables } = context.snapshot;
   for (const group of groupsOn(tables, node.id)) {
-    const restoring = context.moves.underWay.find((move) => move.restore && (move.slots ?? []).some((slot) => isOf(group, slot)));
+    const restoring = context.moves.underWay.find(
+      (move) => move.restore && (move.slots ?? []).some((slot) => isOf(group, slot)),
+    );
     const slots = group.records.map(({ record }) => ({ service: record.service, slot: Number(record.slot) }));
     const asking = slots.find(({ service }) => tables.services.get(service)?.record.recover);
     const problem = asking && !restoring ? recover(context, group, asking, underWay) : undefined;
     const saved = [...(asking ? [asking] : []), ...slots].find((slot) => isSaved(context, slot) || slot === asking);
     if (!saved) continue;
-    const times = { backup_at: backupOf(tables, saved)?.snapshots[0]?.at, archived_at: pointAfterDump(tables, saved.service)?.at };
+    const times = {
+      backup_at: backupOf(tables, saved)?.snapshots[0]?.at,
+      archived_at: pointAfterDump(tables, saved.service)?.at,
+    };
     const details = { volume: slotName(saved), node: node.id, ...times, problem };
-    const reason = restoring ? explain('held_for_restore', { to: restoring.to }) : explain('data_on_failed_node', details);
+    const reason = restoring
+      ? explain('held_for_restore', { to: restoring.to })
+      : explain('data_on_failed_node', details);
     for (const slot of group.slots) context.moves.waits.set(slotName(slot), reason);
   }
 }
@@ -59,12 +71,20 @@ function isOf({ slots }: Group, slot: Slot): boolean {
   return slots.some((one) => slotName(one) === slotName(slot));
 }
 
-/** Checks whether a slot has a backup, or a schedule: a restored store does not know the backups that were made after its own. */
+/**
+ * Checks whether a slot has a backup, or a schedule: a restored store does not know the backups that were made after
+ * its own.
+ */
 function isSaved({ snapshot: { tables } }: PlanContext, slot: Slot): boolean {
   const service = tables.services.get(slot.service)?.record;
   const volume = tables.volumes.get(slot.service)?.get(String(slot.slot))?.record;
   if (backupOf(tables, slot)?.snapshots.length) return true;
-  return !!service && !!volume && !!backupSettingsOf(service, tables).schedule && sourcesOf(tables, { service, volume }).length > 0;
+  return (
+    !!service &&
+    !!volume &&
+    !!backupSettingsOf(service, tables).schedule &&
+    sourcesOf(tables, { service, volume }).length > 0
+  );
 }
 
 /** Returns why no restore starts. */
@@ -81,14 +101,17 @@ function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[
   if (problem !== undefined) return problem;
   const earlier = movesOf(tables)
     .map(({ record }) => record)
-    .filter((one) => one.restore && one.from === node.id && concerns(one, slot) && hasEnded(one) && endOf(one) >= lostMs);
+    .filter(
+      (one) => one.restore && one.from === node.id && concerns(one, slot) && hasEnded(one) && endOf(one) >= lostMs,
+    );
   if (earlier.some(({ desired }) => desired === 'cancelled')) return 'an operator has cancelled the restore';
   const failed = earlier.filter(({ phase }) => phase === 'failed');
   const last = failed.at(-1);
   if (last && nowMs < endOf(last) + pauseMs(retryBackoff, failed.length, 1))
     return `the restore has failed, and is repeated: ${last.problem}`;
   if (context.nodes.massLoss) return 'many nodes are lost at once';
-  if (node.entry?.record.api_port === undefined) return 'the node has no API port, at which the controller could check its machine';
+  if (node.entry?.record.api_port === undefined)
+    return 'the node has no API port, at which the controller could check its machine';
   if (machine === 'answers') return 'the machine still responds at its address, so the instance may still run';
   if (machine !== 'silent' || !hasStopped(context, group)) return 'the instance may not have stopped yet';
   // The dump has fewer writes, so it follows only on two replays that suggest damaged WAL.
@@ -115,16 +138,26 @@ function fromArchive({ snapshot: { tables } }: PlanContext, move: Move): Move {
   if (!point || !part || other || part.sources.length > 1) return move;
   const { archive, at, target } = point;
   const parts = [{ ...part, target: target.name }];
-  return { ...move, restore: { ...move.restore, parts, at, archive: { service: archive.service, slot: archive.slot } } };
+  return {
+    ...move,
+    restore: { ...move.restore, parts, at, archive: { service: archive.service, slot: archive.slot } },
+  };
 }
 
-/** Checks whether a move has replaced data by that of a time that an operator chose. Backups from before it have what that has undone. */
+/**
+ * Checks whether a move has replaced data by that of a time that an operator chose. Backups from before it have what
+ * that has undone.
+ */
 function returnsToPast({ phase, restore, trigger }: Move): boolean {
-  if (phase !== 'done' || trigger !== 'operator' || !restore || restore.as !== undefined || restore.needs_all) return false;
+  if (phase !== 'done' || trigger !== 'operator' || !restore || restore.as !== undefined || restore.needs_all)
+    return false;
   return restore.at !== undefined || restore.parts.some(({ snapshot }) => snapshot !== undefined);
 }
 
-/** Checks whether `recover` still needs the record of a move, because no backup is newer than the earlier data that it has restored. */
+/**
+ * Checks whether `recover` still needs the record of a move, because no backup is newer than the earlier data that it
+ * has restored.
+ */
 export function outdatesBackups(tables: ClusterTables, move: Move): boolean {
   const isOutdated = (slot: Slot): boolean =>
     !!tables.services.get(slot.service)?.record.recover &&
@@ -151,20 +184,32 @@ function whyTooOld({ snapshot: { tables } }: PlanContext, { restore }: Move, los
   return undefined;
 }
 
-/** Returns why a consumer of the data may still run on the lost node. Only an assignment shows which limit the lost agent has. */
-function whyMayRun({ snapshot: { tables } }: PlanContext, { assignments, jobs, slots, volumes }: Group): string | undefined {
-  const writer = jobs.find(({ run }) => dataVolumes(run).some(({ source }) => volumes.some((one) => overlaps(one, source))));
+/**
+ * Returns why a consumer of the data may still run on the lost node. Only an assignment shows which limit the lost
+ * agent has.
+ */
+function whyMayRun(
+  { snapshot: { tables } }: PlanContext,
+  { assignments, jobs, slots, volumes }: Group,
+): string | undefined {
+  const writer = jobs.find(({ run }) =>
+    dataVolumes(run).some(({ source }) => volumes.some((one) => overlaps(one, source))),
+  );
   if (writer) return `the job ${writer.name} writes to it, and nothing stops its task`;
   for (const slot of slots) {
     const own = assignments.filter((one) => one.service === slot.service && one.slot === slot.slot);
     if (own.length === 0) return `${slotName(slot)} has no instance there, so it is unknown whether its last one stops`;
-    if (own.some(({ stop_after_s: limitS }) => limitS === undefined)) return `${slotName(slot)} was lost without disconnect.stop_after_s`;
+    if (own.some(({ stop_after_s: limitS }) => limitS === undefined))
+      return `${slotName(slot)} was lost without disconnect.stop_after_s`;
     if (!tables.services.has(slot.service)) return `the service ${slot.service} is deleted or invalid`;
   }
   return undefined;
 }
 
-/** Checks whether a group's instances on a lost node must have stopped by now, by this controller's clock since it saw the node absent. */
+/**
+ * Checks whether a group's instances on a lost node must have stopped by now, by this controller's clock since it saw
+ * the node absent.
+ */
 function hasStopped({ nodes, snapshot }: PlanContext, { assignments, node }: Group): boolean {
   const { memory, monotonicMs, tables } = snapshot;
   const lostForMs = monotonicMs - (memory.absentSinceMs.get(node) ?? monotonicMs);

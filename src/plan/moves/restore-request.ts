@@ -1,6 +1,6 @@
 // Turns the request for a restore into a move, or says why there is none. Pure.
-// Guarantees: data leaves a lost node only with `is_source_off`, and only together with all volumes that its services use there. A restore
-// into a new volume takes no name that the cluster knows.
+// Guarantees: data leaves a lost node only with `is_source_off`, and only together with all volumes that its services
+// use there. A restore into a new volume takes no name that the cluster knows.
 import { dataVolumes, isMachineFile, runOfSlot } from '#model/volumes/mounts.ts';
 import type { Backup, Move, Service, Volume } from '#model/core/generated.ts';
 import { restoreCommand } from '#model/core/commands.ts';
@@ -47,7 +47,10 @@ export function backupOf({ backups, services }: ClusterTables, { service, slot }
   return record?.stack === services.get(service)?.record.stack ? record : undefined;
 }
 
-/** Returns the volumes in the backups of a slot that it still uses. No restore reads those of a deleted service or a released slot. */
+/**
+ * Returns the volumes in the backups of a slot that it still uses. No restore reads those of a deleted service or a
+ * released slot.
+ */
 function savedSourcesOf(tables: ClusterTables, id: SlotId): string[] {
   const [service, volume] = [tables.services.get(id.service), tables.volumes.get(id.service)?.get(String(id.slot))];
   const { saved_sources: saved, sources = [] } = backupOf(tables, id) ?? {};
@@ -64,10 +67,19 @@ export function isUnsaved(tables: ClusterTables, source: string): boolean {
   return !saved.some((one) => `${source}/`.startsWith(`${one}/`));
 }
 
-export const isUnsavedPath = (tables: ClusterTables, source: string): boolean => source.startsWith('/') && isUnsaved(tables, source);
+export const isUnsavedPath = (tables: ClusterTables, source: string): boolean =>
+  source.startsWith('/') && isUnsaved(tables, source);
 
-/** Returns whether a restore lets a named volume start empty: it is excluded from backups, is in none, and has held no database. */
-export function mayStartEmpty(tables: ClusterTables, service: Service | undefined, source: string, loss: 'node' | 'total'): boolean {
+/**
+ * Returns whether a restore lets a named volume start empty: it is excluded from backups, is in none, and has held no
+ * database.
+ */
+export function mayStartEmpty(
+  tables: ClusterTables,
+  service: Service | undefined,
+  source: string,
+  loss: 'node' | 'total',
+): boolean {
   if (!service) return false;
   const records = [...(tables.volumes.get(service.name)?.values() ?? [])].map(({ record }) => record);
   return whyNotEmpty(tables, { service, records }, source, loss) === undefined && isUnsaved(tables, source);
@@ -81,11 +93,17 @@ export function restoredNameOf(as: string, source: string, sources: readonly str
 /** Returns the group that stops for a restore. Without a volume record, that is the slot alone. */
 export function groupOfRestore(tables: ClusterTables, slot: SlotId, from = ''): Group {
   const alone = [{ service: slot.service, slot: slot.slot }];
-  return groupOfSlot(tables, slot, from) ?? { node: from, slots: alone, volumes: [], records: [], assignments: [], jobs: [] };
+  return (
+    groupOfSlot(tables, slot, from) ?? { node: from, slots: alone, volumes: [], records: [], assignments: [], jobs: [] }
+  );
 }
 
 /** Returns the move that restores a backup, or what prevents it. `others`: the moves that are under way. */
-export function requestRestore(context: PlanContext, request: RestoreRequest, others: readonly Move[]): Move | Obstacle {
+export function requestRestore(
+  context: PlanContext,
+  request: RestoreRequest,
+  others: readonly Move[],
+): Move | Obstacle {
   const { nonce, nowMs, tables } = context.snapshot;
   const { as, at, revision, service, slot, trigger } = request;
   const home = tables.volumes.get(service)?.get(String(slot))?.record.node_id;
@@ -123,9 +141,13 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
   const nested = as === undefined ? whyNested(tables, request, group, sources) : undefined;
   if (nested) return nested;
   const volumes = as === undefined ? sources : sources.map((source) => restoredNameOf(as, source, sources));
-  const obstacle = as === undefined ? (leaves && home ? whyTied(tables, group, true) : undefined) : takenName(tables, volumes);
+  const obstacle =
+    as === undefined ? (leaves && home ? whyTied(tables, group, true) : undefined) : takenName(tables, volumes);
   const to =
-    obstacle ?? (preferred === from && from !== undefined ? from : chooseNode(context, { ...group, volumes }, preferred, others, request));
+    obstacle ??
+    (preferred === from && from !== undefined
+      ? from
+      : chooseNode(context, { ...group, volumes }, preferred, others, request));
   if (typeof to !== 'string') return to;
   const record = tables.services.get(service)?.record;
   const running = record && requestedIn(tables, record);
@@ -145,26 +167,55 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
   return newMove({ service, slot, to, trigger, restore, volumes, ...replaced }, nonce, nowMs);
 }
 
-/** Returns a node that does not report, and has a copy that the restore abandons. Such members may still accept writes. */
-function silentMemberOf({ nodes, snapshot: { tables } }: PlanContext, { as, service }: RestoreRequest): string | undefined {
-  const copies = as === undefined ? replicaCopiesOf(tables, tables.services.get(service)?.record ?? { name: service }) : [];
+/**
+ * Returns a node that does not report, and has a copy that the restore abandons. Such members may still accept writes.
+ */
+function silentMemberOf(
+  { nodes, snapshot: { tables } }: PlanContext,
+  { as, service }: RestoreRequest,
+): string | undefined {
+  const copies =
+    as === undefined ? replicaCopiesOf(tables, tables.services.get(service)?.record ?? { name: service }) : [];
   return copies.map(({ record }) => record.node_id).find((id) => nodes.get(id).livenessRevision === 0);
 }
 
-/** Returns whether a slot has a directory inside one of `outer`, and waits because all its data is missing. It is then restored too. */
-function isWipedInside({ instances, volumes }: ClusterTables, { service, slot, sources }: Volume, outer: SlotId): boolean {
+/**
+ * Returns whether a slot has a directory inside one of `outer`, and waits because all its data is missing. It is then
+ * restored too.
+ */
+function isWipedInside(
+  { instances, volumes }: ClusterTables,
+  { service, slot, sources }: Volume,
+  outer: SlotId,
+): boolean {
   const around = volumes.get(outer.service)?.get(String(outer.slot))?.record.sources ?? [];
-  if (slotName(outer) === `${service}/${slot}` || !sources.some((inner) => around.some((one) => isInside(inner, one)))) return false;
+  if (slotName(outer) === `${service}/${slot}` || !sources.some((inner) => around.some((one) => isInside(inner, one))))
+    return false;
   const own = [...(instances.get(service)?.values() ?? [])].filter(({ record }) => record.slot === Number(slot));
-  return own.some(({ record }) => sources.every((source) => isMachineFile(source) || missingCopies(record).includes(source)));
+  return own.some(({ record }) =>
+    sources.every((source) => isMachineFile(source) || missingCopies(record).includes(source)),
+  );
 }
 
-/** Refuses to restore a directory with another slot's data in it: all is replaced, and the backup has that data only as changing files. */
-function whyNested(tables: ClusterTables, request: RestoreRequest, { records }: Group, sources: readonly string[]): Obstacle | undefined {
+/**
+ * Refuses to restore a directory with another slot's data in it: all is replaced, and the backup has that data only as
+ * changing files.
+ */
+function whyNested(
+  tables: ClusterTables,
+  request: RestoreRequest,
+  { records }: Group,
+  sources: readonly string[],
+): Obstacle | undefined {
   for (const { record } of records) {
-    const [id, service] = [{ service: record.service, slot: Number(record.slot) }, tables.services.get(record.service)?.record];
+    const [id, service] = [
+      { service: record.service, slot: Number(record.slot) },
+      tables.services.get(record.service)?.record,
+    ];
     if (!service || slotName(id) === slotName(request)) continue;
-    for (const inner of usedSourcesOf(record, service).filter((one) => !sources.includes(one) && !isSingleFile(one, service.run))) {
+    for (const inner of usedSourcesOf(record, service).filter(
+      (one) => !sources.includes(one) && !isSingleFile(one, service.run),
+    )) {
       const outer = sources.find((one) => isInside(inner, one));
       if (outer !== undefined)
         return {
@@ -176,15 +227,33 @@ function whyNested(tables: ClusterTables, request: RestoreRequest, { records }: 
   return undefined;
 }
 
-/** Returns the first of these slots whose backups have a volume. Unless the request names a backup, those that still get backups come first. */
-function saverOf(tables: ClusterTables, ids: readonly SlotId[], source: string, { snapshot }: RestoreRequest): SlotId | undefined {
-  const savers = ids.filter((id) => backupOf(tables, id)?.snapshots.length && savedSourcesOf(tables, id).includes(source));
-  const isScheduled = ({ service }: SlotId): boolean => backupSettingsOf(tables.services.get(service)?.record ?? {}, tables).isEnabled;
+/**
+ * Returns the first of these slots whose backups have a volume. Unless the request names a backup, those that still get
+ * backups come first.
+ */
+function saverOf(
+  tables: ClusterTables,
+  ids: readonly SlotId[],
+  source: string,
+  { snapshot }: RestoreRequest,
+): SlotId | undefined {
+  const savers = ids.filter(
+    (id) => backupOf(tables, id)?.snapshots.length && savedSourcesOf(tables, id).includes(source),
+  );
+  const isScheduled = ({ service }: SlotId): boolean =>
+    backupSettingsOf(tables.services.get(service)?.record ?? {}, tables).isEnabled;
   return savers.find((id) => snapshot !== undefined || isScheduled(id)) ?? savers[0];
 }
 
-/** Returns the parts of a restore: the slot's own, and one for each of these records with volumes that no earlier part has. */
-function restorePartsOf(tables: ClusterTables, request: RestoreRequest, records: readonly Volume[]): RestorePart[] | Obstacle {
+/**
+ * Returns the parts of a restore: the slot's own, and one for each of these records with volumes that no earlier part
+ * has.
+ */
+function restorePartsOf(
+  tables: ClusterTables,
+  request: RestoreRequest,
+  records: readonly Volume[],
+): RestorePart[] | Obstacle {
   const parts: RestorePart[] = [];
   const ids = [request, ...records.map(({ service, slot }) => ({ service, slot: Number(slot) }))];
   for (const id of ids) {
@@ -192,35 +261,56 @@ function restorePartsOf(tables: ClusterTables, request: RestoreRequest, records:
     const service = tables.services.get(id.service)?.record;
     const used = service ? sourcesToRestore(tables, service, id.slot, request) : [];
     const all = used.filter((source) => (saverOf(tables, ids, source, request) ?? id) === id);
-    const startsEmpty = (source: string): boolean => !!request.needs_all && mayStartEmpty(tables, service, source, 'total');
+    const startsEmpty = (source: string): boolean =>
+      !!request.needs_all && mayStartEmpty(tables, service, source, 'total');
     // The backups of other slots have all that this one needs.
     if (all.length < used.length && all.every(startsEmpty) && request.snapshot === undefined) continue;
     const isSaved = (source: string): boolean =>
-      (!!service && coverageOf(source, service, tables) === 'included') || !!backupOf(tables, id)?.saved_sources?.includes(source);
+      (!!service && coverageOf(source, service, tables) === 'included') ||
+      !!backupOf(tables, id)?.saved_sources?.includes(source);
     // On the same node, data without backups stays as it is. On another one, the result must name it.
-    const sources = all.filter((source) => (records.length > 0 || isSaved(source)) && !parts.some((part) => part.sources.includes(source)));
+    const sources = all.filter(
+      (source) => (records.length > 0 || isSaved(source)) && !parts.some((part) => part.sources.includes(source)),
+    );
     if (isOwn && all.length > 0 && !all.some(isSaved))
       return {
         problem: `${all[0]} is not backed up`,
         advice: `if an earlier backup has it, first run: photoncloud-ctl backup include ${id.service}`,
       };
-    if (isOwn && sources.length === 0) return { problem: 'it has no volume with data', advice: 'give the service the volumes that it had' };
+    if (isOwn && sources.length === 0)
+      return { problem: 'it has no volume with data', advice: 'give the service the volumes that it had' };
     if (!service || sources.length === 0) continue;
     const snapshot = isOwn ? request.snapshot : undefined;
-    const known = backupOf(tables, id)?.snapshots.find((one) => (snapshot ? snapshot.startsWith(one.id) : !isLater(one.at, request.at)));
+    const known = backupOf(tables, id)?.snapshots.find((one) =>
+      snapshot ? snapshot.startsWith(one.id) : !isLater(one.at, request.at),
+    );
     const settings = backupSettingsOf(service, tables);
     const target =
-      request.target ?? known?.target ?? (isOwn || (settings.schedule && sources.some(isSaved)) ? settings.target?.name : undefined);
+      request.target ??
+      known?.target ??
+      (isOwn || (settings.schedule && sources.some(isSaved)) ? settings.target?.name : undefined);
     if (target === undefined)
       return {
-        problem: isOwn ? 'it has no target for backups' : `${slotName(id)} runs with it, and has no backup of ${sources[0]}`,
-        advice: isOwn ? 'add the target that has its backups' : `to do without that data: photoncloud-ctl volume release ${slotName(id)}`,
+        problem: isOwn
+          ? 'it has no target for backups'
+          : `${slotName(id)} runs with it, and has no backup of ${sources[0]}`,
+        advice: isOwn
+          ? 'add the target that has its backups'
+          : `to do without that data: photoncloud-ctl volume release ${slotName(id)}`,
       };
     // The age of this snapshot is what allowed the recovery.
     const chosen = request.trigger === 'recover' ? known?.id : snapshot;
-    parts.push({ service: id.service, slot: id.slot, sources, target, ...(chosen !== undefined && { snapshot: chosen }) });
+    parts.push({
+      service: id.service,
+      slot: id.slot,
+      sources,
+      target,
+      ...(chosen !== undefined && { snapshot: chosen }),
+    });
   }
-  return parts.length > mostParts ? { problem: `it needs more than ${mostParts} backups`, advice: 'share fewer volumes' } : parts;
+  return parts.length > mostParts
+    ? { problem: `it needs more than ${mostParts} backups`, advice: 'share fewer volumes' }
+    : parts;
 }
 
 function isLater(time: string, limit: string | undefined): boolean {
@@ -262,12 +352,21 @@ function chooseNode(
   request: RestoreRequest,
 ): string | Obstacle {
   const { tables } = context.snapshot;
-  // After a total loss, an outer directory without a backup is recorded on the new machine before the data inside it arrives.
+  // After a total loss, an outer directory without a backup is recorded on the new machine before the data inside it
+  // arrives.
   const used = request.needs_all ? entriesOf(tables.volumes).flatMap(({ record }) => record.sources) : [];
-  const outer = used.filter((one) => group.volumes.some((volume) => isInside(volume, one)) && isUnsavedPath(tables, one));
+  const outer = used.filter(
+    (one) => group.volumes.some((volume) => isInside(volume, one)) && isUnsavedPath(tables, one),
+  );
   const check = targetCheck(context, group, others, outer);
-  const ids = preferred === undefined ? context.nodes.known.flatMap(({ id }) => (id === group.node ? [] : id)) : [preferred];
+  const ids =
+    preferred === undefined ? context.nodes.known.flatMap(({ id }) => (id === group.node ? [] : id)) : [preferred];
   const fitting = ids.filter((id) => check(id) === undefined);
   const lacks = ids.slice(0, mostNamed).map(check).join('; ') || 'the cluster has no other';
-  return bestTarget(context, group, fitting) ?? { problem: `no node can take it: ${lacks}`, advice: 'make room on a node, or add one' };
+  return (
+    bestTarget(context, group, fitting) ?? {
+      problem: `no node can take it: ${lacks}`,
+      advice: 'make room on a node, or add one',
+    }
+  );
 }

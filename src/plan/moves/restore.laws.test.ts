@@ -31,7 +31,8 @@ class Site {
       if (step === 'mark') this.outdated.add(node);
       if (step !== 'commit') return step === 'prepare' && this.fails ? 'failed' : 'done';
       // An agent follows the orders of a volume in their order.
-      if (this.cluster.orders().some((one) => one.node_id === node && one.step === 'mark' && !one.status)) return undefined;
+      if (this.cluster.orders().some((one) => one.node_id === node && one.step === 'mark' && !one.status))
+        return undefined;
       this.copies.set(node, (this.current = ++this.#count));
       this.outdated.delete(node);
       return 'done';
@@ -42,7 +43,9 @@ class Site {
   act(skip: number): void {
     const { cluster } = this;
     for (const [at, action] of cluster.plan().actions.entries()) {
-      const isSwitch = action.writes.some(({ record }) => record && 'task' in record && 'step' in record && record.step === 'commit');
+      const isSwitch = action.writes.some(
+        ({ record }) => record && 'task' in record && 'step' in record && record.step === 'commit',
+      );
       if ((skip >> at) % 2 === 0 && cluster.apply(action) && isSwitch) this.current = undefined;
       this.check();
     }
@@ -55,7 +58,9 @@ class Site {
   }
 
   #startApps(): void {
-    const assigned = services.flatMap(({ name }) => this.cluster.assignments(name)).filter(({ desired }) => desired === 'running');
+    const assigned = services
+      .flatMap(({ name }) => this.cluster.assignments(name))
+      .filter(({ desired }) => desired === 'running');
     for (const id of nodeIds.filter((one) => !this.faults.has(one)))
       this.running.set(
         id,
@@ -85,7 +90,10 @@ class Site {
     this.cluster.live(id);
   }
 
-  /** Only the current copy is ever written: so there are never two, and no write goes to a copy that a restore has replaced. */
+  /**
+   * Only the current copy is ever written: so there are never two, and no write goes to a copy that a restore has
+   * replaced.
+   */
   check(): void {
     for (const [id, instances] of this.running)
       if (instances.length > 0)
@@ -99,13 +107,23 @@ const victim = fc.option(node, { freq: 2, nil: undefined });
 const stepArb = fc.oneof(
   {
     weight: 8,
-    arbitrary: fc.record({ do: fc.constant('round' as const), skip: fc.oneof(fc.constant(0), fc.nat(255)), agents: fc.boolean() }),
+    arbitrary: fc.record({
+      do: fc.constant('round' as const),
+      skip: fc.oneof(fc.constant(0), fc.nat(255)),
+      agents: fc.boolean(),
+    }),
   },
-  { weight: 4, arbitrary: fc.record({ do: fc.constant('pass' as const), seconds: fc.constantFrom(1, 20, 35, 70, 200) }) },
+  {
+    weight: 4,
+    arbitrary: fc.record({ do: fc.constant('pass' as const), seconds: fc.constantFrom(1, 20, 35, 70, 200) }),
+  },
   { weight: 2, arbitrary: fc.record({ do: fc.constantFrom<Fault[]>('off', 'cut', 'dead'), node: victim }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant('repair' as const), node }) },
   { weight: 2, arbitrary: fc.record({ do: fc.constant('restore' as const), node: victim }) },
-  { weight: 1, arbitrary: fc.record({ do: fc.constantFrom('cancel' as const, 'damage' as const, 'new leader' as const) }) },
+  {
+    weight: 1,
+    arbitrary: fc.record({ do: fc.constantFrom('cancel' as const, 'damage' as const, 'new leader' as const) }),
+  },
 );
 
 function take(site: Site, step: typeof stepArb extends fc.Arbitrary<infer Step> ? Step : never): void {

@@ -9,7 +9,8 @@ import { explainMove } from '#plan/volumes/move-record.ts';
 import { recovering, RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
 
 const phases = (cluster: RestoringCluster): unknown[] => cluster.moves().map(({ phase }) => phase);
-const blocked = (cluster: RestoringCluster, service = 'db'): string => cluster.status(service)?.blocked[0]?.message ?? '';
+const blocked = (cluster: RestoringCluster, service = 'db'): string =>
+  cluster.status(service)?.blocked[0]?.message ?? '';
 
 /** n0 is failed, and its machine is silent. */
 function lost(services: Service[], { afterS = 200, nodes = 3 } = {}): RestoringCluster {
@@ -44,7 +45,11 @@ test('a restore from a bucket reads the newest recorded backup, unless the recor
     const cluster = new RestoringCluster([withData('db')]);
     const record = cluster.tables.backups.get('db')?.get('0')?.record ?? assert.fail();
     const at = record.created_at;
-    cluster.put('backup-target', { name: 'far', storage: { type: 's3', location: 'https://s3.example.com/b' }, created_at: at }, 'far');
+    cluster.put(
+      'backup-target',
+      { name: 'far', storage: { type: 's3', location: 'https://s3.example.com/b' }, created_at: at },
+      'far',
+    );
     const snapshots = [{ id: 'ffffffff', target: 'far', at, found_at: at }, ...record.snapshots];
     cluster.put('backup', { ...record, snapshots, saved_at: at }, 'db', '0');
     const restore = { backup_at: at, restored_at: '2099-01-01T00:00:00Z', confirmed: true };
@@ -203,14 +208,18 @@ test('a directory must be empty on another machine, and not on its own', () => {
     const cluster = withDirectory();
     cluster.restore({ to });
     cluster.settle();
-    assert.deepEqual(cluster.orders()[0]?.volumes, [{ service: 'db', source: '/srv/db', ...(to === 'n1' && { must_be_empty: true }) }]);
+    assert.deepEqual(cluster.orders()[0]?.volumes, [
+      { service: 'db', source: '/srv/db', ...(to === 'n1' && { must_be_empty: true }) },
+    ]);
   }
 });
 
 function withNestedDirectories(): RestoringCluster {
   const cluster = new RestoringCluster([]);
   for (const [name, source] of Object.entries({ web: '/srv/data', db: '/srv/data/pg' })) {
-    const service = withData(name, { backup: { include: [source] }, placement: { constraints: ['node.id==n0'] } }, [source]);
+    const service = withData(name, { backup: { include: [source] }, placement: { constraints: ['node.id==n0'] } }, [
+      source,
+    ]);
     const { access, spec = '' } = workloadOfService(service, nothingReserved);
     cluster.put('grant', { service: name, access, spec_sha256: spec });
     cluster.put('service', service);
@@ -223,7 +232,11 @@ test('the restore of an outer directory includes the inner one of another servic
   const cluster = withNestedDirectories();
   const [instance] = cluster.tables.instances.get('db')?.values() ?? [];
   const details = { problem: 'missing', volumes: ['/srv/data/pg'] };
-  cluster.put('instance', { ...(instance ?? assert.fail()).record, reason_code: 'copy_missing', reason_details: details });
+  cluster.put('instance', {
+    ...(instance ?? assert.fail()).record,
+    reason_code: 'copy_missing',
+    reason_details: details,
+  });
   assert.equal(cluster.restore({ service: 'web' }), undefined);
   assert.deepEqual(
     cluster.moves()[0]?.restore?.parts.map(({ sources }) => sources),
@@ -234,7 +247,10 @@ test('the restore of an outer directory includes the inner one of another servic
 test('a restore in place is refused if it would replace the directory of another service', () => {
   const cluster = withNestedDirectories();
   const { advice, problem } = cluster.restore({ service: 'web' }) ?? assert.fail('it is accepted');
-  assert.match(`${problem}; ${advice}`, /^\/srv\/data contains \/srv\/data\/pg, the data of db\/0.*restore web\/0 --as NAME$/);
+  assert.match(
+    `${problem}; ${advice}`,
+    /^\/srv\/data contains \/srv\/data\/pg, the data of db\/0.*restore web\/0 --as NAME$/,
+  );
   assert.equal(cluster.restore({ service: 'web', as: 'old' }), undefined);
   cluster.wait(60);
   assert.equal(cluster.restore(), undefined);
@@ -260,7 +276,11 @@ test('if a service has a grant, recover gives a confined revision only its own b
     cluster.silentForMs.set('n0', 20_000);
     cluster.wait(200);
     assert.deepEqual(phases(cluster), [isOwn ? 'done' : 'failed']);
-    if (!isOwn) assert.match(blocked(cluster), /an earlier revision made the backup 4bba301e.*backup restore db\/0 --machine-is-off/);
+    if (!isOwn)
+      assert.match(
+        blocked(cluster),
+        /an earlier revision made the backup 4bba301e.*backup restore db\/0 --machine-is-off/,
+      );
   }
 });
 

@@ -1,6 +1,8 @@
-// Advances a move whose source is a backup: the target restores it beside the data in use, all users stop, and the records switch. Pure.
-// Guarantees: before the switch, a failure changes no data. The transaction of the switch orders the previous node to mark its copy,
-// however long that node is lost. The users stay stopped until the restored data is in place, and the revision for it is requested.
+// Advances a move whose source is a backup: the target restores it beside the data in use, all users stop, and the
+// records switch. Pure.
+// Guarantees: before the switch, a failure changes no data. The transaction of the switch orders the previous node to
+// mark its copy, however long that node is lost. The users stay stopped until the restored data is in place, and the
+// revision for it is requested.
 import { backupCommandsOf } from '#model/backups/backups.ts';
 import { resolveRun } from '#model/apps/run.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -30,7 +32,14 @@ import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';
 import type { Group } from './group.ts';
 import { concerns, orderIdOf, ordersOf, ownerOf, orderProblemOf, slotName } from '#plan/volumes/move-record.ts';
 import { machineStateOf } from './recover.ts';
-import { backupOf, groupOfRestore, mayStartEmpty, restoredNameOf, type Restore, type RestorePart } from './restore-request.ts';
+import {
+  backupOf,
+  groupOfRestore,
+  mayStartEmpty,
+  restoredNameOf,
+  type Restore,
+  type RestorePart,
+} from './restore-request.ts';
 import { nextRevisionOf, reserve } from './target.ts';
 import { imageToRun } from '#plan/images/reference.ts';
 import { abandonWrites, replicaCopiesOf } from '#plan/volumes/replicated.ts';
@@ -47,7 +56,11 @@ export function advanceRestore(step: Step, restore: Restore): Move {
   if (move.phase === 'starting') return restore.holds ? release(step, restore, isDone) : awaitStart(step);
   const found = groupOfRestore(tables, move, move.from);
   // The records of a deleted node are gone, and with them what shares the data.
-  const group = { ...found, volumes: move.volumes ?? [], slots: found.records.length > 0 ? found.slots : (move.slots ?? []) };
+  const group = {
+    ...found,
+    volumes: move.volumes ?? [],
+    slots: found.records.length > 0 ? found.slots : (move.slots ?? []),
+  };
   const cancelled = whyCancelled(step, restore);
   if (cancelled !== undefined) return end(step, 'cancelled', cancelled);
   const problem = whyFailed(step, restore, group, orders);
@@ -59,32 +72,54 @@ export function advanceRestore(step: Step, restore: Restore): Move {
   if (restore.as !== undefined) return switchOver(step, restore, group, orders);
   const slots = [...group.slots];
   if (move.phase === 'copying')
-    return write(step, { ...move, slots, phase: 'stopping', stopped_at: timestamp(nowMs), restore: { ...restore, holds: true } });
+    return write(step, {
+      ...move,
+      slots,
+      phase: 'stopping',
+      stopped_at: timestamp(nowMs),
+      restore: { ...restore, holds: true },
+    });
   return runningUsers(tables, group).length === 0 ? switchOver(step, restore, group, orders) : move;
 }
 
 /** Notes in a move from an archive if that may have caused its failure. */
 function withFailedReplay(move: Move, restore: Restore, orders: readonly Entry<VolumeOrder>[]): Move {
-  const isRefuted = orders.map(({ record }) => statusOfStep(record)).some((status) => status?.state === 'failed' && !status.inconclusive);
-  return restore.archive && isRefuted ? { ...move, restore: { ...restore, archive: { ...restore.archive, has_failed: true } } } : move;
+  const isRefuted = orders
+    .map(({ record }) => statusOfStep(record))
+    .some((status) => status?.state === 'failed' && !status.inconclusive);
+  return restore.archive && isRefuted
+    ? { ...move, restore: { ...restore, archive: { ...restore.archive, has_failed: true } } }
+    : move;
 }
 
 function whyCancelled({ context, move: { desired, from = '', trigger } }: Step, restore: Restore): string | undefined {
   if (desired === 'cancelled') return 'an operator cancelled it';
-  if (restore.is_source_off && context.nodes.get(from).livenessRevision !== 0) return `node ${from} has returned, with newer data`;
-  return trigger === 'recover' && machineStateOf(context, from) === 'answers' ? `the machine of node ${from} responds again` : undefined;
+  if (restore.is_source_off && context.nodes.get(from).livenessRevision !== 0)
+    return `node ${from} has returned, with newer data`;
+  return trigger === 'recover' && machineStateOf(context, from) === 'answers'
+    ? `the machine of node ${from} responds again`
+    : undefined;
 }
 
-function whyFailed({ context, move, others }: Step, restore: Restore, group: Group, orders: Entry<VolumeOrder>[]): string | undefined {
+function whyFailed(
+  { context, move, others }: Step,
+  restore: Restore,
+  group: Group,
+  orders: Entry<VolumeOrder>[],
+): string | undefined {
   const { nowMs, tables } = context.snapshot;
   const failed = orders.find(({ record }) => statusOfStep(record)?.state === 'failed');
   if (failed) return orderProblemOf(failed.record);
-  if ((move.phase ?? 'pending') !== 'pending' && orders.length < restore.parts.length) return 'one of its orders is deleted or invalid';
+  if ((move.phase ?? 'pending') !== 'pending' && orders.length < restore.parts.length)
+    return 'one of its orders is deleted or invalid';
   const target = context.nodes.get(move.to);
-  if (move.stopped_at === undefined ? target.health === 'failed' : isAbsent(target)) return `node ${target.id} ${whyNotPlaceable(target)}`;
+  if (move.stopped_at === undefined ? target.health === 'failed' : isAbsent(target))
+    return `node ${target.id} ${whyNotPlaceable(target)}`;
   if (restore.as !== undefined) return undefined;
-  // On another node the app would start beside an empty volume. Only an operator accepts that, for a machine that is off.
-  const needsAll = move.from !== undefined && move.from !== move.to && (move.trigger === 'recover' || !restore.is_source_off);
+  // On another node the app would start beside an empty volume. Only an operator accepts that, for a machine that is
+  // off.
+  const needsAll =
+    move.from !== undefined && move.from !== move.to && (move.trigger === 'recover' || !restore.is_source_off);
   const lack = missingVolumesText(orders);
   if (restore.needs_all && lack !== undefined) return lack;
   if (needsAll && lack !== undefined) return `${lack}, whose data is on node ${move.from}`;
@@ -96,15 +131,25 @@ function whyFailed({ context, move, others }: Step, restore: Restore, group: Gro
     const home = tables.volumes.get(part.service)?.get(String(part.slot))?.record.node_id ?? move.from;
     if (home !== move.from) return `${slotName(part)} has got data on node ${home} meanwhile`;
   }
-  if (move.from !== undefined && move.from !== move.to && !restore.is_source_off && isAbsent(context.nodes.get(move.from)))
+  if (
+    move.from !== undefined &&
+    move.from !== move.to &&
+    !restore.is_source_off &&
+    isAbsent(context.nodes.get(move.from))
+  )
     return `node ${move.from} is lost, and its instance may still run`;
-  const [user] = nowMs >= (parseTimestamp(move.stopped_at ?? '') ?? Infinity) + restoreStopLimitMs ? runningUsers(tables, group) : [];
+  const [user] =
+    nowMs >= (parseTimestamp(move.stopped_at ?? '') ?? Infinity) + restoreStopLimitMs
+      ? runningUsers(tables, group)
+      : [];
   return user === undefined ? undefined : `${user} did not stop`;
 }
 
 /** Describes which volumes the backups lack, once the agent has read them. */
 function missingVolumesText(orders: readonly Entry<VolumeOrder>[]): string | undefined {
-  const lacks = orders.map(({ record }) => statusOfStep(record)).flatMap((status) => (status?.state === 'done' && status.problem) || []);
+  const lacks = orders
+    .map(({ record }) => statusOfStep(record))
+    .flatMap((status) => (status?.state === 'done' && status.problem) || []);
   return lacks.length > 0 ? lacks.join('; ').slice(0, 1000) : undefined;
 }
 
@@ -121,7 +166,12 @@ function begin(step: Step, restore: Restore): Move {
 }
 
 /** Returns the order for one backup, or why there is none. */
-function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, id: string): VolumeOrder | string | undefined {
+function orderOf(
+  { context, move }: Step,
+  restore: Restore,
+  part: RestorePart,
+  id: string,
+): VolumeOrder | string | undefined {
   const { as, at, revision } = restore;
   const { tables } = context.snapshot;
   const { slot, snapshot, sources } = part;
@@ -129,30 +179,43 @@ function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, i
   if (!service?.run || !tables.meta) return `the service ${part.service} is deleted or invalid`;
   if (!target) return `the target ${part.target} is deleted or invalid`;
   const named = part.service === move.service ? revision : undefined;
-  const known = tables.revisions.get(service.name)?.get(named ?? nextRevisionOf(tables, service)?.revision ?? '')?.record;
+  const known = tables.revisions
+    .get(service.name)
+    ?.get(named ?? nextRevisionOf(tables, service)?.revision ?? '')?.record;
   if (!known) return named === undefined ? undefined : `the revision ${named} is deleted`;
   const imageDigest = imageToRun(known);
   const wait = startWait(context, { service, revision: known.revision, spec: known.spec, imageDigest });
   if (wait) return wait.reason === 'image_building' ? undefined : wait.message;
-  const ids = { service: service.name, slot: String(slot), ...(service.stack !== undefined && { stack: service.stack }) };
+  const ids = {
+    service: service.name,
+    slot: String(slot),
+    ...(service.stack !== undefined && { stack: service.stack }),
+  };
   const repository = backupOf(tables, part)?.repository ?? repositoryPathOf(tables.meta.record, ids);
   const { disks } = recordAfter({ context, move }, part);
   const isOfMachine = (source: string): boolean =>
     source.startsWith('/') || (service.run?.volumes ?? []).some((one) => one.external && one.source === source);
-  // After a total loss, the operator may have cloned the project. The commit sets those files aside, once no process uses them.
+  // After a total loss, the operator may have cloned the project. The commit sets those files aside, once no process
+  // uses them.
   const mayBeCloned = (source: string): boolean =>
-    !!restore.needs_all && !!service.run?.volumes?.some((one) => one.source === source && one.origin !== undefined && !one.external);
+    !!restore.needs_all &&
+    !!service.run?.volumes?.some((one) => one.source === source && one.origin !== undefined && !one.external);
   const volumes = sources.map((source) => ({
     service: service.name,
     ...(as === undefined ? { source } : { source: restoredNameOf(as, source, sources), from: source }),
-    ...(as === undefined && isOfMachine(source) && !mayBeCloned(source) && move.from !== move.to && { must_be_empty: true }),
+    ...(as === undefined &&
+      isOfMachine(source) &&
+      !mayBeCloned(source) &&
+      move.from !== move.to && { must_be_empty: true }),
     ...(startsEmpty({ context, move }, source) && { is_excluded: true }),
     ...(disks?.[source]?.pool !== undefined && { pool: disks[source].pool }),
   }));
   const run = resolveRun(withVersionsOf(known.spec.run, service.run));
   const made = backupOf(tables, part)?.snapshots.find((one) => one.id === snapshot) ?? { id: snapshot ?? '' };
-  const refusal = move.trigger === 'recover' ? whyNotLoaded(context, { ...ids, revision: known.revision, run }, made) : undefined;
-  if (refusal !== undefined) return `${refusal}. Check the service, then run: ${restoreCommand(slotName(move))} --machine-is-off`;
+  const refusal =
+    move.trigger === 'recover' ? whyNotLoaded(context, { ...ids, revision: known.revision, run }, made) : undefined;
+  if (refusal !== undefined)
+    return `${refusal}. Check the service, then run: ${restoreCommand(slotName(move))} --machine-is-off`;
   const chosen = snapshot ?? (isRemote(target) ? recordedChoice({ context }, part, restore) : undefined);
   const order: VolumeOrder = {
     node_id: move.to,
@@ -182,32 +245,46 @@ function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, i
   const point = archive && pointOf([archive], tables, at ?? '');
   // The node may be repacking the directory. A controller interrupts its own prune for the order.
   if (point && archive.pruning_since !== undefined && !isRemote(point.target)) return undefined;
-  return point ? { ...order, ...replayOf(point, { work: 'restore', source: sources[0] ?? '', since: move.created_at }) } : outsideWindow;
+  return point
+    ? { ...order, ...replayOf(point, { work: 'restore', source: sources[0] ?? '', since: move.created_at }) }
+    : outsideWindow;
 }
 
 /** Returns whether a volume may start empty for all services that write to it, as a cache may. */
 function startsEmpty({ context, move }: Pick<Step, 'context' | 'move'>, source: string): boolean {
   const { tables } = context.snapshot;
-  const writers = groupOfRestore(tables, move, move.from).records.filter(({ record }) => record.sources.includes(source));
+  const writers = groupOfRestore(tables, move, move.from).records.filter(({ record }) =>
+    record.sources.includes(source),
+  );
   const loss = move.restore?.needs_all ? 'total' : 'node';
   return (
-    writers.length > 0 && writers.every(({ record }) => mayStartEmpty(tables, tables.services.get(record.service)?.record, source, loss))
+    writers.length > 0 &&
+    writers.every(({ record }) => mayStartEmpty(tables, tables.services.get(record.service)?.record, source, loss))
   );
 }
 
 /**
- * Chooses the snapshot to restore by the controller's times, because a node can forge those in the repository. A restored record may lack
- * the newest backups, so only `install --restore` uses it, which names those.
+ * Chooses the snapshot to restore by the controller's times, because a node can forge those in the repository. A
+ * restored record may lack the newest backups, so only `install --restore` uses it, which names those.
  */
-function recordedChoice({ context }: Pick<Step, 'context'>, part: RestorePart, { at, needs_all: isTotal }: Restore): string | undefined {
+function recordedChoice(
+  { context }: Pick<Step, 'context'>,
+  part: RestorePart,
+  { at, needs_all: isTotal }: Restore,
+): string | undefined {
   const { tables } = context.snapshot;
-  return isTotal || !mayLackBackups(tables.meta?.record, backupOf(tables, part)) ? newestRecorded(tables, part, at)?.id : undefined;
+  return isTotal || !mayLackBackups(tables.meta?.record, backupOf(tables, part))
+    ? newestRecorded(tables, part, at)?.id
+    : undefined;
 }
 
 function newestRecorded(tables: ClusterTables, part: RestorePart, at: string | undefined): Snapshot | undefined {
   // Users see times in whole seconds.
-  const isEarly = (time: string): boolean => at === undefined || (parseTimestamp(time) ?? 0) < (parseTimestamp(at) ?? 0) + 1000;
-  return backupOf(tables, part)?.snapshots.find((one) => one.target === part.target && one.found_at === undefined && isEarly(one.at));
+  const isEarly = (time: string): boolean =>
+    at === undefined || (parseTimestamp(time) ?? 0) < (parseTimestamp(at) ?? 0) + 1000;
+  return backupOf(tables, part)?.snapshots.find(
+    (one) => one.target === part.target && one.found_at === undefined && isEarly(one.at),
+  );
 }
 
 /** Returns the backups that a restore will read, in words, with what the records know of their times. */
@@ -226,7 +303,9 @@ export function describeBackups(tables: ClusterTables, { restore, to }: Move): s
     const target = tables.backupTargets.get(part.target)?.record;
     // Each node may have a directory of its own.
     const isElsewhere = target && !isRemote(target) && (record?.node_id !== to || record.saved_sources?.length === 0);
-    const later = mayLackBackups(tables.meta?.record, record) ? ', or a later one that the restored cluster does not know' : '';
+    const later = mayLackBackups(tables.meta?.record, record)
+      ? ', or a later one that the restored cluster does not know'
+      : '';
     return `${newest} (from ${known.at}${isElsewhere ? ` if the directory on ${to} has that one` : ''}${later})`;
   };
   return parts.map(describe).join(' and ');
@@ -250,14 +329,27 @@ function withWarning(part: RestorePart, order: VolumeOrder | undefined): Restore
   return warning ? { ...part, warning } : part;
 }
 
-/** Returns the volume record of a slot once it has these volumes on the target. Others stay in it only if the node is the same. */
-function recordAfter({ context, move }: Pick<Step, 'context' | 'move'>, { service, slot, sources }: Omit<RestorePart, 'target'>): Volume {
+/**
+ * Returns the volume record of a slot once it has these volumes on the target. Others stay in it only if the node is
+ * the same.
+ */
+function recordAfter(
+  { context, move }: Pick<Step, 'context' | 'move'>,
+  { service, slot, sources }: Omit<RestorePart, 'target'>,
+): Volume {
   const { nowMs, tables } = context.snapshot;
   const before = tables.volumes.get(service)?.get(String(slot))?.record;
-  if (before?.node_id === move.to) return { ...before, sources: [...new Set([...before.sources, ...sources])].slice(-mostSources) };
+  if (before?.node_id === move.to)
+    return { ...before, sources: [...new Set([...before.sources, ...sources])].slice(-mostSources) };
   const { disks: _disks, ...rest } = before ?? { service, slot: String(slot), created_at: timestamp(nowMs) };
   const disks = desiredDisks(tables, { ...before, ...rest, node_id: move.to, sources });
-  return { ...rest, node_id: move.to, sources, ...(before && { previous_node_id: before.node_id }), ...(disks && { disks }) };
+  return {
+    ...rest,
+    node_id: move.to,
+    sources,
+    ...(before && { previous_node_id: before.node_id }),
+    ...(disks && { disks }),
+  };
 }
 
 function switchOver(step: Step, restore: Restore, group: Group, orders: readonly Entry<VolumeOrder>[]): Move {
@@ -273,7 +365,9 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
   }));
   const problem = missingVolumesText(orders);
   // A volume that the backup lacks keeps its identity: an empty mount point must not pass for it.
-  const restored = restore.parts.flatMap((part) => (problem !== undefined && backupOf(tables, part)?.saved_sources) || part.sources);
+  const restored = restore.parts.flatMap(
+    (part) => (problem !== undefined && backupOf(tables, part)?.saved_sources) || part.sources,
+  );
   const excluded = orders.flatMap(({ record }) => record.volumes.flatMap((one) => (one.is_excluded ? one.source : [])));
   for (const parts of Map.groupBy(restore.as === undefined ? [...restore.parts, ...sharing] : [], slotName).values()) {
     const [{ service, slot }] = parts as [RestorePart];
@@ -297,7 +391,14 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
     const left = restore.parts.flatMap(({ service, sources }) => sources.map((source) => ({ source, service })));
     const copies = restore.is_source_off ? expectedOn(tables, from, left) : left;
     writes.push(
-      ...orderWrite(context, { node_id: from, order_id: id, owner: ownerOf(move), task: 'outdate', step: 'mark', volumes: copies }),
+      ...orderWrite(context, {
+        node_id: from,
+        order_id: id,
+        owner: ownerOf(move),
+        task: 'outdate',
+        step: 'mark',
+        volumes: copies,
+      }),
     );
   }
   const { snapshot, total_bytes: bytes } = orders[0]?.record.status ?? {};
@@ -316,13 +417,16 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
   return write(step, next, writes, guards);
 }
 
-/** Ends the hold once the restore is committed. Before that, an app would start on the data that the restore replaces. */
+/**
+ * Ends the hold once the restore is committed. Before that, an app would start on the data that the restore replaces.
+ */
 function release(step: Step, { holds: _holds, ...restore }: Restore, isCommitted: boolean): Move {
   const { context, move } = step;
   const { nowMs, tables } = context.snapshot;
   if (!isCommitted) return context.nodes.get(move.to).entry ? move : abandon(step);
   const service = tables.services.get(move.service)?.record;
-  const isHeld = restore.held_revision !== undefined && service && requestedIn(tables, service) === restore.held_revision;
+  const isHeld =
+    restore.held_revision !== undefined && service && requestedIn(tables, service) === restore.held_revision;
   return isHeld ? move : write(step, { ...move, switched_at: timestamp(nowMs), restore });
 }
 

@@ -23,16 +23,23 @@ function lost(): MovingCluster {
   return cluster;
 }
 
-const ordersOf = (cluster: MovingCluster): string[] => cluster.orders().map(({ node_id: node, step, task }) => `${node} ${task} ${step}`);
+const ordersOf = (cluster: MovingCluster): string[] =>
+  cluster.orders().map(({ node_id: node, step, task }) => `${node} ${task} ${step}`);
 const revert = (cluster: MovingCluster): void => cluster.request('db', 'a', { trigger: 'revert' });
 
 test('why names the command only for a node with a marked copy', () => {
   const cluster = lost();
   const advice = (): string | undefined =>
-    explain({ snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'one' }, { kind: 'service', ids: ['db'] })
+    explain(
+      { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'one' },
+      { kind: 'service', ids: ['db'] },
+    )
       ?.blocked.map((one) => one.advice)
       .join('\n');
-  assert.match(advice() ?? '', /volume release .* without the later writes: photoncloud-ctl volume move db\/0 --to a --machine-is-off$/m);
+  assert.match(
+    advice() ?? '',
+    /volume release .* without the later writes: photoncloud-ctl volume move db\/0 --to a --machine-is-off$/m,
+  );
   cluster.change('a', { marked_volumes: ['other'] });
   assert.doesNotMatch(advice() ?? '', /--machine-is-off/);
 });
@@ -47,12 +54,21 @@ test('a revert starts all users on the old node, and the lost node keeps the ord
   cluster.runAgents = () => ModelCluster.prototype.runAgents.call(cluster);
   const finish = (node: string): void => {
     for (const order of cluster.orders().filter(({ node_id: id }) => id === node))
-      cluster.put('volume-order', { ...order, status: { step: order.step ?? 'mark', state: 'done' } }, node, order.order_id);
+      cluster.put(
+        'volume-order',
+        { ...order, status: { step: order.step ?? 'mark', state: 'done' } },
+        node,
+        order.order_id,
+      );
     cluster.settle();
   };
-  const places = (): string[] => ['db', 'cron'].flatMap((name) => cluster.instances(name).map((one) => `${one.node_id} ${one.state}`));
+  const places = (): string[] =>
+    ['db', 'cron'].flatMap((name) => cluster.instances(name).map((one) => `${one.node_id} ${one.state}`));
   finish('a');
-  assert.deepEqual([places(), cluster.moves().at(-1)?.phase, ordersOf(cluster)], [['a ready', 'a ready'], 'done', ['b outdate mark']]);
+  assert.deepEqual(
+    [places(), cluster.moves().at(-1)?.phase, ordersOf(cluster)],
+    [['a ready', 'a ready'], 'done', ['b outdate mark']],
+  );
   cluster.live('b');
   finish('b');
   assert.deepEqual([places(), ordersOf(cluster)], [['a ready', 'a ready'], []]);
@@ -63,7 +79,10 @@ test('a revert switches nothing if the old node lacks the copy', () => {
   cluster.answer = ({ step }) => (step === 'prepare' ? { state: 'failed', problem: 'no copy' } : { state: 'done' });
   revert(cluster);
   cluster.settle();
-  assert.deepEqual([cluster.moves().at(-1)?.problem, cluster.homeOf('db'), ordersOf(cluster)], ['node a: no copy', 'b', []]);
+  assert.deepEqual(
+    [cluster.moves().at(-1)?.problem, cluster.homeOf('db'), ordersOf(cluster)],
+    ['node a: no copy', 'b', []],
+  );
 });
 
 test('a revert is cancelled if the lost node returns, even between the plan and the switch', () => {
@@ -84,7 +103,10 @@ test('a marked copy on a node that the data has not left is neither advised nor 
   assert.deepEqual(nodesWithOldCopy(createContext(cluster.snapshot()), { service: 'db', slot: 0 }), ['a']);
   cluster.request('db', 'c', { trigger: 'revert' });
   cluster.settle();
-  assert.deepEqual([cluster.moves().at(-1)?.problem, cluster.homeOf('db')], ['its last move has left no copy on node c', 'b']);
+  assert.deepEqual(
+    [cluster.moves().at(-1)?.problem, cluster.homeOf('db')],
+    ['its last move has left no copy on node c', 'b'],
+  );
 });
 
 test('a slot loses its way back when another one leaves a volume of the same name there', () => {

@@ -1,6 +1,7 @@
 // Advances the moves of a marked copy: it becomes current again, or is copied into a new volume. Pure.
-// Guarantees: the records switch only after the target has found its copy, and while the source does not report (`revert`) or runs no user
-// of the data (`choose`). The same transaction orders the source to mark its own copy, however long it is lost.
+// Guarantees: the records switch only after the target has found its copy, and while the source does not report
+// (`revert`) or runs no user of the data (`choose`). The same transaction orders the source to mark its own copy,
+// however long it is lost.
 import type { Move, VolumeOrder } from '#model/core/generated.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import { agentAbsentGuard } from '#plan/core/cluster/context.ts';
@@ -25,8 +26,10 @@ export function advanceRevert(step: Step): Move {
   if (!group) return end(step, 'failed', `no record says that ${slotName(move)} has data on node ${move.from}`);
   const source = context.nodes.get(group.node);
   const isChosen = move.trigger === 'choose';
-  if (isChosen && isAbsent(source)) return end(step, 'failed', `node ${source.id} is lost, and its instance may still run`);
-  if (!isChosen && source.livenessRevision !== 0) return end(step, 'cancelled', `node ${source.id} has returned, with newer data`);
+  if (isChosen && isAbsent(source))
+    return end(step, 'failed', `node ${source.id} is lost, and its instance may still run`);
+  if (!isChosen && source.livenessRevision !== 0)
+    return end(step, 'cancelled', `node ${source.id} has returned, with newer data`);
   const order = ordersOf(tables, move)[0]?.record;
   const state = order && statusOfStep(order)?.state;
   const problem = order && state === 'failed' ? orderProblemOf(order) : whyNotReverted(context, group, move.to, others);
@@ -54,10 +57,13 @@ export function advanceRevert(step: Step): Move {
 function switchOnceStopped(step: Step, group: Group, outdate: VolumeOrder): Move {
   const { context, move } = step;
   const { nowMs, tables } = context.snapshot;
-  if (move.phase !== 'stopping') return write(step, { ...move, phase: 'stopping', slots: [...group.slots], stopped_at: timestamp(nowMs) });
+  if (move.phase !== 'stopping')
+    return write(step, { ...move, phase: 'stopping', slots: [...group.slots], stopped_at: timestamp(nowMs) });
   const [user] = runningUsers(tables, group);
   if (user === undefined) return switchOver(step, group, orderWrite(context, outdate));
-  return nowMs < (parseTimestamp(move.stopped_at ?? '') ?? 0) + stopLimitsMs.any ? move : end(step, 'failed', `${user} did not stop`);
+  return nowMs < (parseTimestamp(move.stopped_at ?? '') ?? 0) + stopLimitsMs.any
+    ? move
+    : end(step, 'failed', `${user} did not stop`);
 }
 
 /** Plans the next step of `volume copy`, and returns the record after it. */
@@ -77,18 +83,31 @@ export function advanceClone(step: Step): Move {
       owner: ownerOf(move),
       volumes: [{ source, from, service, ...(pool && { pool }) }],
     };
-    return write(step, { ...move, phase: 'copying' }, orderWrite(context, { ...order, task: 'clone', step: 'prepare' }));
+    return write(
+      step,
+      { ...move, phase: 'copying' },
+      orderWrite(context, { ...order, task: 'clone', step: 'prepare' }),
+    );
   }
   const { problem = 'its order failed', state } = statusOfStep(entry.record) ?? {};
   if (state === 'failed') return end(step, 'failed', problem);
-  return state === 'done' ? write(step, { ...move, phase: 'starting', switched_at: timestamp(nowMs) }, lastSteps(step, 'commit')) : move;
+  return state === 'done'
+    ? write(step, { ...move, phase: 'starting', switched_at: timestamp(nowMs) }, lastSteps(step, 'commit'))
+    : move;
 }
 
 /** Returns why a group can't revert to its copy on a node. `others`: the other moves that are under way. */
-export function whyNotReverted(context: PlanContext, group: Group, to: string, others: readonly Move[]): string | undefined {
+export function whyNotReverted(
+  context: PlanContext,
+  group: Group,
+  to: string,
+  others: readonly Move[],
+): string | undefined {
   // A failed move leaves a part of a directory with the same mark.
   const diverged = context.nodes.get(to).entry?.record.conditions?.filter(({ type }) => type === 'copy_diverged') ?? [];
-  const path = group.volumes.find((source) => source.startsWith('/') && !diverged.some(({ details }) => details?.['volume'] === source));
+  const path = group.volumes.find(
+    (source) => source.startsWith('/') && !diverged.some(({ details }) => details?.['volume'] === source),
+  );
   if (path !== undefined) return `${path} is a bind mount, whose outdated copy may be incomplete`;
   if (!isLeftOn(group, to)) return `its last move has left no copy on node ${to}`;
   const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
@@ -96,7 +115,10 @@ export function whyNotReverted(context: PlanContext, group: Group, to: string, o
   return obstacleOf(context.snapshot.tables, group, true)?.problem ?? targetCheck(context, group, others)(to);
 }
 
-/** Checks whether the records say that the data left this node. A marked copy alone may be another slot's, or a compromised node's lie. */
+/**
+ * Checks whether the records say that the data left this node. A marked copy alone may be another slot's, or a
+ * compromised node's lie.
+ */
 function isLeftOn({ records }: Pick<Group, 'records'>, node: string): boolean {
   return records.some(({ record }) => record.previous_node_id === node);
 }
@@ -107,5 +129,7 @@ export function nodesWithOldCopy({ nodes, snapshot: { tables } }: PlanContext, s
   const { records = [], volumes = [] } = groupOfSlot(tables, slot, home) ?? {};
   if (volumes.length === 0 || volumes.some((source) => source.startsWith('/'))) return [];
   const live = nodes.known.filter(({ health, id }) => health === 'alive' && id !== home && isLeftOn({ records }, id));
-  return live.filter(({ entry }) => volumes.every((source) => entry?.record.marked_volumes?.includes(source))).map(({ id }) => id);
+  return live
+    .filter(({ entry }) => volumes.every((source) => entry?.record.marked_volumes?.includes(source)))
+    .map(({ id }) => id);
 }

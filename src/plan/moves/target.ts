@@ -1,4 +1,5 @@
-// Finds the nodes that can take a group: they pass placement for all its services together, and use no other copy of its volumes. Pure.
+// Finds the nodes that can take a group: they pass placement for all its services together, and use no other copy of
+// its volumes. Pure.
 import { runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { Move, Service, ServiceRevision } from '#model/core/generated.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
@@ -19,16 +20,23 @@ import { sendersFor } from '#plan/images/sources.ts';
 export function nextRevisionOf(
   tables: ClusterTables,
   service: Service,
-): (Pick<ServiceRevision, 'built_image' | 'image_architectures' | 'image_digest' | 'spec'> & { revision?: string }) | undefined {
+):
+  | (Pick<ServiceRevision, 'built_image' | 'image_architectures' | 'image_digest' | 'spec'> & { revision?: string })
+  | undefined {
   const { revision, rollout } = tables.statuses.get(service.name)?.record ?? {};
   const stays = tables.revisions.get(service.name)?.get(revision ?? '')?.record.followed?.has_data;
   const isStopped = rollout && rollout.state !== 'progressing' && rollout.state !== 'complete' && !stays;
-  const recorded = tables.revisions.get(service.name)?.get((isStopped ? rollout.from_revision : revision) ?? '')?.record;
+  const recorded = tables.revisions
+    .get(service.name)
+    ?.get((isStopped ? rollout.from_revision : revision) ?? '')?.record;
   const spec = revisionSpecOf(service);
   return spec && (recorded ?? { spec });
 }
 
-/** Returns the placement requests of a group for another node. Services without an instance need no room, but must be allowed there. */
+/**
+ * Returns the placement requests of a group for another node. Services without an instance need no room, but must be
+ * allowed there.
+ */
 function needsOf(context: PlanContext, group: Group) {
   const {
     disks: claims,
@@ -39,7 +47,9 @@ function needsOf(context: PlanContext, group: Group) {
     const next = service && nextRevisionOf(tables, service);
     if (!next) return [];
     // The others of the group arrive with it.
-    const affinities = context.affinitiesOf(service).filter((other) => !group.slots.some((one) => one.service === other.service));
+    const affinities = context
+      .affinitiesOf(service)
+      .filter((other) => !group.slots.some((one) => one.service === other.service));
     const [architectures, senders] = [next.image_architectures, sendersFor(tables, name, next.spec.run.image)];
     return [placementRequestOf(service, next.spec, { slot, claims, affinities, architectures, senders })];
   };
@@ -47,15 +57,25 @@ function needsOf(context: PlanContext, group: Group) {
     ...group.slots.flatMap(({ service, slot }) => requestFor(service, slot)),
     ...group.jobs.flatMap(({ name }) => requestFor(name, 0)),
   ];
-  const running = all.filter((one) => group.assignments.some(({ service, slot }) => service === one.service && slot === one.slot));
+  const running = all.filter((one) =>
+    group.assignments.some(({ service, slot }) => service === one.service && slot === one.slot),
+  );
   const sum = (name: 'cpu_millicores' | 'memory_bytes') => {
     const total = running.reduce((before, { resources }) => before + (resources[name] ?? 0), 0);
     return total > 0 && { [name]: total };
   };
   const disks: Disks = Object.assign({}, ...group.records.map(({ record }) => desiredDisks(tables, record)));
   // Data of deleted services needs a node too.
-  const bare = placementRequestOf({ name: all[0]?.service ?? '' } as Service, { run: {}, ports: {}, protocol: 'tcp' }, { slot: 0, claims });
-  return { all, running, together: { ...bare, resources: { ...sum('cpu_millicores'), ...sum('memory_bytes') }, disks } };
+  const bare = placementRequestOf(
+    { name: all[0]?.service ?? '' } as Service,
+    { run: {}, ports: {}, protocol: 'tcp' },
+    { slot: 0, claims },
+  );
+  return {
+    all,
+    running,
+    together: { ...bare, resources: { ...sum('cpu_millicores'), ...sum('memory_bytes') }, disks },
+  };
 }
 
 type Needs = ReturnType<typeof needsOf>;
@@ -68,7 +88,9 @@ function lackOn(context: PlanContext, use: NodeUse, { all, running, together }: 
     if (filter) return lackText(context, filter, use, one);
   }
   for (const [at, one] of [...running, together].entries()) {
-    const same = (use.byService.get(one.service) ?? 0) + running.slice(0, at).filter(({ service }) => service === one.service).length;
+    const same =
+      (use.byService.get(one.service) ?? 0) +
+      running.slice(0, at).filter(({ service }) => service === one.service).length;
     const filter = refusedBy('instance', unmarked, one, same);
     if (filter) return lackText(context, filter, use, one);
   }
@@ -95,8 +117,8 @@ function rivalsOf(
 }
 
 /**
- * Returns a function that says why a node can't take the group. `others`: the other moves that are under way. `ignored`: volumes
- * that the node may use.
+ * Returns a function that says why a node can't take the group. `others`: the other moves that are under way.
+ * `ignored`: volumes that the node may use.
  */
 export function targetCheck(
   context: PlanContext,
@@ -111,7 +133,9 @@ export function targetCheck(
     if (!use) return `${id} ${whyNotPlaceable(context.nodes.get(id))}`;
     if (use.view.machine === context.nodes.get(group.node).machine) return `${id} is the machine that has the data`;
     if (rivals.has(id)) return `${id} uses a volume ${rivals.get(id)} of its own`;
-    return lackOn(context, use, needs) ?? (use.node.api_port === undefined ? `the agent of ${id} has no API` : undefined);
+    return (
+      lackOn(context, use, needs) ?? (use.node.api_port === undefined ? `the agent of ${id} has no API` : undefined)
+    );
   };
 }
 
@@ -125,7 +149,10 @@ export function bestTarget(context: PlanContext, group: Group, nodes: readonly s
   return placed.ok ? placed.use.view.id : nodes[0];
 }
 
-/** Reserves the room for a group on its target, and the names of its volumes there, against other instances of this plan. */
+/**
+ * Reserves the room for a group on its target, and the names of its volumes there, against other instances of this
+ * plan.
+ */
 export function reserve(context: PlanContext, group: Group, node: string): void {
   const { running, together } = needsOf(context, group);
   for (const { resources, service } of running) context.fleet().count(node, service, resources, 1);

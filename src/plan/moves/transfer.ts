@@ -33,11 +33,18 @@ export function transferOrders(tables: ClusterTables, move: Move, group: Group):
   if (receive) return [sender, { ...receive, ...between(move.to, group.node) }];
   const measured = send && statusOfStep(send);
   if (measured?.state !== 'done') return [sender];
-  const needs = { volumes: volumesOf(tables, group), needed_bytes: measured.total_bytes ?? 0, images: imagesOf(tables, group) };
+  const needs = {
+    volumes: volumesOf(tables, group),
+    needed_bytes: measured.total_bytes ?? 0,
+    images: imagesOf(tables, group),
+  };
   return [sender, { ...between(move.to, group.node), task: 'receive', step: 'prepare', ...needs }];
 }
 
-/** Returns the volumes of the sender. Only those that something mounts must exist: users prune the volumes of earlier revisions. */
+/**
+ * Returns the volumes of the sender. Only those that something mounts must exist: users prune the volumes of earlier
+ * revisions.
+ */
 function volumesToSend(tables: ClusterTables, group: Group): OrderVolume[] {
   const desired = group.slots.map(({ service, slot }) => ({ ...tables.services.get(service)?.record, slot }));
   const consumers = [...group.assignments, ...group.jobs, ...desired];
@@ -52,7 +59,9 @@ export function volumesOf(tables: ClusterTables, { records, volumes }: Group): O
     const isSame = (other: string): boolean => (other.startsWith('/') ? normalizePath(other) : other) === source;
     const owners = records.map(({ record }) => record).filter(({ sources }) => sources.some(isSame));
     const owner = owners.find(({ service }) => tables.services.has(service)) ?? owners[0];
-    const pool = owners.map((record) => desiredDisks(tables, record)?.[source]?.pool).find((name) => name !== undefined);
+    const pool = owners
+      .map((record) => desiredDisks(tables, record)?.[source]?.pool)
+      .find((name) => name !== undefined);
     return owner ? { source, service: owner.service, ...(pool !== undefined && { pool }) } : [];
   });
 }

@@ -13,7 +13,12 @@ test('a node without its address gets no new instances; at its next address all 
       .instances('web')
       .filter(({ node_id }) => node_id === id)
       .map(({ ip }) => ip);
-  const condition = { type: 'address_gone', reason: 'address_gone', message: 'gone', since: '2026-01-01T00:00:00.000Z' };
+  const condition = {
+    type: 'address_gone',
+    reason: 'address_gone',
+    message: 'gone',
+    since: '2026-01-01T00:00:00.000Z',
+  };
   cluster.put('node', { ...cluster.node('a'), node_id: 'a', ip: '10.0.0.1', conditions: [condition] });
   cluster.put('service', serviceOf('web', { replicas: 4 }));
   cluster.settle();

@@ -1,5 +1,5 @@
-// Detects nodes with a wrong clock. Leases, not clocks, show which nodes are alive; but a wrong clock makes recorded times wrong, and peers
-// refuse its certificates.
+// Detects nodes with a wrong clock. Leases, not clocks, show which nodes are alive; but a wrong clock makes recorded
+// times wrong, and peers refuse its certificates.
 import { explain } from '#model/explain/reasons.ts';
 import type { Node } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -11,7 +11,10 @@ export const toleratedMs = 90_000;
 /** Two measurements of the same clock differ by less than this. */
 const steadyMs = 30_000;
 
-/** Heartbeats that arrive within this time of each other, as after an outage of the store, may have been delayed together. */
+/**
+ * Heartbeats that arrive within this time of each other, as after an outage of the store, may have been delayed
+ * together.
+ */
 const apartMs = 10_000;
 
 /** What heartbeats show about a node's clock. */
@@ -23,10 +26,14 @@ export interface ClockSeen {
 }
 
 /**
- * Adds a heartbeat that arrives now. An old heartbeat proves that a clock is behind only if an earlier one was as old: a single one may
- * have waited for the store.
+ * Adds a heartbeat that arrives now. An old heartbeat proves that a clock is behind only if an earlier one was as old:
+ * a single one may have waited for the store.
  */
-export function clockSeen(before: ClockSeen, heartbeat: string, { nowMs, monotonicMs }: { nowMs: number; monotonicMs: number }): ClockSeen {
+export function clockSeen(
+  before: ClockSeen,
+  heartbeat: string,
+  { nowMs, monotonicMs }: { nowMs: number; monotonicMs: number },
+): ClockSeen {
   const offMs = (parseTimestamp(heartbeat) ?? nowMs) - nowMs;
   if (Math.abs(offMs) < toleratedMs) return { offMs: 0 };
   const isSteady = (other: number | undefined): boolean => other !== undefined && Math.abs(other - offMs) < steadyMs;
@@ -39,7 +46,10 @@ export function clockSeen(before: ClockSeen, heartbeat: string, { nowMs, monoton
 /** A living agent sends a heartbeat at least every hour. */
 const silentMs = 2 * 3_600_000;
 
-/** Returns the time, at most `silentMs` after the last heartbeat of a living node: a wrong clock must not cause irreversible changes. */
+/**
+ * Returns the time, at most `silentMs` after the last heartbeat of a living node: a wrong clock must not cause
+ * irreversible changes.
+ */
 export function confirmedNowMs({ nowMs, tables }: ClusterSnapshot): number {
   let heardMs = Number.NEGATIVE_INFINITY;
   for (const [id, { record }] of tables.nodes)
@@ -47,7 +57,10 @@ export function confirmedNowMs({ nowMs, tables }: ClusterSnapshot): number {
   return heardMs === Number.NEGATIVE_INFINITY ? nowMs : Math.min(nowMs, heardMs + silentMs);
 }
 
-/** Returns the condition `clock_off` if a node's clock is wrong. If the difference is unknown, the existing condition stays. */
+/**
+ * Returns the condition `clock_off` if a node's clock is wrong. If the difference is unknown, the existing condition
+ * stays.
+ */
 export function clockCondition({ conditions = [] }: Node, offMs: number | undefined): ReportedCondition | undefined {
   if (offMs === undefined) return conditions.find(({ type }) => type === 'clock_off');
   if (offMs === 0) return undefined;

@@ -11,7 +11,10 @@ function threeNodes(): ModelCluster {
   return cluster;
 }
 
-/** `web` waits ten minutes for a lost node, `api` only as long as the cluster does. Node `a` has one instance of each, and is lost. */
+/**
+ * `web` waits ten minutes for a lost node, `api` only as long as the cluster does. Node `a` has one instance of each,
+ * and is lost.
+ */
 function lostNode(): ModelCluster {
   const cluster = threeNodes();
   cluster.put('service', serviceOf('web', { replicas: 3, disconnect: { replace_after_s: 600, stop_after_s: 100 } }));
@@ -169,7 +172,12 @@ test('stop_after_s and pre_stop of a service change without new instances, and c
 
 test('duplicates are possible if the stop may end only after the replacement has started', () => {
   const of = (disconnect: Service['disconnect'], more: Partial<Service> = {}): Service =>
-    serviceOf('web', { drain_s: 5, run: { image: 'a', stop_timeout_s: 5 }, ...(disconnect && { disconnect }), ...more });
+    serviceOf('web', {
+      drain_s: 5,
+      run: { image: 'a', stop_timeout_s: 5 },
+      ...(disconnect && { disconnect }),
+      ...more,
+    });
   assert.equal(duplicateInstancesWarning(of(undefined), 30), undefined);
   assert.equal(duplicateInstancesWarning(of({ replace_after_s: 100 }), 30), undefined, 'nothing is promised of one');
   assert.equal(duplicateInstancesWarning(of({ stop_after_s: 20 }), 30), undefined);

@@ -1,7 +1,8 @@
-// Decides how long the controller waits to replace the instances of a lost node, if their service asks for more than the cluster's grace
-// period; and whether a disconnected agent stops them in time.
-// Guarantees: counts from when this leader saw the loss. A new leader counts from the loss that is recorded on the node, so that the wait
-// does not restart; only this case depends on wall clocks. Services without a longer wait are not delayed.
+// Decides how long the controller waits to replace the instances of a lost node, if their service asks for more than
+// the cluster's grace period; and whether a disconnected agent stops them in time.
+// Guarantees: counts from when this leader saw the loss. A new leader counts from the loss that is recorded on the
+// node, so that the wait does not restart; only this case depends on wall clocks. Services without a longer wait are
+// not delayed.
 import { calledProtocolOf, hasEveryPort } from '#model/network/ports.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import { drainSecondsOf } from '#model/apps/defaults.ts';
@@ -33,14 +34,22 @@ export function lostSinceOf(node: NodeView, snapshot: { nowMs: number; monotonic
 const noticeS = 30;
 
 /** Returns the seconds from the loss of a node until its agent, if it still works, has stopped an instance. */
-export function stoppedAfterS({ drain_s: drainS, pre_stop: preStop, run, stop_after_s: stopS = Infinity }: Assignment): number {
+export function stoppedAfterS({
+  drain_s: drainS,
+  pre_stop: preStop,
+  run,
+  stop_after_s: stopS = Infinity,
+}: Assignment): number {
   const preStopS = preStop ? (preStop.timeout_s ?? 10) : 0;
-  return Math.max(stopS, noticeS) + (drainS ?? drainSecondsOf({})) + preStopS + (run ? resolveRun(run).stop_timeout_s : 0);
+  return (
+    Math.max(stopS, noticeS) + (drainS ?? drainSecondsOf({})) + preStopS + (run ? resolveRun(run).stop_timeout_s : 0)
+  );
 }
 
 /**
- * Warns if two copies of an instance may run at once although the agent stops the old one: the stop must end before a replacement may
- * start. The time until the store notices the loss is not counted: it is the margin for late clocks and calls.
+ * Warns if two copies of an instance may run at once although the agent stops the old one: the stop must end before a
+ * replacement may start. The time until the store notices the loss is not counted: it is the margin for late clocks and
+ * calls.
  */
 export function duplicateInstancesWarning(service: Service, nodeGraceS: number): string | undefined {
   const { replace_after_s: replaceS, stop_after_s: stopS } = service.disconnect ?? {};

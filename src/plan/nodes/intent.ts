@@ -6,7 +6,10 @@ type Intent = NonNullable<Node['intent']>;
 
 const draining = 'draining';
 
-/** Sets the intent. A new drain removes the `draining` condition of a previous drain, so that only the controller's next report counts. */
+/**
+ * Sets the intent. A new drain removes the `draining` condition of a previous drain, so that only the controller's next
+ * report counts.
+ */
 export function withIntent({ reboot: _cancelled, ...node }: Node, intent: Intent): Node {
   const { intent: _previous, leave_data: _leaves, move_options: _options, ...rest } = node;
   const conditions = node.conditions ?? [];

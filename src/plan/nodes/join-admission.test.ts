@@ -39,9 +39,18 @@ test('a token admits its number of machines until it expires or is revoked', () 
   const first = join(admissionOfToken(token(), now));
   assert.ok(first.ok);
   const used = token({ used: first.used });
-  assert.equal(reasonOf(join(admissionOfToken(used, now), { nodeId: 'node-2', machineId: 'm2', requestSha256: sha('c2') })), 'token_used');
-  assert.equal(reasonOf(join(admissionOfToken({ ...used, uses: 2 }, now), { nodeId: 'node-2', requestSha256: sha('c2') })), 'ok');
-  assert.equal(reasonOf(join(admissionOfToken(token(), now + 60 * minute), {}, {}, now + 60 * minute)), 'token_expired');
+  assert.equal(
+    reasonOf(join(admissionOfToken(used, now), { nodeId: 'node-2', machineId: 'm2', requestSha256: sha('c2') })),
+    'token_used',
+  );
+  assert.equal(
+    reasonOf(join(admissionOfToken({ ...used, uses: 2 }, now), { nodeId: 'node-2', requestSha256: sha('c2') })),
+    'ok',
+  );
+  assert.equal(
+    reasonOf(join(admissionOfToken(token(), now + 60 * minute), {}, {}, now + 60 * minute)),
+    'token_expired',
+  );
   assert.equal(reasonOf(join(admissionOfToken(token({ revoked_at: timestamp(now) }), now))), 'token_revoked');
 });
 
@@ -55,7 +64,10 @@ test('a machine that lost the answer may send a new request for the same key; a 
   const again = join(after, { requestSha256: sha('c2') }, node, now + minute);
   assert.ok(again.ok);
   assert.equal(again.used.length, 1, 'the machine counts only once');
-  assert.equal(reasonOf(join(admissionOfToken(token({ used: again.used }), now), { requestSha256: sha('c2') }, node)), 'request_replayed');
+  assert.equal(
+    reasonOf(join(admissionOfToken(token({ used: again.used }), now), { requestSha256: sha('c2') }, node)),
+    'request_replayed',
+  );
   assert.equal(reasonOf(join(after, { requestSha256: sha('c2') }, node, now + 11 * minute)), 'token_used');
   assert.equal(reasonOf(join(after, { requestSha256: sha('c2'), keySha256: sha('d') }, node)), 'token_used');
 });
@@ -91,7 +103,13 @@ test('a node id is refused if its node is alive, joined before without replace, 
 });
 
 test('the approval of an operator admits one machine, once, within a day', () => {
-  const waiting = { machine_id: 'm1', hostname: 'a', ip: '10.0.0.1', key_sha256: sha('b'), announced_at: timestamp(now) };
+  const waiting = {
+    machine_id: 'm1',
+    hostname: 'a',
+    ip: '10.0.0.1',
+    key_sha256: sha('b'),
+    announced_at: timestamp(now),
+  };
   assert.equal(admissionOfMachine(waiting, now), undefined);
   assert.equal(admissionOfMachine({ ...waiting, decision: 'rejected', node_id: 'node-1' }, now), undefined);
   const approved = { ...waiting, decision: 'approved' as const, decided_at: timestamp(now), node_id: 'node-1' };
@@ -110,12 +128,18 @@ test('the approval of an operator admits one machine, once, within a day', () =>
     [{ ...approved, used: first.used }, 0, false],
   ];
   for (const [machine, minutes, kept] of places)
-    assert.equal(isEntryReserved(machine, now + minutes * minute), kept, `${machine.decision} after ${minutes} minutes`);
+    assert.equal(
+      isEntryReserved(machine, now + minutes * minute),
+      kept,
+      `${machine.decision} after ${minutes} minutes`,
+    );
 });
 
 test('a machine states a loopback address only in a cluster on one machine, and no other special address anywhere', () => {
   const allowed = (isLocal: boolean): string[] =>
-    ['10.0.0.7', '127.0.0.11', '::ffff:127.0.0.1', '0.0.0.0', '169.254.0.1', '224.0.0.1'].filter((ip) => mayStateAddress(ip, isLocal));
+    ['10.0.0.7', '127.0.0.11', '::ffff:127.0.0.1', '0.0.0.0', '169.254.0.1', '224.0.0.1'].filter((ip) =>
+      mayStateAddress(ip, isLocal),
+    );
   assert.deepEqual([allowed(false), allowed(true)], [['10.0.0.7'], ['10.0.0.7', '127.0.0.11', '::ffff:127.0.0.1']]);
 });
 
@@ -125,14 +149,25 @@ test('a node id derived from any host name is valid', () => {
   fc.assert(
     fc.property(fc.string({ maxLength: 300 }), (hostname) => {
       const id = nodeIdOf(hostname);
-      assert.ok(id === undefined || (id.length <= 63 && /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/.test(id)), id);
+      assert.ok(
+        id === undefined ||
+          (id.length <= 63 && /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/.test(id)),
+        id,
+      );
     }),
   );
 });
 
 test('a machine without a token is listed, then waits, and is refused if its key differs or an operator rejected it', () => {
-  const waiting = { machine_id: 'm1', hostname: 'a', ip: '10.0.0.1', key_sha256: sha('b'), announced_at: timestamp(now) };
-  const decide = (machine: Parameters<typeof checkMachine>[0], key = 'b', at = now) => checkMachine(machine, sha(key), at);
+  const waiting = {
+    machine_id: 'm1',
+    hostname: 'a',
+    ip: '10.0.0.1',
+    key_sha256: sha('b'),
+    announced_at: timestamp(now),
+  };
+  const decide = (machine: Parameters<typeof checkMachine>[0], key = 'b', at = now) =>
+    checkMachine(machine, sha(key), at);
   assert.deepEqual(decide(undefined), { action: 'list', isKnown: false });
   assert.deepEqual(decide(waiting), { action: 'wait' });
   assert.deepEqual(decide(waiting, 'b', now + 5 * minute), { action: 'list', isKnown: true });

@@ -1,6 +1,8 @@
-// Decides whether a machine may join as a node, from its token or approval, the records of the node and the request. Pure.
-// Guarantees: a running node with a valid certificate keeps its id; a declared or previously joined node passes its id on only if an
-// operator allows it; a machine whose node was deleted can't join with its old token; no request works twice.
+// Decides whether a machine may join as a node, from its token or approval, the records of the node and the request.
+// Pure.
+// Guarantees: a running node with a valid certificate keeps its id; a declared or previously joined node passes its id
+// on only if an operator allows it; a machine whose node was deleted can't join with its old token; no request works
+// twice.
 import { addressKindOf, isLoopback } from '#model/core/address.ts';
 import type { CertificateBinding, JoinToken, JoinUse, Labels, Node, WaitingMachine } from '#model/core/generated.ts';
 import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
@@ -35,9 +37,19 @@ export function admissionOfToken(token: JoinToken, nowMs: number): Admission {
 /** How long an approval is valid. */
 const approvalMs = dayMs;
 
-/** Returns the node id, roles and labels with which an operator has approved a machine; undefined without an approval. */
+/**
+ * Returns the node id, roles and labels with which an operator has approved a machine; undefined without an approval.
+ */
 export function admissionOfMachine(machine: WaitingMachine, nowMs: number): Admission | undefined {
-  const { decision, decided_at: decidedAt = '', node_id: nodeId, replace = false, used = [], roles = [], labels = {} } = machine;
+  const {
+    decision,
+    decided_at: decidedAt = '',
+    node_id: nodeId,
+    replace = false,
+    used = [],
+    roles = [],
+    labels = {},
+  } = machine;
   if (decision !== 'approved' || nodeId === undefined) return undefined;
   const expired = nowMs - (parseTimestamp(decidedAt) ?? 0) >= approvalMs;
   return { state: expired ? 'expired' : used.length > 0 ? 'used' : 'open', nodeId, replace, used, roles, labels };
@@ -46,7 +58,10 @@ export function admissionOfMachine(machine: WaitingMachine, nowMs: number): Admi
 /** If a waiting machine is silent for this long, another key may take its entry. */
 const silentLimitMs = 30 * 60_000;
 
-/** Checks whether a machine's entry is reserved for its key, as it waits or is approved. Later, a reinstalled machine may use a new key. */
+/**
+ * Checks whether a machine's entry is reserved for its key, as it waits or is approved. Later, a reinstalled machine
+ * may use a new key.
+ */
 export function isEntryReserved(machine: WaitingMachine, nowMs: number): boolean {
   if (machine.decision === 'approved') return admissionOfMachine(machine, nowMs)?.state === 'open';
   return machine.decision === undefined && nowMs - (parseTimestamp(machine.announced_at) ?? 0) < silentLimitMs;
@@ -63,11 +78,16 @@ export type MachineVerdict =
   | { action: 'wait' }
   | { action: 'refuse'; reason: 'other_key_waits' | 'rejected' };
 
-/** Decides whether a machine that asks to join is listed, refused, admitted or kept waiting. `machine`: its record in the store. */
+/**
+ * Decides whether a machine that asks to join is listed, refused, admitted or kept waiting. `machine`: its record in
+ * the store.
+ */
 export function checkMachine(machine: WaitingMachine | undefined, keySha256: string, nowMs: number): MachineVerdict {
   if (!machine) return { action: 'list', isKnown: false };
   if (machine.key_sha256 !== keySha256)
-    return isEntryReserved(machine, nowMs) ? { action: 'refuse', reason: 'other_key_waits' } : { action: 'list', isKnown: false };
+    return isEntryReserved(machine, nowMs)
+      ? { action: 'refuse', reason: 'other_key_waits' }
+      : { action: 'list', isKnown: false };
   if (machine.decision === 'rejected') return { action: 'refuse', reason: 'rejected' };
   const admission = admissionOfMachine(machine, nowMs);
   if (admission) return { action: 'admit', admission };
@@ -76,8 +96,9 @@ export function checkMachine(machine: WaitingMachine | undefined, keySha256: str
 }
 
 /**
- * Checks whether a machine may state this address when it joins; the controller verifies it later. Loopback is for a cluster on one
- * machine: `isLocal` if the caller is on loopback, and the store or the controller's API has no other address.
+ * Checks whether a machine may state this address when it joins; the controller verifies it later. Loopback is for a
+ * cluster on one machine: `isLocal` if the caller is on loopback, and the store or the controller's API has no other
+ * address.
  */
 export function mayStateAddress(ip: string, isLocal: boolean): boolean {
   return addressKindOf(ip) === 'unicast' || (isLocal && isLoopback(ip));
@@ -86,7 +107,13 @@ export function mayStateAddress(ip: string, isLocal: boolean): boolean {
 /** Returns the Node record of a machine that joins. Its address is not verified yet. */
 export function nodeOfMachine(
   nodeId: string,
-  { hostname, ip, remote_ip, machine_id, capacity }: Pick<WaitingMachine, 'hostname' | 'ip' | 'remote_ip' | 'machine_id' | 'capacity'>,
+  {
+    hostname,
+    ip,
+    remote_ip,
+    machine_id,
+    capacity,
+  }: Pick<WaitingMachine, 'hostname' | 'ip' | 'remote_ip' | 'machine_id' | 'capacity'>,
   { roles, labels }: Pick<Admission, 'roles' | 'labels'>,
   state: 'pending' | 'provisioning',
 ): Node {
@@ -139,8 +166,14 @@ export interface ClaimedNode {
   renewed?: boolean;
 }
 
-/** Checks whether a node has a certificate that may still be in use. An unreadable record counts as a valid certificate. */
-export function isCertified(binding: CertificateBinding | 'broken' | undefined, isRevoked: boolean, nowMs: number): boolean {
+/**
+ * Checks whether a node has a certificate that may still be in use. An unreadable record counts as a valid certificate.
+ */
+export function isCertified(
+  binding: CertificateBinding | 'broken' | undefined,
+  isRevoked: boolean,
+  nowMs: number,
+): boolean {
   if (binding === undefined || binding === 'broken') return binding === 'broken';
   return !isRevoked && (parseTimestamp(binding.expires_at) ?? 0) > nowMs;
 }
@@ -190,7 +223,13 @@ export function checkJoin(admission: Admission, candidate: Candidate, node: Clai
   if (state !== 'open') return { ok: false, reason: `token_${state}` };
   const refusal = checkNodeId(admission, nodeId, node);
   if (refusal !== undefined) return { ok: false, reason: refusal };
-  const use = { node_id: nodeId, machine_id: machineId, at: timestamp(nowMs), key_sha256: keySha256, requests_sha256: [requestSha256] };
+  const use = {
+    node_id: nodeId,
+    machine_id: machineId,
+    at: timestamp(nowMs),
+    key_sha256: keySha256,
+    requests_sha256: [requestSha256],
+  };
   return { ok: true, used: [...used, use] };
 }
 

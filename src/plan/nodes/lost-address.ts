@@ -15,7 +15,10 @@ export interface AddressView {
   mayMove: boolean;
 }
 
-/** Returns the condition `address_gone` if the machine has lost its recorded address and the agent cannot move to another one. */
+/**
+ * Returns the condition `address_gone` if the machine has lost its recorded address and the agent cannot move to
+ * another one.
+ */
 export function addressProblem({ recorded, isHere, current, mayMove }: AddressView): ConditionView | undefined {
   if (isHere || (mayMove && current !== undefined)) return undefined;
   return { type: 'address_gone', ...explain('address_gone', { address: recorded, current }) };

@@ -1,7 +1,7 @@
 // The health of each node.
-// Guarantees: a node is lost only if this leader has seen that its liveness is absent, and two lease times have passed since the leader
-// took over. If too many nodes are lost at once, none counts as lost, and `massLoss` is set. A node with a broken Node or liveness record
-// is unknown, never lost.
+// Guarantees: a node is lost only if this leader has seen that its liveness is absent, and two lease times have passed
+// since the leader took over. If too many nodes are lost at once, none counts as lost, and `massLoss` is set. A node
+// with a broken Node or liveness record is unknown, never lost.
 import { intentOf, nodeStateOf, type Timings } from '#model/nodes/defaults.ts';
 import type { DriverName, Node } from '#model/core/generated.ts';
 import type { InvalidIndex } from '#plan/core/cluster/invalid-records.ts';
@@ -39,7 +39,15 @@ function viewNode(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Tim
   const node = entry?.record;
   const { intent, state } = stateAndIntentOf(node);
   const machine = machineOf(snapshot.tables, id);
-  const view: NodeView = { id, entry, health: 'alive', state, intent, machine, livenessRevision: liveness?.modRevision ?? 0 };
+  const view: NodeView = {
+    id,
+    entry,
+    health: 'alive',
+    state,
+    intent,
+    machine,
+    livenessRevision: liveness?.modRevision ?? 0,
+  };
   if (invalid.nodes.has(id) || invalid.liveness.has(id)) view.health = 'unknown';
   else if (liveness) view.health = entry ? 'alive' : 'doubt';
   else evaluateAbsent(snapshot, invalid, timings, view);
@@ -50,10 +58,15 @@ function viewNode(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Tim
 
 /** Returns the id of a node's machine; a node that never reported one counts as a machine of its own. */
 export function machineOf(tables: ClusterTables, nodeId: string): string {
-  return tables.nodes.get(nodeId)?.record.machine_id ?? tables.liveness.get(nodeId)?.record.machine_id ?? `node ${nodeId}`;
+  return (
+    tables.nodes.get(nodeId)?.record.machine_id ?? tables.liveness.get(nodeId)?.record.machine_id ?? `node ${nodeId}`
+  );
 }
 
-/** Returns a node's state and the operator's intent. A `draining` state without the controller's condition was written by hand. */
+/**
+ * Returns a node's state and the operator's intent. A `draining` state without the controller's condition was written
+ * by hand.
+ */
 function stateAndIntentOf(node: Node | undefined): Pick<NodeView, 'intent' | 'state'> {
   if (!node) return { intent: 'active', state: 'pending' };
   const state = nodeStateOf(node);
@@ -72,7 +85,11 @@ function evaluateAbsent(snapshot: ClusterSnapshot, invalid: InvalidIndex, timing
   } else if (!view.entry) view.health = 'failed';
   else if (!served) view.health = 'new';
   else {
-    const sinceMs = Math.max(memory.absentSinceMs.get(view.id) ?? monotonicMs, settledMs, memory.massLossMs ?? Number.NEGATIVE_INFINITY);
+    const sinceMs = Math.max(
+      memory.absentSinceMs.get(view.id) ?? monotonicMs,
+      settledMs,
+      memory.massLossMs ?? Number.NEGATIVE_INFINITY,
+    );
     view.health = 'lost';
     view.changesAtMs = sinceMs + 1000 * timings.node_grace_s;
   }
@@ -93,12 +110,21 @@ export function neverHadAgent({ health, livenessRevision }: NodeView): boolean {
   return health === 'new' && livenessRevision === 0;
 }
 
-/** Returns when the agent of a node was lost, in ms of the current wall clock; undefined if this leader did not see it disappear. */
-export function lostAtMs({ lostSinceMs }: NodeView, { nowMs, monotonicMs }: { nowMs: number; monotonicMs: number }): number | undefined {
+/**
+ * Returns when the agent of a node was lost, in ms of the current wall clock; undefined if this leader did not see it
+ * disappear.
+ */
+export function lostAtMs(
+  { lostSinceMs }: NodeView,
+  { nowMs, monotonicMs }: { nowMs: number; monotonicMs: number },
+): number | undefined {
   return lostSinceMs === undefined ? undefined : nowMs - (monotonicMs - lostSinceMs);
 }
 
-/** Checks whether new instances may be placed on a node (the filter `active`). Without a driver, all engines must respond. */
+/**
+ * Checks whether new instances may be placed on a node (the filter `active`). Without a driver, all engines must
+ * respond.
+ */
 export function isPlaceable(node: NodeView, driver?: DriverName): boolean {
   if (node.health !== 'alive' || node.intent !== 'active' || !node.entry) return false;
   return whyClosed(node, driver) === undefined;

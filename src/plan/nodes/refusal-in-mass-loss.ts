@@ -3,8 +3,8 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Condition } from '#model/core/generated.ts';
 
 /**
- * Returns the error that refuses an operation during a mass loss: the controller then replaces no lost instance, so the others must keep
- * running. `records`: nodes or statuses of services. `otherwise`: how to do it anyway.
+ * Returns the error that refuses an operation during a mass loss: the controller then replaces no lost instance, so the
+ * others must keep running. `records`: nodes or statuses of services. `otherwise`: how to do it anyway.
  */
 export function massLossRefusal(
   what: string,
@@ -14,5 +14,9 @@ export function massLossRefusal(
   const loss = records.flatMap(({ conditions = [] }) => conditions).find(({ type }) => type === 'mass_loss');
   if (!loss) return undefined;
   const next = `First repair or delete the lost nodes, which photoncloud-ctl problems lists${otherwise}`;
-  return new PhotonError('conflict', `could not ${what}, because that stops instances that still work: ${loss.message}`, { next });
+  return new PhotonError(
+    'conflict',
+    `could not ${what}, because that stops instances that still work: ${loss.message}`,
+    { next },
+  );
 }

@@ -1,4 +1,5 @@
-// Finds the nodes whose records no longer show what runs there, before a controller has marked them. For what users are shown. Pure.
+// Finds the nodes whose records no longer show what runs there, before a controller has marked them. For what users are
+// shown. Pure.
 import { parseTimestamp } from '#model/core/time.ts';
 import { nodeStateOf, timingsOf } from '#model/nodes/defaults.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
@@ -6,15 +7,17 @@ import { byId, entryKindOf, keyIdsOf, validRecordsOf } from '#plan/core/entries.
 import { toleratedMs } from './clock-skew.ts';
 
 /**
- * Returns the entries without the liveness of agents whose heartbeat is overdue: a store that regains its quorum renews all leases, even
- * those of dead machines. A full store takes no heartbeats, so none is overdue.
+ * Returns the entries without the liveness of agents whose heartbeat is overdue: a store that regains its quorum renews
+ * all leases, even those of dead machines. A full store takes no heartbeats, so none is overdue.
  */
 export function withoutOverdue(all: readonly ParsedEntry[], nowMs: number, isStoreFull = false): ParsedEntry[] {
   if (isStoreFull) return [...all];
   const nodes = byId(all, 'node');
   // Agents vary the pause by a tenth.
   const dueMs = 1100 * timingsOf(validRecordsOf(all, 'cluster')[0]).heartbeat_s + toleratedMs;
-  const reports = all.flatMap((one) => (one.ok && one.kind === 'node-report' ? { id: keyIdsOf(one).join(), ...one.entry } : []));
+  const reports = all.flatMap((one) =>
+    one.ok && one.kind === 'node-report' ? { id: keyIdsOf(one).join(), ...one.entry } : [],
+  );
   const overdue = new Set<string>();
   // A report is no older than those that were written before it, whatever its own clock says.
   let writtenMs = 0;

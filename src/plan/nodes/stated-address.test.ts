@@ -24,10 +24,19 @@ function begin(fields: Partial<Node> = {}): ModelCluster {
 }
 
 /** Reports for `a`, with the result of a connection. Returns its address, and the cause of a refusal. */
-function state(cluster: ModelCluster, report: Partial<NodeReport>, host?: string, isThere = true): [string | undefined, unknown] {
+function state(
+  cluster: ModelCluster,
+  report: Partial<NodeReport>,
+  host?: string,
+  isThere = true,
+): [string | undefined, unknown] {
   cluster.put('node-report', { last_heartbeat: timestamp(cluster.nowMs), api_port: port, ...report }, 'a');
   const connections: AddressFacts['connections'] = new Map(host === undefined ? [] : [['a', { host, port, isThere }]]);
-  cluster.copyReports({ storeEndpoints: [`https://${store}:2379`, 'https://[fd00::3]:2379'], ownAddresses: ['10.9.0.1'], connections });
+  cluster.copyReports({
+    storeEndpoints: [`https://${store}:2379`, 'https://[fd00::3]:2379'],
+    ownAddresses: ['10.9.0.1'],
+    connections,
+  });
   const { conditions = [], ip } = cluster.node('a') ?? {};
   return [ip, conditions.find(({ type }) => type === 'address_refused')?.details?.['cause']];
 }
@@ -77,10 +86,10 @@ test('a node moves only after a connection to that address and port has shown it
 });
 
 test('a network of containers with a node of the cluster is a network of machines', () => {
-  assert.deepEqual(state(begin({ ip: '10.210.0.1' }), { moved: { from: '10.210.0.1', to: '10.210.0.2' } }, '10.210.0.2'), [
-    '10.210.0.2',
-    undefined,
-  ]);
+  assert.deepEqual(
+    state(begin({ ip: '10.210.0.1' }), { moved: { from: '10.210.0.1', to: '10.210.0.2' } }, '10.210.0.2'),
+    ['10.210.0.2', undefined],
+  );
 });
 
 test('the address of a new node counts if it joined from there or answers there, and is not that of another node', () => {

@@ -1,6 +1,7 @@
-// Decides whether a node gets the address that it states, when it joins or moves: sidecars and Caddy connect to it. Pure.
-// Guarantees: the address is a unicast address that no other party of the cluster has, and a connection has shown the node there. An
-// address that is not verified yet keeps no other node from getting it.
+// Decides whether a node gets the address that it states, when it joins or moves: sidecars and Caddy connect to it.
+// Pure.
+// Guarantees: the address is a unicast address that no other party of the cluster has, and a connection has shown the
+// node there. An address that is not verified yet keeps no other node from getting it.
 import { addressKindOf, isLoopback, normalizedIp, numberOfAddress } from '#model/core/address.ts';
 import { rangeStartOf } from '#model/network/container-range.ts';
 import { defaultNetworkPool } from '#model/network/defaults.ts';
@@ -31,11 +32,19 @@ export interface AddressVerdict {
   connect?: AgentAddress;
 }
 
-/** Each machine has its own bridges in these networks, so their addresses mean something else to each caller. The second is Docker's. */
+/**
+ * Each machine has its own bridges in these networks, so their addresses mean something else to each caller. The second
+ * is Docker's.
+ */
 const containerRanges = [defaultNetworkPool, '172.17.0.0/16'].flatMap((cidr) => parseSubnet(cidr) ?? []);
 
 /** Decides whether a node gets the address that it states; undefined if it states none that needs a decision. */
-export function checkAddress(tables: ClusterTables, node: Node, report: NodeReport, facts: AddressFacts): AddressVerdict | undefined {
+export function checkAddress(
+  tables: ClusterTables,
+  node: Node,
+  report: NodeReport,
+  facts: AddressFacts,
+): AddressVerdict | undefined {
   const { api_port: port, moved } = report;
   const isMove = moved?.from === node.ip && normalizedIp(moved.to) !== normalizedIp(node.ip);
   if (!isMove && node.joined_from === undefined) return undefined;
@@ -67,7 +76,8 @@ function whyAddressIsRefused(
   const ofNodes = verified.flatMap(({ record }) => normalizedIp(record.ip) ?? []);
   if (ofNodes.includes(address)) return 'other_node';
   const ofStore = addressesIn(facts.storeEndpoints);
-  if (tables.ranges.has(rangeStartOf(address)) || isInContainerRange(address, [...ofNodes, ...ofStore])) return 'container_range';
+  if (tables.ranges.has(rangeStartOf(address)) || isInContainerRange(address, [...ofNodes, ...ofStore]))
+    return 'container_range';
   // The machine of a controller or of the store may join as a node too.
   if (caller === address || isLoopback(caller ?? '')) return undefined;
   const apis = [...tables.controllers.values()].flatMap(({ record }) => record.api);
@@ -79,7 +89,10 @@ function addressesIn(urls: readonly string[]): string[] {
   return urls.flatMap((url) => normalizedIp(URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '') ?? []);
 }
 
-/** Checks whether an address is in a range for containers. A range with one of the cluster's `machines` is their network instead. */
+/**
+ * Checks whether an address is in a range for containers. A range with one of the cluster's `machines` is their network
+ * instead.
+ */
 function isInContainerRange(address: string, machines: readonly string[]): boolean {
   return containerRanges.some((range) => {
     const has = (ip: string): boolean => overlaps(range, { base: numberOfAddress(ip), prefix: 32 });
@@ -87,14 +100,22 @@ function isInContainerRange(address: string, machines: readonly string[]): boole
   });
 }
 
-/** Returns the node with its accepted address, or with the condition `address_refused`, which lasts while the node states that address. */
+/**
+ * Returns the node with its accepted address, or with the condition `address_refused`, which lasts while the node
+ * states that address.
+ */
 export function withAddress(node: Node, verdict: AddressVerdict | undefined, nowMs: number): Node {
   if (verdict?.outcome === 'unknown') return node;
   const { conditions: before = [], ...rest } = node;
   const refused =
     !verdict || verdict.outcome === 'accepted'
       ? []
-      : [{ type: 'address_refused', ...explain('address_refused', { address: verdict.address, cause: verdict.outcome }) }];
+      : [
+          {
+            type: 'address_refused',
+            ...explain('address_refused', { address: verdict.address, cause: verdict.outcome }),
+          },
+        ];
   const mine = refused.map((condition) => ({ ...condition, since: timestamp(nowMs) }));
   const conditions = mergeConditions(before, mine, (type) => type === 'address_refused');
   const next: Node = { ...rest, ...(conditions.length > 0 && { conditions }) };

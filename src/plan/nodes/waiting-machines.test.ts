@@ -6,7 +6,9 @@ import { isMachine, machineToReplace, shownMachines } from './waiting-machines.t
 
 const now = Date.UTC(2026, 11, 1);
 
-/** Machines from one address, the first one silent for the longest time. They all claim to have the address 10.0.0.1. */
+/**
+ * Machines from one address, the first one silent for the longest time. They all claim to have the address 10.0.0.1.
+ */
 const machines = (count: number, remote: string, change: Partial<WaitingMachine> = {}): WaitingMachine[] =>
   Array.from({ length: count }, (_, at) => ({
     machine_id: `${remote.replaceAll(/[.:]/g, '-')}-${at}`,
@@ -28,13 +30,18 @@ test('in a full list, a new machine replaces the longest silent one of the sende
 
 test('a sender at its limit replaces its own machines; the addresses of an IPv6 network are one sender', () => {
   assert.equal(machineToReplace(crowd, '10.6.6.3')?.machine_id, '10-6-6-3-0');
-  const network = Array.from({ length: 100 }, (_, at) => machines(1, `2001:db8::${at + 1}`, { announced_at: timestamp(now + at) })).flat();
+  const network = Array.from({ length: 100 }, (_, at) =>
+    machines(1, `2001:db8::${at + 1}`, { announced_at: timestamp(now + at) }),
+  ).flat();
   assert.equal(machineToReplace(network, '2001:db8::ffff:1')?.remote_ip, '2001:db8::1');
   assert.equal(machineToReplace(network, '2001:db8:0:1::1'), undefined);
 });
 
 test('machines with a decision stay, and take no room', () => {
-  assert.equal(machineToReplace([...crowd, ...machines(500, '10.6.6.6', { decision: 'rejected' })], '10.0.0.7'), undefined);
+  assert.equal(
+    machineToReplace([...crowd, ...machines(500, '10.6.6.6', { decision: 'rejected' })], '10.0.0.7'),
+    undefined,
+  );
 });
 
 test('a machine is shown before the machines of a crowd, which are counted', () => {
@@ -45,5 +52,8 @@ test('a machine is shown before the machines of a crowd, which are counted', () 
 
 test('a machine is found by its id, host name, address or key', () => {
   const found = (text: string) => honest.filter((one) => isMachine(one, text)).length;
-  assert.deepEqual(['10-0-0-7-3', 'host-3', '10.0.0.1', `sha256:${'a'.repeat(63)}3`, 'nothing'].map(found), [1, 1, 9, 1, 0]);
+  assert.deepEqual(
+    ['10-0-0-7-3', 'host-3', '10.0.0.1', `sha256:${'a'.repeat(63)}3`, 'nothing'].map(found),
+    [1, 1, 9, 1, 0],
+  );
 });

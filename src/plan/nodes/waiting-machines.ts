@@ -1,6 +1,6 @@
 // The list of machines that ask to join without a token. Pure.
-// Guarantees: the list is limited; invented machines, however many, neither push an honest one out of it nor hide it, unless they ask from
-// the same address. Even then an operator finds it by its key.
+// Guarantees: the list is limited; invented machines, however many, neither push an honest one out of it nor hide it,
+// unless they ask from the same address. Even then an operator finds it by its key.
 import { senderOf } from '#model/core/address.ts';
 import type { WaitingMachine } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -39,7 +39,9 @@ export function shownMachines(machines: readonly WaitingMachine[]): ShownMachine
   const senders = [...bySender(machines)].sort(([, a], [, b]) => a.length - b.length);
   return {
     shown: senders.flatMap(([, own]) => latestFirst(own).slice(0, maxShown)),
-    hidden: senders.flatMap(([sender, { length }]) => (length > maxShown ? [[sender, length - maxShown] as [string, number]] : [])),
+    hidden: senders.flatMap(([sender, { length }]) =>
+      length > maxShown ? [[sender, length - maxShown] as [string, number]] : [],
+    ),
   };
 }
 

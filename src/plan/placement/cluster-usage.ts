@@ -1,6 +1,6 @@
 // The usage of a cluster: ports by machine, resources and instances by node, shared ports by node and service.
-// Guarantees: evaluated only if something is placed or allocated. The changes of a plan can be reverted, and the usage of a single service
-// can be replaced, so that the next plan costs only as much as has changed (usage-cache.ts).
+// Guarantees: evaluated only if something is placed or allocated. The changes of a plan can be reverted, and the usage
+// of a single service can be replaced, so that the next plan costs only as much as has changed (usage-cache.ts).
 import { calledName } from '#model/core/address.ts';
 import { appAddrOf, portRangeOf } from '#model/nodes/defaults.ts';
 import type { Assignment, Node, ServiceInstance } from '#model/core/generated.ts';
@@ -78,7 +78,10 @@ export class ClusterUsage {
       const key = keyOf(tables.clusterId, 'assignment', node_id, service, instance_id);
       return tables.assignments.get(service)?.has(key) === true || memory.recall.assignments.has(key);
     };
-    const held: Held = { assignments: [...existing, ...recalled], instances: instances.filter((record) => !isAssigned(record)) };
+    const held: Held = {
+      assignments: [...existing, ...recalled],
+      instances: instances.filter((record) => !isAssigned(record)),
+    };
     for (const record of held.assignments) this.#addAssignment(tables, record);
     for (const record of held.instances) this.#addInstance(tables, record);
     this.#services.set(name, held);
@@ -128,7 +131,9 @@ export class ClusterUsage {
     shareLocal(use, record.service, record.mesh, [localAddressOf(use, record.service, record.run)]);
   }
 
-  /** Counts the ports of an instance without a valid assignment (no agent, not adopted yet, broken): it still uses them. */
+  /**
+   * Counts the ports of an instance without a valid assignment (no agent, not adopted yet, broken): it still uses them.
+   */
   #addInstance(tables: ClusterTables, record: ServiceInstance): void {
     const use = this.#uses.get(record.node_id);
     const local = record.local_ports ?? {};
@@ -148,7 +153,10 @@ export class ClusterUsage {
     for (const { mesh } of pairs) if (mesh !== undefined) this.#addUnknown(tables, record.node_id, record.ip, mesh);
   }
 
-  /** Takes a port on a node whose record is broken or missing. If its machine is unknown, the port is taken on all machines. */
+  /**
+   * Takes a port on a node whose record is broken or missing. If its machine is unknown, the port is taken on all
+   * machines.
+   */
   #addUnknown(tables: ClusterTables, nodeId: string, addr: string, port: number): void {
     this.placed = false;
     const ports = this.#machines.get(machineOf(tables, nodeId));
@@ -179,7 +187,8 @@ function holdsAlike({ node: before, range }: NodeUse, node: Node): boolean {
 }
 
 function dropShared(use: NodeUse, service: string): void {
-  for (const [addr, ports] of use.shared.get(service)?.held ?? []) for (const port of ports) use.ports.release(addr, port);
+  for (const [addr, ports] of use.shared.get(service)?.held ?? [])
+    for (const port of ports) use.ports.release(addr, port);
   use.shared.delete(service);
 }
 
@@ -213,8 +222,15 @@ function useOf(
   };
 }
 
-/** Takes the local ports that the instances of a service on a node share. If there are several, the lowest one counts. */
-function shareLocal(use: NodeUse, service: string, { control, upstreams }: LocalPorts, addresses: readonly string[]): void {
+/**
+ * Takes the local ports that the instances of a service on a node share. If there are several, the lowest one counts.
+ */
+function shareLocal(
+  use: NodeUse,
+  service: string,
+  { control, upstreams }: LocalPorts,
+  addresses: readonly string[],
+): void {
   const ports = sharedPorts(use, service);
   const hold = (port: number): void => {
     for (const addr of addresses) holdShared(use, ports, addr, port);
@@ -230,7 +246,10 @@ function shareLocal(use: NodeUse, service: string, { control, upstreams }: Local
   }
 }
 
-function eachPort({ app, extra_ports: extra = [], mesh, run }: Assignment, each: (addr: string, port: number) => void): void {
+function eachPort(
+  { app, extra_ports: extra = [], mesh, run }: Assignment,
+  each: (addr: string, port: number) => void,
+): void {
   const addr = app?.addr ?? '127.0.0.1';
   if (app) each(addr, app.port);
   if (mesh.bind) each(mesh.bind.addr, mesh.bind.port);

@@ -22,10 +22,14 @@ const placesOf = (cluster: ModelCluster, name = 'web'): string[] =>
     .map(({ node_id: id }) => id)
     .sort();
 const idsOf = (cluster: ModelCluster): string[] => cluster.instances('web').map(({ instance_id: id }) => id);
-const conditionsOf = (cluster: ModelCluster): string[] => cluster.status('web')?.conditions.map(({ type }) => type) ?? [];
+const conditionsOf = (cluster: ModelCluster): string[] =>
+  cluster.status('web')?.conditions.map(({ type }) => type) ?? [];
 
 const nodeArb = fc.record(
-  { arch: fc.constantFrom('amd64', 'arm64'), labels: fc.record({ zone: fc.constantFrom('a', 'b') }, { requiredKeys: [] }) },
+  {
+    arch: fc.constantFrom('amd64', 'arm64'),
+    labels: fc.record({ zone: fc.constantFrom('a', 'b') }, { requiredKeys: [] }),
+  },
   { requiredKeys: [] },
 );
 const nodesArb = fc.array(nodeArb, { minLength: 1, maxLength: 5 });
@@ -38,7 +42,10 @@ interface Term {
 
 const atomArb = fc.constantFrom<Term[]>(
   { text: 'node.arch == "arm64"', holds: ({ arch }) => (arch === undefined ? undefined : arch === 'arm64') },
-  { text: 'node.labels.zone != "a"', holds: ({ labels }) => (labels?.['zone'] === undefined ? undefined : labels['zone'] !== 'a') },
+  {
+    text: 'node.labels.zone != "a"',
+    holds: ({ labels }) => (labels?.['zone'] === undefined ? undefined : labels['zone'] !== 'a'),
+  },
   { text: 'has(node.labels.zone)', holds: ({ labels }) => labels?.['zone'] !== undefined },
 );
 const termArb = fc.tuple(atomArb, atomArb, fc.boolean(), fc.boolean()).map(([a, b, isOr, isNegated]): Term => {
@@ -49,7 +56,11 @@ const termArb = fc.tuple(atomArb, atomArb, fc.boolean(), fc.boolean()).map(([a, 
   };
   return { text: `= ${isNegated ? '!' : ''}(${a.text} ${isOr ? '||' : '&&'} ${b.text})`, holds };
 });
-const modeArb = fc.constantFrom<Partial<Service>[]>({ replicas: 3 }, { replicas: 2, update: { order: 'stop-first' } }, { mode: 'global' });
+const modeArb = fc.constantFrom<Partial<Service>[]>(
+  { replicas: 3 },
+  { replicas: 2, update: { order: 'stop-first' } },
+  { mode: 'global' },
+);
 
 test('an instance starts only where an expression is true, and leaves only where it is false', () => {
   fc.assert(
@@ -61,7 +72,11 @@ test('an instance starts only where an expression is true, and leaves only where
       run(cluster, 'web', { ...mode, placement: { constraints: [text] } });
       const hasPlace = nodes.some((node) => holds(node) === true);
       for (const { instance_id: id, node_id: node } of before)
-        assert.equal(idsOf(cluster).includes(id), verdictOn(node) !== false || (!hasPlace && !mode.mode), `${id} on ${node}`);
+        assert.equal(
+          idsOf(cluster).includes(id),
+          verdictOn(node) !== false || (!hasPlace && !mode.mode),
+          `${id} on ${node}`,
+        );
       for (const { instance_id: id, node_id: node } of cluster.instances('web'))
         assert.ok(before.some((one) => one.instance_id === id) || verdictOn(node) === true);
       assert.equal(
@@ -85,12 +100,22 @@ test('an update stops no instance whose successor lacks a node because of a fail
     run(cluster, 'web', { update: { order: 'stop-first' } });
     const before = idsOf(cluster);
     run(cluster, 'web', { update: { order: 'stop-first' }, ...change });
-    assert.deepEqual([idsOf(cluster), cluster.status('web')?.blocked[0]?.reason], [before, 'no_node'], JSON.stringify(change));
+    assert.deepEqual(
+      [idsOf(cluster), cluster.status('web')?.blocked[0]?.reason],
+      [before, 'no_node'],
+      JSON.stringify(change),
+    );
   }
 });
 
 test('an invalid expression that was written by hand freezes its service, and no other', () => {
-  const texts = ['= node.', '= node.id.matches("(a+)+$")', '= node.roles.all(a, node.roles.all(b, true))', '= 1', 'zone ~ a'];
+  const texts = [
+    '= node.',
+    '= node.id.matches("(a+)+$")',
+    '= node.roles.all(a, node.roles.all(b, true))',
+    '= 1',
+    'zone ~ a',
+  ];
   fc.assert(
     fc.property(nodesArb, fc.constantFrom(...texts), fc.boolean(), (nodes, text, isPreferred) => {
       const cluster = clusterOf(nodes);
@@ -101,21 +126,28 @@ test('an invalid expression that was written by hand freezes its service, and no
         placement: isPreferred ? { preferences: [{ constraint: text, weight: 1 }] } : { constraints: [text] },
       });
       run(cluster, 'zeta', {});
-      assert.deepEqual([idsOf(cluster), conditionsOf(cluster), placesOf(cluster, 'zeta').length], [before, ['invalid_record'], 1]);
+      assert.deepEqual(
+        [idsOf(cluster), conditionsOf(cluster), placesOf(cluster, 'zeta').length],
+        [before, ['invalid_record'], 1],
+      );
     }),
     { numRuns: 30 },
   );
 });
 
 test('preferences choose the nodes with the highest weights, and never leave an instance without a node', () => {
-  const preferencesArb = fc.array(fc.record({ term: termArb, weight: fc.integer({ min: 1, max: 100 }) }), { maxLength: 3 });
+  const preferencesArb = fc.array(fc.record({ term: termArb, weight: fc.integer({ min: 1, max: 100 }) }), {
+    maxLength: 3,
+  });
   fc.assert(
     fc.property(nodesArb, preferencesArb, fc.integer({ min: 1, max: 5 }), (nodes, all, replicas) => {
       const cluster = clusterOf(nodes);
       const preferences = all.map(({ term, weight }) => ({ constraint: term.text, weight }));
       run(cluster, 'web', { replicas, placement: { preferences, max_per_node: 1 } });
       const scores = (of: readonly Partial<Node>[]): number[] =>
-        of.map((node) => all.reduce((sum, { term, weight }) => sum + (term.holds(node) ? weight : 0), 0)).sort((a, b) => b - a);
+        of
+          .map((node) => all.reduce((sum, { term, weight }) => sum + (term.holds(node) ? weight : 0), 0))
+          .sort((a, b) => b - a);
       assert.deepEqual(scores(placesOf(cluster).map((id) => cluster.node(id) ?? {})), scores(nodes).slice(0, replicas));
     }),
     { numRuns: 60 },
@@ -129,25 +161,33 @@ test('in whatever order services start, each runs beside those that it requires,
     rules: fc.uniqueArray(fc.tuple(fc.constantFrom(...names), fc.boolean()), { selector: ([name]) => name }),
   });
   fc.assert(
-    fc.property(fc.integer({ min: 1, max: 4 }), fc.array(serviceArb, { minLength: 3, maxLength: 3 }), (count, services) => {
-      const cluster = clusterOf(Array.from({ length: count }, () => ({ capacity: { cpu_millicores: 4000 } })));
-      const all = services.map(({ replicas, rules }, at) => ({
-        name: names[at] ?? '',
-        replicas,
-        rules: rules.filter(([one]) => one !== names[at]),
-      }));
-      for (const { name, replicas, rules } of all) {
-        const constraints = rules.map(([other, isBeside]) => `${isBeside ? '' : 'not '}beside ${other}`);
-        cluster.put('service', serviceOf(name, { replicas, resources: { cpu_millicores: 100 }, placement: { constraints } }));
-      }
-      cluster.settle();
-      for (const { name, replicas, rules } of all) {
-        for (const [other, isBeside] of rules)
-          for (const node of placesOf(cluster, name)) assert.equal(placesOf(cluster, other).includes(node), isBeside, `${name} ${other}`);
-        const isRefused = all.some((one) => one.rules.some(([other, isBeside]) => other === name && !isBeside));
-        if (rules.length === 0 && !isRefused) assert.equal(placesOf(cluster, name).length, replicas);
-      }
-    }),
+    fc.property(
+      fc.integer({ min: 1, max: 4 }),
+      fc.array(serviceArb, { minLength: 3, maxLength: 3 }),
+      (count, services) => {
+        const cluster = clusterOf(Array.from({ length: count }, () => ({ capacity: { cpu_millicores: 4000 } })));
+        const all = services.map(({ replicas, rules }, at) => ({
+          name: names[at] ?? '',
+          replicas,
+          rules: rules.filter(([one]) => one !== names[at]),
+        }));
+        for (const { name, replicas, rules } of all) {
+          const constraints = rules.map(([other, isBeside]) => `${isBeside ? '' : 'not '}beside ${other}`);
+          cluster.put(
+            'service',
+            serviceOf(name, { replicas, resources: { cpu_millicores: 100 }, placement: { constraints } }),
+          );
+        }
+        cluster.settle();
+        for (const { name, replicas, rules } of all) {
+          for (const [other, isBeside] of rules)
+            for (const node of placesOf(cluster, name))
+              assert.equal(placesOf(cluster, other).includes(node), isBeside, `${name} ${other}`);
+          const isRefused = all.some((one) => one.rules.some(([other, isBeside]) => other === name && !isBeside));
+          if (rules.length === 0 && !isRefused) assert.equal(placesOf(cluster, name).length, replicas);
+        }
+      },
+    ),
     { numRuns: 100 },
   );
 });
@@ -193,7 +233,11 @@ test('a service with an invalid expression still keeps others from its nodes', (
 test('an image starts on all nodes that may run it, and on none that is known to lack its architecture', () => {
   const imageArb = fc.constantFrom('app:1', `app@sha256:${'a'.repeat(64)}`);
   const knownArb = fc.option(fc.subarray(['amd64', 'arm64', '386', 's390x'], { minLength: 1 }), { nil: undefined });
-  const kindArb = fc.constantFrom<Partial<Service>[]>({ replicas: 5 }, { mode: 'global' }, { kind: 'job', job: { parallelism: 5 } });
+  const kindArb = fc.constantFrom<Partial<Service>[]>(
+    { replicas: 5 },
+    { mode: 'global' },
+    { kind: 'job', job: { parallelism: 5 } },
+  );
   fc.assert(
     fc.property(nodesArb, imageArb, knownArb, kindArb, (nodes, image, architectures, kind) => {
       const cluster = clusterOf(nodes);
@@ -201,7 +245,12 @@ test('an image starts on all nodes that may run it, and on none that is known to
       cluster.endsWith = () => undefined;
       run(cluster, 'web', { ...kind, run: { image } });
       if (kind.job)
-        cluster.put('job-run', { service: 'web', run_id: 'r', trigger: 'operator', created_at: '2026-01-01T00:00:00Z' }, 'web', 'r');
+        cluster.put(
+          'job-run',
+          { service: 'web', run_id: 'r', trigger: 'operator', created_at: '2026-01-01T00:00:00Z' },
+          'web',
+          'r',
+        );
       cluster.settle();
       const runs = ({ arch }: Partial<Node>): boolean =>
         !arch || !architectures || architectures.includes(arch) || (arch === 'amd64' && architectures.includes('386'));

@@ -1,6 +1,8 @@
-// Evaluates the `placement` of a service for a node: its constraints, its affinity to other services, and its preferences.
-// Guarantees: a node on which an expression fails gets no instance, and loses none. Affinity never moves a running instance, so two
-// services cannot chase each other. A service of a stack keeps no service of another stack from a node.
+// Evaluates the `placement` of a service for a node: its constraints, its affinity to other services, and its
+// preferences.
+// Guarantees: a node on which an expression fails gets no instance, and loses none. Affinity never moves a running
+// instance, so two services cannot chase each other. A service of a stack keeps no service of another stack from a
+// node.
 import { parseConstraint } from '#model/placement/constraints.ts';
 import { type NodeTest, nodeTestOf, type Verdict } from '#model/placement/expressions.ts';
 import type { Node, Service } from '#model/core/generated.ts';
@@ -36,7 +38,10 @@ function rulesOf(placement: PlacementSpec | undefined): Rules {
   if (!placement?.constraints && !placement?.preferences) return noRules;
   let rules = compiled.get(placement);
   if (rules) return rules;
-  const preferences = (placement.preferences ?? []).map(({ constraint, weight }) => ({ weight, rule: ruleOf(constraint) }));
+  const preferences = (placement.preferences ?? []).map(({ constraint, weight }) => ({
+    weight,
+    rule: ruleOf(constraint),
+  }));
   rules = { constraints: [], affinities: [], preferences };
   for (const text of placement.constraints ?? []) {
     const rule = ruleOf(text);
@@ -48,7 +53,10 @@ function rulesOf(placement: PlacementSpec | undefined): Rules {
 }
 
 /** Returns the first constraint that a node does not meet; otherwise the first that fails there, with its problem. */
-export function unmetConstraint(placement: PlacementSpec | undefined, node: Node): { text: string; problem?: string } | undefined {
+export function unmetConstraint(
+  placement: PlacementSpec | undefined,
+  node: Node,
+): { text: string; problem?: string } | undefined {
   let failed: { text: string; problem: string } | undefined;
   for (const { test, text } of rulesOf(placement).constraints) {
     const verdict: Verdict = test(node);
@@ -67,7 +75,9 @@ export function allows(placement: PlacementSpec, node: Node): boolean {
   return hasRoles(placement, node) && !unmetConstraint(placement, node);
 }
 
-/** Checks whether the roles or constraints of a service certainly exclude a node: only then does an instance leave it. */
+/**
+ * Checks whether the roles or constraints of a service certainly exclude a node: only then does an instance leave it.
+ */
 export function excludes(placement: PlacementSpec, node: Node): boolean {
   const unmet = unmetConstraint(placement, node);
   return !hasRoles(placement, node) || (unmet !== undefined && unmet.problem === undefined);
@@ -90,14 +100,18 @@ export function ownAffinities({ placement }: Pick<Service, 'placement'>): readon
   return rulesOf(placement).affinities;
 }
 
-/** Returns by service the affinities that other services impose on it: `not beside` holds for both, whichever starts first. */
+/**
+ * Returns by service the affinities that other services impose on it: `not beside` holds for both, whichever starts
+ * first.
+ */
 export function imposedAffinities({ invalid, services }: ClusterTables): Map<string, Affinity[]> {
   const imposed = new Map<string, Affinity[]>();
   const frozen = [...invalid.values()].flatMap(({ service }) => service ?? []);
   for (const record of [...services.values()].map((entry) => entry.record).concat(frozen))
     for (const { isNegated, service } of ownAffinities(record)) {
       const mayImpose = record.stack === undefined || record.stack === services.get(service)?.record.stack;
-      if (isNegated && mayImpose) imposed.set(service, [...(imposed.get(service) ?? []), { service: record.name, isNegated }]);
+      if (isNegated && mayImpose)
+        imposed.set(service, [...(imposed.get(service) ?? []), { service: record.name, isNegated }]);
     }
   for (const list of imposed.values()) list.sort((a, b) => (a.service < b.service ? -1 : 1));
   return imposed;

@@ -42,7 +42,10 @@ export interface PlanContext extends VolumeContext {
   fleet(): Fleet;
   /** Returns a service's own affinities, and those that other services impose on it. */
   affinitiesOf(service: Service): readonly Affinity[];
-  /** Images of new revisions whose digests only a registry knows, by the key of the revision and the version of the login. */
+  /**
+   * Images of new revisions whose digests only a registry knows, by the key of the revision and the version of the
+   * login.
+   */
   images: Map<string, ImageQuestion>;
   /** The builds for which something waits, by the key of their revision. `orders`: their keys. */
   builds: Map<string, { wait: Explained; orders: string[] }>;
@@ -80,7 +83,10 @@ export function createContext(snapshot: ClusterSnapshot, usage?: UsageCache): Pl
     fleet: () => (fleet ??= usage ? usage.take(snapshot, nodes) : new ClusterUsage(snapshot, nodes).fleet),
     sharedVolumes: () => (sharedVolumes ??= new SharedVolumes(snapshot.tables, nodes, groups)),
     joinedWith: (service) => groups.get(service) ?? [],
-    affinitiesOf: (service) => [...ownAffinities(service), ...((imposed ??= imposedAffinities(snapshot.tables)).get(service.name) ?? [])],
+    affinitiesOf: (service) => [
+      ...ownAffinities(service),
+      ...((imposed ??= imposedAffinities(snapshot.tables)).get(service.name) ?? []),
+    ],
     actions: [],
     blocked: [],
     images: new Map(),

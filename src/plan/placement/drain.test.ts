@@ -19,7 +19,9 @@ function drain(of: ModelCluster, id: string): void {
 
 const conditionOf = (of: ModelCluster, id: string) => of.node(id)?.conditions?.find(({ type }) => type === 'draining');
 const left = (of: ModelCluster, id: string): string[] =>
-  (leftOnNodes(of.tables, new Set([id])).get(id) ?? []).map((one) => `${one.service}: ${whyStillOnNode(of.tables, one).message}`);
+  (leftOnNodes(of.tables, new Set([id])).get(id) ?? []).map(
+    (one) => `${one.service}: ${whyStillOnNode(of.tables, one).message}`,
+  );
 
 test('a node is not drained while the record of an instance on it is broken, even if partly readable', () => {
   for (const text of ['not JSON {"node_id": "a"', '[]']) {
@@ -74,7 +76,10 @@ test('a drain shows what delays each instance: no room elsewhere, a volume, a de
   of.put('service', serviceOf('tied', { placement: { constraints: ['zone==x'] } }));
   of.put(
     'service',
-    serviceOf('data', { placement: { constraints: ['zone==x'] }, run: { image: 'app:1', volumes: [{ source: 'd', target: '/d' }] } }),
+    serviceOf('data', {
+      placement: { constraints: ['zone==x'] },
+      run: { image: 'app:1', volumes: [{ source: 'd', target: '/d' }] },
+    }),
   );
   of.put('service', serviceOf('broken', { placement: { constraints: ['zone==x'] } }));
   of.put('service', serviceOf('db'));
@@ -102,8 +107,11 @@ test('the reason of a draining instance is shown without its code', () => {
   assert.ok(instance);
   const [service, id] = ['web', instance.instance_id];
   const messageOf = (reason: ReasonFields): string =>
-    whyStillOnNode(of.tables, { service, instance: id, record: { ...instance, desired: 'draining', state: 'draining', ...reason } })
-      .message;
+    whyStillOnNode(of.tables, {
+      service,
+      instance: id,
+      record: { ...instance, desired: 'draining', state: 'draining', ...reason },
+    }).message;
   const open = reasonOf('draining');
   assert.equal(messageOf(reasonFields(open)), `it is draining: ${sentenceOf(open)}`);
   assert.equal(messageOf({ reason: 'invented_later: odd', reason_code: 'invented_later' }), 'it is draining: odd');

@@ -1,6 +1,6 @@
 // Lists what is left on a draining node, and why it is still there, for the controller and the CLI.
-// Guarantees: omits nothing that may still be there. An instance with a broken record counts on the nodes of its assignments or, if its
-// node is unknown, on every node. The mesh's own assignment of an ingress node does not count.
+// Guarantees: omits nothing that may still be there. An instance with a broken record counts on the nodes of its
+// assignments or, if its node is unknown, on every node. The mesh's own assignment of an ingress node does not count.
 import type { InvalidRecord } from '#model/store/entry.ts';
 import type { Condition, ServiceInstance } from '#model/core/generated.ts';
 import { explain, reasonOf, reasonTextOf, sentenceOf } from '#model/explain/reasons.ts';
@@ -32,14 +32,16 @@ export function leftOnNodes(tables: ClusterTables, concerns: ReadonlySet<string>
     row.set(name, { ...one, record, ...(broken !== undefined && { broken }) });
   };
   for (const row of tables.instances.values())
-    for (const { record } of row.values()) add(record.node_id, { service: record.service, instance: record.instance_id, record });
+    for (const { record } of row.values())
+      add(record.node_id, { service: record.service, instance: record.instance_id, record });
   for (const row of tables.assignments.values())
     for (const { record } of row.values())
       add(record.node_id, { service: record.service, instance: record.instance_id, record: undefined });
   const unplaced: InvalidRecord[] = [];
   for (const broken of tables.invalid.values()) {
     const { service = '', instance_id: instance = '', node_id: node } = broken.ids;
-    if (broken.kind === 'assignment') add(node ?? '', { service, instance, record: undefined, broken: 'its assignment is invalid' });
+    if (broken.kind === 'assignment')
+      add(node ?? '', { service, instance, record: undefined, broken: 'its assignment is invalid' });
     else if (broken.kind === 'instance') unplaced.push(broken);
   }
   for (const broken of unplaced) {
@@ -52,13 +54,18 @@ export function leftOnNodes(tables: ClusterTables, concerns: ReadonlySet<string>
   return new Map([...left].map(([node, row]) => [node, [...row.values()].sort(byName)]));
 }
 
-/** Returns the nodes that may have a broken instance: those of its assignments, or else the node that its text still names. */
+/**
+ * Returns the nodes that may have a broken instance: those of its assignments, or else the node that its text still
+ * names.
+ */
 function possibleNodesOf(tables: ClusterTables, { ids, text }: InvalidRecord): string[] {
   const { service = '', instance_id: instance = '' } = ids;
   const nodes = new Set<string>();
-  for (const { record } of tables.assignments.get(service)?.values() ?? []) if (record.instance_id === instance) nodes.add(record.node_id);
+  for (const { record } of tables.assignments.get(service)?.values() ?? [])
+    if (record.instance_id === instance) nodes.add(record.node_id);
   for (const other of tables.invalid.values()) {
-    if (other.kind !== 'assignment' || other.ids['service'] !== service || other.ids['instance_id'] !== instance) continue;
+    if (other.kind !== 'assignment' || other.ids['service'] !== service || other.ids['instance_id'] !== instance)
+      continue;
     if (other.ids['node_id'] !== undefined) nodes.add(other.ids['node_id']);
   }
   if (nodes.size > 0) return [...nodes];
@@ -88,7 +95,8 @@ export function whyStillOnNode(
   if (!record) return explain('no_instance_record');
   const move = record.job ? undefined : activeMoveOf(tables, { service, slot: record.slot ?? -1 });
   if (move) return explainMove(tables, move);
-  if ((record.desired ?? 'running') !== 'running') return explain('ending', { state: record.state, problem: reasonTextOf(record) });
+  if ((record.desired ?? 'running') !== 'running')
+    return explain('ending', { state: record.state, problem: reasonTextOf(record) });
   if (record.job) return explain('task_running', { job: service });
   for (const other of tables.invalid.values())
     if (other.kind === 'service' && other.ids['name'] === service)
@@ -96,7 +104,9 @@ export function whyStillOnNode(
   if (!tables.services.has(service)) return explain('service_deleted');
   if (tables.services.get(service)?.record.run === undefined) return explain('unmanaged');
   if (tables.services.get(service)?.record.mode === 'global') return explain('leaves_last');
-  const blocked = (tables.statuses.get(service)?.record.blocked ?? []).filter(({ slot }) => slot === undefined || slot === record.slot);
+  const blocked = (tables.statuses.get(service)?.record.blocked ?? []).filter(
+    ({ slot }) => slot === undefined || slot === record.slot,
+  );
   const [own] = [...blocked].sort((a, b) => Number(a.slot === undefined) - Number(b.slot === undefined));
   return own ?? explain('replacement_pending');
 }

@@ -1,4 +1,5 @@
-// Nodes whose agents run only some of the drivers: where instances are placed, and what happens to those that can't start.
+// Nodes whose agents run only some of the drivers: where instances are placed, and what happens to those that can't
+// start.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Node } from '#model/core/generated.ts';

@@ -9,7 +9,12 @@ import { machinePortOf } from './ports.ts';
 import type { PlacementRequest } from './request.ts';
 
 /** Explains in a sentence why the filter refuses the node. */
-export function lackText(context: PlanContext, filter: PlacementFilter, use: NodeUse, request: PlacementRequest): string {
+export function lackText(
+  context: PlanContext,
+  filter: PlacementFilter,
+  use: NodeUse,
+  request: PlacementRequest,
+): string {
   return sentenceOf(filters[filter].explain(use, request, (node, at) => portUser(context, node, at)?.text));
 }
 
@@ -37,8 +42,14 @@ function useText(record: Assignment, node: Node, { addr, port, protocol = 'tcp' 
   const route = mesh.streams?.find((one) => isSamePort(machinePortOf(one), { addr, port, protocol }));
   if (route) return `a route of ${route.service}`;
   if (protocol === 'udp') return undefined;
-  const meets = (other: string | undefined): boolean => other === addr || (other !== undefined && [other, addr].includes('0.0.0.0'));
-  if (meets(app && heldAddressOf(record.run, app.addr)) && app && [app.port, ...extra.map((one) => one.app_port)].includes(port)) return id;
+  const meets = (other: string | undefined): boolean =>
+    other === addr || (other !== undefined && [other, addr].includes('0.0.0.0'));
+  if (
+    meets(app && heldAddressOf(record.run, app.addr)) &&
+    app &&
+    [app.port, ...extra.map((one) => one.app_port)].includes(port)
+  )
+    return id;
   if (mesh.bind && meets(mesh.bind.addr) && [mesh.bind.port, ...extra.map((one) => one.mesh_port)].includes(port))
     return `the sidecar of ${id}`;
   if (!meets(localAddressOf({ node }, service, record.run))) return undefined;

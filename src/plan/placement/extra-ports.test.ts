@@ -88,7 +88,14 @@ test('a registered app listens at the extra ports as written, and its sidecar ge
   const db = { name: 'db', ports: { tcp: 5432 }, protocol: 'tcp' } as const;
   cluster.grant('db', 'loopback:9187');
   cluster.put('service', db);
-  cluster.put('instance', { instance_id: 'db-a', service: 'db', node_id: 'a', ip: '10.0.0.1', port: 5432, state: 'starting' });
+  cluster.put('instance', {
+    instance_id: 'db-a',
+    service: 'db',
+    node_id: 'a',
+    ip: '10.0.0.1',
+    port: 5432,
+    state: 'starting',
+  });
   cluster.settle();
   assert.equal(cluster.assignments('db')[0]?.extra_ports, undefined);
   cluster.put('service', { ...db, extra_ports: [{ port: 9187, protocol: 'http' }] });
@@ -103,7 +110,14 @@ test('a registered app loses its mesh port with its sidecar', () => {
   const cluster = clusterOf('a');
   const db = { name: 'db', ports: { tcp: 5432 }, protocol: 'tcp' } as const;
   cluster.grant('db', 'loopback:5432');
-  cluster.put('instance', { instance_id: 'db-a', service: 'db', node_id: 'a', ip: '10.0.0.1', port: 5432, state: 'starting' });
+  cluster.put('instance', {
+    instance_id: 'db-a',
+    service: 'db',
+    node_id: 'a',
+    ip: '10.0.0.1',
+    port: 5432,
+    state: 'starting',
+  });
   const hasMeshPort = (['agent', 'none'] as const).map((mode) => {
     cluster.put('service', { ...db, mesh_mode: mode });
     cluster.settle();
@@ -134,7 +148,8 @@ test('a route leads to the port that it names', () => {
   cluster.settle();
   const table = [...cluster.tables.ingress.values()].flatMap(({ record }) => record.routes);
   const [assignment] = cluster.assignments('ingress');
-  const bindOf = (port?: number): string => `127.0.0.1:${assignment?.mesh.upstreams?.find((one) => one.port === port)?.bind}`;
+  const bindOf = (port?: number): string =>
+    `127.0.0.1:${assignment?.mesh.upstreams?.find((one) => one.port === port)?.bind}`;
   assert.deepEqual(
     table.map(({ host, port, upstream_addr: to }) => [host, port, to]),
     [
@@ -184,6 +199,8 @@ test('an instance without ports gets no calls when it joins a stack, but a succe
   const [first] = cluster.instances('s-web');
   cluster.put('service', { ...service, stack: 's' });
   cluster.settle();
-  const found = cluster.instances('s-web').map(({ has_no_port: isMarked, instance_id: id }) => [isMarked, id === first?.instance_id]);
+  const found = cluster
+    .instances('s-web')
+    .map(({ has_no_port: isMarked, instance_id: id }) => [isMarked, id === first?.instance_id]);
   assert.deepEqual(found, [[undefined, false]]);
 });

@@ -1,5 +1,5 @@
-// The filters that decide which nodes may run one more instance. Each filter tests a node, explains a refusal, and can be relaxed to find
-// out what would help.
+// The filters that decide which nodes may run one more instance. Each filter tests a node, explains a refusal, and can
+// be relaxed to find out what would help.
 // Guarantees: a new filter does not compile without its reason and its relaxation.
 import { calledName } from '#model/core/address.ts';
 import { bytesText, cpusText } from '#model/core/bytes.ts';
@@ -38,7 +38,9 @@ export interface PortAt {
 }
 
 interface Filter {
-  /** `service`: tested once per service. `instance`: tested for each instance, as the previous ones change the result. */
+  /**
+   * `service`: tested once per service. `instance`: tested for each instance, as the previous ones change the result.
+   */
   readonly scope: 'service' | 'instance';
   /** Checks whether a node passes the filter. `same`: instances of the service on the node, draining ones included. */
   fits(use: NodeUse, request: PlacementRequest, same: number): boolean;
@@ -60,7 +62,8 @@ export const filters = {
       const causes = closed.map(({ view }) => `${view.id} ${whyNotPlaceable(view)}`).join('; ');
       return `take new instances${causes && ` (${causes})`}`;
     },
-    explain: ({ view }, request) => reasonOf('node_closed', { node: view.id, problem: whyNotPlaceable(seenBy(request, view)) }),
+    explain: ({ view }, request) =>
+      reasonOf('node_closed', { node: view.id, problem: whyNotPlaceable(seenBy(request, view)) }),
     relax: (search) => changeNodes(search, ({ view }) => ({ view: inService(view) })),
   },
   driver: {
@@ -97,13 +100,17 @@ export const filters = {
     fits: ({ node }, { placement }) => hasRoles(placement, node),
     lack: ({ placement: { roles = [] } }) => `have the role ${roles.join(' and ')}`,
     explain: ({ node, view }, { placement }) =>
-      reasonOf('roles_missing', { node: view.id, roles: (placement.roles ?? []).filter((role) => !node.roles?.includes(role)) }),
+      reasonOf('roles_missing', {
+        node: view.id,
+        roles: (placement.roles ?? []).filter((role) => !node.roles?.includes(role)),
+      }),
     relax: (search) => changePlacement(search, { roles: [] }),
   },
   constraints: {
     scope: 'service',
     fits: ({ node }, { placement }) => !unmetConstraint(placement, node),
-    lack: ({ placement }, refused) => `meet ${either(refused.flatMap(({ node }) => unmetConstraint(placement, node)?.text ?? []))}`,
+    lack: ({ placement }, refused) =>
+      `meet ${either(refused.flatMap(({ node }) => unmetConstraint(placement, node)?.text ?? []))}`,
     explain: ({ node, view }, { placement }) => {
       const { problem, text: constraint = '' } = unmetConstraint(placement, node) ?? {};
       return problem === undefined
@@ -125,11 +132,16 @@ export const filters = {
     fits: (use, request) => !unmetAffinity(use, request),
     lack: (request, refused) => {
       const unmet = refused.flatMap((use) => unmetAffinity(use, request) ?? []);
-      return either(unmet.map(({ isNegated, service }) => (isNegated ? `keep it apart from ${service}` : `run ${service}`)));
+      return either(
+        unmet.map(({ isNegated, service }) => (isNegated ? `keep it apart from ${service}` : `run ${service}`)),
+      );
     },
     explain: (use, request) => {
       const { isNegated = false, service = '' } = unmetAffinity(use, request) ?? {};
-      return reasonOf('affinity_unmet', { node: use.view.id, ...(isNegated ? { apart: service } : { beside: service }) });
+      return reasonOf('affinity_unmet', {
+        node: use.view.id,
+        ...(isNegated ? { apart: service } : { beside: service }),
+      });
     },
     relax: (search) => changeRequest(search, { affinities: [] }),
   },
@@ -138,7 +150,8 @@ export const filters = {
     fits: ({ node }, { run, senders }) => !lacksImage(node, run, senders),
     lack: () => 'have its image',
     explain: ({ view }) => reasonOf('image_elsewhere', { node: view.id }),
-    relax: (search) => changeNodes(search, ({ node }) => ({ node: { ...node, images: [search.request.run.image ?? ''] } })),
+    relax: (search) =>
+      changeNodes(search, ({ node }) => ({ node: { ...node, images: [search.request.run.image ?? ''] } })),
   },
   ports: {
     scope: 'instance',
@@ -151,7 +164,8 @@ export const filters = {
       const missing = missingPort(use, request);
       return reasonOf('no_free_port', { node: use.view.id, port: missing?.port, user: missing && users(use, missing) });
     },
-    relax: (search) => changeNodes(search, () => ({ ports: new MachinePorts([], new Set()), range: { from: 1024, to: 65_535 } })),
+    relax: (search) =>
+      changeNodes(search, () => ({ ports: new MachinePorts([], new Set()), range: { from: 1024, to: 65_535 } })),
   },
   resources: {
     scope: 'instance',
@@ -162,7 +176,9 @@ export const filters = {
       const memories = refused.filter((use) => lacksMemory(use, request)).map(freeMemory);
       const lacks = [
         ...(cpus.length > 0 ? [`${cpusText(cpu)} free (at most ${Math.max(...cpus) / 1000})`] : []),
-        ...(memories.length > 0 ? [`${bytesText(memory)} of memory free (at most ${bytesText(Math.max(...memories))})`] : []),
+        ...(memories.length > 0
+          ? [`${bytesText(memory)} of memory free (at most ${bytesText(Math.max(...memories))})`]
+          : []),
       ];
       return `have ${lacks.join(' or ')}`;
     },
@@ -172,7 +188,11 @@ export const filters = {
       return reasonOf('capacity_short', {
         node: use.view.id,
         ...(lacksCpu(use, request) && { cpu, cpu_free: freeCpu(use), cpu_requested: request.resources.cpu_millicores }),
-        ...(lacksMemory(use, request) && { memory, memory_free: freeMemory(use), memory_requested: request.resources.memory_bytes }),
+        ...(lacksMemory(use, request) && {
+          memory,
+          memory_free: freeMemory(use),
+          memory_requested: request.resources.memory_bytes,
+        }),
       });
     },
     relax: (search) => changeRequest(search, { resources: {} }),
@@ -194,7 +214,8 @@ export const filters = {
     scope: 'instance',
     fits: ({ node }, request) => markedCopyOn(node, request) === undefined,
     lack: () => 'allow it, because of an outdated or incomplete copy of its volume',
-    explain: ({ node }, request) => reasonOf('copy_in_way', { node: node.node_id, volume: markedCopyOn(node, request) ?? '' }),
+    explain: ({ node }, request) =>
+      reasonOf('copy_in_way', { node: node.node_id, volume: markedCopyOn(node, request) ?? '' }),
     relax: (search) => changeNodes(search, ({ node: { marked_volumes: _marked, ...node } }) => ({ node })),
   },
   max_per_node: {
@@ -202,7 +223,11 @@ export const filters = {
     fits: (_use, { placement: { max_per_node: most } }, same) => most === undefined || same < most,
     lack: ({ placement }) => `take another instance (max_per_node is ${placement.max_per_node})`,
     explain: ({ byService, view }, { placement, service }) =>
-      reasonOf('node_full', { node: view.id, instances: byService.get(service) ?? 0, max_per_node: placement.max_per_node ?? 0 }),
+      reasonOf('node_full', {
+        node: view.id,
+        instances: byService.get(service) ?? 0,
+        max_per_node: placement.max_per_node ?? 0,
+      }),
     relax: (search) => changePlacement(search, { max_per_node: Number.POSITIVE_INFINITY }),
   },
 } as const satisfies Record<string, Filter>;
@@ -218,7 +243,12 @@ const byScope = {
 };
 
 /** Returns the first filter of a scope that refuses a node. */
-export function refusedBy(scope: Filter['scope'], use: NodeUse, request: PlacementRequest, same: number): PlacementFilter | undefined {
+export function refusedBy(
+  scope: Filter['scope'],
+  use: NodeUse,
+  request: PlacementRequest,
+  same: number,
+): PlacementFilter | undefined {
   for (const [name, filter] of byScope[scope]) if (!filter.fits(use, request, same)) return name;
   return undefined;
 }
@@ -255,18 +285,30 @@ export function lacksDriver({ drivers }: Pick<Node, 'drivers'>, driver: DriverNa
 
 /** Returns why a module can't run if no node has its driver, which is off by default. */
 export function missingModuleDriver({ run }: Pick<Service, 'run'>, nodes: readonly Node[]): string | undefined {
-  if (!run || !abilitiesOf(run).isModule || !nodes.every((node) => lacksDriver(node, driverOfRun(run)))) return undefined;
+  if (!run || !abilitiesOf(run).isModule || !nodes.every((node) => lacksDriver(node, driverOfRun(run))))
+    return undefined;
   return `no node runs the driver ${run.driver}`;
 }
 
-/** Checks whether an instance needs a pushed image that the node neither reports, nor can get from a node of its architecture. */
+/**
+ * Checks whether an instance needs a pushed image that the node neither reports, nor can get from a node of its
+ * architecture.
+ */
 export function lacksImage({ arch, images }: Node, { image = '' }: Run, senders: readonly Node[] = []): boolean {
   return isImageId(image) && !images?.includes(image) && !senders.some((sender) => sender.arch === arch);
 }
 
-/** Returns a marked copy on which the agent would not start the instance, unless a record names it: then its move soon ends the mark. */
-export function markedCopyOn(node: Node, { claims, run, slot }: Pick<PlacementRequest, 'claims' | 'run' | 'slot'>): string | undefined {
-  return node.marked_volumes?.find((source) => usesCopy({ run, slot }, source) && !claims.isRecorded(node.node_id, source));
+/**
+ * Returns a marked copy on which the agent would not start the instance, unless a record names it: then its move soon
+ * ends the mark.
+ */
+export function markedCopyOn(
+  node: Node,
+  { claims, run, slot }: Pick<PlacementRequest, 'claims' | 'run' | 'slot'>,
+): string | undefined {
+  return node.marked_volumes?.find(
+    (source) => usesCopy({ run, slot }, source) && !claims.isRecorded(node.node_id, source),
+  );
 }
 
 /** Returns why the node's own policy refuses an instance. Without a reported policy, the node passes. */
@@ -280,7 +322,16 @@ export function nodePolicyRefusal({ policy }: Pick<Node, 'policy'>, request: Pol
 function factsFor(constraint: string, node: Node): string[] {
   const pairs = (values: object = {}): string[] => Object.entries(values).map(([name, value]) => `${name}=${value}`);
   const { arch, capacity, devices, hostname, labels, node_id: id, roles, system } = node;
-  const facts = Object.entries({ id, hostname, arch, system, roles, devices, capacity: pairs(capacity), labels: pairs(labels) });
+  const facts = Object.entries({
+    id,
+    hostname,
+    arch,
+    system,
+    roles,
+    devices,
+    capacity: pairs(capacity),
+    labels: pairs(labels),
+  });
   const read = facts.filter(([name]) => constraint.includes(`node.${name}`));
   return (read.length > 0 ? read : facts.slice(-1)).map(([name, value = []]) =>
     value.length === 0 ? `no ${name}` : `the ${name} ${[value].flat().join(', ')}`,
@@ -306,7 +357,9 @@ export function missingPort(use: NodeUse, request: PlacementRequest): PortAt | u
   const published = machinePortsOf(run).find((one) => !use.ports.isFree(one.addr, portKeyOf(one)));
   if (published) return published;
   const addr = localAddressOf(use, service, run);
-  const bind = upstreams.find((upstream) => upstream.bind !== undefined && !mayShare(use, service, addr, upstream.bind))?.bind;
+  const bind = upstreams.find(
+    (upstream) => upstream.bind !== undefined && !mayShare(use, service, addr, upstream.bind),
+  )?.bind;
   return bind === undefined ? undefined : { addr, port: bind };
 }
 
@@ -316,7 +369,9 @@ function portsNeeded(use: NodeUse, { meshMode, ownPorts, run, service, upstreams
   const shared = use.shared.get(service);
   const addr = localAddressOf(use, service, run);
   const isMissing = (port: number | undefined): boolean => port === undefined || !mayShare(use, service, addr, port);
-  const missing = upstreams.filter((called) => called.bind === undefined && isMissing(shared?.upstreams.get(calledName(called))));
+  const missing = upstreams.filter(
+    (called) => called.bind === undefined && isMissing(shared?.upstreams.get(calledName(called))),
+  );
   return ownPorts + (shared?.control === undefined ? 1 : 0) + missing.length;
 }
 

@@ -45,7 +45,10 @@ test('its port is in use at every address of the node, whichever service comes f
 });
 
 test('without ports, several instances share a node', () => {
-  assert.equal(settled(['a'], onHost('worker', { replicas: 2, protocol: 'tcp', ports: {} })).instances('worker').length, 2);
+  assert.equal(
+    settled(['a'], onHost('worker', { replicas: 2, protocol: 'tcp', ports: {} })).instances('worker').length,
+    2,
+  );
 });
 
 test('a node without low ports refuses it at port 80', () => {

@@ -2,7 +2,9 @@
 import type { Service } from '#model/core/generated.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
-/** Returns for each service the others of its group, sorted by name. A job belongs to no group: no service follows it. */
+/**
+ * Returns for each service the others of its group, sorted by name. A job belongs to no group: no service follows it.
+ */
 export function joinGroupsOf({ services }: ClusterTables): Map<string, Service[]> {
   const groups = new Map<string, Set<Service>>();
   for (const { record } of services.values()) {

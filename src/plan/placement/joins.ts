@@ -1,4 +1,5 @@
-// `run.join`: a service runs on the node of the first instance of its target, and that instance runs where their data is.
+// `run.join`: a service runs on the node of the first instance of its target, and that instance runs where their data
+// is.
 // Guarantees: the data of a slot has precedence, so no instance starts without its data in order to join another.
 import { desiredOf, replicasOf } from '#model/apps/defaults.ts';
 import type { Run, ServiceInstance } from '#model/core/generated.ts';
@@ -15,8 +16,14 @@ type Joiner = Subject & { run: Run | undefined };
 /** Returns the instances of a service that stay, the lowest slot first; in a slot, the successor first. */
 function stayingOf(context: PlanContext, service: string): ServiceInstance[] {
   return [...(context.snapshot.tables.instances.get(service)?.values() ?? [])]
-    .filter(({ record }) => desiredOf(record) === 'running' && record.state !== 'gone' && !isAbsent(context.nodes.get(record.node_id)))
-    .sort((a, b) => (a.record.slot ?? 0) - (b.record.slot ?? 0) || b.createRevision - a.createRevision || (a.key < b.key ? -1 : 1))
+    .filter(
+      ({ record }) =>
+        desiredOf(record) === 'running' && record.state !== 'gone' && !isAbsent(context.nodes.get(record.node_id)),
+    )
+    .sort(
+      (a, b) =>
+        (a.record.slot ?? 0) - (b.record.slot ?? 0) || b.createRevision - a.createRevision || (a.key < b.key ? -1 : 1),
+    )
     .map(({ record }) => record);
 }
 
@@ -34,7 +41,9 @@ function dataOfGroup(context: PlanContext, service: string): { node: string; vol
   return undefined;
 }
 
-/** Returns where the next instance of a slot runs, considering joins. `own`: where its own volumes require or prefer it. */
+/**
+ * Returns where the next instance of a slot runs, considering joins. `own`: where its own volumes require or prefer it.
+ */
 export function joinedHomeOf(context: PlanContext, subject: Joiner, own: SharedHome | undefined): Home | undefined {
   if (own && !('isOptional' in own)) return own;
   const joins = subject.run?.join?.service;
@@ -44,7 +53,10 @@ export function joinedHomeOf(context: PlanContext, subject: Joiner, own: SharedH
   }
   if (!isJoined(context, subject)) return own;
   const [beside] = context.joinedWith(subject.service).flatMap(({ name }) => stayingOf(context, name));
-  return dataOfGroup(context, subject.service) ?? (beside ? { node: beside.node_id, joins: beside.service, isOptional: true } : own);
+  return (
+    dataOfGroup(context, subject.service) ??
+    (beside ? { node: beside.node_id, joins: beside.service, isOptional: true } : own)
+  );
 }
 
 /** Returns why an instance must leave its node to be with the others of its group; undefined if it need not. */
@@ -55,5 +67,7 @@ export function whyApart(context: PlanContext, subject: Joiner, node: string): s
     return nodes.length === 0 || nodes.includes(node) ? undefined : `it joins ${joins}, which runs on node ${nodes[0]}`;
   }
   const data = isJoined(context, subject) ? dataOfGroup(context, subject.service) : undefined;
-  return data && data.node !== node ? `a service that joins it needs the data of ${data.volume} on node ${data.node}` : undefined;
+  return data && data.node !== node
+    ? `a service that joins it needs the data of ${data.volume} on node ${data.node}`
+    : undefined;
 }

@@ -6,7 +6,8 @@ import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-clust
 
 const postgres = { service: 'db', bind: 5432 };
 
-const inContainer = (name: string, more: Partial<Service> = {}): Service => serviceOf(name, { upstreams: [postgres], ...more });
+const inContainer = (name: string, more: Partial<Service> = {}): Service =>
+  serviceOf(name, { upstreams: [postgres], ...more });
 const asProcess = (name: string, more: Partial<Service> = {}): Service =>
   inContainer(name, { run: { driver: 'process', command: ['/app'] }, ...more });
 
@@ -37,7 +38,8 @@ test('a worker goes to the only free node, although another service there uses t
   cluster.die(home ?? '');
   cluster.pass(31);
   cluster.settle();
-  for (const name of ['web', 'worker']) assert.deepEqual([cluster.status(name)?.ready, cluster.instances(name).length], [1, 1], name);
+  for (const name of ['web', 'worker'])
+    assert.deepEqual([cluster.status(name)?.ready, cluster.instances(name).length], [1, 1], name);
 });
 
 test('processes on one node share its address: one gets the port, the others run elsewhere or wait', () => {

@@ -12,7 +12,9 @@ export function placementConditions(context: PlanContext, service: Service): Rep
   if (!service.placement?.constraints || !service.run) return [];
   const instancesOf = (name: string): ServiceInstance[] =>
     [...(snapshot.tables.instances.get(name)?.values() ?? [])].map(({ record }) => record);
-  const own = instancesOf(service.name).filter((one) => desiredOf(one) === 'running' && one.state !== 'gone' && !one.pinned);
+  const own = instancesOf(service.name).filter(
+    (one) => desiredOf(one) === 'running' && one.state !== 'gone' && !one.pinned,
+  );
   const ids = [...new Set(own.map(({ node_id: id }) => id))].sort();
   const failed = ids.flatMap((id) => {
     const node = nodes.get(id).entry?.record;

@@ -45,14 +45,17 @@ export interface Fleet {
 }
 
 /**
- * Identifies the address of a service's local ports: its containers have their own bridge, and others share the address of the node's
- * apps. `run`: undefined if the agent does not run the app.
+ * Identifies the address of a service's local ports: its containers have their own bridge, and others share the address
+ * of the node's apps. `run`: undefined if the agent does not run the app.
  */
 export function localAddressOf({ node }: Pick<NodeUse, 'node'>, service: string, run: Run | undefined): string {
   return run && abilitiesOf(run).hasOwnNetwork ? bridgeAddressOf({ node }, service) : appAddrOf(node);
 }
 
-/** Returns the address at which an app that is reached at `addr` occupies its ports. On the host network, it may listen on all. */
+/**
+ * Returns the address at which an app that is reached at `addr` occupies its ports. On the host network, it may listen
+ * on all.
+ */
 export function heldAddressOf(run: Run | undefined, addr: string): string {
   return run?.network === 'host' ? '0.0.0.0' : addr;
 }
@@ -96,7 +99,11 @@ function saveUse(use: NodeUse): void {
 }
 
 function copyShared({ control, held, upstreams }: SharedPorts): SharedPorts {
-  return { control, upstreams: new Map(upstreams), held: new Map([...held].map(([addr, ports]) => [addr, new Set(ports)])) };
+  return {
+    control,
+    upstreams: new Map(upstreams),
+    held: new Map([...held].map(([addr, ports]) => [addr, new Set(ports)])),
+  };
 }
 
 /** Adds an instance to the usage; with sign -1, removes it. */
@@ -134,7 +141,10 @@ export function countAssignment(
   if (mesh.bind) use.ports[change](use.node.ip, mesh.bind.port);
 }
 
-/** Runs a search as if ended instances had released their usage. Until their records are deleted, only their successors may use it. */
+/**
+ * Runs a search as if ended instances had released their usage. Until their records are deleted, only their successors
+ * may use it.
+ */
 export function withoutAssignments<T>(fleet: Fleet, records: readonly Assignment[], search: () => T): T {
   const count = (sign: 1 | -1): void => {
     for (const record of records) {

@@ -8,7 +8,13 @@ import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-clust
 const since = timestamp(new ModelCluster().nowMs);
 const deadEngine: Partial<Node> = {
   conditions: [
-    { type: 'engine_unreachable', reason: 'engine_unreachable', details: { driver: 'docker' }, message: 'it does not respond', since },
+    {
+      type: 'engine_unreachable',
+      reason: 'engine_unreachable',
+      details: { driver: 'docker' },
+      message: 'it does not respond',
+      since,
+    },
   ],
 };
 
@@ -74,7 +80,10 @@ test('a node with an unresponsive engine gets no new instances, and those that n
 test('an instance that never started moves once, even to the last free node', () => {
   const cluster = clusterOf('a', 'b', 'c');
   cluster.asleep.add('c');
-  cluster.put('service', serviceOf('web', { replicas: 2, run: { image: 'app:1', host_port: 8443 }, placement: { spread: 'disk' } }));
+  cluster.put(
+    'service',
+    serviceOf('web', { replicas: 2, run: { image: 'app:1', host_port: 8443 }, placement: { spread: 'disk' } }),
+  );
   pass(cluster, 5);
   assert.equal(placesOf(cluster), 'b,c');
   setNode(cluster, 'c', deadEngine);
@@ -121,7 +130,9 @@ test('changed constraints or labels move instances, successors first; without a 
   assert.equal(placesOf(cluster), 'a,b');
   cluster.put('service', on('hdd'));
   cluster.settle(200, () =>
-    assert.ok(cluster.instances('web').filter(({ desired, state }) => desired === 'running' && state === 'ready').length >= 2),
+    assert.ok(
+      cluster.instances('web').filter(({ desired, state }) => desired === 'running' && state === 'ready').length >= 2,
+    ),
   );
   assert.equal(placesOf(cluster), 'c,c');
   setNode(cluster, 'c', { labels: {} });

@@ -1,10 +1,11 @@
 // Chooses the node of a new instance.
-// Guarantees: the same request in the same cluster gives the same node. Of the nodes that pass all filters (filters.ts), it prefers, in
-// this order: no known problem that delays a start; no other process on a fixed port; the fewest instances of the service with the same
-// value of the `spread` label; the highest weight of preferences; the fewest instances of the service on the node; the node that the
-// slot has now; the least remaining capacity; the fewest instances; a hash.
-// An instance that is being replaced does not count, so that a rollout keeps replicas spread. Its successor may wait if a node that would
-// spread them better is about to have room.
+// Guarantees: the same request in the same cluster gives the same node. Of the nodes that pass all filters
+// (filters.ts), it prefers, in this order: no known problem that delays a start; no other process on a fixed port; the
+// fewest instances of the service with the same value of the `spread` label; the highest weight of preferences; the
+// fewest instances of the service on the node; the node that the slot has now; the least remaining capacity; the fewest
+// instances; a hash.
+// An instance that is being replaced does not count, so that a rollout keeps replicas spread. Its successor may wait if
+// a node that would spread them better is about to have room.
 import { routePorts } from '#model/install/installation.ts';
 import { addressKindOf, normalizedIp } from '#model/core/address.ts';
 import { ingressRole } from '#model/ingress/routes.ts';
@@ -21,8 +22,8 @@ import type { PlacementRequest } from './request.ts';
 import { scoreOf } from './constraints.ts';
 
 /**
- * A node, or why there is none. Without a reason, a better node is about to have room. `lacksPorts`: a node was refused because of its
- * ports.
+ * A node, or why there is none. Without a reason, a better node is about to have room. `lacksPorts`: a node was refused
+ * because of its ports.
  */
 export type Placement = { ok: true; use: NodeUse } | { ok: false; reason?: Explained<'no_node'>; lacksPorts: boolean };
 
@@ -76,17 +77,23 @@ export class Placer {
   #hasFixedPorts: boolean;
   readonly #slots: Map<number, string> | undefined;
   #order: Order | undefined;
-  /** Result of the last call. It returns to its heap with the next call, as the caller counts the instance in between. */
+  /**
+   * Result of the last call. It returns to its heap with the next call, as the caller counts the instance in between.
+   */
   #taken: Candidate | undefined;
 
-  /** Prepares the candidates for a service. `slots`: the node of the instance that stays in each slot; without it, all instances stay. */
+  /**
+   * Prepares the candidates for a service. `slots`: the node of the instance that stays in each slot; without it, all
+   * instances stay.
+   */
   constructor(fleet: Fleet, request: PlacementRequest, slots?: ReadonlyMap<number, string>) {
     const { placement, service } = request;
     this.#fleet = fleet;
     this.#slots = slots && new Map(slots);
     this.#hasFixedPorts = hasFixedPorts(request);
     this.#seed = hashText(service);
-    this.#hasMarks = !!(request.run.volumes ?? request.run.image_volumes) && fleet.uses.some(({ node }) => node.marked_volumes);
+    this.#hasMarks =
+      !!(request.run.volumes ?? request.run.image_volumes) && fleet.uses.some(({ node }) => node.marked_volumes);
     const groups = new Map<string, SpreadGroup>();
     const occupied = new Set(slots?.values());
     for (const use of fleet.uses) {
@@ -123,7 +130,9 @@ export class Placer {
     if (replaced) this.#reorder();
     this.#count(replaced, -1);
     const { boundTo, isPatient, replaces } = request;
-    const best = (boundTo === undefined ? this.#ownOrBest(request, replaced) : this.#bound(request, boundTo)) ?? this.#beside(request);
+    const best =
+      (boundTo === undefined ? this.#ownOrBest(request, replaced) : this.#bound(request, boundTo)) ??
+      this.#beside(request);
     const mayWait = isPatient && boundTo === undefined && replaced !== undefined && replaces.length > 0;
     const isEarly = best !== undefined && mayWait && this.#hasBetterSoon(best, request);
     this.#count(isEarly ? replaced : (best?.staying ?? replaced), 1);
@@ -139,8 +148,8 @@ export class Placer {
   }
 
   /**
-   * Returns the other nodes that fit and suit the service better than `node`, or at least as well, for `leaving` of its instances there;
-   * the best first. Empty if `node` takes no instances of the service.
+   * Returns the other nodes that fit and suit the service better than `node`, or at least as well, for `leaving` of its
+   * instances there; the best first. Empty if `node` takes no instances of the service.
    */
   alternativesTo(node: string, leaving: number, request: PlacementRequest, degree: 'better' | 'as-good'): NodeUse[] {
     const own = this.#candidates.find(({ use }) => use.view.id === node);
@@ -148,7 +157,10 @@ export class Placer {
     const isEnough = (order: number): boolean => (degree === 'better' ? order < 0 : order <= 0);
     this.#count(own.staying, -leaving);
     const found = this.#candidates
-      .filter((one) => one !== own && isEnough(this.#compareSpread(one, own, request)) && failedFilterOf(one, request) === undefined)
+      .filter(
+        (one) =>
+          one !== own && isEnough(this.#compareSpread(one, own, request)) && failedFilterOf(one, request) === undefined,
+      )
       .sort((a, b) => this.#compare(a, b, request));
     this.#count(own.staying, leaving);
     return found.map(({ use }) => use);
@@ -168,10 +180,15 @@ export class Placer {
 
   /** Checks whether a node with an ending instance of the service would spread replicas better. */
   #hasBetterSoon(best: Candidate, request: PlacementRequest): boolean {
-    return this.#candidates.some((one) => one.instancesOnNode > one.staying.count && this.#compareSpread(one, best, request) < 0);
+    return this.#candidates.some(
+      (one) => one.instancesOnNode > one.staying.count && this.#compareSpread(one, best, request) < 0,
+    );
   }
 
-  /** Returns the sort key of a replacement, lowest first. Instances on nodes with room come last: another successor may need that room. */
+  /**
+   * Returns the sort key of a replacement, lowest first. Instances on nodes with room come last: another successor may
+   * need that room.
+   */
   lateness(request: PlacementRequest): number {
     const node = this.#slots?.get(request.slot);
     const candidate = this.#candidates.find(({ use }) => use.view.id === node);
@@ -187,7 +204,9 @@ export class Placer {
   #bound(request: PlacementRequest, node: string): Candidate | undefined {
     // The node's position changes when the instance is counted.
     this.#order = undefined;
-    return this.#candidates.find((candidate) => candidate.use.view.id === node && failedFilterOf(candidate, request) === undefined);
+    return this.#candidates.find(
+      (candidate) => candidate.use.view.id === node && failedFilterOf(candidate, request) === undefined,
+    );
   }
 
   /** Returns the node of an instance that this one replaces, if only `max_per_node` prevents the placement. */
@@ -197,7 +216,8 @@ export class Placer {
     this.#order = undefined;
     const relaxed = { ...request, placement: { ...request.placement, max_per_node: limit + 1 } };
     return this.#candidates.find(
-      (candidate) => request.replaces.includes(candidate.use.view.id) && failedFilterOf(candidate, relaxed) === undefined,
+      (candidate) =>
+        request.replaces.includes(candidate.use.view.id) && failedFilterOf(candidate, relaxed) === undefined,
     );
   }
 
@@ -205,7 +225,8 @@ export class Placer {
   #ownOrBest(request: PlacementRequest, replaced: StayingInstances | undefined): Candidate | undefined {
     const best = this.#best(request);
     const own = replaced && this.#candidates.find(({ staying }) => staying === replaced);
-    if (!best || !own || this.#compareSpread(best, own, request) < 0 || failedFilterOf(own, request) !== undefined) return best;
+    if (!best || !own || this.#compareSpread(best, own, request) < 0 || failedFilterOf(own, request) !== undefined)
+      return best;
     // The node's position changes when the instance is counted.
     this.#order = undefined;
     return own;
@@ -218,7 +239,8 @@ export class Placer {
       let first: { candidate: Candidate; heap: Heap<Candidate> } | undefined;
       for (const heap of heaps.values()) {
         const candidate = heap.first();
-        if (candidate && (!first || this.#compare(candidate, first.candidate, request) < 0)) first = { candidate, heap };
+        if (candidate && (!first || this.#compare(candidate, first.candidate, request) < 0))
+          first = { candidate, heap };
       }
       if (!first) {
         order.isEmpty = true;
@@ -231,9 +253,13 @@ export class Placer {
     }
   }
 
-  /** Lets an instance start on a node that must first get its pushed image, but only if no node that has the image fits. */
+  /**
+   * Lets an instance start on a node that must first get its pushed image, but only if no node that has the image fits.
+   */
   withSenders(request: PlacementRequest, senders: PlacementRequest['senders']): PlacementRequest {
-    return senders.length === 0 || [...this.refusals(request).values()].includes(undefined) ? request : { ...request, senders };
+    return senders.length === 0 || [...this.refusals(request).values()].includes(undefined)
+      ? request
+      : { ...request, senders };
   }
 
   #orderFor(request: PlacementRequest): Order {
@@ -303,7 +329,9 @@ export class Placer {
     const refused = Map.groupBy(this.#fleet.uses, ({ view }) => refusals.get(view.id));
     const lacks = filterNames.flatMap((name) => {
       const nodes = refused.get(name);
-      return nodes ? [`${nodes.length} ${nodes.length === 1 ? 'does' : 'do'} not ${filters[name].lack(request, nodes)}`] : [];
+      return nodes
+        ? [`${nodes.length} ${nodes.length === 1 ? 'does' : 'do'} not ${filters[name].lack(request, nodes)}`]
+        : [];
     });
     const faulty = refused.get('active')?.find(({ view }) => isFaulty(view, request.driver))?.view.id;
     const reason = explain('no_node', { nodes: this.#fleet.uses.length, lacks, faulty });
@@ -319,27 +347,41 @@ function hasFixedPorts(request: PlacementRequest): boolean {
   return hostPortsOf(request).length + machinePortsOf(request.run).length > 0;
 }
 
-/** Counts the signs that a fixed port will not be available on a node. Only its agent can refuse it: a machine may have more addresses. */
+/**
+ * Counts the signs that a fixed port will not be available on a node. Only its agent can refuse it: a machine may have
+ * more addresses.
+ */
 function portRisksOf({ node, ports }: NodeUse, request: PlacementRequest): number {
   const isAvoided = Number(hostPortsOf(request).some((port) => ports.isAvoided(port)));
   const published = machinePortsOf(request.run);
   if (published.length === 0) return isAvoided;
   return (
     isAvoided +
-    Number(published.some(({ port }) => ports.isAvoided(port) || (routePorts.includes(port) && node.roles?.includes(ingressRole)))) +
+    Number(
+      published.some(
+        ({ port }) => ports.isAvoided(port) || (routePorts.includes(port) && node.roles?.includes(ingressRole)),
+      ),
+    ) +
     2 * Number(published.some(({ addr }) => addressKindOf(addr) === 'unicast' && addr !== normalizedIp(node.ip)))
   );
 }
 
-/** Returns a node's tiebreaker. It depends on the service, not on the slot, so that the order of nodes is the same for all slots. */
+/**
+ * Returns a node's tiebreaker. It depends on the service, not on the slot, so that the order of nodes is the same for
+ * all slots.
+ */
 function tieOf(use: NodeUse, seed: number): number {
   return Math.imul(use.tie ^ seed, 0x9e3779b1) >>> 0;
 }
 
-/** Returns the share of a node that stays free, 0 to 2. Unknown capacity is the worst fit; without requested resources, all are equal. */
+/**
+ * Returns the share of a node that stays free, 0 to 2. Unknown capacity is the worst fit; without requested resources,
+ * all are equal.
+ */
 function leftOver({ cpu, memory, use }: Candidate, requested: Resources): number {
   let left = 0;
   if (requested.cpu_millicores !== undefined) left += cpu ? (cpu - use.cpu - requested.cpu_millicores) / cpu : 1;
-  if (requested.memory_bytes !== undefined) left += memory ? (memory - use.memory - requested.memory_bytes) / memory : 1;
+  if (requested.memory_bytes !== undefined)
+    left += memory ? (memory - use.memory - requested.memory_bytes) / memory : 1;
   return left;
 }

@@ -17,7 +17,8 @@ function nodes(policies: Record<string, NodePolicy | undefined>): ModelCluster {
 
 const report = (cluster: ModelCluster, id: string, policy: NodePolicy): void =>
   cluster.put('node', { ...(cluster.node(id) as Node), policy });
-const places = (cluster: ModelCluster): string[] => cluster.instances('web').map(({ node_id, state }) => `${node_id} ${state}`);
+const places = (cluster: ModelCluster): string[] =>
+  cluster.instances('web').map(({ node_id, state }) => `${node_id} ${state}`);
 
 test('an instance goes only to nodes whose policy allows it; a node that has not reported one may allow it', () => {
   const cluster = nodes({ a: closed, b: {}, c: undefined });
@@ -58,13 +59,15 @@ test('a stricter policy moves an instance that has a container only after its ag
   const cluster = nodes({ a: {}, b: {} });
   cluster.put('service', serviceOf('web', { replicas: 2, run }));
   cluster.settle();
-  for (const instance of cluster.instances('web')) cluster.put('instance', { ...instance, state: 'unhealthy', container_id: 'c1' });
+  for (const instance of cluster.instances('web'))
+    cluster.put('instance', { ...instance, state: 'unhealthy', container_id: 'c1' });
   cluster.becomesReady = () => false;
   const before = cluster.instances('web');
   report(cluster, 'a', closed);
   cluster.settle();
   assert.deepEqual(cluster.instances('web'), before);
-  for (const instance of before) if (instance.node_id === 'a') cluster.put('instance', { ...instance, reason_code: 'policy_refused' });
+  for (const instance of before)
+    if (instance.node_id === 'a') cluster.put('instance', { ...instance, reason_code: 'policy_refused' });
   cluster.settle();
   assert.deepEqual(
     cluster.instances('web').map(({ node_id }) => node_id),

@@ -1,7 +1,7 @@
 // The ports of one machine: which are used at which address, and which is allocated next.
-// Guarantees: the number of an allocated port is used at no other address of the machine; a fixed port must only be free at its own
-// address. Allocation continues upwards from the highest port in use and wraps around, so that a released port is not allocated again at
-// once.
+// Guarantees: the number of an allocated port is used at no other address of the machine; a fixed port must only be
+// free at its own address. Allocation continues upwards from the highest port in use and wraps around, so that a
+// released port is not allocated again at once.
 
 import type { Assignment, Node, ReasonDetails, ServiceInstance, StreamRoute } from '#model/core/generated.ts';
 import { type MachinePort, machinePortsOf } from '#model/network/publish.ts';
@@ -41,7 +41,10 @@ export class MachinePorts {
   #next = new Map<string, number>();
   readonly #checkpoint: Checkpoint;
 
-  /** Starts with no port in use. `nowhere`: ports in use on an unknown machine. They are not allocated, but allowed as fixed ports. */
+  /**
+   * Starts with no port in use. `nowhere`: ports in use on an unknown machine. They are not allocated, but allowed as
+   * fixed ports.
+   */
   constructor(avoided: Iterable<number>, nowhere: ReadonlySet<number>, checkpoint = new Checkpoint()) {
     this.#avoided = new Set(avoided);
     this.#nowhere = nowhere;
@@ -68,7 +71,9 @@ export class MachinePorts {
     if (holders.size === 0) this.#used.delete(port);
   }
 
-  /** Checks whether a fixed port is free at an address. An avoided one counts as free: the other process may have ended. */
+  /**
+   * Checks whether a fixed port is free at an address. An avoided one counts as free: the other process may have ended.
+   */
   isFree(addr: string, port: number): boolean {
     const holders = this.#used.get(port);
     if (!holders) return true;
@@ -133,7 +138,11 @@ export class MachinePorts {
 }
 
 /** Returns the ports of an instance on its node: those of the app, each with that of the sidecar. */
-export function portPairsOf({ extra_ports: extra = [], mesh_port, port }: Pick<ServiceInstance, 'port' | 'mesh_port' | 'extra_ports'>): {
+export function portPairsOf({
+  extra_ports: extra = [],
+  mesh_port,
+  port,
+}: Pick<ServiceInstance, 'port' | 'mesh_port' | 'extra_ports'>): {
   app: number;
   mesh: number | undefined;
 }[] {
@@ -144,7 +153,10 @@ export function portPairsOf({ extra_ports: extra = [], mesh_port, port }: Pick<S
 export const avoidPortMs = 600_000;
 
 /** Returns the ports of an instance that another process uses, according to the agent. */
-export function portsTaken({ reason_code, reason_details }: Pick<ServiceInstance, 'reason_code' | 'reason_details'>): number[] {
+export function portsTaken({
+  reason_code,
+  reason_details,
+}: Pick<ServiceInstance, 'reason_code' | 'reason_details'>): number[] {
   return portOfReason(reason_code, reason_details);
 }
 

@@ -9,7 +9,8 @@ import { policyRefusal } from '#plan/grants/node-policy.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 
-const publishing = (name: string, ...publish: Publication[]): Service => serviceOf(name, { run: { image: 'app:1', publish } });
+const publishing = (name: string, ...publish: Publication[]): Service =>
+  serviceOf(name, { run: { image: 'app:1', publish } });
 const web = { host_port: 8080, port: 80 };
 
 function settled(nodes: readonly string[], ...services: Service[]): ModelCluster {
@@ -77,17 +78,27 @@ test('a service goes to the node that has its address, and with port 80 to one w
 
 test('loopback in any spelling and port 53 need a grant, and a node can refuse low ports', () => {
   const accessOf = (one: Publication): string[] => hostAccessOf({ image: 'app:1', publish: [one] });
-  for (const address of ['127.0.0.2', '::1', '::ffff:127.0.0.1']) assert.deepEqual(accessOf({ ...web, address }), ['loopback:8080']);
+  for (const address of ['127.0.0.2', '::1', '::ffff:127.0.0.1'])
+    assert.deepEqual(accessOf({ ...web, address }), ['loopback:8080']);
   assert.deepEqual(accessOf({ host_port: 53, port: 5353, protocol: 'udp' }), ['loopback:53']);
   assert.deepEqual(accessOf(web), []);
-  assert.equal(policyRefusal({ low_ports: false }, publishing('web', { host_port: 443, port: 8443 }))?.value, 'port 443');
+  assert.equal(
+    policyRefusal({ low_ports: false }, publishing('web', { host_port: 443, port: 8443 }))?.value,
+    'port 443',
+  );
 });
 
 test('the order of published ports changes no revision, but each of their fields does', () => {
   const other = { host_port: 81, port: 81 };
-  assert.equal(revisionOf(publishing('web', web, other)), revisionOf(publishing('web', { ...other, protocol: 'tcp' }, web)));
+  assert.equal(
+    revisionOf(publishing('web', web, other)),
+    revisionOf(publishing('web', { ...other, protocol: 'tcp' }, web)),
+  );
   const changes = [{}, { address: '10.0.0.1' }, { host_port: 1 }, { port: 1 }, { protocol: 'udp' }] as const;
-  assert.equal(new Set(changes.map((change) => revisionOf(publishing('web', { ...web, ...change })))).size, changes.length);
+  assert.equal(
+    new Set(changes.map((change) => revisionOf(publishing('web', { ...web, ...change })))).size,
+    changes.length,
+  );
 });
 
 test('published ports are described with their address, and ranges as one', () => {
@@ -101,5 +112,8 @@ test('published ports are described with their address, and ranges as one', () =
   ]);
   assert.equal(describePublished(run)[1], 'port 8080 on all addresses → 80');
   assert.equal(describePublished(run, '10.0.0.1', [80])[1], '10.0.0.1:8080 → 80');
-  assert.equal(describePublished(run, '10.0.0.1', [3000])[1], '10.0.0.1:8080 → 80 (closed so far: the app listens at 3000)');
+  assert.equal(
+    describePublished(run, '10.0.0.1', [3000])[1],
+    '10.0.0.1:8080 → 80 (closed so far: the app listens at 3000)',
+  );
 });

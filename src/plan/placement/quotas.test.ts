@@ -38,7 +38,8 @@ test('the services of a stack start only within its quota, also in one plan, and
     {
       reason: 'quota_exceeded',
       message: 'the stack shop would need 0.4 CPUs, and its quota is 0.3 CPUs',
-      advice: 'lower replicas or resources in the stack; or an operator raises the quota: photoncloud-ctl edit quota shop',
+      advice:
+        'lower replicas or resources in the stack; or an operator raises the quota: photoncloud-ctl edit quota shop',
     },
   ]);
   cluster.put('quota', { ...quota, cpu_millicores: 400 }, 'shop');
@@ -73,7 +74,12 @@ test('instances that never end give a stack at most twice its quota', () => {
 });
 
 test('the tasks of a job count too', () => {
-  const { replicas: _replicas, ...job } = member('task', 1, { kind: 'job', ports: {}, protocol: 'tcp', job: { parallelism: 5 } });
+  const { replicas: _replicas, ...job } = member('task', 1, {
+    kind: 'job',
+    ports: {},
+    protocol: 'tcp',
+    job: { parallelism: 5 },
+  });
   const cluster = clusterWith(member('a', 1), job);
   cluster.endsWith = () => undefined;
   cluster.put(

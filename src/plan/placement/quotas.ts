@@ -1,6 +1,6 @@
 // Keeps the instances of a stack within its quota. Pure.
-// Guarantees: the instances of one slot count as their largest, so that a full stack can still be updated. With those that end, a stack
-// has at most twice as much. A lower quota stops no instance.
+// Guarantees: the instances of one slot count as their largest, so that a full stack can still be updated. With those
+// that end, a stack has at most twice as much. A lower quota stops no instance.
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import type { Quota, Resources, Service } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
@@ -49,7 +49,8 @@ export class StackQuotas {
     if (stack === undefined) return undefined;
     const { clusterId, invalid, quotas } = this.#tables;
     const broken = invalid.get(keyOf(clusterId, 'quota', stack));
-    if (broken) return explain('invalid_record', { key: broken.key, problem: 'is invalid, so no instance of its stack starts' });
+    if (broken)
+      return explain('invalid_record', { key: broken.key, problem: 'is invalid, so no instance of its stack starts' });
     for (const [resource, quota] of limitsOf(quotas.get(stack)?.record)) {
       const amount = resources?.[resource];
       if (amount === undefined) return explain('quota_needs_resources', { stack, resource });
@@ -57,7 +58,8 @@ export class StackQuotas {
       const growth = allocation.growth(name, slot, amount);
       const desired = allocation.used + growth;
       if (growth > 0 && desired > quota) return explain('quota_exceeded', { stack, resource, quota, desired });
-      if (allocation.withEnding + amount > 2 * Math.max(quota, desired)) return explain('quota_in_use', { stack, resource });
+      if (allocation.withEnding + amount > 2 * Math.max(quota, desired))
+        return explain('quota_in_use', { stack, resource });
     }
     return undefined;
   }
@@ -89,7 +91,10 @@ function limitsOf(quota: Quota | undefined): [Resource, number][] {
   return resourceNames.flatMap((resource) => (quota?.[resource] === undefined ? [] : [[resource, quota[resource]]]));
 }
 
-/** Returns the least that these services reserve: a global service counts once, and of the jobs, which may run in turn, one task. */
+/**
+ * Returns the least that these services reserve: a global service counts once, and of the jobs, which may run in turn,
+ * one task.
+ */
 function desiredBy(services: readonly Service[], resource: Resource): number {
   const amountOf = (service: Service): number => (service.run && service.resources?.[resource]) ?? 0;
   const { jobs = [], others = [] } = Object.groupBy(services, ({ kind }) => (kind === 'job' ? 'jobs' : 'others'));
@@ -97,8 +102,15 @@ function desiredBy(services: readonly Service[], resource: Resource): number {
   return Math.max(permanent, ...jobs.map(amountOf));
 }
 
-/** Returns why changed services could never fit their stack's quota. A change that needs no more than before passes, even above it. */
-export function changeBeyondQuota(quota: Quota, before: readonly Service[], after: readonly Service[]): Explained | undefined {
+/**
+ * Returns why changed services could never fit their stack's quota. A change that needs no more than before passes,
+ * even above it.
+ */
+export function changeBeyondQuota(
+  quota: Quota,
+  before: readonly Service[],
+  after: readonly Service[],
+): Explained | undefined {
   const { stack } = quota;
   for (const [resource, most] of limitsOf(quota)) {
     const isUnlimited = (one: Service): boolean => one.run !== undefined && one.resources?.[resource] === undefined;
@@ -106,7 +118,8 @@ export function changeBeyondQuota(quota: Quota, before: readonly Service[], afte
     const service = after.find((one) => isUnlimited(one) && !known.has(one.name))?.name;
     if (service !== undefined) return explain('quota_needs_resources', { stack, resource, service });
     const desired = desiredBy(after, resource);
-    if (desired > Math.max(most, desiredBy(before, resource))) return explain('quota_exceeded', { stack, resource, quota: most, desired });
+    if (desired > Math.max(most, desiredBy(before, resource)))
+      return explain('quota_exceeded', { stack, resource, quota: most, desired });
   }
   return undefined;
 }

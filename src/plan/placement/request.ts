@@ -2,7 +2,16 @@
 import { hostPortsOf } from '#model/network/ports.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
-import type { DriverName, ExtraPort, Node, Resources, Run, Service, ServiceRevision, Upstream } from '#model/core/generated.ts';
+import type {
+  DriverName,
+  ExtraPort,
+  Node,
+  Resources,
+  Run,
+  Service,
+  ServiceRevision,
+  Upstream,
+} from '#model/core/generated.ts';
 import { DiskClaims, type Disks, disksOf } from '#plan/volumes/pools.ts';
 import { type Affinity, ownAffinities, type PlacementSpec } from './constraints.ts';
 
@@ -26,7 +35,10 @@ export interface PlacementRequest extends Pick<ServiceRevision['spec'], 'ports' 
   upstreams: readonly Upstream[];
   /** The only node that the instance may run on. */
   boundTo: string | undefined;
-  /** Its data, a join or an operator decides its node. Affinity does not count then: another service could keep it from starting. */
+  /**
+   * Its data, a join or an operator decides its node. Affinity does not count then: another service could keep it from
+   * starting.
+   */
   isTied: boolean;
   /** Its own, and those that other services impose on it. */
   affinities: readonly Affinity[];

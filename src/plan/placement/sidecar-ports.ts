@@ -7,10 +7,16 @@ import { reservedService } from '#model/network/rules.ts';
 import { needsSidecars } from '#plan/network/policies/local-calls.ts';
 import { holdShared, localAddressOf, mayShare, type NodeUse, type SharedPorts, sharedPorts } from './node-usage.ts';
 
-/** Returns the sidecar part of an assignment. Allocates the control port and the upstream binds that the service lacks on the node. */
+/**
+ * Returns the sidecar part of an assignment. Allocates the control port and the upstream binds that the service lacks
+ * on the node.
+ */
 export function allocateSidecar(
   use: NodeUse,
-  service: Pick<Service, 'name' | 'kind' | 'mesh_mode' | 'mtls_required' | 'run' | 'stack' | 'subsets' | 'traffic' | 'upstreams'>,
+  service: Pick<
+    Service,
+    'name' | 'kind' | 'mesh_mode' | 'mtls_required' | 'run' | 'stack' | 'subsets' | 'traffic' | 'upstreams'
+  >,
   meshPort: number | undefined,
   run: Run | undefined,
 ): Assignment['mesh'] {
@@ -51,8 +57,15 @@ interface Caller {
   service: string;
 }
 
-/** Returns the local port for a called service: the fixed one, else the present one, else a new one; undefined if none is free. */
-function upstreamBind({ use, shared, addr, service }: Caller, called: string, fixed: number | undefined): number | undefined {
+/**
+ * Returns the local port for a called service: the fixed one, else the present one, else a new one; undefined if none
+ * is free.
+ */
+function upstreamBind(
+  { use, shared, addr, service }: Caller,
+  called: string,
+  fixed: number | undefined,
+): number | undefined {
   const has = shared.upstreams.get(called);
   const stays = has !== undefined && !(fixed === undefined && use.ports.isAvoided(has)) ? has : undefined;
   const preferred = fixed ?? stays;

@@ -5,7 +5,8 @@ import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-clust
 import { explain } from '#plan/explain/why/why.ts';
 
 const files = ['a', 'b', 'c', 'd'].map((name) => ({ path: `/${name}`, content: name.repeat(250_000) }));
-const large = (name: string, more: Partial<Service>): Service => serviceOf(name, { run: { image: 'app:1', files }, ...more });
+const large = (name: string, more: Partial<Service>): Service =>
+  serviceOf(name, { run: { image: 'app:1', files }, ...more });
 
 function clusterWith(nodes: number, ...services: Service[]): ModelCluster {
   const cluster = new ModelCluster();
@@ -40,7 +41,10 @@ test('large commands do not reach the instances that already run, and these stay
   cluster.settle();
   const before = cluster.assignments('web');
   const command = Array.from({ length: 64 }, () => 'a'.repeat(4096));
-  cluster.put('service', serviceOf('web', { replicas: 1, backup: { before: command, after: command, dump: command, load: command } }));
+  cluster.put(
+    'service',
+    serviceOf('web', { replicas: 1, backup: { before: command, after: command, dump: command, load: command } }),
+  );
   cluster.settle();
   assert.deepEqual([cluster.status('web')?.blocked[0]?.reason, cluster.assignments('web')], ['size_exceeded', before]);
 });
@@ -55,7 +59,15 @@ test('a global service, and the services of a stack together, start instances on
 test('the tasks of a job wait at twice the limit', () => {
   const cluster = clusterWith(1, large('task', { kind: 'job', ports: {}, protocol: 'tcp', job: { parallelism: 80 } }));
   cluster.endsWith = () => undefined;
-  cluster.put('job-run', { service: 'task', run_id: 'one', trigger: 'operator', created_at: '2026-01-01T00:00:00.000Z' }, 'task', 'one');
+  cluster.put(
+    'job-run',
+    { service: 'task', run_id: 'one', trigger: 'operator', created_at: '2026-01-01T00:00:00.000Z' },
+    'task',
+    'one',
+  );
   cluster.settle();
-  assert.deepEqual([cluster.instances('task').length, cluster.status('task')?.blocked[0]?.reason], [67, 'size_exceeded']);
+  assert.deepEqual(
+    [cluster.instances('task').length, cluster.status('task')?.blocked[0]?.reason],
+    [67, 'size_exceeded'],
+  );
 });

@@ -1,5 +1,7 @@
-// Limits size × instances: controllers and agents process the run spec of a service once for each of its instances. Pure.
-// Guarantees: whatever the records request, no instance starts if its service or its stack would then have more than twice its limit.
+// Limits size × instances: controllers and agents process the run spec of a service once for each of its instances.
+// Pure.
+// Guarantees: whatever the records request, no instance starts if its service or its stack would then have more than
+// twice its limit.
 import { backupCommandsOf } from '#model/backups/backups.ts';
 import { jobSettingsOf } from '#model/jobs/defaults.ts';
 import { resolveRun } from '#model/apps/run.ts';
@@ -24,8 +26,19 @@ interface Usage {
 
 const runBytes = oncePer((run: Run) => Buffer.byteLength(JSON.stringify(resolveRun(run))));
 
-/** Returns the size of the fields that can change without a new instance. The record of the instance has the upstreams too. */
-function inPlaceBytes({ after, after_started, backup = {}, health, mesh, pre_stop, upstreams = mesh?.upstreams }: Sized): number {
+/**
+ * Returns the size of the fields that can change without a new instance. The record of the instance has the upstreams
+ * too.
+ */
+function inPlaceBytes({
+  after,
+  after_started,
+  backup = {},
+  health,
+  mesh,
+  pre_stop,
+  upstreams = mesh?.upstreams,
+}: Sized): number {
   const commands = [health?.command, health?.path, pre_stop, backupCommandsOf({ backup })];
   return Buffer.byteLength(JSON.stringify([commands, after, after_started, upstreams, upstreams]));
 }
@@ -34,7 +47,10 @@ function instanceBytes(sized: Sized): number {
   return sized.run ? runBytes(sized.run) + inPlaceBytes(sized) : 0;
 }
 
-/** Sums the instances and bytes of these services. A global one counts once, as does one without replicas, and a job with one run. */
+/**
+ * Sums the instances and bytes of these services. A global one counts once, as does one without replicas, and a job
+ * with one run.
+ */
 function requestedBy(services: readonly Service[]): Usage {
   const usage = { instances: 0, bytes: 0 };
   for (const service of services.filter(({ run }) => run)) {
@@ -49,8 +65,16 @@ function excess(scope: Scope, name: string, usage: Usage, most = mostBytes[scope
   return usage.bytes > most ? explain('size_exceeded', { scope, name, ...usage, most }) : undefined;
 }
 
-/** Returns why a change of a service, or of a stack's services, is too large. A change that needs no more than before is accepted. */
-export function changeBeyondSize(scope: Scope, name: string, before: readonly Service[], after: readonly Service[]): Explained | undefined {
+/**
+ * Returns why a change of a service, or of a stack's services, is too large. A change that needs no more than before is
+ * accepted.
+ */
+export function changeBeyondSize(
+  scope: Scope,
+  name: string,
+  before: readonly Service[],
+  after: readonly Service[],
+): Explained | undefined {
   const usage = requestedBy(after);
   return usage.bytes > requestedBy(before).bytes ? excess(scope, name, usage) : undefined;
 }
@@ -62,7 +86,12 @@ export function sizeWait({ assignments }: ClusterTables, service: Service): Expl
   const instances = assignments.get(service.name)?.size ?? 0;
   return (
     excess('service', service.name, requestedBy([service])) ??
-    excess('service', service.name, { instances, bytes: instances * inPlaceBytes(service) }, overlap * mostBytes.service)
+    excess(
+      'service',
+      service.name,
+      { instances, bytes: instances * inPlaceBytes(service) },
+      overlap * mostBytes.service,
+    )
   );
 }
 
@@ -72,7 +101,10 @@ interface Start {
   spec: Sized;
 }
 
-/** The size of the instances during one plan. It also bounds what a record does not show: nodes, runs of a job, and a previous revision. */
+/**
+ * The size of the instances during one plan. It also bounds what a record does not show: nodes, runs of a job, and a
+ * previous revision.
+ */
 export class InstanceSizes {
   readonly #tables: ClusterTables;
   readonly #usages = new Map<string, Usage>();
@@ -85,7 +117,12 @@ export class InstanceSizes {
   wait(start: Start): Explained | undefined {
     for (const [scope, name] of scopesOf(start.service)) {
       const { bytes, instances } = this.#usageOf(scope, name);
-      const wait = excess(scope, name, { instances: instances + 1, bytes: bytes + startBytes(start) }, overlap * mostBytes[scope]);
+      const wait = excess(
+        scope,
+        name,
+        { instances: instances + 1, bytes: bytes + startBytes(start) },
+        overlap * mostBytes[scope],
+      );
       if (wait) return wait;
     }
     return undefined;
@@ -101,7 +138,9 @@ export class InstanceSizes {
     if (known) return known;
     const { assignments } = this.#tables;
     const usage = { instances: 0, bytes: 0 };
-    for (const service of scope === 'service' ? [name] : [...assignments.keys()].filter((one) => one.startsWith(`${name}-`)))
+    for (const service of scope === 'service'
+      ? [name]
+      : [...assignments.keys()].filter((one) => one.startsWith(`${name}-`)))
       for (const { record } of assignments.get(service)?.values() ?? [])
         if (scope === 'service' || record.stack === name) count(usage, instanceBytes(record));
     this.#usages.set(`${scope} ${name}`, usage);

@@ -40,7 +40,10 @@ test('if all nodes have room, no node has two replicas more than another after a
           cluster.settle();
           const counts = countsOf(cluster);
           assert.equal(cluster.instances('web').length, change.replicas);
-          assert.ok(Math.max(...counts) - Math.min(...counts) <= 1, `${counts.join(' ')} after ${JSON.stringify(change)}`);
+          assert.ok(
+            Math.max(...counts) - Math.min(...counts) <= 1,
+            `${counts.join(' ')} after ${JSON.stringify(change)}`,
+          );
         }
       },
     ),
@@ -58,12 +61,18 @@ test('on small and large nodes a rollout leaves no node with two replicas more t
         const cluster = clusterOf(rooms.map((room) => room * 100));
         const replicas = Math.max(1, rooms.reduce((sum, room) => sum + room, 0) - spare);
         for (const restart of [1, 2, 3]) {
-          cluster.put('service', serviceOf('web', { restart, replicas, update: { max_surge: surge }, resources: { cpu_millicores: 100 } }));
+          cluster.put(
+            'service',
+            serviceOf('web', { restart, replicas, update: { max_surge: surge }, resources: { cpu_millicores: 100 } }),
+          );
           cluster.settle();
           const counts = countsOf(cluster);
           assert.equal(cluster.status('web')?.updated, replicas);
           const least = Math.min(...counts.filter((count, at) => count < (rooms[at] ?? 0)));
-          assert.ok(Math.max(...counts) - least <= 1, `${counts.join(' ')} of ${rooms.join(' ')} after rollout ${restart}`);
+          assert.ok(
+            Math.max(...counts) - least <= 1,
+            `${counts.join(' ')} of ${rooms.join(' ')} after rollout ${restart}`,
+          );
         }
       },
     ),

@@ -26,7 +26,8 @@ function portsOf(cluster: ModelCluster, node: string): number[] {
 test('plans that are not executed leave nothing in the cache', () => {
   const cluster = withWeb();
   scale(cluster, 6);
-  for (let round = 0; round < 3; round++) assert.equal(cluster.plan().actions.filter(({ kind }) => kind === 'instance_create').length, 3);
+  for (let round = 0; round < 3; round++)
+    assert.equal(cluster.plan().actions.filter(({ kind }) => kind === 'instance_create').length, 3);
   cluster.settle();
   const all = ['a', 'b', 'c'].map((node) => portsOf(cluster, node));
   for (const ports of all) assert.equal(new Set(ports).size, 4, 'each its own');
@@ -34,7 +35,10 @@ test('plans that are not executed leave nothing in the cache', () => {
 
 test('a port found in use is avoided by the next plan', () => {
   const cluster = withWeb();
-  const highest = Math.max(...portsOf(cluster, 'a'), ...cluster.assignments('web').map(({ mesh }) => mesh.control ?? 0));
+  const highest = Math.max(
+    ...portsOf(cluster, 'a'),
+    ...cluster.assignments('web').map(({ mesh }) => mesh.control ?? 0),
+  );
   const taken = [1, 2, 3, 4].map((more) => highest + more);
   cluster.avoidedPorts.set('machine-a', new Map(taken.map((port) => [port, cluster.monotonicMs + 1e9])));
   scale(cluster, 6);
@@ -145,7 +149,13 @@ const change: fc.Arbitrary<Change> = fc.oneof(
     ),
   },
 );
-const session = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'one', boot_id: 'boot', version: '1' };
+const session = {
+  session: '0123456789abcdef',
+  agent_uid: '0123456789abcdef',
+  machine_id: 'one',
+  boot_id: 'boot',
+  version: '1',
+};
 
 /** Only the session of its agent names its machine. */
 function addNode(cluster: ModelCluster, id: string): void {

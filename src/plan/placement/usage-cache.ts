@@ -1,7 +1,7 @@
-// Keeps the usage of the cluster from one plan to the next. It reverts the changes of the last plan and updates only services that have
-// changed, so that the cost of a placement does not depend on the size of the cluster.
-// Guarantees: the usage is the same as if all records were evaluated. It is not kept while a port is avoided, or is in use on an unknown
-// node.
+// Keeps the usage of the cluster from one plan to the next. It reverts the changes of the last plan and updates only
+// services that have changed, so that the cost of a placement does not depend on the size of the cluster.
+// Guarantees: the usage is the same as if all records were evaluated. It is not kept while a port is avoided, or is in
+// use on an unknown node.
 import { ClusterUsage } from './cluster-usage.ts';
 import type { Fleet } from './node-usage.ts';
 import type { NodeViews } from '#plan/core/cluster/node-view.ts';

@@ -1,6 +1,6 @@
 // Carries out the steps of a rolling reboot, one machine after another. Pure.
-// Guarantees: all progress is in the records, and a node changes in one transaction with the run. After a step has failed or timed out, no
-// further machine reboots.
+// Guarantees: all progress is in the records, and a node changes in one transaction with the run. After a step has
+// failed or timed out, no further machine reboots.
 import { intentOf } from '#model/nodes/defaults.ts';
 import { age } from '#model/core/duration.ts';
 import type { Node, RollingReboot } from '#model/core/generated.ts';
@@ -17,7 +17,10 @@ import { isRebooting, returned, withoutReboot } from './record.ts';
 const longestText = 1024;
 const longestResult = 200;
 
-/** Adds the next change of the rolling reboot to the plan. Must run after `planNodes`, whose changes of a node come first. */
+/**
+ * Adds the next change of the rolling reboot to the plan. Must run after `planNodes`, whose changes of a node come
+ * first.
+ */
 export function advanceRollingReboot(context: PlanContext): void {
   const { nowMs, tables } = context.snapshot;
   const entry = tables.reboot;
@@ -25,7 +28,8 @@ export function advanceRollingReboot(context: PlanContext): void {
   if (!entry || !step) return;
   const { key, record: run } = entry;
   const deadlineMs = (parseTimestamp(run.since) ?? 0) + 1000 * run.timeout_s;
-  if (run.outcome === undefined) context.blocked.push({ key, ...explainTurn(run), ...(deadlineMs > nowMs && { retryAt: deadlineMs }) });
+  if (run.outcome === undefined)
+    context.blocked.push({ key, ...explainTurn(run), ...(deadlineMs > nowMs && { retryAt: deadlineMs }) });
   const stored = tables.nodes.get(step.node_id);
   if (context.actions.some((action) => action.key === stored?.key)) return;
   if (run.outcome !== undefined) {
@@ -55,7 +59,12 @@ export function advanceRollingReboot(context: PlanContext): void {
   planAction(context, 'reboot_advance', key, `${step.node_id}: ${progress.text}`, [replace(entry, next), ...writes]);
 }
 
-function progressOf(context: PlanContext, run: RollingReboot, step: RebootStep, node: Node | undefined): RebootProgress {
+function progressOf(
+  context: PlanContext,
+  run: RollingReboot,
+  step: RebootStep,
+  node: Node | undefined,
+): RebootProgress {
   const { memory, tables } = context.snapshot;
   if (run.cancelled) return cancelled;
   const progress = nextOfReboot(tables, step, run.begun ?? false);
@@ -77,7 +86,10 @@ function nodeAfter(node: Node, step: RebootStep, { act, state }: RebootProgress,
   const ready = node.reboot?.update !== undefined && step.update !== undefined ? node.reboot.ready : undefined;
   const begun = { intent, requested_at: now, ...(step.update !== undefined && { update: step.update }) };
   if ('check' in act)
-    return { ...withoutReboot(node), reboot: { boot_id: act.check, phase: 'checking', ...begun, ...(ready && { ready }) } };
+    return {
+      ...withoutReboot(node),
+      reboot: { boot_id: act.check, phase: 'checking', ...begun, ...(ready && { ready }) },
+    };
   return {
     ...withIntent(node, 'draining'),
     ...(intent !== 'draining' && { leave_data: true }),
@@ -100,7 +112,13 @@ function runAfter(
     const steps = run.steps.map((step, at) =>
       at === run.done && step.update !== undefined ? { ...step, result: text.slice(0, longestResult) } : step,
     );
-    return { ...run, steps, done, since: now, ...(done === steps.length ? { outcome: 'done' } : { message: 'queued' }) };
+    return {
+      ...run,
+      steps,
+      done,
+      since: now,
+      ...(done === steps.length ? { outcome: 'done' } : { message: 'queued' }),
+    };
   }
   return {
     ...run,

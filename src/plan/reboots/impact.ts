@@ -29,7 +29,9 @@ export function stopsStore(voters: readonly Voter[], node: Node): boolean {
 /** Returns the instances of a service that get calls. */
 export function readyInstancesOf({ instances, liveness }: ClusterTables, service: string): ServiceInstance[] {
   return [...(instances.get(service)?.values() ?? [])].flatMap(({ record }) =>
-    record.state === 'ready' && desiredOf(record) === 'running' && !record.job && liveness.has(record.node_id) ? record : [],
+    record.state === 'ready' && desiredOf(record) === 'running' && !record.job && liveness.has(record.node_id)
+      ? record
+      : [],
   );
 }
 
@@ -37,13 +39,19 @@ export function readyInstancesOf({ instances, liveness }: ClusterTables, service
 export function downWithout(tables: ClusterTables, stopped: readonly LeftOver[]): string[] {
   return [...Map.groupBy(stopped, ({ service }) => service)].flatMap(([service, own]) => {
     const ready = readyInstancesOf(tables, service);
-    return ready.length > 0 && ready.every(({ instance_id: id }) => own.some(({ instance }) => instance === id)) ? service : [];
+    return ready.length > 0 && ready.every(({ instance_id: id }) => own.some(({ instance }) => instance === id))
+      ? service
+      : [];
   });
 }
 
-/** Returns the instances on a draining node that the controller does not move. A global one leaves only after all others. */
+/**
+ * Returns the instances on a draining node that the controller does not move. A global one leaves only after all
+ * others.
+ */
 export function stayingInstancesOf(tables: ClusterTables, left: readonly LeftOver[]): LeftOver[] {
-  const having = (...codes: string[]): LeftOver[] => left.filter((one) => codes.includes(whyStillOnNode(tables, one).reason));
+  const having = (...codes: string[]): LeftOver[] =>
+    left.filter((one) => codes.includes(whyStillOnNode(tables, one).reason));
   const held = having('bound', 'bound_to_node', 'no_node', 'unmanaged');
   return held.length === 0 ? [] : [...held, ...having('leaves_last')];
 }
@@ -51,14 +59,29 @@ export function stayingInstancesOf(tables: ClusterTables, left: readonly LeftOve
 export const lacksUpdater = 'its node-agent.toml names no updater';
 
 /** Returns why the reboot or the update of a node can't begin; undefined if it can. */
-export function rebootRefusal({ liveness, nodes }: ClusterTables, node: Node, isUpdate: boolean): PhotonError | undefined {
+export function rebootRefusal(
+  { liveness, nodes }: ClusterTables,
+  node: Node,
+  isUpdate: boolean,
+): PhotonError | undefined {
   const { machine_id: machine, node_id: id, policy } = node;
   const refusal = (code: 'conflict' | 'policy_refused' | 'unsupported', problem: string, next: string): PhotonError =>
     new PhotonError(code, `could not ${isUpdate ? 'update' : 'reboot'} node/${id}: ${problem}`, { next });
-  if (policy?.reboot === false) return refusal('policy_refused', forbidsReboot, 'Reboot it by hand, or change its node-agent.toml');
-  if (!liveness.has(id)) return refusal('conflict', 'it has no running agent', `For the reason: photoncloud-ctl why node/${id}`);
+  if (policy?.reboot === false)
+    return refusal('policy_refused', forbidsReboot, 'Reboot it by hand, or change its node-agent.toml');
+  if (!liveness.has(id))
+    return refusal('conflict', 'it has no running agent', `For the reason: photoncloud-ctl why node/${id}`);
   if (isUpdate && !node.os_update)
-    return refusal('policy_refused', lacksUpdater, 'Set updater = "apt" or "rauc" under [os_update] there, and restart its agent');
-  const twin = [...nodes.values()].find(({ record }) => machine !== undefined && record.machine_id === machine && record.node_id !== id);
-  return twin && refusal('unsupported', `node/${twin.record.node_id} runs on the same machine`, 'Drain both, and reboot it by hand');
+    return refusal(
+      'policy_refused',
+      lacksUpdater,
+      'Set updater = "apt" or "rauc" under [os_update] there, and restart its agent',
+    );
+  const twin = [...nodes.values()].find(
+    ({ record }) => machine !== undefined && record.machine_id === machine && record.node_id !== id,
+  );
+  return (
+    twin &&
+    refusal('unsupported', `node/${twin.record.node_id} runs on the same machine`, 'Drain both, and reboot it by hand')
+  );
 }

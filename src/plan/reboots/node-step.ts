@@ -1,7 +1,7 @@
 // Decides what the reboot of one node, or the update of its operating system, does next. Pure.
-// Guarantees: one node at a time. No reboot is ordered while an instance can still leave, or if it stops a service that the operator has
-// not accepted. A step is done only when its services have as many ready instances as before, and the agent has reported its update
-// as done. A node is drained for an update only if it has something to install.
+// Guarantees: one node at a time. No reboot is ordered while an instance can still leave, or if it stops a service that
+// the operator has not accepted. A step is done only when its services have as many ready instances as before, and the
+// agent has reported its update as done. A node is drained for an update only if it has something to install.
 import { count } from '#model/core/count.ts';
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import type { Node, OsUpdate } from '#model/core/generated.ts';
@@ -11,7 +11,14 @@ import { explain } from '#model/explain/reasons.ts';
 import { awaitsFloatingAddress } from '#plan/ingress/floating-address.ts';
 import { whyStillOnNode, leftOnNodes } from '#plan/placement/drain.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { downWithout, lacksUpdater, readyInstancesOf, rebootRefusal, type RebootStep, stayingInstancesOf } from './impact.ts';
+import {
+  downWithout,
+  lacksUpdater,
+  readyInstancesOf,
+  rebootRefusal,
+  type RebootStep,
+  stayingInstancesOf,
+} from './impact.ts';
 import { faultAfterReboot, isRebooting, type Reboot } from './record.ts';
 
 /** `act`: what the controller must do now. `check` has the node's boot id. */
@@ -27,13 +34,23 @@ export interface RebootProgress {
     | { cancel: true };
 }
 
-const waiting = (text: string, advice?: string): RebootProgress => ({ state: 'waiting', text, ...(advice !== undefined && { advice }) });
+const waiting = (text: string, advice?: string): RebootProgress => ({
+  state: 'waiting',
+  text,
+  ...(advice !== undefined && { advice }),
+});
 const done: RebootProgress = { state: 'done', text: 'rebooted' };
-export const cancelled: RebootProgress = { state: 'cancelled', text: 'its reboot was cancelled', act: { cancel: true } };
+export const cancelled: RebootProgress = {
+  state: 'cancelled',
+  text: 'its reboot was cancelled',
+  act: { cancel: true },
+};
 
 /** Returns the reboot in the node's record, if it belongs to this step. */
 export function rebootOf({ reboot }: Node, step: RebootStep): Reboot | undefined {
-  return reboot?.update === step.update && (step.update !== undefined || reboot?.boot_id === step.boot_id) ? reboot : undefined;
+  return reboot?.update === step.update && (step.update !== undefined || reboot?.boot_id === step.boot_id)
+    ? reboot
+    : undefined;
 }
 
 /** Returns the state of a step. `hasBegun`: the node's record has had its reboot. */
@@ -42,7 +59,9 @@ export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: 
   const node = tables.nodes.get(id)?.record;
   if (!node) {
     const isInvalid = tables.invalid.has(keyOf(tables.clusterId, 'node', id));
-    return isInvalid ? waiting('its record is invalid: fix it to continue') : { state: 'failed', text: 'it has no record' };
+    return isInvalid
+      ? waiting('its record is invalid: fix it to continue')
+      : { state: 'failed', text: 'it has no record' };
   }
   const other = [...tables.nodes.values()].find(({ record }) => record !== node && isRebooting(record))?.record.node_id;
   const reboot = rebootOf(node, step);
@@ -64,10 +83,13 @@ export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: 
     if (bootId === undefined) return waiting('waiting for its agent');
     if (bootId !== step.boot_id && step.update === undefined) return done;
   }
-  if (other !== undefined) return waiting(`waiting for the reboot of ${other}`, `to cancel that: photoncloud-ctl node uncordon ${other}`);
+  if (other !== undefined)
+    return waiting(`waiting for the reboot of ${other}`, `to cancel that: photoncloud-ctl node uncordon ${other}`);
   if (update && reboot?.phase === 'checking') return whileChecking(tables, node, reboot, update);
-  if (update && reboot?.phase === 'updating' && update.state !== 'needs_reboot') return whileUpdating(tables, node, update);
-  if (reboot && isRebooting(node)) return whileDraining(tables, node, step, update && reboot.phase === 'draining' ? 'updating' : 'ordered');
+  if (update && reboot?.phase === 'updating' && update.state !== 'needs_reboot')
+    return whileUpdating(tables, node, update);
+  if (reboot && isRebooting(node))
+    return whileDraining(tables, node, step, update && reboot.phase === 'draining' ? 'updating' : 'ordered');
   const refusal = rebootRefusal(tables, node, step.update !== undefined);
   if (refusal) return { state: 'failed', text: refusal.explain() };
   if (step.update === undefined) return drain(tables, node);
@@ -81,7 +103,9 @@ const checking = 'checking for updates';
 function updateOf({ os_update: report }: Node, id: string): Update {
   if (!report) return { state: 'failed', message: lacksUpdater };
   if (report.update === id) return report;
-  return report.state === 'checking' || report.state === 'installing' ? { waits_for: 'an earlier updater is still running' } : {};
+  return report.state === 'checking' || report.state === 'installing'
+    ? { waits_for: 'an earlier updater is still running' }
+    : {};
 }
 
 function waitingFor(tables: ClusterTables, node: Node, text: string, { waits_for: cause }: Update): RebootProgress {
@@ -110,12 +134,19 @@ function afterUpdate(tables: ClusterTables, node: Node, reboot: Reboot, update: 
 function drain(tables: ClusterTables, node: Node): RebootProgress {
   const ready = [...tables.instances.keys()].flatMap((service) => {
     const all = readyInstancesOf(tables, service);
-    return tables.services.has(service) && all.some(({ node_id: id }) => id === node.node_id) ? [[service, all.length] as const] : [];
+    return tables.services.has(service) && all.some(({ node_id: id }) => id === node.node_id)
+      ? [[service, all.length] as const]
+      : [];
   });
   return { ...waiting('draining'), act: { drain: Object.fromEntries(ready) } };
 }
 
-function whileDraining(tables: ClusterTables, node: Node, step: RebootStep, order: 'updating' | 'ordered'): RebootProgress {
+function whileDraining(
+  tables: ClusterTables,
+  node: Node,
+  step: RebootStep,
+  order: 'updating' | 'ordered',
+): RebootProgress {
   const { down: accepted, node_id: id } = step;
   if (!node.conditions?.some(({ type }) => type === 'draining')) return waiting('draining');
   if (!tables.liveness.has(id)) return waiting('waiting for its agent');
@@ -124,8 +155,11 @@ function whileDraining(tables: ClusterTables, node: Node, step: RebootStep, orde
   const leaving = left.filter((one) => !staying.includes(one));
   const [first] = leaving;
   if (first)
-    return waiting(`draining, ${count(leaving.length, 'instance')} left: ${first.instance}: ${whyStillOnNode(tables, first).message}`);
-  if (awaitsFloatingAddress(tables, node)) return waiting(explain('floating_not_moved').message, adviceOn('floating_not_moved'));
+    return waiting(
+      `draining, ${count(leaving.length, 'instance')} left: ${first.instance}: ${whyStillOnNode(tables, first).message}`,
+    );
+  if (awaitsFloatingAddress(tables, node))
+    return waiting(explain('floating_not_moved').message, adviceOn('floating_not_moved'));
   const down = downWithout(tables, staying).filter((service) => !accepted.includes(service));
   if (down.length === 0) return { ...waiting(order === 'ordered' ? 'rebooting' : 'drained'), act: { order } };
   const advice = 'make room on another node, or run the command again and accept that';
@@ -137,8 +171,11 @@ function whileDraining(tables: ClusterTables, node: Node, step: RebootStep, orde
 }
 
 function afterOrder(node: Node, { requested_at: at }: Reboot): RebootProgress {
-  const refusal = node.conditions?.find(({ details, type }) => type === 'reboot_refused' && details?.['requested_at'] === at);
-  if (refusal) return { state: 'failed', text: refusal.message, advice: adviceOn('reboot_refused'), act: { cancel: true } };
+  const refusal = node.conditions?.find(
+    ({ details, type }) => type === 'reboot_refused' && details?.['requested_at'] === at,
+  );
+  if (refusal)
+    return { state: 'failed', text: refusal.message, advice: adviceOn('reboot_refused'), act: { cancel: true } };
   return waiting('rebooting', adviceOn('reboot_ordered', { node: node.node_id }));
 }
 
@@ -149,8 +186,13 @@ function afterReturn(tables: ClusterTables, node: Node, { intent, ready = {} }: 
   const missing = Object.entries(ready).flatMap(([name, before]) => {
     const [service, now] = [tables.services.get(name)?.record, readyInstancesOf(tables, name)];
     if (!service) return [];
-    if (isGlobal(service)) return intent === 'draining' || now.some(({ node_id: id }) => id === node.node_id) ? [] : name;
-    return now.length >= Math.min(before, service.run ? replicasOf(service) : (tables.instances.get(name)?.size ?? 0)) ? [] : name;
+    if (isGlobal(service))
+      return intent === 'draining' || now.some(({ node_id: id }) => id === node.node_id) ? [] : name;
+    return now.length >= Math.min(before, service.run ? replicasOf(service) : (tables.instances.get(name)?.size ?? 0))
+      ? []
+      : name;
   });
-  return missing.length === 0 ? done : waiting(`returned; waiting for ${missing.join(', ')}`, `photoncloud-ctl why ${missing[0]}`);
+  return missing.length === 0
+    ? done
+    : waiting(`returned; waiting for ${missing.join(', ')}`, `photoncloud-ctl why ${missing[0]}`);
 }

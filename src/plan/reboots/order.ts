@@ -1,4 +1,5 @@
-// Decides which machines `node reboot` reboots or `node update-os` updates, in which order, and what the operator must accept. Pure.
+// Decides which machines `node reboot` reboots or `node update-os` updates, in which order, and what the operator must
+// accept. Pure.
 // Guarantees: refuses before the first machine changes. A run that has stopped continues, and reboots no machine twice.
 import { isGlobal } from '#model/apps/defaults.ts';
 import { machineUseOf } from '#model/apps/machine-use.ts';
@@ -18,7 +19,16 @@ import { isKnown, type Known } from '#plan/core/finding.ts';
 import { type OsFacts, rebootCauses } from './needs-reboot.ts';
 import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
-import { downWithout, lacksUpdater, rebootRefusal, type RebootStep, runsOn, stayingInstancesOf, stopsStore, type Voter } from './impact.ts';
+import {
+  downWithout,
+  lacksUpdater,
+  rebootRefusal,
+  type RebootStep,
+  runsOn,
+  stayingInstancesOf,
+  stopsStore,
+  type Voter,
+} from './impact.ts';
 import { isRebooting } from './record.ts';
 import { sendersFor } from '#plan/images/sources.ts';
 
@@ -55,17 +65,22 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
   refuseOtherReboot(tables, request.nodes, isUpdate);
   const isRecent = (at: string): boolean => nowMs - (parseTimestamp(at) ?? 0) < continuesMs;
   const previous = tables.reboot?.record;
-  const done = previous && previous.outcome !== 'done' && isRecent(previous.since) ? previous.steps.slice(0, previous.done) : [];
+  const done =
+    previous && previous.outcome !== 'done' && isRecent(previous.since) ? previous.steps.slice(0, previous.done) : [];
   // An update need not skip a machine that is done: its check finds nothing to install.
   const doneStepOf = ({ node_id: id }: Node): RebootStep | undefined =>
     done.find((step) => step.node_id === id && !isUpdate && step.update === undefined);
   const isAwaited = ({ reboot }: Node): boolean =>
     reboot?.phase === 'returned' && isRecent(reboot.requested_at) && (reboot.update !== undefined) === isUpdate;
-  const hasReturned = (node: Node): boolean => !isRebooting(node) && (doneStepOf(node) !== undefined || isAwaited(node));
+  const hasReturned = (node: Node): boolean =>
+    !isRebooting(node) && (doneStepOf(node) !== undefined || isAwaited(node));
   const begun = [...request.nodes.filter(hasReturned), ...request.nodes.filter(isRebooting)];
   const notes = begun.map((node) => `${node.node_id} ${howBegun(node, isUpdate)} the previous run`);
   // The member of a machine that reboots now is awaited before the next one.
-  const voters = (request.voters ?? []).map((one) => ({ ...one, isHealthy: one.isHealthy || begun.some((node) => runsOn(one, node)) }));
+  const voters = (request.voters ?? []).map((one) => ({
+    ...one,
+    isHealthy: one.isHealthy || begun.some((node) => runsOn(one, node)),
+  }));
   const isOwn = (node: Node): boolean => request.machine !== undefined && node.machine_id === request.machine;
   const rank = (node: Node): number => (isOwn(node) ? 2 : Number(voters.some((voter) => runsOn(voter, node))));
   const fresh = request.nodes.filter((node) => {
@@ -75,7 +90,8 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
     return skip === undefined;
   });
   // Otherwise the command would succeed on a cluster that can't update any machine.
-  const refusal = isUpdate && begun.length + fresh.length === 0 && request.nodes[0] && rebootRefusal(tables, request.nodes[0], true);
+  const refusal =
+    isUpdate && begun.length + fresh.length === 0 && request.nodes[0] && rebootRefusal(tables, request.nodes[0], true);
   if (refusal) throw refusal;
   const loss = fresh.length > 0 && massLossRefusal('reboot a node', all);
   if (loss) throw loss;
@@ -85,24 +101,37 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
   const warnings: string[] = [];
   const steps = nodes.map((node): RebootStep => {
     const { node_id: id, reboot } = node;
-    const bootId = (begun.includes(node) ? (reboot ?? doneStepOf(node)) : tables.liveness.get(id)?.record)?.boot_id ?? '';
+    const bootId =
+      (begun.includes(node) ? (reboot ?? doneStepOf(node)) : tables.liveness.get(id)?.record)?.boot_id ?? '';
     const continues = begun.includes(node) && !checksAgain(node);
     const update = isUpdate && { update: (continues ? reboot?.update : undefined) ?? timestamp(nowMs) };
     const own = { node_id: id, boot_id: bootId, ...update };
-    if (continues && reboot?.phase !== 'draining' && reboot?.phase !== 'updating') return { ...own, down: [], stops_store: false };
+    if (continues && reboot?.phase !== 'draining' && reboot?.phase !== 'updating')
+      return { ...own, down: [], stops_store: false };
     const here = left.get(id) ?? [];
-    const staying = [...here.filter((one) => !canMove(context, node, one)), ...(isRebooting(node) ? stayingInstancesOf(tables, here) : [])];
+    const staying = [
+      ...here.filter((one) => !canMove(context, node, one)),
+      ...(isRebooting(node) ? stayingInstancesOf(tables, here) : []),
+    ];
     const step = { ...own, down: downWithout(tables, staying).sort(), stops_store: stopsStore(voters, node) };
-    warnings.push(...consequencesOf(node, step, isOwn(node)).map((text) => `${isUpdate ? 'if' : 'while'} ${id} reboots, ${text}`));
+    warnings.push(
+      ...consequencesOf(node, step, isOwn(node)).map((text) => `${isUpdate ? 'if' : 'while'} ${id} reboots, ${text}`),
+    );
     return step;
   });
   return { steps, notes, warnings: [...warnings, ...(fresh.length > 0 ? doubtsAbout(request.voters, all) : [])] };
 }
 
-/** Checks whether a node has installed the update of a run that has stopped. The operator may have published a fix since. */
+/**
+ * Checks whether a node has installed the update of a run that has stopped. The operator may have published a fix
+ * since.
+ */
 function checksAgain({ os_update: report, reboot }: Node): boolean {
   if (reboot?.update === undefined || report?.state === 'failed') return false;
-  return reboot.phase === 'returned' || (reboot.phase === 'updating' && (report?.state === 'installed' || report?.state === 'done'));
+  return (
+    reboot.phase === 'returned' ||
+    (reboot.phase === 'updating' && (report?.state === 'installed' || report?.state === 'done'))
+  );
 }
 
 function howBegun(node: Node, isUpdate: boolean): string {
@@ -110,18 +139,28 @@ function howBegun(node: Node, isUpdate: boolean): string {
   return isRebooting(node) ? 'continues its reboot from' : 'has rebooted already in';
 }
 
-/** Throws `conflict` if a node other than the named ones is rebooting, or waits for its turn. A reboot continues no update, nor the reverse. */
-export function refuseOtherReboot(tables: ClusterTables, named: readonly { node_id: string }[], isUpdate: boolean): void {
+/**
+ * Throws `conflict` if a node other than the named ones is rebooting, or waits for its turn. A reboot continues no
+ * update, nor the reverse.
+ */
+export function refuseOtherReboot(
+  tables: ClusterTables,
+  named: readonly { node_id: string }[],
+  isUpdate: boolean,
+): void {
   const run = tables.reboot?.record;
   const open = run && run.outcome === undefined && !run.cancelled ? run.steps.slice(run.done) : [];
   const rebooting = [...tables.nodes.values()].flatMap(({ record }) =>
     isRebooting(record) ? { node_id: record.node_id, update: record.reboot?.update } : [],
   );
   const isSameKind = ({ update }: { update?: string | undefined }): boolean => (update !== undefined) === isUpdate;
-  const other = [...open, ...rebooting].find((one) => !isSameKind(one) || !named.some(({ node_id: id }) => id === one.node_id));
+  const other = [...open, ...rebooting].find(
+    (one) => !isSameKind(one) || !named.some(({ node_id: id }) => id === one.node_id),
+  );
   if (!other) return;
   const kind = other.update === undefined ? 'reboot' : 'update';
-  const cancelRun = other.update === undefined ? 'photoncloud-ctl node reboot --cancel' : 'photoncloud-ctl node update-os --cancel';
+  const cancelRun =
+    other.update === undefined ? 'photoncloud-ctl node reboot --cancel' : 'photoncloud-ctl node update-os --cancel';
   const cancel = open.length > 0 ? cancelRun : `photoncloud-ctl node uncordon ${other.node_id}`;
   throw new PhotonError('conflict', `the ${kind} of node/${other.node_id} has not ended`, {
     next: `${isSameKind(other) ? 'Name that node too' : 'Finish it first'}, or cancel its ${kind}: ${cancel}`,
@@ -129,11 +168,16 @@ export function refuseOtherReboot(tables: ClusterTables, named: readonly { node_
 }
 
 /** Returns why a reboot skips a node; undefined if it does not. Throws if the node should reboot, but can't. */
-function whySkipped({ tables }: ClusterSnapshot, { isAll, isUpdate, systems }: RebootRequest, node: Node): string | undefined {
+function whySkipped(
+  { tables }: ClusterSnapshot,
+  { isAll, isUpdate, systems }: RebootRequest,
+  node: Node,
+): string | undefined {
   const { node_id: id, state = 'pending' } = node;
   if (isAll && state === 'pending' && !tables.liveness.has(id)) return 'it has no agent yet';
   const refusal = rebootRefusal(tables, node, isUpdate);
-  if (isAll && refusal?.code === 'policy_refused') return node.policy?.reboot === false ? 'its policy allows no reboot' : lacksUpdater;
+  if (isAll && refusal?.code === 'policy_refused')
+    return node.policy?.reboot === false ? 'its policy allows no reboot' : lacksUpdater;
   const system = systems?.get(id);
   if (system && isKnown(system) && rebootCauses(system.value).length === 0) return 'it needs no reboot';
   if (refusal) throw refusal;
@@ -145,8 +189,8 @@ function whySkipped({ tables }: ClusterSnapshot, { isAll, isUpdate, systems }: R
 }
 
 /**
- * Checks whether an instance could move to another node. Only the drain shows whether one has room: if none has, the reboot stops, unless
- * the operator has accepted the service's downtime.
+ * Checks whether an instance could move to another node. Only the drain shows whether one has room: if none has, the
+ * reboot stops, unless the operator has accepted the service's downtime.
  */
 function canMove(context: PlanContext, from: Node, { instance, record, service }: LeftOver): boolean {
   const { assignments, services } = context.snapshot.tables;
@@ -162,14 +206,23 @@ function canMove(context: PlanContext, from: Node, { instance, record, service }
   const senders = sendersFor(context.snapshot.tables, service, run.image);
   return context.nodes.known.some((view) => {
     const node = view.entry?.record;
-    if (!node || view.id === record.node_id || !(isPlaceable(view) || (isRebooting(node) && node.reboot?.intent === 'active')))
+    if (
+      !node ||
+      view.id === record.node_id ||
+      !(isPlaceable(view) || (isRebooting(node) && node.reboot?.intent === 'active'))
+    )
       return false;
     return allows(placement, node) && !lacksDriver(node, driverOfRun(run)) && !lacksImage(node, run, senders);
   });
 }
 
-function consequencesOf({ ip, roles }: Node, { down, stops_store: stops, update }: RebootStep, isOwn: boolean): string[] {
-  const follow = update === undefined ? 'photoncloud-ctl node reboot --follow' : 'photoncloud-ctl node update-os --follow';
+function consequencesOf(
+  { ip, roles }: Node,
+  { down, stops_store: stops, update }: RebootStep,
+  isOwn: boolean,
+): string[] {
+  const follow =
+    update === undefined ? 'photoncloud-ctl node reboot --follow' : 'photoncloud-ctl node update-os --follow';
   return [
     down.length > 0 && `these services are down, because their instances can't move: ${down.join(', ')}`,
     roles?.includes(ingressRole) === true && `its routes do not respond at ${ip}`,
@@ -180,6 +233,10 @@ function consequencesOf({ ip, roles }: Node, { down, stops_store: stops, update 
 
 function doubtsAbout(voters: readonly Voter[] | undefined, nodes: readonly Node[]): string[] {
   if (!voters) return ['the members of the store are unknown, so a reboot may stop it'];
-  const hosts = voters.filter((voter) => !nodes.some((node) => runsOn(voter, node))).map((voter) => voter.hosts[0] ?? 'an unknown address');
-  return hosts.length === 0 ? [] : [`no node has the address of the store at ${hosts.join(', ')}; if it runs on one, a reboot may stop it`];
+  const hosts = voters
+    .filter((voter) => !nodes.some((node) => runsOn(voter, node)))
+    .map((voter) => voter.hosts[0] ?? 'an unknown address');
+  return hosts.length === 0
+    ? []
+    : [`no node has the address of the store at ${hosts.join(', ')}; if it runs on one, a reboot may stop it`];
 }

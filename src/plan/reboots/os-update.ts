@@ -1,6 +1,7 @@
 // Decides what an agent does next for an update of its operating system. Pure.
-// Guarantees: a record says only when the node's own updater runs. Nothing is installed unless the node is drained for that update. An update
-// is done, and a slot is marked good, only after the node has stayed active. An updater that exits without a result has failed.
+// Guarantees: a record says only when the node's own updater runs. Nothing is installed unless the node is drained for
+// that update. An update is done, and a slot is marked good, only after the node has stayed active. An updater that
+// exits without a result has failed.
 import { age } from '#model/core/duration.ts';
 import type { Node, OsUpdate } from '#model/core/generated.ts';
 import { faultAfterReboot, forbidsReboot, isRebooting } from './record.ts';
@@ -16,7 +17,10 @@ export interface SavedUpdate extends Pick<OsUpdate, 'message' | 'waits_for'> {
 }
 
 /** How a step of an updater has ended. `installed`: nothing is left to do, even if there was nothing to install. */
-export type StepResult = Pick<SavedUpdate, 'from_slot'> & { state: 'available' | 'needs_reboot' | 'installed'; message: string };
+export type StepResult = Pick<SavedUpdate, 'from_slot'> & {
+  state: 'available' | 'needs_reboot' | 'installed';
+  message: string;
+};
 
 /** `isGood`: the node has been active on this slot. */
 export interface BootedSlot {
@@ -53,7 +57,11 @@ export function whyInactive(node: Node | undefined, bootId: string): string | un
 }
 
 /** Returns the step that a node's record orders in this boot, unless the agent has begun it. */
-export function orderedStep(saved: SavedUpdate | undefined, node: Node | undefined, bootId: string): SavedUpdate | undefined {
+export function orderedStep(
+  saved: SavedUpdate | undefined,
+  node: Node | undefined,
+  bootId: string,
+): SavedUpdate | undefined {
   const { boot_id: orderedBoot, phase, update } = node?.reboot ?? {};
   if (!node || update === undefined) return undefined;
   const own = saved?.update === update ? saved : undefined;
@@ -69,7 +77,11 @@ export function isOpen(saved: SavedUpdate | undefined, bootId: string): saved is
 }
 
 /** Returns an update in its next state. */
-export function withState({ waits_for: _cause, ...saved }: SavedUpdate, state: SavedUpdate['state'], message: string): SavedUpdate {
+export function withState(
+  { waits_for: _cause, ...saved }: SavedUpdate,
+  state: SavedUpdate['state'],
+  message: string,
+): SavedUpdate {
   return { ...saved, state, message };
 }
 
@@ -98,8 +110,12 @@ function failureOf(
 ): string | undefined {
   if (state === 'checking' || state === 'installing') return 'its updater was interrupted';
   if (state === 'available') return 'the machine rebooted before its update was installed';
-  if (state === 'needs_reboot' && newerKernel !== undefined) return `${message} and rebooted, but kernel ${newerKernel} does not run`;
+  if (state === 'needs_reboot' && newerKernel !== undefined)
+    return `${message} and rebooted, but kernel ${newerKernel} does not run`;
   if (typeof slot !== 'object' || slot.name !== from) return undefined;
-  const why = cause === undefined ? 'the new image did not boot, or did not start the agent' : `the node did not become active: ${cause}`;
+  const why =
+    cause === undefined
+      ? 'the new image did not boot, or did not start the agent'
+      : `the node did not become active: ${cause}`;
   return `${message}, but the machine has fallen back to slot ${from}: ${why}`;
 }

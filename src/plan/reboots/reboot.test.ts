@@ -16,7 +16,11 @@ import { explain } from '#plan/explain/why/why.ts';
 const step: RebootStep = { node_id: 'a', boot_id: 'boot', down: [], stops_store: false };
 
 function boot(cluster: ModelCluster, id: string, bootId = 'boot'): void {
-  cluster.put('liveness', { session: 's', agent_uid: 'u', machine_id: `machine-${id}`, boot_id: bootId, version: '2.0.0' }, id);
+  cluster.put(
+    'liveness',
+    { session: 's', agent_uid: 'u', machine_id: `machine-${id}`, boot_id: bootId, version: '2.0.0' },
+    id,
+  );
 }
 
 function change(cluster: ModelCluster, id: string, fields: Partial<Node>): void {
@@ -96,7 +100,10 @@ test('the controller restores the intent once the new boot has reported, and the
 
 test('a repeated step does nothing in a later boot, and no step begins beside another reboot', () => {
   const cluster = clusterOf();
-  assert.deepEqual(nextOfReboot(cluster.tables, { ...step, boot_id: 'previous' }, false), { state: 'done', text: 'rebooted' });
+  assert.deepEqual(nextOfReboot(cluster.tables, { ...step, boot_id: 'previous' }, false), {
+    state: 'done',
+    text: 'rebooted',
+  });
   assert.equal(nextOfReboot(cluster.tables, step, true).state, 'cancelled');
   mark(cluster, 'b', 'ordered');
   assert.equal(nextOfReboot(cluster.tables, step, false).act, undefined);
@@ -115,7 +122,9 @@ test('a run that has stopped continues with its machines, but a later run reboot
 
 test('a lost agent, a policy and an unknown system refuse the run', () => {
   const cluster = clusterOf();
-  assert.throws(() => plan(cluster, 'a', { systems: new Map([['a', { unknown: 'no response', next: '' }]]) }), { code: 'conflict' });
+  assert.throws(() => plan(cluster, 'a', { systems: new Map([['a', { unknown: 'no response', next: '' }]]) }), {
+    code: 'conflict',
+  });
   change(cluster, 'a', { policy: { reboot: false } });
   assert.throws(() => plan(cluster, 'a'), { code: 'policy_refused' });
   cluster.die('c');
@@ -159,11 +168,20 @@ function comeBack(cluster: ModelCluster, id: string): void {
   cluster.settle();
 }
 
-const phases = (cluster: ModelCluster): string => ['a', 'b'].map((id) => cluster.node(id)?.reboot?.phase ?? '-').join(' ');
+const phases = (cluster: ModelCluster): string =>
+  ['a', 'b'].map((id) => cluster.node(id)?.reboot?.phase ?? '-').join(' ');
 
 function problemsOf(cluster: ModelCluster): string[] {
   const all = [...cluster.store].flatMap(([key, stored]) => parseEntry('test', { key, ...stored, lease: '1' }) ?? []);
-  const facts = { all, nowMs: cluster.nowMs, leader: 'one', strays: [], waiting: 0, previousMeta: undefined, access: undefined };
+  const facts = {
+    all,
+    nowMs: cluster.nowMs,
+    leader: 'one',
+    strays: [],
+    waiting: 0,
+    previousMeta: undefined,
+    access: undefined,
+  };
   return findProblems(facts).flatMap(({ message, reason, subject }) =>
     ['reboot_stopped', 'os_update_stopped'].includes(reason) ? `${subject}: ${message}` : [],
   );
@@ -173,7 +191,10 @@ test('the controller reboots one machine after another, each only once the store
   const cluster = clusterOf();
   change(cluster, 'b', { intent: 'cordoned' });
   const run = start(cluster, 'ab');
-  assert.deepEqual([phases(cluster), run().message], ['draining -', 'drained; checking that the store has a quorum without it']);
+  assert.deepEqual(
+    [phases(cluster), run().message],
+    ['draining -', 'drained; checking that the store has a quorum without it'],
+  );
   assert.throws(() => plan(cluster, 'a'), /node\/b has not ended/);
   confirmQuorum(cluster);
   assert.equal(phases(cluster), 'ordered -');
@@ -198,8 +219,13 @@ test('a machine that stays off stops the run, why and problems show that, and th
   cluster.settle();
   comeBack(cluster, 'b');
   assert.deepEqual([run().outcome, cluster.node('c')?.intent], ['timed_out', undefined]);
-  assert.deepEqual(problemsOf(cluster), ['node/b: the rolling reboot has stopped at b: timed out after 10m: rebooting']);
-  const answer = explain({ snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'one' }, { kind: 'node', ids: ['c'] });
+  assert.deepEqual(problemsOf(cluster), [
+    'node/b: the rolling reboot has stopped at b: timed out after 10m: rebooting',
+  ]);
+  const answer = explain(
+    { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'one' },
+    { kind: 'node', ids: ['c'] },
+  );
   assert.equal(answer?.blocked[0]?.reason, 'reboot_stopped');
   start(cluster, 'abc');
   assert.deepEqual([run().done, cluster.node('c')?.reboot?.phase, problemsOf(cluster)], [2, 'draining', []]);
@@ -208,12 +234,19 @@ test('a machine that stays off stops the run, why and problems show that, and th
 test('a refusal of the agent, a cancellation and an uncordon restore the intent, and no further machine reboots', () => {
   const refuse = (cluster: ModelCluster): void => {
     const details = { problem: 'no', requested_at: cluster.node('a')?.reboot?.requested_at ?? '' };
-    const condition = { type: 'reboot_refused', reason: 'reboot_refused', message: 'refused', details, since: timestamp(cluster.nowMs) };
+    const condition = {
+      type: 'reboot_refused',
+      reason: 'reboot_refused',
+      message: 'refused',
+      details,
+      since: timestamp(cluster.nowMs),
+    };
     change(cluster, 'a', { conditions: [condition, ...(cluster.node('a')?.conditions ?? [])] });
   };
   const cancel = (cluster: ModelCluster): void =>
     cluster.put('reboot', { ...(cluster.tables.reboot?.record ?? assert.fail()), cancelled: true });
-  const uncordon = (cluster: ModelCluster): void => cluster.put('node', withIntent(cluster.node('a') ?? assert.fail(), 'active'));
+  const uncordon = (cluster: ModelCluster): void =>
+    cluster.put('node', withIntent(cluster.node('a') ?? assert.fail(), 'active'));
   for (const [end, outcome, problems] of [
     [refuse, 'failed', 1],
     [cancel, 'cancelled', 0],
@@ -247,7 +280,12 @@ function startUpdate(cluster: ModelCluster, ids: string): () => RollingReboot {
 }
 
 /** Reports a state of the update that the node's record orders. */
-function report(cluster: ModelCluster, id: string, state: NonNullable<OsUpdate['state']>, message: string = state): void {
+function report(
+  cluster: ModelCluster,
+  id: string,
+  state: NonNullable<OsUpdate['state']>,
+  message: string = state,
+): void {
   const update = cluster.node(id)?.reboot?.update ?? assert.fail();
   change(cluster, id, { os_update: { updater: 'apt', update, state, message } });
   cluster.settle();
@@ -271,7 +309,11 @@ test('a node is drained only if it has updates, and reboots only if they need th
   confirmQuorum(cluster);
   assert.equal(cluster.node('c')?.reboot?.phase, 'ordered');
   boot(cluster, 'c', 'next');
-  cluster.put('node-report', { last_heartbeat: timestamp(cluster.nowMs), os_update: cluster.node('c')?.os_update ?? assert.fail() }, 'c');
+  cluster.put(
+    'node-report',
+    { last_heartbeat: timestamp(cluster.nowMs), os_update: cluster.node('c')?.os_update ?? assert.fail() },
+    'c',
+  );
   cluster.settle();
   assert.deepEqual([cluster.node('c')?.reboot?.phase, run().outcome], ['returned', undefined]);
   report(cluster, 'c', 'done', 'rebooted');

@@ -1,5 +1,6 @@
-// The field `reboot` of a node: the controller drains the node and orders the reboot, its agent reboots, and the controller ends the drain.
-// For an update of the operating system, the agent checks before the drain, and installs after it.
+// The field `reboot` of a node: the controller drains the node and orders the reboot, its agent reboots, and the
+// controller ends the drain. For an update of the operating system, the agent checks before the drain, and installs
+// after it.
 // Guarantees: pure. The node gets back the intent that it had. A person who changes its intent cancels the reboot.
 import type { Condition, Node } from '#model/core/generated.ts';
 import { faultsOf } from '#plan/nodes/unfit.ts';
@@ -13,10 +14,15 @@ export function isRebooting({ intent, reboot }: Node): boolean {
   return reboot !== undefined && reboot.phase !== 'checking' && reboot.phase !== 'returned' && intent === 'draining';
 }
 
-/** Returns the reboot that an agent must carry out in this boot. None without a boot id, as it could not distinguish two boots. */
+/**
+ * Returns the reboot that an agent must carry out in this boot. None without a boot id, as it could not distinguish two
+ * boots.
+ */
 export function orderFor(node: Node, bootId: string): Reboot | undefined {
   const { reboot } = node;
-  return isRebooting(node) && reboot?.phase === 'ordered' && reboot.boot_id === bootId && bootId !== 'unknown' ? reboot : undefined;
+  return isRebooting(node) && reboot?.phase === 'ordered' && reboot.boot_id === bootId && bootId !== 'unknown'
+    ? reboot
+    : undefined;
 }
 
 /** Returns the node as it was before its reboot was requested. */
@@ -27,7 +33,10 @@ export function withoutReboot(node: Node): Node {
   return { ...others, ...(reboot.intent !== 'active' && { intent: reboot.intent }) };
 }
 
-/** Advances the reboot in a node's record, for the controller. `bootId`: of the node's agent, once that has reported all its instances. */
+/**
+ * Advances the reboot in a node's record, for the controller. `bootId`: of the node's agent, once that has reported all
+ * its instances.
+ */
 export function advanceReboot(node: Node, bootId: string | undefined): Node {
   const { reboot } = node;
   if (!reboot || reboot.phase === 'checking' || reboot.phase === 'returned') return node;

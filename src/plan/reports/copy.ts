@@ -1,5 +1,6 @@
 // Applies the reports of a node to its own record and to those of its instances. Pure.
-// Guarantees: changes only fields that agents observe. The state of an instance never goes back, except among ready, unhealthy and completed.
+// Guarantees: changes only fields that agents observe. The state of an instance never goes back, except among ready,
+// unhealthy and completed.
 import type { InstanceReport, Node, NodeReport, ServiceInstance } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { isUnfit } from '#plan/nodes/unfit.ts';
@@ -13,7 +14,9 @@ const stage = { starting: 0, ready: 1, unhealthy: 1, completed: 1, draining: 2, 
   number
 >;
 
-/** Applies a report to an instance's record; returns the same object if nothing changes. `port`: that of its container. */
+/**
+ * Applies a report to an instance's record; returns the same object if nothing changes. `port`: that of its container.
+ */
 export function withInstanceReport(record: ServiceInstance, report: InstanceReport, port?: number): ServiceInstance {
   const seen = observedPart(report);
   const isBack = stage[seen.state] < stage[record.state];
@@ -30,12 +33,26 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
   } = record;
   const routed = seen.container_address !== undefined && port !== undefined && { container_port: port };
   // The controller marked it as unhealthy before it was ever ready.
-  const next = { ...rest, ...seen, ...routed, ...withListeningPorts(record, seen.listening_ports), ...(isBack && { state: record.state }) };
+  const next = {
+    ...rest,
+    ...seen,
+    ...routed,
+    ...withListeningPorts(record, seen.listening_ports),
+    ...(isBack && { state: record.state }),
+  };
   return sameJson(next, record) ? record : next;
 }
 
-/** Applies a report, except its address, to a node's record, or returns the same object. `isTaken`: whether a node has this machine id. */
-export function withNodeReport(record: Node, report: NodeReport, isTaken: (machineId: string) => boolean, nowMs: number): Node {
+/**
+ * Applies a report, except its address, to a node's record, or returns the same object. `isTaken`: whether a node has
+ * this machine id.
+ */
+export function withNodeReport(
+  record: Node,
+  report: NodeReport,
+  isTaken: (machineId: string) => boolean,
+  nowMs: number,
+): Node {
   const { api_port, arch, caddy, capacity, conditions = [], devices, drivers, floating, hostname, images } = report;
   const { ingress_revision, machine_id, os_update, policy } = report;
   const {
@@ -88,7 +105,9 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     ...(report.local_names && { local_names: report.local_names }),
     ...(floating && { floating: { address: floating.address, state: floating.state, since: floating.since } }),
     ...(os_update && { os_update }),
-    ...(report.wireguard && { wireguard: { public_key: report.wireguard.public_key, connected: report.wireguard.connected } }),
+    ...(report.wireguard && {
+      wireguard: { public_key: report.wireguard.public_key, connected: report.wireguard.connected },
+    }),
     ...(report.trusted_cas && { trusted_cas: report.trusted_cas }),
     ...(merged.length > 0 && { conditions: merged }),
   };

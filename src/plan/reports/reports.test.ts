@@ -17,7 +17,13 @@ function begin(): { cluster: ModelCluster; id: string; instance: () => ServiceIn
   return { cluster, id, instance: () => cluster.instances('web')[0] ?? assert.fail() };
 }
 
-function report(cluster: ModelCluster, id: string, state: InstanceReport['state'], more: Partial<InstanceReport> = {}, node = 'a'): void {
+function report(
+  cluster: ModelCluster,
+  id: string,
+  state: InstanceReport['state'],
+  more: Partial<InstanceReport> = {},
+  node = 'a',
+): void {
   cluster.put('instance-report', { state, reported_at: timestamp(cluster.nowMs), ...more }, node, 'web', id);
 }
 
@@ -25,7 +31,8 @@ function confirm(cluster: ModelCluster, more: Partial<NodeReport> = {}, node = '
   cluster.put('node-report', { last_heartbeat: timestamp(cluster.nowMs), ...more }, node);
 }
 
-const copied = (cluster: ModelCluster): string[] => cluster.copyReports().map(({ key }) => key.split('/').slice(3).join('/'));
+const copied = (cluster: ModelCluster): string[] =>
+  cluster.copyReports().map(({ key }) => key.split('/').slice(3).join('/'));
 
 describe('reports of instances', () => {
   test('count after the node has confirmed them in its session', () => {
@@ -34,7 +41,10 @@ describe('reports of instances', () => {
     assert.deepEqual(copied(cluster), []);
     confirm(cluster);
     assert.deepEqual(copied(cluster), ['nodes/a', `instances/web/${id}`]);
-    assert.deepEqual([instance().state, instance().container_id, instance().last_heartbeat], ['ready', 'c1', timestamp(cluster.nowMs)]);
+    assert.deepEqual(
+      [instance().state, instance().container_id, instance().last_heartbeat],
+      ['ready', 'c1', timestamp(cluster.nowMs)],
+    );
     assert.deepEqual(copied(cluster), [], 'unchanged records are not written');
   });
 
@@ -57,7 +67,14 @@ describe('reports of instances', () => {
   test('wait until the controller has recorded what a new registration grants', () => {
     const { cluster } = begin();
     const direct = { name: 'web', protocol: 'tcp', ports: { tcp: 22 }, mesh_mode: 'none' } as const;
-    const written = { service: 'web', instance_id: 'own', node_id: 'a', ip: '10.0.0.1', port: 22, state: 'starting' } as const;
+    const written = {
+      service: 'web',
+      instance_id: 'own',
+      node_id: 'a',
+      ip: '10.0.0.1',
+      port: 22,
+      state: 'starting',
+    } as const;
     cluster.put('service', direct);
     cluster.put('instance', written);
     cluster.settle();
@@ -101,7 +118,10 @@ describe('reports of instances', () => {
     }
     cluster.copyReports();
     assert.deepEqual(instance(), { ...before, state: 'unhealthy', last_heartbeat: timestamp(cluster.nowMs) });
-    assert.deepEqual([cluster.node('b')?.roles, cluster.node('b')?.labels, cluster.node('b')?.state], [undefined, undefined, undefined]);
+    assert.deepEqual(
+      [cluster.node('b')?.roles, cluster.node('b')?.labels, cluster.node('b')?.state],
+      [undefined, undefined, undefined],
+    );
     assert.equal(cluster.tables.reports.get('b')?.instances.size, 0, 'the report about a foreign instance is deleted');
   });
 
@@ -130,7 +150,12 @@ describe('reports of instances', () => {
     const { cluster, id } = begin();
     report(cluster, id, 'ready');
     confirm(cluster);
-    cluster.put('job-run', { service: 'web', run_id: 'r', trigger: 'operator', created_at: timestamp(cluster.nowMs) }, 'web', 'r');
+    cluster.put(
+      'job-run',
+      { service: 'web', run_id: 'r', trigger: 'operator', created_at: timestamp(cluster.nowMs) },
+      'web',
+      'r',
+    );
     const outputs = ['r', 'deleted'].map((run) => reportedKeyOf(clusterId, 'a', 'job-output', 'web', run, '0'));
     const others = [cluster.key('tls-report', 'a'), cluster.key('calls', 'a')];
     cluster.put('tls-report', { node_id: 'a', hosts: [] }, 'a');
@@ -161,10 +186,24 @@ describe('the report of a node', () => {
     const full = { type: 'disk_full', reason: 'disk_full', message: 'm', since: timestamp(cluster.nowMs) };
     const capacity = { cpu_millicores: 4000 };
     const own = { drivers: ['docker' as const], trusted_cas: ['ca'], ingress_revision: 3 };
-    confirm(cluster, { machine_id: 'm', hostname: 'h', capacity, conditions: [full, { ...full, type: 'node_lost' }], ...own });
+    confirm(cluster, {
+      machine_id: 'm',
+      hostname: 'h',
+      capacity,
+      conditions: [full, { ...full, type: 'node_lost' }],
+      ...own,
+    });
     cluster.copyReports();
     const last_heartbeat = timestamp(cluster.nowMs);
-    const first = { node_id: 'a', ip: '10.0.0.1', app_addr: '10.0.0.1', machine_id: 'm', hostname: 'h', capacity, last_heartbeat };
+    const first = {
+      node_id: 'a',
+      ip: '10.0.0.1',
+      app_addr: '10.0.0.1',
+      machine_id: 'm',
+      hostname: 'h',
+      capacity,
+      last_heartbeat,
+    };
     assert.deepEqual(cluster.node('a'), { ...first, ...own, conditions: [full] });
     confirm(cluster, { machine_id: 'other', hostname: 'other', capacity: {} });
     cluster.copyReports();
@@ -198,7 +237,12 @@ test('the report of an order is copied only for its node and step, never after t
   const { cluster } = begin();
   cluster.addNode('b');
   const key = cluster.key('volume-order', 'a', 'o');
-  cluster.put('volume-order', { node_id: 'a', order_id: 'o', owner: 'move/x', task: 'send', step: 'copy', volumes: [] }, 'a', 'o');
+  cluster.put(
+    'volume-order',
+    { node_id: 'a', order_id: 'o', owner: 'move/x', task: 'send', step: 'copy', volumes: [] },
+    'a',
+    'o',
+  );
   const isCopied = (status: OrderReport['status'], node = 'a'): boolean => {
     cluster.put('order-report', { node_id: node, order_id: 'o', status }, node, 'o');
     confirm(cluster, {}, node);
@@ -207,7 +251,10 @@ test('the report of an order is copied only for its node and step, never after t
   const done = { step: 'copy', state: 'done' } as const;
   const large = { ...done, padding: 'x'.repeat(20_000) };
   assert.deepEqual([isCopied(done, 'b'), isCopied({ ...done, step: 'final' }), isCopied(large)], [false, false, false]);
-  assert.deepEqual([isCopied({ ...done, state: 'running' }), isCopied(done), isCopied({ ...done, state: 'failed' })], [true, true, false]);
+  assert.deepEqual(
+    [isCopied({ ...done, state: 'running' }), isCopied(done), isCopied({ ...done, state: 'failed' })],
+    [true, true, false],
+  );
   cluster.delete(key);
   cluster.copyReports();
   assert.equal(cluster.store.has(cluster.key('order-report', 'a', 'o')), false);
@@ -221,6 +268,10 @@ test('a node states its architecture once, and its system and devices as they ch
     const { arch, devices, system } = cluster.node('a') ?? {};
     return [arch, system, devices];
   };
-  assert.deepEqual(after({ arch: 'arm64', system: 'debian 12', devices: ['/dev/kvm'] }), ['arm64', 'debian 12', ['/dev/kvm']]);
+  assert.deepEqual(after({ arch: 'arm64', system: 'debian 12', devices: ['/dev/kvm'] }), [
+    'arm64',
+    'debian 12',
+    ['/dev/kvm'],
+  ]);
   assert.deepEqual(after({ arch: 'amd64', system: 'debian 13' }), ['arm64', 'debian 13', undefined]);
 });

@@ -1,6 +1,8 @@
-// Plans what happens to the reports of agents: they are copied into the records of their node and its instances, or deleted. Pure.
-// Guarantees: no report of a node changes a record of another node, or of an instance that is not assigned to the node. Reports count only
-// while the agent has a lease, and after it has confirmed them in its current session. Unchanged records are not written.
+// Plans what happens to the reports of agents: they are copied into the records of their node and its instances, or
+// deleted. Pure.
+// Guarantees: no report of a node changes a record of another node, or of an instance that is not assigned to the node.
+// Reports count only while the agent has a lease, and after it has confirmed them in its current session. Unchanged
+// records are not written.
 import type { Entry } from '#model/store/entry.ts';
 import type { InstanceReport, Node, NodeReport, ServiceInstance, VolumeOrder } from '#model/core/generated.ts';
 import { reportedDataWrites } from '#plan/volumes/placement.ts';
@@ -13,7 +15,13 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { awaitsDecision } from '#plan/apps/services/registrations.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables, InstanceReportPlace, NodeReports } from '#plan/core/cluster/snapshot.ts';
-import { type AddressFacts, type AddressVerdict, type AgentAddress, checkAddress, withAddress } from '#plan/nodes/stated-address.ts';
+import {
+  type AddressFacts,
+  type AddressVerdict,
+  type AgentAddress,
+  checkAddress,
+  withAddress,
+} from '#plan/nodes/stated-address.ts';
 import { withInstanceReport, withNodeReport } from './copy.ts';
 
 /** Pause between two copies of a heartbeat alone: the lease shows whether the agent is alive. */
@@ -25,7 +33,9 @@ export interface ReportsPlan {
   connect: Map<string, AgentAddress>;
 }
 
-/** Plans which reports of these nodes are copied into records or deleted, and which addresses the controller verifies. */
+/**
+ * Plans which reports of these nodes are copied into records or deleted, and which addresses the controller verifies.
+ */
 export function planReports(tables: ClusterTables, nodeIds: Iterable<string>, facts: AddressFacts): ReportsPlan {
   const connect = new Map<string, AgentAddress>();
   const actions: ClusterAction[] = [];
@@ -58,14 +68,25 @@ function copyNode(
   report: NodeReport,
   { verdict, nowMs }: { verdict: AddressVerdict | undefined; nowMs: number },
 ): ClusterAction[] {
-  const isTaken = (machineId: string): boolean => [...tables.nodes.values()].some((other) => other.record.machine_id === machineId);
-  const after = withAddress(withVolumes(tables, withNodeReport(record, report, isTaken, nowMs), report), verdict, nowMs);
+  const isTaken = (machineId: string): boolean =>
+    [...tables.nodes.values()].some((other) => other.record.machine_id === machineId);
+  const after = withAddress(
+    withVolumes(tables, withNodeReport(record, report, isTaken, nowMs), report),
+    verdict,
+    nowMs,
+  );
   const next = withHeartbeat(record, sameJson(after, record) ? record : after, report.last_heartbeat);
   if (next === record) return [];
   const copy = copied(key, next, modRevision);
   if (next.ip === record.ip) return [copy];
   const subject = `node/${record.node_id}`;
-  const act = { actor: 'controller', action: 'node_moved', subject, result: 'done', reason: `from ${record.ip} to ${next.ip}` } as const;
+  const act = {
+    actor: 'controller',
+    action: 'node_moved',
+    subject,
+    result: 'done',
+    reason: `from ${record.ip} to ${next.ip}`,
+  } as const;
   return [{ ...copy, kind: 'node_move', reason: 'its agent answers at the new address', acts: [act] }];
 }
 
@@ -77,7 +98,9 @@ function copyInstance(
 ): ClusterAction[] {
   const { instanceId, record: report, service } = place;
   const entry = tables.instances.get(service)?.get(instanceId);
-  const assignment = tables.assignments.get(service)?.get(keyOf(tables.clusterId, 'assignment', nodeId, service, instanceId));
+  const assignment = tables.assignments
+    .get(service)
+    ?.get(keyOf(tables.clusterId, 'assignment', nodeId, service, instanceId));
   if (!report || !assignment || entry?.record.node_id !== nodeId) return [];
   const { key, modRevision, record } = entry;
   if (record.state === 'gone' || awaitsDecision(record, assignment.record)) return [];
@@ -90,11 +113,23 @@ function copyInstance(
   );
   if (next === record) return [];
   const copy = copied(key, next, modRevision);
-  return [{ ...copy, writes: [...copy.writes, ...reportedDataWrites(tables, { assignment, before: entry, after: next }, nowMs)] }];
+  return [
+    {
+      ...copy,
+      writes: [...copy.writes, ...reportedDataWrites(tables, { assignment, before: entry, after: next }, nowMs)],
+    },
+  ];
 }
 
-/** Removes a container's address from a report unless it lies in the range of the node: other nodes would send their calls there. */
-function withOwnAddress({ clusterId, invalid, ranges }: ClusterTables, record: ServiceInstance, report: InstanceReport): InstanceReport {
+/**
+ * Removes a container's address from a report unless it lies in the range of the node: other nodes would send their
+ * calls there.
+ */
+function withOwnAddress(
+  { clusterId, invalid, ranges }: ClusterTables,
+  record: ServiceInstance,
+  report: InstanceReport,
+): InstanceReport {
   const { container_address: address, ...rest } = report;
   if (address === undefined) return rest;
   const start = rangeStartOf(address);
@@ -102,7 +137,10 @@ function withOwnAddress({ clusterId, invalid, ranges }: ClusterTables, record: S
   return isUnknown || ranges.get(start)?.record.node_id === record.node_id ? report : rest;
 }
 
-/** Copies reports into their orders, except one about another step, or after the end of the step: the planner may have acted on that. */
+/**
+ * Copies reports into their orders, except one about another step, or after the end of the step: the planner may have
+ * acted on that.
+ */
 function copyOrders({ orders }: ClusterTables, nodeId: string, reports: NodeReports): ClusterAction[] {
   return [...reports.orders.values()].flatMap(({ orderId, status }) => {
     const entry = orders.get(nodeId)?.get(orderId);
@@ -126,8 +164,15 @@ function copied(key: string, record: Node | ServiceInstance | VolumeOrder, expec
   return { kind: 'report_copy', key, reason: 'its agent reported it', writes: [{ key, record, expect }], guards: [] };
 }
 
-/** Deletes reports of a deleted node, of instances without an assignment, of deleted orders, and the output of deleted runs. */
-function obsolete(tables: ClusterTables, nodeId: string, { instances, node, orders, others, outputs }: NodeReports): ClusterAction[] {
+/**
+ * Deletes reports of a deleted node, of instances without an assignment, of deleted orders, and the output of deleted
+ * runs.
+ */
+function obsolete(
+  tables: ClusterTables,
+  nodeId: string,
+  { instances, node, orders, others, outputs }: NodeReports,
+): ClusterAction[] {
   const { assignments, clusterId, invalid, jobRuns, nodes } = tables;
   const actions: ClusterAction[] = [];
   const forget = (key: string, expect: number, reason: string): void => {
@@ -142,7 +187,8 @@ function obsolete(tables: ClusterTables, nodeId: string, { instances, node, orde
       forget(key, modRevision, 'the instance is not assigned to the node');
   }
   for (const [key, { modRevision, orderId }] of orders) {
-    const isKept = tables.orders.get(nodeId)?.has(orderId) || invalid.has(keyOf(clusterId, 'volume-order', nodeId, orderId));
+    const isKept =
+      tables.orders.get(nodeId)?.has(orderId) || invalid.has(keyOf(clusterId, 'volume-order', nodeId, orderId));
     if (isDeleted || !isKept) forget(key, modRevision, 'its order is deleted');
   }
   for (const { key, modRevision, runId, service } of outputs.values()) {

@@ -97,7 +97,14 @@ function begin(): ModelCluster {
   for (const name of ['db', 'web', own]) apply(cluster, name, 'app:1', 2);
   cluster.grant('legacy', 'loopback:7000');
   cluster.put('service', { name: 'legacy', ports: { http: 8080 }, protocol: 'http' });
-  cluster.put('instance', { instance_id: 'l', service: 'legacy', node_id: 'a', ip: '10.0.0.1', port: 7000, state: 'starting' });
+  cluster.put('instance', {
+    instance_id: 'l',
+    service: 'legacy',
+    node_id: 'a',
+    ip: '10.0.0.1',
+    port: 7000,
+    state: 'starting',
+  });
   const job: Partial<Service> = { kind: 'job', placement: { constraints: ['zone==x'] } };
   cluster.put('service', serviceOf('report', job));
   const run = { service: 'report', run_id: 'r', trigger: 'operator' as const, created_at: timestamp(cluster.nowMs) };
@@ -118,7 +125,10 @@ function work(cluster: ModelCluster): void {
 
 function writeAs(cluster: ModelCluster, write: Write): void {
   if (write.at === 'node')
-    cluster.putText(cluster.key('node-report', evil), JSON.stringify({ last_heartbeat: timestamp(cluster.nowMs), ...write.value }));
+    cluster.putText(
+      cluster.key('node-report', evil),
+      JSON.stringify({ last_heartbeat: timestamp(cluster.nowMs), ...write.value }),
+    );
   else if (write.at === 'garbage') cluster.putText(cluster.key('instance-report', evil, write.service, 'x'), '{');
   else if (write.at === 'liveness') {
     if (!write.alive && cluster.tables.liveness.has(evil)) cluster.die(evil);
@@ -127,7 +137,8 @@ function writeAs(cluster: ModelCluster, write: Write): void {
     const ids = cluster.instances(write.service).map(({ instance_id: id }) => id);
     const id = ids[write.pick] ?? 'invented';
     const value = { state: 'ready', reported_at: timestamp(cluster.nowMs), ...write.value };
-    if (write.at === 'instance') cluster.putText(cluster.key('instance-report', evil, write.service, id), JSON.stringify(value));
+    if (write.at === 'instance')
+      cluster.putText(cluster.key('instance-report', evil, write.service, id), JSON.stringify(value));
     else {
       const output = {
         service: write.service,
@@ -138,7 +149,10 @@ function writeAs(cluster: ModelCluster, write: Write): void {
         text: 'x',
         written_at: timestamp(cluster.nowMs),
       };
-      cluster.putText(reportedKeyOf(clusterId, evil, 'job-output', write.service, 'r', '0'), JSON.stringify({ ...output, ...write.value }));
+      cluster.putText(
+        reportedKeyOf(clusterId, evil, 'job-output', write.service, 'r', '0'),
+        JSON.stringify({ ...output, ...write.value }),
+      );
     }
   }
 }
@@ -164,7 +178,11 @@ function viewOf(cluster: ModelCluster): object {
     return all.sort((x, y) => (JSON.stringify(x) < JSON.stringify(y) ? -1 : 1));
   };
   const statuses = others.map((service) => {
-    const { observed_mod_revision: _revision, blocked = [], ...status } = cluster.status(service) ?? { observed_mod_revision: 0 };
+    const {
+      observed_mod_revision: _revision,
+      blocked = [],
+      ...status
+    } = cluster.status(service) ?? { observed_mod_revision: 0 };
     // The explanation counts what each node lacks, also the attacker's.
     return { ...status, blocked: blocked.map(({ reason, slot }) => ({ reason, slot })) };
   });
@@ -172,7 +190,9 @@ function viewOf(cluster: ModelCluster): object {
     state: record.state,
     exit: record.exit_code,
   }));
-  const revisions = others.flatMap((service) => [...(cluster.tables.revisions.get(service)?.values() ?? [])].map(({ record }) => record));
+  const revisions = others.flatMap((service) =>
+    [...(cluster.tables.revisions.get(service)?.values() ?? [])].map(({ record }) => record),
+  );
   return { instances: others.map(instances), nodes: honest.map((id) => cluster.node(id)), statuses, runs, revisions };
 }
 
@@ -193,7 +213,9 @@ test('no writes of a node change what others run, which image is used, where any
         assert.deepEqual(viewOf(attacked), viewOf(quiet));
         assert.deepEqual(decidedOf(attacked.node(evil) ?? assert.fail()), before);
         // An assignment is what entitles a node to a certificate.
-        const entitled = [...attacked.tables.assignments.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
+        const entitled = [...attacked.tables.assignments.values()].flatMap((row) =>
+          [...row.values()].map(({ record }) => record),
+        );
         const atEvil = entitled.filter(({ node_id: node }) => node === evil);
         assert.deepEqual(
           [...new Set(atEvil.map(({ service }) => service))].filter((service) => service !== own),

@@ -24,7 +24,9 @@ export function routeSecretsOf({ routes = [], stack }: Pick<Service, 'routes' | 
 }
 
 /** Returns a function that lists the secrets of a published route. `hosts`: those of its table. */
-export function publishedSecretsOf(hosts: NonNullable<IngressTable['https']>['hosts'] = []): (route: PublishedRoute) => SecretId[] {
+export function publishedSecretsOf(
+  hosts: NonNullable<IngressTable['https']>['hosts'] = [],
+): (route: PublishedRoute) => SecretId[] {
   const certificates = new Map(hosts.map(({ host, secret }) => [host, secret]));
   return ({ basic_auth: name, host, stack }) =>
     [certificates.get(host) ?? [], name === undefined ? [] : { scope: secretScopeOf(stack), name }].flat();
@@ -47,7 +49,10 @@ export interface SecretUser {
   invalid?: string;
 }
 
-/** Returns the records that use these secrets of one scope. The instances of a deleted service only stop, and do not count. */
+/**
+ * Returns the records that use these secrets of one scope. The instances of a deleted service only stop, and do not
+ * count.
+ */
 export function usersIn(
   clusterId: string,
   stored: readonly Parameters<typeof parseEntry>[1][],
@@ -64,7 +69,9 @@ export function usersIn(
     const { ids, kind: found } = parseKey(clusterId, kv.key) ?? {};
     const [kind, service = ''] = [userKinds.find((one) => one === found), ids?.['service'] ?? ids?.['name']];
     if (kind === 'stack')
-      return ids?.['stack'] === scope ? usersInStack(clusterId, kv, scope).filter(({ name }) => names.includes(name)) : [];
+      return ids?.['stack'] === scope
+        ? usersInStack(clusterId, kv, scope).filter(({ name }) => names.includes(name))
+        : [];
     if (!kind || (kind !== 'service' && !scopes.has(service))) return [];
     const beside = (kind === 'assignment' && specsAt.get(placeOf(ids))) || [];
     const isNamed = (name: string): boolean => [kv, ...beside].some(({ value }) => value.includes(`"${name}"`));
@@ -73,7 +80,8 @@ export function usersIn(
     for (const spec of beside) if (!parsedSpecs.has(spec.key)) parsedSpecs.set(spec.key, parseEntry(clusterId, spec));
     const own = parseEntry(clusterId, kv);
     const parsed = own && withRunSpec(clusterId, own, (key) => parsedSpecs.get(key));
-    if (kind === 'service') scopes.set(service, parsed?.ok ? secretScopeOf((parsed.entry.record as Service).stack) : undefined);
+    if (kind === 'service')
+      scopes.set(service, parsed?.ok ? secretScopeOf((parsed.entry.record as Service).stack) : undefined);
     if (!parsed?.ok) return possible.map((name) => ({ name, kind, service, invalid: kv.key }));
     const used: (SecretId & Pick<SecretUser, 'version'>)[] = [];
     if (parsed.kind === 'service') used.push(...secretsOf(parsed.entry.record), ...routeSecretsOf(parsed.entry.record));
@@ -83,11 +91,15 @@ export function usersIn(
       used.push(...secretsOf(parsed.entry.record.spec).map((one) => ({ ...one, scope: scopes.get(service) ?? scope })));
     return used.filter(isAsked).map(({ name, version }) => ({ name, kind, service, version }));
   });
-  // A service may keep routes that its record no longer has. The table of an unreachable node may be old, so the latest one decides.
-  const [latest] = stored.filter(({ key }) => parseKey(clusterId, key)?.kind === 'ingress').sort((a, b) => b.modRevision - a.modRevision);
+  // A service may keep routes that its record no longer has. The table of an unreachable node may be old, so the latest
+  // one decides.
+  const [latest] = stored
+    .filter(({ key }) => parseKey(clusterId, key)?.kind === 'ingress')
+    .sort((a, b) => b.modRevision - a.modRevision);
   const { https, routes = [] } = parseRecord(clusterId, 'ingress', latest) ?? {};
   const secretsOfRoute = publishedSecretsOf(https?.hosts);
-  const isOnlyPublished = (id: SecretId): boolean => isAsked(id) && !users.some(({ kind, name }) => kind === 'service' && name === id.name);
+  const isOnlyPublished = (id: SecretId): boolean =>
+    isAsked(id) && !users.some(({ kind, name }) => kind === 'service' && name === id.name);
   const published = routes
     .filter(({ service }) => scopes.has(service))
     .flatMap((route) =>
@@ -116,7 +128,9 @@ function usersInStack(clusterId: string, kv: Parameters<typeof parseEntry>[1], s
 export function describeUsers(users: readonly SecretUser[]): string {
   const textOf = ({ invalid, kind, service }: SecretUser): string => {
     if (invalid) return `the invalid record ${invalid}`;
-    return kind === 'stack' ? `stack/${service}` : `${kind === 'ingress' ? 'the published routes of ' : ''}service/${service}`;
+    return kind === 'stack'
+      ? `stack/${service}`
+      : `${kind === 'ingress' ? 'the published routes of ' : ''}service/${service}`;
   };
   return [...new Set(users.map(textOf))].join(', ');
 }

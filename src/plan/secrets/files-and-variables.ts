@@ -13,18 +13,26 @@ import type { UnitSecrets } from '#plan/core/unit.ts';
 const shown = 'files';
 export const variablesFile = 'variables.json';
 
-/** Returns the directory for an instance's secrets. It is unique, because names of services and instances have no `_`. */
+/**
+ * Returns the directory for an instance's secrets. It is unique, because names of services and instances have no `_`.
+ */
 export function secretsDirectoryOf(root: string, instanceName: string): string {
   return `${root}/${instanceName.replace('/', '_')}`;
 }
 
-/** Checks whether secrets are mounted as one directory. Only there can a file change atomically, but it has no place for other mounts. */
+/**
+ * Checks whether secrets are mounted as one directory. Only there can a file change atomically, but it has no place for
+ * other mounts.
+ */
 function mountsDirectory(run: ResolvedRun): boolean {
   if (!abilitiesOf(run).isContainer) return true;
   const { files = [], secrets = [], tmpfs = [], volume_paths: paths = [], volumes } = run;
   const others = [...volumes.map(({ target }) => target), ...[...files, ...tmpfs].map(({ path }) => path), ...paths];
-  const isThere = (path: string): boolean => [secretsDirectory, `/var${secretsDirectory}`].some((one) => isWithin(path, one));
-  const isTaken = others.map(normalizePath).some(isThere) || secrets.some((use) => secretPathOf(use)?.startsWith('/var/run/secrets/'));
+  const isThere = (path: string): boolean =>
+    [secretsDirectory, `/var${secretsDirectory}`].some((one) => isWithin(path, one));
+  const isTaken =
+    others.map(normalizePath).some(isThere) ||
+    secrets.some((use) => secretPathOf(use)?.startsWith('/var/run/secrets/'));
   return !isTaken && secrets.some((use) => use.on_change !== undefined && isThere(secretPathOf(use) ?? '/'));
 }
 
@@ -38,7 +46,9 @@ export function secretFilesOf(run: ResolvedRun): SecretFile[] {
   });
 }
 
-/** Returns the file of environment variables and the mounts by which an engine passes on the secrets in this directory. */
+/**
+ * Returns the file of environment variables and the mounts by which an engine passes on the secrets in this directory.
+ */
 export function unitSecretsOf(run: ResolvedRun, directory: string): UnitSecrets {
   const files = secretFilesOf(run);
   const whole = files.some(({ isMounted }) => !isMounted) ? [{ path: shown, target: secretsDirectory }] : [];
@@ -52,19 +62,31 @@ export function unitSecretsOf(run: ResolvedRun, directory: string): UnitSecrets 
 /** Returns the environment variables that these secrets set. Throws `process_failed` for a value that none can have. */
 export function variablesOf(secrets: readonly { use: SecretUse; value: Buffer }[]): Record<string, string> {
   return Object.fromEntries(
-    secrets.flatMap(({ use, value }) => (use.env === undefined ? listedVariables(use, value) : [[use.env, textOf(use, value)]])),
+    secrets.flatMap(({ use, value }) =>
+      use.env === undefined ? listedVariables(use, value) : [[use.env, textOf(use, value)]],
+    ),
   );
 }
 
 function textOf({ name }: SecretUse, value: Buffer): string {
   const text = value.toString();
   if (!text.includes('\0') && Buffer.from(text).equals(value)) return text;
-  throw new PhotonError('process_failed', `the secret ${name} can't be an environment variable: its value is not text`, {
-    next: 'Use it as a file, or set it again in base64',
-  });
+  throw new PhotonError(
+    'process_failed',
+    `the secret ${name} can't be an environment variable: its value is not text`,
+    {
+      next: 'Use it as a file, or set it again in base64',
+    },
+  );
 }
 
-/** Checks whether a tenth of a file system's space stays free after a write, and of its inodes, which directories of targets use up. */
-export function hasRoom(stats: Record<'bavail' | 'blocks' | 'bsize' | 'ffree' | 'files', number>, bytes: number): boolean {
+/**
+ * Checks whether a tenth of a file system's space stays free after a write, and of its inodes, which directories of
+ * targets use up.
+ */
+export function hasRoom(
+  stats: Record<'bavail' | 'blocks' | 'bsize' | 'ffree' | 'files', number>,
+  bytes: number,
+): boolean {
   return stats.bavail - bytes / stats.bsize >= stats.blocks / 10 && stats.ffree >= stats.files / 10;
 }

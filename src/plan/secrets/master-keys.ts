@@ -1,12 +1,13 @@
-// Decides the life of the master key: which controller needs which key, the steps of a rotation, and what the operator must know. Pure.
-// Guarantees: a key encrypts only after all live controllers have it. A controller deletes only keys that the record lists as retired, and
-// only if it has the current one. A sealed key is never saved.
+// Decides the life of the master key: which controller needs which key, the steps of a rotation, and what the operator
+// must know. Pure.
+// Guarantees: a key encrypts only after all live controllers have it. A controller deletes only keys that the record
+// lists as retired, and only if it has the current one. A sealed key is never saved.
 import type { Controller, MasterKeys } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 
 /**
- * What an operator asks a controller. `split` only returns the shares of a new key; `rotate` with them seals the cluster. `replace-own`
- * replaces the cluster's own keys.
+ * What an operator asks a controller. `split` only returns the shares of a new key; `rotate` with them seals the
+ * cluster. `replace-own` replaces the cluster's own keys.
  */
 export interface KeyRequest {
   action: 'split' | 'rotate' | 'replace-own' | 'unseal';
@@ -50,14 +51,25 @@ const nameOf = ({ controller_id: id, name = id }: Controller): string => name;
 /** Selects the controllers with an API. One without a CA directory has none, and needs no key. */
 const withApi = (controllers: readonly Controller[]): Controller[] => controllers.filter(({ api }) => api.length > 0);
 
-/** Returns the keys that a controller reports. A key that belongs on disk counts only once it is there: a power cut could lose it. */
+/**
+ * Returns the keys that a controller reports. A key that belongs on disk counts only once it is there: a power cut
+ * could lose it.
+ */
 export function reportedKeys(record: MasterKeys | undefined, { inMemory, onDisk }: OwnKeys): string[] {
   const unsaved = record ? neededKeys(record).filter((id) => !isSealed(record, id) && !onDisk.includes(id)) : [];
   return inMemory.filter((id) => !unsaved.includes(id)).slice(-mostRetired);
 }
 
-/** Plans which master keys a controller fetches, saves, removes, retires or switches to. If it distrusts its store, it only gets keys. */
-export function planKeys(record: MasterKeys, own: OwnKeys, controllers: readonly Controller[], isTrusted: boolean): KeyAction[] {
+/**
+ * Plans which master keys a controller fetches, saves, removes, retires or switches to. If it distrusts its store, it
+ * only gets keys.
+ */
+export function planKeys(
+  record: MasterKeys,
+  own: OwnKeys,
+  controllers: readonly Controller[],
+  isTrusted: boolean,
+): KeyAction[] {
   const { current, next, previous, retired = [] } = record;
   const needed = neededKeys(record);
   const actions = needed.flatMap((id): KeyAction[] => {
@@ -67,9 +79,11 @@ export function planKeys(record: MasterKeys, own: OwnKeys, controllers: readonly
   });
   const reported = reportedKeys(record, own);
   if (!isTrusted || !reported.includes(current)) return actions;
-  for (const id of retired) if (!needed.includes(id) && [...own.inMemory, ...own.onDisk].includes(id)) actions.push({ type: 'remove', id });
+  for (const id of retired)
+    if (!needed.includes(id) && [...own.inMemory, ...own.onDisk].includes(id)) actions.push({ type: 'remove', id });
   if (previous !== undefined) {
-    if (reported.includes(previous)) actions.push({ type: 'retire', id: previous, record: changed(record, { current, next }, previous) });
+    if (reported.includes(previous))
+      actions.push({ type: 'retire', id: previous, record: changed(record, { current, next }, previous) });
   } else if (next !== undefined && reported.includes(next) && withApi(controllers).every((one) => holds(one, next)))
     actions.push({ type: 'switch', record: changed(record, { current: next, previous: current }) });
   return actions;
@@ -92,10 +106,14 @@ export function lostKeys(record: MasterKeys, own: readonly string[], controllers
 }
 
 /**
- * Returns the record that starts a rotation. It replaces a next key, which has encrypted nothing. Lost keys are not retired: a controller
- * that returns with one keeps it.
+ * Returns the record that starts a rotation. It replaces a next key, which has encrypted nothing. Lost keys are not
+ * retired: a controller that returns with one keeps it.
  */
-export function startRotation(record: MasterKeys | undefined, key: { id: string; isSealed: boolean }, lost: readonly string[]): MasterKeys {
+export function startRotation(
+  record: MasterKeys | undefined,
+  key: { id: string; isSealed: boolean },
+  lost: readonly string[],
+): MasterKeys {
   const before = { ...record, sealed: [record?.sealed ?? [], key.isSealed ? key.id : []].flat() };
   if (record && lost.length === 0) return changed(before, { ...record, next: key.id }, record.next);
   const previous = record && keysInUse(record).find((id) => !lost.includes(id));
@@ -108,9 +126,14 @@ export function keyProblems(record: MasterKeys | undefined, all: readonly Contro
   if (!record || controllers.length === 0) return [];
   return neededKeys(record).flatMap((key): Reason[] => {
     const lacking = controllers.filter((one) => !holds(one, key));
-    if (lacking.length < controllers.length) return lacking.map((one) => reasonOf('master_key_missing', { controller: nameOf(one), key }));
+    if (lacking.length < controllers.length)
+      return lacking.map((one) => reasonOf('master_key_missing', { controller: nameOf(one), key }));
     if (key === record.next) return [reasonOf('key_rotation_interrupted', { key })];
-    return [isSealed(record, key) ? reasonOf('sealed', { key }) : reasonOf('master_key_lost', { controllers: lacking.map(nameOf), key })];
+    return [
+      isSealed(record, key)
+        ? reasonOf('sealed', { key })
+        : reasonOf('master_key_lost', { controllers: lacking.map(nameOf), key }),
+    ];
   });
 }
 

@@ -29,7 +29,10 @@ export interface RoutingNode {
 }
 
 /** Returns why a node may not have this version of a secret, or a certificate for this host; undefined if it may. */
-export function routeRefusal({ exists, id, isAlive, table }: RoutingNode, asked: SecretVersionId | { host: string }): string | undefined {
+export function routeRefusal(
+  { exists, id, isAlive, table }: RoutingNode,
+  asked: SecretVersionId | { host: string },
+): string | undefined {
   if (!exists) return `the node ${id} does not exist`;
   // Its table is not updated.
   if (!isAlive) return `the node ${id} has no lease`;
@@ -37,7 +40,8 @@ export function routeRefusal({ exists, id, isAlive, table }: RoutingNode, asked:
     return table?.https?.hosts.some(({ host, tls }) => host === asked.host && tls === 'internal')
       ? undefined
       : `the node ${id} has no such host with tls internal`;
-  if (secretKey(asked) === secretKey(proxyKey)) return table?.dashboard ? undefined : `the node ${id} does not serve the dashboard`;
+  if (secretKey(asked) === secretKey(proxyKey))
+    return table?.dashboard ? undefined : `the node ${id} does not serve the dashboard`;
   const isUsed = table?.secrets?.some((one) => secretKey(one) === secretKey(asked) && one.version === asked.version);
   return isUsed ? undefined : `no route of the node ${id} uses this version`;
 }

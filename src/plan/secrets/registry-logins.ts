@@ -1,4 +1,5 @@
-// Decides which of the cluster's logins holds for an image. A login is the secret `registry:HOST`, which no service can name. Pure.
+// Decides which of the cluster's logins holds for an image. A login is the secret `registry:HOST`, which no service can
+// name. Pure.
 // Guarantees: the login of a stack holds for no other stack, and each login only for the host and port in its name.
 import { secretScopeOf, type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
 import type { ChosenLogin } from '#plan/core/cluster/snapshot.ts';
@@ -30,9 +31,15 @@ export function isRegistryHost(text: string): boolean {
 }
 
 /** Returns why a user name and password are invalid, without quoting them; undefined if they are valid. */
-export function passwordProblem({ password, username }: Partial<Record<keyof RegistryPassword, unknown>>): string | undefined {
-  if (typeof username !== 'string' || !/^[^:\p{Cc}]{1,256}$/u.test(username)) return 'the user name is empty, too long, or has a colon';
-  return typeof password === 'string' && password !== '' && password.length <= 8192 ? undefined : 'the password is empty or too long';
+export function passwordProblem({
+  password,
+  username,
+}: Partial<Record<keyof RegistryPassword, unknown>>): string | undefined {
+  if (typeof username !== 'string' || !/^[^:\p{Cc}]{1,256}$/u.test(username))
+    return 'the user name is empty, too long, or has a colon';
+  return typeof password === 'string' && password !== '' && password.length <= 8192
+    ? undefined
+    : 'the password is empty or too long';
 }
 
 /** Returns the logins that may apply to a service of a stack. The first that exists applies. */
@@ -46,11 +53,19 @@ export interface ServiceTag {
   image: string;
 }
 
-/** Chooses the login for a registry and a stack. `versionOf` returns the current version of a secret; undefined if it does not exist. */
-export function chooseLogin(registry: string, stack: string | undefined, versionOf: (id: SecretId) => string | undefined): ChosenLogin {
+/**
+ * Chooses the login for a registry and a stack. `versionOf` returns the current version of a secret; undefined if it
+ * does not exist.
+ */
+export function chooseLogin(
+  registry: string,
+  stack: string | undefined,
+  versionOf: (id: SecretId) => string | undefined,
+): ChosenLogin {
   for (const id of loginsFor(registry, stack)) {
     const version = versionOf(id);
-    if (version !== undefined) return { secret: { ...id, version }, ...(stack !== undefined && id.scope === stack && { stack }) };
+    if (version !== undefined)
+      return { secret: { ...id, version }, ...(stack !== undefined && id.scope === stack && { stack }) };
   }
   return stack === undefined ? {} : { stack };
 }

@@ -6,7 +6,12 @@ import { spaceRefusal } from './size-limits.ts';
 const secretOf = (scope: string, name: string, ...sizes: number[]): Secret => ({
   scope,
   name,
-  versions: sizes.map((blocks, at) => ({ version: String(at), created_at: '', created_by: '', ...(blocks > 1 && { blocks }) })),
+  versions: sizes.map((blocks, at) => ({
+    version: String(at),
+    created_at: '',
+    created_by: '',
+    ...(blocks > 1 && { blocks }),
+  })),
 });
 
 function refusal(stored: Secret[], next: Secret): string {
@@ -33,7 +38,10 @@ test('beyond a limit, a secret can still change if it does not grow', () => {
 
 test('the histories of stacks leave half of the room to other secrets', () => {
   const stored = ['a', 'b'].map((scope) => secretOf(scope, 'stack:deployments', 4096));
-  assert.match(refusal(stored, secretOf('shop', 'stack:deployments', 1)), /histories of all stacks would use more than 128 MiB/);
+  assert.match(
+    refusal(stored, secretOf('shop', 'stack:deployments', 1)),
+    /histories of all stacks would use more than 128 MiB/,
+  );
   assert.equal(refusal(stored, secretOf('shop', 'compose.env.web', 1)), 'none');
   assert.equal(refusal(stored, secretOf('a', 'stack:deployments', 4096)), 'none');
 });

@@ -19,7 +19,9 @@ export function nextVersions(
   // A transaction is limited: the next change drops the rest.
   const dropped = all
     .slice(keptVersions)
-    .flatMap(({ version }) => (users.some((user) => user.invalid !== undefined || user.version === version) ? [] : [version]))
+    .flatMap(({ version }) =>
+      users.some((user) => user.invalid !== undefined || user.version === version) ? [] : [version],
+    )
     .slice(-keptVersions);
   return { kept: all.filter(({ version }) => !dropped.includes(version)), dropped };
 }
@@ -35,7 +37,10 @@ export function withVersions(service: Service, choose: (used: UsedSecret) => str
   return { ...service, run: { ...run, secrets } };
 }
 
-/** Returns the reason `secret_missing` unless the version is among `versions`, which are empty if the secret does not exist. */
+/**
+ * Returns the reason `secret_missing` unless the version is among `versions`, which are empty if the secret does not
+ * exist.
+ */
 export function secretMissing(
   { name, scope, version }: UsedSecret,
   versions: readonly string[],
@@ -49,6 +54,8 @@ export function secretMissing(
 /** Describes the versions of secrets with which a service runs a previous revision; undefined if it has no secrets. */
 export function describeVersions(previous: Run | undefined, requested: Run | undefined): string | undefined {
   const uses = withVersionsOf(previous ?? {}, requested).secrets ?? [];
-  const text = [...new Set(uses.map(({ name, version = 'none' }) => `version ${version} of the secret ${name}`))].join(', ');
+  const text = [...new Set(uses.map(({ name, version = 'none' }) => `version ${version} of the secret ${name}`))].join(
+    ', ',
+  );
   return text.length > 1000 ? `${text.slice(0, 1000)}…` : text || undefined;
 }

@@ -14,7 +14,10 @@ export function imageNameOf({ metadata, run }: Pick<Service, 'metadata' | 'run'>
   return (isImageId(run?.image ?? '') ? metadata?.[builtAs] : undefined) ?? run?.image;
 }
 
-/** Returns the ids of the images last built for these services, by name. Without another build they stay, as with Docker Compose. */
+/**
+ * Returns the ids of the images last built for these services, by name. Without another build they stay, as with Docker
+ * Compose.
+ */
 export function builtImagesOf(services: readonly Service[]): Map<string, string> {
   return new Map(
     services.flatMap(({ metadata, run }) => {
@@ -33,7 +36,8 @@ export function hasLostImage(service: Service, nodes: readonly Node[]): boolean 
 /** Replaces a service's image by its id, if it is among `built`, even if another service builds it. */
 export function withBuiltImage(service: Service, built: ReadonlyMap<string, string>): Service {
   const { metadata, run } = service;
-  const [name, image] = [...built].find(([one]) => run?.image !== undefined && fullReference(one) === fullReference(run.image)) ?? [];
+  const [name, image] =
+    [...built].find(([one]) => run?.image !== undefined && fullReference(one) === fullReference(run.image)) ?? [];
   if (name === undefined || image === undefined) return service;
   return { ...service, metadata: { ...metadata, [builtAs]: name }, run: { ...run, image } };
 }
@@ -45,10 +49,13 @@ export interface GrantedChange {
 }
 
 /**
- * Checks whether a grant would cover an image that only the stored records name: a deployer may have written its id there. `built`: the ids
- * of the operator's own builds.
+ * Checks whether a grant would cover an image that only the stored records name: a deployer may have written its id
+ * there. `built`: the ids of the operator's own builds.
  */
-export function grantsUnseenImage({ after, before: { grant, service: stored } }: GrantedChange, built: readonly string[]): boolean {
+export function grantsUnseenImage(
+  { after, before: { grant, service: stored } }: GrantedChange,
+  built: readonly string[],
+): boolean {
   const [id] = builtImagesOf([after.service]).values();
   if (id === undefined || built.includes(id) || after.grant.later_revisions) return false;
   return stored?.run?.image !== id || !isGrantedAsItIs(stored, grant);
@@ -57,5 +64,10 @@ export function grantsUnseenImage({ after, before: { grant, service: stored } }:
 /** Checks whether a node could ever run a service if it has the image, even if it is cordoned or full now. */
 export function mayRun(node: Node, service: Service): boolean {
   const { placement = {}, run } = service;
-  return run !== undefined && allows(placement, node) && !lacksDriver(node, driverOfRun(run)) && !nodePolicyRefusal(node, service);
+  return (
+    run !== undefined &&
+    allows(placement, node) &&
+    !lacksDriver(node, driverOfRun(run)) &&
+    !nodePolicyRefusal(node, service)
+  );
 }

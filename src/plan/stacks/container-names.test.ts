@@ -34,7 +34,15 @@ test('a deployer keeps the container name that an operator has given, and neithe
       } as const;
       const refusal = whyForbidden({ name: 'dora', roles: [role] }, write, { clusterId: 'c', owners: new Owners() });
       assert.equal(refusal === undefined, isAllowed || mayGrant, JSON.stringify([role, after, refusal]));
-      const facts = { stack: 'shop', present: before ? [before] : [], desired: [after], volumes: [], nodes: [], grants: [], machineId: '' };
+      const facts = {
+        stack: 'shop',
+        present: before ? [before] : [],
+        desired: [after],
+        volumes: [],
+        nodes: [],
+        grants: [],
+        machineId: '',
+      };
       const { service } = withAllowedName(after, { ...facts, mayGrant }, { services: [], containers: [] });
       assert.equal(service.run?.container_name, isAllowed || mayGrant ? after.run?.container_name : undefined);
     }

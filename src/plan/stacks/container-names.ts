@@ -3,24 +3,36 @@ import type { Service } from '#model/core/generated.ts';
 import { claimsContainerName } from '#plan/grants/container-names.ts';
 import { mayRun, type PlaceFacts } from './paths.ts';
 
-/** Who may have a name already: the services that the deployment leaves as they are, and the containers of Docker Compose, by name. */
+/**
+ * Who may have a name already: the services that the deployment leaves as they are, and the containers of Docker
+ * Compose, by name.
+ */
 interface Holders {
   services: readonly Service[];
   containers: readonly string[];
 }
 
 /** Returns the service without a name that it may not have, and a warning that says why. */
-export function withAllowedName(service: Service, facts: PlaceFacts, holders: Holders): { service: Service; warning?: string } {
+export function withAllowedName(
+  service: Service,
+  facts: PlaceFacts,
+  holders: Holders,
+): { service: Service; warning?: string } {
   const { container_name: name = '', ...run } = service.run ?? {};
   const stored = facts.present.find((one) => one.name === service.name);
   if (!claimsContainerName(stored, service)) return { service };
-  const meets = (other: Service): boolean => facts.nodes.some((node) => mayRun(service, node, facts) && mayRun(other, node, facts));
+  const meets = (other: Service): boolean =>
+    facts.nodes.some((node) => mayRun(service, node, facts) && mayRun(other, node, facts));
   const rival = holders.services.find((other) => other.run?.container_name === name && meets(other));
   const why = [
     !facts.mayGrant && 'only an operator gives a name, or changes its placement',
     rival && `${rival.name} has that name`,
-    holders.containers.includes(name) && 'a container of Docker Compose has that name. Rename or remove that, and deploy again',
+    holders.containers.includes(name) &&
+      'a container of Docker Compose has that name. Rename or remove that, and deploy again',
   ].find(Boolean);
   if (!why) return { service };
-  return { service: { ...service, run }, warning: `service/${service.name}: its container is not named ${name} in Docker, because ${why}` };
+  return {
+    service: { ...service, run },
+    warning: `service/${service.name}: its container is not named ${name} in Docker, because ${why}`,
+  };
 }

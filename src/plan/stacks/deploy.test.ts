@@ -51,8 +51,13 @@ test('a dropped service runs on, unless another one takes over its port or its d
   const data = { run: { image: 'x', volumes: [{ source: 'shop_data', target: '/data' }] } };
   const later = (fields: Partial<Service>, present: string[] = ['old']): string[] => {
     const named = (name: string): Service => ({ ...service(name), ...fields });
-    return droppedLater(present.map(named), { services: [named('new')], policies: [], inactive: [] }).map(({ name }) => name);
+    return droppedLater(present.map(named), { services: [named('new')], policies: [], inactive: [] }).map(
+      ({ name }) => name,
+    );
   };
   assert.deepEqual([later({ routes: [{ host: 'shop.example' }] }), later(data, ['old', 'new'])], [['old'], ['old']]);
-  assert.deepEqual([later(data), later({ routes: [{ listen: 5432 }] }), later({ run: { image: 'x', host_port: 80 } })], [[], [], []]);
+  assert.deepEqual(
+    [later(data), later({ routes: [{ listen: 5432 }] }), later({ run: { image: 'x', host_port: 80 } })],
+    [[], [], []],
+  );
 });

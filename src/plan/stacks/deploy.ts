@@ -34,21 +34,31 @@ export function leftoversOf(present: Stack, desired: DesiredStack, { prune }: { 
   const ids = new Set(desired.policies.map(({ policy_id: id }) => id));
   const services = present.services.filter(({ name }) => !names.has(name));
   const kept = new Set([...desired.inactive, ...(prune ? [] : services.map(({ name }) => name))]);
-  const policies = present.policies.filter(({ policy_id: id, source_service: source }) => !ids.has(id) && !kept.has(source));
+  const policies = present.policies.filter(
+    ({ policy_id: id, source_service: source }) => !ids.has(id) && !kept.has(source),
+  );
   return { services, policies };
 }
 
-/** Returns what two services can't have at the same time. An HTTP route is not among it: the older service serves it until it is deleted. */
+/**
+ * Returns what two services can't have at the same time. An HTTP route is not among it: the older service serves it
+ * until it is deleted.
+ */
 function exclusiveOf(service: Service): (number | string)[] {
   return [
     ...claimedPortsOf(service),
     ...streamsOf(service).map(({ stream }) => stream.listen),
     ...(service.run?.network === 'host' ? ['host network'] : []),
-    ...(service.run?.volumes ?? []).flatMap(({ read_only: isRead, source, target }) => (isRead ? [] : `${source}:${target}`)),
+    ...(service.run?.volumes ?? []).flatMap(({ read_only: isRead, source, target }) =>
+      isRead ? [] : `${source}:${target}`,
+    ),
   ];
 }
 
-/** Returns the leftover services that can run until the desired ones are ready, because none of these takes over their ports or data. */
+/**
+ * Returns the leftover services that can run until the desired ones are ready, because none of these takes over their
+ * ports or data.
+ */
 export function droppedLater(present: readonly Service[], desired: DesiredStack): Service[] {
   const taken = desired.services.flatMap((service) => {
     const had = present.filter(({ name }) => name === service.name).flatMap(exclusiveOf);
@@ -59,21 +69,26 @@ export function droppedLater(present: readonly Service[], desired: DesiredStack)
 }
 
 /**
- * Returns what a deployment waits for: the `instances` of a service, or the `run` of a job, both of which it starts. For a cron job it
- * starts nothing, and waits until its `schedule` can start a run.
+ * Returns what a deployment waits for: the `instances` of a service, or the `run` of a job, both of which it starts.
+ * For a cron job it starts nothing, and waits until its `schedule` can start a run.
  */
 export function awaitedOf({ kind, schedule }: Service): 'instances' | 'run' | 'schedule' {
   return kind !== 'job' ? 'instances' : schedule ? 'schedule' : 'run';
 }
 
-/** Returns the run that other services wait for; undefined if the deployment must start one, as the current revision has not succeeded. */
+/**
+ * Returns the run that other services wait for; undefined if the deployment must start one, as the current revision has
+ * not succeeded.
+ */
 export function currentRun(job: Service, runs: readonly JobRun[]): JobRun | undefined {
   const last = lastRun(runs);
   const isCurrent = last?.revision === undefined || last.revision === revisionOf(job);
   return isCurrent && last?.state !== 'failed' && last?.state !== 'stopped' ? last : undefined;
 }
 
-/** Returns a warning if the routes of a service are down during each update, because its only instance must stop first. */
+/**
+ * Returns a warning if the routes of a service are down during each update, because its only instance must stop first.
+ */
 export function downtimeWarning({ mode, name, replicas = 1, routes = [], run }: Service): string | undefined {
   if (routes.length === 0 || replicas !== 1 || mode === 'global') return undefined;
   const hasData = dataVolumes(run).length > 0 || run?.volume_paths !== undefined;

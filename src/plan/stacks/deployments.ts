@@ -1,5 +1,6 @@
 // Decides what the history of a stack keeps, and what a rollback restores. Pure.
-// Guarantees: a rollback changes only the images that later deployments have replaced, so a database keeps what `update.follow` gave it.
+// Guarantees: a rollback changes only the images that later deployments have replaced, so a database keeps what
+// `update.follow` gave it.
 import type { Deployment, Service, Stack } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -27,7 +28,8 @@ export function keptOf(all: readonly Deployment[]): Deployment[] {
 }
 
 /** Checks whether a deployment has the files of the one before it. */
-export const keepsFiles = ({ type }: Deployment['origin']): boolean => type === 'variables' || type === 'overrides' || type === 'pull';
+export const keepsFiles = ({ type }: Deployment['origin']): boolean =>
+  type === 'variables' || type === 'overrides' || type === 'pull';
 
 function revisionOrStopped(service: Service): string {
   const { replicas, revision = '' } = requestIn(service);
@@ -40,8 +42,15 @@ function writtenRevisions({ deployments: [latest] = [], revisions = {} }: Stack)
   return Object.fromEntries(Object.entries(revisions).filter(([name]) => !unwritten.includes(name)));
 }
 
-/** Returns the field `revisions` after a deployment of these services. A pull starts from their records, and so keeps a user's changes. */
-export function revisionsAfter(record: Stack, origin: Deployment['origin'], changes: readonly { base?: Service; record: Service }[]) {
+/**
+ * Returns the field `revisions` after a deployment of these services. A pull starts from their records, and so keeps a
+ * user's changes.
+ */
+export function revisionsAfter(
+  record: Stack,
+  origin: Deployment['origin'],
+  changes: readonly { base?: Service; record: Service }[],
+) {
   const isPull = origin.type === 'pull';
   const own = changes.filter(({ base, record: { name } }) => !isPull || !isChangedByUser(record, name, base));
   return {
@@ -50,7 +59,10 @@ export function revisionsAfter(record: Stack, origin: Deployment['origin'], chan
   };
 }
 
-/** Checks whether a user has stopped, started, changed or deleted a service since its last deployment. Scaling does not count. */
+/**
+ * Checks whether a user has stopped, started, changed or deleted a service since its last deployment. Scaling does not
+ * count.
+ */
 export function isChangedByUser(record: Stack, name: string, service: Service | undefined): boolean {
   const deployed = ownField(writtenRevisions(record), name);
   return deployed !== undefined && deployed !== (service && revisionOrStopped(service));
@@ -61,7 +73,10 @@ export function droppedOf({ deployments = [] }: Stack): string[] {
   return deployments.find(({ origin }) => !keepsFiles(origin))?.dropped ?? [];
 }
 
-/** Returns the backup settings of a stack after a deployment whose files have `given`. Files remove only what files have set. */
+/**
+ * Returns the backup settings of a stack after a deployment whose files have `given`. Files remove only what files have
+ * set.
+ */
 export function backupAfter(record: Stack | undefined, given: Stack['backup']): Stack['backup'] {
   return given ?? (record?.deployments?.[0]?.sets_backup ? undefined : record?.backup);
 }
@@ -71,24 +86,30 @@ export function lastChangeAt(deployments: readonly Deployment[]): number {
   return deployments.findIndex(
     ({ dropped, origin, previous_images: images, services = dropped, version }, index) =>
       services !== undefined &&
-      (images !== undefined || version === undefined || (origin.type !== 'overrides' && version !== deployments[index + 1]?.version)),
+      (images !== undefined ||
+        version === undefined ||
+        (origin.type !== 'overrides' && version !== deployments[index + 1]?.version)),
   );
 }
 
 /**
- * Returns the last deployment without a failure before the last change of a service; undefined if there is none. If that change was a
- * rollback, returns the rollback itself: a repeated command goes no further back.
+ * Returns the last deployment without a failure before the last change of a service; undefined if there is none. If
+ * that change was a rollback, returns the rollback itself: a repeated command goes no further back.
  */
 export function rollbackTarget(deployments: readonly Deployment[]): Deployment | undefined {
   const at = lastChangeAt(deployments);
   if (at < 0) return undefined;
   const { rolled_back: service, type } = deployments[at]?.origin ?? {};
-  return type === 'rollback' || service ? deployments[at] : deployments.slice(at + 1).find(({ state }) => state === 'written');
+  return type === 'rollback' || service
+    ? deployments[at]
+    : deployments.slice(at + 1).find(({ state }) => state === 'written');
 }
 
 /** Checks whether only variables have changed services since a deployment. */
 export function onlyVariablesSince(deployments: readonly Deployment[], number: number): boolean {
-  return deployments.every((one) => one.number <= number || !(one.services ?? one.dropped) || one.origin.type === 'variables');
+  return deployments.every(
+    (one) => one.number <= number || !(one.services ?? one.dropped) || one.origin.type === 'variables',
+  );
 }
 
 /** Returns, by service, the image as `TAG@DIGEST` that ran after a deployment until a later one replaced it. */
@@ -100,10 +121,15 @@ export function imagesAfter(deployments: readonly Deployment[], number: number):
 /** Checks whether the last files that were deployed completely are those of a commit. */
 export function isFromCommit({ deployments = [] }: Stack): boolean {
   const complete = deployments.filter(({ state }) => state === 'written' || state === 'failed');
-  return complete.find(({ origin: { type } }) => ['files', 'template', 'commit'].includes(type))?.origin.type === 'commit';
+  return (
+    complete.find(({ origin: { type } }) => ['files', 'template', 'commit'].includes(type))?.origin.type === 'commit'
+  );
 }
 
-/** Returns where the files of a deployment came from, even if a rollback or a change of variables has deployed them again. */
+/**
+ * Returns where the files of a deployment came from, even if a rollback or a change of variables has deployed them
+ * again.
+ */
 export function originOfFiles(deployments: readonly Deployment[], deployment: Deployment): Deployment['origin'] {
   let base: Deployment | undefined = deployment;
   for (const one of deployments) {

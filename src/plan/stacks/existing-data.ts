@@ -1,6 +1,7 @@
 // Decides which data that already exists on the nodes the services of a stack get, and where they therefore run. Pure.
-// Guarantees: an answer attracts a service only to the machine of the command, or to a node that the operator names. Nothing is guessed
-// if data is on several machines, or if a node gives no response. Later deployments keep the result, and ask only about new mounts.
+// Guarantees: an answer attracts a service only to the machine of the command, or to a node that the operator names.
+// Nothing is guessed if data is on several machines, or if a node gives no response. Later deployments keep the result,
+// and ask only about new mounts.
 import { nodeIdLabel } from '#model/placement/constraints.ts';
 import { replicasOf } from '#model/apps/defaults.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
@@ -12,7 +13,15 @@ import { isNamedAfter } from '#model/stacks/names.ts';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { type ForeignData, howToStop, isSystemPath } from '#plan/volumes/outside-writers.ts';
-import { constraintFor, decidePlace, isTrusted, mayRun, type Place, type PlaceFacts, type RelativePath } from './paths.ts';
+import {
+  constraintFor,
+  decidePlace,
+  isTrusted,
+  mayRun,
+  type Place,
+  type PlaceFacts,
+  type RelativePath,
+} from './paths.ts';
 
 /** The compose files as Docker Compose names them. */
 export interface ComposeProject {
@@ -78,13 +87,19 @@ export type Answers = ReadonlyMap<string, readonly ForeignData[]>;
 const machineOf = ({ machine_id: machine, node_id: id }: Node): string => machine ?? `node ${id}`;
 export const machinesOf = (nodes: readonly Node[]): number => new Set(nodes.map(machineOf)).size;
 const isPath = (source: string | undefined): boolean => source?.startsWith('/') === true;
-/** Returns a constraint to one node, in a spelling that no Compose key produces, so that a later deployment recognizes it. */
+/**
+ * Returns a constraint to one node, in a spelling that no Compose key produces, so that a later deployment recognizes
+ * it.
+ */
 const pinTo = (node: string): string => `${nodeIdLabel} in (${node})`;
-const originOf = ({ service, source, target }: Mount): string => `${service.stack}:${source ?? `${service.name}:${target}`}`;
+const originOf = ({ service, source, target }: Mount): string =>
+  `${service.stack}:${source ?? `${service.name}:${target}`}`;
 
 /** Returns the error for a deployment that would endanger or miss data. */
 export function refusal(problem: string, next: string): PhotonError {
-  return new PhotonError('invalid_argument', escapeInvisible(`${problem}; nothing was written`), { next: escapeInvisible(next) });
+  return new PhotonError('invalid_argument', escapeInvisible(`${problem}; nothing was written`), {
+    next: escapeInvisible(next),
+  });
 }
 
 /** Returns the option that leaves these nodes out. */
@@ -93,28 +108,39 @@ export function ignoring(nodes: readonly Node[]): string {
 }
 
 /**
- * Returns what the nodes are asked about, the nodes whose answer is `relevant`, and those of them whose answer is `needed`, because a
- * service is known to have volumes. Without `services`, the cluster knows all mounts.
+ * Returns what the nodes are asked about, the nodes whose answer is `relevant`, and those of them whose answer is
+ * `needed`, because a service is known to have volumes. Without `services`, the cluster knows all mounts.
  */
-export function searchFor(facts: ExistingFacts): { services: Service[]; sources: string[]; relevant: Node[]; needed: Node[] } {
+export function searchFor(facts: ExistingFacts): {
+  services: Service[];
+  sources: string[];
+  relevant: Node[];
+  needed: Node[];
+} {
   const { dataOn = [], readImages } = facts;
-  const hasNewMount = (service: Service): boolean => namedMounts(service, facts).some((mount) => !isKnown(mount, facts));
+  const hasNewMount = (service: Service): boolean =>
+    namedMounts(service, facts).some((mount) => !isKnown(mount, facts));
   const declaresAnonymous = ({ run = {} }: Service): boolean =>
-    readImages.includes(run.image ?? '') || !!run.volume_paths || !!run.volumes?.some(({ source }) => volumePrefixOf(source) !== undefined);
-  const isNew = (service: Service): boolean => hasNewMount(service) || (hasAnonymous(service) && !hasRun(service, facts));
+    readImages.includes(run.image ?? '') ||
+    !!run.volume_paths ||
+    !!run.volumes?.some(({ source }) => volumePrefixOf(source) !== undefined);
+  const isNew = (service: Service): boolean =>
+    hasNewMount(service) || (hasAnonymous(service) && !hasRun(service, facts));
   // Docker Compose may have been started again after `stack delete`.
   const isBack = (service: Service): boolean => !storedOf(service, facts) && hasRun(service, facts);
   const services = facts.desired.filter((one) => isNew(one) || isBack(one) || dataOn.length > 0);
   const sources = services.flatMap((one) => namedMounts(one, facts)).flatMap((mount) => namesOf(mount, facts));
   const added = services.filter((one) => one.mode !== 'global' && isNew(one));
   const relevant = added.flatMap((one) => allowedFor(one, facts));
-  const needed = added.filter((one) => hasNewMount(one) || declaresAnonymous(one)).flatMap((one) => allowedFor(one, facts));
+  const needed = added
+    .filter((one) => hasNewMount(one) || declaresAnonymous(one))
+    .flatMap((one) => allowedFor(one, facts));
   return { services, sources: [...new Set(sources)], relevant, needed };
 }
 
 /**
- * Decides which existing data the services get, from the responses to `searchFor`. Throws `invalid_argument` if the user must stop a
- * container, or say where the data is.
+ * Decides which existing data the services get, from the responses to `searchFor`. Throws `invalid_argument` if the
+ * user must stop a container, or say where the data is.
  */
 export function decideExisting(facts: ExistingFacts, answers: Answers): Existing {
   const existing: Existing = { taken: new Map(), places: new Map(), desired: [], notes: [] };
@@ -148,8 +174,13 @@ export function decideExisting(facts: ExistingFacts, answers: Answers): Existing
     withExisting(one, { volumes: new Map(), node: homes.get(one)?.node_id ?? existing.taken.get(one.name)?.node }),
   );
   // After `docker compose down`, nothing names the directory of the project.
-  const missing = facts.relative.filter(({ isWritten, kind, path }) => isWritten && !kind && !existing.places.has(path));
-  const [lost, other] = [missing.find((one) => decidePlace(one, { ...facts, desired: existing.desired }).state === 'new'), ofCompose[0]];
+  const missing = facts.relative.filter(
+    ({ isWritten, kind, path }) => isWritten && !kind && !existing.places.has(path),
+  );
+  const [lost, other] = [
+    missing.find((one) => decidePlace(one, { ...facts, desired: existing.desired }).state === 'new'),
+    ofCompose[0],
+  ];
   if (lost && other)
     throw refusal(
       `Docker Compose has left ${listed([other])}, but ${lost.name} was found neither there nor here`,
@@ -169,14 +200,20 @@ function refuseUnused(mounts: readonly Mount[], taken: Taken, facts: ExistingFac
       );
       if (homes.length > 0) return homes.some((one) => machineOf(one) === machineOf(node));
       const stored = storedOf(service, facts);
-      return !!stored?.run?.volumes?.some((one) => one.source === source) && machinesOf([node, ...allowedFor(stored, facts)]) === 1;
+      return (
+        !!stored?.run?.volumes?.some((one) => one.source === source) &&
+        machinesOf([node, ...allowedFor(stored, facts)]) === 1
+      );
     };
     const named = candidatesFor(mount, facts, reported(mount, facts, answers)).filter(
       ({ data, node }) => !data.is_empty && facts.dataOn?.includes(node.node_id),
     );
     if (named.length === 0 || named.some(isUsed)) continue;
     const slots = facts.desired.flatMap((one) => recordsOf(one, facts)).map((one) => `${one.service}/${one.slot}`);
-    const commands = [`photoncloud-ctl stack delete ${facts.stack} --wait`, ...(slots.length > 0 ? [releaseVolumeCommand(...slots)] : [])];
+    const commands = [
+      `photoncloud-ctl stack delete ${facts.stack} --wait`,
+      ...(slots.length > 0 ? [releaseVolumeCommand(...slots)] : []),
+    ];
     throw refusal(
       `${service.name} would not use ${listed(named)}: an earlier deployment has given it other data for ${target}`,
       `To keep its current data, leave out --data-on. To leave the stack's current data behind, run ${commands.join(', then ')}, and deploy again`,
@@ -184,15 +221,25 @@ function refuseUnused(mounts: readonly Mount[], taken: Taken, facts: ExistingFac
   }
 }
 
-/** Returns the services that must run on the same node: they join each other, or share a volume to which one of them writes. */
+/**
+ * Returns the services that must run on the same node: they join each other, or share a volume to which one of them
+ * writes.
+ */
 export function companionsOf(service: Service, { desired }: ExistingFacts): Service[] {
   const needs = ({ run }: Service, other: Service): boolean =>
     run?.join?.service === other.name ||
-    dataVolumes(run).some(({ source }) => !isSystemPath(source) && other.run?.volumes?.some((one) => one.source === source));
-  return desired.filter((other) => other !== service && other.mode !== 'global' && (needs(service, other) || needs(other, service)));
+    dataVolumes(run).some(
+      ({ source }) => !isSystemPath(source) && other.run?.volumes?.some((one) => one.source === source),
+    );
+  return desired.filter(
+    (other) => other !== service && other.mode !== 'global' && (needs(service, other) || needs(other, service)),
+  );
 }
 
-/** Adds the new companions of the services in `homes`. One that started elsewhere first would keep the service from its data. */
+/**
+ * Adds the new companions of the services in `homes`. One that started elsewhere first would keep the service from its
+ * data.
+ */
 function pinCompanions(homes: Map<Service, Node>, taken: Existing['taken'], facts: ExistingFacts): void {
   for (const [service, node] of homes)
     for (const other of companionsOf(service, facts)) {
@@ -215,13 +262,23 @@ function take(
     existing.places.set(relative.path, { source, origin: `${facts.stack}:${relative.name}`, ...constraintFor(ids) });
   } else if (needsPin(mount, allowedFor(service, facts))) taken.node = node.node_id;
   if (!isPath(source) && !isExternal) taken.volumes.set(target, { source, origin: originOf(mount) });
-  const old = isWritten && !facts.isTakenOver ? uses.filter((use) => isUseOf(mount, use, facts)).map(({ container }) => container) : [];
+  const old =
+    isWritten && !facts.isTakenOver
+      ? uses.filter((use) => isUseOf(mount, use, facts)).map(({ container }) => container)
+      : [];
   const next =
-    old.length > 0 ? `. Once it works, remove the old container there, so that it never starts again: docker rm ${old.join(' ')}` : '';
-  existing.notes.push(escapeInvisible(`${service.name} uses the existing ${source} on ${node.node_id} for ${target}${next}`));
+    old.length > 0
+      ? `. Once it works, remove the old container there, so that it never starts again: docker rm ${old.join(' ')}`
+      : '';
+  existing.notes.push(
+    escapeInvisible(`${service.name} uses the existing ${source} on ${node.node_id} for ${target}${next}`),
+  );
 }
 
-/** Checks whether the service could start elsewhere, now or after a node has joined. A writer's volume record binds it from its first start. */
+/**
+ * Checks whether the service could start elsewhere, now or after a node has joined. A writer's volume record binds it
+ * from its first start.
+ */
 function needsPin({ isWritten, service }: Mount, allowed: readonly Node[]): boolean {
   return machinesOf(allowed) > 1 || (allowed.length === 1 && (!isWritten || service.kind === 'job'));
 }
@@ -240,7 +297,9 @@ export function withExisting<S extends Pick<Service, 'placement' | 'run'>>(servi
   const constraints = taken.node !== undefined && [...new Set([...(placement?.constraints ?? []), pinTo(taken.node)])];
   return {
     ...service,
-    ...(external.length > 0 && { run: { ...rest, volumes, ...(paths.some(isFree) && { volume_paths: paths.filter(isFree) }) } }),
+    ...(external.length > 0 && {
+      run: { ...rest, volumes, ...(paths.some(isFree) && { volume_paths: paths.filter(isFree) }) },
+    }),
     ...(constraints && { placement: { ...placement, constraints } }),
   };
 }
@@ -256,7 +315,9 @@ function namedMounts(service: Service, facts: ExistingFacts): Mount[] {
 }
 
 function hasAnonymous({ run }: Service): boolean {
-  return run?.image_volumes !== undefined || (run?.volumes ?? []).some(({ source }) => volumePrefixOf(source) !== undefined);
+  return (
+    run?.image_volumes !== undefined || (run?.volumes ?? []).some(({ source }) => volumePrefixOf(source) !== undefined)
+  );
 }
 
 /** Finds a service's anonymous volumes in containers and records, because its image may be unreadable from here. */
@@ -270,9 +331,12 @@ function anonymousMounts(service: Service, facts: ExistingFacts, answers: Answer
   const uses = [...answers.values()].flat().flatMap((data) => (/^[0-9a-f]{64}$/.test(data.source) ? data.uses : []));
   const targets = new Set([
     ...origins.filter((origin) => origin.startsWith(prefix)).map((origin) => origin.slice(prefix.length)),
-    ...uses.filter((use) => hasAnonymous(service) && use.service === facts.project.services.get(service.name)).map(({ target }) => target),
+    ...uses
+      .filter((use) => hasAnonymous(service) && use.service === facts.project.services.get(service.name))
+      .map(({ target }) => target),
   ]);
-  for (const { source, target } of volumes) if (volumePrefixOf(source) === undefined) targets.delete(normalizePath(target));
+  for (const { source, target } of volumes)
+    if (volumePrefixOf(source) === undefined) targets.delete(normalizePath(target));
   for (const { path } of tmpfs) targets.delete(normalizePath(path));
   return [...targets].map((target) => ({ service, target, isWritten: true }));
 }
@@ -303,14 +367,20 @@ function isKnown(mount: Mount, facts: ExistingFacts): boolean {
   const { relative, service, source } = mount;
   if (source === undefined) return hasRun(service, facts);
   const origin = relative ? `${facts.stack}:${relative.name}` : originOf(mount);
-  if (storedOf(service, facts)?.run?.volumes?.some((one) => one.source === source || one.origin === origin)) return true;
-  return facts.volumes.some(({ origins = {}, sources }) => Object.hasOwn(origins, origin) || (!relative && sources.includes(source)));
+  if (storedOf(service, facts)?.run?.volumes?.some((one) => one.source === source || one.origin === origin))
+    return true;
+  return facts.volumes.some(
+    ({ origins = {}, sources }) => Object.hasOwn(origins, origin) || (!relative && sources.includes(source)),
+  );
 }
 
 /** Returns the volume that a granted record of the stack has for this mount. */
 function grantedVolume(mount: Mount, { grants, present }: ExistingFacts): string | undefined {
-  const isFor = ({ external, origin }: NonNullable<Run['volumes']>[number]): boolean => external === true && origin === originOf(mount);
-  const service = mount.isExternal ? undefined : present.find((one) => one.run?.volumes?.some(isFor) && isTrusted(one, grants));
+  const isFor = ({ external, origin }: NonNullable<Run['volumes']>[number]): boolean =>
+    external === true && origin === originOf(mount);
+  const service = mount.isExternal
+    ? undefined
+    : present.find((one) => one.run?.volumes?.some(isFor) && isTrusted(one, grants));
   return service?.run?.volumes?.find(isFor)?.source;
 }
 
@@ -321,7 +391,9 @@ function keptNode(service: Service, facts: ExistingFacts): string | undefined {
   return allowedFor(service, facts).find(({ node_id: id }) => pinTo(id) === last)?.node_id;
 }
 
-/** Returns the source of a mount, and the name that Docker Compose gives it if the project is not named like the stack. */
+/**
+ * Returns the source of a mount, and the name that Docker Compose gives it if the project is not named like the stack.
+ */
 function namesOf({ isExternal, source }: Mount, { project, stack }: ExistingFacts): string[] {
   if (source === undefined) return [];
   return !isExternal && source.startsWith(`${stack}_`) ? [source, project.name + source.slice(stack.length)] : [source];
@@ -348,7 +420,8 @@ function reported(mount: Mount, facts: ExistingFacts, answers: Answers): Finding
       if (!use && !namesOf(mount, facts).includes(data.source)) return [];
       const isSame = data.source === source;
       // Another stack has taken it.
-      if (!isSame && facts.volumes.some((one) => one.node_id === node.node_id && one.sources.includes(data.source))) return [];
+      if (!isSame && facts.volumes.some((one) => one.node_id === node.node_id && one.sources.includes(data.source)))
+        return [];
       // These are the local files, which are sent.
       if (isSame && relative && node.machine_id === facts.machineId && isSent(mount, facts)) return [];
       return { node, data, isExact: isSame || (source === undefined && use?.project === facts.stack) };
@@ -357,7 +430,10 @@ function reported(mount: Mount, facts: ExistingFacts, answers: Answers): Finding
   });
 }
 
-/** Returns the volume that the service had before `stack delete`. A deployer can cause any such record, so another name needs a confirmation. */
+/**
+ * Returns the volume that the service had before `stack delete`. A deployer can cause any such record, so another name
+ * needs a confirmation.
+ */
 function recorded(mount: Mount, facts: ExistingFacts): Finding[] {
   if (isPath(mount.source) || mount.isExternal) return [];
   return facts.desired
@@ -383,29 +459,43 @@ function candidatesFor(mount: Mount, facts: ExistingFacts, findings: readonly Fi
   found = preferring(found, ({ node }) => facts.dataOn?.includes(node.node_id) === true);
   found = preferring(found, ({ node }) => allowed.includes(node));
   // Agents on one machine report the same.
-  return [...Map.groupBy(found, ({ data, node }) => `${machineOf(node)} ${data.source}`).values()].flatMap(([one]) => one ?? []);
+  return [...Map.groupBy(found, ({ data, node }) => `${machineOf(node)} ${data.source}`).values()].flatMap(
+    ([one]) => one ?? [],
+  );
 }
 
 function choose(mount: Mount, facts: ExistingFacts, answers: Answers): Finding | undefined {
   const { service, source, target } = mount;
-  const all = candidatesFor(mount, facts, isKnown(mount, facts) ? recorded(mount, facts) : reported(mount, facts, answers));
+  const all = candidatesFor(
+    mount,
+    facts,
+    isKnown(mount, facts) ? recorded(mount, facts) : reported(mount, facts, answers),
+  );
   const [found] = all;
   const allowed = allowedFor(service, facts);
   if (!found) {
-    if (!storedOf(service, facts) && !isSent(mount, facts)) for (const node of allowed) refuseWriters(mount, source, node, answers);
+    if (!storedOf(service, facts) && !isSent(mount, facts))
+      for (const node of allowed) refuseWriters(mount, source, node, answers);
     return undefined;
   }
   const { data, isExact, node } = found;
   const nodes = all.map((one) => one.node);
   const has = `${service.name} has existing data for ${target}: ${listed(all)}`;
   // The agent refuses a volume of this name that the cluster did not create.
-  const isInWay = !isPath(source) && !mount.isExternal && all.some((one) => one.data.source === source && allowed.includes(one.node));
+  const isInWay =
+    !isPath(source) && !mount.isExternal && all.some((one) => one.data.source === source && allowed.includes(one.node));
   const without = `To deploy without it, ${isInWay ? 'rename the volume in the compose file, and ' : ''}add ${ignoring(nodes)}`;
   if (machinesOf(nodes) > 1) throw refusal(has, `Name the node with the current data: --data-on NODE. ${without}`);
   if (all.length > 1 || !fits(mount, data.source))
-    throw refusal(has, `To use it, mount it by this name in the compose file, a volume with external: true. ${without}`);
+    throw refusal(
+      has,
+      `To use it, mount it by this name in the compose file, a volume with external: true. ${without}`,
+    );
   if (!allowed.includes(node))
-    throw refusal(`${has}, where it may not run`, `Change deploy.placement, or copy the data to the node of the service. ${without}`);
+    throw refusal(
+      `${has}, where it may not run`,
+      `Change deploy.placement, or copy the data to the node of the service. ${without}`,
+    );
   const isOwnChoice = machinesOf(allowed) === 1 || isKnown(mount, facts) || machineOf(node) === facts.machineId;
   if (!(isExact && isOwnChoice) && !facts.dataOn?.includes(node.node_id))
     throw refusal(has, `If that is its data, add --data-on ${node.node_id}: the service then runs there. ${without}`);
@@ -413,31 +503,49 @@ function choose(mount: Mount, facts: ExistingFacts, answers: Answers): Finding |
   return found;
 }
 
-/** Checks whether a mount can get this source without a change of the compose files. Replicas must not share an anonymous volume. */
+/**
+ * Checks whether a mount can get this source without a change of the compose files. Replicas must not share an
+ * anonymous volume.
+ */
 function fits({ isExternal, relative, service, source }: Mount, found: string): boolean {
   if (relative) return isPath(found);
   if (isPath(source) || isExternal) return found === source;
   return !isPath(found) && (source !== undefined || replicasOf(service) <= 1);
 }
 
-function refuseWriters({ isWritten, service }: Mount, source: string | undefined, { node_id: id }: Node, answers: Answers): void {
+function refuseWriters(
+  { isWritten, service }: Mount,
+  source: string | undefined,
+  { node_id: id }: Node,
+  answers: Answers,
+): void {
   const { uses = [], writers = [] } = answers.get(id)?.find((one) => one.source === source) ?? {};
   if (!isWritten || writers.length === 0) return;
   const isOfProject = writers.every((one) => uses.some(({ container }) => container === one));
-  const next = isOfProject ? `To replace its project, add --take-over. Otherwise: ${howToStop(writers)}` : howToStop(writers);
+  const next = isOfProject
+    ? `To replace its project, add --take-over. Otherwise: ${howToStop(writers)}`
+    : howToStop(writers);
   throw refusal(`the container ${writers.join(', ')} on ${id} writes to ${source}, as ${service.name} would`, next);
 }
 
-/** Returns the other stacks that have the same services and images as a new one, and volumes with data. `all`: the cluster's services. */
+/**
+ * Returns the other stacks that have the same services and images as a new one, and volumes with data. `all`: the
+ * cluster's services.
+ */
 export function twinsOf(facts: ExistingFacts, all: readonly Service[]): string[] {
   const { desired, stack: own, volumes } = facts;
   if (desired.some((service) => hasRun(service, facts))) return [];
   const twins = Map.groupBy(all, ({ stack }) => stack);
   return [...twins].flatMap(([stack, services]) => {
-    const namesOfService = (name: string): string[] => [name.slice(own.length + 1), facts.project.services.get(name) ?? ''];
+    const namesOfService = (name: string): string[] => [
+      name.slice(own.length + 1),
+      facts.project.services.get(name) ?? '',
+    ];
     const isAlike = ({ name, run }: Service): boolean =>
       services.some(
-        (one) => one.run?.image === run?.image && namesOfService(name).some((short) => isNamedAfter(one.name, stack ?? '', short)),
+        (one) =>
+          one.run?.image === run?.image &&
+          namesOfService(name).some((short) => isNamedAfter(one.name, stack ?? '', short)),
       );
     const hasData = volumes.some(({ sources }) => sources.some((source) => source.startsWith(`${stack}_`)));
     return stack !== undefined && stack !== own && hasData && desired.every(isAlike) ? stack : [];

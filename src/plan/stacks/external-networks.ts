@@ -1,6 +1,7 @@
-// Decides which networks that exist in Docker the services of a stack are attached to, and where they therefore run. Pure.
-// Guarantees: an answer attracts a service only to the machine of the command, or to a node that the operator names. Without the answer of
-// its node, a service keeps the networks that its grant covers.
+// Decides which networks that exist in Docker the services of a stack are attached to, and where they therefore run.
+// Pure.
+// Guarantees: an answer attracts a service only to the machine of the command, or to a node that the operator names.
+// Without the answer of its node, a service keeps the networks that its grant covers.
 import type { Node, Service } from '#model/core/generated.ts';
 import { isObject } from '#model/core/json.ts';
 import { isName } from '#plan/volumes/outside-writers.ts';
@@ -12,7 +13,10 @@ export interface ExternalNetwork {
   name: string;
   has_ipv6: boolean;
   is_internal: boolean;
-  /** Those of other programs, running or not. Project and service are empty unless Docker Compose has created the container. */
+  /**
+   * Those of other programs, running or not. Project and service are empty unless Docker Compose has created the
+   * container.
+   */
   containers: { container: string; project: string; service: string }[];
 }
 
@@ -55,7 +59,10 @@ const namesOf = (networks: readonly { name: string }[]): string => networks.map(
 export function isExternalNetwork(value: unknown): value is ExternalNetwork {
   const { containers, has_ipv6: hasIpv6, is_internal: isInternal, name } = isObject(value) ? value : {};
   const isContainer = (one: unknown): boolean =>
-    isObject(one) && isName(one['container']) && typeof one['project'] === 'string' && typeof one['service'] === 'string';
+    isObject(one) &&
+    isName(one['container']) &&
+    typeof one['project'] === 'string' &&
+    typeof one['service'] === 'string';
   const hasOptions = typeof hasIpv6 === 'boolean' && typeof isInternal === 'boolean';
   return typeof name === 'string' && hasOptions && Array.isArray(containers) && containers.every(isContainer);
 }
@@ -73,8 +80,8 @@ export function nodesToAsk(facts: NetworkFacts): Node[] {
 }
 
 /**
- * Decides the attachments from the answers of `nodesToAsk`. Throws `invalid_argument` if the operator must choose a node, and as
- * `refuseLostNetworks`.
+ * Decides the attachments from the answers of `nodesToAsk`. Throws `invalid_argument` if the operator must choose a
+ * node, and as `refuseLostNetworks`.
  */
 export function decideAttachments(facts: NetworkFacts, answers: Answers): Attachments {
   const result: Attachments = { attached: new Map(), notes: [], warnings: [] };
@@ -94,15 +101,26 @@ export function decideAttachments(facts: NetworkFacts, answers: Answers): Attach
       pinned.set(other, nodes);
     }
   refuseLostNetworks(facts, answers.get(facts.replacedOn?.node_id ?? '') ?? [], result.attached);
-  return { ...result, warnings: [...new Set([...result.warnings, ...hiddenNames(facts, answers, pinned, result.attached)])] };
+  return {
+    ...result,
+    warnings: [...new Set([...result.warnings, ...hiddenNames(facts, answers, pinned, result.attached)])],
+  };
 }
 
 /** Throws `invalid_argument` if an old container shares a network with other programs, and its service would not. */
-function refuseLostNetworks(facts: NetworkFacts, found: readonly ExternalNetwork[], attached: Attachments['attached']): void {
+function refuseLostNetworks(
+  facts: NetworkFacts,
+  found: readonly ExternalNetwork[],
+  attached: Attachments['attached'],
+): void {
   for (const network of found.filter((one) => othersOn(one, facts).length > 0)) {
     const own = network.containers.filter((one) => !othersOn(network, facts).includes(one));
     for (const [record, service] of facts.project.services) {
-      if (!own.some((one) => one.service === service) || attached.get(record)?.networks.some(({ name }) => name === network.name)) continue;
+      if (
+        !own.some((one) => one.service === service) ||
+        attached.get(record)?.networks.some(({ name }) => name === network.name)
+      )
+        continue;
       const others = othersOn(network, facts).map(({ container }) => container);
       const more = others.length > mostNames ? ` and ${others.length - mostNames} more` : '';
       // Docker allows any character in the name of a network.
@@ -127,7 +145,10 @@ export function undecidedOn(node: Node, facts: NetworkFacts, attached: Attachmen
 export function withAttachment(service: Service, attachment: Attachment | undefined): Service {
   const { placement } = service;
   return attachment
-    ? { ...service, placement: { ...placement, constraints: [...(placement?.constraints ?? []), attachment.constraint] } }
+    ? {
+        ...service,
+        placement: { ...placement, constraints: [...(placement?.constraints ?? []), attachment.constraint] },
+      }
     : service;
 }
 
@@ -142,7 +163,8 @@ function decideFor(
   const kept = stored && isTrusted(stored, facts.grants) ? keptOf(stored, facts) : [];
   const previous = stored && kept.length > 0 ? allowed.filter((node) => mayRun(stored, node, facts)) : [];
   const isNamed = ({ node_id: id }: Node): boolean => facts.dataOn?.includes(id) === true;
-  if (previous.some(({ node_id: id }) => !answers.has(id)) && !allowed.some(isNamed)) return { networks: kept, nodes: previous };
+  if (previous.some(({ node_id: id }) => !answers.has(id)) && !allowed.some(isNamed))
+    return { networks: kept, nodes: previous };
   const on = ({ node_id: id }: Node): ExternalNetwork[] => usedOf(service, answers.get(id) ?? [], kept, facts);
   const homes = allowed.filter((node) => on(node).length > 0);
   const choices = [
@@ -164,19 +186,30 @@ function decideFor(
   const added = networks.filter(({ name }) => !kept.some((one) => one.name === name));
   if (lost.length > 0) warnings.push(`${service.name} is no longer attached to Docker's network ${namesOf(lost)}`);
   if (added.length > 0)
-    notes.push(`${service.name} is attached to Docker's network ${namesOf(added)}, and runs on ${idsOf(nodes).join(', ')}`);
+    notes.push(
+      `${service.name} is attached to Docker's network ${namesOf(added)}, and runs on ${idsOf(nodes).join(', ')}`,
+    );
   return { networks: networks.map(({ containers: _containers, ...network }) => network), nodes };
 }
 
 /** Returns the networks of a stored service that the compose files still name. */
 function keptOf({ name: service, run = {} }: Service, { named }: NetworkFacts): Attachment['networks'] {
-  const isNamed = ({ name }: { name: string }): boolean => named.get(service)?.some((one) => one.name === name) === true;
+  const isNamed = ({ name }: { name: string }): boolean =>
+    named.get(service)?.some((one) => one.name === name) === true;
   const options = { has_ipv6: run.ipv6 === true, is_internal: run.internal === true };
   return (run.external_networks ?? []).filter(isNamed).map(({ name }) => ({ name, ...options }));
 }
 
-/** Returns the networks of a node that a service needs. One that the project has created itself counts only if others have joined it. */
-function usedOf(service: Service, found: readonly ExternalNetwork[], kept: Attachment['networks'], facts: NetworkFacts): ExternalNetwork[] {
+/**
+ * Returns the networks of a node that a service needs. One that the project has created itself counts only if others
+ * have joined it.
+ */
+function usedOf(
+  service: Service,
+  found: readonly ExternalNetwork[],
+  kept: Attachment['networks'],
+  facts: NetworkFacts,
+): ExternalNetwork[] {
   return (facts.named.get(service.name) ?? []).flatMap(({ isExternal, name }) => {
     const network = found.find((one) => one.name === name);
     const isUsed = isExternal || kept.some((one) => one.name === name) || othersOn(network, facts).length > 0;
@@ -184,11 +217,17 @@ function usedOf(service: Service, found: readonly ExternalNetwork[], kept: Attac
   });
 }
 
-function othersOn(network: ExternalNetwork | undefined, { project, stack }: NetworkFacts): ExternalNetwork['containers'] {
+function othersOn(
+  network: ExternalNetwork | undefined,
+  { project, stack }: NetworkFacts,
+): ExternalNetwork['containers'] {
   return (network?.containers ?? []).filter((one) => one.project !== stack && one.project !== project.name);
 }
 
-/** Returns a warning for each service of the stack whose name another project has on a network: Docker's DNS server answers first. */
+/**
+ * Returns a warning for each service of the stack whose name another project has on a network: Docker's DNS server
+ * answers first.
+ */
 function hiddenNames(
   facts: NetworkFacts,
   answers: Answers,
@@ -196,12 +235,15 @@ function hiddenNames(
   attached: Attachments['attached'],
 ): string[] {
   return [...pinned].flatMap(([{ name: caller }, nodes]) => {
-    const isAttached = ({ name }: ExternalNetwork): boolean => attached.get(caller)?.networks.some((one) => one.name === name) === true;
+    const isAttached = ({ name }: ExternalNetwork): boolean =>
+      attached.get(caller)?.networks.some((one) => one.name === name) === true;
     return nodes
       .flatMap(({ node_id: id }) => answers.get(id)?.filter(isAttached) ?? [])
       .flatMap((network) =>
         [...facts.project.services]
-          .filter(([record, name]) => record !== caller && othersOn(network, facts).some(({ service }) => service === name))
+          .filter(
+            ([record, name]) => record !== caller && othersOn(network, facts).some(({ service }) => service === name),
+          )
           .map(
             ([record, name]) =>
               `In ${caller}, the name ${name} leads to another project on ${network.name}. To call its own, use ${record}`,

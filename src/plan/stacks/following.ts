@@ -1,8 +1,15 @@
 // Decides what the controller does for a stack that follows a repository, and what it reports. Pure.
-// Guarantees: only the latest commit is deployed. A commit that has failed is tried again only at a user's request. No commit overwrites
-// a user's own deployment.
+// Guarantees: only the latest commit is deployed. A commit that has failed is tried again only at a user's request. No
+// commit overwrites a user's own deployment.
 import type { ErrorCode } from '#model/core/errors.ts';
-import type { CommitAttempt, Deployment, GitSource, RolloutFailure, Stack, StackStatus } from '#model/core/generated.ts';
+import type {
+  CommitAttempt,
+  Deployment,
+  GitSource,
+  RolloutFailure,
+  Stack,
+  StackStatus,
+} from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
@@ -20,8 +27,21 @@ export const longestMessage = 1000;
 const lastingMs = 300_000;
 
 /** The errors that the content of a commit causes. All others may end by themselves, or concern every commit. */
-const ofContent: readonly ErrorCode[] = ['invalid_argument', 'invalid_record', 'too_large', 'process_failed', 'store_denied'];
-const needUser: readonly ErrorCode[] = ['git_denied', 'host_key_changed', 'not_found', 'policy_refused', 'unsupported', ...ofContent];
+const ofContent: readonly ErrorCode[] = [
+  'invalid_argument',
+  'invalid_record',
+  'too_large',
+  'process_failed',
+  'store_denied',
+];
+const needUser: readonly ErrorCode[] = [
+  'git_denied',
+  'host_key_changed',
+  'not_found',
+  'policy_refused',
+  'unsupported',
+  ...ofContent,
+];
 
 export const isFaultOfCommit = (code: ErrorCode): boolean => ofContent.includes(code);
 const isUnwritten = ({ state }: CommitAttempt): boolean => state === 'fetching' || state === 'building';
@@ -34,7 +54,10 @@ export interface Followed {
   status: StackStatus | undefined;
 }
 
-/** Returns the commit to fetch, build and write; undefined if there is nothing to do. `head`: the commit of the ref, if it is known. */
+/**
+ * Returns the commit to fetch, build and write; undefined if there is nothing to do. `head`: the commit of the ref, if
+ * it is known.
+ */
 export function dueCommit({ record, revision, status }: Followed, head: string | undefined): string | undefined {
   const [git, attempt] = [record.source?.git, status?.attempt];
   if (!git || git.paused) return undefined;
@@ -46,8 +69,15 @@ export function dueCommit({ record, revision, status }: Followed, head: string |
 
 export type AttemptStep = Omit<CommitAttempt, 'since'>;
 
-/** Returns the status after a step of an attempt. A repeated step changes nothing, and neither does one after the rollout has failed. */
-export function afterStep({ record: { deployments, stack }, status = { stack } }: Followed, step: AttemptStep, nowMs: number): StackStatus {
+/**
+ * Returns the status after a step of an attempt. A repeated step changes nothing, and neither does one after the
+ * rollout has failed.
+ */
+export function afterStep(
+  { record: { deployments, stack }, status = { stack } }: Followed,
+  step: AttemptStep,
+  nowMs: number,
+): StackStatus {
   const { attempt: before, restore_to: confirmed = Infinity } = status;
   const isSame = before?.commit === step.commit && before.request === step.request && before.state !== 'needs_grant';
   if (isSame && (!isUnwritten(before) || step.state === 'fetching' || step.state === before.state)) return status;
@@ -67,11 +97,18 @@ export function afterRetry(
   if (attempt?.commit !== commit || attempt.state === 'failed') return status;
   return {
     ...status,
-    attempt: { ...attempt, ...notes, retry: afterTrouble(attempt.retry, { ...failure, request: attempt.request }, nowMs) },
+    attempt: {
+      ...attempt,
+      ...notes,
+      retry: afterTrouble(attempt.retry, { ...failure, request: attempt.request }, nowMs),
+    },
   };
 }
 
-/** Returns the trouble after one more failure. The text may differ each time, so it stays unless the code or the severity changes. */
+/**
+ * Returns the trouble after one more failure. The text may differ each time, so it stays unless the code or the
+ * severity changes.
+ */
 export function afterTrouble(
   last: Trouble | undefined,
   failure: Pick<Trouble, 'message' | 'request'> & { code: ErrorCode },
@@ -80,17 +117,25 @@ export function afterTrouble(
   const before = last?.request === failure.request ? last : undefined;
   const since = before?.since ?? timestamp(nowMs);
   const isLasting = needUser.includes(failure.code) || nowMs - (parseTimestamp(since) ?? nowMs) >= lastingMs;
-  return before?.is_lasting === isLasting && before.code === failure.code ? before : { ...failure, since, is_lasting: isLasting };
+  return before?.is_lasting === isLasting && before.code === failure.code
+    ? before
+    : { ...failure, since, is_lasting: isLasting };
 }
 
 /** Returns the user name under which the controller deploys the commits of a stack. */
 export const followerOf = (stack: string): string => `git/${stack}`;
 
 /** Returns the source of a stack after a deployment: paused, if the next commit would undo what a user has deployed. */
-export function sourceAfter({ source, stack }: Stack, { created_at: at, created_by: by, origin }: Deployment): Stack['source'] {
+export function sourceAfter(
+  { source, stack }: Stack,
+  { created_at: at, created_by: by, origin }: Deployment,
+): Stack['source'] {
   const git = source?.git;
   if (!git || git.paused || keepsFiles(origin) || origin.type === 'commit' || by === followerOf(stack)) return source;
-  return { ...source, git: { ...git, paused: { by, at, cause: origin.type as NonNullable<GitSource['paused']>['cause'] } } };
+  return {
+    ...source,
+    git: { ...git, paused: { by, at, cause: origin.type as NonNullable<GitSource['paused']>['cause'] } },
+  };
 }
 
 /** Explains what keeps a stack from running the latest commit of its ref. */
@@ -98,18 +143,25 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
   const { paused, request } = git;
   const { failure, poll } = status ?? {};
   const attempt = !paused && status?.attempt?.request === request ? status.attempt : undefined;
-  const ofCommit = (code: 'commit_failed' | 'commit_needs_grant', { commit, message = '', since }: RolloutFailure | CommitAttempt) => ({
+  const ofCommit = (
+    code: 'commit_failed' | 'commit_needs_grant',
+    { commit, message = '', since }: RolloutFailure | CommitAttempt,
+  ) => ({
     ...explain(code, { stack, commit, problem: message }),
     since,
   });
   const ofTrouble = (trouble: Trouble | undefined): ExplainedReason[] => {
     if (paused || trouble?.request !== request) return [];
     const details = { stack, problem: trouble.message };
-    return [{ ...explain(trouble.is_lasting ? 'following_blocked' : 'following_retries', details), since: trouble.since }];
+    return [
+      { ...explain(trouble.is_lasting ? 'following_blocked' : 'following_retries', details), since: trouble.since },
+    ];
   };
   const hasFailed = attempt?.state === 'failed' || attempt?.state === 'restoring';
   return [
-    ...(paused ? [{ ...explain('following_paused', { stack, by: paused.by, cause: paused.cause }), since: paused.at }] : []),
+    ...(paused
+      ? [{ ...explain('following_paused', { stack, by: paused.by, cause: paused.cause }), since: paused.at }]
+      : []),
     ...(hasFailed ? [ofCommit('commit_failed', attempt)] : []),
     ...(attempt?.state === 'needs_grant' ? [ofCommit('commit_needs_grant', attempt)] : []),
     ...(failure && (paused?.cause ?? 'pause') === 'pause' && !(hasFailed && attempt.commit === failure.commit)
@@ -120,7 +172,10 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
   ];
 }
 
-/** Describes the commit of the latest deployment of a stack, even if a rollback or a change of variables has deployed it again. */
+/**
+ * Describes the commit of the latest deployment of a stack, even if a rollback or a change of variables has deployed it
+ * again.
+ */
 export function describeDeployed({ deployments = [] }: Stack): string {
   const [latest] = deployments;
   if (!latest) return 'no commit is deployed yet';
@@ -143,16 +198,23 @@ export function commitProgress(followed: Followed | undefined, { commit, request
   const attempt = status?.attempt?.request === request ? status.attempt : undefined;
   const poll = status?.poll?.request === request ? status.poll : undefined;
   if (!attempt)
-    return { state: poll?.is_lasting ? 'failed' : 'waiting', text: poll ? `retrying: ${poll.message}` : 'waiting for a controller' };
+    return {
+      state: poll?.is_lasting ? 'failed' : 'waiting',
+      text: poll ? `retrying: ${poll.message}` : 'waiting for a controller',
+    };
   const { message, retry, state } = attempt;
   const name = `commit ${shortCommit(attempt.commit)}`;
   if ((commit ?? attempt.commit) !== attempt.commit) return { state: 'failed', text: `replaced by the later ${name}` };
   if (state === 'deployed') return { state: 'done', text: `${name} is deployed` };
   if (state === 'failed') return { state: 'failed', text: `${name} has failed: ${message}` };
-  if (state === 'needs_grant' && attempt.stack_revision !== revision) return { state: 'waiting', text: 'waiting for a controller' };
+  if (state === 'needs_grant' && attempt.stack_revision !== revision)
+    return { state: 'waiting', text: 'waiting for a controller' };
   if (state === 'needs_grant') return { state: 'failed', text: `${name} waits for an operator: ${message}` };
   // The log of each retry would only repeat the first one.
   if (state === 'building' && retry?.code === 'image_missing')
     return { state: 'failed', text: `${name}: ${retry.message}; the controller retries` };
-  return { state: retry?.is_lasting ? 'failed' : 'waiting', text: `${name}: ${state}${retry ? `; retrying: ${retry.message}` : ''}` };
+  return {
+    state: retry?.is_lasting ? 'failed' : 'waiting',
+    text: `${name}: ${state}${retry ? `; retrying: ${retry.message}` : ''}`,
+  };
 }

@@ -1,5 +1,6 @@
 // The files of a commit, as `git ls-tree -r -t -l -z` lists them. Pure.
-// Guarantees: a tree is what a checkout could be: each name occurs once, in a directory. No path and no symlink leads out of it.
+// Guarantees: a tree is what a checkout could be: each name occurs once, in a directory. No path and no symlink leads
+// out of it.
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
@@ -24,14 +25,21 @@ const mostBytes = 2 ** 30;
 const longestPath = 4095;
 /** Parts of a path and of the targets of its symlinks together. */
 const mostSteps = 256;
-const kinds: Readonly<Record<string, TreeEntry['kind']>> = { '040000': 'directory', '120000': 'symlink', '160000': 'submodule' };
+const kinds: Readonly<Record<string, TreeEntry['kind']>> = {
+  '040000': 'directory',
+  '120000': 'symlink',
+  '160000': 'submodule',
+};
 
 const parentOf = (path: string): string => path.slice(0, path.lastIndexOf('/'));
 
-/** Parses the listing of a commit. Throws `too_large`, and `invalid_argument` for an entry that git would not check out. */
+/**
+ * Parses the listing of a commit. Throws `too_large`, and `invalid_argument` for an entry that git would not check out.
+ */
 export function parseTree(listing: string): GitTree {
   const lines = listing.split('\0', mostEntries + 2).slice(0, -1);
-  if (lines.length > mostEntries) throw new PhotonError('too_large', `the commit has more than ${mostEntries} files and directories`);
+  if (lines.length > mostEntries)
+    throw new PhotonError('too_large', `the commit has more than ${mostEntries} files and directories`);
   const tree = new Map<string, TreeEntry>();
   tree.set(repositoryRoot, { path: repositoryRoot, kind: 'directory', isExecutable: false, id: '0', size: 0 });
   let bytes = 0;
@@ -40,17 +48,26 @@ export function parseTree(listing: string): GitTree {
     const [path, kind] = [`${repositoryRoot}/${name}`, kinds[mode] ?? 'file'];
     const entry = { path, kind, isExecutable: mode === '100755', id, size: Number(size) || 0 };
     const isTooLong = Math.max(name.length, kind === 'symlink' ? entry.size : 0) > longestPath;
-    if (isTooLong || /\/(\.{0,2}|\.git)$/i.test(path) || tree.has(path) || tree.get(parentOf(path))?.kind !== 'directory')
-      throw new PhotonError('invalid_argument', `the commit has the invalid entry ${JSON.stringify(name.slice(0, 200))}`);
-    if ((bytes += entry.size) > mostBytes) throw new PhotonError('too_large', `the files of the commit exceed ${bytesText(mostBytes)}`);
+    if (
+      isTooLong ||
+      /\/(\.{0,2}|\.git)$/i.test(path) ||
+      tree.has(path) ||
+      tree.get(parentOf(path))?.kind !== 'directory'
+    )
+      throw new PhotonError(
+        'invalid_argument',
+        `the commit has the invalid entry ${JSON.stringify(name.slice(0, 200))}`,
+      );
+    if ((bytes += entry.size) > mostBytes)
+      throw new PhotonError('too_large', `the files of the commit exceed ${bytesText(mostBytes)}`);
     tree.set(path, entry);
   }
   return tree;
 }
 
 /**
- * Returns the entry that a normalized path leads to through symlinks, or the submodule that it enters. Undefined if it is missing, leaves
- * the tree, or has a loop.
+ * Returns the entry that a normalized path leads to through symlinks, or the submodule that it enters. Undefined if it
+ * is missing, leaves the tree, or has a loop.
  */
 export async function findEntry(
   tree: GitTree,
@@ -73,7 +90,10 @@ export async function findEntry(
   return rest.length === 0 || at?.kind === 'submodule' ? at : undefined;
 }
 
-/** Throws `invalid_argument` for a symlink that Docker can't unpack. `mounted`: the directory with it, if that becomes a volume. */
+/**
+ * Throws `invalid_argument` for a symlink that Docker can't unpack. `mounted`: the directory with it, if that becomes a
+ * volume.
+ */
 export function checkLink(path: string, target: string, mounted: string | undefined): void {
   const name = `the symlink ${JSON.stringify(path)}`;
   if (target === '') throw new PhotonError('invalid_argument', `${name} is empty`);
@@ -85,7 +105,10 @@ export function checkLink(path: string, target: string, mounted: string | undefi
     });
 }
 
-/** Checks whether a relative path matches a pattern. The first `*` in each of its parts matches any characters but a slash. */
+/**
+ * Checks whether a relative path matches a pattern. The first `*` in each of its parts matches any characters but a
+ * slash.
+ */
 export function matchesPattern(path: string, pattern: string): boolean {
   const [names, parts] = [path.split('/'), pattern.split('/')];
   const matches = (name: string, at: number): boolean => {

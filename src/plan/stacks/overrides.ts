@@ -20,17 +20,24 @@ export function overridesWith(
   { databases = [], routes = [] }: ServiceOverrides,
 ): Overrides {
   const own = { ...(routes.length > 0 && { routes }), ...(databases.length > 0 && { databases }) };
-  return Object.fromEntries(Object.entries({ ...overrides, [service]: own }).filter(([, one]) => Object.keys(one).length > 0));
+  return Object.fromEntries(
+    Object.entries({ ...overrides, [service]: own }).filter(([, one]) => Object.keys(one).length > 0),
+  );
 }
 
-/** Returns by name what the overrides add to these services: the new jobs of their databases, and services with only their routes. */
+/**
+ * Returns by name what the overrides add to these services: the new jobs of their databases, and services with only
+ * their routes.
+ */
 export function addedByOverrides(
   overrides: Overrides,
   services: readonly Service[],
   isNew: (name: string) => boolean,
 ): Map<string, Service> {
   const jobs = services.flatMap((service) =>
-    requestedDatabasesOf({ ...service, databases: overridesOf(overrides, service.name).databases ?? [] }).map(jobNameOf),
+    requestedDatabasesOf({ ...service, databases: overridesOf(overrides, service.name).databases ?? [] }).map(
+      jobNameOf,
+    ),
   );
   const added = services.flatMap((service) => {
     const { name, routes: all = [] } = service;
@@ -41,7 +48,10 @@ export function addedByOverrides(
   return new Map(added.map((one) => [one.name, one]));
 }
 
-/** Checks whether the overrides give a database to a service with host access. A deployer can choose its variable, and the value. */
+/**
+ * Checks whether the overrides give a database to a service with host access. A deployer can choose its variable, and
+ * the value.
+ */
 export function hasAddedDatabase(overrides: Overrides, desired: readonly Service[]): boolean {
   return desired.some((one) => overridesOf(overrides, one.name).databases && hostAccessOf(one.run ?? {}).length > 0);
 }
@@ -51,12 +61,16 @@ export function openHostWarnings({ routes = [] }: Service, hosts: readonly strin
   const guarded = routes.filter((route) => route.basic_auth ?? route.forward_auth ?? route.allow);
   const [first] = guarded;
   const open = hosts.filter((host) => first && !guarded.some((one) => one.host === host && (one.path ?? '/') === '/'));
-  return open.map((host) => `${host} is open to every client: it lacks the access rules of ${first?.host}${first?.path ?? ''}`);
+  return open.map(
+    (host) => `${host} is open to every client: it lacks the access rules of ${first?.host}${first?.path ?? ''}`,
+  );
 }
 
 /** Returns `openHostWarnings` for the hosts that the overrides add to these services. */
 export function openOverrideWarnings(overrides: Overrides, services: readonly Service[]): string[] {
-  return services.flatMap((one) => openHostWarnings(one, overridesOf(overrides, one.name).routes?.map(({ host }) => host) ?? []));
+  return services.flatMap((one) =>
+    openHostWarnings(one, overridesOf(overrides, one.name).routes?.map(({ host }) => host) ?? []),
+  );
 }
 
 /** The services of a stack before a deployment, and those of its files. */

@@ -1,5 +1,7 @@
-// Decides where the relative paths of a stack are: beside its compose file on one machine, or in volumes that are filled from there.
-// Guarantees: pure. A recorded place stays, from whichever machine the stack is deployed, and for data even after the stack was deleted.
+// Decides where the relative paths of a stack are: beside its compose file on one machine, or in volumes that are
+// filled from there.
+// Guarantees: pure. A recorded place stays, from whichever machine the stack is deployed, and for data even after the
+// stack was deleted.
 import { nodeIdLabel, parseConstraint } from '#model/placement/constraints.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
@@ -55,9 +57,10 @@ export interface PlaceFacts {
 }
 
 /**
- * `here`: the path itself. `elsewhere`: a path of a previous deployment. `filled`: a volume that may have data. `new`: a volume that gets the
- * local files. `none`: a socket, a device or what can't be read, which stays on this machine. `copied`: a file that each
- * deployment copies. `moved`: the place if the path of a previous deployment, which is on this machine, no longer exists.
+ * `here`: the path itself. `elsewhere`: a path of a previous deployment. `filled`: a volume that may have data. `new`:
+ * a volume that gets the local files. `none`: a socket, a device or what can't be read, which stays on this machine.
+ * `copied`: a file that each deployment copies. `moved`: the place if the path of a previous deployment, which is on
+ * this machine, no longer exists.
  */
 export type Decision =
   | { state: 'here' | 'elsewhere' | 'filled' | 'new'; place: Place; moved?: Place }
@@ -81,18 +84,28 @@ export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision
     const mayMove = isOnMachine && relative.kind !== undefined && mayBeBeside(relative, here, facts);
     return { state: 'elsewhere', place, ...(mayMove && { moved: { ...place, source: path } }) };
   }
-  const volumeOf = (volume: string): Place => ({ source: volume, origin, ...(volume.startsWith(base + fileSuffix) && { file: true }) });
+  const volumeOf = (volume: string): Place => ({
+    source: volume,
+    origin,
+    ...(volume.startsWith(base + fileSuffix) && { file: true }),
+  });
   // What is only read stays as it was sent if this machine lacks it.
   const isWritable = (source === base || source === base + fileSuffix) && (relative.isWritten || !facts.isVersioned);
   const isKept = isWritable ? hasData || !relative.kind : !relative.isWritten && !relative.kind;
-  if (source !== undefined && isKept) return { state: 'filled', place: { ...volumeOf(source), ...(content !== undefined && { content }) } };
+  if (source !== undefined && isKept)
+    return { state: 'filled', place: { ...volumeOf(source), ...(content !== undefined && { content }) } };
   if (source === undefined && mayBeBeside(relative, here, facts) && !needsCopy(relative, here, facts))
     return { state: 'here', place: { source: path, origin, ...constraintFor(here.map(({ node_id: id }) => id)) } };
   if (relative.mayBeCopied) return { state: 'copied' };
-  return kind === 'other' ? { state: 'none' } : { state: 'new', place: volumeOf(kind === 'file' ? base + fileSuffix : base) };
+  return kind === 'other'
+    ? { state: 'none' }
+    : { state: 'new', place: volumeOf(kind === 'file' ? base + fileSuffix : base) };
 }
 
-/** Returns a new volume with its content. A read-only directory gets a new volume with each change, so that instances update in turn. */
+/**
+ * Returns a new volume with its content. A read-only directory gets a new volume with each change, so that instances
+ * update in turn.
+ */
 export function withContent(place: Place, { isWritten }: RelativePath, content: string): Place {
   return { ...place, source: isWritten ? place.source : `${place.source}.sha-${content.slice(0, 32)}`, content };
 }
@@ -100,12 +113,14 @@ export function withContent(place: Place, { isWritten }: RelativePath, content: 
 /** Returns the nodes that may run a service with this path. */
 export function nodesFor({ path }: RelativePath, facts: PlaceFacts): string[] {
   const users = usersOf(path, facts);
-  return facts.nodes.filter((node) => users.some((service) => mayRun(service, node, facts))).map(({ node_id: id }) => id);
+  return facts.nodes
+    .filter((node) => users.some((service) => mayRun(service, node, facts)))
+    .map(({ node_id: id }) => id);
 }
 
 /**
- * Returns the volumes of `unsent` (path names by volume) that these changes add to a grant. An operator expects that a granted service
- * reads the local files, but a deployer may have written others.
+ * Returns the volumes of `unsent` (path names by volume) that these changes add to a grant. An operator expects that a
+ * granted service reads the local files, but a deployer may have written others.
  */
 export function newlyGranted(
   unsent: ReadonlyMap<string, string>,
@@ -127,34 +142,53 @@ export function mayRun(
   node: Node,
   { nodes, volumes }: PlaceFacts,
 ): boolean {
-  const homes = volumes.filter(({ service }) => service === name).map(({ node_id: id }) => nodes.find((one) => one.node_id === id));
-  const isHome = homes.some((home) => home === node || (home?.machine_id !== undefined && home.machine_id === node.machine_id));
+  const homes = volumes
+    .filter(({ service }) => service === name)
+    .map(({ node_id: id }) => nodes.find((one) => one.node_id === id));
+  const isHome = homes.some(
+    (home) => home === node || (home?.machine_id !== undefined && home.machine_id === node.machine_id),
+  );
   return (
-    allows(placement, node) && !lacksDriver(node, driverOfRun(run)) && (isHome || mode === 'global' || homes.length < Math.max(1, replicas))
+    allows(placement, node) &&
+    !lacksDriver(node, driverOfRun(run)) &&
+    (isHome || mode === 'global' || homes.length < Math.max(1, replicas))
   );
 }
 
 function mayBeBeside({ isWritten, path }: RelativePath, here: readonly Node[], facts: PlaceFacts): boolean {
   const access = [`${isWritten ? 'write' : 'read'}:${path}`];
-  const isAllowed = ({ policy }: Node): boolean => !policy?.host_access || beyondCeiling(policy.host_access, access) === undefined;
+  const isAllowed = ({ policy }: Node): boolean =>
+    !policy?.host_access || beyondCeiling(policy.host_access, access) === undefined;
   const users = usersOf(path, facts);
   // A global service needs its files on every node.
   if (!facts.mayGrant || users.some(({ mode }) => mode === 'global')) return false;
   return here.some((node) => isAllowed(node) && users.every((service) => mayRun(service, node, facts)));
 }
 
-/** Checks whether a file on the node is still copied: it is a link, a previous deployment has copied it, or replicas need it elsewhere. */
-function needsCopy({ isLinked = false, mayBeCopied, path }: RelativePath, here: readonly Node[], facts: PlaceFacts): boolean {
+/**
+ * Checks whether a file on the node is still copied: it is a link, a previous deployment has copied it, or replicas
+ * need it elsewhere.
+ */
+function needsCopy(
+  { isLinked = false, mayBeCopied, path }: RelativePath,
+  here: readonly Node[],
+  facts: PlaceFacts,
+): boolean {
   const needsIt = (service: Service): boolean => {
     const { files = [], secrets = [] } = facts.present.find(({ name }) => name === service.name)?.run ?? {};
     const copies = [...files.map((one) => one.path), ...secrets.map(({ target }) => target)];
     if (service.run?.volumes?.some(({ source, target }) => source === path && copies.includes(target))) return true;
-    return (service.replicas ?? 1) > 1 && facts.nodes.some((node) => !here.includes(node) && mayRun(service, node, facts));
+    return (
+      (service.replicas ?? 1) > 1 && facts.nodes.some((node) => !here.includes(node) && mayRun(service, node, facts))
+    );
   };
   return mayBeCopied && (isLinked || usersOf(path, facts).some(needsIt));
 }
 
-/** Checks whether an operator's deployment may take places from a record. A deployer can write any record, so its grant must cover them. */
+/**
+ * Checks whether an operator's deployment may take places from a record. A deployer can write any record, so its grant
+ * must cover them.
+ */
 export function isTrusted(service: Service, grants: readonly Grant[]): boolean {
   const grant = grants.find((one) => one.service === service.name);
   const workload = workloadOfService(service, reservedBy(grants));
@@ -162,8 +196,8 @@ export function isTrusted(service: Service, grants: readonly Grant[]): boolean {
 }
 
 /**
- * Looks up where earlier deployments put a path. Volume records come first: an operator who moves data writes its node there. `base`: the
- * prefix of this origin's volume names.
+ * Looks up where earlier deployments put a path. Volume records come first: an operator who moves data writes its node
+ * there. `base`: the prefix of this origin's volume names.
  */
 function recordedOf(path: string, { base, origin }: { origin: string; base: string }, facts: PlaceFacts) {
   const { grants, nodes, present, volumes: records } = facts;
@@ -172,17 +206,23 @@ function recordedOf(path: string, { base, origin }: { origin: string; base: stri
     .filter(({ service }) => users.includes(service))
     .flatMap(({ access }) => access.map((one) => parseAccess(one).value));
   // Any deployer can mount a harmless file, with any origin.
-  const isOwn = (source: string): boolean => (source.startsWith('/') ? !harmlessFiles.includes(source) : source.startsWith(base));
+  const isOwn = (source: string): boolean =>
+    source.startsWith('/') ? !harmlessFiles.includes(source) : source.startsWith(base);
   const services = present.filter((one) => isTrusted(one, grants));
   const named = [
     ...records.flatMap(({ origins = {} }) => (ownField(origins, origin) as string | undefined) ?? []),
-    ...services.flatMap(({ run }) => (run?.volumes ?? []).flatMap((one) => (one.origin === origin ? [one.source] : []))),
+    ...services.flatMap(({ run }) =>
+      (run?.volumes ?? []).flatMap((one) => (one.origin === origin ? [one.source] : [])),
+    ),
   ].filter(isOwn);
   // No record of another service replaces a place that an operator has granted.
   const isGranted = named.some((source) => granted.includes(source));
   const isPossible = (source: string): boolean => named.includes(source) && (!isGranted || granted.includes(source));
-  const isMount = (one: { origin?: string; source: string }): boolean => one.origin === origin && isPossible(one.source);
-  const data = records.find(({ origins = {}, sources }) => sources.some((one) => one === ownField(origins, origin) && isPossible(one)));
+  const isMount = (one: { origin?: string; source: string }): boolean =>
+    one.origin === origin && isPossible(one.source);
+  const data = records.find(({ origins = {}, sources }) =>
+    sources.some((one) => one === ownField(origins, origin) && isPossible(one)),
+  );
   const service = services.find((one) => one.run?.volumes?.some(isMount));
   const mounted = service?.run?.volumes?.find(isMount);
   const source = data?.origins?.[origin] ?? mounted?.source;

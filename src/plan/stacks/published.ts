@@ -15,7 +15,10 @@ function continues({ count, first }: Span, next: ResolvedPublication): boolean {
   return isAlike && next.port === first.port + count && next.host_port === (first.host_port && first.host_port + count);
 }
 
-/** Describes each published port or range, such as `10.0.0.1:8080 → 80`. `ip`, `listening`: of the instance, if they are known. */
+/**
+ * Describes each published port or range, such as `10.0.0.1:8080 → 80`. `ip`, `listening`: of the instance, if they are
+ * known.
+ */
 export function describePublished(run: Run | undefined, ip?: string, listening?: readonly number[]): string[] {
   const spans: Span[] = [];
   for (const one of publicationsOf(run)) {

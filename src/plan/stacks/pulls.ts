@@ -1,6 +1,6 @@
 // Decides which image of its tag a service of a stack runs after a deployment. Pure.
-// Guarantees: a service that keeps its image keeps it even if its other settings change. If the image stays, this adds no revision. No
-// grant gets a digest that a deployer may have written.
+// Guarantees: a service that keeps its image keeps it even if its other settings change. If the image stays, this adds
+// no revision. No grant gets a digest that a deployer may have written.
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Grant, Service, ServiceRevision } from '#model/core/generated.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
@@ -9,7 +9,9 @@ import { holdsDatabase } from '#plan/volumes/database-detection.ts';
 import { isTagged, pinnedDigestOf, referenceOf } from '#plan/images/reference.ts';
 import { registryTagOf, requestedRecordOf, withPin } from '#plan/databases/kept-image.ts';
 
-/** `always`: runs what the tag names now. `missing`: keeps its image. `never`: keeps it, and does not ask the registry. */
+/**
+ * `always`: runs what the tag names now. `missing`: keeps its image. `never`: keeps it, and does not ask the registry.
+ */
 export type PullPolicy = 'always' | 'missing' | 'never';
 
 /** One service of a deployment. */
@@ -38,7 +40,10 @@ export function withStoredPin(service: Service, stored: Service | undefined): Se
   return pin === undefined ? service : withPin(service, pinnedDigestOf({ ...service.run, pinned_image: pin }));
 }
 
-/** Returns the image that the service has for its tag. Undefined if it has none yet; without `digest` if each node has chosen one. */
+/**
+ * Returns the image that the service has for its tag. Undefined if it has none yet; without `digest` if each node has
+ * chosen one.
+ */
 function currentImageOf({ desired, grant, revisions, stored }: PullFacts): { digest: string | undefined } | undefined {
   if (!stored?.run || stored.run.image !== desired.run?.image) return undefined;
   const recorded = requestedRecordOf(stored, revisions);
@@ -62,7 +67,9 @@ function whyKept(facts: PullFacts): string | undefined {
 
 /** Returns the tag that must be resolved at the registry before `decidePull` can decide. */
 export function tagToAsk(facts: PullFacts): string | undefined {
-  return facts.policy === 'never' && currentImageOf(facts) && !isUnseen(facts) ? undefined : registryTagOf(facts.desired);
+  return facts.policy === 'never' && currentImageOf(facts) && !isUnseen(facts)
+    ? undefined
+    : registryTagOf(facts.desired);
 }
 
 const shortOf = (digest: string): string => (referenceOf(digest).digest ?? '').slice(0, 19);
@@ -76,7 +83,8 @@ export function decidePull(facts: PullFacts, answer: ImageAnswer | undefined): P
   const kept = isUnseen(facts) ? withPin(desired, undefined) : running(facts, current?.digest);
   if (!answer) return { service: kept };
   if (!('digest' in answer)) {
-    const failure = 'problem' in answer ? { ...answer, advice: undefined } : { problem: answer.refusal, advice: answer.advice };
+    const failure =
+      'problem' in answer ? { ...answer, advice: undefined } : { problem: answer.refusal, advice: answer.advice };
     const isFatal = policy === 'always' || (policy !== 'never' && why === undefined && current?.digest !== undefined);
     // The controller asks again for a new tag, and reports the result.
     return { service: kept, ...((current || isFatal) && { unchecked: { ...failure, isFatal } }) };
@@ -89,7 +97,10 @@ export function decidePull(facts: PullFacts, answer: ImageAnswer | undefined): P
   if (why === undefined || (current.digest === undefined && !facts.needsGrant && !isSameRevision(facts)))
     return { service: running(facts, digest), note: `${run?.image} changes from ${before} to ${shortOf(digest)}` };
   const command = `photoncloud-ctl stack pull ${stack} ${name}`;
-  return { service: kept, note: `keeps ${before}, because ${why}; ${run?.image} is now ${shortOf(digest)}. To update it: ${command}` };
+  return {
+    service: kept,
+    note: `keeps ${before}, because ${why}; ${run?.image} is now ${shortOf(digest)}. To update it: ${command}`,
+  };
 }
 
 function isSameRevision({ desired, stored }: PullFacts): boolean {

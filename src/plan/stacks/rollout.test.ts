@@ -13,11 +13,23 @@ const rollback: Partial<Deployment> = { origin: { type: 'rollback', to: 1 } };
 const restoring = { failure: { commit, deployment: 2, message: 'it crashes', since, is_restoring: true } };
 
 /** `history`: oldest first. The first deployment has become ready. */
-function stepOf(history: Partial<Deployment>[], status: Partial<StackStatus> = {}, more: Partial<GitSource> = {}, afterMs = 120_000) {
+function stepOf(
+  history: Partial<Deployment>[],
+  status: Partial<StackStatus> = {},
+  more: Partial<GitSource> = {},
+  afterMs = 120_000,
+) {
   const deployments = history
-    .map((one, at) => ({ number: at + 1, created_at: since, created_by: 'git/shop', state: 'written', ...one }) as Deployment)
+    .map(
+      (one, at) =>
+        ({ number: at + 1, created_at: since, created_by: 'git/shop', state: 'written', ...one }) as Deployment,
+    )
     .reverse();
-  const record = { stack: 'shop', deployments, source: { git: { url: 'https://git.example/shop', ref: 'main', request: 'r', ...more } } };
+  const record = {
+    stack: 'shop',
+    deployments,
+    source: { git: { url: 'https://git.example/shop', ref: 'main', request: 'r', ...more } },
+  };
   return rolloutStep({ record, revision: 1, status: { stack: 'shop', restore_to: 1, ...status } }, startMs + afterMs);
 }
 
@@ -49,7 +61,11 @@ test('a commit that was written in part fails unless its attempt will complete i
 });
 
 test("a rollback that was killed is repeated, and none replaces a user's deployment or a later commit", () => {
-  assert.deepEqual(stepOf([good, bad, { ...rollback, state: 'incomplete' }], restoring), { type: 'restore', commit, to: 1 });
+  assert.deepEqual(stepOf([good, bad, { ...rollback, state: 'incomplete' }], restoring), {
+    type: 'restore',
+    commit,
+    to: 1,
+  });
   assert.deepEqual(stepOf([good, bad, rollback], restoring), { type: 'end', commit, to: 1 });
   for (const later of [good, { ...rollback, created_by: 'anna', state: 'incomplete' as const }])
     assert.deepEqual(stepOf([good, bad, later], restoring), { type: 'end', commit, to: undefined });
@@ -64,7 +80,10 @@ test('a first commit that has failed is observed again after a variable is set, 
     attempt,
     failure: { commit, deployment: 1, message: 'it crashes', since: at, is_restoring: false },
   });
-  assert.partialDeepStrictEqual(stepOf(history, failed(since)), { type: 'wait', untilMs: Date.parse(later) + rolloutMs });
+  assert.partialDeepStrictEqual(stepOf(history, failed(since)), {
+    type: 'wait',
+    untilMs: Date.parse(later) + rolloutMs,
+  });
   assert.equal(stepOf(history, failed(later)), undefined);
   assert.deepEqual(afterReady({ stack: 'shop', ...failed(since) }, commit, 2, later), {
     stack: 'shop',
@@ -81,11 +100,17 @@ test("a user's stop, hotfix or deletion prevents a rollback, even after a pull; 
     failureOf(stack, { awaited: ['shop-web', 'shop-dropped'], problem: 'it crashes', services })?.is_restoring;
   assert.deepEqual([restores([web]), restores([{ ...web, replicas: 3 }])], [true, true]);
   assert.deepEqual([restores([{ ...web, stopped: true }]), restores([fixed]), restores([])], [false, false, false]);
-  const pulled = (base: Service) => ({ ...record, revisions: revisionsAfter(record, { type: 'pull' }, [{ base, record: fixed }]) });
+  const pulled = (base: Service) => ({
+    ...record,
+    revisions: revisionsAfter(record, { type: 'pull' }, [{ base, record: fixed }]),
+  });
   assert.deepEqual([restores([fixed], pulled(web)), restores([fixed], pulled(fixed))], [true, false]);
   const incomplete = { state: 'incomplete', services: ['shop-web'] } as Deployment;
   const halfWritten = { ...pulled(web), deployments: [incomplete] };
   assert.equal(restores([web], halfWritten), true);
   for (const changes of [[], [{ base: web, record: web }]])
-    assert.equal(restores([web], { stack: 'shop', revisions: revisionsAfter(halfWritten, { type: 'pull' }, changes) }), true);
+    assert.equal(
+      restores([web], { stack: 'shop', revisions: revisionsAfter(halfWritten, { type: 'pull' }, changes) }),
+      true,
+    );
 });

@@ -20,7 +20,8 @@ export interface Changes {
 
 export type AllChanges = { [Field in keyof Changes]-?: NonNullable<Changes[Field]> };
 
-const removedIn = (changes: Readonly<Record<string, unknown>>): string[] => Object.keys(changes).filter((key) => changes[key] === null);
+const removedIn = (changes: Readonly<Record<string, unknown>>): string[] =>
+  Object.keys(changes).filter((key) => changes[key] === null);
 const isRoot = ({ path = '/' }: Route): boolean => path === '/';
 
 /** Returns the jobs of the databases that the changes add. */
@@ -37,12 +38,20 @@ export function refusal({ name }: Pick<Service, 'name'>, problem: string, next?:
 export function checkChanges(service: Service, { databases, domains, variables }: AllChanges): void {
   const { name, routes = [], run } = service;
   if (isOfDatabase(service)) throw refusal(service, 'it belongs to a managed database');
-  if (!run && Object.keys({ ...variables, ...databases }).length > 0) throw refusal(service, 'it has no run, so no environment variables');
+  if (!run && Object.keys({ ...variables, ...databases }).length > 0)
+    throw refusal(service, 'it has no run, so no environment variables');
   if (!Object.keys(variables).every((one) => isServiceVariable(serviceVariable(name, one))))
-    throw refusal(service, 'the name of an environment variable has only letters, digits, underscores, dots and hyphens');
+    throw refusal(
+      service,
+      'the name of an environment variable has only letters, digits, underscores, dots and hyphens',
+    );
   for (const { env = '', name: secret } of run?.secrets ?? [])
     if (typeof ownField(variables, env) === 'string' && ownField(databases, env) !== null)
-      throw refusal(service, `${env} comes from the secret ${secret}`, 'Change that secret, or take the database from the service');
+      throw refusal(
+        service,
+        `${env} comes from the secret ${secret}`,
+        'Change that secret, or take the database from the service',
+      );
   for (const { env, name: present, server } of requestedDatabasesOf(service)) {
     const asked = ownField(databases, env) as AllChanges['databases'][string];
     if (asked && (asked.server !== server || (asked.name ?? shortNameOf(service)) !== present))
@@ -54,7 +63,8 @@ export function checkChanges(service: Service, { databases, domains, variables }
   }
   for (const [host, domain] of Object.entries(domains)) {
     if (domain && service.kind === 'job') throw refusal(service, 'a job has no domains');
-    if (domain && routes.some((route) => route.host === host && isRoot(route))) throw refusal(service, `it has the domain ${host} already`);
+    if (domain && routes.some((route) => route.host === host && isRoot(route)))
+      throw refusal(service, `it has the domain ${host} already`);
   }
 }
 
@@ -78,7 +88,9 @@ export function changedLists(
     ],
     databases: [
       ...(before.databases ?? []).filter(({ env }) => !Object.hasOwn(databases, env)),
-      ...Object.entries(databases).flatMap(([env, one]) => (one ? { server: one.server, env, ...(one.name && { name: one.name }) } : [])),
+      ...Object.entries(databases).flatMap(([env, one]) =>
+        one ? { server: one.server, env, ...(one.name && { name: one.name }) } : [],
+      ),
     ],
   };
   return Object.fromEntries(Object.entries(lists).filter(([, list]) => list.length > 0)) as Partial<typeof lists>;
@@ -115,7 +127,8 @@ export function changedRecord(service: Service, changes: AllChanges): Service {
   const { env, secrets, ...rest } = run ?? {};
   // `planDatabases` adds these again for the databases that stay.
   const requests = requestedDatabasesOf(service).filter((one) => Object.hasOwn(changes.databases, one.env));
-  const uses = secrets?.filter((use) => !requests.some((one) => one.env === use.env && urlSecretOf(one).name === use.name)) ?? [];
+  const uses =
+    secrets?.filter((use) => !requests.some((one) => one.env === use.env && urlSecretOf(one).name === use.name)) ?? [];
   const jobs = after.filter((job) => !requests.some((one) => jobNameOf(one) === job));
   const values = Object.entries({ ...env, ...changes.variables }).filter(
     (one): one is [string, string] => one[1] !== null && !ownField(changes.databases, one[0]),
@@ -125,7 +138,11 @@ export function changedRecord(service: Service, changes: AllChanges): Service {
     ...changedLists(service, service, changes),
     ...(jobs.length > 0 && { after: jobs }),
     ...(run && {
-      run: { ...rest, ...(values.length > 0 && { env: Object.fromEntries(values) }), ...(uses.length > 0 && { secrets: uses }) },
+      run: {
+        ...rest,
+        ...(values.length > 0 && { env: Object.fromEntries(values) }),
+        ...(uses.length > 0 && { secrets: uses }),
+      },
     }),
   };
 }

@@ -1,4 +1,5 @@
-// The steps of a takeover in a model cluster. Each write is checked: the stack has no instance while the old containers may run.
+// The steps of a takeover in a model cluster. Each write is checked: the stack has no instance while the old containers
+// may run.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { revisionOf } from '#model/apps/revision.ts';
@@ -23,7 +24,9 @@ class TakenCluster extends ModelCluster {
       stack: 'shop',
       node_id: 'a',
       project: 'shop',
-      containers: [{ id: 'f'.repeat(64), name: 'db', service: 'shop-db', stage: 0, is_running: true, restart: 'always' }],
+      containers: [
+        { id: 'f'.repeat(64), name: 'db', service: 'shop-db', stage: 0, is_running: true, restart: 'always' },
+      ],
       services: Object.fromEntries(services.map((one) => [one.name, revisionOf(one) ?? ''])),
       timeout_s: 300,
       phase: 'preparing',
@@ -95,7 +98,8 @@ test('without a record, a grant or a usable node, the takeover ends and has stop
     [interrupted, ungranted, cordoned].map((one) => one.takeover.problem).join(),
     /waiting for its record.*grant_missing.*cordoned/,
   );
-  for (const { tables, tasks } of [interrupted, ungranted, cordoned]) assert.deepEqual([tasks, tables.services.size], [['hand_back'], 0]);
+  for (const { tables, tasks } of [interrupted, ungranted, cordoned])
+    assert.deepEqual([tasks, tables.services.size], [['hand_back'], 0]);
 });
 
 test('a stack that is not ready in time is deleted with its grants and policies, and other stacks stay', () => {
@@ -109,7 +113,10 @@ test('a stack that is not ready in time is deleted with its grants and policies,
   );
   assert.equal(cluster.after(200, db, web, serviceOf('blog-web', { stack: 'blog' })), 'starting');
   assert.equal(cluster.after(100), 'returned');
-  assert.match(takeoverFailure(cluster.takeover, cluster.nowMs)?.message ?? '', /as before: shop-web was not ready after 5m/);
+  assert.match(
+    takeoverFailure(cluster.takeover, cluster.nowMs)?.message ?? '',
+    /as before: shop-web was not ready after 5m/,
+  );
   const { grants, policies, services } = cluster.tables;
   assert.deepEqual([[...services.keys()], grants.size, policies.size], [['blog-web'], 0, 0]);
 });
@@ -121,7 +128,10 @@ test('a crash loop ends the takeover early, but only a minute after the other se
   cluster.crash('shop-web');
   assert.equal(cluster.after(100), 'starting');
   cluster.becomesReady = ({ service }) => service === 'shop-db';
-  assert.deepEqual([cluster.after(30), cluster.after(30), cluster.takeover.failed_service], ['starting', 'returned', 'shop-web']);
+  assert.deepEqual(
+    [cluster.after(30), cluster.after(30), cluster.takeover.failed_service],
+    ['starting', 'returned', 'shop-web'],
+  );
 });
 
 test('an app that crashes soon after it was ready ends the takeover', () => {
@@ -175,8 +185,12 @@ test('the old containers start only after the last instance has ended, and a fai
 
 test('after a stop that has failed or was cancelled, the stack never starts', () => {
   const [failed, cancelled] = [new TakenCluster(), new TakenCluster()];
-  failed.answer = ({ task }) => (task === 'take_over' ? { state: 'failed', problem: 'it was removed' } : { state: 'done' });
-  assert.deepEqual([failed.after(0, db, web), failed.takeover.problem], ['returned', 'could not stop the old containers: it was removed']);
+  failed.answer = ({ task }) =>
+    task === 'take_over' ? { state: 'failed', problem: 'it was removed' } : { state: 'done' };
+  assert.deepEqual(
+    [failed.after(0, db, web), failed.takeover.problem],
+    ['returned', 'could not stop the old containers: it was removed'],
+  );
   cancelled.answer = () => undefined;
   assert.deepEqual([cancelled.after(0, db, web), cancelled.handBack()], ['stopping', 'returning']);
   cancelled.answer = () => ({ state: 'done' });

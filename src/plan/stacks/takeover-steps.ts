@@ -1,6 +1,7 @@
 // Carries out takeovers from Docker Compose, and the way back. Pure.
-// Guarantees: all progress is in the record of a takeover. The old containers stop only when the stack is about to start, and the stack
-// starts only after they have stopped. They start again only after the stack is deleted, and its instances have ended.
+// Guarantees: all progress is in the record of a takeover. The old containers stop only when the stack is about to
+// start, and the stack starts only after they have stopped. They start again only after the stack is deleted, and its
+// instances have ended.
 import { revisionOfStored } from '#model/apps/revision.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { age } from '#model/core/duration.ts';
@@ -22,7 +23,9 @@ import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { awaitedOf } from './deploy.ts';
 
-/** The fields that change, and the records that are written with them. A new phase has no message until its first step. */
+/**
+ * The fields that change, and the records that are written with them. A new phase has no message until its first step.
+ */
 interface Step extends Partial<Pick<Takeover, 'failed_service' | 'message' | 'phase' | 'problem' | 'return_problem'>> {
   writes?: RecordWrite[];
   retryAt?: number;
@@ -37,7 +40,10 @@ const steadyMs = 10_000;
 const failureShownMs = 86_400_000;
 const longestText = 1024;
 
-/** Adds the next step of each takeover to the plan. Deletes the takeovers of deleted nodes, and the orders of deleted takeovers. */
+/**
+ * Adds the next step of each takeover to the plan. Deletes the takeovers of deleted nodes, and the orders of deleted
+ * takeovers.
+ */
 export function advanceTakeovers(context: PlanContext): void {
   const { invalid, nodes, orders, takeovers } = context.snapshot.tables;
   for (const entry of [...takeovers.values()].sort(byKey)) {
@@ -71,14 +77,20 @@ function advance(context: PlanContext, entry: Entry<Takeover>): void {
   for (const field of ['message', 'problem'] as const)
     if (next[field] !== undefined) next[field] = next[field].slice(0, longestText).toWellFormed();
   const progress = next.message ?? next.phase;
-  context.blocked.push({ key, ...explain('taking_over', { stack: record.stack, progress }), ...(retryAt !== undefined && { retryAt }) });
+  context.blocked.push({
+    key,
+    ...explain('taking_over', { stack: record.stack, progress }),
+    ...(retryAt !== undefined && { retryAt }),
+  });
   if (writes.length > 0 || !sameJson(next, record))
     planAction(context, 'takeover_advance', key, progress, [replace(entry, next), ...writes]);
 }
 
 function nextStep(context: PlanContext, takeover: Takeover): Step {
   const { node_id: node, phase } = takeover;
-  const order = [...(context.snapshot.tables.orders.get(node)?.values() ?? [])].find(({ record }) => record.owner === ownerOf(takeover));
+  const order = [...(context.snapshot.tables.orders.get(node)?.values() ?? [])].find(
+    ({ record }) => record.owner === ownerOf(takeover),
+  );
   if (order) return followOrder(takeover, order);
   if (phase === 'preparing') return prepare(context, takeover);
   if (phase === 'stopping') return giveOrder(context, takeover, 'take_over');
@@ -93,7 +105,10 @@ function giveOrder(context: PlanContext, takeover: Takeover, task: VolumeOrder['
   const { containers, node_id: node, stack } = takeover;
   const id = `takeover-${sha256Hex(`${context.snapshot.nonce}/${stack}/${task}`).slice(0, 16)}`;
   const record: VolumeOrder = { node_id: node, order_id: id, owner: ownerOf(takeover), task, volumes: [], containers };
-  return { message: describeOrder(record), writes: [{ key: context.key('volume-order', node, id), record, expect: 0 }] };
+  return {
+    message: describeOrder(record),
+    writes: [{ key: context.key('volume-order', node, id), record, expect: 0 }],
+  };
 }
 
 function describeOrder({ node_id: node, status, task }: VolumeOrder): string {
@@ -104,7 +119,8 @@ function followOrder({ phase }: Takeover, order: Entry<VolumeOrder>): Step {
   const { status: { problem = 'its agent gave no reason', state = 'running' } = {}, task } = order.record;
   if (state === 'running') return { message: describeOrder(order.record) };
   const writes = [remove(order)];
-  if (task === 'hand_back') return { writes, phase: 'returned', ...(state === 'failed' && { return_problem: problem }) };
+  if (task === 'hand_back')
+    return { writes, phase: 'returned', ...(state === 'failed' && { return_problem: problem }) };
   // An operator has cancelled the takeover meanwhile.
   if (phase !== 'stopping') return { writes };
   return state === 'done'
@@ -115,8 +131,16 @@ function followOrder({ phase }: Takeover, order: Entry<VolumeOrder>): Step {
 /** The progress of one service or job. */
 type Row = Progress & { name: string };
 
-/** Returns the step that waits for the first of these rows, or that returns to the old containers if one has failed or the time is over. */
-function waitFor({ snapshot }: PlanContext, { since }: Takeover, open: readonly [Row, ...Row[]], limitMs: number): Step {
+/**
+ * Returns the step that waits for the first of these rows, or that returns to the old containers if one has failed or
+ * the time is over.
+ */
+function waitFor(
+  { snapshot }: PlanContext,
+  { since }: Takeover,
+  open: readonly [Row, ...Row[]],
+  limitMs: number,
+): Step {
   const failed = open.find(({ state }) => state === 'failed');
   const { name, text } = failed ?? open.find((one) => !one.text.includes('waiting_for_dependency')) ?? open[0];
   const retryAt = (parseTimestamp(since) ?? 0) + limitMs;
@@ -128,7 +152,10 @@ function waitFor({ snapshot }: PlanContext, { since }: Takeover, open: readonly 
   };
 }
 
-/** Waits until only the hold keeps the services from starting, so that a missing record, grant or login causes no downtime. */
+/**
+ * Waits until only the hold keeps the services from starting, so that a missing record, grant or login causes no
+ * downtime.
+ */
 function prepare(context: PlanContext, takeover: Takeover): Step {
   const { revisions, services, statuses } = context.snapshot.tables;
   const node = context.nodes.get(takeover.node_id);
@@ -136,10 +163,12 @@ function prepare(context: PlanContext, takeover: Takeover): Step {
     const entry = services.get(name);
     const waiting = (text: string): Row[] => [{ name, state: 'waiting', text }];
     if (!entry || revisionOfStored(entry.record) !== revision) return waiting('waiting for its record');
-    if ((statuses.get(name)?.record.observed_mod_revision ?? 0) < entry.modRevision) return waiting('waiting for a controller');
+    if ((statuses.get(name)?.record.observed_mod_revision ?? 0) < entry.modRevision)
+      return waiting('waiting for a controller');
     const progress = progressOfEntry(context, entry);
     if (progress.state === 'failed') return [{ name, ...progress }];
-    if (entry.record.kind !== 'job' && !revisions.get(name)?.size) return waiting(`it has no revision yet: ${progress.text}`);
+    if (entry.record.kind !== 'job' && !revisions.get(name)?.size)
+      return waiting(`it has no revision yet: ${progress.text}`);
     // The registry may still say that it lacks the image of a cron job.
     if (progress.text.startsWith('image_pending')) return [{ name, ...progress }];
     return isPlaceable(node) ? [] : waiting(`${node.id} ${whyNotPlaceable(node)}`);
@@ -152,7 +181,10 @@ function progressOfEntry(context: PlanContext, entry: Entry<Service>): Progress 
   const [{ name }, awaited] = [entry.record, awaitedOf(entry.record)];
   if (awaited === 'instances') return progressOfService(context, entry);
   if (awaited === 'schedule')
-    return obstacleOf(tables, name) ?? scheduleProgress(entry, tables.statuses.get(name)?.record, recordsIn(tables.instances.get(name)));
+    return (
+      obstacleOf(tables, name) ??
+      scheduleProgress(entry, tables.statuses.get(name)?.record, recordsIn(tables.instances.get(name)))
+    );
   const run = lastRun(recordsIn(tables.jobRuns.get(name)));
   return run ? progressOfRun(tables, name, run) : { state: 'waiting', text: 'the job has not run yet' };
 }
@@ -171,7 +203,9 @@ function awaitReadiness(context: PlanContext, takeover: Takeover): Step {
   const [first, ...others] = names.flatMap((name): Row[] => {
     const entry = tables.services.get(name);
     if (context.invalid.services.has(name)) return [{ name, state: 'waiting', text: 'its record is invalid' }];
-    const progress: Progress = entry ? progressOfEntry(context, entry) : { state: 'failed', text: 'its record was deleted' };
+    const progress: Progress = entry
+      ? progressOfEntry(context, entry)
+      : { state: 'failed', text: 'its record was deleted' };
     // Many apps crash until their database has started.
     const mayRecover = entry !== undefined && entry.record.kind !== 'job' && isCrashing(name) && !isSettled;
     return progress.state === 'done' ? [] : [{ name, ...progress, ...(mayRecover && { state: 'waiting' }) }];
@@ -180,7 +214,10 @@ function awaitReadiness(context: PlanContext, takeover: Takeover): Step {
   return awaitSteadiness(context, takeover, instances);
 }
 
-/** Waits until each instance has been ready for `steadyMs`. An app that restarts more often than that must not make it wait for ever. */
+/**
+ * Waits until each instance has been ready for `steadyMs`. An app that restarts more often than that must not make it
+ * wait for ever.
+ */
 function awaitSteadiness(context: PlanContext, takeover: Takeover, instances: readonly Entry<ServiceInstance>[]): Step {
   const { memory, monotonicMs, nowMs } = context.snapshot;
   const sinceOf = ({ key }: { key: string }): number => memory.readySinceMs.get(key) ?? -Infinity;
@@ -195,10 +232,15 @@ function awaitSteadiness(context: PlanContext, takeover: Takeover, instances: re
   return { message: 'checking that the services stay ready', retryAt: nowMs + sinceMs + steadyMs - monotonicMs };
 }
 
-/** Deletes the services, grants and policies of the stack, each in an action of its own. Returns undefined when nothing of it can run. */
+/**
+ * Deletes the services, grants and policies of the stack, each in an action of its own. Returns undefined when nothing
+ * of it can run.
+ */
 function deleteStack(context: PlanContext, { services: first, stack }: Takeover): Step | undefined {
   const { assignments, grants, instances, policies, services } = context.snapshot.tables;
-  const present = [...services.values()].filter(({ record }) => record.stack === stack).map(({ record }) => record.name);
+  const present = [...services.values()]
+    .filter(({ record }) => record.stack === stack)
+    .map(({ record }) => record.name);
   // A name may now be that of another stack's service.
   const names = [...new Set([...present, ...Object.keys(first).filter((name) => !services.has(name))])].sort();
   const broken = names.find((name) => context.invalid.services.has(name) || context.invalid.partsOf.has(name));
@@ -213,7 +255,8 @@ function deleteStack(context: PlanContext, { services: first, stack }: Takeover)
   for (const entries of groups)
     planAction(context, 'takeover_advance', entries[0]?.key ?? '', 'its stack is handed back', entries.map(remove));
   const isRunning = entriesOf(assignments).some(
-    ({ record }) => record.stack === stack && instances.get(record.service)?.get(record.instance_id)?.record.state !== 'gone',
+    ({ record }) =>
+      record.stack === stack && instances.get(record.service)?.get(record.instance_id)?.record.state !== 'gone',
   );
   return groups.length > 0 || isRunning ? { message: 'stopping and deleting the stack' } : undefined;
 }

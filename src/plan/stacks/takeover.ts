@@ -1,5 +1,6 @@
 // Decides which containers of Docker Compose a stack replaces, and what its services keep of them. Pure.
-// Guarantees: each service gets the image and ports of its container, and all data to which that can write. Otherwise it is refused.
+// Guarantees: each service gets the image and ports of its container, and all data to which that can write. Otherwise
+// it is refused.
 import { inDependencyOrder } from '#plan/apps/services/dependencies.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Node, Service, Takeover, Volume } from '#model/core/generated.ts';
@@ -34,7 +35,10 @@ export interface PlannedTakeover {
 
 const matchFiles = 'Make the containers match the files first: docker compose up --detach';
 
-/** Returns the containers of the project that the compose files stand for: that of their directory, else that with their name. */
+/**
+ * Returns the containers of the project that the compose files stand for: that of their directory, else that with their
+ * name.
+ */
 export function projectAmong(found: readonly ComposeContainer[], { project, stack }: ExistingFacts): Replaced[] {
   const here = found.some((one) => one.is_here) ? found.filter((one) => one.is_here) : found;
   const names = [...new Set(here.map((one) => one.project))];
@@ -50,7 +54,9 @@ export function projectAmong(found: readonly ComposeContainer[], { project, stac
     .map((one) => ({ ...one, record: [...project.services].find(([, service]) => service === one.service)?.[0] }));
 }
 
-/** Throws `invalid_argument` unless the stack can replace all of these containers. `takeovers`: those of the cluster. */
+/**
+ * Throws `invalid_argument` unless the stack can replace all of these containers. `takeovers`: those of the cluster.
+ */
 export function checkProject(
   { containers, node }: Pick<OldProject, 'containers' | 'node'>,
   facts: ExistingFacts,
@@ -60,7 +66,9 @@ export function checkProject(
   const id = node.node_id;
   const rival = takeovers.find(
     (one) =>
-      one.stack !== facts.stack && one.phase !== 'returned' && one.containers.some((old) => containers.some((own) => own.id === old.id)),
+      one.stack !== facts.stack &&
+      one.phase !== 'returned' &&
+      one.containers.some((old) => containers.some((own) => own.id === old.id)),
   );
   if (rival)
     throw refusal(
@@ -87,7 +95,10 @@ export function checkProject(
 }
 
 /** Gives the services the data of their containers, and binds them to its node. Throws as `decideExisting`. */
-export function decideOldData(facts: ExistingFacts, { containers, data: found, node: { node_id: node } }: OldProject): Existing {
+export function decideOldData(
+  facts: ExistingFacts,
+  { containers, data: found, node: { node_id: node } }: OldProject,
+): Existing {
   const names = new Set(containers.map(({ name }) => name));
   const data = found.map(({ is_empty: isEmpty, source, uses, writers }) => {
     const own = uses.filter(({ container }) => names.has(container));
@@ -102,7 +113,8 @@ export function decideOldData(facts: ExistingFacts, { containers, data: found, n
   const homeOf = ({ mode }: Service) => (mode === 'global' ? undefined : node);
   const desired = facts.desired.map((one) => withExisting(one, { volumes: new Map(), node: homeOf(one) }));
   const existing = decideExisting({ ...facts, desired, dataOn: [node], isTakenOver: true }, new Map([[node, data]]));
-  for (const one of desired) existing.taken.set(one.name, { volumes: new Map(), ...existing.taken.get(one.name), node: homeOf(one) });
+  for (const one of desired)
+    existing.taken.set(one.name, { volumes: new Map(), ...existing.taken.get(one.name), node: homeOf(one) });
   return existing;
 }
 
@@ -113,8 +125,11 @@ export function checkMounts({ containers, data }: OldProject, services: readonly
     for (const { source, target } of run ? written : []) {
       const own = run?.volumes?.find((one) => normalizePath(one.target) === target);
       const isPath = own?.source.startsWith('/') === true;
-      // A symlink, or a volume that is bound to a directory, gives the same files another name. A node sees that only in a running container.
-      const isAlias = isPath && (isRunning ? data.some((one) => one.source === own.source && one.writers.includes(name)) : own.must_exist);
+      // A symlink, or a volume that is bound to a directory, gives the same files another name. A node sees that only
+      // in a running container.
+      const isAlias =
+        isPath &&
+        (isRunning ? data.some((one) => one.source === own.source && one.writers.includes(name)) : own.must_exist);
       if (isAlias || (isPath ? normalizePath(own.source) === source : own?.external && own.source === source)) continue;
       throw refusal(
         `the container ${name} has ${source} at ${target}, which ${record} would not get`,
@@ -125,8 +140,8 @@ export function checkMounts({ containers, data }: OldProject, services: readonly
 }
 
 /**
- * Throws `invalid_argument` if the project was started with other files or variables. `files`: the paths that the deployment has read.
- * Only the names of files count, because the command may run in another directory.
+ * Throws `invalid_argument` if the project was started with other files or variables. `files`: the paths that the
+ * deployment has read. Only the names of files count, because the command may run in another directory.
  */
 export function checkSources({ containers }: OldProject, services: readonly Service[], files: readonly string[]): void {
   const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
@@ -149,8 +164,9 @@ export function checkSources({ containers }: OldProject, services: readonly Serv
 }
 
 /**
- * Returns the service with the default host name of its only container, if that has data: apps such as RabbitMQ keep their data under it.
- * Other containers can call that name. `containers`: those that it replaces; in a later deployment, that whose host name it has had.
+ * Returns the service with the default host name of its only container, if that has data: apps such as RabbitMQ keep
+ * their data under it. Other containers can call that name. `containers`: those that it replaces; in a later
+ * deployment, that whose host name it has had.
  */
 export function withOldHostname(service: Service, containers: readonly { id: string }[]): Service {
   const { aliases = [], kind, mode, replicas = 1, run } = service;
@@ -169,14 +185,22 @@ export interface FileImages {
   built: readonly string[];
 }
 
-/** Returns the container with the image of a service. One without a container, such as a hook, gets that of another with its image. */
+/**
+ * Returns the container with the image of a service. One without a container, such as a hook, gets that of another with
+ * its image.
+ */
 function containerOf({ containers }: OldProject, service: Service, { services }: FileImages): Replaced | undefined {
   const alike = [service, ...services.filter(({ run }) => run?.image === service.run?.image)];
-  const own = alike.map(({ name }) => containers.filter(({ record }) => record === name)).find((some) => some.length > 0);
+  const own = alike
+    .map(({ name }) => containers.filter(({ record }) => record === name))
+    .find((some) => some.length > 0);
   return own?.find((one) => one.is_running) ?? own?.[0];
 }
 
-/** Returns the digest under which a registry may have the image of a service's container; undefined for one that was built or loaded. */
+/**
+ * Returns the digest under which a registry may have the image of a service's container; undefined for one that was
+ * built or loaded.
+ */
 export function oldDigestOf(old: OldProject, service: Service, files: FileImages): string | undefined {
   const tag = registryTagOf(service);
   if (tag === undefined || files.built.includes(tag)) return undefined;
@@ -184,25 +208,40 @@ export function oldDigestOf(old: OldProject, service: Service, files: FileImages
 }
 
 /**
- * Returns the service with the image of its container: pinned to `digest`, or else by its id. Throws `invalid_argument` if the compose
- * files name another image.
+ * Returns the service with the image of its container: pinned to `digest`, or else by its id. Throws `invalid_argument`
+ * if the compose files name another image.
  */
-export function withOldImage(old: OldProject, service: Service, files: FileImages, digest: string | undefined): Service {
+export function withOldImage(
+  old: OldProject,
+  service: Service,
+  files: FileImages,
+  digest: string | undefined,
+): Service {
   const [container, image = ''] = [containerOf(old, service, files), service.run?.image];
   const isBuilt = files.built.includes(image);
   if (!container && isBuilt) throw refusal(`${service.name} is built, and has no container with its image`, matchFiles);
   if (!container) return service;
   if (!isBuilt && fullReference(container.image) !== fullReference(image))
-    throw refusal(`the container ${container.name} runs ${container.image}, but the compose files name ${image}`, matchFiles);
+    throw refusal(
+      `the container ${container.name} runs ${container.image}, but the compose files name ${image}`,
+      matchFiles,
+    );
   if (!isTagged(image)) return service;
-  return digest === undefined ? withBuiltImage(service, new Map([[image, container.image_id]])) : withPin(service, digest);
+  return digest === undefined
+    ? withBuiltImage(service, new Map([[image, container.image_id]]))
+    : withPin(service, digest);
 }
 
-/** Returns the service with the image that it has by its id since the takeover, unless the compose files now name another one. */
+/**
+ * Returns the service with the image that it has by its id since the takeover, unless the compose files now name
+ * another one.
+ */
 export function withTakenImage(service: Service, stored: Service | undefined, { containers }: Takeover): Service {
   const [name, id] = [service.run?.image ?? '', stored?.run?.image ?? ''];
   const isTaken = containers.some((one) => one.image === id);
-  return stored && isTaken && name !== id && imageNameOf(stored) === name ? withBuiltImage(service, new Map([[name, id]])) : service;
+  return stored && isTaken && name !== id && imageNameOf(stored) === name
+    ? withBuiltImage(service, new Map([[name, id]]))
+    : service;
 }
 
 /** Returns the record that requests the takeover. `services`: as they are about to be written. */
@@ -211,7 +250,9 @@ export function planTakeover(
   { stack, timeoutMs }: { stack: string; timeoutMs: number },
   services: readonly Service[],
 ): PlannedTakeover {
-  const stages = new Map(inDependencyOrder(services, (one) => one).flatMap((stage, at) => stage.map(({ name }) => [name, at] as const)));
+  const stages = new Map(
+    inDependencyOrder(services, (one) => one).flatMap((stage, at) => stage.map(({ name }) => [name, at] as const)),
+  );
   const entryOf = ({ id, image_id: image, is_running, name, record, restart }: Replaced): OldContainer => {
     // After `stack delete`, only the last record has the state from before.
     const before = name.endsWith(takenOverSuffix) ? last.record?.containers.find((one) => one.id === id) : undefined;
@@ -223,7 +264,9 @@ export function planTakeover(
       is_running: is_running || before?.is_running === true,
       restart: before?.restart ?? restart,
       ...(services.some((one) => one.name === record && one.run?.image === image) && { image }),
-      ...(services.some((one) => one.name === record && one.run?.hostname === hostnameOf({ id })) && { has_kept_hostname: true }),
+      ...(services.some((one) => one.name === record && one.run?.hostname === hostnameOf({ id })) && {
+        has_kept_hostname: true,
+      }),
     };
   };
   return {
@@ -240,7 +283,10 @@ export function planTakeover(
   };
 }
 
-/** Returns what the old containers would not match, or disturb, if they started again. `services`, `volumes`: those of the cluster. */
+/**
+ * Returns what the old containers would not match, or disturb, if they started again. `services`, `volumes`: those of
+ * the cluster.
+ */
 export function changesSince(
   { node_id: node, phase, services: revisions, stack }: Takeover,
   containers: readonly ComposeContainer[],
@@ -251,10 +297,13 @@ export function changesSince(
   const isOfStack = (name: string): boolean => Object.hasOwn(revisions, name) || own.some((one) => one.name === name);
   return [
     ...(phase === 'running' && own.length === 0 ? ['the stack was deleted, and may have had other images before'] : []),
-    ...own.filter((one) => revisionOf(one) !== revisions[one.name]).map(({ name }) => `${name} has another image or other settings`),
+    ...own
+      .filter((one) => revisionOf(one) !== revisions[one.name])
+      .map(({ name }) => `${name} has another image or other settings`),
     ...volumes.flatMap(({ node_id: id, service, sources }) => {
       if (isOfStack(service)) return id === node ? [] : `the current data of ${service} is on ${id}`;
-      const shared = id === node && services.some(({ name }) => name === service) ? sources.filter((one) => written.has(one)) : [];
+      const shared =
+        id === node && services.some(({ name }) => name === service) ? sources.filter((one) => written.has(one)) : [];
       return shared.length === 0 ? [] : `${service} writes to ${shared.join(', ')}`;
     }),
   ];

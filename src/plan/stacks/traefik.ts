@@ -21,7 +21,9 @@ export const hostNetwork = 'host';
 /** Checks whether a container is a Traefik. Images such as `traefik/whoami` and `traefik-forward-auth` are none. */
 export function isTraefik({ hasSocket, image, names, words }: Program): boolean {
   const all = [referenceOf(image).name, ...names, words[0] ?? ''];
-  const isNamed = all.some((name) => /(^|[/_-])traefik([_-]?v?\d+)?$/i.test(name) || (hasSocket && /traefik/i.test(name)));
+  const isNamed = all.some(
+    (name) => /(^|[/_-])traefik([_-]?v?\d+)?$/i.test(name) || (hasSocket && /traefik/i.test(name)),
+  );
   return isNamed || words.some((word) => /--providers\.(docker|swarm)/i.test(word));
 }
 
@@ -38,18 +40,30 @@ export function traefikNetworksOf(services: readonly Service[]): string[] {
   return services.flatMap((service) => {
     const { args = [], command = [], image = '', volumes = [] } = service.run ?? {};
     const hasSocket = machineUseOf({ volumes }) !== undefined;
-    return isTraefik({ image, names: [service.name], words: [...command, ...args], hasSocket }) ? networksOf(service, services) : [];
+    return isTraefik({ image, names: [service.name], words: [...command, ...args], hasSocket })
+      ? networksOf(service, services)
+      : [];
   });
 }
 
 /** Checks whether a Traefik of the cluster on one of these networks reaches a service. */
 export function mayReach(networks: readonly string[], service: Service, all: readonly Service[]): boolean {
   const own = networksOf(service, all);
-  return networks.length > 0 && ([...networks, ...own].includes(hostNetwork) || own.some((name) => networks.includes(name)));
+  return (
+    networks.length > 0 && ([...networks, ...own].includes(hostNetwork) || own.some((name) => networks.includes(name)))
+  );
 }
 
-/** Checks whether another program's Traefik reaches a service, which needs a network of Docker. `isPartial`: a node has not responded. */
-export function mayReachFromOutside(networks: readonly string[], isPartial: boolean, service: Service, all: readonly Service[]): boolean {
+/**
+ * Checks whether another program's Traefik reaches a service, which needs a network of Docker. `isPartial`: a node has
+ * not responded.
+ */
+export function mayReachFromOutside(
+  networks: readonly string[],
+  isPartial: boolean,
+  service: Service,
+  all: readonly Service[],
+): boolean {
   const attached = all.flatMap(
     ({ name, run }) => ([service.name, service.run?.join?.service].includes(name) && run?.external_networks) || [],
   );

@@ -1,5 +1,6 @@
 // Decides what the rollback of one service changes in the source of its stack, so that later deployments keep it. Pure.
-// Guarantees: undoes only what has changed the spec of that service. An environment variable that was changed again since stays.
+// Guarantees: undoes only what has changed the spec of that service. An environment variable that was changed again
+// since stays.
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Deployment, Service, Stack } from '#model/core/generated.ts';
 import { ownField, sameJson } from '#model/core/json.ts';
@@ -27,10 +28,14 @@ export function changedSpecs(changes: readonly { base: Service | undefined; reco
 }
 
 /**
- * Returns the deployments that have changed a service since it had this spec, newest first. Undefined if the history does not reach back
- * to it, or lacks files that a rollback needs.
+ * Returns the deployments that have changed a service since it had this spec, newest first. Undefined if the history
+ * does not reach back to it, or lacks files that a rollback needs.
  */
-export function deploymentsToUndo(deployments: readonly Deployment[], service: string, spec: RevisionSpec): Deployment[] | undefined {
+export function deploymentsToUndo(
+  deployments: readonly Deployment[],
+  service: string,
+  spec: RevisionSpec,
+): Deployment[] | undefined {
   const digest = specDigestOf(spec);
   const changeIn = ({ changed_specs: specs = {} }: Deployment) => ownField(specs, service) as Specs[string] | undefined;
   const changing = deployments.filter(changeIn);
@@ -39,8 +44,11 @@ export function deploymentsToUndo(deployments: readonly Deployment[], service: s
   const count = wrote < 0 ? changing.findIndex((one) => changeIn(one)?.from === digest) + 1 : wrote;
   if (wrote < 0 && count === 0) return undefined;
   const undone = changing.slice(0, count);
-  const isKept = (number: number): boolean => deployments.some((one) => one.number === number && one.version !== undefined);
-  return undone.every(({ number }) => [number - 1, number, deployments[0]?.number ?? 0].every(isKept)) ? undone : undefined;
+  const isKept = (number: number): boolean =>
+    deployments.some((one) => one.number === number && one.version !== undefined);
+  return undone.every(({ number }) => [number - 1, number, deployments[0]?.number ?? 0].every(isKept))
+    ? undone
+    : undefined;
 }
 
 /** The part of a deployment's content that a rollback compares. */
@@ -62,28 +70,46 @@ export interface Step<Content extends Source = Source> {
 export function firstEdit<Content extends Source>(steps: readonly Step<Content>[]): Step<Content> | undefined {
   return steps.findLast(
     ({ after, before, deployment }) =>
-      !keepsFiles(deployment.origin) && !sameJson([before.bundle, before.directories], [after.bundle, after.directories]),
+      !keepsFiles(deployment.origin) &&
+      !sameJson([before.bundle, before.directories], [after.bundle, after.directories]),
   );
 }
 
-/** Returns the variables that get a previous value, or null. `used`: the names that the files use after the rollback. */
-export function restoredVariables(steps: readonly Step[], stored: Readonly<Record<string, string>>, used: readonly string[]) {
+/**
+ * Returns the variables that get a previous value, or null. `used`: the names that the files use after the rollback.
+ */
+export function restoredVariables(
+  steps: readonly Step[],
+  stored: Readonly<Record<string, string>>,
+  used: readonly string[],
+) {
   return Object.fromEntries(
     used.flatMap((name) => {
-      const valueIn = (variables: Readonly<Record<string, string>>) => (ownField(variables, name) ?? null) as string | null;
+      const valueIn = (variables: Readonly<Record<string, string>>) =>
+        (ownField(variables, name) ?? null) as string | null;
       const changing = steps.filter(({ after, before }) => valueIn(before.variables) !== valueIn(after.variables));
       const [last, first] = [changing[0], changing.at(-1)];
       if (!last || !first || valueIn(last.after.variables) !== valueIn(stored)) return [];
-      return valueIn(first.before.variables) === valueIn(stored) ? [] : [[name, valueIn(first.before.variables)] as const];
+      return valueIn(first.before.variables) === valueIn(stored)
+        ? []
+        : [[name, valueIn(first.before.variables)] as const];
     }),
   );
 }
 
-/** Returns the values of the shell that return if these variables of the cluster are removed. Content lacks those that the cluster has. */
-export function uncoveredVariables(steps: readonly Step[], restored: Readonly<Record<string, string | null>>): Record<string, string> {
+/**
+ * Returns the values of the shell that return if these variables of the cluster are removed. Content lacks those that
+ * the cluster has.
+ */
+export function uncoveredVariables(
+  steps: readonly Step[],
+  restored: Readonly<Record<string, string | null>>,
+): Record<string, string> {
   return Object.fromEntries(
     Object.keys(restored).flatMap((name) => {
-      const first = steps.findLast(({ after, before }) => ownField(before.variables, name) !== ownField(after.variables, name));
+      const first = steps.findLast(
+        ({ after, before }) => ownField(before.variables, name) !== ownField(after.variables, name),
+      );
       const value = ownField(first?.before.bundle.variables ?? {}, name) as string | undefined;
       return restored[name] === null && value !== undefined ? [[name, value] as const] : [];
     }),
@@ -106,22 +132,41 @@ export function restoredOverrides(steps: readonly Step[], { overrides }: Pick<St
 }
 
 /** Undoes in `present` the change from `before` to `after`, and keeps all other entries. */
-function undoList<T>(present: T[] | undefined, before: T[] | undefined, after: T[] | undefined, keyOf: (one: T) => string): T[] {
+function undoList<T>(
+  present: T[] | undefined,
+  before: T[] | undefined,
+  after: T[] | undefined,
+  keyOf: (one: T) => string,
+): T[] {
   const has = (list: T[] | undefined, entry: T): boolean => list?.some((one) => sameJson(one, entry)) === true;
   const kept = present?.filter((one) => has(before, one) || !has(after, one)) ?? [];
-  return [...kept, ...(before?.filter((one) => !has(after, one) && !kept.some((other) => keyOf(other) === keyOf(one))) ?? [])];
+  return [
+    ...kept,
+    ...(before?.filter((one) => !has(after, one) && !kept.some((other) => keyOf(other) === keyOf(one))) ?? []),
+  ];
 }
 
-/** Returns the services that a rollback may write: those that any deployment has changed since the oldest step began. */
+/**
+ * Returns the services that a rollback may write: those that any deployment has changed since the oldest step began.
+ */
 export function servicesSince(deployments: readonly Deployment[], steps: readonly Step[]): Set<string> {
   const oldest = steps.at(-1)?.deployment.number ?? Infinity;
-  return new Set(deployments.flatMap(({ dropped = [], number, services = [] }) => (number < oldest ? [] : [...services, ...dropped])));
+  return new Set(
+    deployments.flatMap(({ dropped = [], number, services = [] }) =>
+      number < oldest ? [] : [...services, ...dropped],
+    ),
+  );
 }
 
-/** Returns the latest deployment if it is the rollback of a service, concerns this one, and has not written all of its records. */
+/**
+ * Returns the latest deployment if it is the rollback of a service, concerns this one, and has not written all of its
+ * records.
+ */
 export function unfinishedUndo([latest]: readonly Deployment[], service: string): Deployment | undefined {
   const { origin, services = [] } = latest ?? {};
-  return latest && origin?.rolled_back && !isWhole(latest) && [origin.rolled_back, ...services].includes(service) ? latest : undefined;
+  return latest && origin?.rolled_back && !isWhole(latest) && [origin.rolled_back, ...services].includes(service)
+    ? latest
+    : undefined;
 }
 
 /** Returns a sentence for each access rule that no longer applies as it did to a path that the service still serves. */
@@ -133,7 +178,9 @@ export function lostAccessRules({ routes: had = [] }: Service, { routes: has = [
       .sort((a, b) => (b.path?.length ?? 0) - (a.path?.length ?? 0));
     return (['allow', 'basic_auth', 'forward_auth'] as const)
       .filter((rule) => serving && route[rule] !== undefined && !sameJson(route[rule], serving[rule]))
-      .map((rule) => `${host}${path} ${serving?.[rule] === undefined ? 'loses its' : 'gets another'} access rule ${rule}`);
+      .map(
+        (rule) => `${host}${path} ${serving?.[rule] === undefined ? 'loses its' : 'gets another'} access rule ${rule}`,
+      );
   });
 }
 
@@ -141,5 +188,9 @@ export function lostAccessRules({ routes: had = [] }: Service, { routes: has = [
 export function withScaleOf(converted: Service, stored: Service | undefined): Service {
   if (!stored || stored.mode !== converted.mode || stored.kind !== converted.kind) return converted;
   const { replicas: _replicas, stopped: _stopped, ...rest } = converted;
-  return { ...rest, ...(stored.replicas !== undefined && { replicas: stored.replicas }), ...(stored.stopped && { stopped: true }) };
+  return {
+    ...rest,
+    ...(stored.replicas !== undefined && { replicas: stored.replicas }),
+    ...(stored.stopped && { stopped: true }),
+  };
 }

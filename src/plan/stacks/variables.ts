@@ -11,18 +11,27 @@ export interface StoredVariables {
 /** The variables after a change. `changed`: the names that get another value, or are removed. */
 export type PlannedVariables = StoredVariables & { changed: string[] };
 
-/** Applies changes, in which null removes a variable. `isChosen`: the user has given the values, instead of restoring them. */
+/**
+ * Applies changes, in which null removes a variable. `isChosen`: the user has given the values, instead of restoring
+ * them.
+ */
 export function variablesAfter(
   before: StoredVariables,
   changes: Readonly<Record<string, string | null>>,
   { isChosen, isOperator }: { isChosen: boolean; isOperator: boolean },
 ): PlannedVariables {
   const stored = new Map(Object.entries(before.values));
-  const values = new Map(Object.entries({ ...before.values, ...changes }).filter((one): one is [string, string] => one[1] !== null));
+  const values = new Map(
+    Object.entries({ ...before.values, ...changes }).filter((one): one is [string, string] => one[1] !== null),
+  );
   const changed = Object.keys(changes).filter((name) => values.get(name) !== stored.get(name));
   const kept = isOperator || changed.length === 0 ? before.of_operators.filter((name) => !changed.includes(name)) : [];
   const trusted = [...kept, ...(isOperator && isChosen ? Object.keys(changes) : [])];
-  return { values: Object.fromEntries(values), of_operators: [...values.keys()].filter((name) => trusted.includes(name)).sort(), changed };
+  return {
+    values: Object.fromEntries(values),
+    of_operators: [...values.keys()].filter((name) => trusted.includes(name)).sort(),
+    changed,
+  };
 }
 
 /** Returns the names of the variables that a deployer may have set. */

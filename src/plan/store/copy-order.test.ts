@@ -27,7 +27,14 @@ test('services and job runs are written by age, a service before its runs if the
     const kind = kindOfKey(`photoncloud/clusters/demo/${path}`);
     return { path, kind, ...(created !== undefined && { created }) };
   };
-  const late = [at('meta', 1), at('jobs/b/new'), at('services/b'), at('jobs/a/1', 9), at('services/a', 5), at('jobs/a/old', 4)];
+  const late = [
+    at('meta', 1),
+    at('jobs/b/new'),
+    at('services/b'),
+    at('jobs/a/1', 9),
+    at('services/a', 5),
+    at('jobs/a/old', 4),
+  ];
   assert.ok(late.every(({ kind }) => isWrittenLast(kind)));
   assert.deepEqual(
     late.sort(compareLateRecords).map(({ path }) => path),

@@ -1,11 +1,15 @@
 // Decides in which order and with which epoch records are copied to another store, or restored after data loss. Pure.
-// Guarantees: programs trust the restored cluster automatically, but only when it is complete; older records stay older than newer ones.
+// Guarantees: programs trust the restored cluster automatically, but only when it is complete; older records stay older
+// than newer ones.
 import { clusterIn, parseKey } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { parseJsonObject } from '#model/core/json.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 
-/** Kinds whose order of creation matters: the older service keeps a contested route, and a run that is older than its job ends. */
+/**
+ * Kinds whose order of creation matters: the older service keeps a contested route, and a run that is older than its
+ * job ends.
+ */
 const aged: Partial<Record<Kind, number>> = { service: 1, 'job-run': 2 };
 
 /** Returns the kind of the record under a key of any cluster. */
@@ -15,8 +19,8 @@ export function kindOfKey(key: string): Kind | undefined {
 }
 
 /**
- * Checks whether a record is written after all others, in the order of `compareLateRecords`: its age matters, or programs do not trust a
- * cluster without it.
+ * Checks whether a record is written after all others, in the order of `compareLateRecords`: its age matters, or
+ * programs do not trust a cluster without it.
  */
 export function isWrittenLast(kind: Kind | undefined): boolean {
   return kind !== undefined && (kind === 'cluster' || aged[kind] !== undefined);
@@ -37,8 +41,8 @@ export function compareLateRecords(a: LateRecord, b: LateRecord): number {
 }
 
 /**
- * Sets the epoch of a cluster above every value that its programs may remember. An increment by one is not enough: if the same backup is
- * restored twice, programs have already seen that epoch. So the epoch is derived from the time.
+ * Sets the epoch of a cluster above every value that its programs may remember. An increment by one is not enough: if
+ * the same backup is restored twice, programs have already seen that epoch. So the epoch is derived from the time.
  */
 export function withRaisedEpoch(text: string, nowMs: number): string {
   const record = parseJsonObject(text);
@@ -59,8 +63,8 @@ export function wasJustMoved(epoch: number, nowMs: number): boolean {
 }
 
 /**
- * Checks whether the audit chain in the store is at least as long as the new one. If so, the new one must not replace it, as the chain
- * would look as if it had been set back.
+ * Checks whether the audit chain in the store is at least as long as the new one. If so, the new one must not replace
+ * it, as the chain would look as if it had been set back.
  */
 export function isChainAhead(existing: string | undefined, coming: string): boolean {
   const seqOf = (text: string): number => unlessThrown(() => Number(parseJsonObject(text)?.['seq'] ?? 0)) ?? 0;

@@ -24,15 +24,30 @@ describe('the owner of a liveness record', () => {
     ['our own, put under another lease by hand', held, stands(own, '8', { version: 4 }), 'take'],
     ['of a previous run, or of the agent whose directory was copied', starting, stands(previous, '7'), 'claim'],
     ['of a previous run, its lease expired', starting, stands(previous, '0'), 'claim'],
-    ['our own claim, whose answer was lost', { ...starting, wrote: held.wrote }, stands({ ...own, claims: true }, '7'), 'claim'],
+    [
+      'our own claim, whose answer was lost',
+      { ...starting, wrote: held.wrote },
+      stands({ ...own, claims: true }, '7'),
+      'claim',
+    ],
     ['the claim of a copy, in place of our own record', held, stands(claiming, '7', { version: 4 }), 'take'],
     ['the claim of another agent that starts', starting, stands(claiming, '7', { seenForMs: 5999 }), 'wait'],
     ['the claim of another agent that has died since', starting, stands(claiming, '7', { seenForMs: 6000 }), 'claim'],
     ['of a second process with our directory', held, stands({ ...own, session: 's3' }, '7', { version: 4 }), 'refuse'],
-    ['of a copy of our directory on another machine', starting, stands({ ...previous, machine_id: 'copy' }, '7'), 'refuse'],
+    [
+      'of a copy of our directory on another machine',
+      starting,
+      stands({ ...previous, machine_id: 'copy' }, '7'),
+      'refuse',
+    ],
     ['of another living agent', starting, stands(other, '8', { seenForMs: 1e9 }), 'refuse'],
     ['of another agent, without a lease', starting, stands(other, '0'), 'wait'],
-    ['of another agent, without a lease, unchanged for a lease time', starting, stands(other, '0', { seenForMs: 15_000 }), 'take'],
+    [
+      'of another agent, without a lease, unchanged for a lease time',
+      starting,
+      stands(other, '0', { seenForMs: 15_000 }),
+      'take',
+    ],
     ['unreadable', starting, stands(undefined, '0', { seenForMs: 14_999 }), 'wait'],
     ['unreadable, unchanged for a lease time', starting, stands(undefined, '0', { seenForMs: 15_000 }), 'take'],
     ['unreadable, under our lease', starting, stands(undefined, '7'), 'wait'],
@@ -51,6 +66,9 @@ describe('the owner of a liveness record', () => {
 });
 
 test('a wait has the remaining time, if it is known', () => {
-  assert.deepEqual(claimLiveness(starting, stands(undefined, '0', { seenForMs: 5000 })), { action: 'wait', leftMs: 10_000 });
+  assert.deepEqual(claimLiveness(starting, stands(undefined, '0', { seenForMs: 5000 })), {
+    action: 'wait',
+    leftMs: 10_000,
+  });
   assert.deepEqual(claimLiveness(starting, stands(undefined, '8')), { action: 'wait', leftMs: undefined });
 });

@@ -1,8 +1,10 @@
 // Decides whether an agent may write its record to its node's liveness key. Pure.
-// Guarantees: the record of another living agent is never replaced. A living agent holds a lease, and restores its record as soon as it
-// sees another one in its place. So a record without a living agent's lease that has not changed for a lease time belongs to no agent.
-// A restarted agent and an agent with a copy of its data directory look the same: they have the same ids and the same lease. Both must
-// claim the key first: if the previous process still runs, it writes its own record again and keeps the key.
+// Guarantees: the record of another living agent is never replaced. A living agent holds a lease, and restores its
+// record as soon as it sees another one in its place. So a record without a living agent's lease that has not changed
+// for a lease time belongs to no agent.
+// A restarted agent and an agent with a copy of its data directory look the same: they have the same ids and the same
+// lease. Both must claim the key first: if the previous process still runs, it writes its own record again and keeps
+// the key.
 import type { Liveness } from '#model/core/generated.ts';
 
 /** The fields of a record that are compared. */
@@ -48,12 +50,15 @@ export function claimLiveness(self: Claimant, existing: CurrentRecord | undefine
   if (!existing) return { action: 'take' };
   const { holder, lease } = existing;
   // Sessions are random, so the record is this agent's, whatever lease an operator has put it under.
-  if (holder?.session === self.session) return { action: holder.claims ? 'claim' : lease === self.lease ? 'hold' : 'take' };
+  if (holder?.session === self.session)
+    return { action: holder.claims ? 'claim' : lease === self.lease ? 'hold' : 'take' };
   if (holder?.agent_uid === self.agent_uid && holder.machine_id === self.machine_id) {
     if (holder.claims && self.wrote) return { action: 'take' };
     // Another claim is decided first, unless its agent has died.
-    if (holder.claims && existing.seenForMs < 2 * claimMs) return { action: 'wait', leftMs: 2 * claimMs - existing.seenForMs };
-    // After this process has written, another session belongs to a second process with the same data directory, or with a copy of it.
+    if (holder.claims && existing.seenForMs < 2 * claimMs)
+      return { action: 'wait', leftMs: 2 * claimMs - existing.seenForMs };
+    // After this process has written, another session belongs to a second process with the same data directory, or with
+    // a copy of it.
     if (!self.wrote) return { action: 'claim' };
   }
   if (holder && lease !== '0') return { action: 'refuse' };

@@ -6,7 +6,10 @@ const at = (...hosts: string[]): string[] => hosts.map((host) => `https://${host
 const controller = (host: string, endpoints: string[]) => ({ api: [`https://${host}:8443`], endpoints });
 
 test('while controllers restart with other members, a client knows those of all', () => {
-  assert.deepEqual(reportedEndpoints(at('a'), [controller('c', at('c', 'a', 'b')), controller('a', at('a'))]), at('a', 'c', 'b'));
+  assert.deepEqual(
+    reportedEndpoints(at('a'), [controller('c', at('c', 'a', 'b')), controller('a', at('a'))]),
+    at('a', 'c', 'b'),
+  );
 });
 
 test('a member without a running controller comes last', () => {

@@ -1,6 +1,7 @@
-// A node's share of the store: which keys count for it, what a write costs, and the limits. The embedded store, the controller and the
-// agent all use these numbers. Pure.
-// Guarantees: a share has separate parts, so that no output or event of a node uses the room of its states or of its liveness.
+// A node's share of the store: which keys count for it, what a write costs, and the limits. The embedded store, the
+// controller and the agent all use these numbers. Pure.
+// Guarantees: a share has separate parts, so that no output or event of a node uses the room of its states or of its
+// liveness.
 import { clusterIn, clusterPrefix, parseKey, reportsPrefix, root } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 
@@ -95,5 +96,7 @@ export function shareAlarm({ clusterId, nodeId, part, bytes, limit }: ShareUsage
 /** Reads a line of `shareAlarm`; undefined for other lines. */
 export function parseShareAlarm(text: string): ShareUsage | undefined {
   const [, clusterId = '', nodeId = '', part, bytes, limit] = alarmPattern.exec(text) ?? [];
-  return part === undefined ? undefined : { clusterId, nodeId, part: part as SharePart, bytes: Number(bytes), limit: Number(limit) };
+  return part === undefined
+    ? undefined
+    : { clusterId, nodeId, part: part as SharePart, bytes: Number(bytes), limit: Number(limit) };
 }

@@ -1,6 +1,6 @@
 // The record that shows programs whether a store was restored from an older state. Pure.
-// Guarantees: a mark stays recognisable as long as an entry of the same age exists. A state from before the mark does not have it, even if
-// that store has grown since.
+// Guarantees: a mark stays recognisable as long as an entry of the same age exists. A state from before the mark does
+// not have it, even if that store has grown since.
 import type { StoreHistory } from '#model/core/generated.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -36,7 +36,10 @@ export function latestMark(history: StoreHistory): HistoryMark | undefined {
   return history.leaders.at(-1);
 }
 
-/** Checks whether the history has passed a mark. A mark older than every entry counts as passed: only the revision can show more. */
+/**
+ * Checks whether the history has passed a mark. A mark older than every entry counts as passed: only the revision can
+ * show more.
+ */
 export function hasMark({ leaders }: StoreHistory, mark: HistoryMark): boolean {
   const found = leaders.find(({ number }) => number === mark.number);
   if (found) return found.id === mark.id && found.changes >= mark.changes;
@@ -44,9 +47,9 @@ export function hasMark({ leaders }: StoreHistory, mark: HistoryMark): boolean {
 }
 
 /**
- * Adds a new mark of this controller to the history. An unreadable record is replaced by a new history, which starts with a number above
- * all previous ones, so that earlier marks count as older than every entry. `known`: the latest mark that the controller remembers; the
- * clock may have been set back since.
+ * Adds a new mark of this controller to the history. An unreadable record is replaced by a new history, which starts
+ * with a number above all previous ones, so that earlier marks count as older than every entry. `known`: the latest
+ * mark that the controller remembers; the clock may have been set back since.
  */
 export function withNewMark(
   history: StoreHistory | 'absent' | 'invalid',

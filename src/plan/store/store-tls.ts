@@ -10,7 +10,9 @@ export const storeFilesDir = 'tls';
 /** Returns the first endpoint that other machines may reach without TLS; undefined if there is none. */
 export function exposedEndpoint(endpoints: readonly string[]): string | undefined {
   // `http://:2379` is no valid URL, but a server accepts it and listens at all addresses.
-  return endpoints.find((endpoint) => endpoint.startsWith('http:') && !isLocalHost(URL.parse(endpoint)?.hostname ?? ''));
+  return endpoints.find(
+    (endpoint) => endpoint.startsWith('http:') && !isLocalHost(URL.parse(endpoint)?.hostname ?? ''),
+  );
 }
 
 /** What plaintext beyond this machine means. */

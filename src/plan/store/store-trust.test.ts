@@ -13,7 +13,12 @@ const historyOf = (...ids: string[]): StoreHistory =>
 
 const before: StoreMemory = { uid: 'one', epoch: 1, revision: 100, mark: { number: 2, id: 'b', changes: 2 } };
 const same = historyOf('a', 'b', 'b');
-const seen = (change: Partial<StoreView> = {}): StoreView => ({ revision: 101, meta: { uid: 'one', epoch: 1 }, history: same, ...change });
+const seen = (change: Partial<StoreView> = {}): StoreView => ({
+  revision: 101,
+  meta: { uid: 'one', epoch: 1 },
+  history: same,
+  ...change,
+});
 const raised = { uid: 'one', epoch: 2 };
 const { mark: _mark, ...unmarked } = before;
 const restore = { backup_at: '2026-01-01T00:00:00Z', restored_at: '2026-01-02T00:00:00Z', confirmed: false };
@@ -26,10 +31,20 @@ const table: [string, StoreMemory | undefined, StoreView, string][] = [
   ['the same store', before, seen(), 'trusted'],
   ['the same store at the same revision', before, seen({ revision: 100 }), 'trusted'],
   ['a store seen for the first time', undefined, seen(), 'trusted'],
-  ['a store seen for the first time, without uid and history', undefined, seen({ meta: {}, history: 'absent' }), 'trusted'],
+  [
+    'a store seen for the first time, without uid and history',
+    undefined,
+    seen({ meta: {}, history: 'absent' }),
+    'trusted',
+  ],
 
   ['a restore that is not confirmed', before, seen({ meta: { ...raised, restore } }), 'restore_unconfirmed'],
-  ['a restore that is not confirmed, seen for the first time', undefined, seen({ meta: { ...raised, restore } }), 'restore_unconfirmed'],
+  [
+    'a restore that is not confirmed, seen for the first time',
+    undefined,
+    seen({ meta: { ...raised, restore } }),
+    'restore_unconfirmed',
+  ],
   ['no meta record', before, seen({ meta: 'absent' }), 'no_meta'],
   ['no meta record, seen for the first time', undefined, seen({ meta: 'absent' }), 'no_meta'],
   ['a broken meta record', before, seen({ meta: 'invalid' }), 'trusted'],
@@ -53,10 +68,20 @@ const table: [string, StoreMemory | undefined, StoreView, string][] = [
   ['a lower revision', unmarked, seen({ revision: 99 }), 'older_state'],
   ['a lower revision and a raised epoch', before, seen({ revision: 3, meta: raised }), 'trusted'],
   ['a lower revision and a lower epoch', unmarked, seen({ revision: 99, meta: { uid: 'one' } }), 'older_state'],
-  ['a revision that was lower and has grown past the highest seen', { ...unmarked, set_back: true }, seen(), 'older_state'],
+  [
+    'a revision that was lower and has grown past the highest seen',
+    { ...unmarked, set_back: true },
+    seen(),
+    'older_state',
+  ],
   ['the same with a raised epoch', { ...unmarked, set_back: true }, seen({ meta: raised }), 'trusted'],
 
-  ['a backup that has grown past the highest revision seen', before, seen({ revision: 900, history: historyOf('a', 'b') }), 'older_state'],
+  [
+    'a backup that has grown past the highest revision seen',
+    before,
+    seen({ revision: 900, history: historyOf('a', 'b') }),
+    'older_state',
+  ],
   ['a backup from before the last controller', before, seen({ revision: 900, history: historyOf('a') }), 'older_state'],
   ['a backup from before the first history', before, seen({ revision: 900, history: 'absent' }), 'older_state'],
   ['a backup with a raised epoch', before, seen({ revision: 9, history: historyOf('a'), meta: raised }), 'trusted'],
@@ -66,7 +91,12 @@ const table: [string, StoreMemory | undefined, StoreView, string][] = [
     seen({ revision: 900, history: historyOf('a', 'x', 'x', 'x') }),
     'older_state',
   ],
-  ['the same, several controllers later', before, seen({ revision: 900, history: historyOf('a', 'x', 'y', 'z') }), 'older_state'],
+  [
+    'the same, several controllers later',
+    before,
+    seen({ revision: 900, history: historyOf('a', 'x', 'y', 'z') }),
+    'older_state',
+  ],
   [
     'a backup from before the first history, on which a controller works',
     before,
@@ -75,17 +105,42 @@ const table: [string, StoreMemory | undefined, StoreView, string][] = [
   ],
 
   ['changes by the same controller', before, seen({ history: historyOf('a', 'b', 'b', 'b') }), 'trusted'],
-  ['another controller after days without contact', before, seen({ history: historyOf('a', 'b', 'b', 'c', 'd', 'c') }), 'trusted'],
-  ['so many controllers that the remembered one was dropped', before, seen({ history: historyOf('a', 'b', 'b', ...many) }), 'trusted'],
-  ['the same at a lower revision', before, seen({ revision: 9, history: historyOf('a', 'b', 'b', ...many) }), 'older_state'],
+  [
+    'another controller after days without contact',
+    before,
+    seen({ history: historyOf('a', 'b', 'b', 'c', 'd', 'c') }),
+    'trusted',
+  ],
+  [
+    'so many controllers that the remembered one was dropped',
+    before,
+    seen({ history: historyOf('a', 'b', 'b', ...many) }),
+    'trusted',
+  ],
+  [
+    'the same at a lower revision',
+    before,
+    seen({ revision: 9, history: historyOf('a', 'b', 'b', ...many) }),
+    'older_state',
+  ],
   ['the first history of a cluster', unmarked, seen({ history: historyOf('x') }), 'trusted'],
   ['a broken history', before, seen({ history: 'invalid' }), 'trusted'],
   ['a broken history at a lower revision', before, seen({ history: 'invalid', revision: 99 }), 'older_state'],
-  ['a history that begins again after it was broken', before, seen({ history: withNewMark('invalid', 'x', 1e12) }), 'trusted'],
+  [
+    'a history that begins again after it was broken',
+    before,
+    seen({ history: withNewMark('invalid', 'x', 1e12) }),
+    'trusted',
+  ],
 
   ['an agent with its Node record', before, seen({ node: 'present' }), 'trusted'],
   ['an agent without its Node record', before, seen({ node: 'absent' }), 'no_node_record'],
-  ['an agent without its Node record, and a raised epoch', before, seen({ node: 'absent', meta: raised }), 'no_node_record'],
+  [
+    'an agent without its Node record, and a raised epoch',
+    before,
+    seen({ node: 'absent', meta: raised }),
+    'no_node_record',
+  ],
   ['an agent with a broken Node record', before, seen({ node: 'invalid' }), 'invalid_node_record'],
 ];
 
@@ -104,11 +159,17 @@ describe('which store is trusted', () => {
 });
 
 describe('the memory of a store', () => {
-  const memoryOf = (memory: StoreMemory | undefined, view: StoreView): StoreMemory | undefined => trustStore(memory, view).memory;
+  const memoryOf = (memory: StoreMemory | undefined, view: StoreView): StoreMemory | undefined =>
+    trustStore(memory, view).memory;
 
   test('the highest revision and the latest mark', () => {
     const mark = { number: 3, id: 'c', changes: 1 };
-    assert.deepEqual(memoryOf(before, seen({ history: historyOf('a', 'b', 'b', 'c') })), { uid: 'one', epoch: 1, revision: 101, mark });
+    assert.deepEqual(memoryOf(before, seen({ history: historyOf('a', 'b', 'b', 'c') })), {
+      uid: 'one',
+      epoch: 1,
+      revision: 101,
+      mark,
+    });
   });
 
   test('a broken record changes nothing in it', () => {
@@ -131,13 +192,17 @@ describe('the memory of a store', () => {
   });
 
   test('it can be read from a file', () => {
-    assert.deepEqual(parseStoreMemory(JSON.parse(JSON.stringify({ ...before, set_back: true, meta: {} }))), { ...before, set_back: true });
+    assert.deepEqual(parseStoreMemory(JSON.parse(JSON.stringify({ ...before, set_back: true, meta: {} }))), {
+      ...before,
+      set_back: true,
+    });
     assert.deepEqual(parseStoreMemory({ cluster_id: 'demo', uid: 'one', epoch: 1, revision: 7, set_back: true }), {
       uid: 'one',
       epoch: 1,
       revision: 7,
       set_back: true,
     });
-    for (const value of [null, 7, {}, { epoch: 1 }, { epoch: 1, revision: 'x' }]) assert.equal(parseStoreMemory(value), undefined);
+    for (const value of [null, 7, {}, { epoch: 1 }, { epoch: 1, revision: 'x' }])
+      assert.equal(parseStoreMemory(value), undefined);
   });
 });

@@ -1,7 +1,9 @@
-// Decides whether a store is the one that this cluster's programs know. Agents, sidecars and controllers use the same rule. Pure.
-// Guarantees: a store of another cluster, an emptied one, or one restored from an older state is not trusted until its epoch is raised
-// above the remembered one. An unreadable record is unknown, not absent: the remembered values stay valid. A cluster of an unsupported format is
-// not trusted, whatever its epoch, and neither is one whose restore is not confirmed.
+// Decides whether a store is the one that this cluster's programs know. Agents, sidecars and controllers use the same
+// rule. Pure.
+// Guarantees: a store of another cluster, an emptied one, or one restored from an older state is not trusted until its
+// epoch is raised above the remembered one. An unreadable record is unknown, not absent: the remembered values stay
+// valid. A cluster of an unsupported format is not trusted, whatever its epoch, and neither is one whose restore is not
+// confirmed.
 import type { ParsedEntry } from '#model/store/entry.ts';
 import type { ClusterMeta, StoreHistory } from '#model/core/generated.ts';
 import { formatVersion, isUnsupportedFormat } from '#model/store/format.ts';
@@ -38,29 +40,43 @@ export interface StoreView {
 export type StoreRefusal = Reason<keyof typeof distrustReasons>;
 
 /**
- * `memory`: what to remember from now on. `raised`: the epoch is higher than the remembered one, so older records may have been restored.
+ * `memory`: what to remember from now on. `raised`: the epoch is higher than the remembered one, so older records may
+ * have been restored.
  */
 export type StoreTrust =
   | { trusted: true; memory: StoreMemory; raised: boolean }
   | { trusted: false; memory: StoreMemory | undefined; refusal: StoreRefusal };
 
-/** Decides whether a program may act on the store that it sees. `before`: its memory; undefined if it has trusted no store yet. */
+/**
+ * Decides whether a program may act on the store that it sees. `before`: its memory; undefined if it has trusted no
+ * store yet.
+ */
 export function trustStore(before: StoreMemory | undefined, seen: StoreView): StoreTrust {
   const { revision, history } = seen;
-  if (seen.meta === 'absent') return { trusted: false, memory: before, refusal: reasonOf('no_meta', { uid: before?.uid }) };
+  if (seen.meta === 'absent')
+    return { trusted: false, memory: before, refusal: reasonOf('no_meta', { uid: before?.uid }) };
   const meta = seen.meta === 'invalid' ? (before ?? {}) : seen.meta;
   const misfit = formatRefusal(meta.format);
-  if (misfit) return { trusted: false, memory: before && { ...before, format: misfit.details.format }, refusal: misfit };
+  if (misfit)
+    return { trusted: false, memory: before && { ...before, format: misfit.details.format }, refusal: misfit };
   const restore = seen.meta === 'invalid' ? undefined : seen.meta.restore;
   if (restore?.confirmed === false)
-    return { trusted: false, memory: before, refusal: reasonOf('restore_unconfirmed', { backup_at: restore.backup_at }) };
+    return {
+      trusted: false,
+      memory: before,
+      refusal: reasonOf('restore_unconfirmed', { backup_at: restore.backup_at }),
+    };
   const epoch = meta.epoch ?? 0;
   const raised = before !== undefined && epoch > before.epoch;
   if (before && !raised) {
     const refusal = whyStoreIsUntrusted(before, meta.uid, history);
     if (refusal) return { trusted: false, memory: before, refusal };
     if (revision < before.revision || before.set_back)
-      return { trusted: false, memory: { ...before, set_back: true }, refusal: reasonOf('older_state', { epoch: before.epoch }) };
+      return {
+        trusted: false,
+        memory: { ...before, set_back: true },
+        refusal: reasonOf('older_state', { epoch: before.epoch }),
+      };
   }
   if (seen.node === 'absent') return { trusted: false, memory: before, refusal: reasonOf('no_node_record') };
   if (seen.node === 'invalid') return { trusted: false, memory: before, refusal: reasonOf('invalid_node_record') };
@@ -86,13 +102,18 @@ function whyStoreIsUntrusted(
   history: StoreView['history'],
 ): StoreRefusal | undefined {
   if (known !== undefined && uid === undefined) return reasonOf('uid_lost', { uid: known, epoch });
-  if (known !== undefined && uid !== undefined && uid !== known) return reasonOf('foreign_store', { uid, known, epoch });
+  if (known !== undefined && uid !== undefined && uid !== known)
+    return reasonOf('foreign_store', { uid, known, epoch });
   const isMissing = mark !== undefined && history !== 'invalid' && (history === 'absent' || !hasMark(history, mark));
   return isMissing ? reasonOf('older_state', { epoch }) : undefined;
 }
 
 /** Returns what `trustStore` needs to know of a store. `read` returns the record under a key, or undefined. */
-export function viewOfStore(clusterId: string, revision: number, read: (key: string) => ParsedEntry | undefined): StoreView {
+export function viewOfStore(
+  clusterId: string,
+  revision: number,
+  read: (key: string) => ParsedEntry | undefined,
+): StoreView {
   const meta = read(keyOf(clusterId, 'cluster'));
   const history = read(keyOf(clusterId, 'history'));
   return {
@@ -120,7 +141,8 @@ export function formatOf(meta: ParsedEntry | undefined): number | undefined {
 export function parseStoreMemory(value: unknown): StoreMemory | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   const { uid, epoch, revision, mark, set_back: setBack, format } = value as Record<string, unknown>;
-  if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(revision) || (uid !== undefined && typeof uid !== 'string')) return undefined;
+  if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(revision) || (uid !== undefined && typeof uid !== 'string'))
+    return undefined;
   const { number, id, changes } = (mark ?? {}) as Partial<HistoryMark>;
   const isMark = typeof number === 'number' && typeof id === 'string' && typeof changes === 'number';
   return {

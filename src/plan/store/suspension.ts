@@ -1,6 +1,6 @@
 // Decides when a node is suspended because it wrote too much to the store, and which of its old keys must go. Pure.
-// Guarantees: counts every key that a node may write, also invalid and unknown ones. An honest agent stays below the limits: it writes
-// more slowly (agent/core/write-budget.ts), and its oldest output and events are deleted in time.
+// Guarantees: counts every key that a node may write, also invalid and unknown ones. An honest agent stays below the
+// limits: it writes more slowly (agent/core/write-budget.ts), and its oldest output and events are deleted in time.
 import type { Entry } from '#model/store/entry.ts';
 import type { Condition, Node } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
@@ -25,8 +25,8 @@ export class ShareUsages {
   readonly #nodes = new Map<string, Map<SharePart, PartUsage>>();
 
   /**
-   * Notes the new value of a key, or its deletion. `isWrite`: it was written now, and not only found in a list. Returns the node and the
-   * part if this takes the node over its share.
+   * Notes the new value of a key, or its deletion. `isWrite`: it was written now, and not only found in a list. Returns
+   * the node and the part if this takes the node over its share.
    */
   note(
     key: string,
@@ -44,7 +44,8 @@ export class ShareUsages {
     usage.keys.set(key, { bytes, modRevision: after.modRevision });
     usage.liveBytes += bytes;
     if (isWrite) usage.written.add(bytes, nowMs);
-    const isOver = Math.max(usage.liveBytes, usage.written.bytes(nowMs)) > shareBytes[part] || key.includes(replacement);
+    const isOver =
+      Math.max(usage.liveBytes, usage.written.bytes(nowMs)) > shareBytes[part] || key.includes(replacement);
     return isOver ? { nodeId, part } : undefined;
   }
 
@@ -70,7 +71,10 @@ export class ShareUsages {
     this.#nodes.delete(nodeId);
   }
 
-  /** Returns a node's oldest output and events to delete: if they take over a third of their part, as many as leave a quarter. */
+  /**
+   * Returns a node's oldest output and events to delete: if they take over a third of their part, as many as leave a
+   * quarter.
+   */
   surplus(nodeId: string): { key: string; modRevision: number }[] {
     return trimmed.flatMap((part) => {
       const usage = this.#nodes.get(nodeId)?.get(part);
@@ -96,15 +100,27 @@ export function suspensionOf(node: Pick<Node, 'conditions'> | undefined): Condit
 }
 
 /** Records that a node has lost its permission to write, in one transaction with the audit record. */
-export function planSuspension({ key, modRevision, record }: Entry<Node>, part: SharePart, nowMs: number): ClusterAction {
+export function planSuspension(
+  { key, modRevision, record }: Entry<Node>,
+  part: SharePart,
+  nowMs: number,
+): ClusterAction {
   const condition = { type: suspended, ...explain(suspended, { part }), since: timestamp(nowMs) };
   const reason = 'it wrote more than its share of the store';
   return {
     kind: 'node_update',
     key,
     reason,
-    writes: [{ key, record: { ...record, conditions: [condition, ...(record.conditions ?? []).slice(0, 63)] }, expect: modRevision }],
+    writes: [
+      {
+        key,
+        record: { ...record, conditions: [condition, ...(record.conditions ?? []).slice(0, 63)] },
+        expect: modRevision,
+      },
+    ],
     guards: [],
-    acts: [{ actor: 'controller', action: 'node_suspended', subject: `node/${record.node_id}`, result: 'done', reason }],
+    acts: [
+      { actor: 'controller', action: 'node_suspended', subject: `node/${record.node_id}`, result: 'done', reason },
+    ],
   };
 }

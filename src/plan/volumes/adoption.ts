@@ -1,5 +1,7 @@
-// Finds the copies that a slot can continue on if its record is behind, as after a restore of the cluster from before a move. Pure.
-// Guarantees: a report only names a copy; only an operator's `volume bind` adopts it. A marked copy, or that of another slot, never counts.
+// Finds the copies that a slot can continue on if its record is behind, as after a restore of the cluster from before a
+// move. Pure.
+// Guarantees: a report only names a copy; only an operator's `volume bind` adopts it. A marked copy, or that of another
+// slot, never counts.
 import type { Node, Service, ServiceInstance, Volume } from '#model/core/generated.ts';
 import { isMachineFile, replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
@@ -27,7 +29,9 @@ export function mayAdopt({ mode, run }: Pick<Service, 'mode' | 'run'>): boolean 
 
 /** Returns the volumes of a slot that its instance reports as missing. */
 export function missingOf({ instances }: DataFacts, { node_id: node, service, slot }: Volume): string[] {
-  return instances.filter((one) => one.service === service && String(one.slot) === slot && one.node_id === node).flatMap(missingCopies);
+  return instances
+    .filter((one) => one.service === service && String(one.slot) === slot && one.node_id === node)
+    .flatMap(missingCopies);
 }
 
 /** Returns why a slot can't start on its recorded copy; undefined if it can. */
@@ -41,14 +45,23 @@ export function whyUnusable(facts: DataFacts, record: Volume): 'silent' | 'marke
 /** Checks whether a volume of a slot is marked on another node, or belongs to a record there. */
 export function conflictsOn({ liveNodes, volumes }: DataFacts, { sources }: Volume, node: Node): boolean {
   // The agents of one machine share its volumes.
-  const sharing = liveNodes.filter((one) => one === node || (node.machine_id !== undefined && one.machine_id === node.machine_id));
+  const sharing = liveNodes.filter(
+    (one) => one === node || (node.machine_id !== undefined && one.machine_id === node.machine_id),
+  );
   const recorded = volumes.flatMap((one) => (sharing.some(({ node_id: id }) => id === one.node_id) ? one.sources : []));
-  return sources.some((source) => node.marked_volumes?.includes(source) || (!isMachineFile(source) && recorded.includes(source)));
+  return sources.some(
+    (source) => node.marked_volumes?.includes(source) || (!isMachineFile(source) && recorded.includes(source)),
+  );
 }
 
-/** Returns the volumes of a slot of which a node reports a copy that no record names. On its own node, those with another identity. */
+/**
+ * Returns the volumes of a slot of which a node reports a copy that no record names. On its own node, those with
+ * another identity.
+ */
 export function adoptableOn(facts: DataFacts, record: Volume, node: Node): string[] {
-  const found = record.sources.filter((source) => node.volumes?.includes(source) && !node.marked_volumes?.includes(source));
+  const found = record.sources.filter(
+    (source) => node.volumes?.includes(source) && !node.marked_volumes?.includes(source),
+  );
   // The slot leaves all its data behind, so a part of its named volumes is no copy.
   const isWhole = record.sources.every((source) => source.startsWith('/') || found.includes(source));
   if (node.node_id !== record.node_id) return isWhole && !conflictsOn(facts, record, node) ? found : [];

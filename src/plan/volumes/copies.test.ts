@@ -8,16 +8,21 @@ import { MovingCluster, serviceWith } from '#plan/moves/testing/moving-cluster.t
 import { reportedDataWrites } from './placement.ts';
 import { RestoringCluster } from '#plan/moves/testing/restoring-cluster.ts';
 
-const recordOf = ({ tables }: Pick<MovingCluster, 'tables'>): Volume => tables.volumes.get('db')?.get('0')?.record ?? assert.fail();
+const recordOf = ({ tables }: Pick<MovingCluster, 'tables'>): Volume =>
+  tables.volumes.get('db')?.get('0')?.record ?? assert.fail();
 const expectedBy = (cluster: Pick<MovingCluster, 'assignments'>, service: string): Assignment['copies'] =>
   cluster.assignments(service)[0]?.copies;
 
 function report(cluster: MovingCluster, copies: CopyIds): void {
   const { tables } = cluster;
-  const [[assignment], [before]] = [tables.assignments.get('db')?.values() ?? [], tables.instances.get('db')?.values() ?? []];
+  const [[assignment], [before]] = [
+    tables.assignments.get('db')?.values() ?? [],
+    tables.instances.get('db')?.values() ?? [],
+  ];
   assert.ok(assignment && before);
   const writes = reportedDataWrites(tables, { assignment, before, after: { ...before.record, copies } }, cluster.nowMs);
-  if (writes.length > 0) cluster.apply({ kind: 'report_copy', key: before.key, reason: 'reported', writes, guards: [] });
+  if (writes.length > 0)
+    cluster.apply({ kind: 'report_copy', key: before.key, reason: 'reported', writes, guards: [] });
 }
 
 /** db has started on node a. */
@@ -82,7 +87,12 @@ test('after a restore, the app still needs its copy of a volume that the backup 
   const order = cluster.orders().find(({ task }) => task === 'restore') ?? assert.fail();
   const backup = cluster.tables.backups.get('db')?.get('0')?.record ?? assert.fail();
   cluster.put('backup', { ...backup, saved_sources: ['data'] }, 'db', '0');
-  cluster.put('volume-order', { ...order, status: { step: 'prepare', state: 'done', problem: 'it lacks media' } }, 'n0', order.order_id);
+  cluster.put(
+    'volume-order',
+    { ...order, status: { step: 'prepare', state: 'done', problem: 'it lacks media' } },
+    'n0',
+    order.order_id,
+  );
   cluster.settle();
   assert.deepEqual(recordOf(cluster).copies, { data: 'any', media: 'films' });
 });
@@ -101,7 +111,11 @@ test('an instance waits for a directory that it only reads until an operator aba
     awaitsAbandonedCopy(
       cluster.tables,
       { ...instance.record, reason_code: 'copy_missing', reason_details: { problem: 'missing', volumes: [source] } },
-      { ...assignment, run: { image: 'app', volumes: [{ source, target: '/in', read_only: true }] }, copies: { [source]: id } },
+      {
+        ...assignment,
+        run: { image: 'app', volumes: [{ source, target: '/in', read_only: true }] },
+        copies: { [source]: id },
+      },
     );
   assert.deepEqual(
     [isReplaced('/srv/media', 'a.b'), isReplaced('/srv/media', 'unchecked'), isReplaced('/var/log', 'a.b')],
@@ -111,7 +125,12 @@ test('an instance waits for a directory that it only reads until an operator aba
 
 test('a move does not need the volume of an earlier revision', () => {
   const cluster = started();
-  cluster.put('volume', { ...recordOf(cluster), sources: ['data', 'old'], copies: { data: 'first', old: 'pruned' } }, 'db', '0');
+  cluster.put(
+    'volume',
+    { ...recordOf(cluster), sources: ['data', 'old'], copies: { data: 'first', old: 'pruned' } },
+    'db',
+    '0',
+  );
   cluster.request('db', 'b');
   cluster.reach('preparing');
   assert.deepEqual(
@@ -133,12 +152,17 @@ for (const [what, ofService, ofCluster, id] of [
   ['an excluded volume that has held a database', ['rows'], [], 'full.db'],
 ] as const)
   test(`no restore on another node starts ${what} empty`, () => {
-    const cluster = new RestoringCluster([{ ...serviceWith('db', ['data', 'rows']), backup: { exclude: [...ofService] } }]);
+    const cluster = new RestoringCluster([
+      { ...serviceWith('db', ['data', 'rows']), backup: { exclude: [...ofService] } },
+    ]);
     cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), backup: { exclude: [...ofCluster] } });
     cluster.put('volume', { ...recordOf(cluster), copies: { data: 'first', rows: id } }, 'db', '0');
     cluster.settle();
     cluster.ends = () => undefined;
     assert.equal(cluster.restore({ to: 'n1' }), undefined);
     cluster.settle();
-    assert.deepEqual(cluster.orders().find(({ task }) => task === 'restore')?.volumes[1], { service: 'db', source: 'rows' });
+    assert.deepEqual(cluster.orders().find(({ task }) => task === 'restore')?.volumes[1], {
+      service: 'db',
+      source: 'rows',
+    });
   });

@@ -1,5 +1,6 @@
 // Records which copies of volumes a node must have, and passes them to assignments and orders (ADR 28). Pure.
-// Guarantees: no report replaces or removes a recorded identity, or records one for another node. Only a move, a restore or an operator does.
+// Guarantees: no report replaces or removes a recorded identity, or records one for another node. Only a move, a
+// restore or an operator does.
 import { isMachineFile } from '#model/volumes/mounts.ts';
 import type { Assignment, ServiceInstance, Volume } from '#model/core/generated.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
@@ -14,7 +15,9 @@ type Tables = Pick<ClusterTables, 'volumes'>;
 
 /** Returns the copies that the records expect on a node, by name or path. */
 function copiesOn({ volumes }: Tables, node: string): Map<string, string> {
-  const entries = [...volumes.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.node_id === node));
+  const entries = [...volumes.values()].flatMap((row) =>
+    [...row.values()].filter(({ record }) => record.node_id === node),
+  );
   const copies = new Map<string, string>();
   for (const { record } of entries.sort((a, b) => (a.key < b.key ? -1 : 1)))
     for (const [source, id] of copiesOf(record))
@@ -64,10 +67,15 @@ export function withoutCopies(record: Volume, sources: readonly string[]): Volum
   );
 }
 
-/** Returns the assignment with the reported identities that it lacks, so that they hold for each restart, even without the store. */
+/**
+ * Returns the assignment with the reported identities that it lacks, so that they hold for each restart, even without
+ * the store.
+ */
 export function withSeenCopies(assignment: Assignment, instance: ServiceInstance): Assignment {
   const known = copiesOf(assignment);
-  const seen = [...copiesOf(instance)].filter(([source, id]) => refines(id, known.get(source)) && usesCopy(assignment, source));
+  const seen = [...copiesOf(instance)].filter(
+    ([source, id]) => refines(id, known.get(source)) && usesCopy(assignment, source),
+  );
   // A node could otherwise add names with each report.
   return withCopies(assignment, [...new Map([...known, ...seen])].slice(0, Math.max(known.size, mostSeen)));
 }
@@ -75,16 +83,24 @@ export function withSeenCopies(assignment: Assignment, instance: ServiceInstance
 const mostSeen = 64;
 
 /** Returns the record of a slot with the identities that it lacks, from the report of its instance. */
-export function withReportedCopies(tables: Tables, record: Volume, assignment: Assignment, instance: ServiceInstance): Volume {
+export function withReportedCopies(
+  tables: Tables,
+  record: Volume,
+  assignment: Assignment,
+  instance: ServiceInstance,
+): Volume {
   const [own, assigned] = [copiesOf(record), copiesOf(assignment)];
-  const open = [...copiesOf(instance)].filter(([source, id]) => record.sources.includes(source) && refines(id, own.get(source)));
+  const open = [...copiesOf(instance)].filter(
+    ([source, id]) => record.sources.includes(source) && refines(id, own.get(source)),
+  );
   if (open.length === 0) return record;
   const shared = copiesOn(tables, record.node_id);
   const { sources: before = [] } = tables.volumes.get(record.service)?.get(record.slot)?.record ?? {};
   for (const [source, id] of open) {
     const recorded = shared.get(source);
     // Otherwise an operator has abandoned the copy on which this instance started.
-    const isCurrent = !before.includes(source) || assigned.get(source) === undefined || assigned.get(source) === recorded;
+    const isCurrent =
+      !before.includes(source) || assigned.get(source) === undefined || assigned.get(source) === recorded;
     if (isIdentified(recorded)) own.set(source, refines(id, recorded) ? id : recorded);
     else if (isCurrent) own.set(source, id);
   }
@@ -97,18 +113,29 @@ export function missingCopies({ reason_code: code, reason_details: details }: Se
   return reason?.code === 'copy_missing' ? (reason.details.volumes ?? []) : [];
 }
 
-/** Returns whether only the assignment has the identity of a copy: the app reads data of the machine to which no service writes. */
+/**
+ * Returns whether only the assignment has the identity of a copy: the app reads data of the machine to which no service
+ * writes.
+ */
 export function isOnlyRead({ volumes }: Tables, { node_id: node, run }: Assignment, source: string): boolean {
   const mounts = (run?.volumes ?? []).filter((one) => one.source === source);
-  const isOfMachine = mounts.some(({ external }) => external === true || (source.startsWith('/') && !isSystemPath(source)));
+  const isOfMachine = mounts.some(
+    ({ external }) => external === true || (source.startsWith('/') && !isSystemPath(source)),
+  );
   const records = [...volumes.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
   return (
-    isOfMachine && mounts.every((one) => one.read_only) && !records.some((one) => one.node_id === node && one.sources.includes(source))
+    isOfMachine &&
+    mounts.every((one) => one.read_only) &&
+    !records.some((one) => one.node_id === node && one.sources.includes(source))
   );
 }
 
 /** Returns whether an instance waits for a copy that the records no longer expect. */
-export function awaitsAbandonedCopy(tables: Tables, instance: ServiceInstance, assignment: Assignment | undefined): boolean {
+export function awaitsAbandonedCopy(
+  tables: Tables,
+  instance: ServiceInstance,
+  assignment: Assignment | undefined,
+): boolean {
   return missingCopies(instance).some((source) => {
     const awaited = copiesOf(assignment).get(source);
     if (assignment && isOnlyRead(tables, assignment, source)) return awaited === uncheckedCopy;

@@ -22,7 +22,9 @@ export function isIdentified(id: string | undefined): id is string {
   return id !== undefined && id !== anyCopy;
 }
 
-/** Returns whether an identity may replace the known one: it is the first, or adds that the same copy holds a database. */
+/**
+ * Returns whether an identity may replace the known one: it is the first, or adds that the same copy holds a database.
+ */
 export function refines(id: string, known: string | undefined): boolean {
   return !isIdentified(known) || (!known.endsWith(databaseSuffix) && id === known + databaseSuffix);
 }
@@ -40,7 +42,8 @@ export function isCopyOfDatabase(record: Pick<Volume, 'copies'>, source: string)
 export function isSameCopy(expected: string, found: FoundCopy | undefined): boolean {
   if (expected === uncheckedCopy) return true;
   if (!found) return false;
-  if (expected.endsWith(databaseSuffix)) return found.hasFiles !== false && isSameCopy(expected.slice(0, -databaseSuffix.length), found);
+  if (expected.endsWith(databaseSuffix))
+    return found.hasFiles !== false && isSameCopy(expected.slice(0, -databaseSuffix.length), found);
   if (expected === anyCopy || found.id === anyCopy || found.id === expected) return true;
   const [[machine, birth], [machineNow, birthNow]] = [expected.split('.'), found.id.split('.')];
   // A disk may outlive its system, and operators replace directories by copies and checkouts.

@@ -19,7 +19,9 @@ const serverImages = {
 /** Returns the name and the version of one of `serverImages`, or undefined. pgvector has tags such as `0.8.0-pg17`. */
 export function parseServerImage(image: string): { name: keyof typeof serverImages; version: number[] } | undefined {
   const [, name = '', tag = ''] = /(?:^|\/)([a-z]+):(?:(?:[\d.]+-)?pg)?(\d+(?:\.\d+)*)[^/]*$/.exec(image) ?? [];
-  return Object.hasOwn(serverImages, name) ? { name: name as keyof typeof serverImages, version: tag.split('.').map(Number) } : undefined;
+  return Object.hasOwn(serverImages, name)
+    ? { name: name as keyof typeof serverImages, version: tag.split('.').map(Number) }
+    : undefined;
 }
 
 /** By the path of the image in any registry. A new server has no files yet, and Redis may never have any. */
@@ -46,7 +48,10 @@ const serverCommand =
 
 export const commandOf = ({ args = [], command = [] }: Run): string => [...command, ...args].join(' ');
 
-/** Checks whether a run spec starts a database server. Its image also runs its clients, and Redis without a volume is a cache. */
+/**
+ * Checks whether a run spec starts a database server. Its image also runs its clients, and Redis without a volume is a
+ * cache.
+ */
 export function runsDatabase(run: Run): boolean {
   const server = parseServerImage(run.image ?? '');
   const kind = kindOfImage(run) ?? (server && serverImages[server.name]);
@@ -59,5 +64,7 @@ const dataDirectory = /^\/(var\/lib\/(postgresql|mysql)|data\/db|bitnami\/(postg
 /** Checks whether the record of a service shows that it is a database server. */
 export function holdsDatabase({ backup, kind, run }: Service): boolean {
   if (!run || kind === 'job') return false;
-  return runsDatabase(run) || !!backup?.dump?.length || dataVolumes(run).some(({ target }) => dataDirectory.test(target));
+  return (
+    runsDatabase(run) || !!backup?.dump?.length || dataVolumes(run).some(({ target }) => dataDirectory.test(target))
+  );
 }

@@ -1,6 +1,7 @@
 // Holds: slots that stay stopped while an agent or a job works on their data. Pure.
-// Guarantees: a hold follows from records alone, so a new controller has the same ones. It also covers instances that begin to use the data
-// later. Tasks of jobs are never stopped; new ones wait. After a hold, a slot starts where its data is.
+// Guarantees: a hold follows from records alone, so a new controller has the same ones. It also covers instances that
+// begin to use the data later. Tasks of jobs are never stopped; new ones wait. After a hold, a slot starts where its
+// data is.
 import { runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { Backup, Move, Service } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -42,10 +43,14 @@ interface User {
 /** Returns all holds of a cluster: those of moves, restores, backups, takeovers, jobs and a new machine. */
 export function holdsOf(tables: ClusterTables): Hold[] {
   const moves = [...tables.moves.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
-  const backups = [...tables.backups.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.running?.held_at));
+  const backups = [...tables.backups.values()].flatMap((row) =>
+    [...row.values()].filter(({ record }) => record.running?.held_at),
+  );
   const ofBackups = backups.sort((a, b) => (a.key < b.key ? -1 : 1)).map(({ record }) => holdOfBackup(record));
   return [
-    ...moves.flatMap(({ record }) => (record.restore ? holdOfRestore(tables, record, record.restore) : holdOfMove(record)) ?? []),
+    ...moves.flatMap(
+      ({ record }) => (record.restore ? holdOfRestore(tables, record, record.restore) : holdOfMove(record)) ?? [],
+    ),
     ...ofBackups,
     ...holdsOfTakeovers(tables),
     ...holdsOfNewMachine(tables),
@@ -59,14 +64,21 @@ export function serviceStoppedBy({ services }: ClusterTables, { job, kind, stack
   return target?.run && target.kind !== 'job' && target.stack === stack ? target.name : undefined;
 }
 
-/** Returns the hold of a job with `job.stops`. A run gets its revision when nothing else delays it, so a waiting one stops nothing. */
+/**
+ * Returns the hold of a job with `job.stops`. A run gets its revision when nothing else delays it, so a waiting one
+ * stops nothing.
+ */
 function holdOfJob(tables: ClusterTables, name: string): Hold | undefined {
   const job = tables.services.get(name)?.record;
   const service = job && serviceStoppedBy(tables, job);
   if (service === undefined) return undefined;
   const runs = [...(tables.jobRuns.get(name)?.values() ?? [])].map(({ record }) => record);
-  const isActive = runs.some(({ revision, state = 'pending' }) => revision !== undefined && ['pending', 'running'].includes(state));
-  return isActive ? { service, slots: [], node: undefined, volumes: [], reason: explain('held_for_job', { job: name }) } : undefined;
+  const isActive = runs.some(
+    ({ revision, state = 'pending' }) => revision !== undefined && ['pending', 'running'].includes(state),
+  );
+  return isActive
+    ? { service, slots: [], node: undefined, volumes: [], reason: explain('held_for_job', { job: name }) }
+    : undefined;
 }
 
 /** Returns the holds that keep a stack from running while the containers that it replaces may run. */
@@ -92,13 +104,24 @@ function holdsOfNewMachine({ meta, volumes }: ClusterTables): Hold[] {
         volumes: sources,
         reason: explain('data_not_restored', { volume: `${service}/${slot}` }),
       })),
-    ...paths.map((path) => ({ slots: [], node, volumes: [], path, reason: explain('path_not_restored', { node, path }) })),
+    ...paths.map((path) => ({
+      slots: [],
+      node,
+      volumes: [],
+      path,
+      reason: explain('path_not_restored', { node, path }),
+    })),
   ];
 }
 
 /** Returns the hold that stops a slot for the last pass of a backup with `stop`. */
 export function holdOfBackup({ node_id: node, service, slot, sources }: Backup): Hold {
-  return { slots: [{ service, slot: Number(slot) }], node, volumes: sources, reason: explain('held_for_backup', { service }) };
+  return {
+    slots: [{ service, slot: Number(slot) }],
+    node,
+    volumes: sources,
+    reason: explain('held_for_backup', { service }),
+  };
 }
 
 function holdOfMove({ from, phase, slots = [], to, volumes = [] }: Move): Hold | undefined {
@@ -106,15 +129,28 @@ function holdOfMove({ from, phase, slots = [], to, volumes = [] }: Move): Hold |
   return { slots, node: from, volumes, reason: explain('held_for_move', { to }) };
 }
 
-/** Returns the hold of a restore. A slot whose data is on no node would start with empty volumes, so it is held from the beginning. */
-function holdOfRestore(tables: ClusterTables, move: Move, { as, held_revision: held, holds, revision }: Restore): Hold | undefined {
+/**
+ * Returns the hold of a restore. A slot whose data is on no node would start with empty volumes, so it is held from the
+ * beginning.
+ */
+function holdOfRestore(
+  tables: ClusterTables,
+  move: Move,
+  { as, held_revision: held, holds, revision }: Restore,
+): Hold | undefined {
   const { from, phase = 'pending', service, slots = [], to, volumes = [] } = move;
   const isHomeless = as === undefined && !tables.nodes.has(from ?? '') && (phase === 'pending' || phase === 'copying');
   if (!isHomeless && (!holds || phase === 'failed' || phase === 'cancelled')) return undefined;
   const isSwitched = phase === 'starting';
   const awaited = isSwitched && held !== undefined && { service, revision };
   const members = isReplicated(tables, service) && { service };
-  return { ...members, slots, node: isSwitched ? to : from, volumes, reason: explain('held_for_restore', { to, ...awaited }) };
+  return {
+    ...members,
+    slots,
+    node: isSwitched ? to : from,
+    volumes,
+    reason: explain('held_for_restore', { to, ...awaited }),
+  };
 }
 
 /** Checks whether two volumes have files in common. */
@@ -131,27 +167,42 @@ export function isInside(inner: string, outer: string): boolean {
 
 function isAmong({ node, slots, volumes }: DataUsers, { job, node_id: nodeId, run, service, slot }: User): boolean {
   if (!job && slots.some((one) => one.service === service && one.slot === slot)) return true;
-  return nodeId === node && shareableVolumes(runOfSlot(run, slot)).some((source) => volumes.some((other) => overlaps(source, other)));
+  return (
+    nodeId === node &&
+    shareableVolumes(runOfSlot(run, slot)).some((source) => volumes.some((other) => overlaps(source, other)))
+  );
 }
 
 /** Returns the hold that keeps an instance from running, if any. */
 export function holdOn({ holds }: { holds: readonly Hold[] }, user: User): Hold | undefined {
-  const mounts = ({ node, path }: Hold): boolean => user.node_id === node && !!user.run?.volumes?.some(({ source }) => source === path);
-  return holds.find((hold) => (!hold.isForTasks || user.job) && (hold.service === user.service || isAmong(hold, user) || mounts(hold)));
+  const mounts = ({ node, path }: Hold): boolean =>
+    user.node_id === node && !!user.run?.volumes?.some(({ source }) => source === path);
+  return holds.find(
+    (hold) => (!hold.isForTasks || user.job) && (hold.service === user.service || isAmong(hold, user) || mounts(hold)),
+  );
 }
 
-export function hasHeldInstance(context: { holds: readonly Hold[]; snapshot: ClusterSnapshot }, service: string): boolean {
+export function hasHeldInstance(
+  context: { holds: readonly Hold[]; snapshot: ClusterSnapshot },
+  service: string,
+): boolean {
   if (context.holds.length === 0) return false;
-  return [...(context.snapshot.tables.assignments.get(service)?.values() ?? [])].some(({ record }) => holdOn(context, record));
+  return [...(context.snapshot.tables.assignments.get(service)?.values() ?? [])].some(({ record }) =>
+    holdOn(context, record),
+  );
 }
 
 /** Returns the ids of the instances that may still use the data, sorted. One with an invalid record counts. */
 export function runningUsers({ assignments, instances, invalid }: ClusterTables, users: DataUsers): string[] {
-  const assigned = [...assignments.values()].flatMap((row) => [...row.values()].filter(({ record }) => isAmong(users, record)));
+  const assigned = [...assignments.values()].flatMap((row) =>
+    [...row.values()].filter(({ record }) => isAmong(users, record)),
+  );
   const ofSlots = users.slots.flatMap(({ service }) => [...(instances.get(service)?.values() ?? [])]);
   const running = [...assigned, ...ofSlots.filter(({ record }) => isAmong(users, record))].flatMap(
     ({ record: { instance_id: id, service } }) => (instances.get(service)?.get(id)?.record.state === 'gone' ? [] : id),
   );
-  const unknown = [...invalid.values()].filter(({ ids, kind }) => kind === 'assignment' && ids['node_id'] === users.node);
+  const unknown = [...invalid.values()].filter(
+    ({ ids, kind }) => kind === 'assignment' && ids['node_id'] === users.node,
+  );
   return [...new Set([...running, ...unknown.map(({ ids }) => ids['instance_id'] ?? '')])].sort();
 }

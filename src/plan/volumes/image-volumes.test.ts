@@ -12,9 +12,19 @@ const db = serviceOf('db', { run });
 const volume = volumeAt('shop_db', '/data');
 const written = { has_image_volumes: true, written_volumes: [volume] };
 
-function report(cluster: ModelCluster, { instance_id: id, node_id: node }: ServiceInstance, fields: Partial<InstanceReport>): void {
+function report(
+  cluster: ModelCluster,
+  { instance_id: id, node_id: node }: ServiceInstance,
+  fields: Partial<InstanceReport>,
+): void {
   const now = timestamp(cluster.nowMs);
-  cluster.put('instance-report', { state: 'ready', container_id: 'abcdef123456', reported_at: now, ...fields }, node, 'db', id);
+  cluster.put(
+    'instance-report',
+    { state: 'ready', container_id: 'abcdef123456', reported_at: now, ...fields },
+    node,
+    'db',
+    id,
+  );
   cluster.put('node-report', { last_heartbeat: now }, node);
   cluster.copyReports();
 }
@@ -53,8 +63,14 @@ test('an update stops the instance first only if its image has volumes', () => {
     const { cluster } = running(fields);
     cluster.put('service', { ...db, run: { ...run, image: 'db:2' } });
     let most = 0;
-    cluster.settle(200, () => (most = Math.max(most, cluster.instances('db').filter(({ state }) => state !== 'gone').length)));
-    assert.deepEqual([most, cluster.assignments('db').map((one) => one.run?.image)], ['has_image_volumes' in fields ? 1 : 2, ['db:2']]);
+    cluster.settle(
+      200,
+      () => (most = Math.max(most, cluster.instances('db').filter(({ state }) => state !== 'gone').length)),
+    );
+    assert.deepEqual(
+      [most, cluster.assignments('db').map((one) => one.run?.image)],
+      ['has_image_volumes' in fields ? 1 : 2, ['db:2']],
+    );
   }
 });
 
@@ -79,7 +95,10 @@ test('a node does not undo a release', () => {
 
 test('an unwritten volume belongs to its service only on the node of its instance', () => {
   const { cluster, first } = running({ has_image_volumes: true });
-  const rows = volumeRows(cluster.tables, new Map(['a', 'b'].map((node) => [node, [{ source: volume, is_own: true }]])));
+  const rows = volumeRows(
+    cluster.tables,
+    new Map(['a', 'b'].map((node) => [node, [{ source: volume, is_own: true }]])),
+  );
   assert.deepEqual(
     rows.map(({ in_use: isUsed, services }) => [isUsed, services]),
     ['a', 'b'].map((node) => (node === first.node_id ? [true, ['db']] : [false, []])),

@@ -1,5 +1,7 @@
-// Finds what a change leaves behind: databases in any volume, and other data in volumes of images, which no service record names. Pure.
-// Guarantees: data that an earlier change has left is not found again. An image that could not be read counts as having the same volumes.
+// Finds what a change leaves behind: databases in any volume, and other data in volumes of images, which no service
+// record names. Pure.
+// Guarantees: data that an earlier change has left is not found again. An image that could not be read counts as having
+// the same volumes.
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import { dataVolumes, runOfSlot, volumeOfSlot } from '#model/volumes/mounts.ts';
 import type { Run, Service, ServiceInstance, Volume } from '#model/core/generated.ts';
@@ -39,7 +41,9 @@ function imageVolumesOf(run: Run, declared: readonly string[], slot: number): st
 function mounts({ run = {} }: Service, source: string, slot: number, declared?: readonly string[]): boolean {
   if (runOfSlot(run, slot).volumes?.some((one) => one.source === source)) return true;
   if (declared) return imageVolumesOf(run, declared, slot).includes(source);
-  return isImageVolume(source, { run, slot }) && !namesAt(run.image_volumes ?? '', targetsOf(run), slot).includes(source);
+  return (
+    isImageVolume(source, { run, slot }) && !namesAt(run.image_volumes ?? '', targetsOf(run), slot).includes(source)
+  );
 }
 
 function unusedIn(record: Volume, { after, declared }: ServiceChange): LeftData[] {
@@ -59,7 +63,8 @@ const pathsOf = (service: Service | undefined, source: string, slot: number): st
 
 /** Returns the value of PGDATA, or its fingerprint. */
 const dataVariableOf = ({ run }: Service): string | undefined =>
-  run?.env?.['PGDATA'] ?? run?.secrets?.find(({ variables }) => variables?.['PGDATA'] !== undefined)?.variables?.['PGDATA'];
+  run?.env?.['PGDATA'] ??
+  run?.secrets?.find(({ variables }) => variables?.['PGDATA'] !== undefined)?.variables?.['PGDATA'];
 
 /** Returns the databases that a service still mounts, but would look for in another directory. */
 export function leftByPath({ after, before }: ServiceChange, volumes: readonly Volume[]): LeftData[] {
@@ -75,21 +80,36 @@ export function leftByPath({ after, before }: ServiceChange, volumes: readonly V
         const left = { source, record, isDatabase: true };
         if (had.length > 0 && has.length > 0 && !had.some((path) => has.includes(path)))
           return { ...left, undo: `mount it at ${had.join(' and ')} as before` };
-        return dataVariableOf(before) === dataVariableOf(after) ? [] : { ...left, undo: 'leave the environment variable PGDATA as it was' };
+        return dataVariableOf(before) === dataVariableOf(after)
+          ? []
+          : { ...left, undo: 'leave the environment variable PGDATA as it was' };
       }),
     );
 }
 
-/** Checks whether a service only releases a named volume to which another of `services` writes, and gets nothing in its place. */
-export function isHandedOver({ record, source }: LeftData, { after, before }: ServiceChange, services: readonly Service[]): boolean {
+/**
+ * Checks whether a service only releases a named volume to which another of `services` writes, and gets nothing in its
+ * place.
+ */
+export function isHandedOver(
+  { record, source }: LeftData,
+  { after, before }: ServiceChange,
+  services: readonly Service[],
+): boolean {
   const slot = Number(record.slot);
-  const isReplaced = pathsOf(before, source, slot).some((path) => after.run?.volumes?.some(({ target }) => normalizePath(target) === path));
+  const isReplaced = pathsOf(before, source, slot).some((path) =>
+    after.run?.volumes?.some(({ target }) => normalizePath(target) === path),
+  );
   const isWritten = services.some((one) => one.name !== after.name && pathsOf(one, source, slot).length > 0);
   return volumePrefixOf(source) === undefined && isWritten && !isReplaced;
 }
 
 /** Returns what a service leaves because of a new mount or another image. `instances`: its own. */
-export function leftByUpdate(change: ServiceChange, volumes: readonly Volume[], instances: readonly ServiceInstance[]): LeftData[] {
+export function leftByUpdate(
+  change: ServiceChange,
+  volumes: readonly Volume[],
+  instances: readonly ServiceInstance[],
+): LeftData[] {
   const { after, before, declared = [] } = change;
   const { name, run = {} } = after;
   // A record keeps the volumes of all previous revisions.
@@ -98,15 +118,19 @@ export function leftByUpdate(change: ServiceChange, volumes: readonly Volume[], 
     if (before && !mounts(before, source, slot)) return false;
     const ready = instances.filter((one) => one.slot === slot && one.state === 'ready');
     if (ready.length > 0) return ready.some((one) => copiesOf(one).has(source));
-    const next = [...dataVolumes(runOfSlot(run, slot)).map((one) => one.source), ...imageVolumesOf(run, declared, slot)];
+    const next = [
+      ...dataVolumes(runOfSlot(run, slot)).map((one) => one.source),
+      ...imageVolumesOf(run, declared, slot),
+    ];
     return next.length === 0 || next.some((one) => !record.sources.includes(one));
   };
   return volumes.flatMap((record) => (record.service === name ? unusedIn(record, change).filter(wasUsed) : []));
 }
 
 /**
- * Returns the data that a new service of a stack had under another name: that of a service which the compose files no longer have, with
- * the same image in any version or, once it is deleted, with a volume at the same path. `names`: all services of the files.
+ * Returns the data that a new service of a stack had under another name: that of a service which the compose files no
+ * longer have, with the same image in any version or, once it is deleted, with a volume at the same path. `names`: all
+ * services of the files.
  */
 export function leftByRename(
   change: ServiceChange,

@@ -7,7 +7,10 @@ import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import type { MarkViews } from '#plan/core/node/snapshot.ts';
 import { mountsOf, usesCopy } from './mounts.ts';
 
-/** Returns the file name of a volume's mark. It follows from the volume, so that the mark holds even if the file's content is lost. */
+/**
+ * Returns the file name of a volume's mark. It follows from the volume, so that the mark holds even if the file's
+ * content is lost.
+ */
 export function markName(source: string): string {
   return sha256Hex(source.startsWith('/') ? normalizePath(source) : source);
 }
@@ -21,7 +24,10 @@ export function whyMarked({ marks }: { marks?: MarkViews }, assignment: Assignme
   return undefined;
 }
 
-/** Returns the marked volumes for the node's report. Placement only avoids these copies, so a part of them is better than none. */
+/**
+ * Returns the marked volumes for the node's report. Placement only avoids these copies, so a part of them is better
+ * than none.
+ */
 export function reportedMarks({ marks }: { marks?: MarkViews }): Pick<NodeReport, 'marked_volumes'> {
   const sources = [...(marks?.values() ?? [])].flatMap(({ source }) => source ?? []);
   return sources.length > 0 ? { marked_volumes: sources.sort().slice(0, 256) } : {};
@@ -29,7 +35,9 @@ export function reportedMarks({ marks }: { marks?: MarkViews }): Pick<NodeReport
 
 /** Returns a reason for each of the first diverged copies. The others appear as an operator resolves these. */
 export function divergedCopies({ marks, nodeId: node }: { marks?: MarkViews; nodeId: string }): Reason[] {
-  const sources = [...(marks?.values() ?? [])].flatMap(({ is_diverged: isDiverged, source }) => (isDiverged && source) || []);
+  const sources = [...(marks?.values() ?? [])].flatMap(
+    ({ is_diverged: isDiverged, source }) => (isDiverged && source) || [],
+  );
   return sources
     .sort()
     .slice(0, 16)

@@ -51,7 +51,8 @@ export function activeMoveOf(tables: Pick<ClusterTables, 'moves'>, slot: SlotId)
 
 /** Returns the failed moves that no later one has followed, and that no operator has cancelled since. */
 export function failedMoves(moves: readonly Move[]): Move[] {
-  const isLast = (move: Move): boolean => !moves.some((other) => other.created_at > move.created_at && concerns(other, move));
+  const isLast = (move: Move): boolean =>
+    !moves.some((other) => other.created_at > move.created_at && concerns(other, move));
   return moves.filter((move) => move.phase === 'failed' && move.desired !== 'cancelled' && isLast(move));
 }
 
@@ -67,7 +68,9 @@ export function orderIdOf({ move_id: id }: Move, part: number): string {
 /** Returns the orders of a move, that of the source node first. */
 export function ordersOf({ orders }: Tables, move: Move): Entry<VolumeOrder>[] {
   const ids = move.restore?.parts.map((_, at) => orderIdOf(move, at)) ?? [move.move_id];
-  const found = [...new Set([move.from ?? move.to, move.to])].flatMap((node) => ids.flatMap((id) => orders.get(node)?.get(id) ?? []));
+  const found = [...new Set([move.from ?? move.to, move.to])].flatMap((node) =>
+    ids.flatMap((id) => orders.get(node)?.get(id) ?? []),
+  );
   return found.filter(({ record }) => record.owner === ownerOf(move));
 }
 
@@ -86,7 +89,12 @@ export interface MoveView extends Move {
 }
 
 export function viewMove(tables: Tables, move: Move): MoveView {
-  return { ...move, ...figuresOf(tables, move), phase: move.phase ?? 'pending', message: explainMove(tables, move).message };
+  return {
+    ...move,
+    ...figuresOf(tables, move),
+    phase: move.phase ?? 'pending',
+    message: explainMove(tables, move).message,
+  };
 }
 
 function figuresOf(tables: Tables, move: Move): Partial<MoveView> {
@@ -94,7 +102,13 @@ function figuresOf(tables: Tables, move: Move): Partial<MoveView> {
   if (stoppedMs !== undefined && readyMs !== undefined) return { stop_s: Math.round((readyMs - stoppedMs) / 100) / 10 };
   if (hasEnded(move)) return {};
   const orders = ordersOf(tables, move).map(({ record }) => record);
-  const { bytes, bytes_per_s: rate, expected_stop_s: stopS, pass, total_bytes: total } = (orders[0] && statusOfStep(orders[0])) ?? {};
+  const {
+    bytes,
+    bytes_per_s: rate,
+    expected_stop_s: stopS,
+    pass,
+    total_bytes: total,
+  } = (orders[0] && statusOfStep(orders[0])) ?? {};
   const problem = move.problem ?? orders.map(orderProblemOf).find((text) => text !== undefined);
   const isCopying = move.phase === 'copying' || move.phase === 'preparing';
   return {
@@ -110,21 +124,36 @@ function figuresOf(tables: Tables, move: Move): Partial<MoveView> {
 /** Returns why the agent has failed at an order, waits or retries; undefined without a problem. */
 export function orderProblemOf(order: VolumeOrder): string | undefined {
   const { problem, state } = statusOfStep(order) ?? {};
-  return state === 'failed' || (state === 'running' && problem) ? `node ${order.node_id}: ${problem ?? 'its order failed'}` : undefined;
+  return state === 'failed' || (state === 'running' && problem)
+    ? `node ${order.node_id}: ${problem ?? 'its order failed'}`
+    : undefined;
 }
 
 /** Explains the state of a move as a reason. */
 export function explainMove(tables: Tables, move: Move): Explained {
   const view = { ...move, ...figuresOf(tables, move) };
-  const { bytes, bytes_per_s, copied_bytes, expected_stop_s, from, pass, phase = 'pending', problem, stop_s, to } = view;
+  const {
+    bytes,
+    bytes_per_s,
+    copied_bytes,
+    expected_stop_s,
+    from,
+    pass,
+    phase = 'pending',
+    problem,
+    stop_s,
+    to,
+  } = view;
   const about = { volume: slotName(move), from, to };
-  if (move.copy_as !== undefined) return explain('cloning', { volume: move.volumes?.[0] ?? '', name: move.copy_as, to, phase, problem });
+  if (move.copy_as !== undefined)
+    return explain('cloning', { volume: move.volumes?.[0] ?? '', name: move.copy_as, to, phase, problem });
   if (move.restore) {
     const { as, held_revision: held, holds, revision, snapshot } = move.restore;
     const own = { volume: about.volume, to, volumes: as === undefined ? undefined : move.volumes };
     // After the loss of all machines, no previous data stays.
     const keptOn = move.restore.needs_all ? undefined : from;
-    if (phase === 'done') return explain('restore_done', { ...own, from: keptOn, backup_at: snapshot?.at, bytes, problem });
+    if (phase === 'done')
+      return explain('restore_done', { ...own, from: keptOn, backup_at: snapshot?.at, bytes, problem });
     if (phase === 'failed' || phase === 'cancelled') return explain('restore_failed', { ...own, problem });
     const awaited = phase === 'starting' && holds && held !== undefined ? revision : undefined;
     return explain('restoring', { ...own, phase, bytes, copied_bytes, problem, revision: awaited });

@@ -63,7 +63,10 @@ export function isSystemPath(source: string): boolean {
   return source.startsWith('/') && (isMachineFile(path) || systemPaths.some((pattern) => pattern.test(path)));
 }
 
-/** Returns the advice for data to which these containers write. `docker compose down` would detach their anonymous volumes. */
+/**
+ * Returns the advice for data to which these containers write. `docker compose down` would detach their anonymous
+ * volumes.
+ */
 export function howToStop(writers: readonly string[]): string {
   const names = writers.join(' ');
   const stop = `docker update --restart=no ${names} && docker stop ${names}`;
@@ -74,10 +77,16 @@ export function howToStop(writers: readonly string[]): string {
 export const isName = (value: unknown): boolean => typeof value === 'string' && /^\w[\w.-]{0,254}$/.test(value);
 const isPath = (value: unknown): boolean => typeof value === 'string' && /^\/\P{Cc}{0,4095}$/u.test(value);
 const isSource = (value: unknown): boolean => isName(value) || isPath(value);
-const isListOf = (isValid: (one: unknown) => boolean, list: unknown): boolean => Array.isArray(list) && list.every(isValid);
+const isListOf = (isValid: (one: unknown) => boolean, list: unknown): boolean =>
+  Array.isArray(list) && list.every(isValid);
 
 export function isDataQuery(value: unknown): value is DataQuery {
-  return isObject(value) && isListOf(isSource, value['sources']) && isListOf(isName, value['projects']) && isPath(value['directory']);
+  return (
+    isObject(value) &&
+    isListOf(isSource, value['sources']) &&
+    isListOf(isName, value['projects']) &&
+    isPath(value['directory'])
+  );
 }
 
 /** Checks an answer, whose names become part of commands that an operator copies. */

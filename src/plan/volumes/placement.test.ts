@@ -25,7 +25,9 @@ function withData(more: Partial<Service> = {}): { cluster: ModelCluster; home: s
 /** Settles, and checks after each action that no two instances of a slot with the volume may run on one node. */
 function settle(cluster: ModelCluster): void {
   cluster.settle(200, () => {
-    const living = cluster.instances('db').filter(({ state, node_id: node }) => state !== 'gone' && cluster.tables.liveness.has(node));
+    const living = cluster
+      .instances('db')
+      .filter(({ state, node_id: node }) => state !== 'gone' && cluster.tables.liveness.has(node));
     const without = cluster.assignments('db').flatMap((one) => (one.run?.volumes?.length ? [] : one.instance_id));
     const places = living
       .filter(({ instance_id: id }) => !without.includes(id))
@@ -44,7 +46,9 @@ const setNode = (cluster: ModelCluster, id: string, change: Partial<Node>): void
 const placesOf = (cluster: ModelCluster): string[] => cluster.instances('db').map(({ node_id }) => node_id);
 /** Codes of what the service waits for, with the node of each. */
 const blockedOf = (cluster: ModelCluster): string =>
-  (cluster.status('db')?.blocked ?? []).map(({ details, reason }) => `${reason} ${String(details?.['node'] ?? '')}`).join();
+  (cluster.status('db')?.blocked ?? [])
+    .map(({ details, reason }) => `${reason} ${String(details?.['node'] ?? '')}`)
+    .join();
 const volumeKey = (cluster: ModelCluster, slot = 0): string => cluster.key('volume', 'db', String(slot));
 
 /** Removes the service and restores it, in two ways. */
@@ -161,7 +165,11 @@ const stepArb: fc.Arbitrary<Step> = fc.oneof(
       do: fc.constant('apply' as const),
       image: fc.constantFrom('db:1', 'db:2', 'db:3'),
       replicas: fc.integer({ min: 0, max: 3 }),
-      update: fc.constantFrom<NonNullable<Service['update']>[]>({}, { order: 'start-first', max_surge: 2 }, { order: 'start-first' }),
+      update: fc.constantFrom<NonNullable<Service['update']>[]>(
+        {},
+        { order: 'start-first', max_surge: 2 },
+        { order: 'start-first' },
+      ),
     }),
   },
   { weight: 1, arbitrary: fc.record({ do: fc.constantFrom('delete' as const, 'steal_port' as const) }) },
@@ -175,7 +183,8 @@ const stepArb: fc.Arbitrary<Step> = fc.oneof(
 );
 
 function take(cluster: ModelCluster, step: Step): void {
-  if (step.do === 'apply') cluster.put('service', db({ replicas: step.replicas, update: step.update, run: { ...run, image: step.image } }));
+  if (step.do === 'apply')
+    cluster.put('service', db({ replicas: step.replicas, update: step.update, run: { ...run, image: step.image } }));
   else if (step.do === 'delete') cluster.delete(cluster.key('service', 'db'));
   else if (step.do === 'steal_port') stealPort(cluster);
   else if (step.do === 'die' && cluster.tables.liveness.has(step.node)) cluster.die(step.node);
@@ -189,7 +198,10 @@ function stealPort(cluster: ModelCluster): void {
   const instance = cluster.instances('db').find(({ state }) => state === 'ready');
   if (!instance) return;
   const { node_id: node, port } = instance;
-  cluster.avoidedPorts.set(`machine-${node}`, new Map([...(cluster.avoidedPorts.get(`machine-${node}`) ?? []), [port, Infinity]]));
+  cluster.avoidedPorts.set(
+    `machine-${node}`,
+    new Map([...(cluster.avoidedPorts.get(`machine-${node}`) ?? []), [port, Infinity]]),
+  );
   cluster.put('instance', { ...instance, state: 'unhealthy', ...reasonFields(reasonOf('port_taken', { port })) });
 }
 

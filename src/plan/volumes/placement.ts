@@ -1,8 +1,8 @@
-// Volumes: a slot whose instance has writable local volumes returns to the node with the data, or waits for that node. A slot without data
-// starts where the services are with which it shares a volume (shared.ts).
-// Guarantees: the transaction that creates the first instance with data also writes the volume record; for volumes of an
-// image, the one that copies the report of their data. The record outlives instances and services. If the operator releases the slot, or
-// deletes the node before an app has run there, the slot starts on another node without the data.
+// Volumes: a slot whose instance has writable local volumes returns to the node with the data, or waits for that node.
+// A slot without data starts where the services are with which it shares a volume (shared.ts).
+// Guarantees: the transaction that creates the first instance with data also writes the volume record; for volumes of
+// an image, the one that copies the report of their data. The record outlives instances and services. If the operator
+// releases the slot, or deletes the node before an app has run there, the slot starts on another node without the data.
 import { dataVolumes, runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Service, Assignment, ServiceInstance, Volume } from '#model/core/generated.ts';
@@ -33,7 +33,10 @@ export function mayWrite(run: Subject['run']): boolean {
 }
 
 /** Checks whether an instance is known to have volumes to which it can write. */
-export function hasWritableVolumes({ has_image_volumes: hasImageVolumes }: ServiceInstance, run: Subject['run']): boolean {
+export function hasWritableVolumes(
+  { has_image_volumes: hasImageVolumes }: ServiceInstance,
+  run: Subject['run'],
+): boolean {
   return (hasImageVolumes === true && run?.image_volumes !== undefined) || dataVolumes(run).length > 0;
 }
 
@@ -46,8 +49,15 @@ export function isTied({ clusterId, invalid, volumes }: ClusterTables, assignmen
   return volumes.get(service)?.get(String(slot))?.record.node_id === node;
 }
 
-/** Checks whether a read-only instance mounts data that an earlier revision of its slot wrote. `previous` may use the volume elsewhere. */
-function readsOwnData(volumes: ClusterTables['volumes'], { run, service, slot }: Subject, previous: Previous | undefined): boolean {
+/**
+ * Checks whether a read-only instance mounts data that an earlier revision of its slot wrote. `previous` may use the
+ * volume elsewhere.
+ */
+function readsOwnData(
+  volumes: ClusterTables['volumes'],
+  { run, service, slot }: Subject,
+  previous: Previous | undefined,
+): boolean {
   const record = volumes.get(service)?.get(String(slot))?.record;
   if (!record) return false;
   const settled = previous && previous.node !== record.node_id ? shareableVolumes(previous.run) : [];
@@ -55,14 +65,16 @@ function readsOwnData(volumes: ClusterTables['volumes'], { run, service, slot }:
 }
 
 /**
- * Returns the volumes whose data binds an instance to its node, as `service/slot`, its own first: also those that other services share with
- * it, and those of the instances there that it joins, or that join it.
+ * Returns the volumes whose data binds an instance to its node, as `service/slot`, its own first: also those that other
+ * services share with it, and those of the instances there that it joins, or that join it.
  */
 export function tiesOf(context: VolumeContext, assignment: Assignment | undefined): string[] {
   if (!assignment) return [];
   const joined = context
     .joinedWith(assignment.service)
-    .flatMap(({ name }) => [...(context.snapshot.tables.assignments.get(name)?.values() ?? [])].map(({ record }) => record))
+    .flatMap(({ name }) =>
+      [...(context.snapshot.tables.assignments.get(name)?.values() ?? [])].map(({ record }) => record),
+    )
     .filter(({ node_id: node }) => node === assignment.node_id);
   return [...new Set([...ownTiesOf(context, assignment), ...joined.flatMap((one) => ownTiesOf(context, one)).sort()])];
 }
@@ -78,12 +90,15 @@ function ownTiesOf(context: VolumeContext, assignment: Assignment): string[] {
   return [...(isOwn ? [`${service}/${slot}`] : []), ...context.sharedVolumes().dataAt({ service, slot, run }, node)];
 }
 
-/** Returns where the next instance of a slot must run because of its volumes. `previous`: as for `SharedVolumes.homeOf`. */
+/**
+ * Returns where the next instance of a slot must run because of its volumes. `previous`: as for `SharedVolumes.homeOf`.
+ */
 export function dataHomeOf(context: VolumeContext, subject: Subject, previous?: Previous): SharedHome | undefined {
   const { run, service, slot } = subject;
   if (mayWrite(run) || readsOwnData(context.snapshot.tables.volumes, subject, previous)) {
     const node = homeOf(context, service, slot);
-    if (node !== undefined) return missingAt(context, subject, node, previous) ?? { node, volume: `${service}/${slot}` };
+    if (node !== undefined)
+      return missingAt(context, subject, node, previous) ?? { node, volume: `${service}/${slot}` };
     const key = context.key('volume', service, String(slot));
     if (context.snapshot.tables.invalid.has(key)) return { unreadable: key };
   }
@@ -100,7 +115,12 @@ function volumesOf(run: Subject['run']): string[] {
 }
 
 /** Returns the conflict if a new volume of an instance has its data on another node than the other volumes. */
-function missingAt(context: VolumeContext, subject: Subject, node: string, previous: Previous | undefined): SharedHome | undefined {
+function missingAt(
+  context: VolumeContext,
+  subject: Subject,
+  node: string,
+  previous: Previous | undefined,
+): SharedHome | undefined {
   const { service, slot } = subject;
   const { sources = [] } = context.snapshot.tables.volumes.get(service)?.get(String(slot))?.record ?? {};
   // An instance without data of its own may have run on another node.
@@ -123,7 +143,10 @@ export function whyNoNodeForData(home: SharedHome | { node: string } | undefined
   return explain('invalid_record', { key: home.unreadable, problem });
 }
 
-/** Returns the node with the data of a slot; undefined if there is none, or if the node was deleted before an app ran there. */
+/**
+ * Returns the node with the data of a slot; undefined if there is none, or if the node was deleted before an app ran
+ * there.
+ */
 function homeOf(context: VolumeContext, service: string, slot: number): string | undefined {
   const { tables } = context.snapshot;
   const record = tables.volumes.get(service)?.get(String(slot))?.record;
@@ -140,7 +163,9 @@ function unrecordedHome(tables: ClusterTables, service: string, slot: number): s
 
 /** Returns the slots that have data on a node, as `service/slot`. */
 export function dataOn({ volumes }: Pick<ClusterTables, 'volumes'>, nodeId: string): string[] {
-  const found = [...volumes.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.node_id === nodeId));
+  const found = [...volumes.values()].flatMap((row) =>
+    [...row.values()].filter(({ record }) => record.node_id === nodeId),
+  );
   return found.map(({ record }) => `${record.service}/${record.slot}`).sort();
 }
 
@@ -150,7 +175,10 @@ function isDeleted({ nodes }: VolumeContext, id: string): boolean {
   return !entry && health === 'failed';
 }
 
-/** Returns the write that records which node has the data of a new assignment. It belongs in the assignment's transaction. */
+/**
+ * Returns the write that records which node has the data of a new assignment. It belongs in the assignment's
+ * transaction.
+ */
 export function volumeWrites(context: VolumeContext, assignment: Assignment): RecordWrite[] {
   const { node_id: node, run, service, slot } = assignment;
   if (slot === undefined || dataVolumes(run).length === 0) return [];
@@ -162,8 +190,12 @@ export function volumeWrites(context: VolumeContext, assignment: Assignment): Re
   // The volumes of previous revisions still exist.
   const written = dataVolumes(runOfSlot(run, slot)).map(({ source }) => source);
   const sources = [...new Set([...(existing?.sources ?? []), ...written])].slice(-mostSources);
-  const placed = dataVolumes(run).flatMap(({ origin, source }) => (origin === undefined ? [] : [[origin, source] as const]));
-  const origins = Object.entries({ ...existing?.origins, ...Object.fromEntries(placed) }).filter(([, source]) => sources.includes(source));
+  const placed = dataVolumes(run).flatMap(({ origin, source }) =>
+    origin === undefined ? [] : [[origin, source] as const],
+  );
+  const origins = Object.entries({ ...existing?.origins, ...Object.fromEntries(placed) }).filter(([, source]) =>
+    sources.includes(source),
+  );
   const disks = recordedDisks(existing, assignment, sources);
   const hasOrigins = placed.every(([origin, source]) => existing?.origins?.[origin] === source);
   if (existing && sameJson([existing.sources, existing.disks ?? {}], [sources, disks ?? {}]) && hasOrigins) return [];
@@ -188,7 +220,10 @@ interface Reported {
   after: ServiceInstance;
 }
 
-/** Returns the writes that record the data and the copies which an instance reports. They belong in the transaction that copies the report. */
+/**
+ * Returns the writes that record the data and the copies which an instance reports. They belong in the transaction that
+ * copies the report.
+ */
 export function reportedDataWrites(tables: ClusterTables, reported: Reported, nowMs: number): RecordWrite[] {
   const { after, assignment } = reported;
   const { job, node_id: node, service, slot } = assignment.record;
@@ -205,8 +240,8 @@ export function reportedDataWrites(tables: ClusterTables, reported: Reported, no
 }
 
 /**
- * Returns the record of a slot with the volumes of its image that have data. Only the first such report of a slot's newest instance binds
- * the slot: a node neither undoes a release, nor takes a slot back.
+ * Returns the record of a slot with the volumes of its image that have data. Only the first such report of a slot's
+ * newest instance binds the slot: a node neither undoes a release, nor takes a slot back.
  */
 function withImageVolumes(
   tables: ClusterTables,
@@ -236,6 +271,7 @@ export function forgetVolumes(context: VolumeContext): void {
   for (const entry of lost.sort((a, b) => (a.key < b.key ? -1 : 1))) {
     const node = context.nodes.get(entry.record.node_id);
     const guards = [...agentAbsentGuard(context, node), { key: context.key('node', node.id), modRevision: 0 }];
-    if (!written.has(entry.key)) planAction(context, 'volume_delete', entry.key, `node ${node.id} is deleted`, [remove(entry)], guards);
+    if (!written.has(entry.key))
+      planAction(context, 'volume_delete', entry.key, `node ${node.id} is deleted`, [remove(entry)], guards);
   }
 }

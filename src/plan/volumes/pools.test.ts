@@ -6,7 +6,11 @@ import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-clust
 import { desiredDisks, type Disks, type Pool, steadyPools } from './pools.ts';
 
 const gib = 1024 ** 3;
-const pool = (name: string, free: number, size = 100): Pool => ({ name, size_bytes: size * gib, free_bytes: free * gib });
+const pool = (name: string, free: number, size = 100): Pool => ({
+  name,
+  size_bytes: size * gib,
+  free_bytes: free * gib,
+});
 
 function clusterWith(nodes: Record<string, Pool[]>): ModelCluster {
   const cluster = new ModelCluster();
@@ -20,14 +24,22 @@ function put(
   disk: Disks[string] & { source?: string; per_slot?: true },
   more: Partial<Service> = {},
 ): void {
-  cluster.put('service', serviceOf(name, { run: { image: 'app:1', volumes: [{ source: name, target: '/data', ...disk }] }, ...more }));
+  cluster.put(
+    'service',
+    serviceOf(name, { run: { image: 'app:1', volumes: [{ source: name, target: '/data', ...disk }] }, ...more }),
+  );
 }
 
 const nodesOf = (cluster: ModelCluster, ...names: string[]): string[] =>
   names.flatMap((name) => cluster.instances(name).map(({ node_id: node }) => node));
 
 test('a volume goes only to a node whose pool is mounted and has room', () => {
-  const cluster = clusterWith({ a: [], b: [{ name: 'fast' }], c: [pool('fast', 5), pool('default', 90)], d: [pool('fast', 20)] });
+  const cluster = clusterWith({
+    a: [],
+    b: [{ name: 'fast' }],
+    c: [pool('fast', 5), pool('default', 90)],
+    d: [pool('fast', 20)],
+  });
   put(cluster, 'db', { pool: 'fast', size_bytes: 10 * gib });
   put(cluster, 'plain', { size_bytes: 95 * gib }, { placement: { constraints: ['node.id==c'] } });
   cluster.settle();
@@ -68,7 +80,8 @@ test('a small change of free space changes no report', () => {
 });
 
 test('the branches of a union are found by name and by pattern', () => {
-  const table = '/mnt/disk*:/mnt/ssd/cache=NC /mnt/union fuse.mergerfs defaults\n#/mnt/old /mnt/union mergerfs defaults';
+  const table =
+    '/mnt/disk*:/mnt/ssd/cache=NC /mnt/union fuse.mergerfs defaults\n#/mnt/old /mnt/union mergerfs defaults';
   const points = ['/mnt/disk1', '/mnt/disk1/below', '/mnt/ssd', '/mnt/old', '/mnt/union'];
   assert.deepEqual(branchesOf(table, '/mnt/union/volumes', points), ['/mnt/disk1', '/mnt/ssd']);
   assert.deepEqual(branchesOf(table, '/mnt/ssd', points), []);

@@ -1,5 +1,6 @@
 // The disks of a node on which volumes are created, and the space that volumes claim there. Pure.
-// Guarantees: only a new volume needs room. A volume that exists stays in its pool, whatever its service asks for later.
+// Guarantees: only a new volume needs room. A volume that exists stays in its pool, whatever its service asks for
+// later.
 import { runOfSlot } from '#model/volumes/mounts.ts';
 import type { Assignment, Node, Run, Volume } from '#model/core/generated.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -13,14 +14,26 @@ export type Pool = NonNullable<Node['pools']>[number];
 
 /** Returns the pool and the size that each volume of a slot requests. */
 export function disksOf(run: Pick<Run, 'volumes'> | undefined, slot?: number): Disks {
-  const stated = (runOfSlot(run, slot)?.volumes ?? []).filter(({ pool, size_bytes: size }) => pool !== undefined || size !== undefined);
+  const stated = (runOfSlot(run, slot)?.volumes ?? []).filter(
+    ({ pool, size_bytes: size }) => pool !== undefined || size !== undefined,
+  );
   return Object.fromEntries(
-    stated.map(({ pool, size_bytes, source }) => [source, { ...(pool && { pool }), ...(size_bytes && { size_bytes }) }]),
+    stated.map(({ pool, size_bytes, source }) => [
+      source,
+      { ...(pool && { pool }), ...(size_bytes && { size_bytes }) },
+    ]),
   );
 }
 
-/** Returns the disks for a volume record after an assignment has started on its node: sizes follow the service, pools do not. */
-export function recordedDisks(existing: Volume | undefined, { run, slot }: Assignment, sources: readonly string[]): Disks | undefined {
+/**
+ * Returns the disks for a volume record after an assignment has started on its node: sizes follow the service, pools do
+ * not.
+ */
+export function recordedDisks(
+  existing: Volume | undefined,
+  { run, slot }: Assignment,
+  sources: readonly string[],
+): Disks | undefined {
   const stated = new Map(Object.entries(disksOf(run, slot)));
   const mounted = new Set(runOfSlot(run, slot)?.volumes?.map(({ source }) => source));
   const before = new Map(Object.entries(existing?.disks ?? {}));
@@ -30,7 +43,10 @@ export function recordedDisks(existing: Volume | undefined, { run, slot }: Assig
   }));
 }
 
-/** Returns the disks for a record's volumes on another node: those that its service requests now, or else those that they had. */
+/**
+ * Returns the disks for a record's volumes on another node: those that its service requests now, or else those that
+ * they had.
+ */
 export function desiredDisks({ services }: Pick<ClusterTables, 'services'>, record: Volume): Disks | undefined {
   const mounted = runOfSlot(services.get(record.service)?.record.run, Number(record.slot))?.volumes ?? [];
   const before = new Map(Object.entries(record.disks ?? {}));
@@ -40,10 +56,15 @@ export function desiredDisks({ services }: Pick<ClusterTables, 'services'>, reco
   });
 }
 
-function collect(sources: readonly string[], diskOf: (source: string) => { pool?: string | undefined; size?: number | undefined }) {
+function collect(
+  sources: readonly string[],
+  diskOf: (source: string) => { pool?: string | undefined; size?: number | undefined },
+) {
   const entries = sources.flatMap((source): [string, Disks[string]][] => {
     const { pool, size } = diskOf(source);
-    return pool === undefined && size === undefined ? [] : [[source, { ...(pool && { pool }), ...(size && { size_bytes: size }) }]];
+    return pool === undefined && size === undefined
+      ? []
+      : [[source, { ...(pool && { pool }), ...(size && { size_bytes: size }) }]];
   });
   return entries.length > 0 ? Object.fromEntries(entries) : undefined;
 }
@@ -56,7 +77,10 @@ interface PoolLack {
   needed?: number;
 }
 
-/** The volumes on each node, including those that a plan adds. Reads the records only if a volume states a pool or a size. */
+/**
+ * The volumes on each node, including those that a plan adds. Reads the records only if a volume states a pool or a
+ * size.
+ */
 export class DiskClaims {
   readonly #tables: Pick<ClusterTables, 'volumes'>;
   readonly #added = new Set<string>();
@@ -79,16 +103,24 @@ export class DiskClaims {
     return this.#on(nodeId).has(source) && !this.#added.has(`${nodeId} ${source}`);
   }
 
-  /** Returns the pool that is missing or too full for the volumes that a node does not have yet; undefined if it has room. */
+  /**
+   * Returns the pool that is missing or too full for the volumes that a node does not have yet; undefined if it has
+   * room.
+   */
   lackOn({ node_id: id, pools = [], volumes = [] }: Node, disks: Disks): PoolLack | undefined {
-    const added = Object.entries(disks).flatMap(([source, disk]) => (this.#on(id).has(source) || volumes.includes(source) ? [] : disk));
+    const added = Object.entries(disks).flatMap(([source, disk]) =>
+      this.#on(id).has(source) || volumes.includes(source) ? [] : disk,
+    );
     for (const pool of new Set(added.map((disk) => disk.pool ?? defaultPool))) {
       const found = pools.find(({ name }) => name === pool);
       // An engine on another machine has no known disk.
       if (!found && pool === defaultPool) continue;
       if (found?.free_bytes === undefined || found.size_bytes === undefined)
         return { code: found ? 'pool_unmounted' : 'pool_unknown', pool };
-      const free = Math.max(0, Math.min(found.free_bytes, found.size_bytes - claimed([...this.#on(id).values()], pool)));
+      const free = Math.max(
+        0,
+        Math.min(found.free_bytes, found.size_bytes - claimed([...this.#on(id).values()], pool)),
+      );
       const needed = Math.max(claimed(added, pool), leastFreeBytes);
       if (needed > free) return { code: 'pool_full', pool, free, needed };
     }

@@ -1,4 +1,5 @@
-// Decides that no app starts on data to which a container outside of the cluster writes, and which later writers the agent kills. Pure.
+// Decides that no app starts on data to which a container outside of the cluster writes, and which later writers the
+// agent kills. Pure.
 import { PhotonError } from '#model/core/errors.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
@@ -18,10 +19,15 @@ const writerShownMs = 86_400_000;
 const mostNames = 16;
 
 /**
- * Throws `process_failed` if running containers have the data mounted for writing. `mayShare`: the app has already run on it, and it has
- * no database. A file server must not keep the app down then, so only the app's predecessor of Docker Compose counts.
+ * Throws `process_failed` if running containers have the data mounted for writing. `mayShare`: the app has already run
+ * on it, and it has no database. A file server must not keep the app down then, so only the app's predecessor of Docker
+ * Compose counts.
  */
-export function refuseStart(service: string, { source, uses, writers }: Omit<ForeignData, 'is_empty'>, mayShare: boolean): void {
+export function refuseStart(
+  service: string,
+  { source, uses, writers }: Omit<ForeignData, 'is_empty'>,
+  mayShare: boolean,
+): void {
   const predecessors = uses.filter((one) => isPredecessor(one.service, service));
   const blocking = writers.filter((one) => !mayShare || predecessors.some(({ container }) => container === one));
   const problem = `the container ${blocking.join(', ')}, which is not of the cluster, writes to ${source}`;
@@ -29,21 +35,26 @@ export function refuseStart(service: string, { source, uses, writers }: Omit<For
 }
 
 /**
- * Checks whether the agent kills a container that writes to the data of a running service: an old one of its takeover, or one that Docker
- * Compose has created since in its place. The name of a service alone is not enough, as another project may have it too.
+ * Checks whether the agent kills a container that writes to the data of a running service: an old one of its takeover,
+ * or one that Docker Compose has created since in its place. The name of a service alone is not enough, as another
+ * project may have it too.
  */
 export function isRevived(
   { container, project, service }: Omit<ForeignData['uses'][number], 'target'>,
   successor: string,
   takenOver: readonly TakenOver[],
 ): boolean {
-  const isRecreated = takenOver.some((one) => one.project === project && one.service === service && one.successor === successor);
+  const isRecreated = takenOver.some(
+    (one) => one.project === project && one.service === service && one.successor === successor,
+  );
   return isRecreated || (container.endsWith(takenOverSuffix) && isPredecessor(service, successor));
 }
 
 /** Returns the second writers that still run, or have run within the last day. */
 export function recentWriters(writers: readonly SecondWriter[], nowMs: number): SecondWriter[] {
-  return writers.filter(({ problem, seen_at: at }) => problem !== undefined || nowMs - (parseTimestamp(at) ?? 0) < writerShownMs);
+  return writers.filter(
+    ({ problem, seen_at: at }) => problem !== undefined || nowMs - (parseTimestamp(at) ?? 0) < writerShownMs,
+  );
 }
 
 /** Returns what the operator must know of the second writers. */
@@ -55,7 +66,8 @@ export function secondWriterProblems({
   secondWriters?: readonly SecondWriter[] | undefined;
 }): Extract<Reason, { code: 'second_writer' | 'second_writer_killed' }>[] {
   const namesOf = (some: readonly SecondWriter[]) => {
-    const list = (field: 'container' | 'service'): string[] => [...new Set(some.map((one) => one[field]))].sort().slice(0, mostNames);
+    const list = (field: 'container' | 'service'): string[] =>
+      [...new Set(some.map((one) => one[field]))].sort().slice(0, mostNames);
     return { containers: list('container'), services: list('service') };
   };
   const running = all.filter(({ problem }) => problem !== undefined);
@@ -71,6 +83,7 @@ export function secondWriterProblems({
 function isPredecessor(name: string, service: string): boolean {
   const stacks = [...service.matchAll(/-/g)].map(({ index }) => service.slice(0, index));
   return (
-    stacks.some((stack) => isNamedAfter(service, stack, name)) || `-${service}`.endsWith(`-${name.toLowerCase().replaceAll(/[_.]+/g, '-')}`)
+    stacks.some((stack) => isNamedAfter(service, stack, name)) ||
+    `-${service}`.endsWith(`-${name.toLowerCase().replaceAll(/[_.]+/g, '-')}`)
   );
 }

@@ -1,4 +1,5 @@
-// Volumes whose data the instances replicate themselves (ADR 33): which slots have a copy, and how a slot abandons its copy. Pure.
+// Volumes whose data the instances replicate themselves (ADR 33): which slots have a copy, and how a slot abandons its
+// copy. Pure.
 // Guarantees: no copy is deleted. A slot that abandons its copy never starts on it again.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Service, ServiceStatus, Volume, VolumeOrder } from '#model/core/generated.ts';
@@ -8,16 +9,28 @@ import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { type CoreContext, remove } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
-/** Checks whether the instances of a service replicate its data. A single server runs until its successor has an image. */
+/**
+ * Checks whether the instances of a service replicate its data. A single server runs until its successor has an image.
+ */
 export function isReplicated({ assignments, services }: ClusterTables, service: string): boolean {
   const records = [services.get(service), ...(assignments.get(service)?.values() ?? [])];
   return records.every((entry) => replicatedVolumeOf(entry?.record.run) !== undefined);
 }
 
-/** Checks whether a replicated service has a primary, and all of its missing members wait for a node. A restore can't do more. */
+/**
+ * Checks whether a replicated service has a primary, and all of its missing members wait for a node. A restore can't do
+ * more.
+ */
 export function lacksOnlyNodes({ blocked, conditions, desired, ready }: ServiceStatus): boolean {
-  const homeless = new Set(blocked.flatMap(({ reason, slot }) => (reason === 'no_node' || reason === 'member_absent' ? (slot ?? []) : [])));
-  return ready > 0 && homeless.size > 0 && ready + homeless.size >= desired && !conditions.some(({ type }) => type === 'subset_empty');
+  const homeless = new Set(
+    blocked.flatMap(({ reason, slot }) => (reason === 'no_node' || reason === 'member_absent' ? (slot ?? []) : [])),
+  );
+  return (
+    ready > 0 &&
+    homeless.size > 0 &&
+    ready + homeless.size >= desired &&
+    !conditions.some(({ type }) => type === 'subset_empty')
+  );
 }
 
 /** Returns the records of the slots that have a copy of a service's replicated volume. */
@@ -27,7 +40,8 @@ export function replicaCopiesOf(
 ): Entry<Volume>[] {
   const volume = replicatedVolumeOf(run);
   if (!volume) return [];
-  const has = ({ record }: Entry<Volume>): boolean => record.sources.includes(volumeOfSlot(volume.source, Number(record.slot)));
+  const has = ({ record }: Entry<Volume>): boolean =>
+    record.sources.includes(volumeOfSlot(volume.source, Number(record.slot)));
   return [...(volumes.get(name)?.values() ?? [])].filter(has).sort((a, b) => (a.key < b.key ? -1 : 1));
 }
 
@@ -41,7 +55,9 @@ export interface SlotCopy {
 /** Returns the open order that sets a copy aside. */
 export function asideOrderOf({ orders }: ClusterTables, { node, source }: SlotCopy): VolumeOrder | undefined {
   const all = [...(orders.get(node)?.values() ?? [])].map(({ record }) => record);
-  return all.find(({ step, task, volumes }) => task === 'outdate' && step === 'commit' && volumes[0]?.source === source);
+  return all.find(
+    ({ step, task, volumes }) => task === 'outdate' && step === 'commit' && volumes[0]?.source === source,
+  );
 }
 
 /** Returns the order that gives a copy another name, as an outdated volume. It is closed like the orders of a move. */
@@ -50,13 +66,27 @@ export function asideWrites(context: CoreContext, copy: SlotCopy): RecordWrite[]
   if (asideOrderOf(context.snapshot.tables, copy)) return [];
   const id = `aside-${sha256Hex(`${context.snapshot.nonce} ${source}`).slice(0, 12)}`;
   const owner = `move/${service}/${id}`;
-  const record: VolumeOrder = { node_id: node, order_id: id, owner, task: 'outdate', step: 'commit', volumes: [{ source, service }] };
+  const record: VolumeOrder = {
+    node_id: node,
+    order_id: id,
+    owner,
+    task: 'outdate',
+    step: 'commit',
+    volumes: [{ source, service }],
+  };
   return [{ key: context.key('volume-order', node, id), record, expect: 0 }];
 }
 
 /** Returns the writes after which a slot has no copy, and no node. */
-export function abandonWrites(context: CoreContext, { run }: Pick<Service, 'run'>, entry: Entry<Volume>): RecordWrite[] {
+export function abandonWrites(
+  context: CoreContext,
+  { run }: Pick<Service, 'run'>,
+  entry: Entry<Volume>,
+): RecordWrite[] {
   const { node_id: node, service, slot } = entry.record;
   const source = volumeOfSlot(replicatedVolumeOf(run)?.source ?? '', Number(slot));
-  return [remove(entry), ...(entry.record.sources.includes(source) ? asideWrites(context, { service, node, source }) : [])];
+  return [
+    remove(entry),
+    ...(entry.record.sources.includes(source) ? asideWrites(context, { service, node, source }) : []),
+  ];
 }

@@ -1,4 +1,5 @@
-// Finds the data that a service of a stack would begin to write to, beside a service that its compose files do not have. Pure.
+// Finds the data that a service of a stack would begin to write to, beside a service that its compose files do not
+// have. Pure.
 // Guarantees: services of the same files, read-only mounts and system paths are never found.
 import { replicasOf } from '#model/apps/defaults.ts';
 import { dataVolumes, runOfSlot } from '#model/volumes/mounts.ts';
@@ -17,7 +18,8 @@ export interface WrittenData {
 }
 
 /**
- * Returns the databases of other services, and the data that a leftover of the stack has at the same target, as after a rename.
+ * Returns the databases of other services, and the data that a leftover of the stack has at the same target, as after a
+ * rename.
  * `names`: all services of the files. `stored`: those of the cluster.
  */
 export function writtenByOthers(
@@ -33,8 +35,13 @@ export function writtenByOthers(
       const [writer, slot] = [stored.find(({ name }) => name === record.service), Number(record.slot)];
       const mounts = dataVolumes(runOfSlot(writer?.run, slot)).filter((one) => one.source === source);
       // A record keeps the volumes of all previous revisions.
-      if (writer && (writer.kind === 'job' || (mounts.length === 0 && !isImageVolume(source, { run: writer.run, slot })))) return [];
-      const isReplaced = writer?.stack === after.stack && mounts.some((one) => normalizePath(one.target) === normalizePath(target));
+      if (
+        writer &&
+        (writer.kind === 'job' || (mounts.length === 0 && !isImageVolume(source, { run: writer.run, slot })))
+      )
+        return [];
+      const isReplaced =
+        writer?.stack === after.stack && mounts.some((one) => normalizePath(one.target) === normalizePath(target));
       return isReplaced || isCopyOfDatabase(record, source) ? { source, record, writer } : [];
     }),
   );

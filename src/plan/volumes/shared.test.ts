@@ -34,7 +34,8 @@ function apply(cluster: ModelCluster, ...services: Service[]): void {
   cluster.settle();
 }
 
-const nodesOf = (cluster: ModelCluster, service: string): string[] => cluster.instances(service).map(({ node_id: node }) => node);
+const nodesOf = (cluster: ModelCluster, service: string): string[] =>
+  cluster.instances(service).map(({ node_id: node }) => node);
 const setNode = (cluster: ModelCluster, id: string, change: Partial<Node>): void =>
   cluster.put('node', { ...(cluster.node(id) as Node), ...change });
 const blockedOf = (cluster: ModelCluster, service: string): string[] =>
@@ -79,7 +80,10 @@ test('a service that is added later starts beside the data, even if the other se
 });
 
 test('replicas share slot by slot; those that have no counterpart share with the first', () => {
-  const spread = clusterOf(serviceWith('app', ['html'], { replicas: 3 }), serviceWith('web', ['html:ro'], { replicas: 3 }));
+  const spread = clusterOf(
+    serviceWith('app', ['html'], { replicas: 3 }),
+    serviceWith('web', ['html:ro'], { replicas: 3 }),
+  );
   assert.deepEqual(nodesOf(spread, 'web'), nodesOf(spread, 'app'));
   assert.equal(new Set(nodesOf(spread, 'app')).size, 3);
   // `sidekiq` is placed before `web`, with which it shares.
@@ -143,7 +147,9 @@ test('a service whose volumes have data on different nodes waits, and names them
   const [[app], [db]] = [nodesOf(cluster, 'app'), nodesOf(cluster, 'db')];
   assert.notEqual(app, db);
   apply(cluster, serviceWith('backup', ['html:ro', 'db-data:ro']));
-  assert.deepEqual(blockedOf(cluster, 'backup'), [`its volumes have data on different nodes: app/0 on ${app}, db/0 on ${db}`]);
+  assert.deepEqual(blockedOf(cluster, 'backup'), [
+    `its volumes have data on different nodes: app/0 on ${app}, db/0 on ${db}`,
+  ]);
   assert.deepEqual(nodesOf(cluster, 'backup'), []);
 });
 
@@ -167,7 +173,11 @@ test('a service that only reads stays with the data on a draining or failed node
       cluster.pass(31);
     },
   ]) {
-    const cluster = clusterOf(serviceWith('app', ['html']), serviceWith('cron', ['html']), serviceWith('web', ['html:ro']));
+    const cluster = clusterOf(
+      serviceWith('app', ['html']),
+      serviceWith('cron', ['html']),
+      serviceWith('web', ['html:ro']),
+    );
     const home = together(cluster, 'app', 'cron', 'web');
     lose(cluster, home);
     cluster.settle();
@@ -191,14 +201,22 @@ test('a volume that all nodes see binds no service; neither do sockets and direc
   setNode(cluster, before, { intent: 'draining' });
   cluster.settle();
   assert.notDeepEqual(nodesOf(cluster, 'films'), [before]);
-  const sockets = clusterOf(serviceWith('proxy', ['/run/podman/podman.sock']), serviceWith('updater', ['/run/podman/podman.sock']));
+  const sockets = clusterOf(
+    serviceWith('proxy', ['/run/podman/podman.sock']),
+    serviceWith('updater', ['/run/podman/podman.sock']),
+  );
   assert.notDeepEqual(nodesOf(sockets, 'proxy'), nodesOf(sockets, 'updater'));
 });
 
 test('a job runs beside the data of the service with which it shares a volume, and the service where the job has prepared it', () => {
   const job = serviceWith('setup', ['html'], { kind: 'job' });
   const start = (cluster: ModelCluster): string | undefined => {
-    cluster.put('job-run', { service: 'setup', run_id: 'r1', trigger: 'operator', created_at: '2026-01-01T00:00:00Z' }, 'setup', 'r1');
+    cluster.put(
+      'job-run',
+      { service: 'setup', run_id: 'r1', trigger: 'operator', created_at: '2026-01-01T00:00:00Z' },
+      'setup',
+      'r1',
+    );
     cluster.settle();
     return cluster.tables.jobRuns.get('setup')?.get('r1')?.record.tasks?.[0]?.node_id;
   };
@@ -215,7 +233,12 @@ test('a job runs beside the data of the service with which it shares a volume, a
 test('the runs of a job return to the files that earlier runs have written, as long as their node has room', () => {
   const cluster = clusterOf(serviceWith('backup', ['cache'], { kind: 'job' }));
   const run = (id: string): string | undefined => {
-    cluster.put('job-run', { service: 'backup', run_id: id, trigger: 'operator', created_at: '2026-01-01T00:00:00Z' }, 'backup', id);
+    cluster.put(
+      'job-run',
+      { service: 'backup', run_id: id, trigger: 'operator', created_at: '2026-01-01T00:00:00Z' },
+      'backup',
+      id,
+    );
     cluster.settle();
     return cluster.tables.jobRuns.get('backup')?.get(id)?.record.tasks?.[0]?.node_id;
   };
@@ -302,7 +325,9 @@ test('an instance with data continues to run if a new volume has its data elsewh
     const [[app], [db]] = [nodesOf(cluster, 'app'), nodesOf(cluster, 'db')];
     apply(cluster, serviceWith('db', ['db-data', access]));
     assert.deepEqual(cluster.instances('db'), before);
-    assert.deepEqual(blockedOf(cluster, 'db'), [`its volumes have data on different nodes: db/0 on ${db}, app/0 on ${app}`]);
+    assert.deepEqual(blockedOf(cluster, 'db'), [
+      `its volumes have data on different nodes: db/0 on ${db}, app/0 on ${app}`,
+    ]);
     apply(cluster, serviceWith('db', ['db-data', 'other']));
     assert.deepEqual([nodesOf(cluster, 'db'), blockedOf(cluster, 'db')], [[db], []]);
     apply(cluster, serviceWith('db', ['db-data', 'other'], { replicas: 0 }));
@@ -343,7 +368,8 @@ test('after an automatic rollback, the first writer starts beside a reader only 
   for (const failed of [['html:ro'], []]) {
     const update = { deadline_s: 20, auto_rollback: true };
     const cluster = clusterOf(serviceWith('web', ['html:ro'], { update }));
-    cluster.becomesReady = ({ revision, service }) => service !== 'web' || revision === cluster.status('web')?.rollout?.from_revision;
+    cluster.becomesReady = ({ revision, service }) =>
+      service !== 'web' || revision === cluster.status('web')?.rollout?.from_revision;
     apply(cluster, updated(serviceWith('web', failed, { update })));
     cluster.pass(31);
     cluster.settle();
@@ -396,7 +422,12 @@ test('instances that only read stay with their volumes in an update, although th
   assert.deepEqual(nodesOf(cluster, 'web'), before);
 
   const prepared = clusterOf(serviceWith('setup', ['html'], { kind: 'job' }));
-  prepared.put('job-run', { service: 'setup', run_id: 'r1', trigger: 'operator', created_at: '2026-01-01T00:00:00Z' }, 'setup', 'r1');
+  prepared.put(
+    'job-run',
+    { service: 'setup', run_id: 'r1', trigger: 'operator', created_at: '2026-01-01T00:00:00Z' },
+    'setup',
+    'r1',
+  );
   prepared.settle();
   const home = prepared.tables.jobRuns.get('setup')?.get('r1')?.record.tasks?.[0]?.node_id;
   apply(prepared, web);
@@ -416,12 +447,19 @@ test('an invalid volume record of a deleted service delays services that use its
 });
 
 test('two spellings of a path are one directory', () => {
-  const cluster = clusterOf(serviceWith('app', ['/srv/x']), serviceWith('cron', ['/srv/x/']), serviceWith('web', ['/srv/./x:ro']));
+  const cluster = clusterOf(
+    serviceWith('app', ['/srv/x']),
+    serviceWith('cron', ['/srv/x/']),
+    serviceWith('web', ['/srv/./x:ro']),
+  );
   together(cluster, 'app', 'cron', 'web');
 });
 
 const names = ['app', 'cron', 'web'];
-const mountsArb = fc.uniqueArray(fc.constantFrom<string>('x', 'y', 'x:ro', 'y:ro'), { selector: (text) => text[0] ?? '', maxLength: 2 });
+const mountsArb = fc.uniqueArray(fc.constantFrom<string>('x', 'y', 'x:ro', 'y:ro'), {
+  selector: (text) => text[0] ?? '',
+  maxLength: 2,
+});
 const changeArb = fc.record({
   service: fc.constantFrom(...names),
   volumes: fc.option(mountsArb),
@@ -458,7 +496,10 @@ test('after any changes of volumes, no instance starts on a node that lacks the 
           seen.add(id);
           for (const { read_only: isRead, source } of run?.volumes ?? []) {
             const nodes = written.get(source);
-            assert.ok(!nodes || nodes.has(node), `${id} starts on ${node}, but ${source} is on ${[...(nodes ?? [])].join()}`);
+            assert.ok(
+              !nodes || nodes.has(node),
+              `${id} starts on ${node}, but ${source} is on ${[...(nodes ?? [])].join()}`,
+            );
             if (!isRead) written.set(source, new Set([...(nodes ?? []), node]));
           }
         }
@@ -469,8 +510,12 @@ test('after any changes of volumes, no instance starts on a node that lacks the 
         const isAlive = cluster.tables.liveness.has(node);
         if (fate === 'die' && isAlive) cluster.die(node);
         else if (fate === 'live' && !isAlive) cluster.live(node);
-        else if (fate === 'draining' || fate === 'cordoned' || fate === 'active') setNode(cluster, node, { intent: fate });
-        const { run, ...more } = serviceWith(service, volumes ?? [], { replicas, update: { deadline_s: 20, auto_rollback: true } });
+        else if (fate === 'draining' || fate === 'cordoned' || fate === 'active')
+          setNode(cluster, node, { intent: fate });
+        const { run, ...more } = serviceWith(service, volumes ?? [], {
+          replicas,
+          update: { deadline_s: 20, auto_rollback: true },
+        });
         if (volumes) cluster.put('service', { ...more, run: { ...run, image } });
         else cluster.delete(cluster.key('service', service));
         cluster.settle(200, check);
@@ -498,7 +543,8 @@ test('after any changes of services and nodes, all that share a volume run on on
         const isAlive = cluster.tables.liveness.has(node);
         if (fate === 'die' && isAlive) cluster.die(node);
         else if (fate === 'live' && !isAlive) cluster.live(node);
-        else if (fate === 'draining' || fate === 'cordoned' || fate === 'active') setNode(cluster, node, { intent: fate });
+        else if (fate === 'draining' || fate === 'cordoned' || fate === 'active')
+          setNode(cluster, node, { intent: fate });
         const { run, ...more } = serviceWith(service, [service === 'web' ? 'html:ro' : 'html'], { replicas });
         // One service always has one replica, so that the others have no data of their own.
         const first = serviceWith('backup', ['html']);

@@ -1,6 +1,7 @@
 // Services that share a volume run on one node: finds the data of other services in the volumes of an instance.
 // Guarantees: is asked only about slots without data of their own, so nothing that exists moves.
-// Slot 1 of a service shares with slot 1 of the other. Slots for which another service has no replica that writes share with slot 0.
+// Slot 1 of a service shares with slot 1 of the other. Slots for which another service has no replica that writes share
+// with slot 0.
 // A service that is scaled to 0 or deleted still counts, with the slots that have data.
 import { replicasOf } from '#model/apps/defaults.ts';
 import { compareTexts } from '#model/core/compare.ts';
@@ -23,8 +24,9 @@ export interface Subject {
 }
 
 /**
- * `node`: the only one for the instance; `volume`: the service and slot that use its volumes there. `isOptional`: another node is possible.
- * `apart`: its volumes have data on several nodes. `unreadable`: key of an invalid volume record, which may name the node.
+ * `node`: the only one for the instance; `volume`: the service and slot that use its volumes there. `isOptional`:
+ * another node is possible. `apart`: its volumes have data on several nodes. `unreadable`: key of an invalid volume
+ * record, which may name the node.
  * `unrecorded`: why a node may have data that no record names.
  */
 export type SharedHome =
@@ -86,21 +88,30 @@ export class SharedVolumes {
     for (const row of tables.jobRuns.values())
       for (const { record } of row.values())
         for (const { index: slot, node_id: node } of record.tasks ?? [])
-          if (node !== undefined) this.#addMounts(tables.services.get(record.service)?.record.run, { service: record.service, slot, node });
+          if (node !== undefined)
+            this.#addMounts(tables.services.get(record.service)?.record.run, { service: record.service, slot, node });
   }
 
-  /** Adds an instance, which may be one that the plan creates. `isRecorded`: a volume record has its data, or an operator released it. */
+  /**
+   * Adds an instance, which may be one that the plan creates. `isRecorded`: a volume record has its data, or an
+   * operator released it.
+   */
   add({ job, node_id: node, run, service, slot }: Assignment, isRecorded = false): void {
     if (slot === undefined || this.#isLost(node)) return;
     const place = { service, slot, node };
     if (!job && !isRecorded) for (const { source } of dataVolumes(run)) this.#of(source).data.push(place);
     this.#addMounts(run, place);
-    // Its joiners start later, and only on this node: services that share their volumes must not start elsewhere before.
+    // Its joiners start later, and only on this node: services that share their volumes must not start elsewhere
+    // before.
     for (const other of this.#joined.get(service) ?? [])
-      if (other.run?.join && !this.#tables.assignments.get(other.name)?.size) this.#addMounts(other.run, { ...place, service: other.name });
+      if (other.run?.join && !this.#tables.assignments.get(other.name)?.size)
+        this.#addMounts(other.run, { ...place, service: other.name });
   }
 
-  /** Returns where an instance without data of its own must run. `previous`: it keeps using the same volumes on that node. */
+  /**
+   * Returns where an instance without data of its own must run. `previous`: it keeps using the same volumes on that
+   * node.
+   */
   homeOf(subject: Subject, previous?: Previous): SharedHome | undefined {
     const kept = this.#keptBy(subject, previous);
     const shared = this.#sharedBy(subject);
@@ -119,12 +130,17 @@ export class SharedVolumes {
     return this.#beside(shared, subject) ?? this.#near(shared, subject) ?? this.#again(subject);
   }
 
-  /** Returns the conflict if an instance would miss data of other services on the node of its own data. `written`: its volumes there. */
+  /**
+   * Returns the conflict if an instance would miss data of other services on the node of its own data. `written`: its
+   * volumes there.
+   */
   missingAt(subject: Subject, node: string, written: readonly string[]): SharedHome | undefined {
     const own = new Set(written.map((source) => this.#of(source)));
     const others = this.#sharedBy(subject).filter((volume) => !own.has(volume));
     const missing = others.flatMap((volume) => this.#missedBy(subject, volume, node) ?? []);
-    return missing.length > 0 ? apartAt([{ service: subject.service, slot: subject.slot, node }, ...missing]) : undefined;
+    return missing.length > 0
+      ? apartAt([{ service: subject.service, slot: subject.slot, node }, ...missing])
+      : undefined;
   }
 
   /** Returns the slots of other services whose data an instance uses on its node, as `service/slot`. */
@@ -144,7 +160,10 @@ export class SharedVolumes {
     return volume;
   }
 
-  /** Returns the volumes that an instance may keep using on its predecessor's node: those written there, or whose data is not elsewhere. */
+  /**
+   * Returns the volumes that an instance may keep using on its predecessor's node: those written there, or whose data
+   * is not elsewhere.
+   */
   #keptBy(subject: Subject, previous: Previous | undefined): Set<SharedVolume> {
     if (!previous) return new Set();
     const isKept = (volume: SharedVolume): boolean =>
@@ -153,7 +172,9 @@ export class SharedVolumes {
     return new Set(used.filter(isKept));
   }
 
-  /** Returns the data on another node that an instance would miss on this one. A reader may use the data of any slot. */
+  /**
+   * Returns the data on another node that an instance would miss on this one. A reader may use the data of any slot.
+   */
   #missedBy(subject: Subject, volume: SharedVolume, node: string): Place | undefined {
     const places = volume.dataFor(subject);
     const usable = this.#writes(subject.run, volume) ? places : volume.data;
@@ -180,29 +201,39 @@ export class SharedVolumes {
     const written = new Set(dataVolumes(service.run).map(({ source }) => source));
     const common = { sources, replicas: replicasOf(service), isJob: serviceKindOf(service) === 'job' };
     const isApart = service.mode === 'global' || service.placement?.max_per_node === 1;
-    for (const source of sources) this.#of(source).users.set(service.name, { ...common, writes: written.has(source), isApart });
+    for (const source of sources)
+      this.#of(source).users.set(service.name, { ...common, writes: written.has(source), isApart });
   }
 
   #addMounts(run: Subject['run'], place: Place): void {
-    if (isPlaceable(this.#nodes.get(place.node))) for (const source of shareableVolumes(run)) this.#of(source).mounts.push(place);
+    if (isPlaceable(this.#nodes.get(place.node)))
+      for (const source of shareableVolumes(run)) this.#of(source).mounts.push(place);
   }
 
-  /** Returns the key of an invalid record that may name the node with the data. `kept`: volumes whose place is known. */
+  /**
+   * Returns the key of an invalid record that may name the node with the data. `kept`: volumes whose place is known.
+   */
   #unreadable(subject: Subject, kept: ReadonlySet<SharedVolume>): string | undefined {
     const { clusterId, invalid } = this.#tables;
     if (invalid.size === 0) return undefined;
     const sources = shareableVolumes(subject.run).filter((source) => !kept.has(this.#of(source)));
     const shared = this.#sharedBy(subject).filter((volume) => !kept.has(volume));
-    const keys = shared.flatMap((volume) => volume.recordsFor(subject)).map((ids) => keyOf(clusterId, 'volume', ...ids));
+    const keys = shared
+      .flatMap((volume) => volume.recordsFor(subject))
+      .map((ids) => keyOf(clusterId, 'volume', ...ids));
     // The service of the record may be deleted.
     const names = (text: string): boolean => sources.some((source) => text.includes(JSON.stringify(source)));
     const naming = [...invalid.values()].find(({ kind, text = '' }) => kind === 'volume' && names(text));
     return keys.find((key) => invalid.has(key)) ?? naming?.key;
   }
 
-  /** Returns the node where another service mounts the volumes without data: one that only reads, or a job that has run. */
+  /**
+   * Returns the node where another service mounts the volumes without data: one that only reads, or a job that has run.
+   */
   #beside(shared: readonly SharedVolume[], subject: Subject): ReturnType<typeof homeAt> {
-    return homeAt(shared.flatMap((volume) => volume.mountsFor(subject)).find(({ service }) => service !== subject.service));
+    return homeAt(
+      shared.flatMap((volume) => volume.mountsFor(subject)).find(({ service }) => service !== subject.service),
+    );
   }
 
   /** Returns the node where an earlier run of a job has written to the same volumes. */
@@ -210,11 +241,16 @@ export class SharedVolumes {
     const written = shareableVolumes(subject.run)
       .map((source) => this.#of(source))
       .filter(({ users }) => users.get(subject.service)?.isJob && users.get(subject.service)?.writes);
-    const home = homeAt(written.flatMap((volume) => volume.mountsFor(subject)).findLast(({ service }) => service === subject.service));
+    const home = homeAt(
+      written.flatMap((volume) => volume.mountsFor(subject)).findLast(({ service }) => service === subject.service),
+    );
     return home && { ...home, isOptional: true };
   }
 
-  /** Returns the node of a service that shares no volume with this one, but shares with the same others: those may start later. */
+  /**
+   * Returns the node of a service that shares no volume with this one, but shares with the same others: those may start
+   * later.
+   */
   #near(shared: readonly SharedVolume[], subject: Subject): SharedHome | undefined {
     const reached = new Set(shared);
     for (const volume of reached)
@@ -239,7 +275,10 @@ class SharedVolume {
   /** Checks whether the volume is written at all, and has another consumer than this service. */
   isSharedWith(service: string): boolean {
     const isWritten = this.data.length > 0 || [...this.users.values()].some(({ writes }) => writes);
-    return isWritten && (this.users.size > Number(this.users.has(service)) || this.data.some((place) => place.service !== service));
+    return (
+      isWritten &&
+      (this.users.size > Number(this.users.has(service)) || this.data.some((place) => place.service !== service))
+    );
   }
 
   /** Returns the places of the data that a slot shares, the oldest first. */
@@ -294,7 +333,8 @@ class SharedVolume {
       this.data.filter(({ service }) => service !== asker),
       ({ service }) => service,
     );
-    if (left.size > 0) return Math.min(least, ...[...left.values()].map((places) => 1 + Math.max(...places.map(({ slot }) => slot))));
+    if (left.size > 0)
+      return Math.min(least, ...[...left.values()].map((places) => 1 + Math.max(...places.map(({ slot }) => slot))));
     return running.length > 0 ? least : Math.min(...writers.map(([, { replicas }]) => replicas));
   }
 }

@@ -1,6 +1,6 @@
 // Data that nodes have and no record names, as after a restore of the store. Pure.
-// Guarantees: a report attracts no instance, and affects no slot whose node is known. It only lets a new slot wait for an operator. A
-// missing report does the same, but only from a restore until the node's first whole report.
+// Guarantees: a report attracts no instance, and affects no slot whose node is known. It only lets a new slot wait for
+// an operator. A missing report does the same, but only from a restore until the node's first whole report.
 import { runOfSlot } from '#model/volumes/mounts.ts';
 import type { Node, NodeReport, Run } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -15,7 +15,10 @@ const mostCharacters = 12_000;
 const mostShown = 4;
 const volumeName = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/;
 
-/** Returns the names for a report, sorted; undefined if they are too many, as a part would claim that the others are absent. */
+/**
+ * Returns the names for a report, sorted; undefined if they are too many, as a part would claim that the others are
+ * absent.
+ */
 export function reportableVolumes(names: readonly string[]): string[] | undefined {
   const valid = [...new Set(names)].filter((name) => volumeName.test(name)).sort();
   return valid.length > mostNames || valid.join('').length > mostCharacters ? undefined : valid;
@@ -28,17 +31,27 @@ interface Mounting {
 
 /** Returns the cluster's named volumes that an instance mounts, without those of its image. */
 export function namedVolumesOf({ run, slot }: Mounting): string[] {
-  return (runOfSlot(run, slot)?.volumes ?? []).flatMap(({ external, source }) => (external || source.startsWith('/') ? [] : source));
+  return (runOfSlot(run, slot)?.volumes ?? []).flatMap(({ external, source }) =>
+    external || source.startsWith('/') ? [] : source,
+  );
 }
 
-/** Returns the node with the volumes of its report. A volume that the record had is known, even if an operator has released it since. */
-export function withVolumes(tables: ClusterTables, record: Node, report: Pick<NodeReport, 'volumes' | 'volumes_epoch'>): Node {
+/**
+ * Returns the node with the volumes of its report. A volume that the record had is known, even if an operator has
+ * released it since.
+ */
+export function withVolumes(
+  tables: ClusterTables,
+  record: Node,
+  report: Pick<NodeReport, 'volumes' | 'volumes_epoch'>,
+): Node {
   const { unrecorded_volumes: before = [], volumes: known = [], ...rest } = record;
   const volumes = reportableVolumes(report.volumes ?? known);
   if (!volumes) return record;
   const added = volumes.filter((name) => !known.includes(name));
   const assignments = added.length === 0 ? [] : recordsOn(tables, tables.assignments, record.node_id);
-  const isMounted = (name: string): boolean => assignments.some((one) => namedVolumesOf(one).includes(name) || isImageVolume(name, one));
+  const isMounted = (name: string): boolean =>
+    assignments.some((one) => namedVolumesOf(one).includes(name) || isImageVolume(name, one));
   const open = volumes.filter((name) => before.includes(name) || (added.includes(name) && !isMounted(name)));
   const unrecorded = withoutRecorded(tables, record.node_id, open);
   // A node that could lower its epoch would stop new slots at any time.
@@ -52,12 +65,20 @@ export function withVolumes(tables: ClusterTables, record: Node, report: Pick<No
   };
 }
 
-/** Returns the volumes in which an instance expects data of its node. A sent directory that it only reads is the same on each node. */
+/**
+ * Returns the volumes in which an instance expects data of its node. A sent directory that it only reads is the same on
+ * each node.
+ */
 export function volumesWithData(run: Pick<Run, 'volumes'> | undefined): NonNullable<Run['volumes']> {
-  return (run?.volumes ?? []).filter(({ content, local, read_only: isReadOnly }) => local !== false && !(isReadOnly && content));
+  return (run?.volumes ?? []).filter(
+    ({ content, local, read_only: isReadOnly }) => local !== false && !(isReadOnly && content),
+  );
 }
 
-/** Returns why a slot without data of its own waits; undefined if no node has data for it. `isShared`: a record names a node for it. */
+/**
+ * Returns why a slot without data of its own waits; undefined if no node has data for it. `isShared`: a record names a
+ * node for it.
+ */
 export function whyDataMayExist(tables: ClusterTables, subject: Subject, isShared: boolean): Explained | undefined {
   const { run, service, slot } = subject;
   const named = namedVolumesOf({ run: { volumes: volumesWithData(run) }, slot });
@@ -79,7 +100,9 @@ export function whyDataMayExist(tables: ClusterTables, subject: Subject, isShare
     });
   }
   // No agent has run on a node without a heartbeat.
-  const silent = all.filter(({ last_heartbeat: seen, volumes_epoch: epoch = 0 }) => seen !== undefined && epoch < epochOf(tables));
+  const silent = all.filter(
+    ({ last_heartbeat: seen, volumes_epoch: epoch = 0 }) => seen !== undefined && epoch < epochOf(tables),
+  );
   if (isShared || silent.length === 0) return undefined;
   return explain('data_unreported', { nodes: silent.slice(0, mostShown).map(({ node_id: id }) => id), volume });
 }
@@ -89,7 +112,8 @@ function epochOf({ meta }: ClusterTables): number {
 }
 
 function withoutRecorded(tables: ClusterTables, nodeId: string, names: readonly string[]): string[] {
-  const recorded = names.length === 0 ? [] : recordsOn(tables, tables.volumes, nodeId).flatMap(({ sources }) => sources);
+  const recorded =
+    names.length === 0 ? [] : recordsOn(tables, tables.volumes, nodeId).flatMap(({ sources }) => sources);
   return names.filter((name) => !recorded.includes(name));
 }
 

@@ -1,6 +1,6 @@
 // Carries a TCP connection through a websocket, one end on each side.
-// Guarantees: reads no faster than the other side takes. Each direction ends after all of its data, without ending the other one. If one
-// connection fails, the others are reset, so that incomplete data never looks complete.
+// Guarantees: reads no faster than the other side takes. Each direction ends after all of its data, without ending the
+// other one. If one connection fails, the others are reset, so that incomplete data never looks complete.
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';

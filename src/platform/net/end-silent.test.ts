@@ -8,7 +8,11 @@ test('a websocket ends within a minute of silence, but not while one side only d
   context.mock.timers.enable({ apis: ['setInterval'] });
   let ended = 0;
   const open = (isPaused: boolean) =>
-    Object.assign(new EventEmitter(), { isPaused, ping: () => undefined, terminate: () => void ended++ }) as unknown as WebSocket;
+    Object.assign(new EventEmitter(), {
+      isPaused,
+      ping: () => undefined,
+      terminate: () => void ended++,
+    }) as unknown as WebSocket;
   const [unread, slow, silent] = [open(true), open(false), open(false)];
   for (const one of [unread, slow, silent]) endSilent(one);
   for (let at = 0; at < 10; at++) {

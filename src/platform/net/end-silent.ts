@@ -1,7 +1,8 @@
 // Ends a websocket whose other side has disappeared without closing it.
-// Guarantees: ends it within about a minute. A side that does not read for a while, such as a client behind a pager, loses nothing.
-// Both sides must call this, with `autoPong: false`: each receives the pings of the other one. `ws` would end a connection on which 60
-// answers to them wait for a side that does not read.
+// Guarantees: ends it within about a minute. A side that does not read for a while, such as a client behind a pager,
+// loses nothing.
+// Both sides must call this, with `autoPong: false`: each receives the pings of the other one. `ws` would end a
+// connection on which 60 answers to them wait for a side that does not read.
 import type { WebSocket } from 'ws';
 import { contain } from '#platform/exceptions.ts';
 

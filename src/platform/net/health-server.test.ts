@@ -50,7 +50,10 @@ test('an exception ends only its request, and is counted', async () => {
   const base = `http://127.0.0.1:${server.port}`;
   try {
     await assert.rejects(fetch(`${base}/healthz`));
-    assert.match(await (await fetch(`${base}/metrics`)).text(), /photoncloud_exceptions_total\{what="health_request"\} 1\n/);
+    assert.match(
+      await (await fetch(`${base}/metrics`)).text(),
+      /photoncloud_exceptions_total\{what="health_request"\} 1\n/,
+    );
   } finally {
     await server.close();
   }
@@ -64,10 +67,12 @@ test('if its port is in use, the server warns once, and listens when the port is
   const log = { ...silentLog, warn: (fields: object) => void warnings.push(JSON.stringify(fields)) };
   let attempts = 0;
   const start: typeof startListening = (...given) => startListening(...given).finally(() => attempts++);
-  const second = await serveHealth({ ...options, clock, listen, log, start, unready: () => 'second' }).catch(async (thrown: unknown) => {
-    await first.close();
-    throw thrown;
-  });
+  const second = await serveHealth({ ...options, clock, listen, log, start, unready: () => 'second' }).catch(
+    async (thrown: unknown) => {
+      await first.close();
+      throw thrown;
+    },
+  );
   try {
     await clock.advance(5000);
     await waitFor('a second attempt', () => attempts >= 2);

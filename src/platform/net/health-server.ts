@@ -69,22 +69,29 @@ export function parseListen(listen: string): { host: string; port: number } {
   const host = listen.slice(0, at).replace(/^\[|\]$/g, '');
   const port = Number(listen.slice(at + 1));
   if (at < 0 || !Number.isInteger(port) || port < 0 || port > 65_535) {
-    throw new PhotonError('invalid_argument', `invalid listen address '${listen}'`, { expected: 'host:port, such as 127.0.0.1:9101' });
+    throw new PhotonError('invalid_argument', `invalid listen address '${listen}'`, {
+      expected: 'host:port, such as 127.0.0.1:9101',
+    });
   }
   return { host: host === '' ? '::' : host, port };
 }
 
-/** Starts the server. If its address is not available, logs that and keeps trying. Rejects with `invalid_argument` for a malformed one. */
+/**
+ * Starts the server. If its address is not available, logs that and keeps trying. Rejects with `invalid_argument` for a
+ * malformed one.
+ */
 export async function serveHealth(options: ServeOptions): Promise<HealthServer> {
   const onRequest = (request: IncomingMessage, response: ServerResponse): unknown => {
     const answer = (status: number, body: string, type = 'text/plain; charset=utf-8'): void => {
       response.writeHead(status, { 'content-type': type }).end(body);
     };
-    const verdict = (problem: string | undefined): void => answer(problem === undefined ? 200 : 503, `${problem ?? 'ok'}\n`);
+    const verdict = (problem: string | undefined): void =>
+      answer(problem === undefined ? 200 : 503, `${problem ?? 'ok'}\n`);
     if (request.method !== 'GET' && request.method !== 'HEAD') return answer(405, 'only GET\n');
     const path = (request.url ?? '/').split('?')[0];
     if (path === '/healthz') return verdict(options.unhealthy());
-    if (path === '/readyz') return Promise.resolve(options.unready()).then(verdict, (thrown: unknown) => verdict(String(thrown)));
+    if (path === '/readyz')
+      return Promise.resolve(options.unready()).then(verdict, (thrown: unknown) => verdict(String(thrown)));
     if (path !== '/metrics') return answer(404, 'known: /healthz /readyz /metrics\n');
     return options.registry.metrics().then(
       (body) => answer(200, body, options.registry.contentType),
@@ -103,7 +110,11 @@ export async function serveHealth(options: ServeOptions): Promise<HealthServer> 
     try {
       await start(server, at, { where: listen, next: 'Free the port, or set another address in the settings' });
     } catch (thrown) {
-      if (!retry) log.warn({ problem: asPhotonError(thrown).explain() }, 'could not serve health and metrics; continuing without them');
+      if (!retry)
+        log.warn(
+          { problem: asPhotonError(thrown).explain() },
+          'could not serve health and metrics; continuing without them',
+        );
       retry = clock.after(retryAfterMs, () => void (latest = attempt()));
       return undefined;
     }

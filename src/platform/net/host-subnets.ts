@@ -30,7 +30,10 @@ function littleEndian(hex: string): number {
   return Buffer.from(hex.padStart(8, '0'), 'hex').readUInt32LE(0);
 }
 
-/** Whether this machine has the address, perhaps as one of a whole network: the kernel then also uses it as source. Sends nothing. */
+/**
+ * Whether this machine has the address, perhaps as one of a whole network: the kernel then also uses it as source.
+ * Sends nothing.
+ */
 export function isOwnAddress(address: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = createSocket('udp4');

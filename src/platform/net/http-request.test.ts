@@ -43,9 +43,16 @@ test('the deadline covers a name lookup, a TLS handshake and a proxy that never 
   const requests: HttpRequest[] = [
     { host: 'example.test', lookup: () => undefined },
     { protocol: 'https:', host: '127.0.0.1', port },
-    { protocol: 'https:', host: 'example.test', agent: new Agent({ proxyEnv: { HTTPS_PROXY: `http://127.0.0.1:${port}` } }) },
+    {
+      protocol: 'https:',
+      host: 'example.test',
+      agent: new Agent({ proxyEnv: { HTTPS_PROXY: `http://127.0.0.1:${port}` } }),
+    },
   ];
-  const asked = requests.flatMap((request) => [exchange(request, { timeoutMs: 200, largestAnswer: 1000 }), openResponse(request, 200)]);
+  const asked = requests.flatMap((request) => [
+    exchange(request, { timeoutMs: 200, largestAnswer: 1000 }),
+    openResponse(request, 200),
+  ]);
   await Promise.all(asked.map((one) => assert.rejects(one, { code: 'ETIMEDOUT' })));
   await waitFor('all connections', () => closed.length === 4);
   await Promise.all(closed);
@@ -70,7 +77,10 @@ test('after the reset of a reused connection, only a GET or a request with an id
   assert.deepEqual([await ask(), await ask()], ['hello', 'hello']);
   assert.equal(await ask({ method: 'POST', headers: { 'idempotency-key': 'one' } }), 'hello');
   await assert.rejects(ask({ method: 'POST' }), { code: 'ECONNRESET' });
-  assert.deepEqual([await ask({ headers: { connection: 'close' } }), await ask({ method: 'POST' })], ['hello', 'hello']);
+  assert.deepEqual(
+    [await ask({ headers: { connection: 'close' } }), await ask({ method: 'POST' })],
+    ['hello', 'hello'],
+  );
   resetsAll = true;
   await assert.rejects(ask(), { code: 'ECONNRESET' });
 });

@@ -1,6 +1,8 @@
-// The HTTP/1.1 client of all programs. Only src/client, the library for apps, rest-relay.ts and Docker's own library do without it.
-// Guarantees: each function ends by its deadline, which includes name lookup, connecting, a proxy's tunnel and the TLS handshake; a response
-// over its limit fails; a failure closes the connection, and only the caller's own `agent` reuses one.
+// The HTTP/1.1 client of all programs. Only src/client, the library for apps, rest-relay.ts and Docker's own library do
+// without it.
+// Guarantees: each function ends by its deadline, which includes name lookup, connecting, a proxy's tunnel and the TLS
+// handshake; a response over its limit fails; a failure closes the connection, and only the caller's own `agent` reuses
+// one.
 import { type ClientRequest, type IncomingHttpHeaders, type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
 import type { Duplex } from 'node:stream';
@@ -31,8 +33,15 @@ export interface OpenResponse {
   socket?: Duplex;
 }
 
-/** Sends a request and reads the whole response, whatever its status. Rejects with Node's own error, or with the code `ETIMEDOUT`. */
-export async function exchange(options: HttpRequest, { timeoutMs, largestAnswer }: Bounds, body?: string): Promise<Answer> {
+/**
+ * Sends a request and reads the whole response, whatever its status. Rejects with Node's own error, or with the code
+ * `ETIMEDOUT`.
+ */
+export async function exchange(
+  options: HttpRequest,
+  { timeoutMs, largestAnswer }: Bounds,
+  body?: string,
+): Promise<Answer> {
   const request = send(options, timeoutMs, body);
   const answer = headOf(request).then(async ({ response }) => ({
     status: response.statusCode ?? 0,
@@ -43,9 +52,9 @@ export async function exchange(options: HttpRequest, { timeoutMs, largestAnswer 
 }
 
 /**
- * Sends a request, and returns when the head of the response has arrived: for streams and upgrades. Rejects as `exchange`. Callers must
- * read or destroy the response. Servers close idle connections at any moment, so after a reset of a reused one, a GET or a request with an
- * `Idempotency-Key` is repeated. Any other request may have taken effect.
+ * Sends a request, and returns when the head of the response has arrived: for streams and upgrades. Rejects as
+ * `exchange`. Callers must read or destroy the response. Servers close idle connections at any moment, so after a reset
+ * of a reused one, a GET or a request with an `Idempotency-Key` is repeated. Any other request may have taken effect.
  */
 export async function openResponse(options: HttpRequest, timeoutMs: number, body?: string): Promise<OpenResponse> {
   const request = send(options, timeoutMs, body);

@@ -16,7 +16,8 @@ import { type HttpsOptions, openHttpsListener } from './https-listener.ts';
 const { privateKey, privateKeyPem: key } = generateKey();
 const { certPem: cert } = selfSigned('test', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
 const ignore = (): void => undefined;
-const closed = (one: ClientHttp2Session | ClientHttp2Stream | TLSSocket) => new Promise((resolve) => one.once('close', resolve));
+const closed = (one: ClientHttp2Session | ClientHttp2Stream | TLSSocket) =>
+  new Promise((resolve) => one.once('close', resolve));
 
 /** A listener that answers nothing by itself. */
 async function start(t: TestContext, options: Partial<HttpsOptions> = {}) {
@@ -34,7 +35,14 @@ async function start(t: TestContext, options: Partial<HttpsOptions> = {}) {
   });
   t.after(() => listener.close(0));
   const dial = (more: object = {}): TLSSocket => {
-    const socket = connectTls({ ...listener.address, rejectUnauthorized: false, ALPNProtocols: ['h2'], cert, key, ...more });
+    const socket = connectTls({
+      ...listener.address,
+      rejectUnauthorized: false,
+      ALPNProtocols: ['h2'],
+      cert,
+      key,
+      ...more,
+    });
     t.after(() => socket.destroy());
     return socket.on('error', ignore);
   };
@@ -42,7 +50,8 @@ async function start(t: TestContext, options: Partial<HttpsOptions> = {}) {
   return { listener, asked, dial, open, nth: (at: number) => waitFor(`request ${at}`, () => asked[at]) };
 }
 
-const ask = (session: ClientHttp2Session, headers = {}) => session.request({ ':path': '/', ...headers }).on('error', ignore);
+const ask = (session: ClientHttp2Session, headers = {}) =>
+  session.request({ ':path': '/', ...headers }).on('error', ignore);
 
 function frame(type: number, flags: number, stream: number, payload: number[] = []): Buffer {
   const head = Buffer.from([0, 0, payload.length, type, flags, 0, 0, 0, 0]);
@@ -52,7 +61,8 @@ function frame(type: number, flags: number, stream: number, payload: number[] = 
 
 const preface = Buffer.concat([Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'), frame(4, 0, 0)]);
 /** `GET https://a/`, or a POST whose body follows. */
-const headers = (stream: number, isPost = false) => frame(1, isPost ? 4 : 5, stream, [isPost ? 0x83 : 0x82, 0x87, 0x84, 0x01, 1, 0x61]);
+const headers = (stream: number, isPost = false) =>
+  frame(1, isPost ? 4 : 5, stream, [isPost ? 0x83 : 0x82, 0x87, 0x84, 0x01, 1, 0x61]);
 const streamIds = (count: number) => Array.from({ length: count }, (_, at) => 2 * at + 1);
 
 test('a destroyed response is an error for its client, and other streams continue', async (t) => {
@@ -83,7 +93,9 @@ test('a flood of reset requests ends the session', async (t) => {
   const { asked, dial } = await start(t);
   let received = Buffer.alloc(0);
   const client = dial().on('data', (chunk: Buffer) => (received = Buffer.concat([received, chunk])));
-  client.write(Buffer.concat([preface, ...streamIds(900).flatMap((id) => [headers(id), frame(3, 0, id, [0, 0, 0, 8])])]));
+  client.write(
+    Buffer.concat([preface, ...streamIds(900).flatMap((id) => [headers(id), frame(3, 0, id, [0, 0, 0, 8])])]),
+  );
   await waitFor('GOAWAY', () => received.includes(frame(7, 0, 0).subarray(3)));
   assert.ok(asked.length < 900, `${asked.length} requests`);
 });
@@ -124,7 +136,10 @@ test('a slow body ends its stream, a long response does not, and pings keep no i
   for (const fire of timers.splice(0)) for (const _ of [1, 2]) fire();
   await closed(slow);
   assert.equal(dropped[0], 'request_timeout');
-  await waitFor('the idle connection to end', () => pinging.destroyed || void pinging.write(frame(6, 0, 0, [0, 0, 0, 0, 0, 0, 0, 0])));
+  await waitFor(
+    'the idle connection to end',
+    () => pinging.destroyed || void pinging.write(frame(6, 0, 0, [0, 0, 0, 0, 0, 0, 0, 0])),
+  );
   response.end('late');
   assert.equal(await text(long), 'late');
 });

@@ -1,6 +1,6 @@
 // Serves the connections of an HTTPS listener whose clients have chosen HTTP/2.
-// Guarantees: a handler sees what it would with HTTP/1.1, and neither side takes a message that was cut short for a complete one. Streams,
-// their resets, the size of headers, the time of a request and the time without one are limited.
+// Guarantees: a handler sees what it would with HTTP/1.1, and neither side takes a message that was cut short for a
+// complete one. Streams, their resets, the size of headers, the time of a request and the time without one are limited.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, type Http2ServerRequest, Http2ServerResponse, type ServerHttp2Session } from 'node:http2';
 import type { TLSSocket } from 'node:tls';
@@ -50,7 +50,8 @@ export class Http2Sessions {
       contain('api_connection', { destroy: () => socket.destroy() }, callback);
     server.on('session', (session) => {
       let streams = 0;
-      // Not the timeout of Node.js, which any frame resets. A client that ignores the first notice loses its connection.
+      // Not the timeout of Node.js, which any frame resets. A client that ignores the first notice loses its
+      // connection.
       const endIdle = (): void => {
         if (streams > 0) return;
         if (session.closed || session.destroyed) return void socket.destroy();
@@ -70,7 +71,9 @@ export class Http2Sessions {
     });
     const failed = ({ code }: NodeJS.ErrnoException): void => onDropped(socket, code ?? 'not_http');
     server.on('sessionError', guarded(failed));
-    server.on('request', (request, response) => contain('api_request', response, () => this.#take(socket, request, response))());
+    server.on('request', (request, response) =>
+      contain('api_request', response, () => this.#take(socket, request, response))(),
+    );
     server.emit('connection', socket);
   }
 

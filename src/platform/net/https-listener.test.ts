@@ -23,7 +23,12 @@ test('a refused change of the protocol ends the connection, even if the client k
     onDropped: () => undefined,
     next: '',
   });
-  const client = connect({ host: '127.0.0.1', port: listener.address.port, rejectUnauthorized: false, allowHalfOpen: true } as object);
+  const client = connect({
+    host: '127.0.0.1',
+    port: listener.address.port,
+    rejectUnauthorized: false,
+    allowHalfOpen: true,
+  } as object);
   client.on('error', () => undefined).write('GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n');
   await once(await answered, 'close', { signal: AbortSignal.timeout(patienceMs) });
   assert.match(String(client.read() ?? (await once(client, 'data'))[0]), /^HTTP\/1\.1 404/);

@@ -1,7 +1,8 @@
 // An HTTPS listener for callers that authenticate by certificate.
-// Guarantees: TLS 1.3 only, never resumed. Requests client certificates, which `onRequest` checks, so that it can report the reason. Times
-// and sizes are limited. A flood of connections leaves room for other callers: each address has its share, and known clients have room of
-// their own. A stream of HTTP/2 takes as much room as a connection. An exception ends its connection only.
+// Guarantees: TLS 1.3 only, never resumed. Requests client certificates, which `onRequest` checks, so that it can
+// report the reason. Times and sizes are limited. A flood of connections leaves room for other callers: each address
+// has its share, and known clients have room of their own. A stream of HTTP/2 takes as much room as a connection. An
+// exception ends its connection only.
 import { constants } from 'node:crypto';
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, type Server } from 'node:https';
@@ -28,7 +29,10 @@ export interface HttpsOptions {
   most: number;
   /** Lets clients choose HTTP/2. */
   offersHttp2?: boolean;
-  /** Also called for a request to change the protocol. If it is granted, the socket belongs to the new one, and nothing answers through `response`. */
+  /**
+   * Also called for a request to change the protocol. If it is granted, the socket belongs to the new one, and nothing
+   * answers through `response`.
+   */
   onRequest: (request: IncomingMessage, response: ServerResponse) => Promise<void>;
   /** Id of the client that a new connection belongs to, by its certificate; undefined if that is not known yet. */
   clientOf?: (socket: TLSSocket) => string | undefined;
@@ -44,7 +48,10 @@ export interface HttpsListener {
   address: { host: string; port: number };
   /** The connection belongs to a known client from now on. */
   know(socket: Socket, client: string): void;
-  /** Also listens at the same port of this address, until the result is called. Rejects with `port_taken` if it is in use, or the machine lacks it. */
+  /**
+   * Also listens at the same port of this address, until the result is called. Rejects with `port_taken` if it is in
+   * use, or the machine lacks it.
+   */
   listenAlso(host: string): Promise<() => void>;
   /** For new connections. */
   renew(context: SecureContextOptions): void;
@@ -97,11 +104,14 @@ export async function openHttpsListener(options: HttpsOptions): Promise<HttpsLis
     const late = error.code === 'ERR_HTTP_REQUEST_TIMEOUT';
     onDropped(remoteOf(socket), late ? 'request_timeout' : (error.code ?? 'not_http'));
     const status = late ? '408 Request Timeout' : '400 Bad Request';
-    // A write would wait for the handshake and keep the connection open. If a session of HTTP/2 then wrote too, Node.js would abort.
+    // A write would wait for the handshake and keep the connection open. If a session of HTTP/2 then wrote too, Node.js
+    // would abort.
     if (!speaksHttp1.has(socket) || !socket.writable) socket.destroy();
     else socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`, () => socket.destroy());
   };
-  server.on('clientError', (error, socket) => contain('api_connection', { destroy: () => socket.destroy() }, refuse)(error, socket));
+  server.on('clientError', (error, socket) =>
+    contain('api_connection', { destroy: () => socket.destroy() }, refuse)(error, socket),
+  );
   // The kernel resets connections beyond its queue, and all clients may connect at once after an outage.
   await startListening(server, { ...parseListen(listen), backlog: most }, { where: listen, next });
   const { address, port } = server.address() as AddressInfo;
@@ -115,17 +125,25 @@ export async function openHttpsListener(options: HttpsOptions): Promise<HttpsLis
   };
 }
 
-/** Passes the connections of another address to the server. `closing` has a promise for each such listener until its last one has closed. */
+/**
+ * Passes the connections of another address to the server. `closing` has a promise for each such listener until its
+ * last one has closed.
+ */
 async function listenAlso(server: Server, at: ListenOptions, closing: Set<Promise<void>>): Promise<() => void> {
   const other = createTcpServer({ pauseOnConnect: true, noDelay: true }, (socket) => server.emit('connection', socket));
   await startListening(other, at, {});
   return () => {
-    const closed: Promise<void> = new Promise<void>((resolve) => other.close(() => resolve())).then(() => void closing.delete(closed));
+    const closed: Promise<void> = new Promise<void>((resolve) => other.close(() => resolve())).then(
+      () => void closing.delete(closed),
+    );
     closing.add(closed);
   };
 }
 
-/** Passes on requests to change the protocol. Returns a function that closes their connections, which Node.js no longer knows. */
+/**
+ * Passes on requests to change the protocol. Returns a function that closes their connections, which Node.js no longer
+ * knows.
+ */
 function takeUpgrades(server: Server, onRequest: HttpsOptions['onRequest']): () => void {
   const open = new Set<Duplex>();
   const take = (socket: TLSSocket, request: IncomingMessage, head: Buffer): Promise<void> => {
@@ -140,7 +158,9 @@ function takeUpgrades(server: Server, onRequest: HttpsOptions['onRequest']): () 
     return onRequest(request, response);
   };
   const contained = containEach('api_request', take);
-  server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => contained(socket as TLSSocket, request, head));
+  server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) =>
+    contained(socket as TLSSocket, request, head),
+  );
   return () => {
     for (const socket of open) socket.destroy();
   };
@@ -158,7 +178,9 @@ interface Party {
   sender: string;
 }
 
-/** Also starts only a few handshakes at a time, as each takes about a millisecond and all clients may connect at once. */
+/**
+ * Also starts only a few handshakes at a time, as each takes about a millisecond and all clients may connect at once.
+ */
 function limitConnections(server: Server, { clientOf, most }: HttpsOptions) {
   const turns = new PQueue({ interval: 10, intervalCap: 4 });
   const [strangers, clients] = [new ConnectionRoom(most), new ConnectionRoom(most)];

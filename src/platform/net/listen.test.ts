@@ -9,11 +9,14 @@ test('an address in use is port_taken, with the address and the advice', async (
   t.after(() => first.close());
   await startListening(first, { host: '127.0.0.1', port: 0 }, { where: 'first' });
   const { port } = first.address() as AddressInfo;
-  await assert.rejects(startListening(second, { host: '127.0.0.1', port }, { where: 'here', next: 'Free it' }), (thrown: PhotonError) => {
-    assert.ok(thrown instanceof PhotonError);
-    assert.deepEqual([thrown.code, thrown.where, thrown.next], ['port_taken', 'here', 'Free it']);
-    return true;
-  });
+  await assert.rejects(
+    startListening(second, { host: '127.0.0.1', port }, { where: 'here', next: 'Free it' }),
+    (thrown: PhotonError) => {
+      assert.ok(thrown instanceof PhotonError);
+      assert.deepEqual([thrown.code, thrown.where, thrown.next], ['port_taken', 'here', 'Free it']);
+      return true;
+    },
+  );
 });
 
 test('a failed accept without file descriptors does not end the server', async (t) => {

@@ -1,6 +1,6 @@
 // Starts a server's listener.
-// Guarantees: fails with `port_taken` if the address is not available. Later errors, such as a lack of file descriptors, do not end the
-// server, as the next connection may succeed.
+// Guarantees: fails with `port_taken` if the address is not available. Later errors, such as a lack of file
+// descriptors, do not end the server, as the next connection may succeed.
 import { createSocket } from 'node:dgram';
 import { createServer, isIPv6, type ListenOptions, type Server } from 'node:net';
 import { type ErrorDetails, PhotonError } from '#model/core/errors.ts';
@@ -42,8 +42,8 @@ const attempts = {
 };
 
 /**
- * Listens at a port for a moment; undefined if that works. A listener on IPv6 counts for IPv4 too: apps often listen on both families, and
- * the rules for their ports apply to both.
+ * Listens at a port for a moment; undefined if that works. A listener on IPv6 counts for IPv4 too: apps often listen on
+ * both families, and the rules for their ports apply to both.
  */
 export async function listenProblem(host: string, port: number, protocol: 'tcp' | 'udp' = 'tcp'): Promise<Problem> {
   const ofIpv6 = isIPv6(host) ? undefined : await attempts[protocol]('::', port, true);

@@ -1,4 +1,5 @@
-// Counts failures by address: the first ones are answered and logged one by one, the rest are limited until time has passed.
+// Counts failures by address: the first ones are answered and logged one by one, the rest are limited until time has
+// passed.
 // Guarantees: limited memory; an address without failures is never limited.
 import type { Clock } from '#platform/ports.ts';
 
@@ -29,7 +30,10 @@ export class FailureLimit {
     this.#options = options;
   }
 
-  /** Counts one failure. 'count': handle it by itself; 'last': the same, but the next one will be limited; 'limited': refuse it briefly. */
+  /**
+   * Counts one failure. 'count': handle it by itself; 'last': the same, but the next one will be limited; 'limited':
+   * refuse it briefly.
+   */
   fail(address: string): 'count' | 'last' | 'limited' {
     const { clock, burst, refillMs, maxAddresses } = this.#options;
     const now = clock.monotonic();

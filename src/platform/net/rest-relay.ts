@@ -1,8 +1,16 @@
-// Passes on the requests of restic's REST protocol, as streams. They have no deadline: an upload takes as long as its target needs.
+// Passes on the requests of restic's REST protocol, as streams. They have no deadline: an upload takes as long as its
+// target needs.
 // Guarantees: only the headers of that protocol pass. A response that ends early does not look complete.
 import { hash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { createServer, type IncomingHttpHeaders, type IncomingMessage, request, type RequestOptions, type ServerResponse } from 'node:http';
+import {
+  createServer,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  request,
+  type RequestOptions,
+  type ServerResponse,
+} from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -28,14 +36,24 @@ export interface RestResponse {
 export type RestServer = (request: RestRequest) => Promise<RestResponse>;
 
 const ownHeaders = (headers: IncomingHttpHeaders = {}): IncomingHttpHeaders =>
-  Object.fromEntries(Object.entries(headers).filter(([name]) => /^(accept|range|content-(length|range|type))$/.test(name)));
+  Object.fromEntries(
+    Object.entries(headers).filter(([name]) => /^(accept|range|content-(length|range|type))$/.test(name)),
+  );
 
 /** Sends a request to the server that `to` names. */
-export function sendRest(to: RequestOptions, { body, headers, method, path }: RestRequest): Promise<RestResponse & { body: Readable }> {
+export function sendRest(
+  to: RequestOptions,
+  { body, headers, method, path }: RestRequest,
+): Promise<RestResponse & { body: Readable }> {
   return new Promise((resolve, reject) => {
     const all = { ...ownHeaders(headers), ...(!body && { 'content-length': '0' }) };
     const sent = request({ ...to, method, path, headers: all }, (answer) =>
-      resolve({ status: answer.statusCode ?? 502, reason: answer.statusMessage, headers: answer.headers, body: answer }),
+      resolve({
+        status: answer.statusCode ?? 502,
+        reason: answer.statusMessage,
+        headers: answer.headers,
+        body: answer,
+      }),
     );
     sent.on('error', reject);
     // Unlike a pipeline, this keeps the caller's connection open for the reason of a failure.
@@ -61,7 +79,11 @@ export async function serveRest(server: RestServer, asked: IncomingMessage, resp
   socket.once('close', abort);
   const answer = await server({ method, path, headers, ...(method === 'POST' && { body: asked }) }).catch(failureOf);
   asked.resume();
-  response.writeHead(answer.status, answer.reason?.replaceAll(/[^ -~]/g, ' ').slice(0, 1000), ownHeaders(answer.headers));
+  response.writeHead(
+    answer.status,
+    answer.reason?.replaceAll(/[^ -~]/g, ' ').slice(0, 1000),
+    ownHeaders(answer.headers),
+  );
   await pipeline(answer.body, response, { signal: closed.signal }).catch(() => response.destroy());
   socket.off('close', abort);
 }
@@ -71,14 +93,20 @@ function failureOf(error: Error): RestResponse {
   return { status: error.code === 'api_denied' ? 403 : 502, reason: error.explain(), body: [] };
 }
 
-/** Calls `use` with a location for restic that leads to `server`. It has a random password, which other local processes lack. */
+/**
+ * Calls `use` with a location for restic that leads to `server`. It has a random password, which other local processes
+ * lack.
+ */
 export async function withRestLocation<T>(server: RestServer, use: (location: string) => Promise<T>): Promise<T> {
   const login = `restic:${randomBytes(24).toString('hex')}`;
   const expected = hash('sha256', `Basic ${btoa(login)}`);
-  const listener = createServer({ requestTimeout: 0, headersTimeout: 10_000, keepAliveTimeout: 0 }, (asked, response) => {
-    if (hash('sha256', asked.headers.authorization ?? '') === expected) void serveRest(server, asked, response);
-    else response.writeHead(401, { connection: 'close' }).end();
-  });
+  const listener = createServer(
+    { requestTimeout: 0, headersTimeout: 10_000, keepAliveTimeout: 0 },
+    (asked, response) => {
+      if (hash('sha256', asked.headers.authorization ?? '') === expected) void serveRest(server, asked, response);
+      else response.writeHead(401, { connection: 'close' }).end();
+    },
+  );
   listener.maxConnections = 256;
   await once(listener.listen(0, '127.0.0.1'), 'listening');
   try {

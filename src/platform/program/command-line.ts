@@ -2,7 +2,10 @@
 import { type Command, CommanderError } from 'commander';
 import { PhotonError } from '#model/core/errors.ts';
 
-/** `args`: without the program's name. False if only help or the version was requested. Throws PhotonError `invalid_argument`. */
+/**
+ * `args`: without the program's name. False if only help or the version was requested. Throws PhotonError
+ * `invalid_argument`.
+ */
 export function parseCommandLine(
   command: Command,
   args: readonly string[],

@@ -1,7 +1,7 @@
-// Returns free memory to the system after a burst of work: V8 keeps it until its next full collection, which an idle program may not reach
-// for hours.
-// Guarantees: a full collection runs only after an idle period, and once per growth. It stops the program for tens of milliseconds per tens
-// of MiB.
+// Returns free memory to the system after a burst of work: V8 keeps it until its next full collection, which an idle
+// program may not reach for hours.
+// Guarantees: a full collection runs only after an idle period, and once per growth. It stops the program for tens of
+// milliseconds per tens of MiB.
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { systemClock } from '#platform/time/clock.ts';

@@ -16,7 +16,9 @@ function program(run: string) {
     const log = createLog({ name: 'prog', format: 'json', level: 'info' });
     const forMs = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
     await runMain({ name: 'prog', graceMs: 300, run: ${run} });`;
-  const child = spawn(process.execPath, ['--input-type=module-typescript', '-e', code], { stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(process.execPath, ['--input-type=module-typescript', '-e', code], {
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
   let stderr = '';
   child.stderr.setEncoding('utf8').on('data', (text: string) => (stderr += text));
   const ready = once(child.stdout, 'data');
@@ -28,7 +30,11 @@ test('exit codes and the final error message', async () => {
   const table: [string, number, RegExp][] = [
     ['async () => undefined', 0, /^$/],
     ['async () => 3', 3, /^$/],
-    ["async () => { throw new PhotonError('invalid_config', 'bad', { where: 'x.toml' }) }", 2, /^prog: x\.toml: bad\n$/],
+    [
+      "async () => { throw new PhotonError('invalid_config', 'bad', { where: 'x.toml' }) }",
+      2,
+      /^prog: x\.toml: bad\n$/,
+    ],
     ["async () => { throw new PhotonError('identity_taken', 'two agents') }", 4, /^prog: two agents\n$/],
     ["async () => { throw new PhotonError('timeout', 'late') }", 3, /^prog: late\n$/],
     ["async () => { process.emitWarning('old', 'DeprecationWarning'); await new Promise(setImmediate) }", 0, /^$/],
@@ -38,8 +44,16 @@ test('exit codes and the final error message', async () => {
       4,
       /^prog: lost\n$/,
     ],
-    ["async () => { setTimeout(() => { throw new TypeError('oops') }); await forMs(60000) }", 1, /^prog: oops\nTypeError: oops\n/],
-    ["async () => { contain('x', undefined, () => { throw new TypeError('oops') })(); await forMs(60000) }", 1, /^prog: oops\n/],
+    [
+      "async () => { setTimeout(() => { throw new TypeError('oops') }); await forMs(60000) }",
+      1,
+      /^prog: oops\nTypeError: oops\n/,
+    ],
+    [
+      "async () => { contain('x', undefined, () => { throw new TypeError('oops') })(); await forMs(60000) }",
+      1,
+      /^prog: oops\n/,
+    ],
   ];
   await Promise.all(
     table.map(async ([run, status, words]) => {
@@ -53,8 +67,16 @@ test('exit codes and the final error message', async () => {
 test('a program that serves others continues after an exception, and ends if exceptions recur or memory is exhausted', async () => {
   const throwing = "setTimeout(() => { throw new TypeError('oops') })";
   const table: [string, number, number][] = [
-    [`async () => { continueAfterExceptions(log); ${throwing}; void Promise.reject(new Error('oops')); await forMs(100); return 3 }`, 3, 2],
-    [`async () => { continueAfterExceptions(log); for (let at = 0; at < 11; at++) ${throwing}; await forMs(60000) }`, 1, 5],
+    [
+      `async () => { continueAfterExceptions(log); ${throwing}; void Promise.reject(new Error('oops')); await forMs(100); return 3 }`,
+      3,
+      2,
+    ],
+    [
+      `async () => { continueAfterExceptions(log); for (let at = 0; at < 11; at++) ${throwing}; await forMs(60000) }`,
+      1,
+      5,
+    ],
     [
       `async () => { continueAfterExceptions(log); setTimeout(() => { throw new RangeError('Array buffer allocation failed') }); await forMs(60000) }`,
       1,
@@ -65,7 +87,10 @@ test('a program that serves others continues after an exception, and ends if exc
     table.map(async ([run, status, logged]) => {
       const found = await program(run).ended;
       assert.equal(found.status, status, found.stderr);
-      assert.equal(found.stderr.match(/"what":"program","count":\d+,"msg":"caught an unexpected exception"/g)?.length, logged);
+      assert.equal(
+        found.stderr.match(/"what":"program","count":\d+,"msg":"caught an unexpected exception"/g)?.length,
+        logged,
+      );
     }),
   );
 });

@@ -1,8 +1,9 @@
 // The entry point of every long-running program: signals, exit codes, the final error message.
-// Guarantees: the first SIGTERM or SIGINT fires the signal; the process ends at once after the second, or `graceMs` after the first. A
-// failure is reported on stderr with its exit code. An uncaught exception ends the program; if the program serves others, only without
-// memory or if exceptions recur.
-// Callers must: let `run` resolve soon after its signal fires, and call `continueAfterExceptions` once a serving program has started.
+// Guarantees: the first SIGTERM or SIGINT fires the signal; the process ends at once after the second, or `graceMs`
+// after the first. A failure is reported on stderr with its exit code. An uncaught exception ends the program; if the
+// program serves others, only without memory or if exceptions recur.
+// Callers must: let `run` resolve soon after its signal fires, and call `continueAfterExceptions` once a serving
+// program has started.
 import { asPhotonError, exitCodes } from '#model/core/errors.ts';
 import { continuesAfter } from '#platform/exceptions.ts';
 import { asFileError } from '#platform/system/files.ts';
@@ -17,7 +18,10 @@ export interface MainOptions {
   graceMs?: number;
   /** A second signal does not end the program at once, as it must stop its children first. */
   hasChildren?: boolean;
-  /** The parent process ends this one with SIGINT. SIGTERM has no effect, as an operator may send it to all processes at once. */
+  /**
+   * The parent process ends this one with SIGINT. SIGTERM has no effect, as an operator may send it to all processes at
+   * once.
+   */
   isWorker?: boolean;
 }
 
@@ -28,7 +32,9 @@ function reportFailure(name: string, thrown: unknown): number {
   return error.exitCode;
 }
 
-/** Runs the program, then ends the process with its exit code. Call it once: it installs handlers for the whole process. */
+/**
+ * Runs the program, then ends the process with its exit code. Call it once: it installs handlers for the whole process.
+ */
 export async function runMain(options: MainOptions): Promise<never> {
   // Node's deprecation warnings address developers: an operator cannot act on them.
   process.noDeprecation = true;

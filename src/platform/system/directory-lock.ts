@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { fileError } from './files.ts';
 
 /**
- * Locks the directory with a listening socket in it, which works across containers and ends with the process. Undefined if another process
- * has the lock. Throws PhotonError if the directory is not writable.
+ * Locks the directory with a listening socket in it, which works across containers and ends with the process. Undefined
+ * if another process has the lock. Throws PhotonError if the directory is not writable.
  */
 export async function lockDirectory(dir: string, name: string): Promise<{ close(): void } | undefined> {
   // The path of a socket is limited to 108 bytes, that of a directory is not.
@@ -42,7 +42,8 @@ function openDirectory(dir: string): number {
 /** False if a socket exists at this path. */
 function listensAt(server: Server, path: string): Promise<boolean> {
   return new Promise((resolve, reject) => {
-    const onError = (thrown: NodeJS.ErrnoException): void => (thrown.code === 'EADDRINUSE' ? resolve(false) : reject(thrown));
+    const onError = (thrown: NodeJS.ErrnoException): void =>
+      thrown.code === 'EADDRINUSE' ? resolve(false) : reject(thrown);
     server.once('error', onError);
     server.listen(path, () => {
       server.off('error', onError);

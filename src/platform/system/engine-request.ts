@@ -5,12 +5,17 @@ import { exchange } from '#platform/net/http-request.ts';
 
 type Answer = Record<string, unknown>;
 
-/** Returns the engine's answer to `GET /version`, even if no version of the API is common. Throws `engine_unreachable`. */
+/**
+ * Returns the engine's answer to `GET /version`, even if no version of the API is common. Throws `engine_unreachable`.
+ */
 export function readEngineVersion(socketPath: string): Promise<Answer & EngineVersion> {
   return read(socketPath, '/version');
 }
 
-/** Reads a path with the newest version of the API that both sides support. Throws `engine_unreachable` if that fails, or there is none. */
+/**
+ * Reads a path with the newest version of the API that both sides support. Throws `engine_unreachable` if that fails,
+ * or there is none.
+ */
 export async function askEngine<T = Answer>(socketPath: string, path: string, engine?: EngineVersion): Promise<T> {
   return read(socketPath, `/v${negotiateApi(engine ?? (await readEngineVersion(socketPath)))}${path}`);
 }
@@ -25,6 +30,9 @@ async function read<T>(socketPath: string, path: string): Promise<T> {
     if (status !== 200) throw new Error(`GET ${path} was answered with status ${status}`);
     return JSON.parse(text) as T;
   } catch (cause) {
-    throw new PhotonError('engine_unreachable', `could not ask the engine: ${(cause as Error).message}`, { where: socketPath, cause });
+    throw new PhotonError('engine_unreachable', `could not ask the engine: ${(cause as Error).message}`, {
+      where: socketPath,
+      cause,
+    });
   }
 }

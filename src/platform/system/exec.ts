@@ -15,7 +15,10 @@ export async function findBeside(name: string): Promise<string | undefined> {
 }
 
 /** The path of the first executable with this name; undefined if there is none. An empty entry of PATH is skipped. */
-export async function findProgram(name: string, directories = (process.env['PATH'] ?? '').split(delimiter)): Promise<string | undefined> {
+export async function findProgram(
+  name: string,
+  directories = (process.env['PATH'] ?? '').split(delimiter),
+): Promise<string | undefined> {
   for (const directory of directories) {
     const path = join(directory, name);
     if (directory !== '' && (await succeeds(access(path, constants.X_OK)))) return path;
@@ -47,14 +50,27 @@ const toolEnvironment = (): NodeJS.ProcessEnv => ({
 });
 
 /** Runs a tool of the system to its end. Only a tool that is missing or hangs is an error. */
-export function runTool(name: string, args: readonly string[], input = ''): Promise<{ status: number; out: string; error: string }> {
+export function runTool(
+  name: string,
+  args: readonly string[],
+  input = '',
+): Promise<{ status: number; out: string; error: string }> {
   return new Promise((resolve, reject) => {
-    const child = execFile(name, args, { env: toolEnvironment(), timeout: toolMs, maxBuffer: largestOutput }, (thrown, out, error) => {
-      const status = thrown ? thrown.code : 0;
-      if (typeof status === 'number') resolve({ status, out, error });
-      else
-        reject(new PhotonError('filter_failed', status === 'ENOENT' ? `${name} is not installed` : `${name} timed out`, { cause: thrown }));
-    });
+    const child = execFile(
+      name,
+      args,
+      { env: toolEnvironment(), timeout: toolMs, maxBuffer: largestOutput },
+      (thrown, out, error) => {
+        const status = thrown ? thrown.code : 0;
+        if (typeof status === 'number') resolve({ status, out, error });
+        else
+          reject(
+            new PhotonError('filter_failed', status === 'ENOENT' ? `${name} is not installed` : `${name} timed out`, {
+              cause: thrown,
+            }),
+          );
+      },
+    );
     child.stdin?.once('error', () => undefined);
     child.stdin?.end(input);
   });
@@ -68,7 +84,10 @@ export interface ProgramOptions {
   signal?: AbortSignal;
 }
 
-/** Runs a program to its end, without a time limit, and returns its output. Throws `process_failed` with the end of its error output. */
+/**
+ * Runs a program to its end, without a time limit, and returns its output. Throws `process_failed` with the end of its
+ * error output.
+ */
 export function runProgram(name: string, args: readonly string[], options: ProgramOptions = {}): Promise<string> {
   const { input = '', env, signal } = options;
   const source = input instanceof Readable ? input : Readable.from([input]);
@@ -79,7 +98,10 @@ export function runProgram(name: string, args: readonly string[], options: Progr
       if (!thrown) return resolve(out);
       if (signal?.aborted) return reject(new PhotonError('aborted', 'interrupted'));
       const said = (error.trim() || out.trim()).split(/\r?\n/).slice(-5).join('; ').slice(-2000);
-      const why = thrown.code === 'ENOENT' ? `${name} is not installed` : said || `${name} ended with ${thrown.signal ?? thrown.code}`;
+      const why =
+        thrown.code === 'ENOENT'
+          ? `${name} is not installed`
+          : said || `${name} ended with ${thrown.signal ?? thrown.code}`;
       reject(new PhotonError('process_failed', why));
     });
     if (child.stdin) source.once('error', () => child.kill()).pipe(child.stdin.on('error', () => undefined));
@@ -87,8 +109,8 @@ export function runProgram(name: string, args: readonly string[], options: Progr
 }
 
 /**
- * Runs a tool that reports events, until it ends or `signal` ends it. Calls `onLines` with the whole lines that it has printed since the
- * previous call, after that call is done. The tool also ends if this process is killed.
+ * Runs a tool that reports events, until it ends or `signal` ends it. Calls `onLines` with the whole lines that it has
+ * printed since the previous call, after that call is done. The tool also ends if this process is killed.
  */
 export async function followTool(
   name: string,
@@ -97,7 +119,12 @@ export async function followTool(
   onLines: (lines: string[]) => Promise<void>,
 ): Promise<void> {
   const command = ['--pdeathsig', 'KILL', name, ...args];
-  const child = spawn('setpriv', command, { env: toolEnvironment(), stdio: ['ignore', 'pipe', 'ignore'], signal, killSignal: 'SIGKILL' });
+  const child = spawn('setpriv', command, {
+    env: toolEnvironment(),
+    stdio: ['ignore', 'pipe', 'ignore'],
+    signal,
+    killSignal: 'SIGKILL',
+  });
   // Its output then ends too.
   child.on('error', () => undefined);
   // A tool may write a line in pieces, as nft does.

@@ -47,8 +47,8 @@ export function asFileError(thrown: unknown): unknown {
 }
 
 /**
- * Creates a directory and its parents. Throws PhotonError. Node's `recursive` never returns if an existing parent refuses new entries, as
- * /proc does.
+ * Creates a directory and its parents. Throws PhotonError. Node's `recursive` never returns if an existing parent
+ * refuses new entries, as /proc does.
  */
 export function makeDirectory(path: string, group?: number): void {
   if (existsSync(path)) return;
@@ -105,7 +105,10 @@ async function writeWhole(path: string, content: string, mode: number, group?: n
   if (process.platform !== 'win32') await syncPath(directory);
 }
 
-/** Reads synchronously: for a small file in the page cache, the four trips through the thread pool cost ten times as much as the read. */
+/**
+ * Reads synchronously: for a small file in the page cache, the four trips through the thread pool cost ten times as
+ * much as the read.
+ */
 export const diskFiles: Files = {
   async read(path) {
     try {

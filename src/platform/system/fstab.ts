@@ -21,15 +21,21 @@ export function readMounts(): Promise<string> {
 }
 
 /**
- * The mount point of such a file system that has one of these paths. `before`: the table from before the caller opened them, so that no
- * mount counts that has covered them since. Throws if a table can't be read.
+ * The mount point of such a file system that has one of these paths. `before`: the table from before the caller opened
+ * them, so that no mount counts that has covered them since. Throws if a table can't be read.
  */
-export async function unmountedDiskOf(paths: readonly string[], table = '/etc/fstab', before?: string): Promise<string | undefined> {
+export async function unmountedDiskOf(
+  paths: readonly string[],
+  table = '/etc/fstab',
+  before?: string,
+): Promise<string | undefined> {
   const points = await expectedPoints(await unlessMissing(readFile(table, 'utf8'), ''));
   const now = await readMounts();
   // Resolving a mounted point could hang with its server.
   const isListed = new Set(mountPointsIn(now));
-  const expected = await Promise.all(points.map(async (point) => (isListed.has(point) ? point : realpath(point).catch(() => point))));
+  const expected = await Promise.all(
+    points.map(async (point) => (isListed.has(point) ? point : realpath(point).catch(() => point))),
+  );
   // autofs only holds the place of a file system that is mounted on demand.
   const mounted = mountPointsIn(now.replaceAll(/^\S+ \S+ autofs .*$/gm, ''));
   return unmountedAbove(paths, expected, mounted) ?? unmountedAbove(paths, expected, mountPointsIn(before ?? now));
@@ -48,7 +54,10 @@ export async function missingMountOf(path: string): Promise<string | undefined> 
   return missingMountAbove([normalizePath(path), await resolved(normalizePath(path))]);
 }
 
-/** The missing mount of a branch, if /etc/fstab has a mergerfs union with this path: the union would show only a part of its files. */
+/**
+ * The missing mount of a branch, if /etc/fstab has a mergerfs union with this path: the union would show only a part of
+ * its files.
+ */
 export async function missingBranchOf(path: string): Promise<string | undefined> {
   const table = await readFile('/etc/fstab', 'utf8').catch(() => '');
   const branches = branchesOf(table, await resolved(normalizePath(path)), await expectedPoints(table));
@@ -66,5 +75,7 @@ async function expectedPoints(table: string): Promise<string[]> {
 /** Without the links in the part that exists. */
 function resolved(path: string): Promise<string> {
   const parent = join(path, '..');
-  return realpath(path).catch(async () => (parent === path ? path : join(await resolved(parent), path.slice(parent.length))));
+  return realpath(path).catch(async () =>
+    parent === path ? path : join(await resolved(parent), path.slice(parent.length)),
+  );
 }

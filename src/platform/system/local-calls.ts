@@ -1,6 +1,6 @@
 // Runs the tools for calls that stay in the kernel: Docker's chain for rules of others, and the table of connections.
-// Guarantees: adds one rule to that chain and one to the table `raw`, which all agents of the machine share, and empty chains. It changes
-// no other rule, except that it puts Docker's jump to that chain first again.
+// Guarantees: adds one rule to that chain and one to the table `raw`, which all agents of the machine share, and empty
+// chains. It changes no other rule, except that it puts Docker's jump to that chain first again.
 import { access, readFile } from 'node:fs/promises';
 import { PhotonError } from '#model/core/errors.ts';
 import { localMark, type LocalConnection, parseLocalConnections } from '#plan/network/firewall/local-connections.ts';
@@ -12,7 +12,10 @@ import { runProgram, runTool } from './exec.ts';
 const chain = 'DOCKER-USER';
 const accept = `--mark ${localMark}/${localMark} -m comment --comment photoncloud -j ACCEPT`;
 const rule = `-m connmark ${accept}`;
-/** Before Docker's rules that drop packets to the address of a container. A kernel may lack the table; then Docker has no such rules. */
+/**
+ * Before Docker's rules that drop packets to the address of a container. A kernel may lack the table; then Docker has
+ * no such rules.
+ */
 const rawRule = (verb: string) => iptables('-t', 'raw', verb, 'PREROUTING', ...`-m mark ${accept}`.split(' '));
 /** Some distributions build their kernel without it. */
 const connectionsFile = '/proc/net/nf_conntrack';
@@ -30,7 +33,10 @@ export async function canForward(): Promise<boolean> {
   return (await succeeds(access(connectionsFile))) || succeeds(runTool('conntrack', ['--version']));
 }
 
-/** Whether Docker's chain passes these calls; undefined if there is no such chain. `previous` stays while another program locks iptables. */
+/**
+ * Whether Docker's chain passes these calls; undefined if there is no such chain. `previous` stays while another
+ * program locks iptables.
+ */
 export async function readDockerChain(previous: FilterView['forwarding']): Promise<FilterView['forwarding']> {
   if (await isChainBypassed()) return 'closed';
   const { status, out } = await iptables('-S', chain).catch(() => ({ status: 1, out: '' }));
@@ -38,7 +44,10 @@ export async function readDockerChain(previous: FilterView['forwarding']): Promi
   return out.includes(`-A ${chain} ${rule}\n`) && (await rawRule('-C')).status !== 1 ? 'open' : 'closed';
 }
 
-/** Checks whether Docker isolates its bridges before its chain for others. Docker 26 does after a restart with running containers. */
+/**
+ * Checks whether Docker isolates its bridges before its chain for others. Docker 26 does after a restart with running
+ * containers.
+ */
 async function isChainBypassed(): Promise<boolean> {
   const { out } = await iptables('-S', 'FORWARD').catch(() => ({ out: '' }));
   return (/^-A FORWARD -j DOCKER-(USER|ISOLATION-STAGE-1|FORWARD)$/m.exec(out)?.[1] ?? 'USER') !== 'USER';
@@ -49,11 +58,17 @@ export async function hasDockerRules(): Promise<boolean> {
   return (await iptables('-S', 'DOCKER').catch(() => undefined))?.status === 0;
 }
 
-/** Those that Docker 20.10 to 28 creates only at its start, by table. A flush during the repair also removes the first one, and so is noticed. */
+/**
+ * Those that Docker 20.10 to 28 creates only at its start, by table. A flush during the repair also removes the first
+ * one, and so is noticed.
+ */
 const dockerChains = [
   ['filter', chain],
   ['nat', 'DOCKER'],
-  ...['', '-ISOLATION-STAGE-1', '-ISOLATION-STAGE-2', '-FORWARD', '-BRIDGE', '-CT', '-INTERNAL'].map((name) => ['filter', `DOCKER${name}`]),
+  ...['', '-ISOLATION-STAGE-1', '-ISOLATION-STAGE-2', '-FORWARD', '-BRIDGE', '-CT', '-INTERNAL'].map((name) => [
+    'filter',
+    `DOCKER${name}`,
+  ]),
 ] as const;
 
 /** Without its chains, Docker can neither create a network nor publish a port. Existing ones stay as they are. */
@@ -63,19 +78,26 @@ export async function restoreDockerChains(): Promise<void> {
     await succeeds(runTool('ip6tables', ['--wait', '2', '-t', table, '-N', name]));
     const { status, error } = await iptables('-t', table, '-N', name);
     if (status !== 0 && !/exists/.test(error))
-      throw new PhotonError('filter_failed', `could not restore Docker's chain ${name}: ${error.trim()}`, { next: 'Restart dockerd' });
+      throw new PhotonError('filter_failed', `could not restore Docker's chain ${name}: ${error.trim()}`, {
+        next: 'Restart dockerd',
+      });
   }
 }
 
 /** Without its rules, Podman's published ports lead nowhere. Each container keeps its addresses. */
 export async function restorePodmanRules(): Promise<void> {
-  await runProgram('podman', ['network', 'reload', '--all'], { signal: AbortSignal.timeout(reloadMs) }).catch((cause: Error) => {
-    const next = 'On the node: podman network reload --all';
-    throw new PhotonError('filter_failed', `could not restore Podman's rules: ${cause.message}`, { next, cause });
-  });
+  await runProgram('podman', ['network', 'reload', '--all'], { signal: AbortSignal.timeout(reloadMs) }).catch(
+    (cause: Error) => {
+      const next = 'On the node: podman network reload --all';
+      throw new PhotonError('filter_failed', `could not restore Podman's rules: ${cause.message}`, { next, cause });
+    },
+  );
 }
 
-/** An accept in the agent's own table does not override Docker's rules. Before Docker 28, a rule at the end of the chain is never reached. */
+/**
+ * An accept in the agent's own table does not override Docker's rules. Before Docker 28, a rule at the end of the chain
+ * is never reached.
+ */
 export async function addDockerRule(): Promise<void> {
   if (await isChainBypassed()) {
     // Either may fail, because the chain exists, or the jump does not.
@@ -84,7 +106,8 @@ export async function addDockerRule(): Promise<void> {
     checkAdded('FORWARD', await iptables('-I', 'FORWARD', '-j', chain));
   }
   if ((await rawRule('-C')).status === 1) checkAdded('PREROUTING of the table raw', await rawRule('-I'));
-  if ((await iptables('-C', chain, ...rule.split(' '))).status !== 0) checkAdded(chain, await iptables('-I', chain, ...rule.split(' ')));
+  if ((await iptables('-C', chain, ...rule.split(' '))).status !== 0)
+    checkAdded(chain, await iptables('-I', chain, ...rule.split(' ')));
 }
 
 function checkAdded(where: string, { status, error }: { status: number; error: string }): void {
@@ -103,7 +126,9 @@ export async function removeDockerRule(): Promise<void> {
 /** Of all agents on this machine. Rejects if the machine cannot list them. */
 export async function listLocalConnections(): Promise<LocalConnection[]> {
   // The tool lets the kernel choose the entries; the file has all connections of the machine.
-  const listed = await runTool('conntrack', ['-L', '-f', 'ipv4', '--mark', `${localMark}/${localMark}`]).catch(() => undefined);
+  const listed = await runTool('conntrack', ['-L', '-f', 'ipv4', '--mark', `${localMark}/${localMark}`]).catch(
+    () => undefined,
+  );
   return parseLocalConnections(listed?.status === 0 ? listed.out : await readFile(connectionsFile, 'utf8'));
 }
 
@@ -112,9 +137,18 @@ const probeProgram = `use Socket; socket(my $s, AF_INET, SOCK_STREAM, 0) or die 
   bind($s, pack_sockaddr_in(0, INADDR_ANY)) or die "$!\\n"; print((unpack_sockaddr_in(getsockname($s)))[0]);
   alarm ${probeS}; connect($s, pack_sockaddr_in(${probePort}, inet_aton($ARGV[0])));`;
 
-/** Sends a test packet from the network of a process, waits for any answer or a timeout, and returns the source port. */
+/**
+ * Sends a test packet from the network of a process, waits for any answer or a timeout, and returns the source port.
+ */
 export async function sendProbe(pid: number, address: string): Promise<number> {
-  const { status, out, error } = await runTool('nsenter', ['--net', `--target=${pid}`, 'perl', '-e', probeProgram, address]);
+  const { status, out, error } = await runTool('nsenter', [
+    '--net',
+    `--target=${pid}`,
+    'perl',
+    '-e',
+    probeProgram,
+    address,
+  ]);
   if (status !== 0) throw new PhotonError('filter_failed', `could not send a test packet: ${error.trim()}`);
   return Number(out);
 }
@@ -123,7 +157,14 @@ export async function sendProbe(pid: number, address: string): Promise<number> {
 export async function resetConnections(pid: number, peers: readonly string[]): Promise<void> {
   for (let at = 0; at < peers.length; at += peersAtOnce) {
     const filter = peers.slice(at, at + peersAtOnce).map((peer) => `dst ${peer}`);
-    const { status, error } = await runTool('nsenter', ['--net', `--target=${pid}`, 'ss', '--kill', '-Htn', filter.join(' or ')]);
+    const { status, error } = await runTool('nsenter', [
+      '--net',
+      `--target=${pid}`,
+      'ss',
+      '--kill',
+      '-Htn',
+      filter.join(' or '),
+    ]);
     if (status !== 0) throw new PhotonError('filter_failed', `ss failed: ${error.trim()}`);
   }
 }

@@ -18,13 +18,17 @@ const errorOf = (trial: Promise<unknown>): Promise<string | undefined> =>
 /** Returns undefined unless systemd has found that it runs in LXC. */
 export async function readLxc(): Promise<LxcFacts | undefined> {
   if ((await diskFiles.read('/run/systemd/container'))?.trim() !== 'lxc') return undefined;
-  const [uidMap = '', gidMap = ''] = await Promise.all(['uid', 'gid'].map((kind) => diskFiles.read(`/proc/self/${kind}_map`)));
+  const [uidMap = '', gidMap = ''] = await Promise.all(
+    ['uid', 'gid'].map((kind) => diskFiles.read(`/proc/self/${kind}_map`)),
+  );
   // A request to the socket would start dockerd.
   const hasDocker = (await hasTool(dockerProgram)) && (await readUnitState('docker.service')).isActive;
   return {
     uidMap,
     gidMap,
-    firewallError: (await hasTool('nft')) ? await errorOf(runProgram('nft', ['--check', 'add table inet photoncloud_trial'])) : undefined,
+    firewallError: (await hasTool('nft'))
+      ? await errorOf(runProgram('nft', ['--check', 'add table inet photoncloud_trial']))
+      : undefined,
     dockerError: hasDocker ? await errorOf(runContainer()) : undefined,
   };
 }
@@ -32,7 +36,9 @@ export async function readLxc(): Promise<LxcFacts | undefined> {
 /** Runs the machine's own `true` in an empty image, so that it needs no registry. */
 async function runContainer(): Promise<void> {
   const docker = (...args: string[]): Promise<string> =>
-    runProgram(dockerProgram, [`--host=unix://${containerEngines.docker.socket}`, ...args], { input: Buffer.alloc(1024) });
+    runProgram(dockerProgram, [`--host=unix://${containerEngines.docker.socket}`, ...args], {
+      input: Buffer.alloc(1024),
+    });
   const image = (await docker('import', '-')).trim();
   const mounts = ['/usr', '/lib', '/lib64'].filter(existsSync).map((path) => `--volume=${path}:${path}:ro`);
   try {

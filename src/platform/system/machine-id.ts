@@ -13,6 +13,9 @@ export async function readBootId(): Promise<string> {
 
 /** As in the record of a node. Without /etc/machine-id, it changes with each boot. */
 export async function readMachineId(): Promise<string> {
-  const id = (await firstLine('/etc/machine-id')) ?? (await firstLine('/var/lib/dbus/machine-id')) ?? `boot-${await readBootId()}`;
+  const id =
+    (await firstLine('/etc/machine-id')) ??
+    (await firstLine('/var/lib/dbus/machine-id')) ??
+    `boot-${await readBootId()}`;
   return id.slice(0, 64);
 }

@@ -37,7 +37,11 @@ export interface ListedTable {
   range: string | undefined;
 }
 
-async function run(name: 'nft' | 'ip' | 'unshare', args: readonly string[], input?: string): Promise<{ out: string; error?: string }> {
+async function run(
+  name: 'nft' | 'ip' | 'unshare',
+  args: readonly string[],
+  input?: string,
+): Promise<{ out: string; error?: string }> {
   const { status, out, error } = await runTool(name, args, input);
   return status === 0 ? { out } : { out, error };
 }
@@ -46,7 +50,9 @@ function failure(tool: string, text: string): PhotonError {
   if (/not permitted/.test(text))
     return new PhotonError('filter_failed', 'this user may not use nftables', { next: 'Run the program as root' });
   // The first line has the cause, the others quote the rules.
-  return new PhotonError('filter_failed', `${tool} failed: ${text.trim().split('\n')[0] ?? ''}`, { next: nextStep('isolation_off') });
+  return new PhotonError('filter_failed', `${tool} failed: ${text.trim().split('\n')[0] ?? ''}`, {
+    next: nextStep('isolation_off'),
+  });
 }
 
 /** Asks the kernel for a table; undefined if it does not exist. */
@@ -58,12 +64,17 @@ export async function listTable(table: string): Promise<ListedTable | undefined>
 }
 
 /**
- * Returns what `listTable` returns after this script, if no other program changes the table. The script runs in an empty network namespace.
+ * Returns what `listTable` returns after this script, if no other program changes the table. The script runs in an
+ * empty network namespace.
  * @throws PhotonError `filter_failed`, for example if this process may not create a namespace.
  */
 export async function expectedTable(table: string, script: string): Promise<ListedTable> {
   // `nft --echo` would need no namespace, but nft 1.0.6 prints garbage for sets of concatenated intervals.
-  const { out, error } = await run('unshare', ['--net', 'sh', '-c', 'nft -f - && exec nft -j list table inet "$0"', table], script);
+  const { out, error } = await run(
+    'unshare',
+    ['--net', 'sh', '-c', 'nft -f - && exec nft -j list table inet "$0"', table],
+    script,
+  );
   if (error !== undefined) throw failure('nft', error);
   return listedTableOf(out);
 }
@@ -79,13 +90,18 @@ function listedTableOf(listing: string): ListedTable {
   };
 }
 
-/** Removes what differs between two writes of the same rules: handles, the order of elements, and what the kernel has noted. */
+/**
+ * Removes what differs between two writes of the same rules: handles, the order of elements, and what the kernel has
+ * noted.
+ */
 function normalized(listing: string): string {
   const normalize = (key: string, value: unknown): unknown => {
     if (key === 'handle') return undefined;
     const name = key === 'set' ? (value as { name?: string }).name : undefined;
     if (name === notedSets.passed || name === notedSets.refused || name === answeredSet) return name;
-    return (key === 'elem' || key === 'set') && Array.isArray(value) ? value.map((one) => JSON.stringify(one)).sort() : value;
+    return (key === 'elem' || key === 'set') && Array.isArray(value)
+      ? value.map((one) => JSON.stringify(one)).sort()
+      : value;
   };
   return JSON.stringify(JSON.parse(listing, normalize));
 }
@@ -93,7 +109,10 @@ function normalized(listing: string): string {
 /** Lists the calls that the kernel has noted in the table. */
 export async function listNotedCalls(table: string): Promise<Record<keyof typeof notedSets, AddressPair[]>> {
   const pairsIn = async (name: string): Promise<AddressPair[]> =>
-    ((await listNoted(table, name)) as { concat: [string, string] }[]).map(({ concat: [caller, target] }) => ({ caller, target }));
+    ((await listNoted(table, name)) as { concat: [string, string] }[]).map(({ concat: [caller, target] }) => ({
+      caller,
+      target,
+    }));
   const [passed, refused] = await Promise.all([pairsIn(notedSets.passed), pairsIn(notedSets.refused)]);
   return { passed, refused };
 }
@@ -120,7 +139,11 @@ export async function applyRules(script: string): Promise<void> {
 /** Runs a script that creates or replaces the table, and returns whether the table existed just before. */
 export async function replaceTable(table: string, script: string): Promise<boolean> {
   // These commands change nothing, and fail the whole transaction if the table is missing.
-  const { error } = await run('nft', ['-f', '-'], `add chain inet ${table} probe_table\ndelete chain inet ${table} probe_table\n${script}`);
+  const { error } = await run(
+    'nft',
+    ['-f', '-'],
+    `add chain inet ${table} probe_table\ndelete chain inet ${table} probe_table\n${script}`,
+  );
   if (error !== undefined) await applyRules(script);
   return error === undefined;
 }
@@ -157,7 +180,10 @@ export async function removeLocalRange(range: string, table: string): Promise<vo
   if (removed.error !== undefined && !noRoute.test(removed.error)) throw failure('ip', removed.error);
 }
 
-/** Calls `onRemoval` when any program, also this one, removes or replaces the table: at once, then at most once a second. */
+/**
+ * Calls `onRemoval` when any program, also this one, removes or replaces the table: at once, then at most once a
+ * second.
+ */
 export function watchTable(clock: Clock, table: string, onRemoval: () => void): { cancel(): void } {
   const closing = new AbortController();
   const { signal } = closing;

@@ -91,7 +91,8 @@ export function processesNaming(...names: string[]): { process: KernelProcess; v
       return name === undefined ? [] : [one.slice(name.length + 1)];
     });
     const known = values.length > 0 ? kernelProcess(pid) : undefined;
-    if (known && known.state !== 'Z' && known.state !== 'X') found.push(...values.map((value) => ({ process: known, value })));
+    if (known && known.state !== 'Z' && known.state !== 'X')
+      found.push(...values.map((value) => ({ process: known, value })));
   }
   return found;
 }
@@ -154,7 +155,11 @@ const states = { established: '01', listening: '0A' } as const;
 const readWhole = (file: string): string => readFileSync(file, 'utf8');
 
 /** Sockets of all users in the network namespace of a process. */
-function kernelSockets(pid: number | 'self' = 'self', read = readWhole, protocol: 'tcp' | 'udp' = 'tcp'): KernelSocket[] {
+function kernelSockets(
+  pid: number | 'self' = 'self',
+  read = readWhole,
+  protocol: 'tcp' | 'udp' = 'tcp',
+): KernelSocket[] {
   return [`/proc/${pid}/net/${protocol}`, `/proc/${pid}/net/${protocol}6`].flatMap((file) => {
     // A kernel without IPv6 has no tcp6 file.
     const text = unlessThrown(() => read(file)) ?? '';
@@ -201,10 +206,15 @@ export function listeningPorts(): number[] {
 }
 
 /**
- * Listeners in the network namespace of a process. Empty if that lacks the address: then the pid belongs to another machine or was reused.
+ * Listeners in the network namespace of a process. Empty if that lacks the address: then the pid belongs to another
+ * machine or was reused.
  */
 export function listenersBeside(pid: number, address: string): KernelListener[] {
-  return unlessThrown(() => (readFileSync(`/proc/${pid}/net/fib_trie`, 'utf8').includes(`-- ${address}\n`) ? listeners(pid) : [])) ?? [];
+  return (
+    unlessThrown(() =>
+      readFileSync(`/proc/${pid}/net/fib_trie`, 'utf8').includes(`-- ${address}\n`) ? listeners(pid) : [],
+    ) ?? []
+  );
 }
 
 /** The user of the process at the other end of a local IPv4 connection, or undefined. */
@@ -212,7 +222,8 @@ export function peerUser({ remoteAddress, remotePort, localAddress, localPort }:
   const [there, here] = [kernelAddress(remoteAddress, remotePort), kernelAddress(localAddress, localPort)];
   // The kernel reports a closed socket as owned by root: skip it.
   const found = kernelSockets().find(
-    ({ local, remote, state, inode }) => state === states.established && inode !== '0' && local.endsWith(there) && remote.endsWith(here),
+    ({ local, remote, state, inode }) =>
+      state === states.established && inode !== '0' && local.endsWith(there) && remote.endsWith(here),
   );
   return found?.uid;
 }
@@ -251,7 +262,9 @@ function listenersOfAll(pids: readonly number[]): KernelListener[] {
   const sockets = new Set(pids.flatMap(socketsOf));
   // The table lists all connections of the machine: read it only if needed.
   if (sockets.size === 0) return [];
-  const { own = [], others = [] } = Object.groupBy(listeners(), ({ inode }) => (sockets.has(`socket:[${inode}]`) ? 'own' : 'others'));
+  const { own = [], others = [] } = Object.groupBy(listeners(), ({ inode }) =>
+    sockets.has(`socket:[${inode}]`) ? 'own' : 'others',
+  );
   // Beside an IPv4 listener of another program, it accepts only IPv6.
   const isOnlyV6 = ({ address, port }: KernelListener): boolean =>
     address === '::' && others.some((one) => one.port === port && !one.address.includes(':'));
@@ -270,7 +283,8 @@ function withDescendants(pid: number): number[] {
   const family = [pid];
   for (const one of family) {
     const tasks = `/proc/${one}/task`;
-    if (family.length < limits.processes) family.push(...namesIn(tasks).flatMap((task) => childrenOf(`${tasks}/${task}/children`)));
+    if (family.length < limits.processes)
+      family.push(...namesIn(tasks).flatMap((task) => childrenOf(`${tasks}/${task}/children`)));
   }
   return family.slice(0, limits.processes);
 }
@@ -304,7 +318,8 @@ function namesIn(path: string): string[] {
   try {
     const directory = opendirSync(path, { bufferSize: limits.names });
     try {
-      for (let entry = directory.readSync(); entry && names.length < limits.names; entry = directory.readSync()) names.push(entry.name);
+      for (let entry = directory.readSync(); entry && names.length < limits.names; entry = directory.readSync())
+        names.push(entry.name);
     } finally {
       directory.closeSync();
     }

@@ -1,10 +1,18 @@
-// Releases on this machine: directories with our programs, their units and a private Node.js (docs/adr/0017-a-release-is-a-directory.md).
+// Releases on this machine: directories with our programs, their units and a private Node.js
+// (docs/adr/0017-a-release-is-a-directory.md).
 // Guarantees: a kept release is complete and belongs to root. `current` always leads to one.
 import { existsSync } from 'node:fs';
 import { readdir, readFile, readlink, realpath, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { PhotonError } from '#model/core/errors.ts';
-import { installPaths, isReleaseId, linkedPrograms, type ReleaseInfo, shortLink, type Unit } from '#model/install/installation.ts';
+import {
+  installPaths,
+  isReleaseId,
+  linkedPrograms,
+  type ReleaseInfo,
+  shortLink,
+  type Unit,
+} from '#model/install/installation.ts';
 import { runProgram } from './exec.ts';
 import { diskFiles } from './files.ts';
 import { hasSystemd, systemctl } from './systemd.ts';
@@ -26,7 +34,10 @@ export async function readRelease(dir: string): Promise<Release | undefined> {
   } catch {
     // Reported below.
   }
-  throw new PhotonError('invalid_argument', 'the description of this release is damaged', { where: file, next: 'Get the package again' });
+  throw new PhotonError('invalid_argument', 'the description of this release is damaged', {
+    where: file,
+    next: 'Get the package again',
+  });
 }
 
 /** The release of the running program; undefined if it was built with `make build`. */
@@ -40,7 +51,10 @@ export const currentRelease = (): Promise<Release | undefined> => readRelease(in
 /** Only root can open it: any user could lock the directory, and so block an upgrade and its revert. */
 const releasesLock = `${installPaths.releases}/.lock`;
 
-/** The script that keeps a release. `fill` is a command that writes its files to the directory `$new`; it does not run if they exist. */
+/**
+ * The script that keeps a release. `fill` is a command that writes its files to the directory `$new`; it does not run
+ * if they exist.
+ */
 export function keepScript(id: string, fill: string): string {
   return `set -e; umask 022; dir=${installPaths.releases}/${id}; new=${installPaths.releases}/.new
     mkdir -p ${installPaths.releases}; umask 077; exec 9>>${releasesLock}; umask 022; flock 9
@@ -49,7 +63,8 @@ export function keepScript(id: string, fill: string): string {
 
 /** Copies a release to where no package manager removes it, and returns the copy. */
 export async function keepRelease(release: Release): Promise<Release> {
-  // Hard links need no space, but share their owner with the original. Package managers replace files, and never write into them.
+  // Hard links need no space, but share their owner with the original. Package managers replace files, and never write
+  // into them.
   const link = release.dir.startsWith('/usr/') ? 'cp -al "$0" "$new" 2>/dev/null || ' : '';
   await runProgram('sh', ['-c', keepScript(release.id, `${link}{ rm -rf "$new"; cp -r "$0" "$new"; }`), release.dir]);
   return { ...release, dir: join(installPaths.releases, release.id) };
@@ -62,7 +77,10 @@ async function replaceLink(link: string, dir: string): Promise<void> {
   await diskFiles.rename(next, link);
 }
 
-/** Makes a release the current one, and links its commands. The release that it replaces becomes the previous one. Restarts nothing. */
+/**
+ * Makes a release the current one, and links its commands. The release that it replaces becomes the previous one.
+ * Restarts nothing.
+ */
 export async function linkRelease(release: Release): Promise<void> {
   const { dir } = await keepRelease(release);
   const before = await readlink(installPaths.current).catch(() => dir);
@@ -75,7 +93,9 @@ export async function linkRelease(release: Release): Promise<void> {
 
 /** Creates the symlink with the short name, unless anything has that name. */
 export async function addShortLink({ path, target }: Link = shortLink): Promise<void> {
-  await symlink(target, path).catch((error: NodeJS.ErrnoException) => (error.code === 'EEXIST' ? undefined : Promise.reject(error)));
+  await symlink(target, path).catch((error: NodeJS.ErrnoException) =>
+    error.code === 'EEXIST' ? undefined : Promise.reject(error),
+  );
 }
 
 /** Returns the shell command that removes that symlink, and nothing else of its name. */
@@ -113,7 +133,10 @@ export const scopeDropIns = [
 export const unitIn = (dir: string, program: Unit | 'photoncloud-revert'): Promise<string> =>
   readFile(join(dir, 'units', `${program}.service`), 'utf8');
 
-/** Writes the current release's unit of a program, enables it, and waits until the program is ready. `restart` also ends a running one. */
+/**
+ * Writes the current release's unit of a program, enables it, and waits until the program is ready. `restart` also ends
+ * a running one.
+ */
 export async function startUnit(program: Unit, verb: 'start' | 'restart' = 'start'): Promise<void> {
   await diskFiles.write(unitFileOf(program), await unitIn(installPaths.current, program), 0o644);
   if (program === 'photoncloud-agent')
@@ -124,11 +147,17 @@ export async function startUnit(program: Unit, verb: 'start' | 'restart' = 'star
   try {
     await systemctl(verb, program);
   } catch (cause) {
-    const journal = await runProgram('journalctl', ['--output=cat', '--lines=3', `--identifier=${program}`]).catch(() => '');
-    throw new PhotonError('process_failed', `could not start ${program}: ${journal.trim() || (cause as Error).message}`, {
-      next: `Read its log: journalctl -u ${program}`,
-      cause,
-    });
+    const journal = await runProgram('journalctl', ['--output=cat', '--lines=3', `--identifier=${program}`]).catch(
+      () => '',
+    );
+    throw new PhotonError(
+      'process_failed',
+      `could not start ${program}: ${journal.trim() || (cause as Error).message}`,
+      {
+        next: `Read its log: journalctl -u ${program}`,
+        cause,
+      },
+    );
   }
 }
 

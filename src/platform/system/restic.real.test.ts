@@ -35,9 +35,18 @@ const failsWith = (work: Promise<unknown>, pattern: RegExp): Promise<void> =>
 const versions = { '0.14': () => '/usr/bin/restic', '0.18': () => condaProgram('restic') };
 
 for (const [version, program] of Object.entries(versions)) {
-  const open = (location: string, path = `a/${count++}`, keys: Partial<ResticKeys> = {}, options: ResticOptions = {}): Restic => {
+  const open = (
+    location: string,
+    path = `a/${count++}`,
+    keys: Partial<ResticKeys> = {},
+    options: ResticOptions = {},
+  ): Restic => {
     const storage = { type: location.startsWith('/') ? 'directory' : 's3', location } as const;
-    return new Restic({ target: 'far', storage, path }, { password, ...s3Keys, ...keys }, { program: program(), ...options });
+    return new Restic(
+      { target: 'far', storage, path },
+      { password, ...s3Keys, ...keys },
+      { program: program(), ...options },
+    );
   };
 
   void describe(`restic ${version} saves`, () => {
@@ -51,7 +60,10 @@ for (const [version, program] of Object.entries(versions)) {
       const text = await restic.backup({ name: 'cluster', content: Buffer.from('keys') });
       const listed = (await restic.snapshots()).map(({ id, paths, tags }) => [id, paths, tags]);
       assert.deepEqual(listed.flat(2), [text.id, '/cluster', files.id, from, 'one']);
-      assert.deepEqual([files.bytes, await restic.sizeOf(files.id), String(await restic.read(text.id, '/cluster'))], [4, 4, 'keys']);
+      assert.deepEqual(
+        [files.bytes, await restic.sizeOf(files.id), String(await restic.read(text.id, '/cluster'))],
+        [4, 4, 'keys'],
+      );
       await restic.forget([text.id]);
       await restic.check();
       await restic.restore(files.id, [from], to);
@@ -65,7 +77,9 @@ for (const [version, program] of Object.entries(versions)) {
       await restic.open('write');
       const { id } = await restic.backup([from]);
       const confine = (): string[] => (setImmediate(() => full.abort()), ['sleep', '3600']);
-      await assert.rejects(restic.restore(id, [from], directory(), { confine, signal: full.signal }), { code: 'aborted' });
+      await assert.rejects(restic.restore(id, [from], directory(), { confine, signal: full.signal }), {
+        code: 'aborted',
+      });
       assert.equal((await restic.snapshots()).length, 1);
     });
 
@@ -73,7 +87,11 @@ for (const [version, program] of Object.entries(versions)) {
       const [restic, from] = [open(directory()), directory()];
       writeFileSync(join(from, 'closed'), 'rows', { mode: 0 });
       await restic.open('write');
-      const confine = (command: string[]): string[] => ['setpriv', '--bounding-set=-dac_override,-dac_read_search', ...command];
+      const confine = (command: string[]): string[] => [
+        'setpriv',
+        '--bounding-set=-dac_override,-dac_read_search',
+        ...command,
+      ];
       await failsWith(restic.backup([from], { confine }), /could not write to .*closed/);
       assert.deepEqual(await restic.snapshots(), []);
     });
@@ -81,8 +99,12 @@ for (const [version, program] of Object.entries(versions)) {
 
   void describe(`restic ${version} explains`, () => {
     test('a missing bucket, wrong keys and a missing directory, and creates nothing', async () => {
-      for (let tries = 0; tries < 2; tries++) await failsWith(open(`${s3.location}-typo`).open('write'), /its bucket does not exist/);
-      await failsWith(open(s3.location, 'b', { secret_access_key: 'wrong' }).open('write'), /the server refuses its keys/);
+      for (let tries = 0; tries < 2; tries++)
+        await failsWith(open(`${s3.location}-typo`).open('write'), /its bucket does not exist/);
+      await failsWith(
+        open(s3.location, 'b', { secret_access_key: 'wrong' }).open('write'),
+        /the server refuses its keys/,
+      );
       await failsWith(open(`${scratch.dir}/missing`).open('write'), /the directory .*missing does not exist/);
       assert.ok(!existsSync(`${scratch.dir}/missing`));
     });
@@ -97,10 +119,15 @@ for (const [version, program] of Object.entries(versions)) {
       const [place, from] = [directory(), directory()];
       const restic = open(place, 'r');
       await restic.open('write');
-      await failsWith(open(place, 'r', { password: 'another' }).open('write'), /the password does not open the repository/);
+      await failsWith(
+        open(place, 'r', { password: 'another' }).open('write'),
+        /the password does not open the repository/,
+      );
       writeFileSync(join(from, 'data'), randomBytes(100_000));
       const { id } = await restic.backup([from]);
-      const packs = readdirSync(`${place}/r/data`, { recursive: true, encoding: 'utf8' }).map((name) => `${place}/r/data/${name}`);
+      const packs = readdirSync(`${place}/r/data`, { recursive: true, encoding: 'utf8' }).map(
+        (name) => `${place}/r/data/${name}`,
+      );
       const pack = packs.find((path) => statSync(path).size > 100_000) ?? assert.fail();
       writeFileSync(pack, readFileSync(pack).fill(0, 500, 600));
       await failsWith(restic.restore(id, [from], directory()), /could not restore from .*it is damaged/);
@@ -113,10 +140,15 @@ for (const [version, program] of Object.entries(versions)) {
       const restic = open(place, 'r');
       await restic.open('write');
       const { id } = await restic.backup({ name: 'one', content: Buffer.from('1') });
-      const holder = spawn(program(), ['-r', `${place}/r`, '--no-cache', 'backup', '--stdin'], { env: { RESTIC_PASSWORD: password } });
+      const holder = spawn(program(), ['-r', `${place}/r`, '--no-cache', 'backup', '--stdin'], {
+        env: { RESTIC_PASSWORD: password },
+      });
       t.after(() => holder.kill('SIGKILL'));
       await waitFor('its lock', () => readdirSync(`${place}/r/locks`).some((name) => /^\w{64}$/.test(name)));
-      await failsWith(restic.forget([id]), new RegExp(`PID ${holder.pid} on \\S+ has locked it since .* expires after 30 minutes`));
+      await failsWith(
+        restic.forget([id]),
+        new RegExp(`PID ${holder.pid} on \\S+ has locked it since .* expires after 30 minutes`),
+      );
       await restic.restore(id, ['/one'], directory());
       holder.kill('SIGKILL');
       await once(holder, 'close');
@@ -130,6 +162,9 @@ test('without restic, the error says how to install it', async (t) => {
   const path = process.env['PATH'];
   t.after(() => (process.env['PATH'] = path));
   process.env['PATH'] = directory();
-  const restic = new Restic({ target: 'near', storage: { type: 'directory', location: scratch.dir }, path: 'r' }, { password });
+  const restic = new Restic(
+    { target: 'near', storage: { type: 'directory', location: scratch.dir }, path: 'r' },
+    { password },
+  );
   await failsWith(restic.open('write'), /restic is not installed.*apt install restic/);
 });

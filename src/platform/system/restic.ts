@@ -1,6 +1,6 @@
 // Runs restic, from version 0.14, on one repository.
-// Guarantees: no key is in an argument, a file or an error. restic has a low priority, and ends with this process. `open` answers within a
-// minute, and creates no bucket and no target's directory.
+// Guarantees: no key is in an argument, a file or an error. restic has a low priority, and ends with this process.
+// `open` answers within a minute, and creates no bucket and no target's directory.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { stat } from 'node:fs/promises';
@@ -100,8 +100,16 @@ const serverFailed = /unexpected HTTP response \(5\d\d\)|server response unexpec
 const causes: [pattern: RegExp, why: string, next: string][] = [
   [noBucket, 'its bucket does not exist', 'Create the bucket, or correct the target'],
   [refusedKeys, 'the server refuses its keys', 'Check the keys of the target, and their permissions'],
-  [/host key verification failed/i, 'the server has another host key', 'If you have replaced that key, add the target again'],
-  [/wrong password/, 'the password does not open the repository', 'Check that it belongs to this cluster, and that its keys are undamaged'],
+  [
+    /host key verification failed/i,
+    'the server has another host key',
+    'If you have replaced that key, add the target again',
+  ],
+  [
+    /wrong password/,
+    'the password does not open the repository',
+    'Check that it belongs to this cluster, and that its keys are undamaged',
+  ],
   [
     /repository contains errors|verification failed/,
     'it is damaged',
@@ -109,7 +117,9 @@ const causes: [pattern: RegExp, why: string, next: string][] = [
   ],
 ];
 
-/** A command was killed, timed out, or could not reach its target. That says nothing about the data in the repository. */
+/**
+ * A command was killed, timed out, or could not reach its target. That says nothing about the data in the repository.
+ */
 export class ResticUnfinished extends PhotonError {}
 
 /** Another restic holds the lock that a command needs. */
@@ -130,10 +140,15 @@ export class Restic {
   async program(): Promise<string> {
     const found = this.#options.program ?? (await findProgram('restic'));
     if (found !== undefined) return found;
-    throw new PhotonError('process_failed', 'restic is not installed', { next: 'Install it on this machine: apt install restic' });
+    throw new PhotonError('process_failed', 'restic is not installed', {
+      next: 'Install it on this machine: apt install restic',
+    });
   }
 
-  /** Call it first. `write` creates a missing repository, and removes the locks of programs that have ended. Else throws `not_found`. */
+  /**
+   * Call it first. `write` creates a missing repository, and removes the locks of programs that have ended. Else throws
+   * `not_found`.
+   */
   async open(purpose: 'read' | 'write'): Promise<void> {
     const { location, type } = this.#repository.storage;
     if (type === 'directory' && !(await stat(location).catch(() => undefined))?.isDirectory())
@@ -143,7 +158,8 @@ export class Restic {
     if (found.code === 0) return purpose === 'write' ? this.unlock() : undefined;
     if (!noRepository.test(said) || causes.some(([pattern]) => pattern.test(said))) throw this.#explain('open', found);
     const where = type === 'directory' ? ' on this node; backups in a directory stay on the node that made them' : '';
-    if (purpose === 'read') throw new PhotonError('not_found', this.#failure('open', `it does not exist${where}`).message);
+    if (purpose === 'read')
+      throw new PhotonError('not_found', this.#failure('open', `it does not exist${where}`).message);
     await this.#must('create', ['init'], { limitMs: answerMs });
   }
 
@@ -155,7 +171,12 @@ export class Restic {
   /** Lists the snapshots, the newest first. If `needed` is among them, others may be unreadable. */
   async snapshots(needed?: string): Promise<Snapshot[]> {
     const ended = await this.#must('list', ['snapshots', '--json', '--no-lock'], { hasOutput: true });
-    const listed = (JSON.parse(String(ended.output)) ?? []) as { id: string; time: string; paths: string[]; tags?: string[] }[];
+    const listed = (JSON.parse(String(ended.output)) ?? []) as {
+      id: string;
+      time: string;
+      paths: string[];
+      tags?: string[];
+    }[];
     // restic skips a snapshot that it cannot read, and the caller would take an older one for the newest.
     const hasSkipped = ended.lines.some(isSkipped);
     if (hasSkipped && !listed.some(({ id }) => id.slice(0, 8) === needed)) throw this.#explain('list', ended);
@@ -165,27 +186,41 @@ export class Restic {
   }
 
   /**
-   * Saves paths, or one file from memory. Without `parent`, restic reads all files. A file that vanishes meanwhile is left out; after any
-   * other failure, no snapshot stays.
+   * Saves paths, or one file from memory. Without `parent`, restic reads all files. A file that vanishes meanwhile is
+   * left out; after any other failure, no snapshot stays.
    */
   async backup(
     what: string[] | { name: string; content: Buffer },
     { excluded = [], parent, tags = [], ...options }: BackupOptions = {},
   ): Promise<{ id: string; bytes: number }> {
-    const flags = ['--json', '--host=photoncloud', parent ? `--parent=${parent}` : '--force', ...tags.map((tag) => `--tag=${tag}`)];
+    const flags = [
+      '--json',
+      '--host=photoncloud',
+      parent ? `--parent=${parent}` : '--force',
+      ...tags.map((tag) => `--tag=${tag}`),
+    ];
     const ended = Array.isArray(what)
-      ? await this.#run(['backup', ...flags, ...excluded.map((pattern) => `--exclude=${pattern}`), '--', ...what], options)
-      : await this.#run(['backup', ...flags, '--stdin', `--stdin-filename=${what.name}`], { ...options, input: what.content });
+      ? await this.#run(
+          ['backup', ...flags, ...excluded.map((pattern) => `--exclude=${pattern}`), '--', ...what],
+          options,
+        )
+      : await this.#run(['backup', ...flags, '--stdin', `--stdin-filename=${what.name}`], {
+          ...options,
+          input: what.content,
+        });
     const { code, hasUnread, summary } = ended;
     const id = summary?.snapshot_id?.slice(0, 8);
-    if (id && (code === 0 || (code === incompleteCode && !hasUnread))) return { id, bytes: summary?.total_bytes_processed ?? 0 };
+    if (id && (code === 0 || (code === incompleteCode && !hasUnread)))
+      return { id, bytes: summary?.total_bytes_processed ?? 0 };
     if (id && !this.#options.server) await this.#run(['forget', id]);
     throw this.#explain('write to', ended);
   }
 
   /** The bytes that a restore of the snapshot writes. */
   async sizeOf(id: string): Promise<number> {
-    const ended = await this.#must('read', ['stats', '--mode=restore-size', '--json', '--no-lock', id], { hasOutput: true });
+    const ended = await this.#must('read', ['stats', '--mode=restore-size', '--json', '--no-lock', id], {
+      hasOutput: true,
+    });
     if (ended.lines.some(isSkipped)) throw this.#explain('read', ended);
     return (JSON.parse(String(ended.output)) as { total_size: number }).total_size;
   }
@@ -198,7 +233,13 @@ export class Restic {
   /** Restores these paths of the snapshot below `target`, and reads each file again. No lock can prevent it. */
   async restore(id: string, paths: string[], target: string, options: FileOptions = {}): Promise<void> {
     const version = (await this.#must('read', ['version'], { hasOutput: true })).output.toString();
-    const flags = ['--json', '--no-lock', '--verify', `--target=${target}`, ...(version.startsWith('restic 0.14.') ? [] : ['--sparse'])];
+    const flags = [
+      '--json',
+      '--no-lock',
+      '--verify',
+      `--target=${target}`,
+      ...(version.startsWith('restic 0.14.') ? [] : ['--sparse']),
+    ];
     await this.#must('restore from', ['restore', id, ...flags, ...paths.map((path) => `--include=${path}`)], options);
   }
 
@@ -212,7 +253,10 @@ export class Restic {
     // The list may be too long for this process. Without its last line, one of the programs has failed.
     const script = `{ "$@" && printf 'whole\\nwhole\\n'; } | sort | uniq -d | head -n 1`;
     const confine = (command: string[]): string[] => ['sh', '-c', script, 'sh', ...command];
-    return String((await this.#must('check', ['list', 'blobs', '--no-lock'], { confine, hasOutput: true })).output) !== 'whole\n';
+    return (
+      String((await this.#must('check', ['list', 'blobs', '--no-lock'], { confine, hasOutput: true })).output) !==
+      'whole\n'
+    );
   }
 
   /** Deletes these snapshots, and the data that no other one needs. */
@@ -232,7 +276,9 @@ export class Restic {
     const wait = 'If that program has exited, its lock expires after 30 minutes; try again then';
     if (holder) return this.#failure(verb, `${holder} has locked it since ${since}`, wait, RepositoryLocked);
     const [, why, next] = causes.find(([pattern]) => pattern.test(said)) ?? [];
-    const words = [...new Set(lines)].filter((line) => !/^(Is there a repo|s3:|sftp:|rest:|\t|[\w./-]+\.[\w.()*]+$)/.test(line));
+    const words = [...new Set(lines)].filter(
+      (line) => !/^(Is there a repo|s3:|sftp:|rest:|\t|[\w./-]+\.[\w.()*]+$)/.test(line),
+    );
     const text = why ?? (words.slice(-3).join('; ').slice(0, 500) || `restic exited with ${code ?? 'a signal'}`);
     const isUnfinished = !why && (code === null || verb === 'open' || serverFailed.test(said));
     return this.#failure(verb, withoutKeys(text, this.#keys), next, isUnfinished ? ResticUnfinished : PhotonError);
@@ -240,7 +286,9 @@ export class Restic {
 
   #failure(verb: string, why: string, next?: string, kind = PhotonError): PhotonError {
     const { path, target } = this.#repository;
-    return new kind('process_failed', `could not ${verb} the repository ${path} of the target ${target}: ${why}`, { next });
+    return new kind('process_failed', `could not ${verb} the repository ${path} of the target ${target}: ${why}`, {
+      next,
+    });
   }
 
   #environment(location: string): NodeJS.ProcessEnv {
@@ -261,7 +309,8 @@ export class Restic {
     if (type !== 'sftp' || server) return [...restic, ...args];
     const url = new URL(location);
     const flags = sshFlags(url, ['UserKnownHostsFile=/dev/null', `KnownHostsCommand=/bin/echo target ${hostKey}`]);
-    // If ssh ends quickly, restic closes its error output unread. So ssh writes to that of restic. The option allows no double quotes.
+    // If ssh ends quickly, restic closes its error output unread. So ssh writes to that of restic. The option allows no
+    // double quotes.
     const ssh = `sh -fc 'IFS=; exec ssh $@ 2>&9' sh ${flags} ${url.hostname.replaceAll(/[[\]]/g, '')} -s sftp`;
     return [...withSshKey, 'sh', '-c', 'exec "$@" 9>&2', 'sh', ...restic, `--option=sftp.command=${ssh}`, ...args];
   }
@@ -329,13 +378,22 @@ const isSkipped = (line: string): boolean => /^(Ignoring|could not load snapshot
 
 function readLine(line: string, ended: Ended, onProgress: FileOptions['onProgress']): void {
   const message = messageIn(line);
-  const { bytes_done: done, bytes_restored: restored, error, item, message_type: type, total_bytes: total = 0 } = message ?? {};
+  const {
+    bytes_done: done,
+    bytes_restored: restored,
+    error,
+    item,
+    message_type: type,
+    total_bytes: total = 0,
+  } = message ?? {};
   if (type === 'status') return onProgress?.(done ?? restored ?? 0, total);
   if (type === 'summary') return void (ended.summary = message);
   // Version 0.14 gives only the number of the error.
   if (type === 'error' && /no such file|"Err":2\b/.test(line)) return;
   if (type === 'error') ended.hasUnread = true;
-  const text = (type === 'error' ? `${item}: ${error?.message ?? JSON.stringify(error)}` : (message?.message ?? line)).trimEnd();
+  const text = (
+    type === 'error' ? `${item}: ${error?.message ?? JSON.stringify(error)}` : (message?.message ?? line)
+  ).trimEnd();
   if (text !== '') ended.lines = [...ended.lines, ...text.split('\n')].slice(-40);
 }
 

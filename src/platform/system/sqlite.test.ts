@@ -24,8 +24,10 @@ async function setUp(t: TestContext) {
   return { path: join(directory, 'notes.db'), fileAt };
 }
 
-const add = (file: SqliteFile, bytes = 10) => file.write((database) => database.exec(`INSERT INTO notes VALUES (randomblob(${bytes}))`));
-const countIn = (file: SqliteFile) => file.read((database) => database.prepare('SELECT count(length(text)) AS n FROM notes').get()?.['n']);
+const add = (file: SqliteFile, bytes = 10) =>
+  file.write((database) => database.exec(`INSERT INTO notes VALUES (randomblob(${bytes}))`));
+const countIn = (file: SqliteFile) =>
+  file.read((database) => database.prepare('SELECT count(length(text)) AS n FROM notes').get()?.['n']);
 
 test('a write is in the files without a close, and only the owner can read them', async (t) => {
   const { path, fileAt } = await setUp(t);

@@ -1,7 +1,7 @@
 // A SQLite file for what a program remembers but can work without, such as its history.
-// Guarantees: the file never exceeds its size, and only the owner can read it. A damaged file is replaced by an empty one, and kept as
-// `.damaged`. A power cut loses at most the latest writes. The event loop never waits for a sync of the disk. While the file is open,
-// no other program can use it.
+// Guarantees: the file never exceeds its size, and only the owner can read it. A damaged file is replaced by an empty
+// one, and kept as `.damaged`. A power cut loses at most the latest writes. The event loop never waits for a sync of
+// the disk. While the file is open, no other program can use it.
 import { closeSync, fdatasync, mkdirSync, openSync, renameSync, rmSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -28,7 +28,10 @@ const damageCodes: ReadonlySet<number> = new Set([11, 26]);
 export class SqliteFile {
   readonly #options: SqliteOptions;
   readonly #turns = new KeyedMutex();
-  /** `descriptor`: for syncs. It outlives the database, as closing any descriptor of a file releases the process's locks on it. */
+  /**
+   * `descriptor`: for syncs. It outlives the database, as closing any descriptor of a file releases the process's locks
+   * on it.
+   */
   #opened: { database: DatabaseSync; descriptor: number } | undefined;
 
   constructor(options: SqliteOptions) {
@@ -50,7 +53,10 @@ export class SqliteFile {
     }
   }
 
-  /** Runs `change` as one transaction. Rejects with SQLite's errors, such as for a full disk or file; then nothing is written. */
+  /**
+   * Runs `change` as one transaction. Rejects with SQLite's errors, such as for a full disk or file; then nothing is
+   * written.
+   */
   write<T>(change: (database: DatabaseSync) => T): Promise<T> {
     return this.#turns.take('file', async () => {
       const result = this.read((database) => {
@@ -63,7 +69,9 @@ export class SqliteFile {
           if (database.isTransaction) database.exec('ROLLBACK');
         }
       });
-      await this.#sync().catch((thrown: unknown) => this.#options.log.warn({ err: thrown }, 'could not sync a file with history'));
+      await this.#sync().catch((thrown: unknown) =>
+        this.#options.log.warn({ err: thrown }, 'could not sync a file with history'),
+      );
       return result;
     });
   }
@@ -71,7 +79,9 @@ export class SqliteFile {
   /** Returns the share of `mostBytes` that holds data, from 0 to 1. */
   fullness(): number {
     const sql = 'SELECT page_count - freelist_count AS pages FROM pragma_page_count, pragma_freelist_count';
-    return (Number(this.read((database) => database.prepare(sql).get())?.['pages']) * pageBytes) / this.#options.mostBytes;
+    return (
+      (Number(this.read((database) => database.prepare(sql).get())?.['pages']) * pageBytes) / this.#options.mostBytes
+    );
   }
 
   /** Waits for open writes. */
@@ -83,7 +93,10 @@ export class SqliteFile {
     });
   }
 
-  /** Does in the background what `synchronous = FULL` would do: the log is on the disk before the file changes, and the reverse. */
+  /**
+   * Does in the background what `synchronous = FULL` would do: the log is on the disk before the file changes, and the
+   * reverse.
+   */
   async #sync(allowedBytes = mostLogBytes): Promise<void> {
     const { path } = this.#options;
     if (!this.#opened) return;

@@ -1,6 +1,6 @@
 // The files that a program keeps for its next run.
-// Guarantees: a damaged or unreadable file is renamed, reported and treated as missing, and the reader may rebuild it; nothing else is
-// lost. A directory in the place of a file is renamed too.
+// Guarantees: a damaged or unreadable file is renamed, reported and treated as missing, and the reader may rebuild it;
+// nothing else is lost. A directory in the place of a file is renamed too.
 import { asPhotonError } from '#model/core/errors.ts';
 import type { BrokenFile } from '#plan/core/event.ts';
 import type { Files, Log } from '#platform/ports.ts';
@@ -36,8 +36,15 @@ export class StateFiles implements Files {
     return this.readAs(path, (text) => text);
   }
 
-  /** `parse` throws or returns undefined if the text is damaged. `rebuild` returns the content that the file should have had. */
-  async readAs<T>(path: string, parse: (text: string) => T | undefined, rebuild?: () => Promise<T | undefined>): Promise<T | undefined> {
+  /**
+   * `parse` throws or returns undefined if the text is damaged. `rebuild` returns the content that the file should have
+   * had.
+   */
+  async readAs<T>(
+    path: string,
+    parse: (text: string) => T | undefined,
+    rebuild?: () => Promise<T | undefined>,
+  ): Promise<T | undefined> {
     let problem: string;
     try {
       const text = await this.#files.read(path);
@@ -90,7 +97,10 @@ export class StateFiles implements Files {
       // Another reader has renamed it already.
       if (codeOf(thrown) === 'ENOENT' || this.#stuck.has(path)) return;
       this.#stuck.add(path);
-      this.#log.warn({ path, problem, err: thrown }, 'could not read a state file, nor rename it: it is treated as missing');
+      this.#log.warn(
+        { path, problem, err: thrown },
+        'could not read a state file, nor rename it: it is treated as missing',
+      );
       this.#broken.push({ path, problem });
       return;
     }

@@ -24,8 +24,8 @@ export async function readUnitState(unit: string): Promise<UnitState> {
 const reportEveryMs = 45_000;
 
 /**
- * Returns the function that a program's loop calls after each successful pass. It reports to systemd that the program is ready and alive, so
- * a loop that hangs is restarted. Outside a unit of `Type=notify` it does nothing.
+ * Returns the function that a program's loop calls after each successful pass. It reports to systemd that the program
+ * is ready and alive, so a loop that hangs is restarted. Outside a unit of `Type=notify` it does nothing.
  */
 export function createWatchdog(clock: Clock, log: Log): () => void {
   const socket = process.env['NOTIFY_SOCKET'];
@@ -33,7 +33,12 @@ export function createWatchdog(clock: Clock, log: Log): () => void {
   delete process.env['NOTIFY_SOCKET'];
   let dueAt = -Infinity;
   const report = async (): Promise<void> => {
-    const { status, error } = await runTool('env', [`NOTIFY_SOCKET=${socket}`, 'systemd-notify', '--ready', 'WATCHDOG=1']);
+    const { status, error } = await runTool('env', [
+      `NOTIFY_SOCKET=${socket}`,
+      'systemd-notify',
+      '--ready',
+      'WATCHDOG=1',
+    ]);
     if (status !== 0) throw new Error(error.trim());
   };
   return () => {

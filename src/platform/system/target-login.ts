@@ -9,18 +9,25 @@ export const dependent = ['setpriv', '--pdeathsig=KILL'];
 
 /** The command after it has an ssh-agent with the target's private key. */
 export const withSshKey = [
-  // From OpenSSH 10.1, the socket is in the home directory, which the controller lacks, unless -T is given. Earlier versions refuse -T.
+  // From OpenSSH 10.1, the socket is in the home directory, which the controller lacks, unless -T is given. Earlier
+  // versions refuse -T.
   'exec ssh-agent $(ssh-agent -T true >/dev/null 2>&1 && echo -T) "$@"',
   `printenv ${keyVariable} | ssh-add -q - && unset ${keyVariable} && exec "$@"`,
 ].flatMap((script) => ['sh', '-c', script, 'sh']);
 
 /** Returns the environment variables with the keys, and those of this process that a connection needs. */
-export function loginEnvironment({ access_key_id: id, private_key: key, secret_access_key: secret }: TargetKeys): NodeJS.ProcessEnv {
+export function loginEnvironment({
+  access_key_id: id,
+  private_key: key,
+  secret_access_key: secret,
+}: TargetKeys): NodeJS.ProcessEnv {
   const kept = Object.entries(process.env).filter(([name]) => /^(PATH|SSL_CERT_\w+|(HTTPS?|NO)_PROXY)$/i.test(name));
   return { ...Object.fromEntries(kept), AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, [keyVariable]: key };
 }
 
-/** Returns the flags of ssh for an SFTP server, as words of a shell. Its host key must be known under the name `target`. */
+/**
+ * Returns the flags of ssh for an SFTP server, as words of a shell. Its host key must be known under the name `target`.
+ */
 export function sshFlags({ port, username }: URL, more: string[]): string {
   const settings = [
     'BatchMode=yes',

@@ -5,8 +5,9 @@ import { runProgram } from './exec.ts';
 const callMs = 60_000;
 
 /**
- * ufw reads its rule files before it takes its lock, and writes them afterwards. So of two calls at once, one rule stays only in the kernel,
- * until the next reboot. This takes the lock first. It is a POSIX lock, which `flock` cannot take; ufw itself needs Python.
+ * ufw reads its rule files before it takes its lock, and writes them afterwards. So of two calls at once, one rule
+ * stays only in the kernel, until the next reboot. This takes the lock first. It is a POSIX lock, which `flock` cannot
+ * take; ufw itself needs Python.
  */
 const lockAndRun = `import fcntl, os, sys
 lock = os.open('/run/ufw.lock', os.O_WRONLY | os.O_CREAT, 0o600)

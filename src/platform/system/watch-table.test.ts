@@ -12,7 +12,8 @@ test('only the removal of the own table is reported, once, even after a restart 
   const dir = mkdtempSync(join(tmpdir(), 'photoncloud-nft-'));
   const path = process.env['PATH'];
   process.env['PATH'] = `${dir}:${path}`;
-  const print = (table: string): void => writeFileSync(join(dir, 'nft'), `#!/bin/sh\necho delete table inet ${table}\n`, { mode: 0o755 });
+  const print = (table: string): void =>
+    writeFileSync(join(dir, 'nft'), `#!/bin/sh\necho delete table inet ${table}\n`, { mode: 0o755 });
   const clock = new SimulatedClock();
   let reports = 0;
   print('not_own');

@@ -33,8 +33,8 @@ const pkcs8Head = Buffer.from('302e020100300506032b656e04220420', 'hex');
 /** Docker and ufw drop forwarded packets, and an accept in another table does not override that. */
 const forwardRule = `FORWARD -i ${name} -o ${name} -m comment --comment photoncloud -j ACCEPT`.split(' ');
 /**
- * Ubuntu's AppArmor profile lets `wg` read a pipe, but no file outside /etc/wireguard. A shell makes the pipe: Node.js gives its children
- * sockets, which have no /dev/stdin. An empty input would remove the key.
+ * Ubuntu's AppArmor profile lets `wg` read a pipe, but no file outside /etc/wireguard. A shell makes the pipe: Node.js
+ * gives its children sockets, which have no /dev/stdin. An empty input would remove the key.
  */
 const setKey = `key=$(cat "$1"); [ "$key" ]; echo "$key" | wg set ${name} private-key /dev/stdin listen-port ${wireguardPort}`;
 const peersAtOnce = 500;
@@ -49,7 +49,11 @@ const knockMs = 25_000;
 export const createWireguardKey = (): string => randomBytes(32).toString('base64');
 
 export function publicKeyOf(privateKey: string): string {
-  const key = createPrivateKey({ key: Buffer.concat([pkcs8Head, Buffer.from(privateKey, 'base64')]), format: 'der', type: 'pkcs8' });
+  const key = createPrivateKey({
+    key: Buffer.concat([pkcs8Head, Buffer.from(privateKey, 'base64')]),
+    format: 'der',
+    type: 'pkcs8',
+  });
   return createPublicKey(key).export({ format: 'der', type: 'spki' }).subarray(-32).toString('base64');
 }
 
@@ -59,9 +63,13 @@ export async function readOwnKey(files: Files, paths: Paths): Promise<string | u
   return isWireguardKey(key) ? key : undefined;
 }
 
-export const writeOwnKey = (files: Files, paths: Paths, key: string): Promise<void> => files.write(paths.wireguardKey, `${key}\n`, 0o600);
+export const writeOwnKey = (files: Files, paths: Paths, key: string): Promise<void> =>
+  files.write(paths.wireguardKey, `${key}\n`, 0o600);
 
-/** Undefined if this machine is in no mesh. Throws `invalid_config` if the file is damaged: without it, the node reaches no store. */
+/**
+ * Undefined if this machine is in no mesh. Throws `invalid_config` if the file is damaged: without it, the node reaches
+ * no store.
+ */
 export async function readWireguardState(files: Files, paths: Paths): Promise<WireguardState | undefined> {
   const text = await files.read(paths.wireguard);
   if (text === undefined) return undefined;
@@ -87,13 +95,20 @@ export async function readWireguardFacts(): Promise<WireguardFacts> {
 
 async function findMissing(): Promise<Pick<WireguardFacts, 'lacksTun' | 'missing'>> {
   if (!(await hasTool('wg'))) return { missing: 'wireguard-tools' };
-  const [hasProgram, hasTun] = [await hasTool('wireguard-go'), await succeeds(open('/dev/net/tun', 'r+').then((file) => file.close()))];
+  const [hasProgram, hasTun] = [
+    await hasTool('wireguard-go'),
+    await succeeds(open('/dev/net/tun', 'r+').then((file) => file.close())),
+  ];
   if (hasProgram && hasTun) return { missing: undefined };
   const trial = await runTool('unshare', ['--net', 'ip', 'link', 'add', name, 'type', 'wireguard']);
-  return { missing: trial.status === 0 || hasProgram ? undefined : 'wireguard-go', lacksTun: trial.status !== 0 && !hasTun };
+  return {
+    missing: trial.status === 0 || hasProgram ? undefined : 'wireguard-go',
+    lacksTun: trial.status !== 0 && !hasTun,
+  };
 }
 
-const run = (tool: string, ...args: string[]): Promise<string> => runProgram(tool, args, { signal: AbortSignal.timeout(15_000) });
+const run = (tool: string, ...args: string[]): Promise<string> =>
+  runProgram(tool, args, { signal: AbortSignal.timeout(15_000) });
 const iptables = (verb: string) => runTool('iptables', ['--wait', '2', verb, ...forwardRule]);
 const exists = (): boolean => existsSync(`/proc/sys/net/ipv4/conf/${name}`);
 
@@ -114,11 +129,20 @@ async function observe(): Promise<{ publicKey: string; port: number; peers: Obse
   return { publicKey: head[1] ?? '', port: Number(head[2]), peers: new Map(peers) };
 }
 
-/** Why this machine reaches no other member of the store, if so. It sends packets, as a handshake looks recent for minutes after a cut. */
-export async function findCutOff(state: WireguardState | undefined): Promise<ReturnType<typeof cutOffFrom> | undefined> {
+/**
+ * Why this machine reaches no other member of the store, if so. It sends packets, as a handshake looks recent for
+ * minutes after a cut.
+ */
+export async function findCutOff(
+  state: WireguardState | undefined,
+): Promise<ReturnType<typeof cutOffFrom> | undefined> {
   const members = state ? otherMembers(state) : [];
   if (members.length === 0) return undefined;
-  if (!exists()) return { message: `the WireGuard interface ${name} is missing`, advice: 'start photoncloud-agent, and read its log' };
+  if (!exists())
+    return {
+      message: `the WireGuard interface ${name} is missing`,
+      advice: 'start photoncloud-agent, and read its log',
+    };
   return Promise.any(members.map(({ address }) => knock(address))).catch(() => cutOffFrom(members));
 }
 
@@ -127,7 +151,9 @@ function knock(host: string): Promise<undefined> {
   const socket = connect({ host, port: installPorts.store, signal: AbortSignal.timeout(knockMs) });
   return new Promise<undefined>((resolve, reject) => {
     socket.on('connect', () => resolve(undefined));
-    socket.on('error', (error: NodeJS.ErrnoException) => (error.code === 'ECONNREFUSED' ? resolve(undefined) : reject(error)));
+    socket.on('error', (error: NodeJS.ErrnoException) =>
+      error.code === 'ECONNREFUSED' ? resolve(undefined) : reject(error),
+    );
   }).finally(() => socket.destroy());
 }
 
@@ -150,7 +176,10 @@ export class WireguardInterface {
     this.#publicKey = publicKey;
   }
 
-  /** Changes what differs from the state, and returns the peers as it found them. `full`: also checks rules and addresses. */
+  /**
+   * Changes what differs from the state, and returns the peers as it found them. `full`: also checks rules and
+   * addresses.
+   */
   async apply(state: WireguardState, nowMs: number, full: boolean): Promise<ObservedPeers> {
     const script = wireguardRules(state);
     const isChanged = script !== this.#rules?.script;
@@ -169,9 +198,11 @@ export class WireguardInterface {
     const redial = Math.abs(nowMs - (this.#dialledMs ??= nowMs)) >= redialEveryMs;
     if (redial || !found) this.#dialledMs = nowMs;
     const changes = planPeers(state, peers, nowMs, redial);
-    for (let at = 0; at < changes.length; at += peersAtOnce) await run('wg', 'set', name, ...changes.slice(at, at + peersAtOnce).flat());
+    for (let at = 0; at < changes.length; at += peersAtOnce)
+      await run('wg', 'set', name, ...changes.slice(at, at + peersAtOnce).flat());
     // Last, as the paths between nodes work without them.
-    if (isDue && (isForwarding(state) || state.containers)) await writeFile(`/proc/sys/net/ipv4/conf/${name}/forwarding`, '1');
+    if (isDue && (isForwarding(state) || state.containers))
+      await writeFile(`/proc/sys/net/ipv4/conf/${name}/forwarding`, '1');
     if (isDue && isForwarding(state)) await allowRelaying();
     if (isDue) await routeRanges(routedRanges(state).map(({ range }) => range));
     return peers;
@@ -192,12 +223,14 @@ async function configure(state: WireguardState): Promise<void> {
 async function routeRanges(ranges: readonly string[]): Promise<void> {
   const ours = ['dev', name, 'proto', routeProtocol];
   const present: string[] = (await run('ip', '-4', 'route', 'show', ...ours)).match(/^\S+/gm) ?? [];
-  for (const range of present.filter((one) => !ranges.includes(one))) await run('ip', 'route', 'delete', range, ...ours);
+  for (const range of present.filter((one) => !ranges.includes(one)))
+    await run('ip', 'route', 'delete', range, ...ours);
   for (const range of ranges.filter((one) => !present.includes(one))) await run('ip', 'route', 'add', range, ...ours);
 }
 
 async function allowRelaying(): Promise<void> {
-  if ((await hasTool('iptables')) && (await iptables('-C')).status === 1) await run('iptables', '--wait', '2', '-I', ...forwardRule);
+  if ((await hasTool('iptables')) && (await iptables('-C')).status === 1)
+    await run('iptables', '--wait', '2', '-I', ...forwardRule);
 }
 
 /** Removes the interface and its rules. wireguard-go ends with its interface. */

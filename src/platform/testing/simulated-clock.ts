@@ -1,6 +1,6 @@
 // A clock for tests and simulations.
-// Guarantees: timers fire in the order of their due time, then of their creation; everything that a timer starts (microtasks and
-// immediates) runs before the next timer fires.
+// Guarantees: timers fire in the order of their due time, then of their creation; everything that a timer starts
+// (microtasks and immediates) runs before the next timer fires.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
 import { sleepOn } from '#platform/time/clock.ts';
@@ -85,12 +85,16 @@ export class SimulatedClock implements Clock {
     await settle();
   }
 
-  /** Advances from timer to timer until the condition holds; throws PhotonError `timeout` after `limitMs` of simulated time. */
+  /**
+   * Advances from timer to timer until the condition holds; throws PhotonError `timeout` after `limitMs` of simulated
+   * time.
+   */
   async until(condition: () => boolean | Promise<boolean>, limitMs = 600_000, what = 'the condition'): Promise<void> {
     const end = this.#elapsedMs + limitMs;
     await settle();
     while (!(await condition())) {
-      if (this.#elapsedMs >= end) throw new PhotonError('timeout', `${what} did not hold within ${limitMs} ms of simulated time`);
+      if (this.#elapsedMs >= end)
+        throw new PhotonError('timeout', `${what} did not hold within ${limitMs} ms of simulated time`);
       await this.advance(Math.min(this.untilNext() ?? 100, end - this.#elapsedMs, 1000));
     }
   }

@@ -14,9 +14,12 @@ test('timers fire in the order of their time, then of their creation, and their 
     fc.asyncProperty(fc.array(fc.integer({ min: 0, max: 20 }), { maxLength: 20 }), async (delays) => {
       const clock = new SimulatedClock(0);
       const fired: { at: number; order: number; now: number }[] = [];
-      for (const [order, at] of delays.entries()) clock.after(at, () => fired.push({ at, order, now: clock.monotonic() }));
+      for (const [order, at] of delays.entries())
+        clock.after(at, () => fired.push({ at, order, now: clock.monotonic() }));
       await clock.advance(20);
-      const expected = delays.map((at, order) => ({ at, order, now: at })).sort((a, b) => a.at - b.at || a.order - b.order);
+      const expected = delays
+        .map((at, order) => ({ at, order, now: at }))
+        .sort((a, b) => a.at - b.at || a.order - b.order);
       assert.deepEqual(fired, expected);
     }),
     { numRuns: 30 },

@@ -26,7 +26,10 @@ export function sleepOn(clock: Clock, delayMs: number, signal: AbortSignal | und
 function systemAfter(delayMs: number, run: () => void): Timer {
   let handle: NodeJS.Timeout;
   const arm = (leftMs: number): void => {
-    handle = leftMs > maxDelayMs ? setTimeout(() => arm(leftMs - maxDelayMs), maxDelayMs) : setTimeout(run, Math.max(0, leftMs));
+    handle =
+      leftMs > maxDelayMs
+        ? setTimeout(() => arm(leftMs - maxDelayMs), maxDelayMs)
+        : setTimeout(run, Math.max(0, leftMs));
   };
   arm(delayMs);
   return { cancel: () => clearTimeout(handle) };

@@ -18,7 +18,10 @@ const berlin = 'Europe/Berlin';
 test('run times are whole minutes strictly after the given time, in the zone; nicknames equal their fields', () => {
   assert.deepEqual(times('30 2 * * *', berlin, '2026-12-01T01:30:00Z', 2), ['2026-12-02T01:30', '2026-12-03T01:30']);
   assert.deepEqual(times('30 2 * * *', berlin, '2026-07-01T00:00:00Z', 1), ['2026-07-01T00:30']);
-  assert.deepEqual(times('*/20 * * * *', 'UTC', '2026-12-01T00:00:59.999Z', 2), ['2026-12-01T00:20', '2026-12-01T00:40']);
+  assert.deepEqual(times('*/20 * * * *', 'UTC', '2026-12-01T00:00:59.999Z', 2), [
+    '2026-12-01T00:20',
+    '2026-12-01T00:40',
+  ]);
   for (const [name, fields] of [
     ['@hourly', '0 * * * *'],
     ['@daily', '0 0 * * *'],
@@ -30,20 +33,36 @@ test('run times are whole minutes strictly after the given time, in the zone; ni
 });
 
 test('with both day of month and day of week, either matches', () => {
-  assert.deepEqual(times('0 0 13 * 5', 'UTC', '2026-12-01T00:00:00Z', 3), ['2026-12-04T00:00', '2026-12-11T00:00', '2026-12-13T00:00']);
+  assert.deepEqual(times('0 0 13 * 5', 'UTC', '2026-12-01T00:00:00Z', 3), [
+    '2026-12-04T00:00',
+    '2026-12-11T00:00',
+    '2026-12-13T00:00',
+  ]);
 });
 
 test('a skipped time of day runs after the gap; an hourly schedule leaves the skipped hour out', () => {
   // On 29 March 2026 the clock goes from 02:00 to 03:00, at 01:00 UTC.
   assert.deepEqual(times('30 2 * * *', berlin, '2026-03-28T12:00:00Z', 2), ['2026-03-29T01:00', '2026-03-30T00:30']);
-  assert.deepEqual(times('30 * * * *', berlin, '2026-03-29T00:00:00Z', 3), ['2026-03-29T00:30', '2026-03-29T01:30', '2026-03-29T02:30']);
+  assert.deepEqual(times('30 * * * *', berlin, '2026-03-29T00:00:00Z', 3), [
+    '2026-03-29T00:30',
+    '2026-03-29T01:30',
+    '2026-03-29T02:30',
+  ]);
 });
 
 test('a repeated time of day runs once, in a list too; an hourly schedule runs in both hours', () => {
   // On 25 October 2026 the clock goes from 03:00 back to 02:00, at 01:00 UTC.
   assert.deepEqual(times('30 2 * * *', berlin, '2026-10-24T12:00:00Z', 2), ['2026-10-25T00:30', '2026-10-26T01:30']);
-  assert.deepEqual(times('15,45 2 * * *', berlin, '2026-10-24T12:00:00Z', 3), ['2026-10-25T00:15', '2026-10-25T00:45', '2026-10-26T01:15']);
-  assert.deepEqual(times('30 * * * *', berlin, '2026-10-24T23:45:00Z', 3), ['2026-10-25T00:30', '2026-10-25T01:30', '2026-10-25T02:30']);
+  assert.deepEqual(times('15,45 2 * * *', berlin, '2026-10-24T12:00:00Z', 3), [
+    '2026-10-25T00:15',
+    '2026-10-25T00:45',
+    '2026-10-26T01:15',
+  ]);
+  assert.deepEqual(times('30 * * * *', berlin, '2026-10-24T23:45:00Z', 3), [
+    '2026-10-25T00:30',
+    '2026-10-25T01:30',
+    '2026-10-25T02:30',
+  ]);
 });
 
 test('an invalid schedule is reported with its field, and never runs', () => {

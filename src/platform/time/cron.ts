@@ -1,8 +1,8 @@
 // Computes the run times of cron schedules in their time zone, with the library croner.
-// Guarantees: run times are whole minutes, strictly after the given time, and equal on every machine with the same time zone data. An
-// invalid schedule is returned as a problem, never thrown. Daylight saving: a schedule without a wildcard in minute and hour names times of
-// day. A skipped time runs in the first minute after the gap, a repeated one runs once. Other schedules follow the clock: skipped times do
-// not run, repeated hours run twice.
+// Guarantees: run times are whole minutes, strictly after the given time, and equal on every machine with the same time
+// zone data. An invalid schedule is returned as a problem, never thrown. Daylight saving: a schedule without a wildcard
+// in minute and hour names times of day. A skipped time runs in the first minute after the gap, a repeated one runs
+// once. Other schedules follow the clock: skipped times do not run, repeated hours run twice.
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import type { Schedule, Schedules } from '#plan/core/cluster/snapshot.ts';
 import { Cron } from 'croner';
@@ -71,7 +71,9 @@ function parse(cron: string, zone: string): Cron | ScheduleProblem {
   if (fields === undefined || fields.trim().split(/\s+/).length !== 5) return wrong(expected);
   try {
     const read = new Cron(fields, { mode: '5-part', timezone: zone, paused: true, fixedTimeRule: 'no-wildcard' });
-    return read.nextRun(new Date(0)) ? read : wrong(`never runs: ${JSON.stringify(cron)} names a day that does not exist`);
+    return read.nextRun(new Date(0))
+      ? read
+      : wrong(`never runs: ${JSON.stringify(cron)} names a day that does not exist`);
   } catch (thrown) {
     const why = thrown instanceof Error ? thrown.message.replace(/^CronPattern: /, '') : String(thrown);
     return wrong(`${expected}: ${why}`);

@@ -26,7 +26,8 @@ export function repeatSpread(
   onFailure: (thrown: unknown) => void,
 ): Timer {
   let isCancelled = false;
-  const arm = (): Timer => clock.after(jittered(random, everyMs, jitter), () => void work().catch(onFailure).finally(again));
+  const arm = (): Timer =>
+    clock.after(jittered(random, everyMs, jitter), () => void work().catch(onFailure).finally(again));
   const again = (): void => {
     if (!isCancelled) timer = arm();
   };

@@ -39,7 +39,10 @@ export class Slices {
   }
 }
 
-/** Shares the event loop between long loops, which await `giveWay` after each step. One of them runs in each turn, for a slice. */
+/**
+ * Shares the event loop between long loops, which await `giveWay` after each step. One of them runs in each turn, for a
+ * slice.
+ */
 export class Turns {
   readonly #waiting: (() => void)[] = [];
   #begin: number | undefined;

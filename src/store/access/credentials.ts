@@ -1,6 +1,6 @@
 // Reads and writes API tokens, sessions, login links, invitations, passkeys and passwords.
-// Guarantees: the store gets only the hash of a secret. A change and its audit record are one transaction. Nothing is cached, so a revoked
-// credential is refused by every controller at once.
+// Guarantees: the store gets only the hash of a secret. A change and its audit record are one transaction. Nothing is
+// cached, so a revoked credential is refused by every controller at once.
 // Callers must: check who asks.
 import { timingSafeEqual } from 'node:crypto';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -64,7 +64,10 @@ const attempts = 8;
 export class Credentials {
   readonly users: Users;
   readonly #options: CredentialsOptions;
-  /** By person: logins in a loop would push other acts out of the audit log. Direct logins count apart, so that no thief can use them up. */
+  /**
+   * By person: logins in a loop would push other acts out of the audit log. Direct logins count apart, so that no thief
+   * can use them up.
+   */
   readonly #created: FailureLimit;
 
   constructor(
@@ -76,7 +79,10 @@ export class Credentials {
     this.#created = created;
   }
 
-  /** Returns these credentials and users for a caller. A change then throws `api_denied` if the caller has lost its login or a role. */
+  /**
+   * Returns these credentials and users for a caller. A change then throws `api_denied` if the caller has lost its
+   * login or a role.
+   */
   actingFor(holder: Holder): Credentials {
     const { audit } = this.#options;
     const commit: AuditChain['commit'] = async ({ guards = [], writes }, acts) =>
@@ -92,24 +98,43 @@ export class Credentials {
   }
 
   /**
-   * Creates a credential; only the result has its secret. `spent` changes the credential of a login in the same transaction: it throws
-   * `api_denied` if another login was first. Throws `invalid_argument`, `too_many_requests`, and `conflict` if there is no room.
+   * Creates a credential; only the result has its secret. `spent` changes the credential of a login in the same
+   * transaction: it throws `api_denied` if another login was first. Throws `invalid_argument`, `too_many_requests`, and
+   * `conflict` if there is no room.
    */
-  async create({ lifetimeMs, ...fields }: NewCredential, spent?: Write): Promise<{ record: Credential; secret: string }> {
+  async create(
+    { lifetimeMs, ...fields }: NewCredential,
+    spent?: Write,
+  ): Promise<{ record: Credential; secret: string }> {
     const { clock, clusterId, random } = this.#options;
     const { id = random.hex(8), root_expires_at: rootEnd, type } = fields;
     const actor = fields.created_by ?? fields.user;
     if (this.#created.fail(`${isDirectLogin(fields)}/${actor}`) === 'limited')
-      throw new PhotonError('too_many_requests', `could not create the ${type}: too many logins and new tokens in a short time`, {
-        next: 'Wait a minute',
-      });
+      throw new PhotonError(
+        'too_many_requests',
+        `could not create the ${type}: too many logins and new tokens in a short time`,
+        {
+          next: 'Wait a minute',
+        },
+      );
     const secret = formatSecret({ type, id }, random.hex(32));
-    const end = Math.min(clock.now() + (lifetimeMs ?? credentialRules[type].lifetimeMs), parseTimestamp(rootEnd ?? '') ?? Infinity);
+    const end = Math.min(
+      clock.now() + (lifetimeMs ?? credentialRules[type].lifetimeMs),
+      parseTimestamp(rootEnd ?? '') ?? Infinity,
+    );
     const times = { created_at: timestamp(clock.now()), ...(end < Infinity && { expires_at: timestamp(end) }) };
-    const record = { ...fields, id, ...times, ...(type !== 'passkey' && type !== 'password' && { hash_sha256: sha256Hex(secret) }) };
+    const record = {
+      ...fields,
+      id,
+      ...times,
+      ...(type !== 'passkey' && type !== 'password' && { hash_sha256: sha256Hex(secret) }),
+    };
     const checked = validateRecord('credential', record, { unknownFields: 'refuse' });
     if (!checked.ok)
-      throw new PhotonError('invalid_argument', `could not create the ${type}: ${checked.problems.map(describeProblem).join('; ')}`);
+      throw new PhotonError(
+        'invalid_argument',
+        `could not create the ${type}: ${checked.problems.map(describeProblem).join('; ')}`,
+      );
     const write = { key: keyOf(clusterId, 'credential', type, id), value: encodeRecord(record), expect: 0 };
     const reason = [record.name, describeRoles(record.roles)].filter(Boolean).join(': ').slice(0, 512);
     for (let attempt = 0; attempt < attempts; attempt++) {
@@ -119,7 +144,9 @@ export class Credentials {
       if (spent && outcome.status === 'conflict' && outcome.current.get(spent.key)?.modRevision !== spent.expect)
         throw new PhotonError('api_denied', 'this login was used already');
     }
-    throw new PhotonError('conflict', `could not create the ${type}: other logins kept changing the records`, { next: 'Try again' });
+    throw new PhotonError('conflict', `could not create the ${type}: other logins kept changing the records`, {
+      next: 'Try again',
+    });
   }
 
   /** Returns the credential with this secret, if it has one of the types and is valid now. It has its present roles. */
@@ -127,17 +154,23 @@ export class Credentials {
     const named = parseSecret(secret);
     const entry = named && types.includes(named.type) ? await this.find(named.type, named.id) : undefined;
     const hash = entry?.record.hash_sha256;
-    if (!entry || hash === undefined || !timingSafeEqual(Buffer.from(hash), Buffer.from(sha256Hex(secret)))) return undefined;
+    if (!entry || hash === undefined || !timingSafeEqual(Buffer.from(hash), Buffer.from(sha256Hex(secret))))
+      return undefined;
     const record = await this.current(entry.record);
     return record && { ...entry, record };
   }
 
-  /** Returns the credential with its present roles; undefined if it has expired, or one of its sources or its inviter has ended. */
+  /**
+   * Returns the credential with its present roles; undefined if it has expired, or one of its sources or its inviter
+   * has ended.
+   */
   async current<C extends Holder & Partial<Credential>>(record: C): Promise<C | undefined> {
     const { clock } = this.#options;
     const inviter = inviterOf(record);
     if (isExpired(record, clock.now()) || (inviter && !(await this.#holds(inviter)))) return undefined;
-    const found = await Promise.all(record.sources.map(async (source) => ({ source, ...(await this.#recordsOf(record, source)) })));
+    const found = await Promise.all(
+      record.sources.map(async (source) => ({ source, ...(await this.#recordsOf(record, source)) })),
+    );
     if (!found.every(({ source, ...records }) => isBackedBy(record, source, records, clock.now()))) return undefined;
     const user = found.find((one) => one.user)?.user;
     return user ? { ...record, roles: rolesOfUser(record, user) } : record;
@@ -153,13 +186,19 @@ export class Credentials {
   async list(type?: CredentialType): Promise<Entry<Credential>[]> {
     const { clusterId, store } = this.#options;
     const { kvs } = await store.list(prefixOf(clusterId, 'credential', ...(type ? [type] : [])));
-    return kvs.map((kv) => parseEntry(clusterId, kv)).flatMap((one) => (one?.ok && one.kind === 'credential' ? [one.entry] : []));
+    return kvs
+      .map((kv) => parseEntry(clusterId, kv))
+      .flatMap((one) => (one?.ok && one.kind === 'credential' ? [one.entry] : []));
   }
 
   async delete({ id, type }: Credential, actor: string): Promise<void> {
     for (let attempt = 0; attempt < attempts; attempt++) {
       const entry = await this.find(type, id);
-      if (!entry || (await this.#commit([deletionOf(entry)], entry.record, 'deleted', actor, entry.record.user)).status === 'done') return;
+      if (
+        !entry ||
+        (await this.#commit([deletionOf(entry)], entry.record, 'deleted', actor, entry.record.user)).status === 'done'
+      )
+        return;
     }
     throw new PhotonError('conflict', `could not delete the ${type}: logins kept changing it`, { next: 'Try again' });
   }
@@ -173,17 +212,33 @@ export class Credentials {
     }
   }
 
-  /** Saves a password, and ends the other sessions of its user. Throws `conflict` unless the stored one has the revision `expect`. */
+  /**
+   * Saves a password, and ends the other sessions of its user. Throws `conflict` unless the stored one has the revision
+   * `expect`.
+   */
   async savePassword(record: Credential, expect: number, keptSession: string): Promise<void> {
     const key = keyOf(this.#options.clusterId, 'credential', 'password', record.id);
-    const others = (await this.list('session')).filter((one) => one.record.user === record.user && one.record.id !== keptSession);
+    const others = (await this.list('session')).filter(
+      (one) => one.record.user === record.user && one.record.id !== keptSession,
+    );
     const writes = [{ key, expect, value: encodeRecord(record) }, ...others.map(deletionOf)];
-    const outcome = await this.#commit(writes, record, 'created', record.user, record.password?.totp ? 'with TOTP' : 'without TOTP');
+    const outcome = await this.#commit(
+      writes,
+      record,
+      'created',
+      record.user,
+      record.password?.totp ? 'with TOTP' : 'without TOTP',
+    );
     if (outcome.status !== 'done')
-      throw new PhotonError('conflict', 'could not save the password: a login has changed the records', { next: 'Try again' });
+      throw new PhotonError('conflict', 'could not save the password: a login has changed the records', {
+        next: 'Try again',
+      });
   }
 
-  /** Deletes sessions, links and invitations after a restore, which undoes revocations. Returns the others: only users can replace them. */
+  /**
+   * Deletes sessions, links and invitations after a restore, which undoes revocations. Returns the others: only users
+   * can replace them.
+   */
   async endRestored(actor: string): Promise<Credential[]> {
     const kept: Credential[] = [];
     for (const { record } of await this.list())
@@ -210,7 +265,10 @@ export class Credentials {
     throw new PhotonError('conflict', `could not create the ${type}: ${room}`, { next });
   }
 
-  /** Returns guards that hold until the caller's user changes, or its token or session ends. Throws `api_denied` if that has happened. */
+  /**
+   * Returns guards that hold until the caller's user changes, or its token or session ends. Throws `api_denied` if that
+   * has happened.
+   */
   async #guardsOf(holder: Holder): Promise<Guard[]> {
     const { clusterId, store } = this.#options;
     const keys = holder.sources.flatMap((source) => {
@@ -218,7 +276,9 @@ export class Credentials {
       if (type === 'user') return keyOf(clusterId, 'user', holder.user);
       return type === 'token' || type === 'session' ? keyOf(clusterId, 'credential', type, id) : [];
     });
-    const guards = await Promise.all(keys.map(async (key) => ({ key, modRevision: (await store.get(key)).kv?.modRevision ?? 0 })));
+    const guards = await Promise.all(
+      keys.map(async (key) => ({ key, modRevision: (await store.get(key)).kv?.modRevision ?? 0 })),
+    );
     // Only now, so that a change between the two reads fails a guard.
     if (!(await this.#holds(holder))) throw changedLogin();
     return guards;
@@ -234,8 +294,12 @@ export class Credentials {
     const [type = '', id = ''] = source.split('/');
     if (type === 'user') return { user: await this.users.find(user) };
     if (type === 'oidc') return { oidc: await this.oidc() };
-    if (type !== 'certificate' && type !== 'unlisted') return { credential: (await this.find(type as CredentialType, id))?.record };
-    const [listed, revoked] = await Promise.all([this.#read('client-certificate', id), this.#read('revoked-certificate', id)]);
+    if (type !== 'certificate' && type !== 'unlisted')
+      return { credential: (await this.find(type as CredentialType, id))?.record };
+    const [listed, revoked] = await Promise.all([
+      this.#read('client-certificate', id),
+      this.#read('revoked-certificate', id),
+    ]);
     return {
       certificate: listed === 'invalid' ? undefined : listed?.record,
       revocation: revoked === 'invalid' ? revoked : revoked?.record,
@@ -251,14 +315,18 @@ export class Credentials {
 
   async #commit(writes: Write[], record: Credential, what: 'created' | 'deleted', actor: string, reason: string) {
     const [{ type }, subject] = [record, subjectOf(record)];
-    const outcome = await this.#options.audit.commit({ writes }, [{ actor, action: actions[type][what], subject, reason, result: 'done' }]);
+    const outcome = await this.#options.audit.commit({ writes }, [
+      { actor, action: actions[type][what], subject, reason, result: 'done' },
+    ]);
     if (outcome.status === 'failed') throw outcome.error;
     return outcome;
   }
 }
 
 export function changedLogin(): PhotonError {
-  return new PhotonError('api_denied', 'your login or your roles have changed during this request', { next: 'Try again' });
+  return new PhotonError('api_denied', 'your login or your roles have changed during this request', {
+    next: 'Try again',
+  });
 }
 
 function subjectOf({ id, name = id, sources, type, user }: Credential): string {

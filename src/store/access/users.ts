@@ -1,5 +1,6 @@
 // Reads and writes the records of users.
-// Guarantees: a change and its audit record are one transaction. Two admins can't disable or demote each other at the same time.
+// Guarantees: a change and its audit record are one transaction. Two admins can't disable or demote each other at the
+// same time.
 // Callers must: check who asks.
 import { PhotonError } from '#model/core/errors.ts';
 import type { User } from '#model/core/generated.ts';
@@ -35,10 +36,16 @@ export class Users {
   }
 
   /**
-   * Replaces a user with the result of `decide`, and returns it; undefined deletes the user. `decide` gets undefined for a missing or
-   * invalid record. Throws its errors, and `conflict` if there is no room, or no admin would be left that can log in.
+   * Replaces a user with the result of `decide`, and returns it; undefined deletes the user. `decide` gets undefined
+   * for a missing or invalid record. Throws its errors, and `conflict` if there is no room, or no admin would be left
+   * that can log in.
    */
-  async change<U extends User | undefined>(name: string, actor: string, action: string, decide: (user: User | undefined) => U): Promise<U> {
+  async change<U extends User | undefined>(
+    name: string,
+    actor: string,
+    action: string,
+    decide: (user: User | undefined) => U,
+  ): Promise<U> {
     const { audit, clusterId, store } = this.#options;
     const key = keyOf(clusterId, 'user', name);
     for (let attempt = 0; attempt < attempts; attempt++) {
@@ -47,24 +54,36 @@ export class Users {
       const before = parseRecord(clusterId, 'user', stored);
       const after = decide(before);
       if (!stored && kvs.length >= mostUsers)
-        throw new PhotonError('conflict', `the cluster has ${mostUsers} users already`, { next: 'Delete a disabled user' });
+        throw new PhotonError('conflict', `the cluster has ${mostUsers} users already`, {
+          next: 'Delete a disabled user',
+        });
       const others = kvs.filter((kv) => kv !== stored);
-      const guards = isEnabledAdmin(before) && !isEnabledAdmin(after) ? [await this.#guardOfOtherAdmin(name, others)] : [];
+      const guards =
+        isEnabledAdmin(before) && !isEnabledAdmin(after) ? [await this.#guardOfOtherAdmin(name, others)] : [];
       const write = { key, expect: stored?.modRevision ?? 0, ...(after && { value: encodeRecord(after) }) };
-      const act = { actor, action, subject: `user/${name}`, ...(after && { reason: describeRoles(after.roles).slice(0, 512) }) };
+      const act = {
+        actor,
+        action,
+        subject: `user/${name}`,
+        ...(after && { reason: describeRoles(after.roles).slice(0, 512) }),
+      };
       const outcome = await audit.commit({ writes: [write], guards }, [{ ...act, result: 'done' }]);
       if (outcome.status === 'failed') throw outcome.error;
       if (outcome.status !== 'done') continue;
       if (before && (after?.disabled || after?.login_id !== before.login_id)) await this.#deleteCredentials(before);
       return after;
     }
-    throw new PhotonError('conflict', `could not change the user ${name}: other admins kept changing the users`, { next: 'Try again' });
+    throw new PhotonError('conflict', `could not change the user ${name}: other admins kept changing the users`, {
+      next: 'Try again',
+    });
   }
 
   async #guardOfOtherAdmin(name: string, others: readonly KeyValue[]): Promise<{ key: string; modRevision: number }> {
     const credentials = await getRecords(this.#options, 'credential');
     const admin = others.find((kv) =>
-      parseRecords(this.#options.clusterId, 'user', [kv]).some((user) => isEnabledAdmin(user) && stateOf(user, credentials) === 'active'),
+      parseRecords(this.#options.clusterId, 'user', [kv]).some(
+        (user) => isEnabledAdmin(user) && stateOf(user, credentials) === 'active',
+      ),
     );
     if (admin) return { key: admin.key, modRevision: admin.modRevision };
     throw new PhotonError('conflict', `${name} is the last admin; nothing was changed`, {

@@ -21,7 +21,9 @@ test("controllers record the ends of each other's chains once, without causing e
   const [ctl, a, b] = [open('ctl'), open('a'), open('b')];
   const act = { actor: 'anna@ops-1', action: 'token_created', subject: 'token/x', result: 'done' } as const;
   const records = async (writer: string) =>
-    (await server.client('reader').list(prefixOf('demo', 'audit-record', writer))).kvs.map((kv) => JSON.parse(kv.value) as AuditRecord);
+    (await server.client('reader').list(prefixOf('demo', 'audit-record', writer))).kvs.map(
+      (kv) => JSON.parse(kv.value) as AuditRecord,
+    );
   await ctl.chain.commit({ writes: [] }, [act, act]);
   const witnesses = [a, b].map(({ chain, options }) => startChainWitness(chain, options));
   await clock.advance(2 * 60_000);

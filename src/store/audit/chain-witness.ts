@@ -1,4 +1,5 @@
-// Copies the ends of the other audit chains into this writer's chain, so that a chain cannot be removed or rolled back unnoticed.
+// Copies the ends of the other audit chains into this writer's chain, so that a chain cannot be removed or rolled back
+// unnoticed.
 // Guarantees: copies a chain at most once an hour, and only after new records other than such copies.
 // Callers must: call `close` before they close the chain.
 import type { Timer } from '#platform/ports.ts';

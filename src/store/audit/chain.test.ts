@@ -23,7 +23,8 @@ function setUp() {
   const clock = new SimulatedClock(Date.UTC(2026, 0, 1));
   const server = new MemoryStore(clock);
   const store = server.client('writer');
-  const open = (client: Store = store) => openAuditChain({ store: client, clusterId: 'demo', clock, name: 'ctl ops-1', key });
+  const open = (client: Store = store) =>
+    openAuditChain({ store: client, clusterId: 'demo', clock, name: 'ctl ops-1', key });
   return { clock, server, store, open };
 }
 
@@ -36,7 +37,12 @@ async function read(store: Store) {
   const { kvs } = await store.list(prefixOf('demo', 'audit-record', signed.writer));
   const records = kvs.map((kv) => ({ seq: Number(kv.key.slice(-10)), text: kv.value }));
   const subjects = records.map(({ text }) => (JSON.parse(text) as AuditRecord).subject);
-  return { head: signed, kvs, subjects, findings: verifyChain('demo', { writer: signed.writer, head: signed, records }) };
+  return {
+    head: signed,
+    kvs,
+    subjects,
+    findings: verifyChain('demo', { writer: signed.writer, head: signed, records }),
+  };
 }
 
 test('concurrent writes share a transaction, and a stale one does not affect the others', async () => {
@@ -66,7 +72,9 @@ test('five hundred acts need few transactions; writes to the same key follow eac
   const { store, server, open } = setUp();
   const chain = open();
   const before = server.revision;
-  const outcomes = await Promise.all(Array.from({ length: 500 }, (_, at) => chain.commit({ writes: [put(`k/${at}`)] }, [act(`${at}`)])));
+  const outcomes = await Promise.all(
+    Array.from({ length: 500 }, (_, at) => chain.commit({ writes: [put(`k/${at}`)] }, [act(`${at}`)])),
+  );
   assert.ok(outcomes.every(({ status }) => status === 'done'));
   assert.ok(server.revision - before <= 8, `${server.revision - before} transactions`);
   const first = chain.commit({ writes: [put('one')] }, [act('first')]);
@@ -96,7 +104,9 @@ test('two processes with one key write one chain, and so does a restarted proces
   const { store, server, open } = setUp();
   const chains = [open(), open(server.client('other'))];
   for (let round = 0; round < 10; round++) {
-    const outcomes = await Promise.all(chains.map((chain, at) => chain.commit({ writes: [put(`${at}/${round}`)] }, [act('x')])));
+    const outcomes = await Promise.all(
+      chains.map((chain, at) => chain.commit({ writes: [put(`${at}/${round}`)] }, [act('x')])),
+    );
     assert.deepEqual(new Set(outcomes.map(({ status }) => status)), new Set(['done']));
   }
   await open().commit({ writes: [] }, [act('again')]);
@@ -136,8 +146,15 @@ test('a removed, forged or rolled back head is reported, and no record is overwr
       const { head } = await read(store);
       const headKey = keyOf('demo', 'audit-head', head.writer);
       const value = tamper(head, JSON.stringify(old));
-      await store.transact([], [value === undefined ? { type: 'delete', key: headKey } : { type: 'put', key: headKey, value }]);
-      assert.equal((await (restarted ? open() : chain).commit({ writes: [put('c')] }, [act('c')])).status, 'done', name);
+      await store.transact(
+        [],
+        [value === undefined ? { type: 'delete', key: headKey } : { type: 'put', key: headKey, value }],
+      );
+      assert.equal(
+        (await (restarted ? open() : chain).commit({ writes: [put('c')] }, [act('c')])).status,
+        'done',
+        name,
+      );
       const { subjects, findings } = await read(store);
       assert.deepEqual(subjects, ['a', 'b', 'c'], name);
       assert.deepEqual(findings, [{ writer: head.writer, fault: 'restarted', seq: { first: 3, last: 3 } }], name);

@@ -1,7 +1,8 @@
 // Writes changes together with audit records of their author, as one signed chain per writer.
-// Guarantees: a change and its audit records are written in one transaction, or neither is; concurrent changes share transactions, and a
-// stale one does not affect the others. Processes with the same key share a chain. If the end of a chain was removed, forged or rolled
-// back, the chain continues after the existing records and reports it: it never signs or overwrites foreign records.
+// Guarantees: a change and its audit records are written in one transaction, or neither is; concurrent changes share
+// transactions, and a stale one does not affect the others. Processes with the same key share a chain. If the end of a
+// chain was removed, forged or rolled back, the chain continues after the existing records and reports it: it never
+// signs or overwrites foreign records.
 // Callers must: call `close`.
 import { randomUUID, type KeyObject, sign } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -19,7 +20,16 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { readSecretFile, writeNew } from '#pki/ca/authority.ts';
 import { generateKey, publicKeyInfo, readPrivateKey } from '#pki/x509/keys.ts';
-import { appendActs, formatSeq, isSigned, maxAgeMs, maxRecords, noRecord, signedText, writerIdOf } from '#plan/access/audit/chain.ts';
+import {
+  appendActs,
+  formatSeq,
+  isSigned,
+  maxAgeMs,
+  maxRecords,
+  noRecord,
+  signedText,
+  writerIdOf,
+} from '#plan/access/audit/chain.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
 import {
   bytesOf,
@@ -139,7 +149,8 @@ class Chain implements AuditChain {
   async #write(batch: readonly Pending[]): Promise<void> {
     let left = batch;
     for (let attempt = 0; left.length > 0; attempt++) {
-      if (attempt === attempts) throw new PhotonError('conflict', 'other writers kept changing the audit chain', { where: this.#headKey });
+      if (attempt === attempts)
+        throw new PhotonError('conflict', 'other writers kept changing the audit chain', { where: this.#headKey });
       const tip = (this.#tip ??= await this.#readTip());
       const acts = left.flatMap((pending) => pending.acts);
       const records = this.#recordsOf(tip, acts);
@@ -157,7 +168,8 @@ class Chain implements AuditChain {
         for (const { settle } of left) settle(outcome);
         return;
       }
-      if (outcome.status !== 'conflict') throw outcome.status === 'failed' ? outcome.error : new PhotonError('internal', 'no outcome');
+      if (outcome.status !== 'conflict')
+        throw outcome.status === 'failed' ? outcome.error : new PhotonError('internal', 'no outcome');
       left = this.#settleConflict(left, tip, records, head, outcome.current);
     }
   }
@@ -206,7 +218,12 @@ class Chain implements AuditChain {
     const { clusterId, key, name } = this.#options;
     const ends = { writer: this.#writer, first_seq: formatSeq(first), seq: formatSeq(seq), sha256 };
     const signature = sign('sha256', signedText(clusterId, ends), key).toString('base64url');
-    const head: AuditHead = { ...ends, name: name.slice(0, 256), public_key: this.#publicKey.toString('base64url'), signature };
+    const head: AuditHead = {
+      ...ends,
+      name: name.slice(0, 256),
+      public_key: this.#publicKey.toString('base64url'),
+      signature,
+    };
     return { key: this.#headKey, value: encodeRecord(head), expect };
   }
 
@@ -248,8 +265,14 @@ class Chain implements AuditChain {
   }
 }
 
-/** Checks whether a key was written at or after a revision: another process with our key may have made the same change. */
-function isWrittenSince({ key, value }: Write, current: ReadonlyMap<string, KeyValue | undefined>, revision: number): boolean {
+/**
+ * Checks whether a key was written at or after a revision: another process with our key may have made the same change.
+ */
+function isWrittenSince(
+  { key, value }: Write,
+  current: ReadonlyMap<string, KeyValue | undefined>,
+  revision: number,
+): boolean {
   const kv = current.get(key);
   return kv ? kv.modRevision >= revision : value === undefined;
 }
@@ -279,8 +302,8 @@ function pack(waiting: readonly Pending[]): { batch: Pending[]; later: Pending[]
 }
 
 /**
- * Returns the P-256 key of a chain, from a file that is created if it is missing; without a path, a key for this process only. With
- * `files`, a damaged file is set aside and a new chain begins.
+ * Returns the P-256 key of a chain, from a file that is created if it is missing; without a path, a key for this
+ * process only. With `files`, a damaged file is set aside and a new chain begins.
  */
 export async function auditKey(path: string | undefined, files?: StateFiles): Promise<KeyObject> {
   if (path === undefined) return generateKey().privateKey;

@@ -22,7 +22,10 @@ describe('permissions in etcd', () => {
   };
   before(async () => {
     etcd = await startEtcd({ tls: certificates.tls() });
-    access = new StoreAccess('demo', { endpoints: etcd.endpoints, ...certificates.write('controller', { kind: 'controller' }) });
+    access = new StoreAccess('demo', {
+      endpoints: etcd.endpoints,
+      ...certificates.write('controller', { kind: 'controller' }),
+    });
   });
   after(async () => {
     for (const one of [access, ...open]) await one.close();
@@ -31,7 +34,8 @@ describe('permissions in etcd', () => {
   });
 
   const put = (store: Store, key: string) => store.transact([], [{ type: 'put', key, value: '{}' }]);
-  const denied = (call: Promise<unknown>) => assert.rejects(call, (error) => error instanceof PhotonError && error.code === 'store_denied');
+  const denied = (call: Promise<unknown>) =>
+    assert.rejects(call, (error) => error instanceof PhotonError && error.code === 'store_denied');
   const node = (name: string): NodeClient => ({ kind: 'node', name });
   const all = clientsOf([node('a'), node('b')]);
 
@@ -53,7 +57,14 @@ describe('permissions in etcd', () => {
     const byHand = (...args: string[]) => etcd.etcdctl(...args, '--cert', root.certFile, '--key', root.keyFile);
     const role = 'photoncloud/demo/node';
     await byHand('role', 'grant-permission', role, 'readwrite', 'z', 'zz');
-    await byHand('role', 'grant-permission', role, 'readwrite', '--prefix=true', 'photoncloud/clusters/demo/instances/');
+    await byHand(
+      'role',
+      'grant-permission',
+      role,
+      'readwrite',
+      '--prefix=true',
+      'photoncloud/clusters/demo/instances/',
+    );
     await byHand('user', 'delete', 'mesh@demo');
     const mending = await access.plan(all);
     assert.deepEqual(mending, [
@@ -69,7 +80,11 @@ describe('permissions in etcd', () => {
   });
 
   test('each client can access its own keys only', async () => {
-    const [a, mesh, operator] = [storeOf('a', node('a')), storeOf('mesh', { kind: 'mesh' }), storeOf('operator', { kind: 'operator' })];
+    const [a, mesh, operator] = [
+      storeOf('a', node('a')),
+      storeOf('mesh', { kind: 'mesh' }),
+      storeOf('operator', { kind: 'operator' }),
+    ];
     const policy = keyOf('demo', 'policy', 'p');
     await put(operator, policy);
     await put(a, keyOf('demo', 'node-report', 'a'));

@@ -1,5 +1,7 @@
-// Manages users, roles and permissions in etcd, so that each client has exactly the permissions of src/plan/access/access-roles.ts.
-// Guarantees: existing entries stay as they are, so every step can be repeated after an interruption, also by several callers at once.
+// Manages users, roles and permissions in etcd, so that each client has exactly the permissions of
+// src/plan/access/access-roles.ts.
+// Guarantees: existing entries stay as they are, so every step can be repeated after an interruption, also by several
+// callers at once.
 // Callers must: have etcd's role `root` if authentication is on, and call `close`.
 import {
   EtcdAuthenticationFailedError,
@@ -39,8 +41,8 @@ const callMs = { attemptMs: 5_000, totalMs: 10_000 };
 const readsAtOnce = 16;
 
 /**
- * Manages the users and permissions of one cluster in its store, on a connection of its own. Throws `invalid_config` for unreadable
- * credentials; calls reject with the `store_*` errors.
+ * Manages the users and permissions of one cluster in its store, on a connection of its own. Throws `invalid_config`
+ * for unreadable credentials; calls reject with the `store_*` errors.
  */
 export class StoreAccess {
   readonly #clusterId: string;
@@ -61,7 +63,8 @@ export class StoreAccess {
         await auth.authenticate({ name: '', password: '' }, limit);
       } catch (thrown) {
         if (thrown instanceof GRPCFailedPreconditionError && /not enabled/.test(thrown.message)) return false;
-        if (!(thrown instanceof EtcdAuthenticationFailedError || thrown instanceof GRPCInvalidArgumentError)) throw thrown;
+        if (!(thrown instanceof EtcdAuthenticationFailedError || thrown instanceof GRPCInvalidArgumentError))
+          throw thrown;
       }
       return true;
     });
@@ -71,7 +74,9 @@ export class StoreAccess {
   async plan(clients: readonly StoreClient[]): Promise<StoreUserStep[]> {
     const found = await this.#read(clients);
     const desired = new Set(clients.map((client) => storeUser(this.#clusterId, client)));
-    const gone = nodesWithRoles(this.#clusterId, found.roles.keys()).filter((client) => !desired.has(storeUser(this.#clusterId, client)));
+    const gone = nodesWithRoles(this.#clusterId, found.roles.keys()).filter(
+      (client) => !desired.has(storeUser(this.#clusterId, client)),
+    );
     return [...stepsToGrant(this.#clusterId, clients, found), ...stepsToRevoke(this.#clusterId, gone, found)];
   }
 
@@ -148,7 +153,9 @@ export class StoreAccess {
         count: members.length,
         isFull: errors.some((text) => text.includes('alarm:NOSPACE')),
         isAlmostFull: errors.some((text) => text.includes('alarm:RESERVE')),
-        crowded: errors.flatMap((text) => parseShareAlarm(text) ?? []).filter(({ clusterId }) => clusterId === this.#clusterId),
+        crowded: errors
+          .flatMap((text) => parseShareAlarm(text) ?? [])
+          .filter(({ clusterId }) => clusterId === this.#clusterId),
       };
     });
   }
@@ -160,7 +167,9 @@ export class StoreAccess {
     return Promise.all(
       voters.map(async ({ clientURLs, peerURLs }) => ({
         hosts: [...clientURLs, ...peerURLs].flatMap((url) => URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? []),
-        ...(voters.length === 1 ? { isHealthy: true } : await this.#askMember(clientURLs).catch(() => ({ isHealthy: false }))),
+        ...(voters.length === 1
+          ? { isHealthy: true }
+          : await this.#askMember(clientURLs).catch(() => ({ isHealthy: false }))),
       })),
     );
   }
@@ -217,7 +226,9 @@ export class StoreAccess {
 
   async #rightsOf(role: string): Promise<ReadonlyMap<string, StoreRight>> {
     const { perm } = await this.#call('read a role', role, ({ auth }, limit) => auth.roleGet({ role }, limit));
-    return new Map(perm.map(({ key, range_end, permType }) => [prefixOfRange(key, range_end), permType.toLowerCase() as StoreRight]));
+    return new Map(
+      perm.map(({ key, range_end, permType }) => [prefixOfRange(key, range_end), permType.toLowerCase() as StoreRight]),
+    );
   }
 
   #apply(step: StoreUserStep): Promise<unknown> {
@@ -230,7 +241,10 @@ export class StoreAccess {
           return ignoreError(EtcdRoleNotFoundError, auth.roleDelete({ role: step.role }, limit));
         case 'add_user':
           // Without a password, the user can only log in with a certificate.
-          return ignoreError(EtcdUserExistsError, auth.userAdd({ name: step.user, options: { no_password: true } }, limit));
+          return ignoreError(
+            EtcdUserExistsError,
+            auth.userAdd({ name: step.user, options: { no_password: true } }, limit),
+          );
         case 'delete_user':
           return ignoreError(EtcdUserNotFoundError, auth.userDelete({ name: step.user }, limit));
         case 'grant_role':
@@ -239,7 +253,10 @@ export class StoreAccess {
           return ignoreError(EtcdRoleNotGrantedError, auth.userRevokeRole({ name: step.user, role: step.role }, limit));
         case 'grant_right': {
           const permType = step.read === false ? 'Write' : step.write ? 'Readwrite' : 'Read';
-          return auth.roleGrantPermission({ name: step.role, perm: { range_end: noEnd, ...requestOfRange(step.prefix), permType } }, limit);
+          return auth.roleGrantPermission(
+            { name: step.role, perm: { range_end: noEnd, ...requestOfRange(step.prefix), permType } },
+            limit,
+          );
         }
         case 'revoke_right':
           // etcd refuses if the permission does not exist.
@@ -260,11 +277,16 @@ async function ignoreError(expected: new (message: string) => Error, call: Promi
   }
 }
 
-/** Converts an etcd range to a prefix of the Store port. A range that is no prefix, created by others, is written with both ends. */
+/**
+ * Converts an etcd range to a prefix of the Store port. A range that is no prefix, created by others, is written with
+ * both ends.
+ */
 function prefixOfRange(key: Buffer, end: Buffer): string {
   const prefix = key.toString('utf8');
   const { key: start, range_end } = rangeRequest(prefix);
-  return start.equals(key) && (range_end ?? noEnd).equals(end) ? prefix : `${prefix}${rangeSeparator}${end.toString('utf8')}`;
+  return start.equals(key) && (range_end ?? noEnd).equals(end)
+    ? prefix
+    : `${prefix}${rangeSeparator}${end.toString('utf8')}`;
 }
 
 function requestOfRange(prefix: string): { key: Buffer; range_end?: Buffer } {

@@ -1,5 +1,6 @@
 // The Store port over a real etcd (3.4 or newer).
-// Guarantees: besides those of the port, a list is one consistent revision for any number of keys, and no call exceeds its deadline.
+// Guarantees: besides those of the port, a list is one consistent revision for any number of keys, and no call exceeds
+// its deadline.
 // Callers must: call `close`, which also cancels open watches.
 import type { Guard, KeyValue, Operation, Store, TransactionResult, WatchHandlers } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -42,7 +43,10 @@ class EtcdStore implements Store {
     return { kv: kv && keyValue(kv), revision: revisionNumber(answer.header.revision) };
   }
 
-  async list(prefix: string, options: { keysOnly?: boolean; revision?: number } = {}): Promise<{ kvs: KeyValue[]; revision: number }> {
+  async list(
+    prefix: string,
+    options: { keysOnly?: boolean; revision?: number } = {},
+  ): Promise<{ kvs: KeyValue[]; revision: number }> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#listOnce(prefix, options);
@@ -62,8 +66,9 @@ class EtcdStore implements Store {
       failure: keys.map((key) => ({ request_range: { key: Buffer.from(key) } })),
     };
     const where = operations[0]?.key ?? keys[0] ?? '';
-    const answer = await this.#connection.call({ what: 'transaction', where, attemptMs: transactionMs }, (client, limit) =>
-      client.kv.txn(request, limit),
+    const answer = await this.#connection.call(
+      { what: 'transaction', where, attemptMs: transactionMs },
+      (client, limit) => client.kv.txn(request, limit),
     );
     const current = new Map<string, KeyValue | undefined>();
     if (!answer.succeeded) {
@@ -89,26 +94,29 @@ class EtcdStore implements Store {
   }
 
   leaseKeepAlive(lease: string): Promise<number> {
-    return this.#connection.call({ ...this.#read('keep a lease alive', `lease ${lease}`), open: true }, async (client, limit) => {
-      const keep = async (): Promise<number> => {
-        const stream = await client.leaseClient.leaseKeepAlive({ deadline: limit.deadline });
-        return new Promise<number>((resolve, reject) => {
-          stream.on('error', reject);
-          stream.on('end', () => reject(new Error('the stream ended without a response')));
-          stream.on('data', (answer) => {
-            resolve(Math.max(0, Number(answer.TTL)));
-            stream.end();
+    return this.#connection.call(
+      { ...this.#read('keep a lease alive', `lease ${lease}`), open: true },
+      async (client, limit) => {
+        const keep = async (): Promise<number> => {
+          const stream = await client.leaseClient.leaseKeepAlive({ deadline: limit.deadline });
+          return new Promise<number>((resolve, reject) => {
+            stream.on('error', reject);
+            stream.on('end', () => reject(new Error('the stream ended without a response')));
+            stream.on('data', (answer) => {
+              resolve(Math.max(0, Number(answer.TTL)));
+              stream.end();
+            });
+            stream.write({ ID: lease });
           });
-          stream.write({ ID: lease });
+        };
+        return keep().catch(async (thrown: unknown) => {
+          if (!/invalid auth token/.test(String(thrown))) throw thrown;
+          // The client logs in again only for unary calls: make any one.
+          await client.kv.range({ key: Buffer.from([0]), count_only: true }, limit).catch(() => undefined);
+          return keep();
         });
-      };
-      return keep().catch(async (thrown: unknown) => {
-        if (!/invalid auth token/.test(String(thrown))) throw thrown;
-        // The client logs in again only for unary calls: make any one.
-        await client.kv.range({ key: Buffer.from([0]), count_only: true }, limit).catch(() => undefined);
-        return keep();
-      });
-    });
+      },
+    );
   }
 
   async leaseTimeToLive(lease: string): Promise<{ ttlS: number; keys: string[] } | undefined> {
@@ -121,7 +129,9 @@ class EtcdStore implements Store {
 
   leaseRevoke(lease: string): Promise<void> {
     return this.#connection
-      .call(this.#read('revoke a lease', `lease ${lease}`), (client, limit) => client.leaseClient.leaseRevoke({ ID: lease }, limit))
+      .call(this.#read('revoke a lease', `lease ${lease}`), (client, limit) =>
+        client.leaseClient.leaseRevoke({ ID: lease }, limit),
+      )
       .then(() => {}, succeedOn('lease_lost'));
   }
 
@@ -135,10 +145,18 @@ class EtcdStore implements Store {
     this.#connection.close();
   }
 
-  async #listOnce(prefix: string, options: { keysOnly?: boolean; revision?: number }): Promise<{ kvs: KeyValue[]; revision: number }> {
+  async #listOnce(
+    prefix: string,
+    options: { keysOnly?: boolean; revision?: number },
+  ): Promise<{ kvs: KeyValue[]; revision: number }> {
     const kvs: KeyValue[] = [];
     let revision = 0;
-    for await (const page of readPages(this.#connection, rangeRequest(prefix), { what: 'list', where: prefix, firstKeys, ...options })) {
+    for await (const page of readPages(this.#connection, rangeRequest(prefix), {
+      what: 'list',
+      where: prefix,
+      firstKeys,
+      ...options,
+    })) {
       revision = page.revision;
       for (const kv of page.kvs) kvs.push(keyValue(kv));
     }

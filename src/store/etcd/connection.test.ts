@@ -7,7 +7,8 @@ import { EtcdConnection } from './connection.ts';
 import { EtcdWatch } from './watch.ts';
 
 const options = { what: 'get', where: '', attemptMs: 5000 };
-const refuse = (): Promise<never> => Promise.reject(Object.assign(new Error('14 UNAVAILABLE: connect ECONNREFUSED'), { code: 14 }));
+const refuse = (): Promise<never> =>
+  Promise.reject(Object.assign(new Error('14 UNAVAILABLE: connect ECONNREFUSED'), { code: 14 }));
 
 function open(context: TestContext) {
   context.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'] });
@@ -61,7 +62,13 @@ test('an unanswered call is reported once, with the cause, and so is the recover
 test('if the store stays silent, a client with only a watch reports it', async (context) => {
   const { connection, reports, advance } = open(context);
   context.mock.method(connection.stream().client.watchClient, 'watch', () => new Promise(() => undefined));
-  const watch = new EtcdWatch(connection, 'a/', 1, { onEvents: () => undefined, onEnd: () => undefined }, () => undefined);
+  const watch = new EtcdWatch(
+    connection,
+    'a/',
+    1,
+    { onEvents: () => undefined, onEnd: () => undefined },
+    () => undefined,
+  );
   context.after(() => watch.cancel());
   await advance(7010);
   assert.deepEqual(reports, ['http://127.0.0.1:1: watch: timed out']);

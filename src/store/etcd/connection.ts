@@ -1,7 +1,8 @@
 // The connection to an etcd cluster: one client per endpoint, and calls go to the endpoint that answered last.
-// Guarantees: every call ends by its deadline; a retry uses another endpoint; errors are PhotonErrors. New connections use renewed
-// certificates and passwords within seconds; open calls and watches finish on the old connection. etcd3's own fault handling is off: its
-// circuit breaker fails all calls after one failed read, and its retries send transactions twice.
+// Guarantees: every call ends by its deadline; a retry uses another endpoint; errors are PhotonErrors. New connections
+// use renewed certificates and passwords within seconds; open calls and watches finish on the old connection. etcd3's
+// own fault handling is off: its circuit breaker fails all calls after one failed read, and its retries send
+// transactions twice.
 import { isDeepStrictEqual } from 'node:util';
 import { noop } from 'cockatiel';
 import { Etcd3, type IOptions } from 'etcd3';
@@ -25,7 +26,11 @@ export interface CallOptions {
 }
 
 /** One attempt of a call. `deadline`: in ms since 1970. */
-export type Call<T> = (client: Etcd3, limit: { deadline: number }, member: { endpoint: string; secrets: Secrets }) => Promise<T>;
+export type Call<T> = (
+  client: Etcd3,
+  limit: { deadline: number },
+  member: { endpoint: string; secrets: Secrets },
+) => Promise<T>;
 
 const grpcOptions = {
   'grpc.max_receive_message_length': 256 * 1024 * 1024,
@@ -93,7 +98,10 @@ export class EtcdConnection {
     }
   }
 
-  /** Returns the client to open a stream with, and functions to report its state: an idle program has only streams to notice an outage. */
+  /**
+   * Returns the client to open a stream with, and functions to report its state: an idle program has only streams to
+   * notice an outage.
+   */
   stream(): { client: Etcd3; endpoint: string; opened(): void; failed(): void; unreachable(error: PhotonError): void } {
     this.#checkOpen();
     this.#renew();
@@ -127,7 +135,11 @@ export class EtcdConnection {
     const { client, endpoint } = this.#clientAt(at);
     this.#asked();
     try {
-      const answer = await run(client, { deadline: Date.now() + options.attemptMs }, { endpoint, secrets: this.#secrets });
+      const answer = await run(
+        client,
+        { deadline: Date.now() + options.attemptMs },
+        { endpoint, secrets: this.#secrets },
+      );
       if (endpoint.startsWith('https:')) this.#options.tls?.set();
       if (!options.open || this.#failure?.code !== 'store_denied') this.#answered();
       return answer;
@@ -171,13 +183,15 @@ export class EtcdConnection {
   }
 
   /**
-   * Adds a cause that is known here: gRPC often loses the reason of a closed connection, and etcd does not explain refused certificates.
+   * Adds a cause that is known here: gRPC often loses the reason of a closed connection, and etcd does not explain
+   * refused certificates.
    */
   #withAdvice(error: PhotonError): PhotonError {
     if (error.code !== 'store_unreachable') return error;
     const next = this.#renewalError
       ? `The renewed credentials are unusable: ${this.#renewalError.explain()}`
-      : (validityAdvice(this.#secrets, Date.now()) ?? (withoutTls.test(error.message) ? this.#options.tls?.advice() : undefined));
+      : (validityAdvice(this.#secrets, Date.now()) ??
+        (withoutTls.test(error.message) ? this.#options.tls?.advice() : undefined));
     if (next === undefined) return error;
     const { message, where = '', cause } = error;
     return new PhotonError(error.code, message, { where, cause, next });

@@ -8,7 +8,8 @@ import { rangeOf } from '#store/limits.ts';
 /** Parses a revision: etcd3 returns 64-bit numbers as decimal text. Throws `internal` above 2^53. */
 export function revisionNumber(text: string): number {
   const value = Number(text);
-  if (!Number.isSafeInteger(value)) throw new PhotonError('internal', `etcd's revision ${text} is too large for an exact number`);
+  if (!Number.isSafeInteger(value))
+    throw new PhotonError('internal', `etcd's revision ${text} is too large for an exact number`);
   return value;
 }
 
@@ -35,7 +36,8 @@ export function compareOf(guard: Guard): ICompare {
   const key = Buffer.from(guard.key);
   const result = CompareResult.Equal;
   if ('modRevision' in guard) return { key, result, target: CompareTarget.Mod, mod_revision: guard.modRevision };
-  if ('createRevision' in guard) return { key, result, target: CompareTarget.Create, create_revision: guard.createRevision };
+  if ('createRevision' in guard)
+    return { key, result, target: CompareTarget.Create, create_revision: guard.createRevision };
   return { key, result, target: CompareTarget.Value, value: Buffer.from(guard.value) };
 }
 
@@ -43,6 +45,14 @@ export function compareOf(guard: Guard): ICompare {
 export function requestOf(operation: Operation): IRequestOp {
   const key = Buffer.from(operation.key);
   if (operation.type === 'delete')
-    return { request_delete_range: { key, ...(operation.end !== undefined && { range_end: Buffer.from(operation.end) }) } };
-  return { request_put: { key, value: Buffer.from(operation.value), ...(operation.lease !== undefined && { lease: operation.lease }) } };
+    return {
+      request_delete_range: { key, ...(operation.end !== undefined && { range_end: Buffer.from(operation.end) }) },
+    };
+  return {
+    request_put: {
+      key,
+      value: Buffer.from(operation.value),
+      ...(operation.lease !== undefined && { lease: operation.lease }),
+    },
+  };
 }

@@ -1,6 +1,7 @@
 // Copies all keys of a store, as bytes, into another one.
-// Guarantees: reads one revision, in pages, so that a store may be larger than memory; skips keys with a lease, which are only valid with
-// their owner; a copy can be read back and compared. Programs do not trust a cluster that was copied only in part.
+// Guarantees: reads one revision, in pages, so that a store may be larger than memory; skips keys with a lease, which
+// are only valid with their owner; a copy can be read back and compared. Programs do not trust a cluster that was
+// copied only in part.
 // Callers must: prevent other writes to the target.
 import { createHash, type Hash } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
@@ -74,7 +75,9 @@ export class Transfer {
       const items = page.kvs
         .filter(({ lease }) => lease === '0')
         .map(({ key, value, create_revision }) =>
-          isWrittenLast(kindOfKey(key.toString())) ? { key, value, created: revisionNumber(create_revision) } : { key, value },
+          isWrittenLast(kindOfKey(key.toString()))
+            ? { key, value, created: revisionNumber(create_revision) }
+            : { key, value },
         );
       yield { items, leased: page.kvs.length - items.length, revision: page.revision };
     }
@@ -86,7 +89,12 @@ export class Transfer {
   }
 
   async isEmpty(): Promise<boolean> {
-    const found = await this.#range('check for existing keys', { key: zero, range_end: zero, limit: 1, keys_only: true });
+    const found = await this.#range('check for existing keys', {
+      key: zero,
+      range_end: zero,
+      limit: 1,
+      keys_only: true,
+    });
     return found.kvs.length === 0;
   }
 
@@ -96,7 +104,9 @@ export class Transfer {
   }
 
   #range(what: string, request: IRangeRequest): Promise<IRangeResponse> {
-    return this.#connection.call({ what, where: this.#where, ...readMs }, (client, limit) => client.kv.range(request, limit));
+    return this.#connection.call({ what, where: this.#where, ...readMs }, (client, limit) =>
+      client.kv.range(request, limit),
+    );
   }
 
   /** Writes all items; returns their checksum and the revision after the last write. */
@@ -122,7 +132,8 @@ export class Transfer {
       bytes += size;
     }
     let revision = await this.#put(waiting);
-    // Keys written in one transaction have the same age. Clusters come last, so that no program writes to an incomplete one.
+    // Keys written in one transaction have the same age. Clusters come last, so that no program writes to an incomplete
+    // one.
     const clusters = late.filter(({ kind }) => kind === 'cluster');
     for (const item of late.sort(compareLateRecords)) if (item.kind !== 'cluster') revision = await this.#put([item]);
     for (let at = 0; at < clusters.length; at += maxPuts) revision = await this.#put(clusters.slice(at, at + maxPuts));
@@ -131,8 +142,9 @@ export class Transfer {
 
   async #put(items: readonly Item[]): Promise<number> {
     const success = items.map(({ key, value }) => ({ request_put: { key, value } }));
-    const { header } = await this.#connection.call({ what: 'write keys', where: this.#where, ...writeMs }, (client, limit) =>
-      client.kv.txn({ success }, limit),
+    const { header } = await this.#connection.call(
+      { what: 'write keys', where: this.#where, ...writeMs },
+      (client, limit) => client.kv.txn({ success }, limit),
     );
     return revisionNumber(header.revision);
   }
@@ -148,9 +160,13 @@ export class Transfer {
 /** Throws if the target does not contain what was written. */
 export function compareSums(expected: Sum, found: Sum, where: string): void {
   if (expected.count === found.count && expected.digest === found.digest) return;
-  throw new PhotonError('store_foreign', `the store contains ${found.count} keys with digest ${found.digest.slice(0, 12)}`, {
-    where,
-    expected: `${expected.count} keys with digest ${expected.digest.slice(0, 12)}`,
-    next: 'Another program writes to this store, or it was not empty. Stop that program, and use an empty store',
-  });
+  throw new PhotonError(
+    'store_foreign',
+    `the store contains ${found.count} keys with digest ${found.digest.slice(0, 12)}`,
+    {
+      where,
+      expected: `${expected.count} keys with digest ${expected.digest.slice(0, 12)}`,
+      next: 'Another program writes to this store, or it was not empty. Stop that program, and use an empty store',
+    },
+  );
 }

@@ -23,7 +23,9 @@ export function readSecrets(options: StoreOptions): Secrets {
   }
   const credentials = secure ? readCredentials(options) : undefined;
   const password =
-    options.passwordFile === undefined ? options.password : readText(options.passwordFile, 'password_file').replace(/\r?\n$/, '');
+    options.passwordFile === undefined
+      ? options.password
+      : readText(options.passwordFile, 'password_file').replace(/\r?\n$/, '');
   if ((options.username === undefined) !== (password === undefined)) {
     throw new PhotonError('invalid_config', 'etcd needs both a user and a password, but only one is configured', {
       expected: 'username and password_file, or neither',
@@ -35,7 +37,10 @@ export function readSecrets(options: StoreOptions): Secrets {
   };
 }
 
-/** Returns advice if the client certificate is not valid at `now` (ms since the epoch); undefined if it is, or if there is none. */
+/**
+ * Returns advice if the client certificate is not valid at `now` (ms since the epoch); undefined if it is, or if there
+ * is none.
+ */
 export function validityAdvice({ credentials }: Secrets, now: number): string | undefined {
   if (!credentials || !('certChain' in credentials) || !credentials.certChain) return undefined;
   const { validFromDate, validToDate } = new X509Certificate(credentials.certChain);
@@ -47,7 +52,8 @@ export function validityAdvice({ credentials }: Secrets, now: number): string | 
 
 /** Checks the endpoints, and returns whether they use TLS. */
 function checkEndpoints(endpoints: readonly string[]): boolean {
-  if (endpoints.length === 0) throw new PhotonError('invalid_config', 'no etcd endpoint is configured', { expected: 'http://host:port' });
+  if (endpoints.length === 0)
+    throw new PhotonError('invalid_config', 'no etcd endpoint is configured', { expected: 'http://host:port' });
   const schemes = new Set<string>();
   for (const endpoint of endpoints) {
     const url = URL.canParse(endpoint) ? new URL(endpoint) : undefined;
@@ -61,14 +67,18 @@ function checkEndpoints(endpoints: readonly string[]): boolean {
     schemes.add(url.protocol);
   }
   if (schemes.size > 1)
-    throw new PhotonError('invalid_config', 'the etcd endpoints mix http and https', { expected: 'one scheme for all' });
+    throw new PhotonError('invalid_config', 'the etcd endpoints mix http and https', {
+      expected: 'one scheme for all',
+    });
   return schemes.has('https:');
 }
 
 function readCredentials(options: StoreOptions): NonNullable<IOptions['credentials']> {
   const { caFile, certFile, keyFile } = options;
   if ((certFile === undefined) !== (keyFile === undefined)) {
-    throw new PhotonError('invalid_config', 'a client certificate needs its key', { expected: 'cert_file and key_file, or neither' });
+    throw new PhotonError('invalid_config', 'a client certificate needs its key', {
+      expected: 'cert_file and key_file, or neither',
+    });
   }
   const own = options.identity?.() ?? {};
   const ca = caFile === undefined ? own.ca && Buffer.from(own.ca) : readCertificate(caFile, 'ca_file').pem;
@@ -95,18 +105,27 @@ function readIdentity(certFile: string, keyFile: string): { certChain: Buffer; p
     });
   }
   if (!matches)
-    throw new PhotonError('invalid_config', `key_file does not match the certificate in cert_file, ${certFile}`, { where: keyFile });
+    throw new PhotonError('invalid_config', `key_file does not match the certificate in cert_file, ${certFile}`, {
+      where: keyFile,
+    });
   return { certChain: pem, privateKey };
 }
 
-/** Reads and checks a certificate: Node accepts any text as an empty list of certificates, and then silently trusts no server. */
+/**
+ * Reads and checks a certificate: Node accepts any text as an empty list of certificates, and then silently trusts no
+ * server.
+ */
 function readCertificate(path: string, setting: string): { pem: Buffer; certificate: X509Certificate } {
   const pem = Buffer.from(readText(path, setting));
   try {
     // Parses the first certificate as a check; the file may contain more.
     return { pem, certificate: new X509Certificate(pem) };
   } catch (cause) {
-    throw new PhotonError('invalid_config', `${setting} contains no certificate`, { where: path, expected: 'a certificate in PEM', cause });
+    throw new PhotonError('invalid_config', `${setting} contains no certificate`, {
+      where: path,
+      expected: 'a certificate in PEM',
+      cause,
+    });
   }
 }
 

@@ -29,7 +29,8 @@ interface Rule {
   next?: string;
 }
 
-const accessAdvice = 'Check the user, its password or certificate, and its roles (`etcdctl user get`, `etcdctl role get`)';
+const accessAdvice =
+  'Check the user, its password or certificate, and its roles (`etcdctl user get`, `etcdctl role get`)';
 
 /** The first match counts. */
 const rules: readonly Rule[] = [
@@ -91,8 +92,19 @@ const rules: readonly Rule[] = [
   { kind: EtcdLeaseInvalidError, code: 'lease_lost', message: 'the lease has expired or was revoked' },
   { kind: EtcdPermissionDeniedError, code: 'store_denied', message: 'etcd denied permission', next: accessAdvice },
   // The error of calls about members instead of keys.
-  { kind: GRPCUnknownError, text: /permission denied/, code: 'store_denied', message: 'etcd denied permission', next: accessAdvice },
-  { kind: EtcdAuthenticationFailedError, code: 'store_denied', message: 'etcd refused the user or the password', next: accessAdvice },
+  {
+    kind: GRPCUnknownError,
+    text: /permission denied/,
+    code: 'store_denied',
+    message: 'etcd denied permission',
+    next: accessAdvice,
+  },
+  {
+    kind: EtcdAuthenticationFailedError,
+    code: 'store_denied',
+    message: 'etcd refused the user or the password',
+    next: accessAdvice,
+  },
   { kind: EtcdInvalidAuthTokenError, code: 'store_timeout', message: 'the session with etcd expired and is renewed' },
   { kind: EtcdUserNotFoundError, code: 'store_denied', message: 'the user does not exist in etcd', next: accessAdvice },
   { kind: EtcdRoleNotFoundError, code: 'store_denied', message: 'the role does not exist in etcd', next: accessAdvice },
@@ -109,14 +121,23 @@ const rules: readonly Rule[] = [
 
 /** Advice for failed connections. The first match counts. */
 const connectionAdvice: readonly [text: RegExp, next: string][] = [
-  [/altname|does not match certificate/i, "Use a name or address from etcd's certificate, or issue a certificate for this one"],
+  [
+    /altname|does not match certificate/i,
+    "Use a name or address from etcd's certificate, or issue a certificate for this one",
+  ],
   [/certificate (has expired|is not yet valid)/i, "Renew etcd's certificate, or correct this machine's clock"],
   [
     /unable to (verify|get (local )?issuer)|self-signed|self signed|unknown issuer/i,
     "etcd's certificate was not issued by the CA in ca_file: configure the CA that issued it. Without ca_file, only the system's CAs are trusted",
   ],
-  [/alert/i, 'etcd refuses the client certificate, or requires one: check cert_file and key_file, and that etcd trusts their CA'],
-  [/certificate|TLS|SSL|handshake/i, 'Check the scheme of the endpoint (http or https), ca_file, cert_file and key_file'],
+  [
+    /alert/i,
+    'etcd refuses the client certificate, or requires one: check cert_file and key_file, and that etcd trusts their CA',
+  ],
+  [
+    /certificate|TLS|SSL|handshake/i,
+    'Check the scheme of the endpoint (http or https), ca_file, cert_file and key_file',
+  ],
   [/Name resolution/i, 'Check the name in the endpoint, and that this machine can resolve it'],
 ];
 
@@ -134,7 +155,10 @@ function withoutInternals(text: string): string {
     .trim();
 }
 
-/** Converts an error of etcd. `what` names the call, `where` the key or the endpoint; errors of the connection name `endpoint`. */
+/**
+ * Converts an error of etcd. `what` names the call, `where` the key or the endpoint; errors of the connection name
+ * `endpoint`.
+ */
 export function storeError(thrown: unknown, what: string, where: string, endpoint?: string): PhotonError {
   if (thrown instanceof PhotonError) return thrown;
   const text = asPhotonError(thrown).message;
@@ -153,7 +177,8 @@ export function storeError(thrown: unknown, what: string, where: string, endpoin
     where: endpoint ?? where,
     cause: thrown,
     next:
-      next ?? 'Check that the store runs there (etcd, or photoncloud-ctl dev), and that host, port and scheme (http or https) are right',
+      next ??
+      'Check that the store runs there (etcd, or photoncloud-ctl dev), and that host, port and scheme (http or https) are right',
   });
 }
 

@@ -37,7 +37,11 @@ async function setUp(args: string[] = []) {
 }
 
 /** Writes `count` numbered changes in order, five per transaction, to a few hundred keys. Returns the last revision. */
-async function writeChanges(store: Store, count: number, onWritten: (written: number, revision: number) => Promise<void>): Promise<number> {
+async function writeChanges(
+  store: Store,
+  count: number,
+  onWritten: (written: number, revision: number) => Promise<void>,
+): Promise<number> {
   const random = seededRandom(7);
   let revision = 0;
   for (let at = 0; at < count; ) {
@@ -130,10 +134,13 @@ describe('etcd through faults', { concurrency: 4 }, () => {
         await direct.compact(revision + 1);
         proxy.refuse(false);
         await waitFor('the new list', () => heard.length === 1);
-        assert.deepEqual(heard[0]?.changes.map(({ key, before, after }) => [key, before?.value, after?.value]).toSorted(), [
-          ['k/1', 'old', undefined],
-          ['k/2', 'old', 'new'],
-        ]);
+        assert.deepEqual(
+          heard[0]?.changes.map(({ key, before, after }) => [key, before?.value, after?.value]).toSorted(),
+          [
+            ['k/1', 'old', undefined],
+            ['k/2', 'old', 'new'],
+          ],
+        );
         assert.equal(heard[0]?.relisted, true);
         await etcd.kill();
         await rm(join(etcd.dataDir, 'data'), { recursive: true });
@@ -152,7 +159,12 @@ describe('etcd through faults', { concurrency: 4 }, () => {
 
   describe('a running etcd that does not respond', { concurrency: true }, () => {
     /** The mirror must notice the silence, and be live again after it. */
-    async function noticed(mirror: Mirror, direct: Store, stop: () => void, heal: () => Promise<void> | void): Promise<void> {
+    async function noticed(
+      mirror: Mirror,
+      direct: Store,
+      stop: () => void,
+      heal: () => Promise<void> | void,
+    ): Promise<void> {
       await mirror.ready;
       await waitFor('the mirror live', () => mirror.state() === 'live');
       stop();
@@ -246,13 +258,17 @@ describe('etcd through faults', { concurrency: 4 }, () => {
     test('a list starts again if its revision is compacted', async (context) => {
       const call = Reflect.get(EtcdConnection.prototype, 'call');
       let [pages, revision] = [0, 0];
-      context.mock.method(EtcdConnection.prototype, 'call', async function (this: EtcdConnection, ...args: Parameters<typeof call>) {
-        if (args[0].where === 'many/' && ++pages === 2) {
-          ({ revision } = await direct.transact([], [{ type: 'put', key: 'compacted', value: 'x' }]));
-          await direct.compact(revision);
-        }
-        return call.apply(this, args);
-      });
+      context.mock.method(
+        EtcdConnection.prototype,
+        'call',
+        async function (this: EtcdConnection, ...args: Parameters<typeof call>) {
+          if (args[0].where === 'many/' && ++pages === 2) {
+            ({ revision } = await direct.transact([], [{ type: 'put', key: 'compacted', value: 'x' }]));
+            await direct.compact(revision);
+          }
+          return call.apply(this, args);
+        },
+      );
       const list = await store.list('many/');
       assert.equal(list.kvs.length, 50_000);
       assert.equal(list.revision, revision);
@@ -270,7 +286,9 @@ describe('etcd through faults', { concurrency: 4 }, () => {
         proxy.holdAnswers(false);
         return { result };
       };
-      const alone = await losing('lost/alone', () => store.transact([], [{ type: 'put', key: 'lost/alone', value: '1' }]));
+      const alone = await losing('lost/alone', () =>
+        store.transact([], [{ type: 'put', key: 'lost/alone', value: '1' }]),
+      );
       await assert.rejects(alone.result, code('store_unreachable'));
       const writes = ['a', 'b'].map((key) => ({ key: `lost/${key}`, value: '1', expect: 0 }));
       const batched = await losing('lost/a', () => commit(store, [{ writes }]));
@@ -286,7 +304,10 @@ describe('etcd through faults', { concurrency: 4 }, () => {
       assert.equal((await both.transact([], [{ type: 'put', key: 'x', value: 'x' }])).succeeded, true);
       const { revision } = await both.get('x');
       let heard = 0;
-      const watch = both.watch('x', revision + 1, { onEvents: (_, upTo) => (heard = upTo), onEnd: (end) => assert.fail(end.message) });
+      const watch = both.watch('x', revision + 1, {
+        onEvents: (_, upTo) => (heard = upTo),
+        onEnd: (end) => assert.fail(end.message),
+      });
       await waitFor('the watch', () => heard === revision);
       watch.cancel();
       await both.close();
@@ -299,7 +320,8 @@ describe('etcd through faults', { concurrency: 4 }, () => {
     const store = openEtcd({ endpoints: etcd.endpoints });
     try {
       const fill = async (): Promise<void> => {
-        for (let at = 0; at < 40; at++) await store.transact([], [{ type: 'put', key: `fill/${at}`, value: 'x'.repeat(500_000) }]);
+        for (let at = 0; at < 40; at++)
+          await store.transact([], [{ type: 'put', key: `fill/${at}`, value: 'x'.repeat(500_000) }]);
       };
       await assert.rejects(fill(), (error) => {
         assert.ok(error instanceof PhotonError && error.code === 'store_full', String(error));

@@ -41,18 +41,24 @@ export class EtcdMaintenance {
   status(): Promise<MemberStatus[]> {
     return Promise.all(
       this.#members.map(({ endpoint, connection }) =>
-        connection.call({ what: 'read the status of a member', where: endpoint, ...quick }, async (client, limit, member) => {
-          const [found, { alarms }] = await Promise.all([readStatus(client, limit, member), client.maintenance.alarm(readAlarms, limit)]);
-          return {
-            endpoint,
-            version: found.version,
-            bytes: Number(found.dbSize),
-            revision: revisionNumber(found.header.revision),
-            leads: found.leader === found.header.member_id,
-            full: alarms.some(({ memberID }) => memberID === found.header.member_id),
-            reserved: found.errors.some((text) => text.includes('alarm:RESERVE')),
-          };
-        }),
+        connection.call(
+          { what: 'read the status of a member', where: endpoint, ...quick },
+          async (client, limit, member) => {
+            const [found, { alarms }] = await Promise.all([
+              readStatus(client, limit, member),
+              client.maintenance.alarm(readAlarms, limit),
+            ]);
+            return {
+              endpoint,
+              version: found.version,
+              bytes: Number(found.dbSize),
+              revision: revisionNumber(found.header.revision),
+              leads: found.leader === found.header.member_id,
+              full: alarms.some(({ memberID }) => memberID === found.header.member_id),
+              reserved: found.errors.some((text) => text.includes('alarm:RESERVE')),
+            };
+          },
+        ),
       ),
     );
   }
@@ -61,14 +67,18 @@ export class EtcdMaintenance {
   async defragment(onMember: (endpoint: string) => void): Promise<void> {
     for (const { endpoint, connection } of this.#members) {
       onMember(endpoint);
-      await connection.call({ what: 'defragment a member', where: endpoint, attemptMs: defragmentMs }, ({ maintenance }, limit) =>
-        maintenance.defragment(limit),
+      await connection.call(
+        { what: 'defragment a member', where: endpoint, attemptMs: defragmentMs },
+        ({ maintenance }, limit) => maintenance.defragment(limit),
       );
     }
     const [first] = this.#members;
-    await first?.connection.call({ what: 'clear the alarm', where: first.endpoint, ...quick }, async ({ maintenance }, limit) => {
-      const { alarms } = await maintenance.alarm(readAlarms, limit);
-      for (const alarm of alarms) await maintenance.alarm({ action: AlarmAction.Deactivate, ...alarm }, limit);
-    });
+    await first?.connection.call(
+      { what: 'clear the alarm', where: first.endpoint, ...quick },
+      async ({ maintenance }, limit) => {
+        const { alarms } = await maintenance.alarm(readAlarms, limit);
+        for (const alarm of alarms) await maintenance.alarm({ action: AlarmAction.Deactivate, ...alarm }, limit);
+      },
+    );
   }
 }

@@ -1,5 +1,6 @@
 // Lists, adds and removes the members of an etcd cluster.
-// Guarantees: each change can be repeated. A new member has no vote until it has all data, so it cannot cost the quorum.
+// Guarantees: each change can be repeated. A new member has no vote until it has all data, so it cannot cost the
+// quorum.
 // Callers must: have etcd's role `root` for changes.
 import type { IMember } from 'etcd3';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -21,7 +22,12 @@ async function call<T>(options: StoreOptions, what: string, totalMs: number, run
 
 function readMembers(options: StoreOptions): Promise<IMember[]> {
   const totalMs = 6_000 * options.endpoints.length;
-  return call(options, 'list the members', totalMs, async ({ cluster }, limit) => (await cluster.memberList({}, limit)).members);
+  return call(
+    options,
+    'list the members',
+    totalMs,
+    async ({ cluster }, limit) => (await cluster.memberList({}, limit)).members,
+  );
 }
 
 async function findMember(options: StoreOptions, ip: string): Promise<IMember | undefined> {
@@ -32,18 +38,26 @@ async function findMember(options: StoreOptions, ip: string): Promise<IMember | 
 export async function listMembers(options: StoreOptions): Promise<Member[]> {
   const listed = await readMembers(options).catch((thrown: unknown) => {
     if (asPhotonError(thrown).class !== 'retryable' || options.endpoints.length < 2) throw thrown;
-    throw new PhotonError('store_unreachable', 'no member of the store responds; one that has just started waits until most members run', {
-      where: options.endpoints.map(hostOf).join(', '),
-      next: 'Start most of these machines. If they are lost permanently, see docs/guides/disaster-recovery.md',
-      cause: thrown,
-    });
+    throw new PhotonError(
+      'store_unreachable',
+      'no member of the store responds; one that has just started waits until most members run',
+      {
+        where: options.endpoints.map(hostOf).join(', '),
+        next: 'Start most of these machines. If they are lost permanently, see docs/guides/disaster-recovery.md',
+        cause: thrown,
+      },
+    );
   });
   const members = await Promise.all(
     listed.map(async ({ clientURLs, isLearner, peerURLs }): Promise<Member> => {
       const isEmbedded = peerURLs.length === 0;
       // A healthy member has thus shown the store's certificate for its address.
       const endpoint = (isEmbedded ? options.endpoints : clientURLs)[0] ?? clientUrl(hostOf(peerURLs[0]) ?? '');
-      return { ip: hostOf(endpoint) ?? '', isEmbedded, ...(isLearner ? { state: 'joining' } : await readState(options, endpoint)) };
+      return {
+        ip: hostOf(endpoint) ?? '',
+        isEmbedded,
+        ...(isLearner ? { state: 'joining' } : await readState(options, endpoint)),
+      };
     }),
   );
   return members.sort((a, b) => a.ip.localeCompare(b.ip, 'en', { numeric: true }));
@@ -65,7 +79,9 @@ export async function readState(options: StoreOptions, endpoint: string): Promis
 /** Adds a member without a vote. Returns the addresses of all members. */
 export async function addLearner(options: StoreOptions, ip: string): Promise<string[]> {
   if (!(await findMember(options, ip)))
-    await call(options, 'add a member', 0, ({ cluster }, limit) => cluster.memberAdd({ peerURLs: [peerUrl(ip)], isLearner: true }, limit));
+    await call(options, 'add a member', 0, ({ cluster }, limit) =>
+      cluster.memberAdd({ peerURLs: [peerUrl(ip)], isLearner: true }, limit),
+    );
   return [...new Set([...(await readMembers(options)).flatMap(({ peerURLs }) => hostOf(peerURLs[0]) ?? []), ip])];
 }
 
@@ -76,7 +92,8 @@ export async function promoteLearner(options: StoreOptions, ip: string): Promise
   // With authentication on, a follower passes the request to the leader without its user.
   const states = await Promise.all(options.endpoints.map((endpoint) => readState(options, endpoint)));
   const leader = options.endpoints.find((_, at) => states[at]?.state === 'leader');
-  if (!member || leader === undefined) throw new PhotonError('store_timeout', `etcd has no leader, or no member at ${ip}`);
+  if (!member || leader === undefined)
+    throw new PhotonError('store_timeout', `etcd has no leader, or no member at ${ip}`);
   await call({ ...options, endpoints: [leader] }, 'promote a member', 0, ({ cluster }, limit) =>
     cluster.memberPromote({ ID: member.ID }, limit),
   );
@@ -84,5 +101,6 @@ export async function promoteLearner(options: StoreOptions, ip: string): Promise
 
 export async function removeMember(options: StoreOptions, ip: string): Promise<void> {
   const member = await findMember(options, ip);
-  if (member) await call(options, 'remove a member', 0, ({ cluster }, limit) => cluster.memberRemove({ ID: member.ID }, limit));
+  if (member)
+    await call(options, 'remove a member', 0, ({ cluster }, limit) => cluster.memberRemove({ ID: member.ID }, limit));
 }

@@ -5,18 +5,27 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { EtcdConnection } from './connection.ts';
 import { readPages } from './pages.ts';
 
-/** Keys with values of these sizes, on a connection that refuses responses above 256 MB; `asked`: the page size of each call. */
+/**
+ * Keys with values of these sizes, on a connection that refuses responses above 256 MB; `asked`: the page size of each
+ * call.
+ */
 function storeOf(sizes: readonly number[], asked: number[]): EtcdConnection {
-  const all = sizes.map((length, at) => ({ key: Buffer.from(String(at).padStart(6, '0')), value: { length } as Buffer }));
+  const all = sizes.map((length, at) => ({
+    key: Buffer.from(String(at).padStart(6, '0')),
+    value: { length } as Buffer,
+  }));
   const range = (request: IRangeRequest): Promise<object> => {
     const limit = Number(request.limit);
     asked.push(limit);
     const from = all.findIndex(({ key }) => key.compare(request.key as Buffer) >= 0);
     const kvs = all.slice(from, from + limit);
-    if (kvs.reduce((sum, { value }) => sum + value.length, 0) > 256_000_000) throw new PhotonError('too_large', 'larger than max');
+    if (kvs.reduce((sum, { value }) => sum + value.length, 0) > 256_000_000)
+      throw new PhotonError('too_large', 'larger than max');
     return Promise.resolve({ header: { revision: '7' }, kvs, more: from + limit < all.length });
   };
-  const connection = { call: (_: object, run: (client: object, limit: object) => Promise<object>) => run({ kv: { range } }, {}) };
+  const connection = {
+    call: (_: object, run: (client: object, limit: object) => Promise<object>) => run({ kv: { range } }, {}),
+  };
   return connection as unknown as EtcdConnection;
 }
 
@@ -24,7 +33,11 @@ async function read(sizes: readonly number[], firstKeys: number): Promise<{ aske
   const asked: number[] = [];
   const keys: string[] = [];
   let largest = 0;
-  for await (const { kvs, revision } of readPages(storeOf(sizes, asked), { key: Buffer.from('0') }, { what: '', where: '', firstKeys })) {
+  for await (const { kvs, revision } of readPages(
+    storeOf(sizes, asked),
+    { key: Buffer.from('0') },
+    { what: '', where: '', firstKeys },
+  )) {
     assert.equal(revision, 7);
     keys.push(...kvs.map(({ key }) => key.toString()));
     largest = Math.max(

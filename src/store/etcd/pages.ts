@@ -1,6 +1,6 @@
 // Reads a range of keys in pages.
-// Guarantees: all pages have one revision. The page size follows the size of the values, which limits memory on both sides and splits
-// responses that would be too large.
+// Guarantees: all pages have one revision. The page size follows the size of the values, which limits memory on both
+// sides and splits responses that would be too large.
 import type { IKeyValue } from 'etcd3';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { CallOptions, EtcdConnection } from './connection.ts';
@@ -40,7 +40,9 @@ export async function* readPages(
   for (;;) {
     const request = { ...range, key, limit: keys, keys_only: keysOnly, ...(at !== undefined && { revision: at }) };
     try {
-      const { header, kvs, more } = await connection.call({ what, where, ...pageMs }, (client, limit) => client.kv.range(request, limit));
+      const { header, kvs, more } = await connection.call({ what, where, ...pageMs }, (client, limit) =>
+        client.kv.range(request, limit),
+      );
       at ??= revisionNumber(header.revision);
       yield { kvs, revision: at };
       const last = kvs.at(-1);

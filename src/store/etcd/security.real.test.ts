@@ -50,7 +50,12 @@ describe('etcd with security', { concurrency: 2 }, () => {
   after(() => rmSync(dir, { recursive: true, force: true }));
 
   test('TLS: needs the right CA, and a client certificate if etcd requires one', async () => {
-    const tls = { certFile: file('leaf.crt'), keyFile: file('leaf.key'), caFile: file('ca.crt'), clientCertificates: true };
+    const tls = {
+      certFile: file('leaf.crt'),
+      keyFile: file('leaf.key'),
+      caFile: file('ca.crt'),
+      clientCertificates: true,
+    };
     const etcd = await startEtcd({ tls });
     const open = async (options: Partial<StoreOptions>): Promise<unknown> => {
       const store = openEtcd({ endpoints: etcd.endpoints, ...options });
@@ -72,7 +77,10 @@ describe('etcd with security', { concurrency: 2 }, () => {
           { caFile: tls.caFile },
           /\(ssl\/tls alert bad certificate\)\. etcd refuses the client certificate, or requires one: check cert_file/,
         ],
-        [{ endpoints: etcd.endpoints.map((one) => one.replace('https', 'http')) }, /scheme \(http or https\) are right$/],
+        [
+          { endpoints: etcd.endpoints.map((one) => one.replace('https', 'http')) },
+          /scheme \(http or https\) are right$/,
+        ],
       ];
       await Promise.all(
         refusals.map(([options, words]) =>
@@ -192,12 +200,16 @@ describe('etcd with security', { concurrency: 2 }, () => {
       { endpoints: ['https://127.0.0.1:2379'], certFile: file('san'), keyFile: file('leaf.key') },
       { endpoints, caFile: file('ca.crt') },
     ];
-    for (const options of wrong) assert.throws(() => openEtcd(options), code('invalid_config'), JSON.stringify(options));
+    for (const options of wrong)
+      assert.throws(() => openEtcd(options), code('invalid_config'), JSON.stringify(options));
     const tls = { endpoints: ['https://127.0.0.1:2379'] };
     const named: [StoreOptions, RegExp][] = [
       [{ ...tls, caFile: '/missing/file' }, /^\/missing\/file: could not read ca_file \(ENOENT\)/],
       [{ ...tls, caFile: file('ca.key') }, /ca\.key: ca_file contains no certificate; expected a certificate in PEM$/],
-      [{ ...tls, certFile: file('leaf.crt'), keyFile: file('leaf.crt') }, /leaf\.crt: key_file contains no private key/],
+      [
+        { ...tls, certFile: file('leaf.crt'), keyFile: file('leaf.crt') },
+        /leaf\.crt: key_file contains no private key/,
+      ],
       [
         { ...tls, certFile: file('leaf.crt'), keyFile: file('ca.key') },
         /ca\.key: key_file does not match the certificate in cert_file, .*leaf\.crt$/,

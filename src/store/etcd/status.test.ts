@@ -1,5 +1,5 @@
-// The status from the metrics of a member that refuses it. With SYSTEM=debian-testing, e2e/machines/control-plane.real.test.ts reads
-// that of a real etcd 3.5.30.
+// The status from the metrics of a member that refuses it. With SYSTEM=debian-testing,
+// e2e/machines/control-plane.real.test.ts reads that of a real etcd 3.5.30.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
@@ -39,7 +39,10 @@ for (const [member, hasLeader, isLeader, leader, errors] of [
   ['a member without a quorum', 0, 0, '0', []],
 ] as const) {
   test(`the metrics give the status of ${member}`, async (context) => {
-    const { header, ...status } = await statusFrom(context, metrics({ server_has_leader: hasLeader, server_is_leader: isLeader }));
+    const { header, ...status } = await statusFrom(
+      context,
+      metrics({ server_has_leader: hasLeader, server_is_leader: isLeader }),
+    );
     assert.deepEqual(status, { version: '3.5.30', dbSize: '2048000', leader, errors });
     assert.deepEqual([header.revision, header.member_id === leader], ['12', isLeader === 1]);
   });

@@ -1,4 +1,5 @@
-// The status of one member of etcd, also for a user without the role root. etcd 3.5.28 and 3.6.9 refuse that user its alarms too.
+// The status of one member of etcd, also for a user without the role root. etcd 3.5.28 and 3.6.9 refuse that user its
+// alarms too.
 import { urlToHttpOptions } from 'node:url';
 import { AlarmAction, AlarmType, type IResponseHeader, type IStatusResponse } from 'etcd3';
 import { exchange } from '#platform/net/http-request.ts';
@@ -10,7 +11,12 @@ type Status = Pick<IStatusResponse, 'dbSize' | 'errors' | 'leader' | 'version'> 
 };
 
 const largestAnswer = 2 ** 24;
-const gauges = ['mvcc_db_total_size_in_bytes', 'debugging_mvcc_current_revision', 'server_has_leader', 'server_is_leader'];
+const gauges = [
+  'mvcc_db_total_size_in_bytes',
+  'debugging_mvcc_current_revision',
+  'server_has_leader',
+  'server_is_leader',
+];
 const interruptions = new Set<unknown>(['ECONNREFUSED', 'ECONNRESET', 'ETIMEDOUT']);
 
 export const readAlarms = { action: AlarmAction.Get, memberID: 0, alarm: AlarmType.None };
@@ -25,14 +31,24 @@ export const readStatus: Call<Status> = (client, limit, member) =>
   });
 
 /** Undefined if the member lacks one of etcd's metrics, as the embedded store does. */
-const readMetrics: Call<Status | undefined> = async ({ maintenance }, limit, { endpoint, secrets: { credentials } }) => {
-  const tls = credentials && { ca: credentials.rootCertificate, cert: credentials.certChain, key: credentials.privateKey };
+const readMetrics: Call<Status | undefined> = async (
+  { maintenance },
+  limit,
+  { endpoint, secrets: { credentials } },
+) => {
+  const tls = credentials && {
+    ca: credentials.rootCertificate,
+    cert: credentials.certChain,
+    key: credentials.privateKey,
+  };
   const request = { ...urlToHttpOptions(new URL('/metrics', endpoint)), ...tls };
-  const { text } = await exchange(request, { timeoutMs: limit.deadline - Date.now(), largestAnswer }).catch((thrown: unknown) => {
-    // The call is repeated.
-    if (interruptions.has((thrown as NodeJS.ErrnoException).code)) throw thrown;
-    return { text: '' };
-  });
+  const { text } = await exchange(request, { timeoutMs: limit.deadline - Date.now(), largestAnswer }).catch(
+    (thrown: unknown) => {
+      // The call is repeated.
+      if (interruptions.has((thrown as NodeJS.ErrnoException).code)) throw thrown;
+      return { text: '' };
+    },
+  );
   const [, version] = /^etcd_server_version\{server_version="([^"]+)"/m.exec(text) ?? [];
   const values = gauges.map((name) => Number(new RegExp(`^etcd_${name} (\\S+)$`, 'm').exec(text)?.[1]));
   if (version === undefined || values.some(Number.isNaN)) return undefined;

@@ -6,7 +6,9 @@ import { systemClock } from '#platform/time/clock.ts';
 import type { StoreIdentity } from '#store/options.ts';
 
 export type Handshake =
-  /** The server accepts this client. `distrust`: why the client does not trust the server, as an OpenSSL or node code. */
+  /**
+   * The server accepts this client. `distrust`: why the client does not trust the server, as an OpenSSL or node code.
+   */
   | { answer: 'accepted'; server: X509Certificate | undefined; distrust: string | undefined }
   /** The server uses TLS, and refuses this client. */
   | { answer: 'refused' }
@@ -16,7 +18,10 @@ export type Handshake =
 
 const waitMs = 5_000;
 /** The start of an HTTP/2 connection (RFC 9113 §3.4), with empty settings. */
-const preface = Buffer.concat([Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'), Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0])]);
+const preface = Buffer.concat([
+  Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'),
+  Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]),
+]);
 
 /** Tries a TLS handshake with `endpoint`, which is `https://HOST:PORT` whatever the server speaks. Never rejects. */
 export function testHandshake(endpoint: string, { ca, cert, key }: StoreIdentity): Promise<Handshake> {
@@ -36,13 +41,16 @@ export function testHandshake(endpoint: string, { ca, cert, key }: StoreIdentity
       socket.destroy();
       resolve(outcome);
     };
-    const cancelDeadline = systemClock.deadline(waitMs, () => settle({ answer: 'none', reason: `no response within ${waitMs / 1000} s` }));
+    const cancelDeadline = systemClock.deadline(waitMs, () =>
+      settle({ answer: 'none', reason: `no response within ${waitMs / 1000} s` }),
+    );
     let secured = false;
     socket.once('secureConnect', () => {
       secured = true;
       socket.write(preface);
     });
-    // In TLS 1.3 the client's handshake ends before the server has checked its certificate: the first data shows that it did.
+    // In TLS 1.3 the client's handshake ends before the server has checked its certificate: the first data shows that
+    // it did.
     socket.once('data', () => {
       const distrust = socket.authorized ? undefined : String(socket.authorizationError);
       settle({ answer: 'accepted', server: socket.getPeerX509Certificate(), distrust });
@@ -50,7 +58,8 @@ export function testHandshake(endpoint: string, { ca, cert, key }: StoreIdentity
     const ended = (code: string): void => {
       if (secured || code.includes('ALERT')) settle({ answer: 'refused' });
       // etcd without TLS closes the connection after an invalid request.
-      else if (['ERR_SSL_WRONG_VERSION_NUMBER', 'ERR_SSL_PACKET_LENGTH_TOO_LONG', 'ECONNRESET'].includes(code)) settle({ answer: 'plain' });
+      else if (['ERR_SSL_WRONG_VERSION_NUMBER', 'ERR_SSL_PACKET_LENGTH_TOO_LONG', 'ECONNRESET'].includes(code))
+        settle({ answer: 'plain' });
       else settle({ answer: 'none', reason: code });
     };
     socket.on('error', (error: NodeJS.ErrnoException) => ended(error.code ?? error.message));

@@ -1,7 +1,8 @@
 // One watch of one range, with its own gRPC stream, which never resumes.
-// Guarantees: whole revisions, in order, each once; `onEnd` once unless cancelled, and nothing after it. A stopped server, a half-open
-// connection, and a store that was rolled back below `fromRevision` end the watch. etcd3's own watcher resumes from the header's revision,
-// which can be far ahead of the events (mvcc/watcher_group.go), so it is not used.
+// Guarantees: whole revisions, in order, each once; `onEnd` once unless cancelled, and nothing after it. A stopped
+// server, a half-open connection, and a store that was rolled back below `fromRevision` end the watch. etcd3's own
+// watcher resumes from the header's revision, which can be far ahead of the events (mvcc/watcher_group.go), so it is
+// not used.
 import type { IEvent, IWatchRequest, IWatchResponse } from 'etcd3';
 import type { WatchEvent, WatchHandlers } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -13,7 +14,10 @@ import { storeError } from './errors.ts';
 const tickMs = 5_000;
 const silentTicks = 3;
 
-/** The ticks of all open watches. They share a timer, so that their requests share a packet, and wake client and store once. */
+/**
+ * The ticks of all open watches. They share a timer, so that their requests share a packet, and wake client and store
+ * once.
+ */
 const ticks = new Set<() => void>();
 let sharedTicker: NodeJS.Timeout | undefined;
 
@@ -53,7 +57,13 @@ export class EtcdWatch {
   #over = false;
   readonly #onOver: () => void;
 
-  constructor(connection: EtcdConnection, prefix: string, fromRevision: number, handlers: WatchHandlers, onOver: () => void) {
+  constructor(
+    connection: EtcdConnection,
+    prefix: string,
+    fromRevision: number,
+    handlers: WatchHandlers,
+    onOver: () => void,
+  ) {
     this.#connection = connection;
     this.#prefix = prefix;
     this.#handlers = handlers;
@@ -80,7 +90,12 @@ export class EtcdWatch {
     stream.on('data', (response) => this.#read(response));
     stream.on('end', () => this.#end('lost', 'etcd ended the watch'));
     stream.write({
-      create_request: { ...rangeRequest(this.#prefix), start_revision: this.#fromRevision, progress_notify: true, fragment: true },
+      create_request: {
+        ...rangeRequest(this.#prefix),
+        start_revision: this.#fromRevision,
+        progress_notify: true,
+        fragment: true,
+      },
     });
   }
 
@@ -104,9 +119,10 @@ export class EtcdWatch {
     const events = parts.map(eventOf).filter((event) => event.kv.modRevision > this.#revision);
     const last = events.at(-1);
     if (last) this.#revision = last.kv.modRevision;
-    // A progress notification for this watch comes after all events up to its revision. A response to a progress request (watch id -1) may
-    // overtake events before etcd 3.4.25 and 3.5.8: it only shows that the server is alive.
-    else if (response.watch_id !== '-1') this.#revision = Math.max(this.#revision, revisionNumber(response.header.revision));
+    // A progress notification for this watch comes after all events up to its revision. A response to a progress
+    // request (watch id -1) may overtake events before etcd 3.4.25 and 3.5.8: it only shows that the server is alive.
+    else if (response.watch_id !== '-1')
+      this.#revision = Math.max(this.#revision, revisionNumber(response.header.revision));
     this.#handlers.onEvents(events, this.#revision);
   }
 
@@ -116,12 +132,16 @@ export class EtcdWatch {
     this.#endTicks = shareTicks(() => this.#tick());
     this.#source.opened();
     if (revision >= this.#fromRevision - 1) return this.#handlers.onEvents([], this.#revision);
-    // This member is behind a known revision. Either it lags, or the store was emptied or restored and would stay silent for long.
+    // This member is behind a known revision. Either it lags, or the store was emptied or restored and would stay
+    // silent for long.
     this.#probe().then(
       (now) => {
         if (this.#over) return;
         if (now >= this.#fromRevision - 1) return this.#handlers.onEvents([], this.#revision);
-        this.#end('compacted', `the store is at revision ${now}, behind ${this.#fromRevision - 1}: it was emptied or restored`);
+        this.#end(
+          'compacted',
+          `the store is at revision ${now}, behind ${this.#fromRevision - 1}: it was emptied or restored`,
+        );
       },
       (error: unknown) => this.#fail(error),
     );
@@ -130,7 +150,11 @@ export class EtcdWatch {
   #canceled(response: IWatchResponse): void {
     const compactRevision = revisionNumber(response.compact_revision);
     if (compactRevision > 0) {
-      return this.#end('compacted', `revision ${this.#fromRevision} is compacted, the oldest is ${compactRevision}`, compactRevision);
+      return this.#end(
+        'compacted',
+        `revision ${this.#fromRevision} is compacted, the oldest is ${compactRevision}`,
+        compactRevision,
+      );
     }
     const reason = response.cancel_reason;
     if (!/permission|auth/i.test(reason)) return this.#end('lost', reason || 'etcd cancelled the watch');
@@ -152,7 +176,8 @@ export class EtcdWatch {
   /** Counts ticks, not time: a blocked event loop causes one tick only, and reads waiting responses first. */
   #tick(): void {
     this.#silent++;
-    if (!this.#isCreated) this.#source.unreachable(new PhotonError('store_timeout', 'watch: timed out', { where: this.#source.endpoint }));
+    if (!this.#isCreated)
+      this.#source.unreachable(new PhotonError('store_timeout', 'watch: timed out', { where: this.#source.endpoint }));
     if (this.#silent >= silentTicks) {
       this.#source.failed();
       this.#end('lost', `no response from ${this.#source.endpoint} for ${((silentTicks - 1) * tickMs) / 1000} s`);
@@ -160,10 +185,15 @@ export class EtcdWatch {
   }
 
   #fail(thrown: unknown): void {
-    const error: PhotonError = this.#connection.closed.aborted ? asPhotonError(thrown) : storeError(thrown, 'watch', this.#prefix);
+    const error: PhotonError = this.#connection.closed.aborted
+      ? asPhotonError(thrown)
+      : storeError(thrown, 'watch', this.#prefix);
     this.#source.failed();
     if (!this.#over && error.code === 'store_unreachable') this.#source.unreachable(error);
-    this.#end(error.code === 'store_denied' ? 'denied' : error.code === 'store_compacted' ? 'compacted' : 'lost', error.message);
+    this.#end(
+      error.code === 'store_denied' ? 'denied' : error.code === 'store_compacted' ? 'compacted' : 'lost',
+      error.message,
+    );
   }
 
   #end(reason: 'compacted' | 'lost' | 'denied', message: string, compactRevision?: number): void {

@@ -1,5 +1,6 @@
 // Values that people encrypt with `age` to the cluster's public key, so that a repository can have them.
-// Guarantees: a value is decrypted only as the secret that the first line of its plaintext names. All failures have the same error.
+// Guarantees: a value is decrypted only as the secret that the first line of its plaintext names. All failures have the
+// same error.
 import { PhotonError } from '#model/core/errors.ts';
 import { type SecretContent, type SecretId, secretTitle } from '#model/secrets/secrets.ts';
 import type { Vault } from './vault.ts';
@@ -10,7 +11,9 @@ const loadAge = () => import('age-encryption');
 const firstLine = (id: SecretId): Buffer => Buffer.from(`${secretTitle(id)}\n`);
 
 async function identityOf(vault: Vault): Promise<string> {
-  return (await vault.own('age-identity', async () => Buffer.from(await (await loadAge()).generateX25519Identity()))).toString();
+  return (
+    await vault.own('age-identity', async () => Buffer.from(await (await loadAge()).generateX25519Identity()))
+  ).toString();
 }
 
 /** Returns the recipient for `age`. Throws as `Vault`. */
@@ -33,9 +36,14 @@ export async function decryptContent(vault: Vault, { isEncrypted, ...content }: 
   decrypter.addIdentity(await identityOf(vault));
   const plain = Buffer.from(await decrypter.decrypt(content.value).catch(() => new Uint8Array()));
   const line = firstLine(content);
-  if (plain.length > line.length && line.equals(plain.subarray(0, line.length))) return { ...content, value: plain.subarray(line.length) };
-  throw new PhotonError('invalid_argument', 'its encrypted value is damaged or empty, or is for another name, stack or cluster', {
-    where: secretTitle(content),
-    next: 'Encrypt it again: photoncloud-ctl secret encrypt NAME',
-  });
+  if (plain.length > line.length && line.equals(plain.subarray(0, line.length)))
+    return { ...content, value: plain.subarray(line.length) };
+  throw new PhotonError(
+    'invalid_argument',
+    'its encrypted value is damaged or empty, or is for another name, stack or cluster',
+    {
+      where: secretTitle(content),
+      next: 'Encrypt it again: photoncloud-ctl secret encrypt NAME',
+    },
+  );
 }

@@ -22,7 +22,9 @@ export function encrypt(master: MasterKey, clusterId: string, id: SecretVersionI
   const { name, scope, version } = id;
   const nonce = randomBytes(nonceBytes);
   const cipher = createCipheriv(algorithm, keyOfScope(master, clusterId, scope), nonce).setAAD(placeOf(id));
-  const ciphertext = Buffer.concat([nonce, cipher.update(value), cipher.final(), cipher.getAuthTag()]).toString('base64');
+  const ciphertext = Buffer.concat([nonce, cipher.update(value), cipher.final(), cipher.getAuthTag()]).toString(
+    'base64',
+  );
   return { scope, name, version, key_id: master.id, ciphertext };
 }
 
@@ -31,7 +33,9 @@ export function decrypt(master: MasterKey, clusterId: string, id: SecretVersionI
   const bytes = Buffer.from(ciphertext, 'base64');
   try {
     const nonce = bytes.subarray(0, nonceBytes);
-    const decipher = createDecipheriv(algorithm, keyOfScope(master, clusterId, id.scope), nonce, { authTagLength: tagBytes });
+    const decipher = createDecipheriv(algorithm, keyOfScope(master, clusterId, id.scope), nonce, {
+      authTagLength: tagBytes,
+    });
     decipher.setAAD(placeOf(id)).setAuthTag(bytes.subarray(-tagBytes));
     return Buffer.concat([decipher.update(bytes.subarray(nonceBytes, -tagBytes)), decipher.final()]);
   } catch {

@@ -1,6 +1,7 @@
 // Saves the file of `cluster backup` in a target for backups, and reads it there.
-// Guarantees: only the recovery key protects the file, so that a person needs nothing else of the lost cluster to read it. For the
-// same reason, all clusters of a target share one repository at a fixed path; a tag names the cluster of each snapshot.
+// Guarantees: only the recovery key protects the file, so that a person needs nothing else of the lost cluster to read
+// it. For the same reason, all clusters of a target share one repository at a fixed path; a tag names the cluster of
+// each snapshot.
 import { readFile } from 'node:fs/promises';
 import type { TargetKeys } from '#model/backups/backups.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
@@ -26,22 +27,34 @@ interface Sending extends ClusterStore {
   vault: Vault;
   target: string;
   signal: AbortSignal;
-  /** For a controller's own backups. An append-only target refuses to delete old ones, which is no failure of the backup. */
+  /**
+   * For a controller's own backups. An append-only target refuses to delete old ones, which is no failure of the
+   * backup.
+   */
   daily?: { keep: number; onKept(error: unknown): void };
 }
 
 /** Returns the command that prints the file again. Throws `not_found`, `conflict` in a drill, and as `Restic`. */
-export async function sendClusterBackup({ clusterId, daily, signal, store, target, vault }: Sending, file: string): Promise<string> {
+export async function sendClusterBackup(
+  { clusterId, daily, signal, store, target, vault }: Sending,
+  file: string,
+): Promise<string> {
   const read = async (key: string): Promise<unknown> => {
     const { kv } = await store.get(key);
     const parsed = kv && parseEntry(clusterId, kv);
     if (parsed?.ok) return parsed.entry.record;
-    throw new PhotonError('not_found', 'is missing or invalid', { where: key, next: 'See: photoncloud-ctl backup target list' });
+    throw new PhotonError('not_found', 'is missing or invalid', {
+      where: key,
+      next: 'See: photoncloud-ctl backup target list',
+    });
   };
   const meta = (await read(keyOf(clusterId, 'cluster'))) as ClusterMeta;
   const [cluster, refusal] = [clusterTag + folderOf(meta), whyReadOnly(meta)];
   if (refusal) throw new PhotonError('conflict', refusal, { next: 'Omit --target' });
-  const repository = repositoryOf({ repository: path }, (await read(keyOf(clusterId, 'backup-target', target))) as BackupTarget);
+  const repository = repositoryOf(
+    { repository: path },
+    (await read(keyOf(clusterId, 'backup-target', target))) as BackupTarget,
+  );
   const restic = new Restic(repository, { ...(await targetKeysOf(vault, target)), password }, { signal });
   await restic.open('write');
   const [content, tags] = [await readFile(file), [cluster, targetTag + target, ...(daily ? [dailyTag] : [])]];
@@ -66,7 +79,10 @@ async function forgetOld(restic: Restic, cluster: string, keep: number): Promise
   await restic.forget(surplusBackups(own, keep).map((one) => one.name));
 }
 
-/** Yields the newest backup of each cluster at a location, and the name of that target in the cluster. Throws as `Restic`. */
+/**
+ * Yields the newest backup of each cluster at a location, and the name of that target in the cluster. Throws as
+ * `Restic`.
+ */
 export async function* readClusterBackups(
   storage: BackupStorage,
   keys: TargetKeys,
@@ -76,7 +92,9 @@ export async function* readClusterBackups(
   await restic.open('read');
   const seen = new Set<string>();
   for (const { id, tags } of await restic.snapshots()) {
-    const [cluster = '', target = ''] = [clusterTag, targetTag].map((key) => tags.find((tag) => tag.startsWith(key))?.slice(key.length));
+    const [cluster = '', target = ''] = [clusterTag, targetTag].map((key) =>
+      tags.find((tag) => tag.startsWith(key))?.slice(key.length),
+    );
     if (!seen.has(cluster)) yield { cluster, file: await restic.read(id, name), target };
     seen.add(cluster);
   }

@@ -19,7 +19,10 @@ export async function currentLogin(vault: Vault, registry: string, stack: string
 }
 
 /** Decrypts the chosen login. Throws as `Vault.value`, and `invalid_config` without a vault. */
-export async function openLogin(vault: Pick<Vault, 'value'> | undefined, { secret, ...rest }: ChosenLogin): Promise<ClusterLogin> {
+export async function openLogin(
+  vault: Pick<Vault, 'value'> | undefined,
+  { secret, ...rest }: ChosenLogin,
+): Promise<ClusterLogin> {
   if (!secret) return rest;
   if (!vault)
     throw new PhotonError('invalid_config', 'the leading controller serves no secrets', {

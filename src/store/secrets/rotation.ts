@@ -1,5 +1,6 @@
 // The part of a rotation of the master key that is in the store.
-// Guarantees: a value is replaced only if it has not changed meanwhile, so any number of controllers may work at once, and stop anywhere.
+// Guarantees: a value is replaced only if it has not changed meanwhile, so any number of controllers may work at once,
+// and stop anywhere.
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -14,17 +15,23 @@ import type { Write } from '#store/commit.ts';
 import { decrypt, encrypt } from './cipher.ts';
 
 /** Reads the record of the master keys; undefined if the cluster has none. Throws `invalid_record`. */
-export async function readMasterKeys({ clusterId, store }: ClusterStore, revision?: number): Promise<Entry<MasterKeys> | undefined> {
+export async function readMasterKeys(
+  { clusterId, store }: ClusterStore,
+  revision?: number,
+): Promise<Entry<MasterKeys> | undefined> {
   const key = keyOf(clusterId, 'master-keys');
   const [kv] = (await store.list(key, revision === undefined ? {} : { revision })).kvs;
   const parsed = kv && parseEntry(clusterId, kv);
   if (!parsed || (parsed.ok && parsed.kind === 'master-keys')) return parsed?.entry;
-  throw new PhotonError('invalid_record', 'the record is invalid', { where: key, next: 'Fix it: photoncloud-ctl edit master-keys' });
+  throw new PhotonError('invalid_record', 'the record is invalid', {
+    where: key,
+    next: 'Fix it: photoncloud-ctl edit master-keys',
+  });
 }
 
 /**
- * Encrypts all values of `from` with `to`, which must be the current key: then no controller adds one. False if it has stopped early:
- * after `signal`, or because the record `entry` has changed.
+ * Encrypts all values of `from` with `to`, which must be the current key: then no controller adds one. False if it has
+ * stopped early: after `signal`, or because the record `entry` has changed.
  */
 export async function encryptAgain(
   { clusterId, log, store }: ClusterStore & { log: Log },
@@ -38,12 +45,18 @@ export async function encryptAgain(
     const record = parseRecord(clusterId, 'secret-value', kv);
     if (record && record.key_id !== from.id) return true;
     const value =
-      record && unlessThrown(() => encodeRecord(encrypt(to, clusterId, record, decrypt(from, clusterId, record, record.ciphertext))));
+      record &&
+      unlessThrown(() =>
+        encodeRecord(encrypt(to, clusterId, record, decrypt(from, clusterId, record, record.ciphertext))),
+      );
     if (value === undefined) {
       log.warn({ key }, 'could not encrypt a value again: its record is damaged. Set the secret again');
       return true;
     }
-    const { current, succeeded } = await store.transact([fence, { key, modRevision: kv.modRevision }], [{ type: 'put', key, value }]);
+    const { current, succeeded } = await store.transact(
+      [fence, { key, modRevision: kv.modRevision }],
+      [{ type: 'put', key, value }],
+    );
     return succeeded || (current.get(fence.key)?.modRevision === fence.modRevision && rewrite(key));
   };
   // One value at a time: each may have 500 KiB.
@@ -52,11 +65,17 @@ export async function encryptAgain(
   return true;
 }
 
-/** Deletes the cluster's own keys, so that controllers create new ones. Keeps those that one of the master keys `kept` decrypts. */
+/**
+ * Deletes the cluster's own keys, so that controllers create new ones. Keeps those that one of the master keys `kept`
+ * decrypts.
+ */
 export async function ownKeyDeletions({ clusterId, store }: ClusterStore, kept: readonly string[]): Promise<Write[]> {
-  const list = async (kind: 'secret' | 'secret-value') => (await store.list(prefixOf(clusterId, kind, clusterScope))).kvs;
+  const list = async (kind: 'secret' | 'secret-value') =>
+    (await store.list(prefixOf(clusterId, kind, clusterScope))).kvs;
   const [records, values] = [await list('secret'), await list('secret-value')];
   const nameOf = ({ key }: KeyValue): string | undefined => parseKey(clusterId, key)?.ids['name'];
   const usable = values.filter(({ value }) => kept.some((id) => value.includes(id))).map(nameOf);
-  return [...records, ...values].filter((kv) => !usable.includes(nameOf(kv))).map(({ key, modRevision }) => ({ key, expect: modRevision }));
+  return [...records, ...values]
+    .filter((kv) => !usable.includes(nameOf(kv)))
+    .map(({ key, modRevision }) => ({ key, expect: modRevision }));
 }

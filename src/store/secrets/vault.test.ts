@@ -33,8 +33,16 @@ test('an equal value writes nothing, and has another version in another secret',
   const { version } = await vault.put(content('a'), 'anna');
   const { revision } = await context.store.list('');
   assert.deepEqual(await vault.put(content('a'), 'anna'), { version, changed: false });
-  const versions = await vault.versionsOf([content('a'), content('b'), content('a', { scope: 'blog' }), content('a', { name: 'key' })]);
-  assert.deepEqual([versions[0], new Set(versions).size, (await context.store.list('')).revision], [version, 4, revision]);
+  const versions = await vault.versionsOf([
+    content('a'),
+    content('b'),
+    content('a', { scope: 'blog' }),
+    content('a', { name: 'key' }),
+  ]);
+  assert.deepEqual(
+    [versions[0], new Set(versions).size, (await context.store.list('')).revision],
+    [version, 4, revision],
+  );
 });
 
 test('a ciphertext that is copied to another stack, name or version is refused', async () => {
@@ -71,7 +79,10 @@ test('a secret in use is not deleted, and old versions are kept only while they 
 
 test('an invalid record that may use a secret keeps all its versions', async () => {
   const [ofService, other] = [keyOf('demo', 'service', 'shop-web'), { ...service(''), run: { image: 'web:1' } }];
-  const [assignment, revision] = [keyOf('demo', 'assignment', 'a', 'shop-web', 'web-0'), keyOf('demo', 'revision', 'shop-web', 'abc')];
+  const [assignment, revision] = [
+    keyOf('demo', 'assignment', 'a', 'shop-web', 'web-0'),
+    keyOf('demo', 'revision', 'shop-web', 'abc'),
+  ];
   for (const [key, record, stack, isKept] of [
     [assignment, {}, 'shop', true],
     [revision, {}, 'shop', true],
@@ -86,7 +97,8 @@ test('an invalid record that may use a secret keeps all its versions', async () 
     const first = await vault.put(content('first'), 'anna');
     for (let at = 0; at < 10; at++) await vault.put(content(String(at)), 'anna');
     assert.equal(await vault.value({ ...id, ...first }).then(Boolean, () => false), isKept, key);
-    if (key === assignment && isKept) await assert.rejects(vault.delete(id, 'anna'), /in use by the invalid record .*web-0/);
+    if (key === assignment && isKept)
+      await assert.rejects(vault.delete(id, 'anna'), /in use by the invalid record .*web-0/);
   }
 });
 
@@ -99,7 +111,10 @@ test('concurrent values do not exceed the room of a stack, and a deletion frees 
   const stored = (await context.store.get(key)).kv?.value ?? '';
   await putAs(context, key, JSON.parse(stored.replace('"blocks":2', '"blocks":4095')) as object);
   const results = await Promise.allSettled(['a', 'b'].map((name) => vault.put(content('a', { name }), 'anna')));
-  assert.match(results.map((one) => (one.status === 'rejected' ? String(one.reason) : 'stored')).join(), /^stored,.*more than 64 MiB/);
+  assert.match(
+    results.map((one) => (one.status === 'rejected' ? String(one.reason) : 'stored')).join(),
+    /^stored,.*more than 64 MiB/,
+  );
   await vault.delete(id, 'anna');
   await vault.put(content('a', { name: 'b' }), 'anna');
 });

@@ -1,6 +1,7 @@
 // Reads and writes secrets in the store, for a controller (ADR 18).
-// Guarantees: no plaintext enters the store, the audit log or an error. A change and its audit record are one transaction. A secret that a
-// service or an instance uses is not deleted. A new version displaces none that a kept revision names.
+// Guarantees: no plaintext enters the store, the audit log or an error. A change and its audit record are one
+// transaction. A secret that a service or an instance uses is not deleted. A new version displaces none that a kept
+// revision names.
 // Callers must: check who asks.
 import { createHmac, randomBytes } from 'node:crypto';
 import PQueue from 'p-queue';
@@ -70,13 +71,20 @@ export class Vault {
     );
   }
 
-  /** Returns the version of a value of `encodeVariables`, and a fingerprint of each variable. Throws `invalid_argument` for others. */
+  /**
+   * Returns the version of a value of `encodeVariables`, and a fingerprint of each variable. Throws `invalid_argument`
+   * for others.
+   */
   async fingerprintsOf(content: SecretContent): Promise<{ version: string; variables: Record<string, string> }> {
     const entries = decodeVariables(content.value);
-    if (!entries) throw new PhotonError('invalid_argument', 'the value is no list of variables', { where: secretTitle(content) });
+    if (!entries)
+      throw new PhotonError('invalid_argument', 'the value is no list of variables', { where: secretTitle(content) });
     const parts = [...entries].map(([name, text]) => ({ ...content, value: Buffer.from(`${name}=${text}`) }));
     const [version = '', ...fingerprints] = await this.versionsOf([content, ...parts]);
-    return { version, variables: Object.fromEntries([...entries.keys()].map((name, at) => [name, fingerprints[at] ?? ''])) };
+    return {
+      version,
+      variables: Object.fromEntries([...entries.keys()].map((name, at) => [name, fingerprints[at] ?? ''])),
+    };
   }
 
   /** Makes a value the current version. Throws as `spaceRefusal`, and with `isNew` `already_exists`. */
@@ -84,10 +92,15 @@ export class Vault {
     // From the first target on, each backup of the cluster has the key of all passwords.
     if (isTargetSecret(content)) await this.repositoryPassword('');
     const [version = ''] = await this.versionsOf([content]);
-    return { version, changed: await this.#puts.add(() => this.#put({ ...content, version }, actor, isNew ? 'create' : 'set')) };
+    return {
+      version,
+      changed: await this.#puts.add(() => this.#put({ ...content, version }, actor, isNew ? 'create' : 'set')),
+    };
   }
 
-  /** Stores a value beside the current version, which stays current, and returns its version. Throws as `spaceRefusal`. */
+  /**
+   * Stores a value beside the current version, which stays current, and returns its version. Throws as `spaceRefusal`.
+   */
   async stage(content: SecretContent, actor: string): Promise<string> {
     const [version = ''] = await this.versionsOf([content]);
     await this.#puts.add(() => this.#put({ ...content, version }, actor, 'stage'));
@@ -116,14 +129,20 @@ export class Vault {
   }
 
   /**
-   * Reads a version for a user, by default the current one. The read is in the audit log before it is returned. `isShown`: the user may get
-   * the value. Throws as `value`.
+   * Reads a version for a user, by default the current one. The read is in the audit log before it is returned.
+   * `isShown`: the user may get the value. Throws as `value`.
    */
-  async read(id: SecretId, asked: string | undefined, actor: string, isShown = true): Promise<{ version: string; value: Buffer }> {
+  async read(
+    id: SecretId,
+    asked: string | undefined,
+    actor: string,
+    isShown = true,
+  ): Promise<{ version: string; value: Buffer }> {
     const path = repositoryPathIn(id);
     const version = path === undefined ? (asked ?? (await this.current(id))) : 'derived';
     if (version === undefined) throw missing(id);
-    const value = path === undefined ? await this.value({ ...id, version }) : Buffer.from(await this.repositoryPassword(path));
+    const value =
+      path === undefined ? await this.value({ ...id, version }) : Buffer.from(await this.repositoryPassword(path));
     const act = isShown
       ? { action: 'secret_read', reason: `version ${version}` }
       : { action: 'secret_used', reason: 'not shown to the user' };
@@ -151,7 +170,10 @@ export class Vault {
     });
   }
 
-  /** Derives a repository's password from one key, so that a backup of the cluster also opens later repositories (ADR 22). */
+  /**
+   * Derives a repository's password from one key, so that a backup of the cluster also opens later repositories (ADR
+   * 22).
+   */
   async repositoryPassword(path: string): Promise<string> {
     return createHmac('sha256', await this.own('backup-key', () => randomBytes(32)))
       .update(path)
@@ -162,21 +184,28 @@ export class Vault {
   async own(name: string, create: () => Buffer | Promise<Buffer>): Promise<Buffer> {
     const id = { scope: clusterScope, name };
     if ((await this.current(id)) === undefined)
-      await this.#put({ ...id, version: randomBytes(8).toString('hex'), value: await create() }, 'controller', 'create').catch(
-        (thrown: unknown) => {
-          if (!(thrown instanceof PhotonError && thrown.code === 'already_exists')) throw thrown;
-        },
-      );
+      await this.#put(
+        { ...id, version: randomBytes(8).toString('hex'), value: await create() },
+        'controller',
+        'create',
+      ).catch((thrown: unknown) => {
+        if (!(thrown instanceof PhotonError && thrown.code === 'already_exists')) throw thrown;
+      });
     return this.value({ ...id, version: (await this.current(id)) ?? 'none' });
   }
 
-  async #put(content: SecretContent & SecretVersionId, actor: string, mode: 'create' | 'set' | 'stage'): Promise<boolean> {
+  async #put(
+    content: SecretContent & SecretVersionId,
+    actor: string,
+    mode: 'create' | 'set' | 'stage',
+  ): Promise<boolean> {
     const { clock, clusterId, keys, store } = this.#options;
     const { name, scope, version } = content;
     let isChanged = true;
     await this.#retry(content, async () => {
       const { expect, key, versions } = await this.#record(content);
-      if (mode === 'create' && expect !== 0) throw new PhotonError('already_exists', 'exists already', { where: secretTitle(content) });
+      if (mode === 'create' && expect !== 0)
+        throw new PhotonError('already_exists', 'exists already', { where: secretTitle(content) });
       // Setting the same value again repairs a damaged record.
       isChanged = versions[0]?.version !== version || !(await succeeds(this.value(content)));
       if (!isChanged) return true;
@@ -200,7 +229,9 @@ export class Vault {
         ...dropped.map(writeOf),
       ];
       const action = expect === 0 ? 'secret_created' : 'secret_updated';
-      return this.#commit(writes, { actor, action, subject: secretTitle(content), reason: `version ${version}` }, [master.guard]);
+      return this.#commit(writes, { actor, action, subject: secretTitle(content), reason: `version ${version}` }, [
+        master.guard,
+      ]);
     });
     return isChanged;
   }
@@ -244,7 +275,10 @@ export class Vault {
 
   async #retry(id: SecretId, write: () => Promise<boolean>): Promise<void> {
     for (let attempt = 0; attempt < attempts; attempt++) if (await write()) return;
-    throw new PhotonError('conflict', `changed during all ${attempts} attempts to write it`, { where: secretTitle(id), next: 'Try again' });
+    throw new PhotonError('conflict', `changed during all ${attempts} attempts to write it`, {
+      where: secretTitle(id),
+      next: 'Try again',
+    });
   }
 }
 

@@ -8,7 +8,10 @@ import { PhotonError } from '#model/core/errors.ts';
 export interface Subject {
   /** Returns a connection to the store under test. */
   open(): Store;
-  /** Waits for the condition by the clock of the store; fails after a limit. With a real clock, it retries a condition that throws. */
+  /**
+   * Waits for the condition by the clock of the store; fails after a limit. With a real clock, it retries a condition
+   * that throws.
+   */
   waitFor(what: string, condition: () => boolean | Promise<boolean>): Promise<unknown>;
   close(): Promise<void>;
 }
@@ -75,7 +78,8 @@ export function describeStore(name: string, makeSubject: () => Promise<Subject>)
 
     test('lists all keys below a slash, in order, and one whole key without a slash', async () => {
       for (const key of ['n/b', 'n/a', 'n/a/x', 'n0', 'n', 'nn']) await put(key, key);
-      const keys = async (prefix: string) => (await store.list(`${base}/${prefix}`)).kvs.map((kv) => kv.key.slice(base.length + 1));
+      const keys = async (prefix: string) =>
+        (await store.list(`${base}/${prefix}`)).kvs.map((kv) => kv.key.slice(base.length + 1));
       assert.deepEqual(await keys('n/'), ['n/a', 'n/a/x', 'n/b']);
       assert.deepEqual(await keys('n'), ['n']);
       assert.deepEqual(await keys(''), ['n', 'n/a', 'n/a/x', 'n/b', 'n0', 'nn']);
@@ -222,7 +226,10 @@ export function describeStore(name: string, makeSubject: () => Promise<Subject>)
       store.watch(`${base}/`, revision, old.handlers);
       store.watch(`${base}/`, now + 1_000, beyond.handlers);
       await subject.waitFor('both ends', () => old.ends.length + beyond.ends.length === 2);
-      assert.deepEqual([old.ends[0]?.reason, old.ends[0]?.compactRevision, beyond.ends[0]?.reason], ['compacted', now, 'compacted']);
+      assert.deepEqual(
+        [old.ends[0]?.reason, old.ends[0]?.compactRevision, beyond.ends[0]?.reason],
+        ['compacted', now, 'compacted'],
+      );
     });
 
     test('keeps a lease alive, and lists its keys', async () => {

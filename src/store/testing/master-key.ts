@@ -7,5 +7,8 @@ import type { Store } from '#platform/ports.ts';
 export async function addMasterKey(store: Store, clusterId: string, caDir: string): Promise<void> {
   const key = masterKeyOf();
   await new MasterKeyFiles(caDir).save(key);
-  await store.transact([], [{ type: 'put', key: keyOf(clusterId, 'master-keys'), value: encodeRecord({ current: key.id }) }]);
+  await store.transact(
+    [],
+    [{ type: 'put', key: keyOf(clusterId, 'master-keys'), value: encodeRecord({ current: key.id }) }],
+  );
 }

@@ -1,6 +1,6 @@
 // The server of the simulated store: keys with their history, leases on a clock, compaction. All calls are synchronous.
-// Guarantees: revisions, versions and events count as in etcd, with one revision per transaction that changes anything. The same calls at
-// the same times give the same results.
+// Guarantees: revisions, versions and events count as in etcd, with one revision per transaction that changes anything.
+// The same calls at the same times give the same results.
 import type { Clock, Guard, KeyValue, Operation, Timer, TransactionResult, WatchEvent } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { KeyMap } from '#store/key-map.ts';
@@ -63,14 +63,22 @@ export class MemoryServer {
   list(prefix: string, options: { keysOnly?: boolean; revision?: number }): { kvs: KeyValue[]; revision: number } {
     const { revision = this.#revision } = options;
     if (revision > this.#revision) {
-      throw new PhotonError('store_foreign', `list: the store is at revision ${this.#revision}, lower than the requested one`, {
-        where: prefix,
-      });
+      throw new PhotonError(
+        'store_foreign',
+        `list: the store is at revision ${this.#revision}, lower than the requested one`,
+        {
+          where: prefix,
+        },
+      );
     }
     if (revision < this.#compacted) {
-      throw new PhotonError('store_compacted', `list: revision ${revision} is compacted, the oldest is ${this.#compacted}`, {
-        where: prefix,
-      });
+      throw new PhotonError(
+        'store_compacted',
+        `list: revision ${revision} is compacted, the oldest is ${this.#compacted}`,
+        {
+          where: prefix,
+        },
+      );
     }
     const found = revision === this.#revision ? [...this.#map.below(prefix)] : this.#listOld(prefix, revision);
     return { kvs: options.keysOnly ? found.map((kv) => ({ ...kv, value: '' })) : found, revision };
@@ -80,13 +88,19 @@ export class MemoryServer {
     checkTransaction(guards, operations);
     const keys = new Set(guards.map((guard) => guard.key));
     if (!guards.every((guard) => this.#holds(guard))) {
-      return { succeeded: false, revision: this.#revision, current: new Map([...keys].map((key) => [key, this.#map.get(key)])) };
+      return {
+        succeeded: false,
+        revision: this.#revision,
+        current: new Map([...keys].map((key) => [key, this.#map.get(key)])),
+      };
     }
     for (const operation of operations) {
       if (operation.type !== 'put') continue;
       this.#checkSpace();
       if (operation.lease !== undefined && operation.lease !== '0' && !this.#leases.has(operation.lease)) {
-        throw new PhotonError('lease_lost', 'transaction: the lease has expired or was revoked', { where: operation.key });
+        throw new PhotonError('lease_lost', 'transaction: the lease has expired or was revoked', {
+          where: operation.key,
+        });
       }
     }
     this.#apply(operations.flatMap((operation) => this.#perKey(operation)));
@@ -117,7 +131,12 @@ export class MemoryServer {
   leaseGrant(ttlS: number): string {
     this.#checkSpace();
     const id = String(7_000_000_000_000_000_000n + BigInt(++this.#granted));
-    const lease: Lease = { ttlS: Math.max(leastTtlS, ttlS), expiresAt: 0, timer: { cancel: () => {} }, keys: new Set() };
+    const lease: Lease = {
+      ttlS: Math.max(leastTtlS, ttlS),
+      expiresAt: 0,
+      timer: { cancel: () => {} },
+      keys: new Set(),
+    };
     this.#leases.set(id, lease);
     this.#arm(id, lease);
     return id;
@@ -133,7 +152,10 @@ export class MemoryServer {
   leaseTimeToLive(id: string): { ttlS: number; keys: string[] } | undefined {
     const lease = this.#leases.get(id);
     if (!lease) return undefined;
-    return { ttlS: Math.max(0, Math.floor((lease.expiresAt - this.#clock.monotonic()) / 1000)), keys: [...lease.keys].sort() };
+    return {
+      ttlS: Math.max(0, Math.floor((lease.expiresAt - this.#clock.monotonic()) / 1000)),
+      keys: [...lease.keys].sort(),
+    };
   }
 
   leaseRevoke(id: string): void {
@@ -146,7 +168,10 @@ export class MemoryServer {
 
   compact(revision: number): void {
     if (revision > this.#revision) {
-      throw new PhotonError('store_foreign', `compact: the store is at revision ${this.#revision}, lower than the requested one`);
+      throw new PhotonError(
+        'store_foreign',
+        `compact: the store is at revision ${this.#revision}, lower than the requested one`,
+      );
     }
     if (revision <= this.#compacted) return;
     this.#compacted = revision;
@@ -154,7 +179,8 @@ export class MemoryServer {
     for (const [key, versions] of this.#history) {
       const kept = versions.findLastIndex((version) => version.revision <= revision);
       if (kept > 0) versions.splice(0, kept);
-      if (versions.length === 1 && versions[0]?.kv === undefined && (versions[0]?.revision ?? 0) <= revision) this.#history.delete(key);
+      if (versions.length === 1 && versions[0]?.kv === undefined && (versions[0]?.revision ?? 0) <= revision)
+        this.#history.delete(key);
     }
     this.#onRevision();
   }
@@ -201,7 +227,11 @@ export class MemoryServer {
       if (before) this.#leases.get(before.lease)?.keys.delete(key);
       if (operation.type === 'delete') {
         this.#set(undefined, revision, key);
-        return { type: 'delete', key, kv: { key, value: '', createRevision: 0, modRevision: revision, version: 0, lease: '0' } };
+        return {
+          type: 'delete',
+          key,
+          kv: { key, value: '', createRevision: 0, modRevision: revision, version: 0, lease: '0' },
+        };
       }
       const kv: KeyValue = Object.freeze({
         key,

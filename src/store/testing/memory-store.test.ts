@@ -66,7 +66,10 @@ test('a watch that was silent for less than its timeout catches up', async () =>
   const server = new MemoryStore(clock);
   const [one, two] = [server.client('one'), server.client('two')];
   const values: string[] = [];
-  one.watch('', 1, { onEvents: (events) => values.push(...events.map((event) => event.kv.value)), onEnd: () => assert.fail('ended') });
+  one.watch('', 1, {
+    onEvents: (events) => values.push(...events.map((event) => event.kv.value)),
+    onEnd: () => assert.fail('ended'),
+  });
   one.setPartition('silent');
   for (const value of ['1', '2', '3']) await two.transact([], [{ type: 'put', key: 'a', value }]);
   await clock.advance(6_000);

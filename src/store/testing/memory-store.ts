@@ -1,6 +1,6 @@
 // A store in memory for the simulation: one server, and many clients with their own faults.
-// Guarantees: passes the same conformance suite as etcd; depends only on the clock and the calls. Without a delay, calls return in the same
-// turn of the event loop, so that the clock need not advance.
+// Guarantees: passes the same conformance suite as etcd; depends only on the clock and the calls. Without a delay,
+// calls return in the same turn of the event loop, so that the clock need not advance.
 import type { Clock, Guard, KeyValue, Operation, Store, TransactionResult, WatchHandlers } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { type MemoryImage, MemoryServer } from './memory-server.ts';
@@ -28,7 +28,10 @@ export interface Faults {
   lostRequests: number;
   /** Transactions that arrive twice; the second response counts. */
   duplicates: number;
-  /** The next transaction makes the connection silent for this time, and arrives at its end, even if its sender has timed out. */
+  /**
+   * The next transaction makes the connection silent for this time, and arrives at its end, even if its sender has
+   * timed out.
+   */
   stallMs: number;
 }
 
@@ -171,7 +174,10 @@ export class MemoryClient implements Store {
     return this.#read('get', () => ({ kv: this.#server.get(key), revision: this.#server.revision }));
   }
 
-  list(prefix: string, options: { keysOnly?: boolean; revision?: number } = {}): Promise<{ kvs: KeyValue[]; revision: number }> {
+  list(
+    prefix: string,
+    options: { keysOnly?: boolean; revision?: number } = {},
+  ): Promise<{ kvs: KeyValue[]; revision: number }> {
     return this.#read('list', () => this.#server.list(prefix, options));
   }
 
@@ -266,7 +272,8 @@ export class MemoryClient implements Store {
         await this.#link.travel(what, readMs.attempt);
         return result;
       } catch (thrown) {
-        const transient = thrown instanceof PhotonError && (thrown.code === 'store_unreachable' || thrown.code === 'store_timeout');
+        const transient =
+          thrown instanceof PhotonError && (thrown.code === 'store_unreachable' || thrown.code === 'store_timeout');
         if (!transient || clock.monotonic() - started + readMs.pause >= readMs.total) throw thrown;
         await clock.sleep(readMs.pause);
       }
@@ -288,7 +295,14 @@ class MemoryWatch {
   #over = false;
   #cancelled = false;
 
-  constructor(link: Link, server: MemoryServer, prefix: string, fromRevision: number, handlers: WatchHandlers, onOver: () => void) {
+  constructor(
+    link: Link,
+    server: MemoryServer,
+    prefix: string,
+    fromRevision: number,
+    handlers: WatchHandlers,
+    onOver: () => void,
+  ) {
     this.#link = link;
     this.#server = server;
     this.#prefix = prefix;
@@ -310,7 +324,8 @@ class MemoryWatch {
     if (this.#link.partition === 'none') {
       if (this.#stood) this.#deliver([], this.#next - 1);
       else this.poke();
-    } else if (this.#link.clock.monotonic() - this.#heardAt >= silenceMs) this.cut('no response from the simulated store');
+    } else if (this.#link.clock.monotonic() - this.#heardAt >= silenceMs)
+      this.cut('no response from the simulated store');
   }
 
   cut(message: string): void {
@@ -329,10 +344,17 @@ class MemoryWatch {
     if (this.#link.partition === 'silent') return;
     const { revision, compacted } = this.#server;
     if (this.#next < compacted) {
-      return this.#end({ reason: 'compacted', message: `revision ${this.#next} is compacted`, compactRevision: compacted });
+      return this.#end({
+        reason: 'compacted',
+        message: `revision ${this.#next} is compacted`,
+        compactRevision: compacted,
+      });
     }
     if (this.#next > revision + 1) {
-      return this.#end({ reason: 'compacted', message: `the store is at revision ${revision}: it was emptied or restored` });
+      return this.#end({
+        reason: 'compacted',
+        message: `the store is at revision ${revision}: it was emptied or restored`,
+      });
     }
     const { events, upTo } = this.#server.eventsFrom(this.#next, this.#prefix, batchRevisions);
     const opened = !this.#stood;

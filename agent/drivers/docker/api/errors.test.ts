@@ -11,8 +11,16 @@ describe("an engine error gets a code and a next step, and keeps the engine's me
     ['No such image: app:9', 'image_missing'],
     ['OCI runtime create failed: executable file not found in $PATH', 'process_failed'],
     ['unable to find user app: no matching entries in passwd file', 'process_failed'],
-    ["no available IPv4 addresses on this network's address pools: pc_c_n_web (1)", 'engine_failed', /max_per_node.*network_prefix/],
-    ['iptables failed: iptables -t nat -I DOCKER: iptables: No chain/target/match by that name.', 'engine_failed', /Restart dockerd/],
+    [
+      "no available IPv4 addresses on this network's address pools: pc_c_n_web (1)",
+      'engine_failed',
+      /max_per_node.*network_prefix/,
+    ],
+    [
+      'iptables failed: iptables -t nat -I DOCKER: iptables: No chain/target/match by that name.',
+      'engine_failed',
+      /Restart dockerd/,
+    ],
     [
       "iptables --wait -I FORWARD -o br-1 -j DOCKER: iptables v1.8.11 (nf_tables): Chain 'DOCKER' does not exist",
       'engine_failed',
@@ -31,12 +39,21 @@ describe("an engine error gets a code and a next step, and keeps the engine's me
 });
 
 test("the client's prefix is removed from the engine's message", () => {
-  const thrown = { statusCode: 500, message: '(HTTP code 500) server error - Head "http://r/v2/": no basic auth credentials ' };
-  assert.equal(engineError(thrown, 'pull r/app:1').message, 'could not pull r/app:1: Head "http://r/v2/": no basic auth credentials');
+  const thrown = {
+    statusCode: 500,
+    message: '(HTTP code 500) server error - Head "http://r/v2/": no basic auth credentials ',
+  };
+  assert.equal(
+    engineError(thrown, 'pull r/app:1').message,
+    'could not pull r/app:1: Head "http://r/v2/": no basic auth credentials',
+  );
 });
 
 test('a refused connection is reported as engine_unreachable', () => {
-  assert.equal(engineError({ code: 'ECONNREFUSED', message: 'connect ECONNREFUSED' }, 'list containers').code, 'engine_unreachable');
+  assert.equal(
+    engineError({ code: 'ECONNREFUSED', message: 'connect ECONNREFUSED' }, 'list containers').code,
+    'engine_unreachable',
+  );
 });
 
 describe('a proxy of the Docker socket', () => {
@@ -50,14 +67,26 @@ describe('a proxy of the Docker socket', () => {
       const request = { method: 'DELETE', path: '/v1.41/networks/a1?force=true' };
       const failure = (title: string) => {
         const statusCode = Number.parseInt(title);
-        return { statusCode, message: `(HTTP code ${statusCode}) unexpected - ${page(title)} `, json: Buffer.from(page(title)), request };
+        return {
+          statusCode,
+          message: `(HTTP code ${statusCode}) unexpected - ${page(title)} `,
+          json: Buffer.from(page(title)),
+          request,
+        };
       };
       const refused = engineError(failure('403 Forbidden'), 'remove network a');
-      assert.equal(refused.message, 'could not remove network a: the proxy of the Docker socket refuses DELETE /networks/a1');
+      assert.equal(
+        refused.message,
+        'could not remove network a: the proxy of the Docker socket refuses DELETE /networks/a1',
+      );
       assert.match(refused.next ?? '', /NETWORKS with DELETE/);
       assert.equal(engineError(failure('405 Method Not Allowed'), 'remove network a').next, refused.next);
-      assert.match(engineError(failure('503 Service Unavailable'), 'remove network a').message, /does not reach the engine/);
-      for (const { code } of [refused, engineError(failure('502 Bad Gateway'), '')]) assert.equal(code, 'engine_unreachable');
+      assert.match(
+        engineError(failure('503 Service Unavailable'), 'remove network a').message,
+        /does not reach the engine/,
+      );
+      for (const { code } of [refused, engineError(failure('502 Bad Gateway'), '')])
+        assert.equal(code, 'engine_unreachable');
     });
   }
 
@@ -78,8 +107,14 @@ test('after a failed pull, the next step fits the cause, and only a missing imag
   assert.match(adviceOn('manifest for r/app:1 not found: manifest unknown'), /^Push the image or correct its name/);
   for (const [words, expected] of [
     ['Get "https://r/v2/": dial tcp: lookup r on 10.0.0.1:53: no such host', /reaches the registry/],
-    ['tls: failed to verify certificate: x509: certificate signed by unknown authority', /\/certs\.d\/r\.example:5000\/ca\.crt/],
-    ['tls: failed to verify certificate: x509: certificate has expired or is not yet valid', /valid certificate for r\.example:5000/],
+    [
+      'tls: failed to verify certificate: x509: certificate signed by unknown authority',
+      /\/certs\.d\/r\.example:5000\/ca\.crt/,
+    ],
+    [
+      'tls: failed to verify certificate: x509: certificate has expired or is not yet valid',
+      /valid certificate for r\.example:5000/,
+    ],
     ['toomanyrequests: You have reached your pull rate limit', /registry login r\.example:5000/],
     ['no matching manifest for linux/arm64/v8 in the manifest list entries', /architecture of the node/],
     ['received unexpected HTTP status: 503 Service Unavailable', /registry's log/],
@@ -112,7 +147,10 @@ test('an error about a missing program contains its name', () => {
   const create = 'OCI runtime create failed: runc create failed: unable to start container process: ';
   const table: [words: string, command: string | undefined][] = [
     [`${create}exec: "backup": executable file not found in $PATH: unknown`, 'backup'],
-    [`${create}error during container init: exec: "/app/backup": stat /app/backup: no such file or directory: unknown`, '/app/backup'],
+    [
+      `${create}error during container init: exec: "/app/backup": stat /app/backup: no such file or directory: unknown`,
+      '/app/backup',
+    ],
     [`${create}exec: "/app/backup": permission denied: unknown`, undefined],
   ];
   for (const [message, command] of table) {

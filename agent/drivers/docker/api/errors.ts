@@ -1,10 +1,12 @@
-// Converts errors of the Docker engine to PhotonErrors that include the engine's message. That of a pull is only classed.
+// Converts errors of the Docker engine to PhotonErrors that include the engine's message. That of a pull is only
+// classed.
 import { STATUS_CODES } from 'node:http';
 import { type ErrorFacts, PhotonError, type ErrorCode } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
 
 /** What iptables says about a rule that is in a missing chain, or jumps to one. */
-export const chainMissing = /No chain\/target\/match by that name|Chain '[\w-]+' does not exist|Couldn't load target `DOCKER/;
+export const chainMissing =
+  /No chain\/target\/match by that name|Chain '[\w-]+' does not exist|Couldn't load target `DOCKER/;
 
 export interface EngineRequest {
   method: string;
@@ -43,7 +45,10 @@ export function isVersionRefused(thrown: unknown): boolean {
   return statusOf(thrown) === 400 && /client version \S+ is too (old|new)/.test(messageOf(thrown));
 }
 
-/** Another container of the network has the fixed address. The message about a port in use begins with a lower-case letter. */
+/**
+ * Another container of the network has the fixed address. The message about a port in use begins with a lower-case
+ * letter.
+ */
 const addressTaken = /(^|: )Address already in use$/;
 
 export function isAddressTaken(thrown: unknown): boolean {
@@ -55,12 +60,19 @@ export function isSourceMissing(thrown: unknown, path: string): boolean {
   return messageOf(thrown).endsWith(`bind source path does not exist: ${path}`);
 }
 
-/** Returns the id of the container if Podman has failed because the files that describe its layer are empty or missing. */
+/**
+ * Returns the id of the container if Podman has failed because the files that describe its layer are empty or missing.
+ */
 export function containerWithoutLayer(thrown: unknown): string | undefined {
-  return /getting graph driver info "([0-9a-f]{64})": .*(?:invalid argument|no such file or directory)$/.exec(messageOf(thrown))?.[1];
+  return /getting graph driver info "([0-9a-f]{64})": .*(?:invalid argument|no such file or directory)$/.exec(
+    messageOf(thrown),
+  )?.[1];
 }
 
-/** Pattern of the engine's message → error code; the first match counts. The third value replaces the code's default advice. */
+/**
+ * Pattern of the engine's message → error code; the first match counts. The third value replaces the code's default
+ * advice.
+ */
 const meanings: readonly [RegExp, ErrorCode, string?][] = [
   [addressTaken, 'unit_broken'],
   [/port is already allocated|address already in use/i, 'port_taken'],
@@ -100,16 +112,23 @@ const unreachable = new Set([
   'EAI_AGAIN',
 ]);
 
-/** Finds the address that the engine could not bind in its message: `Bind for ADDRESS:PORT failed`, `listen tcp4 ADDRESS:PORT: bind`. */
+/**
+ * Finds the address that the engine could not bind in its message: `Bind for ADDRESS:PORT failed`,
+ * `listen tcp4 ADDRESS:PORT: bind`.
+ */
 function boundAt(words: string): ErrorFacts {
-  const [, address, port] = /(?:bind for|listen (?:tcp|udp)[46]?|bind host port(?: for)?) (\S+?):(\d{1,5})(?=[\s:/])/i.exec(words) ?? [];
+  const [, address, port] =
+    /(?:bind for|listen (?:tcp|udp)[46]?|bind host port(?: for)?) (\S+?):(\d{1,5})(?=[\s:/])/i.exec(words) ?? [];
   return address === undefined ? {} : { address: `${address}:${port}`, port: Number(port) };
 }
 
 const reachRegistry = 'Check that the node reaches the registry; the agent retries the pull';
 const askRegistry = "Run docker pull on the node, and read the registry's log; the agent retries the pull";
 
-/** Pattern of the engine's message → what users read, and their next step; the first match counts. `HOST` is the registry. */
+/**
+ * Pattern of the engine's message → what users read, and their next step; the first match counts. `HOST` is the
+ * registry.
+ */
 const pullProblems: readonly [pattern: RegExp, problem: string, next: string][] = [
   [/no space left|disk quota/i, 'no space left on device', nextStep('disk_full')],
   [
@@ -117,7 +136,11 @@ const pullProblems: readonly [pattern: RegExp, problem: string, next: string][] 
     'the name of the registry was not found',
     'Check the name of the image, and that the node reaches the registry; the agent retries the pull',
   ],
-  [/connection refused/i, 'connection refused: the registry is down, or it leads to another local address', reachRegistry],
+  [
+    /connection refused/i,
+    'connection refused: the registry is down, or it leads to another local address',
+    reachRegistry,
+  ],
   [/no route to host|network is unreachable/i, 'the network of the registry is unreachable', reachRegistry],
   [/timeout|deadline exceeded/i, 'the connection to the registry timed out', reachRegistry],
   [
@@ -141,7 +164,11 @@ const pullProblems: readonly [pattern: RegExp, problem: string, next: string][] 
     'the registry limits the rate of pulls',
     'Wait, the agent retries the pull; or raise the limit with a login: photoncloud-ctl registry login HOST',
   ],
-  [/pull access denied/i, 'access denied: the repository does not exist, or requires a login', nextStep('image_missing')],
+  [
+    /pull access denied/i,
+    'access denied: the repository does not exist, or requires a login',
+    nextStep('image_missing'),
+  ],
   [
     /unauthori[sz]ed|no basic auth credentials|authentication required|denied|forbidden/i,
     'the registry denied access',
@@ -161,7 +188,10 @@ const pullProblems: readonly [pattern: RegExp, problem: string, next: string][] 
   [/(^|: )unknown: /, 'the registry refused', askRegistry],
 ];
 
-/** Returns why a pull failed, without any text of the engine's message: that can quote any server to which a registry leads. */
+/**
+ * Returns why a pull failed, without any text of the engine's message: that can quote any server to which a registry
+ * leads.
+ */
 export function pullProblem(words: string): string {
   const [, status] = /\b(?:HTTP|status(?: code| from \w+ request to \S+)?:?) ([45]\d\d)\b/i.exec(words) ?? [];
   const known = pullProblems.find(([pattern]) => pattern.test(words))?.[1];
@@ -195,13 +225,20 @@ export function socketProxyError(thrown: unknown, doing: string): PhotonError | 
   if (!request || !refusals.has(statusCode) || !isOfProxy(failure, messageOf(thrown))) return undefined;
   const { method, path } = request;
   const [place] = path.replace(/^\/v[\d.]+/, '').split('?');
-  return new PhotonError('engine_unreachable', `could not ${doing}: the proxy of the Docker socket refuses ${method} ${place}`, {
-    cause: thrown,
-    next: `Allow ${familyOf(request)} with ${method} in the configuration of this proxy`,
-  });
+  return new PhotonError(
+    'engine_unreachable',
+    `could not ${doing}: the proxy of the Docker socket refuses ${method} ${place}`,
+    {
+      cause: thrown,
+      next: `Allow ${familyOf(request)} with ${method} in the configuration of this proxy`,
+    },
+  );
 }
 
-/** Converts an error of the Docker client to a PhotonError; `doing` completes "could not …". `known`: facts that its message lacks. */
+/**
+ * Converts an error of the Docker client to a PhotonError; `doing` completes "could not …". `known`: facts that its
+ * message lacks.
+ */
 export function engineError(thrown: unknown, doing: string, known: ErrorFacts = {}): PhotonError {
   if (thrown instanceof PhotonError) return thrown;
   const words = messageOf(thrown);
@@ -216,16 +253,28 @@ export function engineError(thrown: unknown, doing: string, known: ErrorFacts = 
   const refusal = socketProxyError(thrown, doing);
   if (refusal) return refusal;
   if (interruptions.has(failure.statusCode) && isOfProxy(failure, words))
-    return new PhotonError('engine_unreachable', `could not ${doing}: the proxy of the Docker socket does not reach the engine`, {
-      cause: thrown,
-      next: nextStep('engine_unreachable'),
-    });
+    return new PhotonError(
+      'engine_unreachable',
+      `could not ${doing}: the proxy of the Docker socket does not reach the engine`,
+      {
+        cause: thrown,
+        next: nextStep('engine_unreachable'),
+      },
+    );
   for (const [pattern, code, own] of meanings) {
     if (!pattern.test(words)) continue;
-    const facts = { ...known, ...(code === 'port_taken' && boundAt(words)), ...(code === 'process_failed' && missingCommand(words)) };
+    const facts = {
+      ...known,
+      ...(code === 'port_taken' && boundAt(words)),
+      ...(code === 'process_failed' && missingCommand(words)),
+    };
     // Each layer of the runtime adds a prefix.
     const problem = words.replace(/^.*unable to start container process: (.*?)(: unknown)?$/s, '$1');
-    return new PhotonError(code, `could not ${doing}: ${problem}`, { cause: thrown, next: own ?? nextStep(code, {}, facts), facts });
+    return new PhotonError(code, `could not ${doing}: ${problem}`, {
+      cause: thrown,
+      next: own ?? nextStep(code, {}, facts),
+      facts,
+    });
   }
   return new PhotonError('engine_failed', `could not ${doing}: ${words}`, { cause: thrown });
 }

@@ -1,4 +1,5 @@
-// Prints each system call that the seccomp profile allows. None of them runs: a second filter hands each to a thread, which answers 0.
+// Prints each system call that the seccomp profile allows. None of them runs: a second filter hands each to a thread,
+// which answers 0.
 // An error of the profile takes precedence over that.
 #include <pthread.h>
 #include <stdio.h>

@@ -41,7 +41,12 @@ let made = 0;
 async function appOf(command: string[], sandbox: Partial<UnitSpec['sandbox']> = {}): Promise<Docker.Container> {
   const { labels } = unitSpec();
   const network = { appAddr: '127.0.0.1', networkPool: '10.223.0.0/16', networkPrefix: 28 };
-  const place = { socketPath: handle.agentSocketPath, clusterId: labels.cluster, nodeId: labels.node, filesDirectory: scratch.dir };
+  const place = {
+    socketPath: handle.agentSocketPath,
+    clusterId: labels.cluster,
+    nodeId: labels.node,
+    filesDirectory: scratch.dir,
+  };
   const id = await new DockerEngine({ ...network, ...place }).create({
     labels: { ...labels, instance: `web-${made++}` },
     image,
@@ -62,26 +67,42 @@ async function linesOf(container: Docker.Container): Promise<string[]> {
   return text.trim().split('\r\n');
 }
 
-const plain = (program: string): Promise<Docker.Container> => docker.createContainer({ Image: image, Tty: true, Cmd: [program] });
+const plain = (program: string): Promise<Docker.Container> =>
+  docker.createContainer({ Image: image, Tty: true, Cmd: [program] });
 
 test('a confined container and a shell beside it open no vsock, also not by io_uring or socketcall', async () => {
   const usual = ['tcp', 'udp', 'unix', 'routes'];
-  const others = (lines: string[]): string[] => lines.filter((line) => !['netlink between users', 'mptcp'].includes(line));
+  const others = (lines: string[]): string[] =>
+    lines.filter((line) => !['netlink between users', 'mptcp'].includes(line));
   assert.ok((await linesOf(await appOf(['/sockets'], { unconfined: ['seccomp'] }))).includes('vsock'), 'with a grant');
   assert.deepEqual(others(await linesOf(await appOf(['/sockets']))), usual);
   const app = await appOf(['/busybox', 'sleep', 'inf']);
   await app.start();
-  const shell = { clusterId: 'c', nodeId: 'n', image, target: app.id, app: await app.inspect(), command: ['/sockets'], term: 'dumb' };
+  const shell = {
+    clusterId: 'c',
+    nodeId: 'n',
+    image,
+    target: app.id,
+    app: await app.inspect(),
+    command: ['/sockets'],
+    term: 'dumb',
+  };
   assert.deepEqual(others(await linesOf(await docker.createContainer(debugContainerBody(shell)))), usual);
 });
 
 test("a confined container may make the system calls that Docker's own profile allows, except for a few", async () => {
-  const [ofDocker, own] = [new Set(await linesOf(await plain('/calls'))), new Set(await linesOf(await appOf(['/calls'])))];
+  const [ofDocker, own] = [
+    new Set(await linesOf(await plain('/calls'))),
+    new Set(await linesOf(await appOf(['/calls']))),
+  ];
   assert.ok(own.has('clone 8') && !own.has('clone 28'), [...own].join());
   const unexpected = (lines: Set<string>, known: RegExp): string[] => [...lines].filter((line) => !known.test(line));
   // name_to_handle_at, process_vm_*, pkey_*, and the calls from Linux 6.5 on: Docker allows them after 20.10.
   assert.deepEqual(
-    unexpected(own.difference(ofDocker), /^(call (303|31[01]|329|33[01])|i386 (341|34[78]|38[0-2])|\w+ 4(5[1-8]|6[2-6]))$/),
+    unexpected(
+      own.difference(ofDocker),
+      /^(call (303|31[01]|329|33[01])|i386 (341|34[78]|38[0-2])|\w+ 4(5[1-8]|6[2-6]))$/,
+    ),
     [],
   );
   // socketcall, two calls of epoll that Linux never had, and io_uring.

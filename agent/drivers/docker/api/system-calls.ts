@@ -1,9 +1,13 @@
-// The seccomp profile of confined containers. Docker's own lets them open a vsock, which no network namespace or firewall limits.
+// The seccomp profile of confined containers. Docker's own lets them open a vsock, which no network namespace or
+// firewall limits.
 // Guarantees: it allows no call that a current Docker refuses, and only sockets that belong to the container's network.
 
 const words = (text: string): string[] => text.trim().split(/\s+/);
 
-/** By subject. `runc` skips a name that the architecture lacks, and answers ENOSYS to calls that are newer than all of these. */
+/**
+ * By subject. `runc` skips a name that the architecture lacks, and answers ENOSYS to calls that are newer than all of
+ * these.
+ */
 const usual = {
   files: `access chdir close close_range copy_file_range creat dup dup2 dup3 faccessat faccessat2 fadvise64 fallocate fchdir fcntl fdatasync
     flock fsync ftruncate getcwd getdents getdents64 ioctl link linkat lseek mkdir mkdirat mknod mknodat name_to_handle_at open openat openat2
@@ -46,9 +50,16 @@ const personalities = { linux: 0, linux32: 8, oldVersion: 0x2_0000, oldVersion32
 const namespaceFlags = 0x7e02_0000;
 export const noSuchCall = 38;
 
-export const allow = (names: string, condition: object = {}): object => ({ names: words(names), action: 'SCMP_ACT_ALLOW', ...condition });
+export const allow = (names: string, condition: object = {}): object => ({
+  names: words(names),
+  action: 'SCMP_ACT_ALLOW',
+  ...condition,
+});
 
-/** Allows calls by their first argument. All 64 bits must be equal: the kernel ignores the upper half, so an exclusion is no barrier. */
+/**
+ * Allows calls by their first argument. All 64 bits must be equal: the kernel ignores the upper half, so an exclusion
+ * is no barrier.
+ */
 export function allowWith(names: string, firstArguments: Record<string, number>): object[] {
   return Object.values(firstArguments).map((value) => allow(names, { args: [{ index: 0, op: 'SCMP_CMP_EQ', value }] }));
 }
@@ -62,7 +73,8 @@ function profileOf(own: readonly object[], without: readonly string[] = []): str
       { architecture: 'SCMP_ARCH_AARCH64', subArchitectures: ['SCMP_ARCH_ARM'] },
     ],
     syscalls: [
-      // No filter can read their arguments. Without this rule, libseccomp would allow `socketcall` for every family, as a form of `socket`.
+      // No filter can read their arguments. Without this rule, libseccomp would allow `socketcall` for every family, as
+      // a form of `socket`.
       { names: ['socketcall', 'clone3'], action: 'SCMP_ACT_ERRNO', errnoRet: noSuchCall },
       allow(allowed.join(' ')),
       ...allowWith('socket socketpair', families),
@@ -83,7 +95,10 @@ export const confinedCalls = profileOf([
 
 const notSupported = 95;
 
-/** The same for a rootless Docker, which may also create containers. Its own profile takes these calls from the steps of a build. */
+/**
+ * The same for a rootless Docker, which may also create containers. Its own profile takes these calls from the steps of
+ * a build.
+ */
 export const builderCalls = profileOf(
   [
     allow(`chroot clone fsconfig fsmount fsopen mount mount_setattr move_mount open_tree pivot_root setdomainname sethostname setns umount2

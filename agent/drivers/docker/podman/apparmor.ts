@@ -1,5 +1,6 @@
-// The AppArmor profile of Podman's containers. With `no-new-privileges`, crun stacks its own profile on that of the container. Podman's
-// default profile does not know that label, so the processes of an app could not signal each other (container-libs, issue 805).
+// The AppArmor profile of Podman's containers. With `no-new-privileges`, crun stacks its own profile on that of the
+// container. Podman's default profile does not know that label, so the processes of an app could not signal each other
+// (container-libs, issue 805).
 // Guarantees: it denies mounts, and the files of the kernel that the default profiles of Docker and Podman deny.
 import { PhotonError } from '#model/core/errors.ts';
 import { hasTool, runProgram } from '#platform/system/exec.ts';
@@ -39,7 +40,10 @@ profile ${name} flags=(attach_disconnected,mediate_deleted) {
 /** By this process: the kernel may have the profile of a previous release. */
 let isLoaded = false;
 
-/** Loads the profile if the kernel lacks it, and returns its name; undefined if Podman uses no AppArmor here. Throws `process_failed`. */
+/**
+ * Loads the profile if the kernel lacks it, and returns its name; undefined if Podman uses no AppArmor here. Throws
+ * `process_failed`.
+ */
 export async function loadAppArmorProfile(): Promise<string | undefined> {
   const loaded = await diskFiles.read(loadedProfiles);
   if (loaded === undefined || !(await hasTool('apparmor_parser'))) return undefined;
@@ -47,7 +51,10 @@ export async function loadAppArmorProfile(): Promise<string | undefined> {
   const options = { input: profile, signal: AbortSignal.timeout(loadMs) };
   await runProgram('apparmor_parser', ['--replace', '--skip-cache'], options).catch((cause: Error) => {
     const next = 'On the node, install AppArmor 3 or newer';
-    throw new PhotonError('process_failed', `could not load the AppArmor profile ${name}: ${cause.message}`, { next, cause });
+    throw new PhotonError('process_failed', `could not load the AppArmor profile ${name}: ${cause.message}`, {
+      next,
+      cause,
+    });
   });
   isLoaded = true;
   return name;

@@ -1,7 +1,7 @@
-// Podman's networks, with bridges that exist as long as the network does. Podman has one only while a container runs on it, but the
-// firewall and the sidecar need it before the first start.
-// Guarantees: no network of an agent is listed without its bridge. Changes only interfaces that are named after such a network, and
-// turns forwarding on, as Podman would.
+// Podman's networks, with bridges that exist as long as the network does. Podman has one only while a container runs on
+// it, but the firewall and the sidecar need it before the first start.
+// Guarantees: no network of an agent is listed without its bridge. Changes only interfaces that are named after such a
+// network, and turns forwarding on, as Podman would.
 import { writeFile } from 'node:fs/promises';
 import type Docker from 'dockerode';
 import PQueue from 'p-queue';
@@ -31,13 +31,15 @@ export async function listNetworks(apis: Apis, { options = {} }: Request): Promi
   const { label: required = [] } = (options['filters'] ?? {}) as { label?: string[] };
   const hasLabels = ({ labels = {} }: Network): boolean =>
     required.every((one) => Object.entries(labels).some((pair) => pair.join('=') === one));
-  return (await withBridges(apis)).filter(hasLabels).map(({ id, labels, name, network_interface: bridge, subnets = [] }) => ({
-    Id: id,
-    Name: name,
-    Labels: labels,
-    Options: { 'com.docker.network.bridge.name': bridge },
-    IPAM: { Config: subnets.map(({ gateway, subnet }) => ({ Subnet: subnet, Gateway: gateway })) },
-  }));
+  return (await withBridges(apis))
+    .filter(hasLabels)
+    .map(({ id, labels, name, network_interface: bridge, subnets = [] }) => ({
+      Id: id,
+      Name: name,
+      Labels: labels,
+      Options: { 'com.docker.network.bridge.name': bridge },
+      IPAM: { Config: subnets.map(({ gateway, subnet }) => ({ Subnet: subnet, Gateway: gateway })) },
+    }));
 }
 
 export async function createNetwork(apis: Apis, { options }: Request): Promise<{ Id: string }> {
@@ -68,7 +70,9 @@ export async function removeNetwork(apis: Apis, request: Request, id: string): P
 function withBridges({ libpod }: Apis): Promise<Network[]> {
   return changes.add(async () => {
     // Read first: another process creates a network before its bridge.
-    const keepers = [...(await interfaceNames())].filter((name) => new RegExp(`^${keeperPrefix}[0-9a-f]{12}$`).test(name));
+    const keepers = [...(await interfaceNames())].filter((name) =>
+      new RegExp(`^${keeperPrefix}[0-9a-f]{12}$`).test(name),
+    );
     const left = new Set(keepers.map((name) => name.slice(keeperPrefix.length)));
     const networks = await libpod<Network[]>({ method: 'GET', path: '/networks/json' });
     for (const network of networks) {
@@ -90,21 +94,23 @@ async function addBridge(suffix: string, { name, subnets = [] }: Network): Promi
     return `address replace ${address} dev ${bridge}`;
   });
   const { error } = await ip([
-    // Without an address of its own, a bridge takes that of a port, and containers keep the previous one in their caches.
+    // Without an address of its own, a bridge takes that of a port, and containers keep the previous one in their
+    // caches.
     `link add ${bridge} address 02${suffix.slice(2).replaceAll(/../g, ':$&')} type bridge`,
     ...addresses,
     `link set ${bridge} up`,
     `link add ${keeper} master ${bridge} type veth peer name pl-${suffix}`,
   ]);
-  if ((await diskFiles.list(`/sys/class/net/${bridge}/brif`)).includes(keeper)) return enableForwarding(bridge, subnets);
+  if ((await diskFiles.list(`/sys/class/net/${bridge}/brif`)).includes(keeper))
+    return enableForwarding(bridge, subnets);
   throw new PhotonError('engine_failed', `could not create the bridge of network ${name}: ${error.split('\n')[0]}`, {
     next: 'Run the agent as root, on the machine of Podman',
   });
 }
 
 /**
- * Turns forwarding on; a current netavark does so only for a bridge that it creates itself. Without it, containers reach nothing outside
- * their machine, and a port that is published on loopback does not respond.
+ * Turns forwarding on; a current netavark does so only for a bridge that it creates itself. Without it, containers
+ * reach nothing outside their machine, and a port that is published on loopback does not respond.
  */
 async function enableForwarding(bridge: string, subnets: readonly { subnet: string }[]): Promise<void> {
   const ofIpv6 = { [`ipv6/conf/${bridge}/accept_ra`]: '0', 'ipv6/conf/all/forwarding': '1' };
@@ -113,13 +119,19 @@ async function enableForwarding(bridge: string, subnets: readonly { subnet: stri
   for (const [name, value] of Object.entries(settings)) await writeFile(`/proc/sys/net/${name}`, value);
 }
 
-/** Removes the firewall rules of a network, which Podman does only together with its bridge. If they stay, they do no harm. */
+/**
+ * Removes the firewall rules of a network, which Podman does only together with its bridge. If they stay, they do no
+ * harm.
+ */
 async function removeRules(network: Network): Promise<void> {
   await removeFromNftables(network);
   await removeFromIptables(network);
 }
 
-/** Deletes the rules of a network. netavark names its chains after the start of its id, and its bridge or a subnet in each other rule. */
+/**
+ * Deletes the rules of a network. netavark names its chains after the start of its id, and its bridge or a subnet in
+ * each other rule.
+ */
 async function removeFromNftables({ id, network_interface: bridge, subnets = [] }: Network): Promise<void> {
   const table = 'inet netavark';
   const { out } = await runTool('nft', ['--handle', `list table ${table}`]).catch(() => ({ out: '' }));
@@ -136,7 +148,8 @@ async function removeFromNftables({ id, network_interface: bridge, subnets = [] 
 
 async function removeFromIptables({ subnets = [] }: Network): Promise<void> {
   for (const { subnet } of subnets) {
-    const iptables = (...args: string[]) => runTool(subnet.includes(':') ? 'ip6tables' : 'iptables', ['--wait', '2', ...args]);
+    const iptables = (...args: string[]) =>
+      runTool(subnet.includes(':') ? 'ip6tables' : 'iptables', ['--wait', '2', ...args]);
     for (const [table, chain] of Object.entries({ filter: 'NETAVARK_FORWARD', nat: 'POSTROUTING' })) {
       const { out } = await iptables('-t', table, '-S', chain).catch(() => ({ out: '' }));
       for (const rule of out.split('\n').filter((line) => line.includes(` ${subnet} `) && line.includes('NETAVARK'))) {

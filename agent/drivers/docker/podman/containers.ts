@@ -1,5 +1,6 @@
 // Creates, starts, inspects and removes containers of Podman, as Docker does.
-// Guarantees: Podman mounts nothing of a container before its start, which the agent checks, and starts no other container with it.
+// Guarantees: Podman mounts nothing of a container before its start, which the agent checks, and starts no other
+// container with it.
 import { mkdir, writeFile } from 'node:fs/promises';
 import { type Duplex, duplexPair } from 'node:stream';
 import type Docker from 'dockerode';
@@ -54,7 +55,10 @@ export async function inspectContainer(apis: Apis, id: string): Promise<Docker.C
   return asDockerDescribes(found, systemClock.now());
 }
 
-/** Returns a connection that is attached when the container starts. Podman would otherwise mount all that the container has at once. */
+/**
+ * Returns a connection that is attached when the container starts. Podman would otherwise mount all that the container
+ * has at once.
+ */
 export function attachLater({ docker }: Apis, request: Request, id: string): Duplex {
   const [outer, inner] = duplexPair();
   outer.once('close', () => attaching.delete(id));
@@ -82,15 +86,28 @@ export async function startContainer(apis: Apis, request: Request, id: string): 
   return apis.docker(request);
 }
 
-/** Creates an image from a container. Podman 4 ignores the settings in the body, and would keep the container's command and user. */
+/**
+ * Creates an image from a container. Podman 4 ignores the settings in the body, and would keep the container's command
+ * and user.
+ */
 export function commitContainer({ docker }: Apis, request: Request): Promise<unknown> {
-  const { _body: settings, _query: query } = request.options as { _body: Docker.ContainerCreateOptions; _query: object };
+  const { _body: settings, _query: query } = request.options as {
+    _body: Docker.ContainerCreateOptions;
+    _query: object;
+  };
   const { Cmd: command, Entrypoint: entrypoint, User: user } = settings;
-  const changes = [`ENTRYPOINT ${JSON.stringify(entrypoint ?? [])}`, `CMD ${JSON.stringify(command ?? [])}`, `USER ${user || 0}`];
+  const changes = [
+    `ENTRYPOINT ${JSON.stringify(entrypoint ?? [])}`,
+    `CMD ${JSON.stringify(command ?? [])}`,
+    `USER ${user || 0}`,
+  ];
   return docker({ ...request, options: { _body: settings, _query: { ...query, changes: changes.join('\n') } } });
 }
 
-/** Removes a container by Podman's own API. Docker's would wait for the app to stop, and keep one whose namespaces another has joined. */
+/**
+ * Removes a container by Podman's own API. Docker's would wait for the app to stop, and keep one whose namespaces
+ * another has joined.
+ */
 export async function removeContainer({ libpod }: Apis, { options = {} }: Request, id: string): Promise<void> {
   const query = { force: options['force'] === true, volumes: options['v'] === true, depend: true, timeout: 0 };
   await libpod({ method: 'DELETE', path: `/containers/${id}?`, options: query });

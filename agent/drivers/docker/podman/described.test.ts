@@ -41,5 +41,8 @@ test('a check that hangs fails once for each interval and timeout', () => {
   assert.equal(healthAt(39, 'healthy', [0])?.state, 'healthy');
   const { failure, state } = healthAt(40, 'healthy', [0]) ?? {};
   assert.deepEqual([state, failure?.timeoutMs], ['unhealthy', 5000]);
-  assert.deepEqual([healthAt(300, 'starting', [])?.state, healthAt(340, 'starting', [])?.state], ['starting', 'unhealthy']);
+  assert.deepEqual(
+    [healthAt(300, 'starting', [])?.state, healthAt(340, 'starting', [])?.state],
+    ['starting', 'unhealthy'],
+  );
 });

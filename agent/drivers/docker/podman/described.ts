@@ -32,7 +32,10 @@ export function asDockerDescribes(found: Container, nowMs: number): Container {
     ...found,
     HostConfig,
     Config: { ...found.Config, StdinOnce },
-    NetworkSettings: { ...found.NetworkSettings, Networks: Object.fromEntries(networks) as Container['NetworkSettings']['Networks'] },
+    NetworkSettings: {
+      ...found.NetworkSettings,
+      Networks: Object.fromEntries(networks) as Container['NetworkSettings']['Networks'],
+    },
     State: { ...state, ...(health && { Health: health }) },
   };
 }
@@ -42,7 +45,11 @@ function stateOf(state: Container['State']): Container['State'] {
   const [startedAt, endedAt] = [Date.parse(state.StartedAt), Date.parse(state.FinishedAt)];
   if (state.Status !== 'created' || !(startedAt > 0)) return state;
   // After a boot, Podman calls it new. A task would then run a second time.
-  return { ...state, Status: 'exited', ...(endedAt < startedAt && { ExitCode: lostExitCode, FinishedAt: '0001-01-01T00:00:00Z' }) };
+  return {
+    ...state,
+    Status: 'exited',
+    ...(endedAt < startedAt && { ExitCode: lostExitCode, FinishedAt: '0001-01-01T00:00:00Z' }),
+  };
 }
 
 /** Returns how long one check of Podman may take in all; undefined if the container has none. */
@@ -50,7 +57,10 @@ export function healthLimitMs({ Config: { Healthcheck: check } }: Container): nu
   return check?.Test && check.Test[0] !== 'NONE' ? (check.Timeout ?? 0) / nanosPerMs + lateMs : undefined;
 }
 
-/** Returns the health as Docker would. Podman counts no check that hangs, and no failure in the start period even after a pass. */
+/**
+ * Returns the health as Docker would. Podman counts no check that hangs, and no failure in the start period even after
+ * a pass.
+ */
 function healthOf({ Config: config, State: state }: Container, nowMs: number): Health | undefined {
   const { Interval = 0, Retries: retries = 1, StartPeriod = 0, Test: test, Timeout = 0 } = config.Healthcheck ?? {};
   if (!state.Health || !test || test[0] === 'NONE') return undefined;
@@ -71,9 +81,16 @@ function healthOf({ Config: config, State: state }: Container, nowMs: number): H
   };
 }
 
-/** Returns /etc/hosts as Docker writes it on a bridge. Podman adds all names of the machine, which would hide those of services. */
+/**
+ * Returns /etc/hosts as Docker writes it on a bridge. Podman adds all names of the machine, which would hide those of
+ * services.
+ */
 export function hostsOf(found: Container): string {
-  const { Gateway: gateway, GlobalIPv6Address: six, IPAddress: four } = Object.values(found.NetworkSettings.Networks)[0] ?? {};
+  const {
+    Gateway: gateway,
+    GlobalIPv6Address: six,
+    IPAddress: four,
+  } = Object.values(found.NetworkSettings.Networks)[0] ?? {};
   const extra = ((requestedOf(found)?.HostConfig.ExtraHosts ?? []) as string[]).map((line) => {
     const [name, address] = line.split(/:(.*)/, 2);
     return `${address === 'host-gateway' ? gateway : address}\t${name}`;

@@ -31,7 +31,10 @@ const answers: readonly [RegExp, Answer][] = [
   [/^GET \/networks$/, listNetworks],
   [/^POST \/networks\/create$/, createNetwork],
   [/^DELETE \/networks\/([^/]+)$/, removeNetwork],
-  [/^GET \/images\/json$/, async ({ docker }, request) => (await docker<Docker.ImageInfo[]>(request)).map(withDockersNames)],
+  [
+    /^GET \/images\/json$/,
+    async ({ docker }, request) => (await docker<Docker.ImageInfo[]>(request)).map(withDockersNames),
+  ],
   [/^GET \/images\/(.+)\/json$/, (apis, _request, name) => inspectImage(apis, name)],
   [/^POST \/images\/create$/, pullImage],
   [/^DELETE \/images\/(.+)$/, removeImage],
@@ -70,7 +73,12 @@ async function readInfo({ docker }: Apis, request: Request): Promise<object> {
   // Podman looks for these only in cgroups of version 1.
   const controllers = (await diskFiles.read('/sys/fs/cgroup/cgroup.controllers'))?.split(/\s+/);
   const has = (name: string): boolean | undefined => controllers?.includes(name);
-  const limits = controllers && { MemoryLimit: has('memory'), CpuCfsQuota: has('cpu'), PidsLimit: has('pids'), CPUSet: has('cpuset') };
+  const limits = controllers && {
+    MemoryLimit: has('memory'),
+    CpuCfsQuota: has('cpu'),
+    PidsLimit: has('pids'),
+    CPUSet: has('cpuset'),
+  };
   // It has no daemon that could stop its containers.
   return { ...info, ...limits, LiveRestoreEnabled: true, LoggingDriver: 'json-file' };
 }

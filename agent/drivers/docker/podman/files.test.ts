@@ -14,7 +14,8 @@ async function scratch(t: TestContext): Promise<string> {
   return directory;
 }
 
-const line = (second: number, text: string, kind = 'F'): string => `2026-01-01T02:00:0${second}.000000100+02:00 stdout ${kind} ${text}\n`;
+const line = (second: number, text: string, kind = 'F'): string =>
+  `2026-01-01T02:00:0${second}.000000100+02:00 stdout ${kind} ${text}\n`;
 
 test('a line of the log has the same position for each reader, also among lines with one time', async (t) => {
   const file = join(await scratch(t), 'ctr.log');

@@ -1,4 +1,5 @@
-// Limits the unit of systemd in which Podman runs the health command of a container. It is outside of the container's limits, and root.
+// Limits the unit of systemd in which Podman runs the health command of a container. It is outside of the container's
+// limits, and root.
 // Guarantees: the limits exist before the first check. Changes only files that are named after the container's id.
 import { mkdir, rm } from 'node:fs/promises';
 import type Docker from 'dockerode';
@@ -29,5 +30,6 @@ export async function limitHealthUnit(found: Docker.ContainerInspectInfo): Promi
 }
 
 export async function removeHealthLimits(id: string): Promise<void> {
-  if (/^[0-9a-f]{64}$/.test(id)) for (const directory of directoriesOf(id)) await rm(directory, { recursive: true, force: true });
+  if (/^[0-9a-f]{64}$/.test(id))
+    for (const directory of directoriesOf(id)) await rm(directory, { recursive: true, force: true });
 }

@@ -1,6 +1,7 @@
-// Reads a container's output from Podman's file, and sends it as Docker does. Podman's API has times only to the second, so a reader
-// could not continue after a line.
-// Guarantees: a line has the same time for each reader, which no other line has. Keeps at most one chunk of the file in memory.
+// Reads a container's output from Podman's file, and sends it as Docker does. Podman's API has times only to the
+// second, so a reader could not continue after a line.
+// Guarantees: a line has the same time for each reader, which no other line has. Keeps at most one chunk of the file in
+// memory.
 import { type FileHandle, open, stat } from 'node:fs/promises';
 import { addAbortSignal, Readable } from 'node:stream';
 import { positionOf } from '#plan/logs/docker-frames.ts';
@@ -112,7 +113,10 @@ class LogLines {
     const { isRaw, since = '', timestamps } = this.#format;
     if (!isRequested || positionOf(this.#batch.ms, fraction) < since) return undefined;
     const stamp = timestamps ? `${new Date(this.#batch.ms).toISOString().slice(0, -4)}${fraction}Z ` : '';
-    const frame = Buffer.from(`${'\0'.repeat(8)}${stamp}${line.slice(prefix.length)}${kind === 'F' ? '\n' : ''}`, 'latin1');
+    const frame = Buffer.from(
+      `${'\0'.repeat(8)}${stamp}${line.slice(prefix.length)}${kind === 'F' ? '\n' : ''}`,
+      'latin1',
+    );
     frame[0] = stream === 'stdout' ? 1 : 2;
     frame.writeUInt32BE(frame.length - 8, 4);
     return isRaw ? frame.subarray(8) : frame;

@@ -34,7 +34,10 @@ const wordings: readonly [RegExp, string, number?][] = [
   [/.*subnet (\S+) is already used.*/s, 'the subnet $1 is already in use'],
   [/.*network with name or ID (\S+): network not found.*/s, 'network $1 not found'],
   [/.*executable file `([^`]+)` not found.*/s, 'OCI runtime: exec: "$1": executable file not found'],
-  [/.*(?:statfs |stat(?:'ing file)? `)(\/[^`]*?)`?: no such file or directory.*/is, 'bind source path does not exist: $1'],
+  [
+    /.*(?:statfs |stat(?:'ing file)? `)(\/[^`]*?)`?: no such file or directory.*/is,
+    'bind source path does not exist: $1',
+  ],
 ];
 
 /** Creates an error as the client of Docker throws it. */

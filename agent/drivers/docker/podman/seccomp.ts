@@ -1,5 +1,7 @@
-// The seccomp profile of Podman's containers. Podman's own lets each container create user namespaces, mount, and use the kernel's keyrings.
-// Guarantees: a container without a granted capability gets the calls of `confinedCalls`; one with it, at most what Docker adds for it.
+// The seccomp profile of Podman's containers. Podman's own lets each container create user namespaces, mount, and use
+// the kernel's keyrings.
+// Guarantees: a container without a granted capability gets the calls of `confinedCalls`; one with it, at most what
+// Docker adds for it.
 import { allow, allowWith, confinedCalls, noSuchCall } from '#agent/drivers/docker/api/system-calls.ts';
 
 const notPermitted = 1;
@@ -25,7 +27,8 @@ const confined = JSON.parse(confinedCalls.replace('seccomp=', '')) as { syscalls
 
 export const podmanProfile = JSON.stringify({
   ...confined,
-  // Unlike runc, crun gives this answer also to calls that its libseccomp does not know. After any other, a new glibc tries no older call.
+  // Unlike runc, crun gives this answer also to calls that its libseccomp does not know. After any other, a new glibc
+  // tries no older call.
   defaultErrnoRet: noSuchCall,
   syscalls: [
     // crun skips a rule with the default answer, and libseccomp would then allow it as a form of `socket`.

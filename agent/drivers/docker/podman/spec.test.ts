@@ -4,11 +4,18 @@ import type { ContainerCreateOptions } from 'dockerode';
 import { type PodmanImage, podmanSpec } from './spec.ts';
 
 const specOf = (body: ContainerCreateOptions, image: Partial<PodmanImage> = {}) =>
-  podmanSpec('web-1', body, { Id: 'abc', ...image }, { seccompFile: '/profile.json', apparmor: 'own' }) as Record<string, unknown>;
+  podmanSpec('web-1', body, { Id: 'abc', ...image }, { seccompFile: '/profile.json', apparmor: 'own' }) as Record<
+    string,
+    unknown
+  >;
 
 test('a user other than root, also that of the image, gets only granted capabilities as its own', () => {
   const HostConfig = { CapAdd: ['SETUID', 'NET_ADMIN'] };
-  const [root, named, ofImage] = [specOf({ HostConfig }), specOf({ HostConfig, User: '1000' }), specOf({ HostConfig }, { User: 'rooted' })];
+  const [root, named, ofImage] = [
+    specOf({ HostConfig }),
+    specOf({ HostConfig, User: '1000' }),
+    specOf({ HostConfig }, { User: 'rooted' }),
+  ];
   assert.deepEqual([root['cap_drop'], root['cap_add']], [['ALL'], ['SETUID', 'NET_ADMIN']]);
   for (const { cap_add: added, cap_drop: dropped } of [named, ofImage]) {
     assert.deepEqual(added, ['NET_ADMIN']);
@@ -57,7 +64,11 @@ test('a device whose path has a colon is refused, because the rest would be its 
 test("the image's health check runs only if the record asks for it, with the record's times", () => {
   const image = { Healthcheck: { Test: ['CMD', 'check', 'a b'], Interval: 60e9, Timeout: 1e9 } };
   assert.deepEqual(specOf({}, image)['healthconfig'], { Test: ['NONE'] });
-  assert.deepEqual(specOf({ Healthcheck: { Interval: 5e9 } }, image)['healthconfig'], { ...image.Healthcheck, Interval: 5e9, Retries: 3 });
+  assert.deepEqual(specOf({ Healthcheck: { Interval: 5e9 } }, image)['healthconfig'], {
+    ...image.Healthcheck,
+    Interval: 5e9,
+    Retries: 3,
+  });
 });
 
 test("the agent's seccomp profile becomes a file, and signals and unlimited values become numbers", () => {
@@ -68,7 +79,12 @@ test("the agent's seccomp profile becomes a file, and signals and unlimited valu
 });
 
 test("a container gets the agent's AppArmor profile, unless it is privileged or unconfined", () => {
-  const hosts = [{}, { SecurityOpt: ['no-new-privileges'] }, { SecurityOpt: ['apparmor=unconfined'] }, { Privileged: true }];
+  const hosts = [
+    {},
+    { SecurityOpt: ['no-new-privileges'] },
+    { SecurityOpt: ['apparmor=unconfined'] },
+    { Privileged: true },
+  ];
   const profiles = hosts.map((HostConfig) => specOf({ HostConfig })['apparmor_profile']);
   assert.deepEqual(profiles, ['own', 'own', 'unconfined', undefined]);
 });

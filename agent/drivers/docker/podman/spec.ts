@@ -1,5 +1,6 @@
 // Converts the body of Docker's create call to that of Podman's own. Pure.
-// Podman's conversion joins mounts and health commands into texts, and splits them again: a comma in a target would mount any path.
+// Podman's conversion joins mounts and health commands into texts, and splits them again: a comma in a target would
+// mount any path.
 // Guarantees: a container gets no right that Docker would not give it for the same body, whatever its image says.
 import { constants } from 'node:os';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
@@ -23,8 +24,12 @@ export type Requested = Pick<ContainerCreateOptions, 'NetworkingConfig' | 'Stdin
 
 /** Podman reads a seccomp profile only from a file. In the label, this replaces the whole profile. */
 const ownProfile = 'seccomp={}';
-/** Podman passes an image's annotations on. By these, the runtime replaces the seccomp profile, loads plugins, or sets properties of units. */
-const runtimeAnnotation = /^(run\.oci|org\.systemd|org\.criu|io\.podman|io\.kubernetes|io\.container|module\.wasm|cdi\.k8s)/;
+/**
+ * Podman passes an image's annotations on. By these, the runtime replaces the seccomp profile, loads plugins, or sets
+ * properties of units.
+ */
+const runtimeAnnotation =
+  /^(run\.oci|org\.systemd|org\.criu|io\.podman|io\.kubernetes|io\.container|module\.wasm|cdi\.k8s)/;
 const dockerPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 /** Docker sets them in each network namespace that it creates. */
 const dockerSysctls = { 'net.ipv4.ip_unprivileged_port_start': '0', 'net.ipv4.ping_group_range': '0 2147483647' };
@@ -43,17 +48,33 @@ export interface Profiles {
   apparmor?: string | undefined;
 }
 
-/** Converts Docker's create body to Podman's. Throws `process_failed` for a body or an image that Podman can't run safely. */
+/**
+ * Converts Docker's create body to Podman's. Throws `process_failed` for a body or an image that Podman can't run
+ * safely.
+ */
 export function podmanSpec(name: string, body: ContainerCreateOptions, image: PodmanImage, profiles: Profiles): object {
   const { HostConfig: host = {}, NetworkingConfig, StdinOnce = false } = body;
   const refused = Object.keys(image.Annotations ?? {}).find((key) => runtimeAnnotation.test(key));
   if (refused !== undefined)
-    throw new PhotonError('process_failed', `the image has the annotation ${JSON.stringify(refused)}, which would configure the runtime`, {
-      next: 'Build the image without this annotation, or run the service on a node with Docker',
-    });
+    throw new PhotonError(
+      'process_failed',
+      `the image has the annotation ${JSON.stringify(refused)}, which would configure the runtime`,
+      {
+        next: 'Build the image without this annotation, or run the service on a node with Docker',
+      },
+    );
   const options = ((host.SecurityOpt ?? []) as string[]).map((one) => (one.startsWith('seccomp={') ? ownProfile : one));
-  const requested: Requested = { HostConfig: { ...host, SecurityOpt: options }, StdinOnce, ...(NetworkingConfig && { NetworkingConfig }) };
-  const lines = [`PATH=${dockerPath}`, ...(body.Tty ? ['TERM=xterm'] : []), ...(image.Config?.Env ?? []), ...(body.Env ?? [])];
+  const requested: Requested = {
+    HostConfig: { ...host, SecurityOpt: options },
+    StdinOnce,
+    ...(NetworkingConfig && { NetworkingConfig }),
+  };
+  const lines = [
+    `PATH=${dockerPath}`,
+    ...(body.Tty ? ['TERM=xterm'] : []),
+    ...(image.Config?.Env ?? []),
+    ...(body.Env ?? []),
+  ];
   return {
     name,
     image: image.Id,
@@ -89,9 +110,14 @@ export function podmanSpec(name: string, body: ContainerCreateOptions, image: Po
   };
 }
 
-/** Converts lines of `NAME=VALUE`, of which later ones have precedence. As with Docker, a name without a value unsets its variable. */
+/**
+ * Converts lines of `NAME=VALUE`, of which later ones have precedence. As with Docker, a name without a value unsets
+ * its variable.
+ */
 function variablesOf(lines: readonly string[]): object {
-  const last = new Map(lines.map((line) => line.split(/=(.*)/s, 2) as [string, string?]).map(([name, value]) => [name, value]));
+  const last = new Map(
+    lines.map((line) => line.split(/=(.*)/s, 2) as [string, string?]).map(([name, value]) => [name, value]),
+  );
   return Object.fromEntries([...last].filter(([, value]) => value !== undefined));
 }
 
@@ -100,10 +126,15 @@ function signalNumber(signal: string): number {
   return end ? realTime[end as keyof typeof realTime] + Number(offset) : constants.signals[signal as NodeJS.Signals];
 }
 
-/** Merges the health checks of body and image, because Podman takes one of them whole. If the agent needs none, it runs none. */
+/**
+ * Merges the health checks of body and image, because Podman takes one of them whole. If the agent needs none, it runs
+ * none.
+ */
 function healthOf(own: HealthConfig | undefined, ofImage: HealthConfig | null | undefined): HealthConfig {
   // Podman ignores a start interval, but may report it.
-  const given = [ofImage, own].flatMap((one) => Object.entries(one ?? {}).filter(([name, value]) => value && name !== 'StartInterval'));
+  const given = [ofImage, own].flatMap((one) =>
+    Object.entries(one ?? {}).filter(([name, value]) => value && name !== 'StartInterval'),
+  );
   const check: HealthConfig = { ...dockerHealth, ...Object.fromEntries(given) };
   return own && check.Test?.[0] !== 'NONE' ? check : { Test: ['NONE'] };
 }
@@ -115,10 +146,18 @@ function logsOf({ LogConfig: logs }: HostConfig): object {
   return { driver: 'k8s-file', size: Number.parseInt(size) * (size.endsWith('m') ? 2 ** 20 : 1) * Number(files) };
 }
 
-/** Converts privileges. For a user other than root, Podman makes each added capability ambient; with SETUID, that user would be root. */
+/**
+ * Converts privileges. For a user other than root, Podman makes each added capability ambient; with SETUID, that user
+ * would be root.
+ */
 function rightsOf(host: HostConfig, user: string): object {
   const added = (host.CapAdd ?? []) as string[];
-  const common = { privileged: host.Privileged, groups: host.GroupAdd, read_only_filesystem: host.ReadonlyRootfs, read_write_tmpfs: false };
+  const common = {
+    privileged: host.Privileged,
+    groups: host.GroupAdd,
+    read_only_filesystem: host.ReadonlyRootfs,
+    read_write_tmpfs: false,
+  };
   if (host.Privileged) return common;
   const all = [...capabilities].filter((name) => name !== 'ALL');
   const kept = added.includes('ALL') ? all : added;
@@ -130,7 +169,8 @@ function rightsOf(host: HostConfig, user: string): object {
 function profilesOf(options: readonly string[], { apparmor, seccompFile }: Partial<Profiles>): object {
   return {
     no_new_privileges: options.includes('no-new-privileges'),
-    seccomp_profile_path: seccompFile === undefined || options.includes('seccomp=unconfined') ? 'unconfined' : seccompFile,
+    seccomp_profile_path:
+      seccompFile === undefined || options.includes('seccomp=unconfined') ? 'unconfined' : seccompFile,
     apparmor_profile: options.includes('apparmor=unconfined') ? 'unconfined' : apparmor,
     ...(options.includes('label=disable') && { selinux_opts: ['disable'] }),
   };
@@ -143,7 +183,12 @@ function storageOf(host: HostConfig, unnamed: readonly string[]): object {
     .filter(({ Type }) => Type === 'bind')
     .map((mount) => {
       const { NonRecursive: isFlat } = (mount.BindOptions ?? {}) as { NonRecursive?: boolean };
-      return { type: 'bind', source: mount.Source, destination: mount.Target, options: [isFlat ? 'bind' : 'rbind', access(mount)] };
+      return {
+        type: 'bind',
+        source: mount.Source,
+        destination: mount.Target,
+        options: [isFlat ? 'bind' : 'rbind', access(mount)],
+      };
     });
   const inMemory = Object.entries(tmpfs).map(([destination, text]) => ({
     type: 'tmpfs',
@@ -165,7 +210,10 @@ function storageOf(host: HostConfig, unnamed: readonly string[]): object {
   };
 }
 
-/** Converts tmpfs options. Podman refuses those for access times, and the kernel's except `size` and `mode`, whose text it passes on. */
+/**
+ * Converts tmpfs options. Podman refuses those for access times, and the kernel's except `size` and `mode`, whose text
+ * it passes on.
+ */
 function tmpfsOptionsOf(text: string): string[] {
   const own = text.split(',').filter((option) => option !== '' && !option.endsWith('atime'));
   const usual = ['exec', 'suid', 'dev'].filter((name) => !own.includes(name)).map((name) => `no${name}`);
@@ -175,19 +223,28 @@ function tmpfsOptionsOf(text: string): string[] {
 }
 
 function devicesOf({ Devices: devices, DeviceRequests: requests = [] }: HostConfig): string[] {
-  const paths = ((devices ?? []) as Record<string, string>[]).map(({ PathOnHost = '', PathInContainer = '', CgroupPermissions }) => {
-    if (!`${PathOnHost}${PathInContainer}`.includes(':')) return `${PathOnHost}:${PathInContainer}:${CgroupPermissions}`;
-    throw new PhotonError('process_failed', `devices: Podman takes no path with a colon, as for ${PathInContainer}`, {
-      next: 'Name the device by another path in run.devices',
-    });
-  });
+  const paths = ((devices ?? []) as Record<string, string>[]).map(
+    ({ PathOnHost = '', PathInContainer = '', CgroupPermissions }) => {
+      if (!`${PathOnHost}${PathInContainer}`.includes(':'))
+        return `${PathOnHost}:${PathInContainer}:${CgroupPermissions}`;
+      throw new PhotonError('process_failed', `devices: Podman takes no path with a colon, as for ${PathInContainer}`, {
+        next: 'Name the device by another path in run.devices',
+      });
+    },
+  );
   return [...paths, ...requests.flatMap(({ DeviceIDs: ids = [] }) => ids.map((id) => `nvidia.com/gpu=${id}`))];
 }
 
 /** Converts a rule such as `c 188:* rwm`. An absent number means all. */
 function deviceRuleOf(rule: string): object {
   const [type, major, minor, access] = rule.split(/[ :]/);
-  return { allow: true, type, access, ...(major !== '*' && { major: Number(major) }), ...(minor !== '*' && { minor: Number(minor) }) };
+  return {
+    allow: true,
+    type,
+    access,
+    ...(major !== '*' && { major: Number(major) }),
+    ...(minor !== '*' && { minor: Number(minor) }),
+  };
 }
 
 function namespaceOf(mode: string | undefined): object | undefined {
@@ -200,7 +257,11 @@ export function isOnBridge({ NetworkMode: mode = '' }: HostConfig): boolean {
   return !/^(host$|none$|container:)/.test(mode);
 }
 
-function namespacesOf({ Domainname: domain, HostConfig: host = {}, NetworkingConfig: config }: ContainerCreateOptions): object {
+function namespacesOf({
+  Domainname: domain,
+  HostConfig: host = {},
+  NetworkingConfig: config,
+}: ContainerCreateOptions): object {
   const { NetworkMode: mode } = host;
   const isBridge = isOnBridge(host);
   const address = config?.EndpointsConfig?.[mode ?? '']?.IPAMConfig?.IPv4Address;
@@ -213,9 +274,18 @@ function namespacesOf({ Domainname: domain, HostConfig: host = {}, NetworkingCon
     ...(isBridge && mode && { Networks: { [mode]: { static_ips: address && [address] } } }),
     portmappings: bindings.flatMap(([target, places]) => {
       const [port, protocol] = target.split('/');
-      return places.map((one) => ({ host_ip: one.HostIp, host_port: Number(one.HostPort), container_port: Number(port), protocol }));
+      return places.map((one) => ({
+        host_ip: one.HostIp,
+        host_port: Number(one.HostPort),
+        container_port: Number(port),
+        protocol,
+      }));
     }),
-    sysctl: { ...(isBridge && dockerSysctls), ...(domain && { 'kernel.domainname': domain }), ...(host.Sysctls as object | undefined) },
+    sysctl: {
+      ...(isBridge && dockerSysctls),
+      ...(domain && { 'kernel.domainname': domain }),
+      ...(host.Sysctls as object | undefined),
+    },
     dns_server: host.Dns as string[] | undefined,
     dns_search: host.DnsSearch,
     dns_option: host.DnsOptions,
@@ -231,7 +301,11 @@ function limitsOf(host: HostConfig): object {
     cgroup_parent: host.CgroupParent,
     resource_limits: {
       memory: { limit: host.Memory, swap: host.MemorySwap, reservation: host.MemoryReservation },
-      cpu: { shares: host.CpuShares, cpus: host.CpusetCpus, ...(nanoCpus && { period: cpuPeriod, quota: (nanoCpus * cpuPeriod) / 1e9 }) },
+      cpu: {
+        shares: host.CpuShares,
+        cpus: host.CpusetCpus,
+        ...(nanoCpus && { period: cpuPeriod, quota: (nanoCpus * cpuPeriod) / 1e9 }),
+      },
       // Podman has a limit by default; 0 is none.
       pids: { limit: host.PidsLimit ?? 0 },
     },

@@ -64,14 +64,31 @@ interface Contained {
 }
 
 /** Moves the cable of a host from the switch to a bridge of the machine. */
-export async function contain(net: Net, machine: HostNet, { bridge, container, gateway, last, name }: Contained): Promise<HostNet> {
+export async function contain(
+  net: Net,
+  machine: HostNet,
+  { bridge, container, gateway, last, name }: Contained,
+): Promise<HostNet> {
   const host = await net.addHost(name, last);
   await inNet(net.switchNs, 'ip', 'link', 'delete', host.port);
   await inNet(machine.netns, 'ip', 'link', 'add', bridge, 'type', 'bridge');
   await inNet(machine.netns, 'ip', 'addr', 'add', `${gateway}/26`, 'dev', bridge);
   await inNet(machine.netns, 'ip', 'link', 'set', bridge, 'up');
   const namespace = host.netns.split('/').at(-1) ?? '';
-  await inNet(machine.netns, 'ip', 'link', 'add', `v-${name}`, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespace);
+  await inNet(
+    machine.netns,
+    'ip',
+    'link',
+    'add',
+    `v-${name}`,
+    'type',
+    'veth',
+    'peer',
+    'name',
+    'eth0',
+    'netns',
+    namespace,
+  );
   await inNet(machine.netns, 'ip', 'link', 'set', `v-${name}`, 'master', bridge, 'up');
   await inNet(host.netns, 'ip', 'addr', 'add', `${container}/26`, 'dev', 'eth0');
   await inNet(host.netns, 'ip', 'link', 'set', 'eth0', 'up');

@@ -1,4 +1,5 @@
-// node peer.ts TABLE [UID]: does what a test asks, in the network namespace where it was started. One JSON request and answer a line.
+// node peer.ts TABLE [UID]: does what a test asks, in the network namespace where it was started. One JSON request and
+// answer a line.
 import { createSocket } from 'node:dgram';
 import { connect, createServer, type Socket } from 'node:net';
 import { createInterface } from 'node:readline';
@@ -70,7 +71,8 @@ function dial({ host, port, from, fromPort = 0, udp, silentMs }: Dial, keep = fa
       resolve(text);
       if (!keep) end();
     };
-    const failed = ({ code }: NodeJS.ErrnoException): void => finish(code === 'ECONNREFUSED' ? 'refused' : String(code));
+    const failed = ({ code }: NodeJS.ErrnoException): void =>
+      finish(code === 'ECONNREFUSED' ? 'refused' : String(code));
     let end = (): void => undefined;
     if (udp) {
       const socket = createSocket('udp4');

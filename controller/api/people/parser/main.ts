@@ -13,7 +13,8 @@ function sizeOf(value: unknown): number {
   if (typeof value === 'string' || value instanceof Uint8Array) return value.length;
   if (typeof value !== 'object' || value === null) return 1;
   let size = 8;
-  const parts = value instanceof Map || value instanceof Set || Array.isArray(value) ? value : Object.entries(value).flat();
+  const parts =
+    value instanceof Map || value instanceof Set || Array.isArray(value) ? value : Object.entries(value).flat();
   for (const part of parts) size += sizeOf(part);
   return size;
 }

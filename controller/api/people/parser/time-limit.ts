@@ -13,7 +13,9 @@ export function tooCostly(limit: 'in time' | 'within its limit of memory'): Phot
 /** Only a script has a timeout. One context for all: each takes a millisecond and much memory. */
 let scope: { work?: () => unknown } | undefined;
 
-/** Runs `work`, which may be ended anywhere, and repeated. Throws `too_large` after about `mostMs` of processor time. */
+/**
+ * Runs `work`, which may be ended anywhere, and repeated. Throws `too_large` after about `mostMs` of processor time.
+ */
 export function runWithin<T>(mostMs: number, work: () => T): T {
   scope ??= createContext();
   // The timeout counts the time of other programs too, so a step that got little of it runs again.

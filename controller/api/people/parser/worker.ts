@@ -1,6 +1,7 @@
-// Runs parsers in a process of their own. A thread would not do: one large allocation beyond its limit aborts the whole process.
-// Guarantees: there is at most one worker, with one request at a time, in the order of their arrival. An input that exhausts the worker
-// fails alone: the next request gets a new one.
+// Runs parsers in a process of their own. A thread would not do: one large allocation beyond its limit aborts the whole
+// process.
+// Guarantees: there is at most one worker, with one request at a time, in the order of their arrival. An input that
+// exhausts the worker fails alone: the next request gets a new one.
 // Callers must: call `close`.
 import { type ChildProcess, spawn } from 'node:child_process';
 import PQueue from 'p-queue';
@@ -11,11 +12,17 @@ import { workerProgram } from './program.ts';
 import { type ParseAnswer, type ParseRequest, workerArgument } from './protocol.ts';
 
 const heapMiB = 192;
-/** V8's limit covers neither buffers nor a single large string. About half of this one is reserved for code and stacks, and never used. */
+/**
+ * V8's limit covers neither buffers nor a single large string. About half of this one is reserved for code and stacks,
+ * and never used.
+ */
 const dataMiB = 1152;
 /** A core dump would contain the secrets of earlier inputs. */
 const limited = `ulimit -c 0; ulimit -d ${dataMiB * 1024}; exec "$@"`;
-/** The worker limits its processor time itself. This ends one that hangs, and is long enough for a start on a busy machine. */
+/**
+ * The worker limits its processor time itself. This ends one that hangs, and is long enough for a start on a busy
+ * machine.
+ */
 const hungMs = 120_000;
 const idleMs = 60_000;
 
@@ -30,7 +37,9 @@ export class ParserWorker {
     this.#clock = clock;
   }
 
-  /** Runs a parser in the worker. Throws what the parser throws, `too_large` at a limit, and `aborted` after `close`. */
+  /**
+   * Runs a parser in the worker. Throws what the parser throws, `too_large` at a limit, and `aborted` after `close`.
+   */
   async run(request: ParseRequest): Promise<unknown> {
     const answer = await this.#queue.add(() => this.#ask(request));
     if ('value' in answer) return answer.value;
@@ -50,7 +59,13 @@ export class ParserWorker {
     const { promise, resolve, reject } = Promise.withResolvers<ParseAnswer>();
     const onError = ({ message }: Error): void => reject(failed(message));
     const onExit = (code: number | null): void =>
-      reject(this.#isClosed ? stopping() : code === null ? tooCostly('within its limit of memory') : failed(`it exited with code ${code}`));
+      reject(
+        this.#isClosed
+          ? stopping()
+          : code === null
+            ? tooCostly('within its limit of memory')
+            : failed(`it exited with code ${code}`),
+      );
     child.on('message', resolve).on('error', onError).on('exit', onExit);
     const hung = this.#clock.after(hungMs, () => reject(tooCostly('in time')));
     try {
@@ -69,7 +84,13 @@ export class ParserWorker {
   }
 
   #start(): ChildProcess {
-    const command = [process.execPath, `--max-old-space-size=${heapMiB}`, '--max-semi-space-size=16', workerProgram, workerArgument];
+    const command = [
+      process.execPath,
+      `--max-old-space-size=${heapMiB}`,
+      '--max-semi-space-size=16',
+      workerProgram,
+      workerArgument,
+    ];
     const child = spawn('/bin/sh', ['-c', limited, 'sh', ...command], {
       env: {},
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],

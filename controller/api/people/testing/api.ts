@@ -47,8 +47,13 @@ export async function startTestApi(controllers = 1, log = silentLog) {
   await saveAuthorities(dir, authorities);
   await addMasterKey(store, clusterId, dir);
   const caDirectory = await CaDirectory.open({ ...ports, caDir: dir });
-  const put = (key: string, record: unknown) => store.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
-  await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) });
+  const put = (key: string, record: unknown) =>
+    store.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
+  await put(keyOf(clusterId, 'cluster'), {
+    cluster_id: clusterId,
+    environment: 'test',
+    created_at: timestamp(Date.now()),
+  });
   const eventLog = new EventLog({ ...ports, path: `${dir}/events.db` });
   const apis: Api[] = [];
   while (apis.length < controllers) {
@@ -69,9 +74,17 @@ export async function startTestApi(controllers = 1, log = silentLog) {
   const identities: ClientIdentity[] = [];
   const url = (controller = 0): string => `https://127.0.0.1:${apis[controller]?.address.port}`;
   /** Resolves with the headers of the response. */
-  const send = (path: string, { agent, body, certificate, controller, headers, method }: TestRequest = {}): Promise<IncomingMessage> =>
+  const send = (
+    path: string,
+    { agent, body, certificate, controller, headers, method }: TestRequest = {},
+  ): Promise<IncomingMessage> =>
     new Promise((resolve, reject) => {
-      const tls = { ca: authorities.root.certPem, cert: certificate?.certPem, key: certificate?.keyPem, agent: agent ?? false };
+      const tls = {
+        ca: authorities.root.certPem,
+        cert: certificate?.certPem,
+        key: certificate?.keyPem,
+        agent: agent ?? false,
+      };
       // Node.js would check the certificate against a Host header.
       const name = { servername: '' };
       const type = body === undefined ? {} : { 'content-type': 'application/json' };
@@ -95,8 +108,13 @@ export async function startTestApi(controllers = 1, log = silentLog) {
     },
     /** Returns the headers of a new API token. */
     async token(roles: RoleBinding[], user = 'pipeline'): Promise<{ authorization: string }> {
-      const credentials = new Credentials({ ...ports, audit: openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) }) });
-      return { authorization: `Bearer ${(await credentials.create({ type: 'token', user, roles, sources: [] })).secret}` };
+      const credentials = new Credentials({
+        ...ports,
+        audit: openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) }),
+      });
+      return {
+        authorization: `Bearer ${(await credentials.create({ type: 'token', user, roles, sources: [] })).secret}`,
+      };
     },
     /** Calls an operation. `query` starts with a question mark. */
     async call(name: string, input: unknown, { query = '', ...more }: TestRequest & { query?: string } = {}) {
@@ -108,7 +126,8 @@ export async function startTestApi(controllers = 1, log = silentLog) {
       await eventLog.close();
       caDirectory.close();
       // Their timers would keep the process alive.
-      for (const { lease } of (await store.list('')).kvs) if (lease !== '0') await store.leaseRevoke(lease).catch(() => undefined);
+      for (const { lease } of (await store.list('')).kvs)
+        if (lease !== '0') await store.leaseRevoke(lease).catch(() => undefined);
       await store.close();
       await rm(dir, { recursive: true, force: true });
     },

@@ -41,11 +41,17 @@ export async function linkOf(api: TestApi, caller: TestRequest): Promise<string>
 
 /** Returns a browser that has opened a link of the caller. */
 export async function browserOf(api: TestApi, caller: TestRequest): Promise<{ headers: SessionHeaders }> {
-  return { headers: halvesOf(await post(api, loginPaths.link, { token: await linkOf(api, caller) }, { agent: caller.agent })) };
+  return {
+    headers: halvesOf(await post(api, loginPaths.link, { token: await linkOf(api, caller) }, { agent: caller.agent })),
+  };
 }
 
 /** Invites a user, and returns the link and the headers with which its page changes the account. */
-export async function invite(api: TestApi, admin: TestRequest, input: { name: string; roles?: RoleBinding[]; reset?: true }) {
+export async function invite(
+  api: TestApi,
+  admin: TestRequest,
+  input: { name: string; roles?: RoleBinding[]; reset?: true },
+) {
   const { body, status } = await api.call('inviteUser', input, admin);
   assert.equal(status, 200, JSON.stringify(body));
   const { url } = body as { url: string };
@@ -54,7 +60,9 @@ export async function invite(api: TestApi, admin: TestRequest, input: { name: st
 
 /** Computes a code as RFC 6238 says, without the controller's library. `seed`: 32 characters of base32. */
 export function codeOf(seed: string, atMs: number): string {
-  const bits = seed.replaceAll(/./g, (letter) => 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567'.indexOf(letter).toString(2).padStart(5, '0'));
+  const bits = seed.replaceAll(/./g, (letter) =>
+    'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567'.indexOf(letter).toString(2).padStart(5, '0'),
+  );
   const key = Buffer.from((bits.match(/.{8}/g) ?? []).map((byte) => parseInt(byte, 2)));
   const counter = Buffer.alloc(8);
   counter.writeUInt32BE(Math.floor(atMs / 30_000), 4);

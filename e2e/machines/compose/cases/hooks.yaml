@@ -16,7 +16,13 @@ services:
     pre_start:
       - command: [sh, -c, "touch /data/hooks; chown -R 1000 /data"]
       - command: [sh, -c, *note, plain]
-      - { image: "localhost/probe-with-volume:1", command: [sh, -c, *note, own], user: "1000", working_dir: /bin, environment: [FROM=hook] }
+      - {
+          image: "localhost/probe-with-volume:1",
+          command: [sh, -c, *note, own],
+          user: "1000",
+          working_dir: /bin,
+          environment: [FROM=hook],
+        }
     post_start:
       - command: [sh, -c, *note, after]
       - { command: [sh, -c, *note, root], user: "0", working_dir: /bin, environment: { FROM: hook } }

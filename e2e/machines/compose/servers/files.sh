@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# files.sh [PACKAGE…]: prints an archive with the files of these packages on this machine, and the libraries that they need.
+# files.sh [PACKAGE…]: prints an archive with the files of these packages on this machine, and the libraries that they
+# need.
 # The default is all servers and clients of the Dockerfile.
 set -euo pipefail
 packages=(

@@ -19,7 +19,13 @@ const [user, namedUser] = ['66123:66123', '65533:65533'];
 const app = `process.on('SIGTERM', () => process.env.DEAF || process.exit());
   require('http').createServer((_, response) => response.end()).listen(process.env.PORT, '127.0.0.1')`;
 
-const labelsOf = (node: string, instance: string) => ({ cluster: 'demo', node, service: 'web', instance, revision: 'r' });
+const labelsOf = (node: string, instance: string) => ({
+  cluster: 'demo',
+  node,
+  service: 'web',
+  instance,
+  revision: 'r',
+});
 const newDirectory = (): string => mkdtempSync('/var/lib/units-');
 const driverOf = (dataDir: string, nodeId = 'node-1', startsUnits = true) =>
   openProcessDriver(driverContextOf({ clusterId: 'demo', nodeId, dataDir, startsUnits }));
@@ -44,7 +50,8 @@ for (const own of [user, namedUser])
       },
       until: async (what, condition) => void (await waitFor(what, condition)),
       finish: (work) => work,
-      answering: async ({ publish }) => void (await waitFor('the app to answer', () => fetch(`http://127.0.0.1:${publish?.port}/`))),
+      answering: async ({ publish }) =>
+        void (await waitFor('the app to answer', () => fetch(`http://127.0.0.1:${publish?.port}/`))),
       crash: ({ pid = 0 }) => {
         assert.match(cgroupOf(pid), /\/photoncloud-app-.*\.service$/);
         return Promise.resolve(void process.kill(pid, 'SIGKILL'));
@@ -58,7 +65,9 @@ async function start(t: TestContext, script: string, change: Partial<UnitSpec> =
   const dataDir = newDirectory();
   const driver = driverOf(dataDir, 'node-1', startsUnits);
   const engine = driver.engine ?? assert.fail('it is disabled');
-  const id = await engine.create(unitSpec({ labels: labelsOf('node-1', 'one'), command: ['sh', '-c', script], user, ...change }));
+  const id = await engine.create(
+    unitSpec({ labels: labelsOf('node-1', 'one'), command: ['sh', '-c', script], user, ...change }),
+  );
   t.after(() => engine.remove(id));
   await engine.start(id);
   const unit = async () => (await engine.list())[0] ?? assert.fail('it is not listed');
@@ -72,18 +81,29 @@ test('the command, the variables and the secrets arrive unchanged, and systemd s
   const variables = `${newDirectory()}/variables.json`;
   writeFileSync(variables, JSON.stringify({ PASSWORD: `swordfish ${odd}` }));
   const command = ['sh', '-c', 'printf "%s\\n" "$0" "$PLAIN" "$PASSWORD" done; sleep 600', odd];
-  const { engine, id, printed, unit } = await start(t, '', { command, env: { PLAIN: odd }, secrets: { variables, mounts: [] } });
+  const { engine, id, printed, unit } = await start(t, '', {
+    command,
+    env: { PLAIN: odd },
+    secrets: { variables, mounts: [] },
+  });
   await printed('done');
   assert.equal((await engine.output(id)).text, `${odd}\n${odd}\nswordfish ${odd}\ndone\n`);
   const name = cgroupOf((await unit()).pid).replace(/.*\//, '');
   assert.doesNotMatch(execFileSync('systemctl', ['show', name], { encoding: 'utf8' }), /swordfish|HOME/);
   assert.match(readFileSync(`/run/credentials/${name}/start`, 'utf8'), /swordfish/);
-  assert.throws(() => execFileSync('cat', [`/run/credentials/${name}/start`], { uid: 66_123, stdio: 'pipe' }), /Permission denied/);
+  assert.throws(
+    () => execFileSync('cat', [`/run/credentials/${name}/start`], { uid: 66_123, stdio: 'pipe' }),
+    /Permission denied/,
+  );
 });
 
 test('the sandbox refuses a process a user namespace, which a detached one and one with run.user get', async (t) => {
   const script = 'unshare --user true 2>/dev/null';
-  const results = [await start(t, script), await start(t, script, {}, false), await start(t, script, { user: namedUser })];
+  const results = [
+    await start(t, script),
+    await start(t, script, {}, false),
+    await start(t, script, { user: namedUser }),
+  ];
   assert.deepEqual(await Promise.all(results.map(async ({ ended }) => (await ended()).exitCode)), [1, 0, 0]);
 });
 
@@ -101,12 +121,26 @@ test('a unit has the signals, the open files and the mask of a detached process'
 
 test('systemd limits a unit, and its kills for lack of memory are known after its end', async (t) => {
   const limits = { memoryBytes: 2 ** 25, cpuMillicores: 505 };
-  const { ended, engine, id, unit } = await start(t, 'until [ -e /tmp/go ]; do sleep 0.1; done; exec tail /dev/zero', limits);
+  const { ended, engine, id, unit } = await start(
+    t,
+    'until [ -e /tmp/go ]; do sleep 0.1; done; exec tail /dev/zero',
+    limits,
+  );
   const name = cgroupOf((await unit()).pid).replace(/.*\//, '');
-  const shown = execFileSync('systemctl', ['show', '--property=CPUQuotaPerSecUSec,MemoryMax', name], { encoding: 'utf8' });
+  const shown = execFileSync('systemctl', ['show', '--property=CPUQuotaPerSecUSec,MemoryMax', name], {
+    encoding: 'utf8',
+  });
   assert.match(shown, /^CPUQuotaPerSecUSec=50\dms\nMemoryMax=33554432\n$/);
-  const check = await engine.check?.('one', ['sh', '-c', 'grep -E "^0|memory|:cpu[:,]" /proc/self/cgroup; exit 1'], 60_000);
-  assert.deepEqual([...new Set(check?.output.trim().replaceAll(/^.*\//gm, '').split('\n'))], [name], 'a check shares the limits');
+  const check = await engine.check?.(
+    'one',
+    ['sh', '-c', 'grep -E "^0|memory|:cpu[:,]" /proc/self/cgroup; exit 1'],
+    60_000,
+  );
+  assert.deepEqual(
+    [...new Set(check?.output.trim().replaceAll(/^.*\//gm, '').split('\n'))],
+    [name],
+    'a check shares the limits',
+  );
   writeFileSync('/tmp/go', '');
   const { exitCode, oomKills } = await ended();
   assert.deepEqual([exitCode, oomKills], [137, 1], (await engine.output(id)).text);
@@ -154,7 +188,8 @@ test('the journal keeps all lines of a burst, and readers select, continue and f
   await printed('<3>end');
   assert.equal((await engine.output(id)).cut, true);
   const read = async (query: Partial<LogQuery>, items: LogItem[] = []) => {
-    for await (const some of (await driver.readLogs('one', { follow: false, ...query }, t.signal)) ?? []) items.push(...some);
+    for await (const some of (await driver.readLogs('one', { follow: false, ...query }, t.signal)) ?? [])
+      items.push(...some);
     return items.flatMap((item) => ('text' in item ? item : []));
   };
   const texts = async (...args: Parameters<typeof read>) => (await read(...args)).map(({ text }) => text);

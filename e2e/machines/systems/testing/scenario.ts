@@ -1,4 +1,5 @@
-// The first day of a cluster, as the guides describe it, on two machines with an active ufw. Each system has a test file that runs it.
+// The first day of a cluster, as the guides describe it, on two machines with an active ufw. Each system has a test
+// file that runs it.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
@@ -42,7 +43,10 @@ async function deploy(version: number): Promise<void> {
 
 const exec = (service: string, script: string): Promise<string> => ctl('exec', '-T', service, 'sh', '-ec', script);
 const serves = (version: number): Promise<boolean> =>
-  waitFor('the route', async () => (await two.must(`curl -sm5 -H 'Host: shop.example' ${one.ip}/version`)) === `${version}\n`);
+  waitFor(
+    'the route',
+    async () => (await two.must(`curl -sm5 -H 'Host: shop.example' ${one.ip}/version`)) === `${version}\n`,
+  );
 const hasRow = (row: string): Promise<boolean> =>
   waitFor('the call by name', async () => (await exec('web', 'timeout 5 wget -qO- db:8080/row')) === `${row}\n`);
 
@@ -71,8 +75,16 @@ export function scenarioOn(system: SystemName): void {
   after(() => site?.stop());
 
   test('the system has the versions that the guide names', async () => {
-    const commands = { Docker: 'dockerd --version', Podman: 'podman --version', Caddy: 'caddy version', etcd: `${etcdProgram} --version` };
-    const found = Object.entries(commands).map(async ([name, line]) => [name, /\d+\.\d+/.exec(await one.must(line))?.[0]]);
+    const commands = {
+      Docker: 'dockerd --version',
+      Podman: 'podman --version',
+      Caddy: 'caddy version',
+      etcd: `${etcdProgram} --version`,
+    };
+    const found = Object.entries(commands).map(async ([name, line]) => [
+      name,
+      /\d+\.\d+/.exec(await one.must(line))?.[0],
+    ]);
     assert.deepEqual(
       Object.fromEntries(await Promise.all(found)),
       systems[system].versions,
@@ -102,7 +114,9 @@ export function scenarioOn(system: SystemName): void {
     const [web, db] = [(await exec('web', 'hostname -i')).trim(), (await exec('db', 'hostname -i')).trim()];
     await exec('db', 'nc -ll -p 5000 -e netstat -tn </dev/null >/dev/null 2>&1 &');
     for (const host of [db, 'db'])
-      await waitFor(`the call to ${host}`, async () => (await exec('web', `nc -w 5 ${host} 5000 </dev/null`)).includes(`${web}:`));
+      await waitFor(`the call to ${host}`, async () =>
+        (await exec('web', `nc -w 5 ${host} 5000 </dev/null`)).includes(`${web}:`),
+      );
   });
 
   test('node add joins a machine, and an update replaces the app', async () => {

@@ -11,7 +11,10 @@ import type { UnpackOptions } from './unpack.ts';
 /** The library writes a wrong size from here on. */
 const tooLarge = 8 ** 11;
 
-/** Writes the archive of `path`. `name`: its name there; empty for only a directory's content. Throws the errors of the file system. */
+/**
+ * Writes the archive of `path`. `name`: its name there; empty for only a directory's content. Throws the errors of the
+ * file system.
+ */
 export async function pack(path: string, name: string, target: Writable, skip: UnpackOptions['skip']): Promise<void> {
   const archive = tar.pack();
   const fill = async (): Promise<void> => {
@@ -35,7 +38,9 @@ async function add(archive: Pack, path: string, name: string, skip: UnpackOption
     });
   else {
     const { promise: written, reject, resolve } = Promise.withResolvers<void>();
-    const entry = archive.entry({ ...header, type: 'file', size: stats.size }, (error) => (error ? reject(error) : resolve()));
+    const entry = archive.entry({ ...header, type: 'file', size: stats.size }, (error) =>
+      error ? reject(error) : resolve(),
+    );
     await Promise.all([pipeline(createReadStream(path), entry), written]);
   }
 }

@@ -32,13 +32,21 @@ function skipper({ terminal }: Context) {
   return (name: string, why: string): void => terminal.err(`${visible(`left out ${name}: ${why}`)}\n`);
 }
 
-/** Copies from an instance. Throws `invalid_argument` for a wrong local path, `process_failed`, and as `withDebugChannel`. */
-export async function copyOut({ context, followLink, local, remote, streams }: Copy, instance: PlacedInstance): Promise<void> {
+/**
+ * Copies from an instance. Throws `invalid_argument` for a wrong local path, `process_failed`, and as
+ * `withDebugChannel`.
+ */
+export async function copyOut(
+  { context, followLink, local, remote, streams }: Copy,
+  instance: PlacedInstance,
+): Promise<void> {
   const copy = { action: followLink ? 'read_target' : 'read', path: remote } as const;
   if (local === '-' && streams.stdout.isTTY) throw invalid('an archive would damage the terminal: redirect stdout');
   const targetOf = local === '-' ? undefined : await localTarget(local, remote);
   await transfer(context, instance, copy, (archive) =>
-    targetOf ? unpack(archive, { targetOf, skip: skipper(context) }) : pipeline(archive, streams.stdout, { end: false }),
+    targetOf
+      ? unpack(archive, { targetOf, skip: skipper(context) })
+      : pipeline(archive, streams.stdout, { end: false }),
   );
 }
 
@@ -46,7 +54,10 @@ function invalid(message: string): PhotonError {
   return new PhotonError('invalid_argument', message);
 }
 
-/** Returns a function that gives the local target. The container chooses only whether the source is a directory, never a name. */
+/**
+ * Returns a function that gives the local target. The container chooses only whether the source is a directory, never a
+ * name.
+ */
 async function localTarget(local: string, remote: string): Promise<(isDirectory: boolean) => Promise<string>> {
   const found = await stat(local).catch(() => undefined);
   if (found && !found.isDirectory() && !found.isFile()) throw invalid(`${local} is no file or directory`);
@@ -54,7 +65,8 @@ async function localTarget(local: string, remote: string): Promise<(isDirectory:
     throw invalid(`the directory of ${local} does not exist`);
   const path = found ? await realpath(local) : resolve(local);
   return (isDirectory) => {
-    if (found?.isDirectory()) return Promise.resolve(isContent(remote) && isDirectory ? path : join(path, fileName(remote)));
+    if (found?.isDirectory())
+      return Promise.resolve(isContent(remote) && isDirectory ? path : join(path, fileName(remote)));
     if (isDirectory ? found : local.endsWith('/')) throw invalid(`${local} is no directory`);
     return Promise.resolve(path);
   };
@@ -66,8 +78,12 @@ function fileName(remote: string): string {
 }
 
 /** Copies to one instance after another. Throws as `copyOut`. */
-export async function copyIn({ context, followLink, local, remote, streams }: Copy, instances: readonly PlacedInstance[]): Promise<void> {
-  if (local === '-' && instances.length > 1) throw invalid('stdin can be copied to only one replica: choose it with --index');
+export async function copyIn(
+  { context, followLink, local, remote, streams }: Copy,
+  instances: readonly PlacedInstance[],
+): Promise<void> {
+  if (local === '-' && instances.length > 1)
+    throw invalid('stdin can be copied to only one replica: choose it with --index');
   const source = local === '-' ? undefined : await localSource(local, followLink);
   const copy = { action: source?.action ?? 'write_archive', path: remote } as const;
   for (const instance of instances)
@@ -77,7 +93,10 @@ export async function copyIn({ context, followLink, local, remote, streams }: Co
     });
 }
 
-async function localSource(local: string, followLink: boolean): Promise<{ path: string; action: CopyRequest['action'] }> {
+async function localSource(
+  local: string,
+  followLink: boolean,
+): Promise<{ path: string; action: CopyRequest['action'] }> {
   try {
     const path = followLink || isContent(local) || local.endsWith('/') ? await realpath(local) : local;
     return { path, action: (await lstat(path)).isDirectory() ? 'write_directory' : 'write_file' };
@@ -136,7 +155,8 @@ function transfer(
       stdin.destroy();
       error = await local;
     }
-    if (code !== undefined && code !== 0) throw failed(message.trim().replaceAll('\n', '; ') || `tar exited with ${code}`);
+    if (code !== undefined && code !== 0)
+      throw failed(message.trim().replaceAll('\n', '; ') || `tar exited with ${code}`);
     if (error ?? code === undefined) throw error ?? failed('the connection ended');
   });
 }

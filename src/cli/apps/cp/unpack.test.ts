@@ -1,6 +1,15 @@
 // Archives of hostile containers.
 import assert from 'node:assert/strict';
-import { lstatSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -36,8 +45,14 @@ function placeOf(t: TestContext) {
   const skipped: string[] = [];
   const options = { targetOf: () => Promise.resolve(target), skip: (name: string) => void skipped.push(name) };
   const assertSafe = (): void => {
-    assert.deepEqual([readdirSync(base).filter((name) => name !== 'target'), readdirSync(outside)], [['outside'], ['secret']]);
-    assert.deepEqual([readFileSync(join(outside, 'secret'), 'utf8'), lstatSync(join(outside, 'secret')).nlink], ['mine', 1]);
+    assert.deepEqual(
+      [readdirSync(base).filter((name) => name !== 'target'), readdirSync(outside)],
+      [['outside'], ['secret']],
+    );
+    assert.deepEqual(
+      [readFileSync(join(outside, 'secret'), 'utf8'), lstatSync(join(outside, 'secret')).nlink],
+      ['mine', 1],
+    );
   };
   return { target, outside, skipped, assertSafe, take: (bytes: Buffer) => unpack(Readable.from([bytes]), options) };
 }
@@ -54,7 +69,10 @@ test('an entry with .., an absolute name, or a link as its directory is refused'
   ];
   for (const attack of attacks) {
     const { assertSafe, outside, take } = placeOf(t);
-    await assert.rejects(take(await archiveOf([directory('d'), ...attack(outside)])), /the container sent an invalid archive/);
+    await assert.rejects(
+      take(await archiveOf([directory('d'), ...attack(outside)])),
+      /the container sent an invalid archive/,
+    );
     assertSafe();
   }
 });
@@ -64,7 +82,9 @@ test('links that the target has already are not followed', async (t) => {
   mkdirSync(target);
   symlinkSync(outside, join(target, 'l'));
   symlinkSync(join(outside, 'secret'), join(target, 'f'));
-  await assert.rejects(take(await archiveOf([directory('d'), file('d/f'), directory('d/l'), file('d/l/secret')])), { code: 'EEXIST' });
+  await assert.rejects(take(await archiveOf([directory('d'), file('d/f'), directory('d/l'), file('d/l/secret')])), {
+    code: 'EEXIST',
+  });
   await assert.rejects(take(await archiveOf([directory('d'), file('d/l/secret')])), /invalid archive/);
   assert.equal(readFileSync(join(target, 'f'), 'utf8'), 'evil');
   assertSafe();
@@ -72,13 +92,23 @@ test('links that the target has already are not followed', async (t) => {
 
 test('links that lead outside, and devices, are left out; other links stay; no file is setuid', async (t) => {
   const { skipped, take, target } = placeOf(t);
-  const good = [directory('d'), directory('d/s'), file('d/f'), link('d/s/up', '..'), link('d/s/f', '../f'), link('d/h', 'd/f', 'link')];
+  const good = [
+    directory('d'),
+    directory('d/s'),
+    file('d/f'),
+    link('d/s/up', '..'),
+    link('d/s/f', '../f'),
+    link('d/h', 'd/f', 'link'),
+  ];
   const device = { name: 'd/disk', type: 'block-device' };
   const bad = [link('d/a', '/etc'), link('d/b', '..'), link('d/c', 's/up/..'), link('d/e', 'd/s/up', 'link'), device];
   await take(await archiveOf([...good, ...bad]));
   assert.deepEqual(skipped, ['d/a', 'd/b', 'd/c', 'd/e', 'd/disk']);
   assert.deepEqual(readdirSync(target), ['f', 'h', 's']);
-  assert.deepEqual([readFileSync(join(target, 's/f'), 'utf8'), lstatSync(join(target, 'h')).mode & 0o7777], ['evil', 0o775]);
+  assert.deepEqual(
+    [readFileSync(join(target, 's/f'), 'utf8'), lstatSync(join(target, 'h')).mode & 0o7777],
+    ['evil', 0o775],
+  );
 });
 
 test('a link as the source is not created, and an archive that ends early replaces no file', async (t) => {

@@ -1,6 +1,7 @@
 // Writes the archive of a hostile container to this machine.
-// Guarantees: changes nothing outside of the target. Follows no link below it, and creates none that leads out of it, so that a later copy
-// is safe too. Creates no device and no setuid program. Needs limited memory. A file is replaced only by a complete one.
+// Guarantees: changes nothing outside of the target. Follows no link below it, and creates none that leads out of it,
+// so that a later copy is safe too. Creates no device and no setuid program. Needs limited memory. A file is replaced
+// only by a complete one.
 import { randomBytes } from 'node:crypto';
 import { chmod, link, lstat, mkdir, open, rename, rm, symlink, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -9,7 +10,10 @@ import { pipeline } from 'node:stream/promises';
 import tar, { type Header } from 'tar-stream';
 import { PhotonError } from '#model/core/errors.ts';
 
-/** `targetOf`: the path for the first entry, below which all others are. `skip` gets each entry that is left out, and why. */
+/**
+ * `targetOf`: the path for the first entry, below which all others are. `skip` gets each entry that is left out, and
+ * why.
+ */
 export interface UnpackOptions {
   targetOf: (isDirectory: boolean) => Promise<string>;
   skip: (name: string, why: string) => void;
@@ -21,7 +25,10 @@ const longestHeader = 1024 * 1024;
 /** Characters of the paths of all directories, which stay in memory: enough for about a million. */
 const longestPaths = 100_000_000;
 
-/** Unpacks `archive`, but does not destroy it on failure. Throws `process_failed` if it is unsafe or incomplete, and file system errors. */
+/**
+ * Unpacks `archive`, but does not destroy it on failure. Throws `process_failed` if it is unsafe or incomplete, and
+ * file system errors.
+ */
 export async function unpack(archive: Readable, options: UnpackOptions): Promise<void> {
   const over = new AbortController();
   const tree = new Tree(options, over.signal);
@@ -84,7 +91,10 @@ class Tree {
     if (type !== 'symlink') return this.#options.skip(name, 'it is not a file, directory or symlink');
     if (staysInside(target, partsOf(name).length - this.#root.parts.length - 1))
       return replace(path, (temporary) => symlink(target, temporary));
-    this.#options.skip(name, `it is a symlink to ${target}, outside of the copy${isFirst ? '; to copy that, add -L' : ''}`);
+    this.#options.skip(
+      name,
+      `it is a symlink to ${target}, outside of the copy${isFirst ? '; to copy that, add -L' : ''}`,
+    );
   }
 
   /** Sets the attributes of the directories. That comes last, because one may be read-only. */
@@ -97,7 +107,8 @@ class Tree {
     const { parts: first = [], path: root = '' } = this.#root ?? {};
     const parts = partsOf(name);
     const path = join(root, ...parts.slice(first.length));
-    const isBelow = parts.length > first.length && first.every((part, at) => part === parts[at]) && !parts.includes('..');
+    const isBelow =
+      parts.length > first.length && first.every((part, at) => part === parts[at]) && !parts.includes('..');
     if (isBelow && this.#directories.has(dirname(path))) return path;
     throw refused(`${JSON.stringify(name)} is in none of its directories`);
   }
@@ -113,12 +124,16 @@ class Tree {
 
   /** Adds a hard link, but only to a regular file: a symlink would lead elsewhere from another directory. */
   async #addHardLink(path: string, existing: string, name: string): Promise<void> {
-    if ((await lstat(existing).catch(() => undefined))?.isFile()) return replace(path, (temporary) => link(existing, temporary));
+    if ((await lstat(existing).catch(() => undefined))?.isFile())
+      return replace(path, (temporary) => link(existing, temporary));
     this.#options.skip(name, 'it is a hard link to no regular file');
   }
 }
 
-/** Checks whether a link at `depth` below the target stays inside. A `..` after a name counts as outside: that name may be a link. */
+/**
+ * Checks whether a link at `depth` below the target stays inside. A `..` after a name counts as outside: that name may
+ * be a link.
+ */
 function staysInside(target: string, depth: number): boolean {
   const parts = partsOf(target);
   const ups = parts.lastIndexOf('..') + 1;

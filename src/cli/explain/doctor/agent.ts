@@ -23,7 +23,10 @@ export interface AgentSettings extends MachineSettings {
 }
 
 /** Reads the agent's configuration. Throws `invalid_config` if the file is missing or incomplete. */
-export async function readAgentSettings(file: string, env: Readonly<Record<string, string | undefined>>): Promise<AgentSettings> {
+export async function readAgentSettings(
+  file: string,
+  env: Readonly<Record<string, string | undefined>>,
+): Promise<AgentSettings> {
   const table = (await readTable(file)) as {
     data_dir?: string;
     node?: { node_id?: string };
@@ -42,7 +45,13 @@ export async function readAgentSettings(file: string, env: Readonly<Record<strin
   const usual = env['DOCKER_HOST']?.replace(/^unix:\/\//, '') || '/var/run/docker.sock';
   const socket = docker?.enabled === false ? undefined : (engineSocketOf(docker ?? {}).socketPath ?? usual);
   const filter = { table: mesh?.packet_filter === false ? undefined : tableOf(clusterId, node.node_id) };
-  const settings = { file, dataDir, nodeId: node.node_id, cluster: { ...cluster, cluster_id: clusterId, endpoints }, socket };
+  const settings = {
+    file,
+    dataDir,
+    nodeId: node.node_id,
+    cluster: { ...cluster, cluster_id: clusterId, endpoints },
+    socket,
+  };
   return { ...settings, ...(mesh?.enabled !== false && { filter }) };
 }
 
@@ -54,8 +63,8 @@ export interface AgentOptions {
 }
 
 /**
- * Returns the store of this machine's agent, for commands that name no store. Throws `invalid_config` if `agentConfig` is not a valid
- * configuration.
+ * Returns the store of this machine's agent, for commands that name no store. Throws `invalid_config` if `agentConfig`
+ * is not a valid configuration.
  */
 export async function storeOfAgent({ agentConfig, env }: AgentOptions): Promise<ClusterSection | undefined> {
   if (agentConfig !== undefined) return storeOf(await readAgentSettings(agentConfig, env), systemClock.now());
@@ -64,14 +73,22 @@ export async function storeOfAgent({ agentConfig, env }: AgentOptions): Promise<
   return isKnown(settings) ? storeOf(settings.value, systemClock.now()) : undefined;
 }
 
-/** Returns the store as the agent reaches it: at its last known endpoints, with the node's own certificate if none is configured. */
+/**
+ * Returns the store as the agent reaches it: at its last known endpoints, with the node's own certificate if none is
+ * configured.
+ */
 async function storeOf({ cluster, dataDir, nodeId }: AgentSettings, nowMs: number): Promise<ClusterSection> {
   const paths = pathsOf(dataDir);
   const kept = await known(async () => JSON.parse(await readFile(paths.storePlace, 'utf8')) as unknown);
   const tls = new TlsPin(dataDir, cluster.cluster_id);
   const endpoints = [...tls.secured(savedEndpoints(isKnown(kept) ? kept.value : undefined, cluster.endpoints))];
-  if (cluster.cert_file !== undefined || !endpoints.some((endpoint) => endpoint.startsWith('https:'))) return { ...cluster, endpoints };
-  const { certificate } = await nodeHolder({ clusterId: cluster.cluster_id, kind: 'node', name: nodeId }, paths.identity, nowMs);
+  if (cluster.cert_file !== undefined || !endpoints.some((endpoint) => endpoint.startsWith('https:')))
+    return { ...cluster, endpoints };
+  const { certificate } = await nodeHolder(
+    { clusterId: cluster.cluster_id, kind: 'node', name: nodeId },
+    paths.identity,
+    nowMs,
+  );
   const own = isKnown(certificate) ? certificate.value?.files : undefined;
   return { ca_file: paths.bundle, ...(own && { cert_file: own.cert, key_file: own.key }), ...cluster, endpoints };
 }

@@ -14,7 +14,9 @@ export async function gatherAuthorities(path: string, passphrase: string | undef
   await access(path, constants.R_OK);
   const generations: DirectoryFacts['generations'] = new Map(
     await Promise.all(
-      (await listGenerations(path)).map(async (caId) => [caId, await known(() => problemOf(join(path, caId), passphrase))] as const),
+      (await listGenerations(path)).map(
+        async (caId) => [caId, await known(() => problemOf(join(path, caId), passphrase))] as const,
+      ),
     ),
   );
   return { path, uid, secrets: await known(() => secretsBelow(path)), generations };
@@ -25,7 +27,9 @@ async function problemOf(generation: string, passphrase: string | undefined): Pr
   // A key that this user can't read is not a fault of the CA: throws, so that doctor reports the state as unknown.
   await access(keyFile, constants.R_OK);
   if (passphrase === undefined && isEncrypted(await readFile(keyFile, 'utf8')))
-    throw new PhotonError('invalid_argument', 'its key is encrypted', { next: 'set PHOTONCLOUD_CA_PASSPHRASE to the passphrase' });
+    throw new PhotonError('invalid_argument', 'its key is encrypted', {
+      next: 'set PHOTONCLOUD_CA_PASSPHRASE to the passphrase',
+    });
   try {
     await loadGeneration(generation, passphrase);
     return undefined;

@@ -1,4 +1,5 @@
-// Reads the certificates of this machine's programs, for doctor: the node's own, and that of each service with a sidecar.
+// Reads the certificates of this machine's programs, for doctor: the node's own, and that of each service with a
+// sidecar.
 import { X509Certificate } from 'node:crypto';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -51,7 +52,9 @@ export async function serviceHolders(clusterId: string, paths: AgentPaths, nowMs
   return Promise.all(
     files.sort().map(async (file) => {
       const identity = { clusterId, kind: 'service', name: basename(file, '.toml') } as const;
-      const certificate = await known(async () => certificateOf(await configuredFiles(paths, identity.name), identity, nowMs));
+      const certificate = await known(async () =>
+        certificateOf(await configuredFiles(paths, identity.name), identity, nowMs),
+      );
       return { kind: 'service', name: identity.name, certificate };
     }),
   );
@@ -71,7 +74,11 @@ async function configuredFiles(paths: AgentPaths, service: string): Promise<File
 }
 
 /** Reads a certificate; undefined if it or its key is missing or invalid. */
-async function certificateOf(files: Files, identity: SpiffeIdentity, nowMs: number): Promise<OwnCertificate | undefined> {
+async function certificateOf(
+  files: Files,
+  identity: SpiffeIdentity,
+  nowMs: number,
+): Promise<OwnCertificate | undefined> {
   const [cert, key] = await Promise.all([files.cert, files.key].map(read));
   if (cert === undefined || key === undefined) return undefined;
   const anchors = await rootsIn(files.bundle);

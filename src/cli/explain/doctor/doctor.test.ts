@@ -1,4 +1,5 @@
-// Tests doctor on a machine with an agent and a controller: real files, a store in memory, and a simulated container engine.
+// Tests doctor on a machine with an agent and a controller: real files, a store in memory, and a simulated container
+// engine.
 import assert from 'node:assert/strict';
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync, readFileSync, renameSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -36,7 +37,11 @@ const engine = createServer((request, answer) =>
     JSON.stringify(
       request.url === '/v1.50/info'
         ? { LiveRestoreEnabled: true }
-        : { Version: '28.2.2', ApiVersion: '1.50', Components: [{ Name: 'Engine' }, { Name: 'runc', Version: '1.3.3' }] },
+        : {
+            Version: '28.2.2',
+            ApiVersion: '1.50',
+            Components: [{ Name: 'Engine' }, { Name: 'runc', Version: '1.3.3' }],
+          },
     ),
   ),
 );
@@ -64,7 +69,10 @@ function configure(name: string, { cert, key }: { cert: string; key: string }): 
   const config = { service: { name }, mtls: { ca_cert_path: paths.bundle, cert_path: cert, key_path: key } };
   const file = join(paths.meshConfig, `${name}.toml`);
   mkdirSync(paths.savedMeshConfig, { recursive: true });
-  writeFileSync(join(paths.savedMeshConfig, `${name}.json`), JSON.stringify({ digest: sha256Hex(stringify(config)), config }));
+  writeFileSync(
+    join(paths.savedMeshConfig, `${name}.json`),
+    JSON.stringify({ digest: sha256Hex(stringify(config)), config }),
+  );
   writeFileSync(file, stringify(config));
   return file;
 }
@@ -99,10 +107,17 @@ async function records(node: IssuedLeaf, web: IssuedLeaf): Promise<void> {
     expires_at: timestamp(leaf.notAfter),
     fingerprint_sha256: leaf.fingerprintSha256,
   });
-  const put = (kind: Parameters<typeof keyOf>[1], ids: string[], record: object) => putAs(context, keyOf('demo', kind, ...ids), record);
+  const put = (kind: Parameters<typeof keyOf>[1], ids: string[], record: object) =>
+    putAs(context, keyOf('demo', kind, ...ids), record);
   await put('cluster', [], { cluster_id: 'demo', environment: 'dev', created_at: timestamp(now) });
   await put('node', ['node-1'], { node_id: 'node-1', ip: '10.0.0.1', last_heartbeat: timestamp(now) });
-  const alive = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'm', boot_id: 'b', version: '1' };
+  const alive = {
+    session: '0123456789abcdef',
+    agent_uid: '0123456789abcdef',
+    machine_id: 'm',
+    boot_id: 'b',
+    version: '1',
+  };
   await putWithLease(context.store, keyOf('demo', 'liveness', 'node-1'), alive);
   await put('node-certificate', ['node-1'], { ...named(node), last_rotated_at: timestamp(now) });
   await put('issued-certificate', ['web', 'node-1'], {
@@ -111,7 +126,11 @@ async function records(node: IssuedLeaf, web: IssuedLeaf): Promise<void> {
     serial: web.serial,
     not_before: timestamp(web.notBefore),
   });
-  const rest = { fingerprint_sha256: '0'.repeat(64), not_after: timestamp(now + 3650 * 86_400_000), since: timestamp(now) };
+  const rest = {
+    fingerprint_sha256: '0'.repeat(64),
+    not_after: timestamp(now + 3650 * 86_400_000),
+    since: timestamp(now),
+  };
   const { issuing, root } = authorities;
   await put('ca', [], {
     authorities: [
@@ -136,11 +155,27 @@ test('on a healthy machine without a running agent doctor only warns, and writes
   assert.equal(code, 0, context.printed.out);
   // `waiting_connections` depends on a setting of the machine that runs the test.
   const found = troubles(findings).filter((one) => one !== 'waiting_connections warn');
-  assert.deepEqual(found, ['assignment warn', 'store_access warn', 'kill_mode warn', 'packet_filter warn', 'containers warn']);
+  assert.deepEqual(found, [
+    'assignment warn',
+    'store_access warn',
+    'kill_mode warn',
+    'packet_filter warn',
+    'containers warn',
+  ]);
   assert.equal(context.memory.revision, revision);
   assert.deepEqual(
     (await ask('machine')).findings.map(({ check }) => check),
-    ['data_dir', 'waiting_connections', 'live_restore', 'limits', 'loopback_ports', 'runc', 'kill_mode', 'packet_filter', 'containers'],
+    [
+      'data_dir',
+      'waiting_connections',
+      'live_restore',
+      'limits',
+      'loopback_ports',
+      'runc',
+      'kill_mode',
+      'packet_filter',
+      'containers',
+    ],
   );
 });
 
@@ -212,8 +247,13 @@ test('an empty trust bundle is reported; a node without its identity must join a
 });
 
 test("doctor uses the store of the agent's configuration, and refuses an invalid configuration", async () => {
-  assert.deepEqual(await storeOfAgent({ agentConfig, env: {} }), { cluster_id: 'demo', endpoints: ['http://10.0.0.1:2379'] });
-  await assert.rejects(storeOfAgent({ agentConfig: join(paths.meshConfig, 'web.toml'), env: {} }), { code: 'invalid_config' });
+  assert.deepEqual(await storeOfAgent({ agentConfig, env: {} }), {
+    cluster_id: 'demo',
+    endpoints: ['http://10.0.0.1:2379'],
+  });
+  await assert.rejects(storeOfAgent({ agentConfig: join(paths.meshConfig, 'web.toml'), env: {} }), {
+    code: 'invalid_config',
+  });
   const other = testContext({ output: 'json', clusterId: 'other' });
   await ctl(other, 'doctor', 'machine', '--agent-config', agentConfig, '--ca-dir', caDir);
   assert.match(other.printed.out, /the agent on this machine belongs to cluster demo, not other/);

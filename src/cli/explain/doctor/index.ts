@@ -54,7 +54,8 @@ async function doctor(context: Context, requested: readonly Topic[], options: Do
   const { terminal } = context;
   const findings = await checkMesh(options);
   // Without the mesh, most checks would only wait for the store, and blame it.
-  if (findings.length > 0 && requested.length === 0) terminal.err('skipped the other checks; to run them, name their topics\n');
+  if (findings.length > 0 && requested.length === 0)
+    terminal.err('skipped the other checks; to run them, name their topics\n');
   else {
     const local = await localFacts(context, requested, options);
     if (requested.includes('ingress')) terminal.err('fetching each route through each ingress node\n');
@@ -65,19 +66,30 @@ async function doctor(context: Context, requested: readonly Topic[], options: Do
   return findings.some(({ result }) => result === 'fail') ? exitCodes.failed : exitCodes.done;
 }
 
-/** Reports if the mesh cuts this machine off. Finds nothing if this user can't read the agent's files, which the check `agent` reports. */
+/**
+ * Reports if the mesh cuts this machine off. Finds nothing if this user can't read the agent's files, which the check
+ * `agent` reports.
+ */
 async function checkMesh({ agentConfig = defaultConfigFile, env }: DoctorOptions): Promise<Finding[]> {
-  const state = await known(async () => readWireguardState(diskFiles, pathsOf((await readAgentSettings(agentConfig, env)).dataDir)));
+  const state = await known(async () =>
+    readWireguardState(diskFiles, pathsOf((await readAgentSettings(agentConfig, env)).dataDir)),
+  );
   const cut = isKnown(state) && (await findCutOff(state.value));
   return cut ? [{ check: 'wireguard', result: 'fail', ...cut }] : [];
 }
 
 /** Reads the facts of this machine; undefined through the API, as the facts about its keys stay here. */
-async function localFacts(context: Context, requested: readonly Topic[], options: DoctorOptions): Promise<LocalFacts | undefined> {
+async function localFacts(
+  context: Context,
+  requested: readonly Topic[],
+  options: DoctorOptions,
+): Promise<LocalFacts | undefined> {
   const { endpoints, terminal } = context;
   if (endpoints.length === 0) {
     if (existsSync(defaultConfigFile) || (options.agentConfig ?? options.caDir) !== undefined)
-      terminal.err('this machine is not checked through the API; to check it: photoncloud-ctl doctor --context direct\n');
+      terminal.err(
+        'this machine is not checked through the API; to check it: photoncloud-ctl doctor --context direct\n',
+      );
     return undefined;
   }
   const caDir = options.caDir ?? usualCaDir;
@@ -104,9 +116,13 @@ async function agentFacts(
   const settings = await readAgentSettings(file, env);
   const { cluster_id: itsCluster } = settings.cluster;
   if (itsCluster !== clusterId) {
-    throw new PhotonError('invalid_argument', `the agent on this machine belongs to cluster ${itsCluster}, not ${clusterId}`, {
-      next: `run the command with --cluster ${itsCluster} and its --endpoints`,
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `the agent on this machine belongs to cluster ${itsCluster}, not ${clusterId}`,
+      {
+        next: `run the command with --cluster ${itsCluster} and its --endpoints`,
+      },
+    );
   }
   const facts = await gatherAgent(settings, clock.now());
   const isAsked = requested.length === 0 || requested.includes('machine');

@@ -3,7 +3,10 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { FileFacts } from '#plan/explain/doctor/facts.ts';
 
-/** Lists key files and their directories by path; empty if the directory does not exist. `sidecarGid`: group of the sidecars. */
+/**
+ * Lists key files and their directories by path; empty if the directory does not exist. `sidecarGid`: group of the
+ * sidecars.
+ */
 export async function secretsBelow(directory: string, sidecarGid?: number): Promise<FileFacts[]> {
   const own = await fileFacts(directory, true, sidecarGid);
   if (!own) return [];
@@ -19,7 +22,11 @@ export async function secretsBelow(directory: string, sidecarGid?: number): Prom
 }
 
 /** Reads the mode and owner of a file; undefined if it no longer exists, as agents replace certificates. */
-async function fileFacts(path: string, directory: boolean, sidecarGid: number | undefined): Promise<FileFacts | undefined> {
+async function fileFacts(
+  path: string,
+  directory: boolean,
+  sidecarGid: number | undefined,
+): Promise<FileFacts | undefined> {
   try {
     const { gid, mode, uid } = await stat(path);
     return { path, directory, mode: mode & 0o777, uid, ...(gid === sidecarGid && { isForSidecars: true }) };

@@ -50,7 +50,10 @@ async function isolationBy(table: string | undefined): Promise<'on' | 'missing' 
 async function dockerdAt(socketPath: string): Promise<DockerdFacts | undefined> {
   const version = await readEngineVersion(socketPath);
   const info = await askEngine(socketPath, '/info', version);
-  const { Components: parts = [], Version: found = 'unknown' } = version as { Components?: { Name?: string }[]; Version?: string };
+  const { Components: parts = [], Version: found = 'unknown' } = version as {
+    Components?: { Name?: string }[];
+    Version?: string;
+  };
   if (parts.some(({ Name: name }) => name?.startsWith('Podman'))) return undefined;
   const runc = runcVersionOf({ Components: parts });
   return { version: found, runc, liveRestore: info['LiveRestoreEnabled'] === true, missingLimits: missingLimits(info) };
@@ -66,7 +69,9 @@ async function unitOfAgent(configFile: string): Promise<{ name: string; killMode
   }
   const cgroup = (await readFile(`/proc/${pid}/cgroup`, 'utf8')).trim().split('/').at(-1) ?? '';
   if (!cgroup.endsWith('.service')) return undefined;
-  const { stdout } = await promisify(execFile)('systemctl', ['show', '--property=KillMode', '--value', cgroup], { timeout: answerMs });
+  const { stdout } = await promisify(execFile)('systemctl', ['show', '--property=KillMode', '--value', cgroup], {
+    timeout: answerMs,
+  });
   return { name: cgroup, killMode: stdout.trim() };
 }
 
@@ -80,13 +85,18 @@ async function agentPid(configFile: string): Promise<string | undefined> {
   return undefined;
 }
 
-/** Checks whether the store runs on this machine with --same-user, as the store of `dev` does. With TLS the flag has no effect. */
+/**
+ * Checks whether the store runs on this machine with --same-user, as the store of `dev` does. With TLS the flag has no
+ * effect.
+ */
 export async function servesOneUser(endpoints: readonly string[]): Promise<boolean> {
   const stores = await processesGiven('--same-user');
   return endpoints.every((endpoint) => {
     const url = URL.parse(endpoint);
     return (
-      url?.protocol === 'http:' && isLoopback(url.hostname) && stores.some(({ pid }) => listensAt(Number(pid), Number(url.port || 80)))
+      url?.protocol === 'http:' &&
+      isLoopback(url.hostname) &&
+      stores.some(({ pid }) => listensAt(Number(pid), Number(url.port || 80)))
     );
   });
 }

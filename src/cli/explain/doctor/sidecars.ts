@@ -6,7 +6,10 @@ import { pathsOf } from '#model/nodes/node-files.ts';
 
 const bounds = { timeoutMs: 5000, largestAnswer: 64 * 1024 * 1024 };
 
-/** Returns the answer of each sidecar to a GET request. Throws `not_found` if no sidecar runs, or the error of a failed request. */
+/**
+ * Returns the answer of each sidecar to a GET request. Throws `not_found` if no sidecar runs, or the error of a failed
+ * request.
+ */
 export async function askSidecars<T>(dataDir: string, path: string): Promise<T[]> {
   const { mesh } = pathsOf(dataDir);
   const names = await readdir(mesh).catch((cause: unknown) => {
@@ -29,7 +32,8 @@ export async function askSidecars<T>(dataDir: string, path: string): Promise<T[]
 async function ask<T>(socketPath: string, path: string): Promise<T | undefined> {
   try {
     const { status, text } = await exchange({ socketPath, method: 'GET', path, headers: { host: 'sidecar' } }, bounds);
-    if (status !== 200) throw new PhotonError('internal', `the sidecar answered ${status}: ${text.slice(0, 200)}`, { where: socketPath });
+    if (status !== 200)
+      throw new PhotonError('internal', `the sidecar answered ${status}: ${text.slice(0, 200)}`, { where: socketPath });
     return JSON.parse(text) as T;
   } catch (thrown) {
     if ((thrown as NodeJS.ErrnoException).code === 'ECONNREFUSED') return undefined;

@@ -13,16 +13,27 @@ import { renderPast, renderTop } from './table.ts';
 export function addTopCommand(program: Command): void {
   program
     .command('top')
-    .addArgument(new Argument('[subject]', 'what to list').choices([...subjects, 'routes'] as const).default('services' as const))
+    .addArgument(
+      new Argument('[subject]', 'what to list').choices([...subjects, 'routes'] as const).default('services' as const),
+    )
     .option('--watch', 'draw the table again every two seconds, until interrupted', false)
-    .option('--since <time>', 'show averages, restarts and requests from this time on, or of the last duration, such as 12h')
+    .option(
+      '--since <time>',
+      'show averages, restarts and requests from this time on, or of the last duration, such as 12h',
+    )
     .option('--until <time>', 'end that range at this time, or this duration ago')
     .run((context, subject, { since, until, watch }) => {
       if (subject !== 'routes' && since === undefined && until === undefined)
         return watch ? watchTop(context, subject) : top(context, subject);
-      if (watch) throw new PhotonError('invalid_argument', '--watch shows the current usage, which has neither a time range nor routes');
+      if (watch)
+        throw new PhotonError(
+          'invalid_argument',
+          '--watch shows the current usage, which has neither a time range nor routes',
+        );
       if (subject === 'instances')
-        throw new PhotonError('invalid_argument', 'instances have no history', { expected: 'services, nodes or routes' });
+        throw new PhotonError('invalid_argument', 'instances have no history', {
+          expected: 'services, nodes or routes',
+        });
       return pastTop(context, { subject, since, until });
     });
 }
@@ -38,7 +49,9 @@ async function pastTop(
     terminal.out(renderPast(query.subject, rows, terminal.colour));
     terminal.err(`from ${withoutMs(since)} to ${withoutMs(until)}, in the whole steps that the nodes have recorded\n`);
     if (query.subject === 'routes' || (query.subject === 'services' && rows.some((one) => one.requests === undefined)))
-      terminal.err('only HTTP and gRPC requests that pass a sidecar are counted; TCP, UDP and calls in the kernel have no figures\n');
+      terminal.err(
+        'only HTTP and gRPC requests that pass a sidecar are counted; TCP, UDP and calls in the kernel have no figures\n',
+      );
   });
   terminal.err(notesOf(terminal, unanswered));
   return unanswered.length > 0 ? exitCodes.failed : exitCodes.done;

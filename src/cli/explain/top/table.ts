@@ -50,7 +50,12 @@ const requests: Column<PastRow>[] = [
 const pastColumns: Record<HistorySubject, Column<PastRow>[]> = {
   services: [service, cpu, memory, ['RESTARTS', (row) => String(row.restarts ?? '')], ...requests, ...transfers],
   nodes: [node, cpu, memory, ...transfers, ['DISK', (row) => bytesText(row.disk_used_bytes)]],
-  routes: [['ROUTE', (row) => row.route ?? ''], service, ...requests, ['P99', (row) => latencyText(row.latency_p99_ms)]],
+  routes: [
+    ['ROUTE', (row) => row.route ?? ''],
+    service,
+    ...requests,
+    ['P99', (row) => latencyText(row.latency_p99_ms)],
+  ],
 };
 
 /** Renders the current usage. `widths`: as for `renderTable`. */
@@ -77,7 +82,10 @@ function shareCell(share: number | undefined, limit: string): Cell {
 }
 
 function fullestOf(disks: readonly DiskSpace[]): Cell {
-  const all = disks.map(({ free_bytes: free, used_bytes: used }) => ({ share: used / (used + free), bytes: used + free }));
+  const all = disks.map(({ free_bytes: free, used_bytes: used }) => ({
+    share: used / (used + free),
+    bytes: used + free,
+  }));
   const [fullest] = all.filter(({ bytes }) => bytes > 0).sort((a, b) => b.share - a.share);
   return fullest ? shareCell(fullest.share, bytesText(fullest.bytes)) : { text: '' };
 }

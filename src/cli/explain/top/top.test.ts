@@ -24,7 +24,9 @@ test('top --watch -o json prints one line every two seconds, which names the nod
 
 test('top --since prints the averages of the range, names a node that does not respond, and refuses what has no history', async () => {
   const instances = [{ service: 'web', instance_id: 'web-a', resources: {}, cpu_millicores: 250 }];
-  const context = testContext({ openAgents: new MemoryAgents({ a: { load: { resources: {}, disks: [], instances } } }).openAgents });
+  const context = testContext({
+    openAgents: new MemoryAgents({ a: { load: { resources: {}, disks: [], instances } } }).openAgents,
+  });
   await putWebOn(context, 'a', 'b');
   assert.equal(await ctl(context, 'top', '--since', '12h'), 1);
   assert.match(context.printed.out, /^SERVICE +CPU +MEMORY +RESTARTS +REQUESTS .*\nweb +250m +- +0 +- /);
@@ -43,14 +45,22 @@ test('if one node has only hours, top prints the wider range, and has that range
   const agents = new MemoryAgents({ a: {}, b: {} });
   t.mock.method(agents, 'history', async (nodeId: string, query: { stepMs: number }) => {
     const stepMs = nodeId === 'a' ? hourMs : query.stepMs;
-    return { stepMs, points: [], series: [{ stack: '', service: 'web', route: '', sums: { requests: stepMs === hourMs ? 60 : 10 } }] };
+    return {
+      stepMs,
+      points: [],
+      series: [{ stack: '', service: 'web', route: '', sums: { requests: stepMs === hourMs ? 60 : 10 } }],
+    };
   });
   const context = testContext({ openAgents: agents.openAgents });
   await putWebOn(context, 'a', 'b');
-  const at = (minute: number): string => timestamp(floorTo(context.clock.now() - 8 * dayMs, hourMs) + minute * minuteMs);
+  const at = (minute: number): string =>
+    timestamp(floorTo(context.clock.now() - 8 * dayMs, hourMs) + minute * minuteMs);
   assert.equal(await ctl(context, 'top', '--since', at(20), '--until', at(30), '-o', 'json'), 0);
   const { rows, since, until } = JSON.parse(context.printed.out) as UsageHistory;
   assert.deepEqual([since, until, rows[0]?.requests], [at(0), at(60), 120]);
   await ctl(context, 'top', '--since', at(20), '--until', at(30));
-  assert.deepEqual(/^from (\S+) to (\S+),/.exec(context.printed.err)?.slice(1).map(Date.parse), [at(0), at(60)].map(Date.parse));
+  assert.deepEqual(
+    /^from (\S+) to (\S+),/.exec(context.printed.err)?.slice(1).map(Date.parse),
+    [at(0), at(60)].map(Date.parse),
+  );
 });

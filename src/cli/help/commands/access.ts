@@ -21,13 +21,19 @@ export const accessTexts: CommandTexts = {
     examples: { 'Log out': 'logout' },
   },
   context: { summary: 'switch between the clusters that you have logged in to', guides: ['install-cli'] },
-  'context list': { summary: 'list the logins, and show the current one', examples: { 'See which cluster commands use': 'context list' } },
+  'context list': {
+    summary: 'list the logins, and show the current one',
+    examples: { 'See which cluster commands use': 'context list' },
+  },
   'context use': {
     summary: 'use this login from now on',
     args: { context: 'name of the login, or `direct` for the store of the configuration file' },
     examples: { 'Switch to another cluster': 'context use staging' },
   },
-  'context delete': { summary: 'delete a login with its credential', examples: { 'Forget a cluster': 'context delete staging' } },
+  'context delete': {
+    summary: 'delete a login with its credential',
+    examples: { 'Forget a cluster': 'context delete staging' },
+  },
   dashboard: {
     summary: 'open the web dashboard',
     text: 'Print and open a link that logs a browser in to the dashboard once, with your roles.',
@@ -61,7 +67,11 @@ export const accessTexts: CommandTexts = {
     args: user,
     examples: { 'Lock out a user that has left': 'user disable anna' },
   },
-  'user delete': { summary: 'delete a disabled user', args: user, examples: { 'Free the name of a user': 'user delete anna' } },
+  'user delete': {
+    summary: 'delete a disabled user',
+    args: user,
+    examples: { 'Free the name of a user': 'user delete anna' },
+  },
   token: { summary: 'create API tokens for CI pipelines and scripts', guides: ['api-tokens', 'ci'] },
   'token create': {
     summary: 'create an API token, and print it once',
@@ -71,20 +81,33 @@ export const accessTexts: CommandTexts = {
       'Stay logged in for 30 days, after `login --user`': 'token create --personal --ttl 30d',
     },
   },
-  'token list': { summary: 'list your tokens; for an operator, all', examples: { 'See when tokens expire': 'token list' } },
+  'token list': {
+    summary: 'list your tokens; for an operator, all',
+    examples: { 'See when tokens expire': 'token list' },
+  },
   'token revoke': {
     summary: 'revoke a token, and the logins that came from it',
     args: { id: 'id or name of the token, from `token list`' },
-    examples: { 'Revoke a leaked token': 'token revoke 3f9a1c0e5b7d2a64', 'Revoke the token named ci': 'token revoke ci' },
+    examples: {
+      'Revoke a leaked token': 'token revoke 3f9a1c0e5b7d2a64',
+      'Revoke the token named ci': 'token revoke ci',
+    },
   },
   session: { summary: 'list and end the sessions of users', guides: ['users'] },
-  'session list': { summary: 'list your sessions; for an operator, all', examples: { 'See which users are logged in': 'session list' } },
+  'session list': {
+    summary: 'list your sessions; for an operator, all',
+    examples: { 'See which users are logged in': 'session list' },
+  },
   'session end': {
     summary: 'end a session, and the logins that came from it',
     args: { id: 'id of the session, from `session list`' },
     examples: { 'Log out a lost laptop': 'session end 3f9a1c0e5b7d2a64' },
   },
-  passkey: { summary: 'list and delete passkeys', text: 'List and delete passkeys. Users add them in the dashboard.', guides: ['users'] },
+  passkey: {
+    summary: 'list and delete passkeys',
+    text: 'List and delete passkeys. Users add them in the dashboard.',
+    guides: ['users'],
+  },
   'passkey list': { summary: 'list your passkeys; for an operator, all', examples: { 'List them': 'passkey list' } },
   'passkey delete': {
     summary: 'delete a passkey, and the logins that came from it',
@@ -92,7 +115,10 @@ export const accessTexts: CommandTexts = {
     examples: { 'Delete a lost key': 'passkey delete 3f9a1c0e5b7d2a64' },
   },
   auth: { summary: 'show your own roles and permissions', guides: ['users'] },
-  'auth whoami': { summary: 'show your name in the audit log, and your roles', examples: { 'Check your login': 'auth whoami' } },
+  'auth whoami': {
+    summary: 'show your name in the audit log, and your roles',
+    examples: { 'Check your login': 'auth whoami' },
+  },
   'auth can-i': {
     summary: 'check whether your roles allow an operation',
     text: 'Check whether your roles allow an operation of the API. The exit code is 1 if they do not.',

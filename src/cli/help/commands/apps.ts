@@ -29,13 +29,19 @@ export const appTexts: CommandTexts = {
   'rollout undo': {
     summary: 'roll back to the previous revision',
     text: 'Roll back a service to its previous revision. In a stack, this also restores the environment variables and files that have changed the service.',
-    examples: { 'Undo a bad update': 'rollout undo shop-web --wait', 'Roll back to revision 3': 'rollout undo shop-web --to-revision 3' },
+    examples: {
+      'Undo a bad update': 'rollout undo shop-web --wait',
+      'Roll back to revision 3': 'rollout undo shop-web --to-revision 3',
+    },
   },
   'rollout history': {
     summary: 'list the revisions of a service, newest first',
     examples: { 'See which images have run': 'rollout history shop-web' },
   },
-  'rollout pause': { summary: 'pause a rollout', examples: { 'Replace no further instances': 'rollout pause shop-web' } },
+  'rollout pause': {
+    summary: 'pause a rollout',
+    examples: { 'Replace no further instances': 'rollout pause shop-web' },
+  },
   'rollout resume': {
     summary: 'resume a paused rollout',
     examples: { 'Continue, and wait for the end': 'rollout resume shop-web --wait' },
@@ -82,7 +88,10 @@ export const appTexts: CommandTexts = {
     summary: 'open a shell beside a container that has none',
     text: 'Open a shell with tools beside a running instance, even if its image has no shell. The files of the app are below /proc/1/root.',
     args: { instance: 'id of the instance, from `get instances`', command: 'a command instead of the shell, after --' },
-    examples: { 'Open a shell': 'debug shop-web-0-3ad1f0', 'List the files of the app': 'debug shop-web-0-3ad1f0 -- ls /proc/1/root' },
+    examples: {
+      'Open a shell': 'debug shop-web-0-3ad1f0',
+      'List the files of the app': 'debug shop-web-0-3ad1f0 -- ls /proc/1/root',
+    },
     guides: ['debug'],
   },
   'port-forward': {
@@ -188,7 +197,11 @@ export const appTexts: CommandTexts = {
     args: { run: `${run}; or the name of a job, for its newest run` },
     examples: { 'Print the output of the newest run': 'job logs shop-report' },
   },
-  'job stop': { summary: 'stop a run', args: { run }, examples: { 'Stop a run that hangs': 'job stop shop-report-20261220-084729-8b93' } },
+  'job stop': {
+    summary: 'stop a run',
+    args: { run },
+    examples: { 'Stop a run that hangs': 'job stop shop-report-20261220-084729-8b93' },
+  },
   image: { summary: 'send a local image to the nodes, without a registry', guides: ['local-images'] },
   'image push': {
     summary: "send an image of this machine's Docker to the nodes",
@@ -203,13 +216,20 @@ export const appTexts: CommandTexts = {
     args: registry,
     examples: { 'Log in with a token in a file': 'registry login registry.example.org --user anna < token.txt' },
   },
-  'registry list': { summary: 'list the logins, without user names and passwords', examples: { 'List them': 'registry list' } },
+  'registry list': {
+    summary: 'list the logins, without user names and passwords',
+    examples: { 'List them': 'registry list' },
+  },
   'registry test': {
     summary: 'check that the registry still accepts a login',
     args: registry,
     examples: { 'Check a login': 'registry test registry.example.org' },
   },
-  'registry logout': { summary: 'delete a login', args: registry, examples: { 'Delete a login': 'registry logout registry.example.org' } },
+  'registry logout': {
+    summary: 'delete a login',
+    args: registry,
+    examples: { 'Delete a login': 'registry logout registry.example.org' },
+  },
   grant: {
     summary: 'allow host access: bind mounts, devices, host network',
     text: "A service needs an operator's grant for access to its machine: bind mounts, devices, the Docker socket, the host network or `privileged`. `stack deploy` and `apply` ask for it.",

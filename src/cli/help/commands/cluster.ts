@@ -93,13 +93,19 @@ export const clusterTexts: CommandTexts = {
     },
     guides: ['certificates', 'external-ca'],
   },
-  'cert init': { summary: 'create the CA of a cluster that has none', examples: { 'Create it in the default directory': 'cert init' } },
+  'cert init': {
+    summary: 'create the CA of a cluster that has none',
+    examples: { 'Create it in the default directory': 'cert init' },
+  },
   store: {
     summary: 'secure, export and maintain the store',
     text: 'The store is the database with the configuration and the state of the cluster: the embedded one, or etcd. These commands connect to it directly, so run them on a node.',
     guides: ['store', 'embedded-store'],
   },
-  'store status': { summary: 'show version, size and state of each endpoint', examples: { 'See how full the store is': 'store status' } },
+  'store status': {
+    summary: 'show version, size and state of each endpoint',
+    examples: { 'See how full the store is': 'store status' },
+  },
   'store compact': {
     summary: 'delete the history of the store',
     text: 'Delete the history before a revision, by default all of it. The current records stay. It needs the role admin, or the CA directory.',

@@ -94,11 +94,15 @@ export const dataTexts: CommandTexts = {
     args: { name: 'a name of your choice' },
     examples: {
       'Back up to S3': 'backup target add offsite https://s3.example.com/backups',
-      'Back up to SFTP': 'backup target add nas sftp://backup@nas/srv/backups --host-key "ssh-ed25519 AAAA…" < id_ed25519',
+      'Back up to SFTP':
+        'backup target add nas sftp://backup@nas/srv/backups --host-key "ssh-ed25519 AAAA…" < id_ed25519',
       'Back up to a directory of each node': 'backup target add local /srv/backups',
     },
   },
-  'backup target list': { summary: 'list the targets, without their keys', examples: { 'List them': 'backup target list' } },
+  'backup target list': {
+    summary: 'list the targets, without their keys',
+    examples: { 'List them': 'backup target list' },
+  },
   'backup target test': {
     summary: 'check that a target works',
     text: 'Write and read a file at a target, or look for its directory on each node.',
@@ -159,13 +163,19 @@ export const dataTexts: CommandTexts = {
   db: {
     summary: 'run PostgreSQL, MariaDB, Valkey or Redis for apps',
     text: 'Run managed database servers. Each app gets a database and a password of its own, as an environment variable.',
-    examples: { 'Create a server': 'db create postgres:17 main --wait', 'Give an app a database on it': 'db attach main shop-web' },
+    examples: {
+      'Create a server': 'db create postgres:17 main --wait',
+      'Give an app a database on it': 'db attach main shop-web',
+    },
     guides: ['databases'],
   },
   'db create': {
     summary: 'create a database server',
     text: 'Create a database server with a volume and a health check. It is backed up daily once the cluster has a backup target.',
-    args: { image: 'postgres (also pgvector or PostGIS), mariadb, valkey or redis, with a version', name: 'name of the new server' },
+    args: {
+      image: 'postgres (also pgvector or PostGIS), mariadb, valkey or redis, with a version',
+      name: 'name of the new server',
+    },
     examples: {
       'Create a PostgreSQL server': 'db create postgres:17 main --wait',
       'Run it on three nodes, for high availability': 'db create postgres:17 main --replicas 3 --wait',
@@ -178,11 +188,17 @@ export const dataTexts: CommandTexts = {
     text: 'Create a database for a service, and give it the URL as an environment variable. Later deployments of its stack keep it.',
     examples: { 'Give an app DATABASE_URL': 'db attach main shop-web --wait' },
   },
-  'db detach': { summary: 'remove a database from a service; its data stays', examples: { 'Undo `db attach`': 'db detach shop-web' } },
+  'db detach': {
+    summary: 'remove a database from a service; its data stays',
+    examples: { 'Undo `db attach`': 'db detach shop-web' },
+  },
   'db shell': {
     summary: "run the server's client, such as psql, as its administrator",
     args: { arguments: 'arguments of the client, after --' },
-    examples: { 'Open the database of an app': 'db shell main -d app_shop_web', 'Run one query': "db shell main -- -c 'SELECT 1'" },
+    examples: {
+      'Open the database of an app': 'db shell main -d app_shop_web',
+      'Run one query': "db shell main -- -c 'SELECT 1'",
+    },
   },
   'db restore': {
     summary: 'restore PostgreSQL to a point in time',

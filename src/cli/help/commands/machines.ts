@@ -14,7 +14,8 @@ export const machineTexts: CommandTexts = {
       'Write a request, so that your own PKI signs the CA': 'install --ca-csr ca.csr',
       'Create the cluster with its answer': 'install --signed-ca cluster-ca.crt company-root.crt',
       'Replace the first machine, while others still run': 'install --restore https://s3.example.com/backups',
-      'Restore a cluster that has lost all machines': 'install --restore https://s3.example.com/backups --machines-are-off',
+      'Restore a cluster that has lost all machines':
+        'install --restore https://s3.example.com/backups --machines-are-off',
     },
     guides: ['firewall', 'sites', 'external-ca', 'disaster-recovery'],
   },
@@ -27,7 +28,10 @@ export const machineTexts: CommandTexts = {
   upgrade: {
     summary: 'upgrade PhotonCloud on all machines',
     text: 'Install a release of PhotonCloud on all machines over SSH, one machine at a time. No app restarts.',
-    examples: { 'Install a new release': 'upgrade ./photoncloud_2.1.0_amd64.deb', 'Roll back to the previous one': 'upgrade --rollback' },
+    examples: {
+      'Install a new release': 'upgrade ./photoncloud_2.1.0_amd64.deb',
+      'Roll back to the previous one': 'upgrade --rollback',
+    },
     guides: ['upgrade'],
   },
   node: { summary: 'add, drain, reboot and remove machines', text: 'A node is a machine of the cluster.' },
@@ -49,9 +53,15 @@ export const machineTexts: CommandTexts = {
   'node token create': {
     summary: 'create a join token, and print the command that uses it',
     text: 'Create a join token, and print the command to run on the new machine. Install the package of PhotonCloud there first.',
-    examples: { 'Let one machine join': 'node token create', 'Replace a broken machine': 'node token create --node node-3 --replace' },
+    examples: {
+      'Let one machine join': 'node token create',
+      'Replace a broken machine': 'node token create --node node-3 --replace',
+    },
   },
-  'node token list': { summary: 'list the join tokens, without their secrets', examples: { 'List them': 'node token list' } },
+  'node token list': {
+    summary: 'list the join tokens, without their secrets',
+    examples: { 'List them': 'node token list' },
+  },
   'node token revoke': {
     summary: 'revoke a token, so that no more machines can join with it',
     args: { token: 'id of the token, from `node token list`' },
@@ -103,7 +113,10 @@ export const machineTexts: CommandTexts = {
     summary: 'reboot machines, one after another',
     text: 'Drain, reboot and uncordon machines, one after another. Data stays on its machine, so the command lists the services that are down meanwhile, and asks.',
     args: { nodes: 'ids of the nodes' },
-    examples: { 'Reboot one machine': 'node reboot node-2', 'Reboot those that have a new kernel': 'node reboot --all --if-required' },
+    examples: {
+      'Reboot one machine': 'node reboot node-2',
+      'Reboot those that have a new kernel': 'node reboot --all --if-required',
+    },
     guides: ['drain'],
   },
   'node update-os': {
@@ -171,7 +184,9 @@ export const machineTexts: CommandTexts = {
   init: {
     summary: 'create a cluster by hand, without `install`',
     text: 'Create a cluster in a store that you run yourself: its record, its CA, and the certificates and access rights of the store. Most users need `install` instead.',
-    examples: { 'Create a cluster in your own etcd': 'init --endpoints https://10.0.0.1:2379 --cluster prod --environment prod' },
+    examples: {
+      'Create a cluster in your own etcd': 'init --endpoints https://10.0.0.1:2379 --cluster prod --environment prod',
+    },
     guides: ['install-by-hand'],
   },
 };

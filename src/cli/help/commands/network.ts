@@ -96,5 +96,9 @@ export const networkTexts: CommandTexts = {
     examples: { 'Save the configuration for a laptop': 'peer add laptop > photoncloud.conf' },
   },
   'peer list': { summary: 'list the nodes and devices of the WireGuard mesh', examples: { 'List them': 'peer list' } },
-  'peer delete': { summary: 'revoke the access of a device', args: device, examples: { 'Remove a lost laptop': 'peer delete laptop' } },
+  'peer delete': {
+    summary: 'revoke the access of a device',
+    args: device,
+    examples: { 'Remove a lost laptop': 'peer delete laptop' },
+  },
 };

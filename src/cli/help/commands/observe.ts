@@ -30,7 +30,10 @@ export const observeTexts: CommandTexts = {
   top: {
     summary: 'show CPU, memory, network and disk usage',
     text: 'Show the CPU, memory, network and disk usage of services, nodes or instances, the busiest first, or the requests of routes.',
-    examples: { 'Watch the services': 'top --watch', 'Show the averages of each node for a day': 'top nodes --since 24h' },
+    examples: {
+      'Watch the services': 'top --watch',
+      'Show the averages of each node for a day': 'top nodes --since 24h',
+    },
     guides: ['usage'],
   },
   problems: {
@@ -42,7 +45,10 @@ export const observeTexts: CommandTexts = {
   events: {
     summary: 'list what has happened: deployments, crashes, reboots',
     text: 'Print events, the newest last: those of the last hours, or of a time range within 30 days.',
-    examples: { 'See what happened last night': 'events --since 12h --notable', 'Follow one stack': 'events --for stack/shop -f' },
+    examples: {
+      'See what happened last night': 'events --since 12h --notable',
+      'Follow one stack': 'events --for stack/shop -f',
+    },
     guides: ['events'],
   },
   doctor: {
@@ -71,14 +77,24 @@ export const observeTexts: CommandTexts = {
     },
   },
   'alert list': { summary: 'list the channels, without their URLs', examples: { 'List them': 'alert list' } },
-  'alert test': { summary: 'send a test alert', args: channel, examples: { 'Check that alerts arrive': 'alert test ops' } },
-  'alert delete': { summary: 'delete a channel and its URL', args: channel, examples: { 'Delete a channel': 'alert delete ops' } },
+  'alert test': {
+    summary: 'send a test alert',
+    args: channel,
+    examples: { 'Check that alerts arrive': 'alert test ops' },
+  },
+  'alert delete': {
+    summary: 'delete a channel and its URL',
+    args: channel,
+    examples: { 'Delete a channel': 'alert delete ops' },
+  },
   'log-forwarding': { summary: 'send all logs to Loki or VictoriaLogs', guides: ['log-forwarding'] },
   'log-forwarding enable': {
     summary: 'set or replace the receiver of the logs',
     text: 'Set or replace the receiver of all logs, after it has accepted a test line.',
     args: { url: "URL of Loki's push API at the receiver" },
-    examples: { 'Send the logs to Loki': 'log-forwarding enable https://logs.example.org/loki/api/v1/push --login cluster' },
+    examples: {
+      'Send the logs to Loki': 'log-forwarding enable https://logs.example.org/loki/api/v1/push --login cluster',
+    },
   },
   'log-forwarding status': {
     summary: 'show the receiver, and whether the logs arrive',

@@ -36,7 +36,10 @@ export const recordTexts: CommandTexts = {
   apply: {
     summary: 'create or update records from manifests',
     text: 'Create or update records from YAML or JSON files. All documents are checked before the first is written. `explain manifest` shows an example. For a compose file, use `stack deploy`.',
-    examples: { 'Deploy a service, and wait until it is ready': 'apply -f hello.yaml --wait', 'Apply a directory': 'apply -f manifests/' },
+    examples: {
+      'Deploy a service, and wait until it is ready': 'apply -f hello.yaml --wait',
+      'Apply a directory': 'apply -f manifests/',
+    },
     guides: ['deploy'],
   },
   diff: {
@@ -49,7 +52,10 @@ export const recordTexts: CommandTexts = {
     summary: 'edit a record, or the settings of the cluster',
     text: 'Edit a record in $EDITOR. For a service of a stack, the next deployment undoes the change: use `stack edit` instead.',
     args: { id },
-    examples: { 'Change the settings of the cluster': 'edit cluster', 'Change the roles of a node': 'edit node node-2' },
+    examples: {
+      'Change the settings of the cluster': 'edit cluster',
+      'Change the roles of a node': 'edit node node-2',
+    },
   },
   delete: {
     summary: 'delete a service or other records',
@@ -61,7 +67,9 @@ export const recordTexts: CommandTexts = {
     summary: 'write a single record, for scripts',
     text: 'Write one record from a file or from stdin. Most users need `apply` instead.',
     args: { id: 'id of the record; by default the one in the file' },
-    examples: { 'Write a record unless it has changed since you read it': 'put service hello -f hello.json --expect 1042' },
+    examples: {
+      'Write a record unless it has changed since you read it': 'put service hello -f hello.json --expect 1042',
+    },
   },
   completion: {
     summary: 'print the script for Tab completion in a shell',

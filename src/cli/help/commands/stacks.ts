@@ -7,7 +7,10 @@ export const stackTexts: CommandTexts = {
   stack: {
     summary: 'deploy a compose file, and manage its services',
     text: 'A stack is the set of services of one compose file, like a project of Docker Compose. The service `web` of the stack `shop` is named `shop-web` in other commands.',
-    examples: { 'Deploy compose.yaml of this directory': 'stack deploy shop --wait', 'See whether it runs': 'stack status shop' },
+    examples: {
+      'Deploy compose.yaml of this directory': 'stack deploy shop --wait',
+      'See whether it runs': 'stack status shop',
+    },
     guides: ['compose'],
   },
   'stack deploy': {
@@ -17,13 +20,18 @@ export const stackTexts: CommandTexts = {
       'Deploy, and wait until all services are ready': 'stack deploy shop --wait',
       'Show what would change': 'stack deploy shop -f compose.yaml -f compose.prod.yaml --dry-run',
       'Build the images on this machine first': 'stack deploy shop --build --wait',
-      'Deploy each new commit of a git repository': 'stack deploy shop --from https://git.example.org/shop.git --host shop.example.org',
-      'Run a branch as a staging copy; see `explain staging`': 'stack deploy staging --from https://git.example.org/shop.git --ref staging',
+      'Deploy each new commit of a git repository':
+        'stack deploy shop --from https://git.example.org/shop.git --host shop.example.org',
+      'Run a branch as a staging copy; see `explain staging`':
+        'stack deploy staging --from https://git.example.org/shop.git --ref staging',
       'Migrate a running project of Docker Compose, with its data': 'stack deploy shop --take-over',
     },
     guides: ['compose', 'git', 'take-over'],
   },
-  'stack list': { summary: 'list the stacks, and how many services are ready', examples: { 'List all stacks': 'stack list' } },
+  'stack list': {
+    summary: 'list the stacks, and how many services are ready',
+    examples: { 'List all stacks': 'stack list' },
+  },
   'stack status': {
     summary: 'show the services of a stack, and what they wait for',
     text: 'Show the state, the image and the published ports of each service of a stack, like `docker compose ps`.',
@@ -79,13 +87,19 @@ export const stackTexts: CommandTexts = {
   'stack rollback': {
     summary: 'roll back to a previous deployment',
     text: 'Deploy the files and images of a previous deployment. Data stays as it is, and so do the environment variables that are set in the cluster. A changed job runs again in its previous version, which does not undo a schema migration.',
-    examples: { 'Undo the last deployment': 'stack rollback shop --wait', 'Roll back to deployment 3': 'stack rollback shop --to 3' },
+    examples: {
+      'Undo the last deployment': 'stack rollback shop --wait',
+      'Roll back to deployment 3': 'stack rollback shop --to 3',
+    },
     guides: ['stack-history'],
   },
   'stack diff': {
     summary: 'show what has changed between deployments',
     text: 'Show what has changed in the files and environment variables of a stack.',
-    examples: { 'Show what the last deployment changed': 'stack diff shop', 'Compare it with your files': 'stack diff shop --local' },
+    examples: {
+      'Show what the last deployment changed': 'stack diff shop',
+      'Compare it with your files': 'stack diff shop --local',
+    },
     guides: ['stack-history'],
   },
   'stack edit': {
@@ -130,7 +144,11 @@ export const stackTexts: CommandTexts = {
     examples: { 'Print them': 'stack webhook shop' },
     guides: ['git'],
   },
-  'stack pause': { summary: 'stop deploying new commits', examples: { 'Keep the deployed commit': 'stack pause shop' }, guides: ['git'] },
+  'stack pause': {
+    summary: 'stop deploying new commits',
+    examples: { 'Keep the deployed commit': 'stack pause shop' },
+    guides: ['git'],
+  },
   'stack resume': {
     summary: 'deploy the latest commit now, and follow new commits again',
     text: 'Deploy the latest commit, even if it has failed before, and follow the repository again. This also builds an image again that was lost with its machine.',
@@ -156,7 +174,10 @@ export const stackTexts: CommandTexts = {
     examples: { 'Run the project with Docker Compose again': 'stack hand-back shop' },
     guides: ['take-over'],
   },
-  compose: { summary: 'convert a compose file to manifests', text: 'Convert compose files. To run one, use `stack deploy`.' },
+  compose: {
+    summary: 'convert a compose file to manifests',
+    text: 'Convert compose files. To run one, use `stack deploy`.',
+  },
   'compose convert': {
     summary: 'print the manifests for a compose file',
     text: 'Print the records that a compose file becomes, as manifests for `apply`, and list the keys that are ignored or refused. This needs no cluster. The output has the values of all environment variables.',
@@ -197,7 +218,10 @@ export const stackTexts: CommandTexts = {
     args: { url: 'URL of the repository' },
     examples: { "Add Dokploy's templates": 'catalog add https://github.com/Dokploy/templates' },
   },
-  'catalog list': { summary: 'list the catalogs, with their owners and licences', examples: { 'List them': 'catalog list' } },
+  'catalog list': {
+    summary: 'list the catalogs, with their owners and licences',
+    examples: { 'List them': 'catalog list' },
+  },
   'catalog update': {
     summary: 'fetch the newest templates',
     text: 'Fetch the newest commit of a catalog. No app changes until you run `app update`.',

@@ -7,13 +7,18 @@ export interface CommandText {
   text?: string;
   /** By name. Only for arguments that `commonArguments` lacks, or that mean something else here. */
   args?: Readonly<Record<string, string>>;
-  /** From the purpose to the line, as typed in a shell but without the program's name. A line may begin with `INPUT | `. */
+  /**
+   * From the purpose to the line, as typed in a shell but without the program's name. A line may begin with `INPUT | `.
+   */
   examples?: Readonly<Record<string, string>>;
   /** Pages below docs/guides/, without `.md`. */
   guides?: readonly string[];
 }
 
-/** By the words of the command, such as `stack deploy`. Subcommands are listed in this order, unless layout.ts groups them. */
+/**
+ * By the words of the command, such as `stack deploy`. Subcommands are listed in this order, unless layout.ts groups
+ * them.
+ */
 export type CommandTexts = Readonly<Record<string, CommandText>>;
 
 /** What an argument of this name is in most commands. */

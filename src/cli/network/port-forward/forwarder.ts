@@ -35,7 +35,11 @@ export class Forwarder {
 
   async #listenAt(host: string, port: number, remote: number | undefined): Promise<number> {
     const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => void this.#forward(socket, remote));
-    await startListening(server, { host, port }, { where: `${host}:${port}`, next: 'Choose another port, or 0 for any free one' });
+    await startListening(
+      server,
+      { host, port },
+      { where: `${host}:${port}`, next: 'Choose another port, or 0 for any free one' },
+    );
     this.#servers.push(server);
     return (server.address() as AddressInfo).port;
   }

@@ -1,4 +1,5 @@
-// port-forward SERVICE|INSTANCE [LOCAL[:REMOTE]…]: leads ports of this machine to an app, through the agent of its node.
+// port-forward SERVICE|INSTANCE [LOCAL[:REMOTE]…]: leads ports of this machine to an app, through the agent of its
+// node.
 // Guarantees: listens on loopback only.
 import type { Command } from '@commander-js/extra-typings';
 import { whenAborted } from '#ops/core/agents.ts';
@@ -10,7 +11,9 @@ import { withTunnels } from './tunnels.ts';
 export function addPortForwardCommand(program: Command): void {
   program
     .command('port-forward <service> [ports...]')
-    .runOnService((context, subject, ports) => portForward(context, subject, ports.length === 0 ? [{ local: 0 }] : ports.map(parsePorts)));
+    .runOnService((context, subject, ports) =>
+      portForward(context, subject, ports.length === 0 ? [{ local: 0 }] : ports.map(parsePorts)),
+    );
 }
 
 async function portForward(context: Context, subject: string, ports: readonly PortPair[]): Promise<void> {

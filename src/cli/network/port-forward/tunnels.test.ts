@@ -17,7 +17,8 @@ test('a tunnel avoids an instance that failed, and follows the instances of its 
     await context.clock.advance(0);
     await tunnels.check(80, context.signal);
     await tunnels.check(81, context.signal);
-    for (const id of ['web-a', 'web-b']) await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'instance', 'web', id) }]);
+    for (const id of ['web-a', 'web-b'])
+      await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'instance', 'web', id) }]);
     await context.clock.advance(0);
     await assert.rejects(tunnels.check(80, context.signal), { message: 'no instance of web is ready' });
   });
@@ -36,7 +37,15 @@ test('while the first subset is empty, a tunnel reaches only an instance whose r
   const agents = new MemoryAgents({ a: {} });
   const context = testContext({ openAgents: agents.openAgents });
   const revision = '0123456789abcdef';
-  const instance = { service: 'web', instance_id: 'web-a', node_id: 'a', ip: '10.0.0.1', port: 20_000, state: 'ready', revision };
+  const instance = {
+    service: 'web',
+    instance_id: 'web-a',
+    node_id: 'a',
+    ip: '10.0.0.1',
+    port: 20_000,
+    state: 'ready',
+    revision,
+  };
   await putAs(context, keyOf('demo', 'instance', 'web', 'web-a'), instance);
   const check = (earlier: string[]): Promise<void> =>
     withTunnels(context, { service: 'web', subset: 'primary', revisions_without_subsets: earlier }, async (tunnels) => {

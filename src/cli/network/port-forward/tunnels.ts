@@ -9,7 +9,10 @@ import { recordOfDocument } from '#ops/store/read.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
 
-/** Follows the instances of the destination while `use` runs. Throws `api_denied` if the user has no access, or loses it meanwhile. */
+/**
+ * Follows the instances of the destination while `use` runs. Throws `api_denied` if the user has no access, or loses it
+ * meanwhile.
+ */
 export async function withTunnels(
   context: Context,
   destination: TunnelDestination,
@@ -26,7 +29,9 @@ export async function withTunnels(
   const signal = AbortSignal.any([context.signal, stop.signal]);
   const ended = await Promise.allSettled(
     [
-      withAgents(context, (agents) => use(new Tunnels({ agents, destination, instances: () => [...instances.values()] }), signal)),
+      withAgents(context, (agents) =>
+        use(new Tunnels({ agents, destination, instances: () => [...instances.values()] }), signal),
+      ),
       follow(context.ops.watchRecords(selection, { signal }), (event) =>
         event.type === 'store' ? printStoreEvent(context, event) : note(event),
       ),

@@ -1,5 +1,6 @@
 // Gives a service a database, and shows the databases that a service has.
-// Guarantees: a connection string is read only after the user has confirmed that, and is shown only until the dialog closes.
+// Guarantees: a connection string is read only after the user has confirmed that, and is shown only until the dialog
+// closes.
 import { type ComponentProps, useState } from 'react';
 import { Link } from 'wouter';
 import { useOwnStack } from '#dashboard/api/person.ts';
@@ -24,7 +25,11 @@ export function ConnectionString({ secret: name, stack }: Pick<Server['databases
       stack={stack}
       command={ctl('secret', 'show', name, ...flags({ stack }))}
       showResult={({ value }) => (
-        <CopyField label="Connection string" text={atob(value)} hint="Its host name works for the database's consumers in the cluster." />
+        <CopyField
+          label="Connection string"
+          text={atob(value)}
+          hint="Its host name works for the database's consumers in the cluster."
+        />
       )}
     >
       <p>It has the password. It appears on your screen, and the audit log records that you have read it.</p>
@@ -33,14 +38,22 @@ export function ConnectionString({ secret: name, stack }: Pick<Server['databases
 }
 
 /** Neither a database server nor one of its jobs. */
-const isApp = ({ metadata, run }: Service): boolean => run !== undefined && metadata?.['photoncloud.database'] === undefined;
+const isApp = ({ metadata, run }: Service): boolean =>
+  run !== undefined && metadata?.['photoncloud.database'] === undefined;
 
 const choose = { value: '', label: 'Choose…' };
 
 function AppField(field: Omit<ComponentProps<typeof SelectField>, 'label' | 'options'>) {
   return (
     <Loaded query={useRecords('service')}>
-      {(all) => <SelectField label="Service" options={[choose, ...all.filter(isApp).map(({ name }) => name)]} required {...field} />}
+      {(all) => (
+        <SelectField
+          label="Service"
+          options={[choose, ...all.filter(isApp).map(({ name }) => name)]}
+          required
+          {...field}
+        />
+      )}
     </Loaded>
   );
 }

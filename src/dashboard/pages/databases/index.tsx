@@ -39,7 +39,10 @@ function ServerList() {
         textOf={(one) => [one.server, one.image, ...consumersOf(one)].join(' ')}
         empty={
           <Empty title="No databases yet">
-            <p>First create a database server. Then create a database on it for a service, which gets the connection string.</p>
+            <p>
+              First create a database server. Then create a database on it for a service, which gets the connection
+              string.
+            </p>
           </Empty>
         }
         columns={[
@@ -67,7 +70,14 @@ const engines = [
 function CreateServer({ isFirst }: { isFirst: boolean }) {
   const [, navigate] = useLocation();
   const own = useOwnStack();
-  const blank = { engine: 'postgres:17', image: 'postgres:17', name: isFirst ? 'main' : '', stack: own ?? '', cpu: '1000', memory: '1024' };
+  const blank = {
+    engine: 'postgres:17',
+    image: 'postgres:17',
+    name: isFirst ? 'main' : '',
+    stack: own ?? '',
+    cpu: '1000',
+    memory: '1024',
+  };
   const { bind, reset, set, values } = useFields(blank);
   const { cpu, engine, memory, name } = values;
   const [image, stack] = [values.image.trim(), values.stack || undefined];
@@ -93,7 +103,12 @@ function CreateServer({ isFirst }: { isFirst: boolean }) {
           value={engine}
           onChange={({ target: { value } }) => set({ engine: value, image: value })}
         />
-        <TextField label="Image" hint="Change it for another version, or your own registry." required {...bind('image')} />
+        <TextField
+          label="Image"
+          hint="Change it for another version, or your own registry."
+          required
+          {...bind('image')}
+        />
         <TextField label="Stack" placeholder="None" required={own !== undefined} {...nameRule} {...bind('stack')} />
         <TextField label="CPU in millicores" type="number" min={1} required {...bind('cpu')} />
         <TextField label="Memory in MiB" type="number" min={1} required {...bind('memory')} />

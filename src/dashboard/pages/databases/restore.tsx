@@ -17,13 +17,20 @@ const describe = ({ from, until }: Server['windows'][number]): string =>
 export function RestoreWindows(server: Server) {
   const { archive_problems: problems, windows } = server;
   return (
-    <Section title="Restore window" note="Operators can restore to any time in it" actions={windows.length > 0 && <Restore {...server} />}>
+    <Section
+      title="Restore window"
+      note="Operators can restore to any time in it"
+      actions={windows.length > 0 && <Restore {...server} />}
+    >
       {problems.map((text) => (
         <Notice key={text} tone="warn" title={<Sentence text={text} />} />
       ))}
       {windows.length === 0 ? (
         <Empty title="It can't be restored to a point in time">
-          <p>PostgreSQL 15 and newer can, from its first base backup at a backup target. Other servers have only their backups.</p>
+          <p>
+            PostgreSQL 15 and newer can, from its first base backup at a backup target. Other servers have only their
+            backups.
+          </p>
         </Empty>
       ) : (
         <ul className="card list">
@@ -44,8 +51,8 @@ export function KeptDatabases({ members, restore, server, windows }: Server) {
   const steps = (
     <>
       <p>
-        Open <Link href={`/services/${server}/terminal`}>a terminal of {members ? 'the primary' : server}</Link>, with the shell “In the
-        app's container”. To list all databases:
+        Open <Link href={`/services/${server}/terminal`}>a terminal of {members ? 'the primary' : server}</Link>, with
+        the shell “In the app's container”. To list all databases:
       </p>
       <Command text="psql -U postgres -l" />
       <p>To read a kept database:</p>
@@ -63,8 +70,8 @@ export function KeptDatabases({ members, restore, server, windows }: Server) {
           </p>
         )}
         <p className="muted">
-          A restore of one database keeps the previous one as before_ID_NAME until you delete it. This page names it only until the next
-          restore, upgrade or rotation, and does not know whether it still exists.
+          A restore of one database keeps the previous one as before_ID_NAME until you delete it. This page names it
+          only until the next restore, upgrade or rotation, and does not know whether it still exists.
         </p>
         <details>
           <summary>List, read or delete them</summary>
@@ -80,10 +87,14 @@ const [whole, copy] = ['*', '+'];
 
 function changeFor(one: Server, scope: string, as: string): Change {
   const target = one.stack === undefined ? as : `${one.stack}-${as}`;
-  if (scope === copy) return { subject: `service/${target}`, action: 'create', notes: [`${one.server} and its apps stay as they are`] };
-  const consumers = scope === whole ? consumersOf(one) : (one.databases.find(({ database }) => database === scope)?.services ?? []);
+  if (scope === copy)
+    return { subject: `service/${target}`, action: 'create', notes: [`${one.server} and its apps stay as they are`] };
+  const consumers =
+    scope === whole ? consumersOf(one) : (one.databases.find(({ database }) => database === scope)?.services ?? []);
   const notes = [
-    scope === whole ? 'the server restarts; its present data is kept as another volume' : 'the present database is kept under another name',
+    scope === whole
+      ? 'the server restarts; its present data is kept as another volume'
+      : 'the present database is kept under another name',
     `later writes are only in that data. This affects ${consumers.join(', ') || 'no service'}`,
   ];
   return { subject: scope === whole ? `service/${one.server}` : `database ${scope}`, action: 'update', notes };
@@ -106,12 +117,18 @@ function Restore(one: Server) {
   const { scope, time } = values;
   const at = Number.isNaN(Date.parse(time)) ? '' : new Date(time).toISOString();
   const isOutside =
-    at !== '' && !windows.some(({ from, until }) => Date.parse(from) <= Date.parse(at) && Date.parse(at) <= Date.parse(until));
+    at !== '' &&
+    !windows.some(({ from, until }) => Date.parse(from) <= Date.parse(at) && Date.parse(at) <= Date.parse(until));
   // With its offset: the field is ambiguous in the hour that repeats when daylight saving time ends.
   const differences =
-    at === '' ? [] : [{ path: 'data as of', after: new Date(at).toLocaleString(undefined, { timeZoneName: 'longOffset' }) }];
+    at === ''
+      ? []
+      : [{ path: 'data as of', after: new Date(at).toLocaleString(undefined, { timeZoneName: 'longOffset' }) }];
   const mayBeLost = scope === whole && state !== 'ready';
-  const [as, database] = [scope === copy ? values.as : undefined, scope === whole || scope === copy ? undefined : scope];
+  const [as, database] = [
+    scope === copy ? values.as : undefined,
+    scope === whole || scope === copy ? undefined : scope,
+  ];
   const isMachineOff = mayBeLost && isOff;
   const scopes = [
     { value: '', label: 'Choose…' },
@@ -160,7 +177,13 @@ function Restore(one: Server) {
       {isOutside && outsideWindows}
       <SelectField label="What to restore" options={scopes} {...bind('scope')} />
       {scope === copy && <TextField label="Name of the new server" required {...nameRule} {...bind('as')} />}
-      {mayBeLost && <CheckField label="Its node is lost, and I have made sure that the machine is off" checked={isOff} onChange={setOff} />}
+      {mayBeLost && (
+        <CheckField
+          label="Its node is lost, and I have made sure that the machine is off"
+          checked={isOff}
+          onChange={setOff}
+        />
+      )}
     </Action>
   );
 }

@@ -31,7 +31,9 @@ export function ServerPage({ name }: { name: string }) {
       actions={server && <ServerActions {...server} />}
     >
       <Loaded query={servers}>
-        {() => (server ? <Details {...server} /> : <Empty title={`There is no database server ${name} that you may see`} />)}
+        {() =>
+          server ? <Details {...server} /> : <Empty title={`There is no database server ${name} that you may see`} />
+        }
       </Loaded>
     </Page>
   );
@@ -88,7 +90,9 @@ function Change({ change, problem, server, stack }: Server) {
   return (
     <div role="status">
       <Notice tone={tone} title={<Sentence text={text} />}>
-        {record?.cancelled && record.outcome === undefined && <p>A user has asked to cancel it. The controller has not ended it yet.</p>}
+        {record?.cancelled && record.outcome === undefined && (
+          <p>A user has asked to cancel it. The controller has not ended it yet.</p>
+        )}
         {record?.output && <Output label="Output of the change" text={record.output.join('\n')} />}
         {record && record.outcome !== 'done' && !record.cancelled && (
           <div>
@@ -153,7 +157,9 @@ function ServerActions(one: Server) {
           operation="deleteRecords"
           input={{ kind: 'service', ids: [server] }}
           stack={stack}
-          changes={[{ subject: `service/${server}`, action: 'delete', notes: ['it stops; its data stays in its volume'] }]}
+          changes={[
+            { subject: `service/${server}`, action: 'delete', notes: ['it stops; its data stays in its volume'] },
+          ]}
           command={ctl('delete', 'service', server)}
           onDone={() => navigate('/databases')}
         />
@@ -180,7 +186,12 @@ function AddReplicas({ image, server, stack }: Server) {
       command={ctl('db', 'create', image, name, ...flags({ stack, replicas: values.count }))}
       onOpen={reset}
     >
-      <SelectField label="Members" hint="Each member needs a node of its own." options={['3', '5']} {...bind('count')} />
+      <SelectField
+        label="Members"
+        hint="Each member needs a node of its own."
+        options={['3', '5']}
+        {...bind('count')}
+      />
     </Action>
   );
 }
@@ -198,15 +209,29 @@ function AllowedStacks({ allowed_stacks: allowed, server, stack: owner }: Server
     } as const;
   };
   const allowing = (
-    <Action label="Allow a stack" title={`Let a stack create databases on ${server}`} onClose={reset} {...common(values.stack, true)}>
+    <Action
+      label="Allow a stack"
+      title={`Let a stack create databases on ${server}`}
+      onClose={reset}
+      {...common(values.stack, true)}
+    >
       <TextField label="Stack" required {...nameRule} {...bind('stack')} />
     </Action>
   );
   const disallowing = (stack: string) => (
-    <Action label="Disallow" look="danger" title={`Keep ${stack} from creating further databases`} {...common(stack, false)} />
+    <Action
+      label="Disallow"
+      look="danger"
+      title={`Keep ${stack} from creating further databases`}
+      {...common(stack, false)}
+    />
   );
   return (
-    <Section title="Allowed stacks" note="Users who deploy only such a stack may create databases here" actions={allowing}>
+    <Section
+      title="Allowed stacks"
+      note="Users who deploy only such a stack may create databases here"
+      actions={allowing}
+    >
       {allowed.length > 0 && (
         <Table
           label="allowed stacks"

@@ -26,12 +26,16 @@ export function Editor({ files, dryRun, onChange }: EditorProps) {
   const [isTarget, setTarget] = useState(false);
   const adding = useMutation({
     gcTime: 0,
-    mutationFn: async (added: File[]) => onChange((await Promise.all(added.map(readFile))).reduce(withFile, [...files])),
+    mutationFn: async (added: File[]) =>
+      onChange((await Promise.all(added.map(readFile))).reduce(withFile, [...files])),
   });
   const file = files[selected] ?? { path: '', text: '' };
   const edit = (fields: Partial<ComposeFile>): void => onChange(files.with(selected, { ...file, ...fields }));
   const addEmpty = (): void => {
-    onChange([...files, { path: files.some(({ path }) => path === '.env') ? `file-${files.length}` : '.env', text: '' }]);
+    onChange([
+      ...files,
+      { path: files.some(({ path }) => path === '.env') ? `file-${files.length}` : '.env', text: '' },
+    ]);
     select(files.length);
   };
   const remove = (): void => {

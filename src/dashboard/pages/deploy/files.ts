@@ -19,7 +19,8 @@ export function bundleOf(files: readonly ComposeFile[]): Bundle {
   for (const { path, text } of files) {
     const parts = `${directory}/${path}`.split('/').filter((part) => part !== '' && part !== '.');
     // Otherwise the mount of such a directory would become an empty volume, without a refusal.
-    for (let length = 1; length < parts.length; length++) found[`/${parts.slice(0, length).join('/')}`] = { kind: 'directory' };
+    for (let length = 1; length < parts.length; length++)
+      found[`/${parts.slice(0, length).join('/')}`] = { kind: 'directory' };
     found[`/${parts.join('/')}`] = { kind: 'file', text };
   }
   const names = files.flatMap(({ path }, at) => (at === 0 || isOverride(path) ? [path] : []));
@@ -27,7 +28,8 @@ export function bundleOf(files: readonly ComposeFile[]): Bundle {
 }
 
 /** Checks whether a text has records, as YAML or JSON. */
-export const isManifest = (text: string): boolean => /^kind: |^\s*\{?\s*"kind":/m.test(text) && !/^services:/m.test(text);
+export const isManifest = (text: string): boolean =>
+  /^kind: |^\s*\{?\s*"kind":/m.test(text) && !/^services:/m.test(text);
 
 /** Replaces the file with the same path. A compose file replaces the first one. */
 export function withFile(files: readonly ComposeFile[], added: ComposeFile): ComposeFile[] {

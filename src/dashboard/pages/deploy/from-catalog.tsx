@@ -60,7 +60,10 @@ function Apps({ catalogs }: { catalogs: readonly Catalog[] }) {
               keyOf={({ catalog, name }) => `${catalog}/${name}`}
               textOf={({ description, name, tags }) => [name, description, ...tags].join(' ')}
               columns={[
-                { title: 'App', cell: ({ catalog, name }) => <Link href={`/deploy?from=catalog&app=${catalog}/${name}`}>{name}</Link> },
+                {
+                  title: 'App',
+                  cell: ({ catalog, name }) => <Link href={`/deploy?from=catalog&app=${catalog}/${name}`}>{name}</Link>,
+                },
                 { title: 'Description', cell: ({ description }) => <span className="muted">{description}</span> },
                 { title: 'Catalog', kind: 'detail', cell: ({ catalog }) => catalog },
               ]}
@@ -102,7 +105,9 @@ function CatalogActions({ name }: { name: string }) {
         input={{ name }}
         changes={[{ subject, action: 'update', notes: ['it gets its newest commit; no app changes'] }]}
         command={ctl('catalog', 'update', name)}
-        showResult={({ catalog, changed }) => <p>{changed ? `It now has ${count(catalog.templates, 'app')}.` : 'It was up to date.'}</p>}
+        showResult={({ catalog, changed }) => (
+          <p>{changed ? `It now has ${count(catalog.templates, 'app')}.` : 'It was up to date.'}</p>
+        )}
       />
       <Action
         label="Remove"

@@ -1,4 +1,5 @@
-// Deploys compose files as a stack, or applies manifests. They stay in the page's memory: a file such as .env has secrets.
+// Deploys compose files as a stack, or applies manifests. They stay in the page's memory: a file such as .env has
+// secrets.
 import { useState } from 'react';
 import { useLocation, useSearchParams } from 'wouter';
 import { useOwnStack } from '#dashboard/api/person.ts';
@@ -44,7 +45,13 @@ export function FromFile() {
       title={`Deploy ${stack}`}
       operation="deployStack"
       input={input}
-      command={ctl('stack', 'deploy', stack, ...input.bundle.names.flatMap((name) => ['-f', name]), ...(prune ? ['--prune'] : []))}
+      command={ctl(
+        'stack',
+        'deploy',
+        stack,
+        ...input.bundle.names.flatMap((name) => ['-f', name]),
+        ...(prune ? ['--prune'] : []),
+      )}
       isDisabled={!isComplete}
       {...callbacks}
       onDone={(deployed) => {
@@ -65,7 +72,9 @@ export function FromFile() {
             onChange={({ target }) => setTyped(target.value)}
           />
           <Editor files={files} dryRun={dryRun} onChange={(changed) => setFiles((draft = changed))} />
-          {!hasManifests && <CheckField label="Delete services that are no longer in the file" checked={prune} onChange={setPrune} />}
+          {!hasManifests && (
+            <CheckField label="Delete services that are no longer in the file" checked={prune} onChange={setPrune} />
+          )}
         </div>
         <Review dryRun={dryRun} empty={hint[0]} hint={hint[1]} />
       </div>

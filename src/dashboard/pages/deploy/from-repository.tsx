@@ -24,7 +24,9 @@ export default function FromRepository() {
   const stacks = useRecords('stack');
   return (
     <DeployPage from="repository" actions={null}>
-      <Loaded query={stacks}>{(found) => <Form key={stack} name={stack} isDefault={stack === own} stacks={found} />}</Loaded>
+      <Loaded query={stacks}>
+        {(found) => <Form key={stack} name={stack} isDefault={stack === own} stacks={found} />}
+      </Loaded>
     </DeployPage>
   );
 }
@@ -32,7 +34,18 @@ export default function FromRepository() {
 function textsOf(stack: string, git: Git) {
   const { host = '', service = '', port = '' } = git?.routes?.[0] ?? {};
   const { url = '', ref = '', path = '', files = [] } = git ?? {};
-  return { stack, url, ref, path, files: files.join(' '), host, service, port: String(port), token: '', fingerprint: '' };
+  return {
+    stack,
+    url,
+    ref,
+    path,
+    files: files.join(' '),
+    host,
+    service,
+    port: String(port),
+    token: '',
+    fingerprint: '',
+  };
 }
 
 function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; stacks: readonly RecordOf<'stack'>[] }) {
@@ -64,7 +77,12 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
   return (
     <div className="column form">
       <TextField label="Stack" placeholder="shop" disabled={git !== undefined && !isDefault} {...bind('stack')} />
-      <TextField label="Repository" placeholder="https://git.example.org/ada/shop.git" hint="For HTTPS or SSH" {...bind('url')} />
+      <TextField
+        label="Repository"
+        placeholder="https://git.example.org/ada/shop.git"
+        hint="For HTTPS or SSH"
+        {...bind('url')}
+      />
       {isSsh ? (
         <TextField
           label="Host key"
@@ -87,10 +105,22 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
       <div className="fields">
         <TextField label="Host name" placeholder="shop.example.org" hint="Optional" {...bind('host')} />
         <TextField label="Service" hint="If the file has several" disabled={!host} {...bind('service')} />
-        <TextField label="Port" type="number" hint="If the service has several, or none" disabled={!host} {...bind('port')} />
+        <TextField
+          label="Port"
+          type="number"
+          hint="If the service has several, or none"
+          disabled={!host}
+          {...bind('port')}
+        />
       </div>
       <VariableFields variables={variables} onChange={setVariables} />
-      {!git && <CheckField label="Replace the services that this stack has from other files" checked={prune} onChange={setPrune} />}
+      {!git && (
+        <CheckField
+          label="Replace the services that this stack has from other files"
+          checked={prune}
+          onChange={setPrune}
+        />
+      )}
       <div className="row">
         <Connect input={input} git={gitOf(input.stack)} />
       </div>
@@ -128,7 +158,9 @@ function VariableFields({ variables, onChange }: { variables: Variables; onChang
 function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
   const [events, setEvents] = useState<StackEvent[]>([]);
   const { stack, url, ref, path, files = [], routes = [], variables = {}, token, fingerprint, prune } = input;
-  const settings = Object.entries({ url, ref, path, files: input.files, routes: input.routes }).filter(([, value]) => value !== undefined);
+  const settings = Object.entries({ url, ref, path, files: input.files, routes: input.routes }).filter(
+    ([, value]) => value !== undefined,
+  );
   const names = Object.keys(variables);
   const notes = [
     'the cluster deploys the latest commit, and then each new one',
@@ -139,7 +171,15 @@ function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
   const hosts = routes.map(({ host, port, service }) =>
     [host, service && [service, port].filter(Boolean).join(':')].filter(Boolean).join('='),
   );
-  const options = flags({ ref, path, file: files, host: hosts, 'token-file': token && '-', 'host-key': fingerprint, prune });
+  const options = flags({
+    ref,
+    path,
+    file: files,
+    host: hosts,
+    'token-file': token && '-',
+    'host-key': fingerprint,
+    prune,
+  });
   return (
     <Action
       label="Deploy"

@@ -15,7 +15,10 @@ type Shown = ResultOf<'showApp'>;
 export default function Install({ template }: { template: string }) {
   const shown = useOperation('showApp', { template }, { watch: ['catalog'], everyMs: Infinity });
   const name = template.replace(/.*\//, '');
-  const { values, bind } = useFields({ stack: useOwnStack() ?? name.toLowerCase().replaceAll(/[^a-z0-9]+/g, '-'), host: '' });
+  const { values, bind } = useFields({
+    stack: useOwnStack() ?? name.toLowerCase().replaceAll(/[^a-z0-9]+/g, '-'),
+    host: '',
+  });
   const [variables, setVariables] = useState<Record<string, string>>({});
   const [seed] = useState(newSeed);
   const [stack, host] = [values.stack.trim(), hostOf(values.host)];
@@ -53,7 +56,11 @@ export default function Install({ template }: { template: string }) {
             hosts: host ? [{ host }] : [],
             variables: Object.fromEntries(Object.entries(variables).filter(([, value]) => value)),
           }}
-          isDisabled={stack === '' || (routes.length > 0 && host === '') || missing.some((one) => one.is_required && !variables[one.name])}
+          isDisabled={
+            stack === '' ||
+            (routes.length > 0 && host === '') ||
+            missing.some((one) => one.is_required && !variables[one.name])
+          }
           command={ctl('app', 'install', template, '--as', stack, ...(host ? ['--host', host] : []))}
           {...callbacks}
         />
@@ -62,7 +69,11 @@ export default function Install({ template }: { template: string }) {
   );
   return (
     page || (
-      <Page title={name} parents={[{ label: 'Catalog', href: '/deploy?from=catalog' }]} summary={shown.data?.app.description}>
+      <Page
+        title={name}
+        parents={[{ label: 'Catalog', href: '/deploy?from=catalog' }]}
+        summary={shown.data?.app.description}
+      >
         <Loaded query={shown}>
           {(found) => (
             <div className="columns">
@@ -76,13 +87,16 @@ export default function Install({ template }: { template: string }) {
   );
 }
 
-const lines = (texts: readonly string[]): ReactNode => texts.length > 0 && texts.map((text) => <div key={text}>{printable(text)}</div>);
+const lines = (texts: readonly string[]): ReactNode =>
+  texts.length > 0 && texts.map((text) => <div key={text}>{printable(text)}</div>);
 
 function About({ shown }: { shown: Shown }) {
   const { access, app, catalog, files, fixed, generated, images, published, readable, refused, routes } = shown;
   const warnings = {
     'It cannot be installed': refused,
-    'It needs access to its machine, which an operator must grant': access.map((one) => `${one.service}: ${one.access.join(', ')}`),
+    'It needs access to its machine, which an operator must grant': access.map(
+      (one) => `${one.service}: ${one.access.join(', ')}`,
+    ),
     'The template has publicly known passwords': fixed,
     'Viewers can read these passwords': readable,
   };
@@ -106,13 +120,19 @@ function About({ shown }: { shown: Shown }) {
             'Generated secrets': generated.length > 0 && generated.length,
             Links: lines(app.links),
             Catalog: catalog.url,
-            'Licence of the template': lines([catalog.license ?? 'None found', ...(catalog.copyright ? [catalog.copyright] : [])]),
+            'Licence of the template': lines([
+              catalog.license ?? 'None found',
+              ...(catalog.copyright ? [catalog.copyright] : []),
+            ]),
           }}
         />
       </div>
       <details>
         <summary>Its files</summary>
-        <Output label="Files of the template" text={`# docker-compose.yml\n${files.compose}\n# template.toml\n${files.toml}`} />
+        <Output
+          label="Files of the template"
+          text={`# docker-compose.yml\n${files.compose}\n# template.toml\n${files.toml}`}
+        />
       </details>
     </Section>
   );

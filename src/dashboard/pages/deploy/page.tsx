@@ -8,10 +8,24 @@ const sources = {
   catalog: ['From a catalog', 'Install an app from a template.'],
 } as const;
 
-export function DeployPage({ from, actions, children }: { from: keyof typeof sources; actions: ReactNode; children: ReactNode }) {
+export function DeployPage({
+  from,
+  actions,
+  children,
+}: {
+  from: keyof typeof sources;
+  actions: ReactNode;
+  children: ReactNode;
+}) {
   return (
     <Page title="Deploy" summary={sources[from][1]} actions={actions}>
-      <Tabs tabs={Object.entries(sources).map(([id, [label]]) => ({ label, href: `/deploy?from=${id}`, isCurrent: id === from }))} />
+      <Tabs
+        tabs={Object.entries(sources).map(([id, [label]]) => ({
+          label,
+          href: `/deploy?from=${id}`,
+          isCurrent: id === from,
+        }))}
+      />
       {children}
     </Page>
   );

@@ -1,4 +1,5 @@
-// The output of a service, a stack or a node. The agents search it, so a search also finds lines that are older than those on the page.
+// The output of a service, a stack or a node. The agents search it, so a search also finds lines that are older than
+// those on the page.
 import { useMutation } from '@tanstack/react-query';
 import { useEffect, useLayoutEffect, useRef, useState } from 'react';
 import { useParams, useSearchParams } from 'wouter';
@@ -34,7 +35,11 @@ export function StackLogs({ stack, services }: { stack: string; services: readon
 export function NodeLogs() {
   const { id = '' } = useParams();
   return (
-    <Page title="Logs" parents={[{ label: id, href: `/nodes/${id}` }]} summary="Of the programs of PhotonCloud on this node">
+    <Page
+      title="Logs"
+      parents={[{ label: id, href: `/nodes/${id}` }]}
+      summary="Of the programs of PhotonCloud on this node"
+    >
       <Logs name={id} subject={`node/${id}`} />
     </Page>
   );
@@ -51,7 +56,8 @@ function Logs({ name, subject, parts }: LogsProps) {
   };
   const previous = parameters.has('previous');
   const selection = { subjects: [part ? `${kind}/${part}` : subject], previous, ...range, ...(grep && { grep }) };
-  const isCurrentOnly = parts && !previous && !grep && (range.since ?? range.until) === undefined && !(kind === 'instance' && part);
+  const isCurrentOnly =
+    parts && !previous && !grep && (range.since ?? range.until) === undefined && !(kind === 'instance' && part);
   return (
     <div className="column">
       <div className="row">
@@ -73,14 +79,20 @@ function Logs({ name, subject, parts }: LogsProps) {
         <TimeRangePicker unlimited="Live" />
         {parts && (
           <label className="row">
-            <input type="checkbox" checked={previous} onChange={({ target }) => set('previous', target.checked ? '1' : '')} />
+            <input
+              type="checkbox"
+              checked={previous}
+              onChange={({ target }) => set('previous', target.checked ? '1' : '')}
+            />
             Only previous instances
           </label>
         )}
       </div>
       {isCurrentOnly && (
         <div className="row">
-          <span className="muted">Live shows only current instances, not those that a deployment or a rollback has replaced.</span>
+          <span className="muted">
+            Live shows only current instances, not those that a deployment or a rollback has replaced.
+          </span>
           <QuietButton onClick={() => set('previous', '1')}>Show previous instances</QuietButton>
         </div>
       )}
@@ -118,7 +130,9 @@ function Lines({ selection, prefix }: { selection: Selection; prefix: string }) 
         aria-label="Logs"
         aria-live="off"
         tabIndex={0}
-        onScroll={({ currentTarget: one }) => (isAtEnd.current = one.scrollHeight - one.scrollTop - one.clientHeight < 20)}
+        onScroll={({ currentTarget: one }) =>
+          (isAtEnd.current = one.scrollHeight - one.scrollTop - one.clientHeight < 20)
+        }
       >
         {lines.length >= (isSearch ? mostLines : liveTail) && (
           <p className="muted">These are the last lines. For earlier ones, choose a time range or download them.</p>
@@ -126,7 +140,9 @@ function Lines({ selection, prefix }: { selection: Selection; prefix: string }) 
         {lines.map((line) => (
           <LogLine key={line.number} line={line} prefix={prefix} search={grep} />
         ))}
-        {lines.length === 0 && !error && missing.length === 0 && <p className="muted">{follow || isDone ? nothing : 'Searching…'}</p>}
+        {lines.length === 0 && !error && missing.length === 0 && (
+          <p className="muted">{follow || isDone ? nothing : 'Searching…'}</p>
+        )}
       </div>
     </>
   );
@@ -149,7 +165,8 @@ function Download({ selection, name }: { selection: Selection; name: string }) {
         <span className="muted" role="status">
           {saving.isPending && `Read ${count(lines, 'line')}…`}
           {saving.data === false && 'The file is incomplete. Its lines with # say why.'}
-          {saving.data === true && `The file has all that the nodes keep of this selection, with previous instances. ${limits}`}
+          {saving.data === true &&
+            `The file has all that the nodes keep of this selection, with previous instances. ${limits}`}
         </span>
       </div>
       {saving.error && !stop.current?.signal.aborted && <Failure error={saving.error} />}

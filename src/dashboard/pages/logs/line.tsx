@@ -1,5 +1,6 @@
 // One line of output, with its colours.
-// Guarantees: it stays text, and an app can neither hide a part of it nor make it unreadable: it chooses only hue and weight.
+// Guarantees: it stays text, and an app can neither hide a part of it nor make it unreadable: it chooses only hue and
+// weight.
 import Anser from 'anser';
 import { memo } from 'react';
 import { printable } from '#dashboard/ui/text.tsx';
@@ -13,7 +14,9 @@ const clock = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycl
 
 function Marked({ text, search }: { text: string; search: string }) {
   const parts = search ? text.split(search) : [text];
-  return parts.length > mostParts ? text : parts.flatMap((part, at) => (at === 0 ? [part] : [<mark key={at}>{search}</mark>, part]));
+  return parts.length > mostParts
+    ? text
+    : parts.flatMap((part, at) => (at === 0 ? [part] : [<mark key={at}>{search}</mark>, part]));
 }
 
 function Coloured({ text, search }: { text: string; search: string }) {
@@ -22,7 +25,10 @@ function Coloured({ text, search }: { text: string; search: string }) {
   const clean = parts.map((part, at) => (at % 2 === 1 ? part : printable(part))).join('');
   return Anser.ansiToJson(clean, { remove_empty: true }).map(({ bg, content, decorations, fg }, at) => {
     const colour = bg || fg;
-    const style = { '--ansi': colour ? `rgb(${colour})` : undefined, fontWeight: decorations.includes('bold') ? 700 : undefined };
+    const style = {
+      '--ansi': colour ? `rgb(${colour})` : undefined,
+      fontWeight: decorations.includes('bold') ? 700 : undefined,
+    };
     return (
       <span key={at} className={colour ? 'ansi' : undefined} style={style}>
         <Marked text={content} search={search} />
@@ -32,19 +38,23 @@ function Coloured({ text, search }: { text: string; search: string }) {
 }
 
 /** `prefix`: of the instance's id, which is left out. */
-export const LogLine = memo(({ line: { from, text }, prefix, search }: { line: Line; prefix: string; search: string }) => {
-  if (!from) return <p className="muted">{printable(text)}</p>;
-  const date = new Date(from.time);
-  const day = date.toDateString() === new Date().toDateString() ? '' : `${date.toLocaleDateString()} `;
-  return (
-    <p>
-      <time className="muted" dateTime={from.time} title={from.time}>
-        {Number.isNaN(date.getTime()) ? '' : day + clock.format(date)}
-      </time>
-      <span className="muted">{from.instance.startsWith(prefix) ? from.instance.slice(prefix.length) : from.instance}</span>
-      <span>
-        <Coloured text={text} search={search} />
-      </span>
-    </p>
-  );
-});
+export const LogLine = memo(
+  ({ line: { from, text }, prefix, search }: { line: Line; prefix: string; search: string }) => {
+    if (!from) return <p className="muted">{printable(text)}</p>;
+    const date = new Date(from.time);
+    const day = date.toDateString() === new Date().toDateString() ? '' : `${date.toLocaleDateString()} `;
+    return (
+      <p>
+        <time className="muted" dateTime={from.time} title={from.time}>
+          {Number.isNaN(date.getTime()) ? '' : day + clock.format(date)}
+        </time>
+        <span className="muted">
+          {from.instance.startsWith(prefix) ? from.instance.slice(prefix.length) : from.instance}
+        </span>
+        <span>
+          <Coloured text={text} search={search} />
+        </span>
+      </p>
+    );
+  },
+);

@@ -32,7 +32,8 @@ const retryMs = 2000;
 const isMissing = (event: ProgressOf<'readLogs'>) => event.type === 'failed' || event.type === 'unanswered';
 
 function lineOf(event: ProgressOf<'readLogs'>): Omit<Line, 'number'> | undefined {
-  if (event.type === 'line') return { text: event.text + (event.cut ? '…' : ''), from: { time: event.time, instance: event.instance_id } };
+  if (event.type === 'line')
+    return { text: event.text + (event.cut ? '…' : ''), from: { time: event.time, instance: event.instance_id } };
   if (event.type === 'dropped') return { text: `Lines of ${event.instance_id} are missing here` };
   return 'message' in event && event.type !== 'empty' ? { text: event.message } : undefined;
 }
@@ -79,10 +80,15 @@ export function useLines(input: Selection): Reading {
 }
 
 /**
- * Saves all lines as a text file, even those of previous instances, with a line for each part that is missing. Returns whether it is
- * complete. Throws as `call`.
+ * Saves all lines as a text file, even those of previous instances, with a line for each part that is missing. Returns
+ * whether it is complete. Throws as `call`.
  */
-export async function download(input: Selection, name: string, onCount: (lines: number) => void, signal: AbortSignal): Promise<boolean> {
+export async function download(
+  input: Selection,
+  name: string,
+  onCount: (lines: number) => void,
+  signal: AbortSignal,
+): Promise<boolean> {
   // A browser can keep blobs on its disk.
   const parts: Blob[] = [];
   const texts: string[] = [];
@@ -90,11 +96,19 @@ export async function download(input: Selection, name: string, onCount: (lines: 
   const onProgress = (event: ProgressOf<'readLogs'>): void => {
     const line = lineOf(event);
     hasGap ||= event.type === 'dropped';
-    if (!line || texts.push(`${line.from ? `${line.from.time} ${line.from.instance}` : '#'} ${printable(line.text)}\n`) < mostLines) return;
+    if (
+      !line ||
+      texts.push(`${line.from ? `${line.from.time} ${line.from.instance}` : '#'} ${printable(line.text)}\n`) < mostLines
+    )
+      return;
     onCount(mostLines * parts.push(new Blob(texts.splice(0))));
   };
   // Only a search includes previous instances.
-  const { failed } = await call('readLogs', { ...input, since: input.since ?? '1970-01-01T00:00:00Z' }, { onProgress, signal });
+  const { failed } = await call(
+    'readLogs',
+    { ...input, since: input.since ?? '1970-01-01T00:00:00Z' },
+    { onProgress, signal },
+  );
   saveFile(name, new Blob([...parts, ...texts], { type: 'text/plain' }));
   return !failed && !hasGap;
 }

@@ -38,7 +38,13 @@ export function ServiceActions({ service }: OfService) {
         operation="deleteRecords"
         input={{ kind: 'service', ids: [name] }}
         stack={stack}
-        changes={[{ subject: `service/${name}`, action: 'delete', notes: ['its instances stop; the data in their volumes stays'] }]}
+        changes={[
+          {
+            subject: `service/${name}`,
+            action: 'delete',
+            notes: ['its instances stop; the data in their volumes stays'],
+          },
+        ]}
         command={ctl('delete', 'service', name)}
         onDone={() => navigate('/')}
       />
@@ -66,7 +72,14 @@ function Scale({ service: { name, stack, stopped, replicas: before = 1 } }: OfSe
       isIncomplete={!isValid || differences.length === 0}
       onOpen={() => setText(String(before))}
     >
-      <TextField label="Instances" type="number" min={0} required value={text} onChange={({ target }) => setText(target.value)} />
+      <TextField
+        label="Instances"
+        type="number"
+        min={0}
+        required
+        value={text}
+        onChange={({ target }) => setText(target.value)}
+      />
     </Action>
   );
 }
@@ -116,7 +129,11 @@ export function RollBack({ service: { name, stack }, to: { revision, number }, .
       {stack !== undefined && (
         <details>
           <summary>Options</summary>
-          <CheckField label="Leave the stack as it is: its next deployment undoes the rollback" checked={isAlone} onChange={setAlone} />
+          <CheckField
+            label="Leave the stack as it is: its next deployment undoes the rollback"
+            checked={isAlone}
+            onChange={setAlone}
+          />
         </details>
       )}
     </Action>

@@ -31,7 +31,13 @@ export function Canary({ service, revision, previous, nameOf }: CanaryProps) {
         operation="promoteRollout"
         input={{ service: name, revision }}
         stack={stack}
-        changes={[{ subject: `service/${name}`, action: 'update', notes: ['the revision of the canaries replaces all instances'] }]}
+        changes={[
+          {
+            subject: `service/${name}`,
+            action: 'update',
+            notes: ['the revision of the canaries replaces all instances'],
+          },
+        ]}
         command={ctl('rollout', 'promote', name)}
       />
     </>
@@ -46,7 +52,10 @@ export function Canary({ service, revision, previous, nameOf }: CanaryProps) {
               rows={revisions}
               keyOf={(one) => one.revision}
               columns={[
-                { title: 'Revision', cell: (one) => <strong>{`${nameOf(one.revision)} (${one.is_canary ? 'canary' : 'old'})`}</strong> },
+                {
+                  title: 'Revision',
+                  cell: (one) => <strong>{`${nameOf(one.revision)} (${one.is_canary ? 'canary' : 'old'})`}</strong>,
+                },
                 {
                   title: 'Instances',
                   cell: ({ instances, unknown }) => `${instances}${unknown > 0 ? `, ${unknown} without figures` : ''}`,
@@ -56,8 +65,16 @@ export function Canary({ service, revision, previous, nameOf }: CanaryProps) {
                   kind: 'detail',
                   cell: ({ worst }) => (worst ? `${worst.instance_id}: ${percent.format(worst.error_rate)}` : '–'),
                 },
-                { title: 'Calls', kind: 'number', cell: (one) => (one.unknown < one.instances ? one.calls.toLocaleString('en') : '–') },
-                { title: 'Error rate', kind: 'number', cell: ({ error_rate: rate }) => (rate === undefined ? '–' : percent.format(rate)) },
+                {
+                  title: 'Calls',
+                  kind: 'number',
+                  cell: (one) => (one.unknown < one.instances ? one.calls.toLocaleString('en') : '–'),
+                },
+                {
+                  title: 'Error rate',
+                  kind: 'number',
+                  cell: ({ error_rate: rate }) => (rate === undefined ? '–' : percent.format(rate)),
+                },
               ]}
             />
             {unanswered.map(({ node_id: node, message }) => (

@@ -55,14 +55,19 @@ export function Domains({ service }: OfService) {
                 </div>
                 <Dns host={host} />
                 {certificates.data && states && (
-                  <Certificate all={certificates.data.filter((one) => one.host === host)} isSecure={own[0]?.startsWith('http:') !== true} />
+                  <Certificate
+                    all={certificates.data.filter((one) => one.host === host)}
+                    isSecure={own[0]?.startsWith('http:') !== true}
+                  />
                 )}
               </li>
             );
           })}
           {routes.map(
             ({ listen, protocol = 'tcp' }) =>
-              listen && <li key={`${protocol} ${listen}`}>{`${protocol.toUpperCase()} port ${listen} of the ingress nodes`}</li>,
+              listen && (
+                <li key={`${protocol} ${listen}`}>{`${protocol.toUpperCase()} port ${listen} of the ingress nodes`}</li>
+              ),
           )}
         </ul>
       )}
@@ -99,7 +104,8 @@ function Certificate({ all, isSecure }: { all: ResultOf<'listHostCertificates'>;
         )}
       </p>
       {one.problems.map(
-        ({ message, reason }) => reason !== 'host_elsewhere' && <Paragraph key={reason} className="muted" text={message} />,
+        ({ message, reason }) =>
+          reason !== 'host_elsewhere' && <Paragraph key={reason} className="muted" text={message} />,
       )}
     </>
   );
@@ -137,7 +143,11 @@ function Add({ service: { name, stack } }: OfService) {
 }
 
 /** A domain that the source of a stack gives is changed there. */
-function Remove({ service: { name, stack }, record, host }: OfService & { record: RecordOf<'stack'> | undefined; host: string }) {
+function Remove({
+  service: { name, stack },
+  record,
+  host,
+}: OfService & { record: RecordOf<'stack'> | undefined; host: string }) {
   const mayChange = useMay('changeService', stack);
   const { git, template } = record?.source ?? {};
   if (record?.deployments && !record.overrides?.[name]?.routes?.some((one) => one.host === host)) {

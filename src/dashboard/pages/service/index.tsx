@@ -33,7 +33,10 @@ export function Service() {
   const records = useRecords('service', name);
   const service = records.data?.find((one) => one.name === name);
   const { data: problems, error } = useOperation('listProblems', {});
-  const [state] = withProblems(useOperation('listServices', { service: name }, { watch: recordsOf(name) }).data, problems);
+  const [state] = withProblems(
+    useOperation('listServices', { service: name }, { watch: recordsOf(name) }).data,
+    problems,
+  );
   // Where a setting or a domain comes from depends on the stack.
   const stackRecord = useStackRecord(service?.stack);
   const offered = tabs.filter(({ isFor }) => !service || (isFor?.(service) ?? true));

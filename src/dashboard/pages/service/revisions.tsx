@@ -18,7 +18,8 @@ export function Revisions({ service }: OfService) {
   // Each read is audited.
   const reading = { watch: [`revision/${name}`], everyMs: Infinity, enabled: showValues } as const;
   const values = useOperation('compareRevisions', { service: name, showValues: true }, reading);
-  const withValues = ({ revision }: Revision) => (showValues ? values.data?.find((one) => one.revision === revision) : undefined);
+  const withValues = ({ revision }: Revision) =>
+    showValues ? values.data?.find((one) => one.revision === revision) : undefined;
   const mayRead = useMay('stackVariables', stack) && stack !== undefined;
   return (
     <Loaded query={revisions}>
@@ -29,7 +30,9 @@ export function Revisions({ service }: OfService) {
           <>
             {mayRead && found.length > 1 && (
               <div className="row">
-                <QuietButton onClick={() => setShowValues(!showValues)}>{showValues ? 'Hide' : 'Show'} the values</QuietButton>
+                <QuietButton onClick={() => setShowValues(!showValues)}>
+                  {showValues ? 'Hide' : 'Show'} the values
+                </QuietButton>
               </div>
             )}
             {showValues && values.error && <Failure error={values.error} />}

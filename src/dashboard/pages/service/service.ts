@@ -10,7 +10,11 @@ export function rollsOut({ kind, run }: OfService['service']): boolean {
 }
 
 export function useStackRecord(stack: string | undefined) {
-  return useOperation('listRecords', { kind: 'stack', ids: [stack ?? ''] }, { watch: [`stack/${stack}`], enabled: stack !== undefined });
+  return useOperation(
+    'listRecords',
+    { kind: 'stack', ids: [stack ?? ''] },
+    { watch: [`stack/${stack}`], enabled: stack !== undefined },
+  );
 }
 
 /** Returns the record of a service's stack, if it has one. */
@@ -20,5 +24,12 @@ export function useStackOf({ stack }: OfService['service']): RecordOf<'stack'> |
 
 /** What the state of a service depends on. */
 export function recordsOf(name: string): Watched[] {
-  return [`service/${name}`, `service-status/${name}`, `instance/${name}`, `revision/${name}`, `job-run/${name}`, 'liveness'];
+  return [
+    `service/${name}`,
+    `service-status/${name}`,
+    `instance/${name}`,
+    `revision/${name}`,
+    `job-run/${name}`,
+    'liveness',
+  ];
 }

@@ -14,7 +14,9 @@ function linesOf(value: unknown, path = ''): string[] {
   if (value === undefined) return [];
   if (isPlain(value) || (Array.isArray(value) && value.every(isPlain)))
     return [`${path && `${path}: `}${([value].flat() as (string | number | boolean)[]).join(' ')}`];
-  return Object.entries(value as object).flatMap(([name, one]) => linesOf(one, `${path} ${name.replaceAll('_', ' ')}`.trim()));
+  return Object.entries(value as object).flatMap(([name, one]) =>
+    linesOf(one, `${path} ${name.replaceAll('_', ' ')}`.trim()),
+  );
 }
 
 const code = (lines: readonly string[]): ReactNode =>
@@ -34,7 +36,9 @@ export default function Settings({ service }: OfService) {
     Schedule: code(linesOf(others.schedule)),
     Ports: code([...linesOf(ports), ...extra.map(({ port, protocol = 'tcp' }) => `${protocol}: ${port}`)]),
     Volumes: code(
-      run?.volumes?.map(({ read_only: isReadOnly, source, target }) => `${source} → ${target}${isReadOnly ? ' (read-only)' : ''}`) ?? [],
+      run?.volumes?.map(
+        ({ read_only: isReadOnly, source, target }) => `${source} → ${target}${isReadOnly ? ' (read-only)' : ''}`,
+      ) ?? [],
     ),
     Resources: code(linesOf(others.resources)) || 'No limits',
     'Health check': code(linesOf(others.health)),
@@ -47,7 +51,10 @@ export default function Settings({ service }: OfService) {
   return (
     <>
       {run && <Environment service={service} />}
-      <Section title="Settings" actions={isOfFiles && <Link href={`/stacks/${stack}/edit`}>Edit the compose file</Link>}>
+      <Section
+        title="Settings"
+        actions={isOfFiles && <Link href={`/stacks/${stack}/edit`}>Edit the compose file</Link>}
+      >
         <div className="card padded wide">
           <Facts facts={facts} />
         </div>
@@ -64,7 +71,9 @@ function Environment({ service }: OfService) {
   const { name, stack, run: { env = {}, secrets = [] } = {} } = service;
   const record = useStackOf(service);
   const variables = [
-    ...Object.entries(env).map(([one, value]): Variable => ({ name: one, value, origin: 'Its record', allows: 'removal' })),
+    ...Object.entries(env).map(
+      ([one, value]): Variable => ({ name: one, value, origin: 'Its record', allows: 'removal' }),
+    ),
     ...secrets.flatMap(({ name: secret, env: single, variables: listed = {} }): Variable[] =>
       single === undefined
         ? Object.keys(listed).map((one) =>
@@ -72,18 +81,28 @@ function Environment({ service }: OfService) {
               ? { name: one, origin: 'Set here', allows: 'removal' }
               : { name: one, origin: 'Compose file', allows: 'change' },
           )
-        : [{ name: single, origin: <Link href={`/secrets/${stack === undefined ? '' : `${stack}/`}${secret}`}>Secret {secret}</Link> }],
+        : [
+            {
+              name: single,
+              origin: <Link href={`/secrets/${stack === undefined ? '' : `${stack}/`}${secret}`}>Secret {secret}</Link>,
+            },
+          ],
     ),
   ];
   return (
     <Variables
       version={secrets.map(({ version }) => version).join()}
       title="Environment variables"
-      note={record?.deployments && Object.keys(env).length === 0 ? 'Later deployments keep a change' : 'Every viewer can read them'}
+      note={
+        record?.deployments && Object.keys(env).length === 0
+          ? 'Later deployments keep a change'
+          : 'Every viewer can read them'
+      }
       owner={{ stack, service: name }}
       variables={variables.sort((a, b) => a.name.localeCompare(b.name))}
       reveal={async () =>
-        (await call('stackVariables', { stack: stack ?? '', services: [name] })).find((one) => one.service === name)?.variables ?? {}
+        (await call('stackVariables', { stack: stack ?? '', services: [name] })).find((one) => one.service === name)
+          ?.variables ?? {}
       }
     />
   );

@@ -15,13 +15,17 @@ export interface Shell {
   isInside: boolean;
 }
 
-// The content security policy refuses xterm's style attributes and elements, but not the same rules through the object model.
+// The content security policy refuses xterm's style attributes and elements, but not the same rules through the object
+// model.
 HTMLSpanElement.prototype.setAttribute = function (this: HTMLSpanElement, name, value) {
   if (name === 'style') this.style.cssText = value;
   else Element.prototype.setAttribute.call(this, name, value);
 };
 
-/** xterm creates its style elements while it opens, some of them without its `documentOverride`. Returns the sheets that replace them. */
+/**
+ * xterm creates its style elements while it opens, some of them without its `documentOverride`. Returns the sheets that
+ * replace them.
+ */
 function openWithSheets(terminal: Terminal, parent: HTMLElement): CSSStyleSheet[] {
   const sheets: CSSStyleSheet[] = [];
   const create = document.createElement.bind(document);
@@ -44,13 +48,22 @@ function openWithSheets(terminal: Terminal, parent: HTMLElement): CSSStyleSheet[
 /** A browser hides why a websocket was refused. A plain request gets the same refusal. */
 async function askWhyRefused(path: string): Promise<DebugEnd> {
   const answer = await requestApi(path).catch(() => undefined);
-  const body = (await answer?.json().catch(() => undefined)) as { detail?: unknown; message?: unknown } | null | undefined;
+  const body = (await answer?.json().catch(() => undefined)) as
+    | { detail?: unknown; message?: unknown }
+    | null
+    | undefined;
   const why = body?.detail ?? body?.message;
-  return { message: `could not open a terminal: ${typeof why === 'string' ? why.slice(0, 500) : 'the controller does not respond'}` };
+  return {
+    message: `could not open a terminal: ${typeof why === 'string' ? why.slice(0, 500) : 'the controller does not respond'}`,
+  };
 }
 
 /** Returns the function that ends the shell and removes the terminal. */
-export function openShell(parent: HTMLElement, { instance, isInside }: Shell, onEnd: (end: DebugEnd) => void): () => void {
+export function openShell(
+  parent: HTMLElement,
+  { instance, isInside }: Shell,
+  onEnd: (end: DebugEnd) => void,
+): () => void {
   const { backgroundColor: background, color: foreground, fontFamily } = getComputedStyle(parent);
   const terminal = new Terminal({
     fontFamily,
@@ -69,14 +82,20 @@ export function openShell(parent: HTMLElement, { instance, isInside }: Shell, on
   observer.observe(parent);
 
   const path = relayPath(instance.node_id, debugPath(instance.service, instance.instance_id));
-  const socket = new WebSocket(`wss://${location.host}${path}`, ['photoncloud', sessionKeyProtocol + sessionKey.read()]);
+  const socket = new WebSocket(`wss://${location.host}${path}`, [
+    'photoncloud',
+    sessionKeyProtocol + sessionKey.read(),
+  ]);
   socket.binaryType = 'arraybuffer';
   const send = (data: string | BufferSource) => socket.readyState === WebSocket.OPEN && socket.send(data);
   const size = () => ({ columns: terminal.cols, rows: terminal.rows });
   let end: DebugEnd | undefined;
   let isRemoved = false;
   socket.addEventListener('open', () => {
-    const request: DebugRequest = { terminal: { ...size(), type: 'xterm-256color' }, ...(isInside && { command: ['sh'], exec: {} }) };
+    const request: DebugRequest = {
+      terminal: { ...size(), type: 'xterm-256color' },
+      ...(isInside && { command: ['sh'], exec: {} }),
+    };
     send(JSON.stringify(request));
     end = { message: 'the connection to the terminal closed' };
     terminal.focus();

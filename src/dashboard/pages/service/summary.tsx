@@ -16,7 +16,13 @@ import { type OfService, rollsOut } from './service.ts';
 type Instance = RecordOf<'instance'>;
 type NameOf = (revision: string | undefined) => string | undefined;
 
-const rolloutTones = { progressing: 'busy', paused: 'warn', complete: 'good', failed: 'bad', rolled_back: 'bad' } as const;
+const rolloutTones = {
+  progressing: 'busy',
+  paused: 'warn',
+  complete: 'good',
+  failed: 'bad',
+  rolled_back: 'bad',
+} as const;
 
 function Role({ health_note: note, node_id: node, state, subset }: Instance) {
   return useIsSilent(node) === false && state === 'ready' ? [subset ?? [], note ?? []].flat().join(', ') : '';
@@ -72,7 +78,9 @@ function Rollout({ service, instances, nameOf }: OfService & { instances: readon
   const { state, canary, revision, from_revision: from, since, message } = status.rollout;
   const updated = instances.filter((one) => one.revision === revision && one.desired !== 'stopped');
   const ready = updated.filter((one) => instanceTones[one.state] === 'good').length;
-  const tones = updated.map((one) => instanceTones[one.state]).sort((a, b) => Number(b === 'good') - Number(a === 'good'));
+  const tones = updated
+    .map((one) => instanceTones[one.state])
+    .sort((a, b) => Number(b === 'good') - Number(a === 'good'));
   const desired = canary?.instances ?? status.desired;
   const progress = (
     <Section

@@ -30,7 +30,11 @@ export function Terminal({ service: { name, run } }: OfService) {
     setShell(isOpen ? undefined : instance && { instance, isInside });
   };
   if (!shell && !instance)
-    return <Loaded query={instances}>{() => <Empty title="No instance runs">A terminal needs a running instance.</Empty>}</Loaded>;
+    return (
+      <Loaded query={instances}>
+        {() => <Empty title="No instance runs">A terminal needs a running instance.</Empty>}
+      </Loaded>
+    );
   const id = (isOpen ? shell.instance : instance)?.instance_id ?? name;
   return (
     <div className="column">
@@ -55,7 +59,9 @@ export function Terminal({ service: { name, run } }: OfService) {
           {isOpen ? 'Close the terminal' : 'Open a terminal'}
         </button>
         <small className="muted" role="status">
-          {isOpen ? 'Shift+Tab leaves the terminal' : end && 'exit_code' in end && `The shell exited with code ${end.exit_code}`}
+          {isOpen
+            ? 'Shift+Tab leaves the terminal'
+            : end && 'exit_code' in end && `The shell exited with code ${end.exit_code}`}
         </small>
       </div>
       {end && 'message' in end && <Notice tone="bad" title={<Sentence text={end.message} />} />}

@@ -21,7 +21,11 @@ function useFindings(name: string, problem: Problem | undefined) {
   // The previous image must not start on data that a failed update may have changed.
   const stays = rollout?.state === 'complete' || conditions.some(({ type }) => type === 'update_failed');
   const from = stays ? undefined : rollout?.from_revision;
-  const revisions = useOperation('compareRevisions', { service: name }, { watch, enabled: enabled && from !== undefined }).data;
+  const revisions = useOperation(
+    'compareRevisions',
+    { service: name },
+    { watch, enabled: enabled && from !== undefined },
+  ).data;
   const previous = revisions?.find((one) => one.revision === from && !one.failed && one.to_return.length > 0);
   return { problem, error, why: statusOf(error) === 404 ? undefined : why, output, previous };
 }
@@ -96,7 +100,10 @@ function Cause({ alike: [first, ...others] }: { alike: readonly Obstacle[] }) {
       {others.length > 0 && (
         <details>
           <summary>{others.length} more of this kind</summary>
-          <Output label="More of this kind" text={others.map(({ message, subject }) => `${subject}: ${message}`).join('\n')} />
+          <Output
+            label="More of this kind"
+            text={others.map(({ message, subject }) => `${subject}: ${message}`).join('\n')}
+          />
         </details>
       )}
     </div>

@@ -34,7 +34,11 @@ export function Alerts() {
         columns={[
           { title: 'Channel', cell: (one) => <Name {...one} /> },
           { title: 'Type', kind: 'detail', cell: ({ format }) => formats[format].label },
-          { title: 'To', kind: 'detail', cell: ({ host, to }) => <span className="clipped">{printable(to?.join(', ') ?? host)}</span> },
+          {
+            title: 'To',
+            kind: 'detail',
+            cell: ({ host, to }) => <span className="clipped">{printable(to?.join(', ') ?? host)}</span>,
+          },
           { title: 'Open alerts', kind: 'detail', cell: ({ open }) => open },
           { title: 'Actions', kind: 'actions', cell: (one) => <ChannelActions {...one} /> },
         ]}
@@ -64,7 +68,9 @@ function ChannelActions({ host, name }: Channel) {
         command={ctl('alert', 'test', name)}
         onOpen={() => setProgress(undefined)}
         onProgress={({ message }) => setProgress(message)}
-        showResult={() => <Notice tone="good" title={`The receiver at ${printable(host)} has accepted the test message`} />}
+        showResult={() => (
+          <Notice tone="good" title={`The receiver at ${printable(host)} has accepted the test message`} />
+        )}
       >
         <Paragraph text={progress ?? 'the leading controller sends it as it sends alerts'} />
       </Action>
@@ -74,7 +80,13 @@ function ChannelActions({ host, name }: Channel) {
         title={`Remove the channel ${name}`}
         operation="deleteAlertChannel"
         input={{ name }}
-        changes={[{ subject: `alert-channel/${name}`, action: 'delete', notes: ['it gets no more alerts, and its URL is deleted'] }]}
+        changes={[
+          {
+            subject: `alert-channel/${name}`,
+            action: 'delete',
+            notes: ['it gets no more alerts, and its URL is deleted'],
+          },
+        ]}
         command={ctl('alert', 'delete', name)}
       />
     </>
@@ -88,7 +100,13 @@ function AddChannel({ channels }: { channels: readonly Channel[] }) {
   const [url, delayS] = [values.url.trim(), Math.round(Number(minutes) * 60)];
   const { from, to } = format === 'email' ? { from: values.from, to: values.to.split(/[ ,]+/).filter(Boolean) } : {};
   const before = channels.find((one) => one.name === name);
-  const change = changeOf(`alert-channel/${name}`, before, { format, host: URL.parse(url)?.host, from, to, delay_s: delayS });
+  const change = changeOf(`alert-channel/${name}`, before, {
+    format,
+    host: URL.parse(url)?.host,
+    from,
+    to,
+    delay_s: delayS,
+  });
   return (
     <Action
       label="Add an alert channel"
@@ -101,7 +119,9 @@ function AddChannel({ channels }: { channels: readonly Channel[] }) {
           ...change,
           notes: [
             'its URL is stored as a secret that no user can read',
-            before ? 'the new URL gets a test message first; if that fails, the channel stays as it is' : 'afterwards, send a test',
+            before
+              ? 'the new URL gets a test message first; if that fails, the channel stays as it is'
+              : 'afterwards, send a test',
           ],
         },
       ]}
@@ -110,7 +130,11 @@ function AddChannel({ channels }: { channels: readonly Channel[] }) {
     >
       <div className="fields">
         <TextField label="Name" placeholder="ops" required {...nameRule} {...bind('name')} />
-        <SelectField label="Type" options={Object.entries(formats).map(([value, { label }]) => ({ value, label }))} {...bind('format')} />
+        <SelectField
+          label="Type"
+          options={Object.entries(formats).map(([value, { label }]) => ({ value, label }))}
+          {...bind('format')}
+        />
       </div>
       <SecretField label="URL" hint={formats[format].hint} required {...bind('url')} />
       {format === 'email' && (

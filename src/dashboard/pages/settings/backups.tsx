@@ -29,7 +29,11 @@ export function BackupTargets() {
         command={ctl('backup', 'target', 'test', one.name)}
         showResult={(tested) => <Tested {...tested} />}
       >
-        <p>{one.type === 'directory' ? 'Each node looks for the directory.' : 'A controller writes, reads and deletes a small file.'}</p>
+        <p>
+          {one.type === 'directory'
+            ? 'Each node looks for the directory.'
+            : 'A controller writes, reads and deletes a small file.'}
+        </p>
       </Action>
       <SaveTarget targets={[one]} existing={one} />
       <RemoveTarget {...one} />
@@ -56,8 +60,16 @@ export function BackupTargets() {
           }
           columns={[
             { title: 'Target', cell: ({ name }) => <strong>{name}</strong> },
-            { title: 'Type', kind: 'detail', cell: (one) => `${typeNames[one.type]}${one.is_default ? ', default' : ''}` },
-            { title: 'Location', kind: 'detail', cell: ({ location }) => <span className="clipped">{printable(location)}</span> },
+            {
+              title: 'Type',
+              kind: 'detail',
+              cell: (one) => `${typeNames[one.type]}${one.is_default ? ', default' : ''}`,
+            },
+            {
+              title: 'Location',
+              kind: 'detail',
+              cell: ({ location }) => <span className="clipped">{printable(location)}</span>,
+            },
             { title: 'Backups', kind: 'detail', cell: ({ backups }) => backups },
             { title: 'Actions', kind: 'actions', cell: actionsOf },
           ]}
@@ -70,7 +82,10 @@ export function BackupTargets() {
 
 function Tested({ message, warnings }: ResultOf<'testBackupTarget'>) {
   return (
-    <Notice tone={warnings.length > 0 ? 'warn' : 'good'} title={`The test has passed${warnings.length > 0 ? ', with warnings' : ''}`}>
+    <Notice
+      tone={warnings.length > 0 ? 'warn' : 'good'}
+      title={`The test has passed${warnings.length > 0 ? ', with warnings' : ''}`}
+    >
       {[message, ...warnings].map((text) => (
         <Paragraph key={text} text={text} />
       ))}
@@ -94,7 +109,9 @@ function Saved({ excluded, name, tested }: ResultOf<'addBackupTarget'>) {
         The target {name} is saved. {error ? 'Its test has failed: correct it with Change.' : !data && 'Testing it…'}
       </p>
       {error ? <Failure error={error} /> : data && <Tested {...data} />}
-      {excluded.length > 0 && <Notice tone="warn" title={`Still excluded from backups: ${printable(excluded.join(', '))}`} />}
+      {excluded.length > 0 && (
+        <Notice tone="warn" title={`Still excluded from backups: ${printable(excluded.join(', '))}`} />
+      )}
     </>
   );
 }
@@ -114,7 +131,8 @@ function SaveTarget({ targets, existing }: { targets: readonly Target[]; existin
   // Without a region, the target would keep its own.
   const dropsRegion = canKeepKeys && before.region !== undefined && region === undefined;
   const replaced = before && !keepKeys ? ', and its keys are replaced,' : '';
-  const first = type === 'directory' ? [] : [`it is saved${replaced} only after a controller has written and read a file there`];
+  const first =
+    type === 'directory' ? [] : [`it is saved${replaced} only after a controller has written and read a file there`];
   const note =
     type === 'directory'
       ? 'backups stay on the node that made them, so they survive neither its loss nor an intruder; S3 and SFTP do'
@@ -170,12 +188,20 @@ function RemoveTarget({ backups, name, services }: Target) {
       title={`Remove the target ${name}`}
       operation="removeBackupTarget"
       input={{ name, force }}
-      changes={[{ subject: `backup-target/${name}`, action: 'delete', notes: [uses, 'its keys are deleted, and its files stay'] }]}
+      changes={[
+        {
+          subject: `backup-target/${name}`,
+          action: 'delete',
+          notes: [uses, 'its keys are deleted, and its files stay'],
+        },
+      ]}
       command={ctl('backup', 'target', 'remove', name, ...flags({ force }))}
       isIncomplete={isUsed && !force}
       onOpen={() => setForce(false)}
     >
-      {isUsed && <CheckField label="Its backups can't be restored until I add it again" checked={force} onChange={setForce} />}
+      {isUsed && (
+        <CheckField label="Its backups can't be restored until I add it again" checked={force} onChange={setForce} />
+      )}
     </Action>
   );
 }
@@ -189,9 +215,9 @@ function Recovery({ targets }: { targets: readonly Target[] }) {
           <div className="card padded column">
             <ClusterBackup controllers={found} targets={targets} />
             <p>
-              To restore everything after all machines are lost, keep three things outside of the cluster: the location of the oldest S3 or
-              SFTP target, its keys, and the <strong>recovery key</strong>. The installer has printed that key once; it starts with{' '}
-              <code>AGE-SECRET-KEY-1</code>. The cluster does not have it.
+              To restore everything after all machines are lost, keep three things outside of the cluster: the location
+              of the oldest S3 or SFTP target, its keys, and the <strong>recovery key</strong>. The installer has
+              printed that key once; it starts with <code>AGE-SECRET-KEY-1</code>. The cluster does not have it.
             </p>
             <details>
               <summary>If you do not have the recovery key</summary>
@@ -211,8 +237,16 @@ function Recovery({ targets }: { targets: readonly Target[] }) {
 /** Backups are daily. */
 const oldestMs = 26 * 3_600_000;
 
-function ClusterBackup({ controllers, targets }: { controllers: readonly RecordOf<'controller'>[]; targets: readonly Target[] }) {
-  const backups = controllers.flatMap(({ backup }) => backup ?? []).sort((a, b) => (b.at ?? '').localeCompare(a.at ?? ''));
+function ClusterBackup({
+  controllers,
+  targets,
+}: {
+  controllers: readonly RecordOf<'controller'>[];
+  targets: readonly Target[];
+}) {
+  const backups = controllers
+    .flatMap(({ backup }) => backup ?? [])
+    .sort((a, b) => (b.at ?? '').localeCompare(a.at ?? ''));
   if (backups.length === 0) return <Status tone="warn">No controller reports a backup</Status>;
   const failed = backups.find((one) => one.failed)?.failed;
   if (failed) return <Status tone="bad">A controller could not {failed} it</Status>;

@@ -54,7 +54,14 @@ function Enable({ host }: { host: string | undefined }) {
       operation="enableLogForwarding"
       input={{ url, ...(user && { user }), ...(password && { password }), ...(tenant && { tenant }) }}
       isIncomplete={url === ''}
-      changes={[{ subject: 'cluster', action: 'update', differences: [difference], notes: ['the receiver must accept a test line'] }]}
+      changes={[
+        {
+          subject: 'cluster',
+          action: 'update',
+          differences: [difference],
+          notes: ['the receiver must accept a test line'],
+        },
+      ]}
       command={ctl('log-forwarding', 'enable', url || 'URL', ...login, ...(tenant ? ['--tenant', tenant] : []))}
       onClose={reset}
       showResult={(result) => (
@@ -92,7 +99,9 @@ function Disable({ host }: { host: string }) {
       title="Stop forwarding logs"
       operation="disableLogForwarding"
       input={{}}
-      changes={[{ subject: 'cluster', action: 'update', differences: [{ path: 'log_forwarding.host', before: host }], notes }]}
+      changes={[
+        { subject: 'cluster', action: 'update', differences: [{ path: 'log_forwarding.host', before: host }], notes },
+      ]}
       command={ctl('log-forwarding', 'disable')}
     />
   );

@@ -13,7 +13,11 @@ type Login = ResultOf<'listLogins'>[number];
 export function Registries() {
   const logins = useOperation('listLogins', {}, { watch: ['secret'] });
   return (
-    <Section title="Registry logins" note="For private images" actions={logins.data && <AddLogin logins={logins.data} />}>
+    <Section
+      title="Registry logins"
+      note="For private images"
+      actions={logins.data && <AddLogin logins={logins.data} />}
+    >
       <LoadedTable
         label="registry logins"
         query={logins}
@@ -27,7 +31,11 @@ export function Registries() {
         columns={[
           { title: 'Registry', cell: ({ registry }) => <strong className="clipped">{registry}</strong> },
           { title: 'Stack', cell: ({ stack }) => stack ?? <span className="muted">All</span> },
-          { title: 'Set by', kind: 'detail', cell: ({ updated_by: author }) => <span className="muted">{author}</span> },
+          {
+            title: 'Set by',
+            kind: 'detail',
+            cell: ({ updated_by: author }) => <span className="muted">{author}</span>,
+          },
           { title: 'Updated', kind: 'detail', cell: ({ updated_at: at }) => <Time at={at} /> },
           { title: 'Actions', kind: 'actions', cell: (one) => <LoginActions {...one} /> },
         ]}
@@ -39,7 +47,8 @@ export function Registries() {
 const accepted = (
   <Notice tone="good" title="The registry accepts the login">
     <p>
-      A controller has logged in. Only a deployment shows whether this user may pull its images, and whether the nodes reach the registry.
+      A controller has logged in. Only a deployment shows whether this user may pull its images, and whether the nodes
+      reach the registry.
     </p>
   </Notice>
 );
@@ -111,7 +120,13 @@ function AddLogin({ logins }: { logins: readonly Login[] }) {
           required
           {...bind('registry')}
         />
-        <TextField label="Stack" placeholder="All stacks" required={own !== undefined} {...nameRule} {...bind('stack')} />
+        <TextField
+          label="Stack"
+          placeholder="All stacks"
+          required={own !== undefined}
+          {...nameRule}
+          {...bind('stack')}
+        />
         <TextField label="User name" required {...bind('username')} />
         <SecretField label="Password or token" required {...bind('password')} />
       </div>

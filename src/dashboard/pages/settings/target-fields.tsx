@@ -5,8 +5,16 @@ import { nameRule, SecretField, SelectField, TextArea, TextField, type useFields
 export const typeNames = { s3: 'S3 bucket', sftp: 'SFTP server', directory: 'Directory of each node' };
 
 const locations = {
-  s3: { placeholder: 'https://s3.example.com/backups', pattern: 'https?://.+/.+', hint: 'https://HOST/BUCKET. The bucket must exist.' },
-  sftp: { placeholder: 'sftp://backup@nas.example.com/srv/backups', pattern: 'sftp://.+@.+/.+', hint: 'sftp://USER@HOST/PATH' },
+  s3: {
+    placeholder: 'https://s3.example.com/backups',
+    pattern: 'https?://.+/.+',
+    hint: 'https://HOST/BUCKET. The bucket must exist.',
+  },
+  sftp: {
+    placeholder: 'sftp://backup@nas.example.com/srv/backups',
+    pattern: 'sftp://.+@.+/.+',
+    hint: 'sftp://USER@HOST/PATH',
+  },
   directory: { placeholder: '/var/backups', pattern: '/.+', hint: 'It must exist on each node.' },
 };
 
@@ -21,7 +29,11 @@ type Values = ReturnType<typeof blankTarget>;
 export function storageOf({ type, location, region, accessKeyId, secretAccessKey, hostKey, privateKey }: Values) {
   return {
     location: location.trim(),
-    ...(type === 's3' && { accessKeyId: accessKeyId.trim(), secretAccessKey: secretAccessKey.trim(), ...(region !== '' && { region }) }),
+    ...(type === 's3' && {
+      accessKeyId: accessKeyId.trim(),
+      secretAccessKey: secretAccessKey.trim(),
+      ...(region !== '' && { region }),
+    }),
     ...(type === 'sftp' && { hostKey, privateKey }),
   };
 }
@@ -34,7 +46,11 @@ export function TargetFields({ bind, canKeepKeys, isNamed, values: { type } }: T
     <>
       <div className="fields">
         <TextField label="Name" placeholder="offsite" required disabled={isNamed} {...nameRule} {...bind('name')} />
-        <SelectField label="Type" options={Object.entries(typeNames).map(([value, label]) => ({ value, label }))} {...bind('type')} />
+        <SelectField
+          label="Type"
+          options={Object.entries(typeNames).map(([value, label]) => ({ value, label }))}
+          {...bind('type')}
+        />
       </div>
       <TextField label="Location" required {...locations[type]} {...bind('location')} />
       {type === 's3' && (
@@ -54,7 +70,12 @@ export function TargetFields({ bind, canKeepKeys, isNamed, values: { type } }: T
             pattern=".*(ssh|ecdsa)-\S+ AAAA.+"
             {...bind('hostKey')}
           />
-          <TextArea label="Private key" hint="Of the user on that server, without a passphrase." {...key} {...bind('privateKey')} />
+          <TextArea
+            label="Private key"
+            hint="Of the user on that server, without a passphrase."
+            {...key}
+            {...bind('privateKey')}
+          />
         </>
       )}
     </>

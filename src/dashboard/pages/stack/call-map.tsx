@@ -32,7 +32,9 @@ function arrange(names: readonly string[], pairs: readonly (readonly [string, st
 function curveOf(edge: Point & { points: Point[] }, from: Point, to: Point): string {
   const side = Math.sign(to.x - from.x);
   const across = ({ x, y }: Point, width: number) => [-side, side].map((sign) => ({ x: x + (sign * width) / 2, y }));
-  const between = edge.points.slice(1, -1).flatMap((point) => (point.x === edge.x ? across(point, label.width) : point));
+  const between = edge.points
+    .slice(1, -1)
+    .flatMap((point) => (point.x === edge.x ? across(point, label.width) : point));
   const all = [...across(from, box.width).slice(1), ...between, ...across(to, box.width).slice(0, 1)];
   return all
     .map(({ x, y }, at) => {
@@ -75,7 +77,13 @@ export default function CallMap({
               <g key={`${call.source} ${call.target}`} className={securityOf(call).tone}>
                 <path d={curveOf(edge, from, to)} className="line" />
                 <path d={`M${to.x - (side * box.width) / 2} ${to.y}l${-7 * side} -4v8z`} className="arrow" />
-                <rect x={edge.x - label.width / 2} y={edge.y - label.height / 2} width={label.width} height={label.height} rx="10" />
+                <rect
+                  x={edge.x - label.width / 2}
+                  y={edge.y - label.height / 2}
+                  width={label.width}
+                  height={label.height}
+                  rx="10"
+                />
                 <text x={edge.x} y={edge.y}>
                   {securityOf(call).label}
                 </text>
@@ -93,7 +101,9 @@ export default function CallMap({
               className="card"
               style={{ ...box, left: x - box.width / 2, top: y - box.height / 2 }}
             >
-              <strong className="clipped">{service && name.startsWith(`${stack}-`) ? name.slice(stack.length + 1) : name}</strong>
+              <strong className="clipped">
+                {service && name.startsWith(`${stack}-`) ? name.slice(stack.length + 1) : name}
+              </strong>
               <small className={`status ${state?.tone ?? 'idle'}`}>
                 {state?.label ?? 'Outside the stack'}
                 {service && !service.is_job && ` · ${service.ready}/${service.desired}`}

@@ -20,7 +20,11 @@ const mostServices = 10;
 
 export default function Deployments({ stack, record }: OfStack) {
   const enabled = record?.deployments !== undefined;
-  const history = useOperation('stackHistory', { stack }, { watch: [`stack/${stack}`, 'service-status', 'job-run'], enabled });
+  const history = useOperation(
+    'stackHistory',
+    { stack },
+    { watch: [`stack/${stack}`, 'service-status', 'job-run'], enabled },
+  );
   if (!enabled) return <Empty title="No deployment yet" />;
   return (
     <Loaded query={history}>
@@ -83,7 +87,9 @@ function Row(props: RowProps) {
         )}
         {later.length > 0 && version !== undefined && <RollBack {...props} />}
       </div>
-      {origin.type === 'files' && built && <p className="muted">Its images were built on that machine, so the cluster has no build log.</p>}
+      {origin.type === 'files' && built && (
+        <p className="muted">Its images were built on that machine, so the cluster has no build log.</p>
+      )}
       {shown === 'Changes' && <Compared stack={stack} to={number} />}
       {shown === 'Build log' && <BuildLog stack={stack} commit={origin.commit ?? ''} />}
     </li>
@@ -104,7 +110,9 @@ function RollBack({ stack, record, deployment: { number: to }, later }: RowProps
       // If the files are the same, only the variables can be meant.
       onOpen={() => setRestore(later.every(({ origin }) => origin.type === 'variables' || origin.type === 'overrides'))}
     >
-      <p className="muted">It restores the files and images. Data stays, and so do the domains and databases that you have added.</p>
+      <p className="muted">
+        It restores the files and images. Data stays, and so do the domains and databases that you have added.
+      </p>
       <CheckField label="Restore the variables too" checked={restoreAllEnv} onChange={setRestore} />
       <CheckField label="Delete services that it did not have" checked={prune} onChange={setPrune} />
       <PausesCommits record={record} />

@@ -1,6 +1,6 @@
 // Edits a file of the latest deployment.
-// Guarantees: a text stays until it is deployed or discarded, or the browser leaves the dashboard. It replaces a later change of the same
-// file only after the user has seen that.
+// Guarantees: a text stays until it is deployed or discarded, or the browser leaves the dashboard. It replaces a later
+// change of the same file only after the user has seen that.
 import { keepPreviousData, useQuery } from '@tanstack/react-query';
 import { useState } from 'react';
 import { Link, useSearchParams } from 'wouter';
@@ -48,7 +48,9 @@ export default function Edit({ stack, record }: OfStack) {
         <Link href={`/deploy?stack=${stack}`}>Deploy a compose file</Link>
       </Empty>
     );
-  return <Loaded query={stored}>{(found) => <Form key={found.file} stack={stack} record={record} stored={found} />}</Loaded>;
+  return (
+    <Loaded query={stored}>{(found) => <Form key={found.file} stack={stack} record={record} stored={found} />}</Loaded>
+  );
 }
 
 /** Returns the draft of a file, unless it is the deployed text, and a function that replaces or discards it. */

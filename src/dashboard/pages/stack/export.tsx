@@ -22,7 +22,10 @@ function save(stack: string, project: Project): void {
     .map(({ base64, mode, path }): [string, [Uint8Array, ZipOptions]] => [
       `${stack}/${path}`,
       // The system 3 is Unix, whose mode of a file is in the upper half.
-      [Uint8Array.from(atob(base64), (one) => one.charCodeAt(0)), { os: 3, attrs: (0o100000 | (parseInt(mode, 8) & 0o777)) * 2 ** 16 }],
+      [
+        Uint8Array.from(atob(base64), (one) => one.charCodeAt(0)),
+        { os: 3, attrs: (0o100000 | (parseInt(mode, 8) & 0o777)) * 2 ** 16 },
+      ],
     ]);
   saveFile(`${stack}.zip`, new Blob([zipSync(Object.fromEntries(entries))]));
 }
@@ -49,7 +52,10 @@ export function Export({ stack }: { stack: string }) {
       command={ctl('stack', 'export', stack)}
       onDone={(project) => save(stack, project)}
       showResult={(project) => (
-        <Notice tone={warningsOf(project).length > 0 ? 'warn' : 'good'} title={`${stack}.zip has deployment ${project.number}`}>
+        <Notice
+          tone={warningsOf(project).length > 0 ? 'warn' : 'good'}
+          title={`${stack}.zip has deployment ${project.number}`}
+        >
           <p>Any deployer of the stack may have written these files: read them before you run or deploy them.</p>
           {warningsOf(project).map((text) => (
             <Paragraph key={text} text={text} isAdvice isReported />
@@ -57,7 +63,10 @@ export function Export({ stack }: { stack: string }) {
         </Notice>
       )}
     >
-      <p>You get a zip file for Docker Compose, with the passwords and without the data of volumes. The audit log records it.</p>
+      <p>
+        You get a zip file for Docker Compose, with the passwords and without the data of volumes. The audit log records
+        it.
+      </p>
     </Action>
   );
 }

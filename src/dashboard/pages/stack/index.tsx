@@ -3,7 +3,15 @@ import { type ComponentType, lazy, Suspense } from 'react';
 import { Link, useLocation, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { History } from '#dashboard/pages/events.tsx';
-import { byUrgency, Problems, serviceKinds, ServiceStatus, type ServiceSummary, Urls, withProblems } from '#dashboard/pages/subjects.tsx';
+import {
+  byUrgency,
+  Problems,
+  serviceKinds,
+  ServiceStatus,
+  type ServiceSummary,
+  Urls,
+  withProblems,
+} from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { count, ctl } from '#dashboard/ui/text.tsx';
@@ -78,7 +86,9 @@ function StackActions({ stack, services }: { stack: string; services: readonly S
         operation="restartStack"
         input={{ stack }}
         stack={stack}
-        changes={services.flatMap((one) => (one.is_job ? [] : { subject: `service/${one.service}`, action: 'update', notes }))}
+        changes={services.flatMap((one) =>
+          one.is_job ? [] : { subject: `service/${one.service}`, action: 'update', notes },
+        )}
         command={ctl('stack', 'restart', stack)}
       />
       <Action
@@ -93,8 +103,8 @@ function StackActions({ stack, services }: { stack: string; services: readonly S
         onDone={() => navigate('/')}
       >
         <p className="muted">
-          Its instances stop. The data in its volumes stays. With data, its history, variables, domains and databases stay for a later
-          deployment. Otherwise they are deleted.
+          Its instances stop. The data in its volumes stays. With data, its history, variables, domains and databases
+          stay for a later deployment. Otherwise they are deleted.
         </p>
       </Action>
     </>

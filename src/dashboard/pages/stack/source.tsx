@@ -44,14 +44,20 @@ function Repository({ stack, git }: { stack: string; git: Sources['git'] }) {
   return (
     <Section
       title="Source"
-      actions={<RepositoryActions stack={stack} isPaused={git.paused !== undefined} hasFailed={attempt?.state === 'failed'} />}
+      actions={
+        <RepositoryActions stack={stack} isPaused={git.paused !== undefined} hasFailed={attempt?.state === 'failed'} />
+      }
     >
       <div className="card padded column wide">
         <Facts facts={facts} />
         {poll && <Paragraph className="muted" text={poll.message} />}
         <Loaded query={statuses}>
           {() =>
-            attempt ? <Commit stack={stack} attempt={attempt} /> : !git.paused && <Status tone="busy">Waiting for a controller</Status>
+            attempt ? (
+              <Commit stack={stack} attempt={attempt} />
+            ) : (
+              !git.paused && <Status tone="busy">Waiting for a controller</Status>
+            )
           }
         </Loaded>
       </div>
@@ -86,10 +92,14 @@ function Commit({ stack, attempt }: { stack: string; attempt: Attempt }) {
             title={`Approve commit ${commit.slice(0, 12)}`}
             operation="approveCommit"
             input={{ stack, commit }}
-            changes={[{ subject: `stack/${stack}`, action: 'update', differences: [{ path: 'commit', after: commit }] }]}
+            changes={[
+              { subject: `stack/${stack}`, action: 'update', differences: [{ path: 'commit', after: commit }] },
+            ]}
             command={ctl('stack', 'approve', stack, commit)}
           >
-            <p className="muted">Review this commit first. You see the host access that it asks for before anything is granted.</p>
+            <p className="muted">
+              Review this commit first. You see the host access that it asks for before anything is granted.
+            </p>
           </Action>
         </div>
       )}
@@ -142,11 +152,15 @@ function RepositoryActions({ stack, isPaused, hasFailed }: { stack: string; isPa
           <>
             <CopyField label="URL" text={url} />
             <CopyField label="Secret" text={secret} />
-            {!isPublic && <Notice tone="warn" title="The git server must reach this address, and trust the cluster's CA" />}
+            {!isPublic && (
+              <Notice tone="warn" title="The git server must reach this address, and trust the cluster's CA" />
+            )}
           </>
         )}
       >
-        <p className="muted">With a webhook of GitHub, GitLab or Gitea, a push is deployed at once instead of within a minute.</p>
+        <p className="muted">
+          With a webhook of GitHub, GitLab or Gitea, a push is deployed at once instead of within a minute.
+        </p>
         <CheckField label="Replace its secret" checked={rotate} onChange={setRotate} />
       </Action>
       {useMay('connectStack', stack) && (
@@ -171,7 +185,13 @@ const sides = [
   { value: 'template', label: "Take the template's lines" },
 ];
 
-function Template({ stack, template: { catalog, name, commit, hosts } }: { stack: string; template: Sources['template'] }) {
+function Template({
+  stack,
+  template: { catalog, name, commit, hosts },
+}: {
+  stack: string;
+  template: Sources['template'];
+}) {
   const newest = useRecords('catalog', catalog).data?.find((one) => one.name === catalog)?.commit;
   const main = hosts.find(({ service }) => service === undefined);
   const { values, bind, reset } = useFields({ host: main?.host ?? '', prefer: '' });
@@ -191,7 +211,14 @@ function Template({ stack, template: { catalog, name, commit, hosts } }: { stack
       operation="deployApp"
       input={{ stack, hosts: all, prefer, prune, seed }}
       stack={stack}
-      command={ctl('app', 'update', stack, ...flags, ...(prefer ? ['--prefer', prefer] : []), ...(prune ? ['--prune'] : []))}
+      command={ctl(
+        'app',
+        'update',
+        stack,
+        ...flags,
+        ...(prefer ? ['--prefer', prefer] : []),
+        ...(prune ? ['--prune'] : []),
+      )}
       onOpen={() => {
         reset();
         setSeed(newSeed());
@@ -209,9 +236,14 @@ function Template({ stack, template: { catalog, name, commit, hosts } }: { stack
       <div className="card padded wide">
         <Facts
           facts={{
-            Template: <Link href={`/deploy?from=catalog&app=${catalog}/${encodeURIComponent(name)}`}>{`${catalog}/${name}`}</Link>,
+            Template: (
+              <Link
+                href={`/deploy?from=catalog&app=${catalog}/${encodeURIComponent(name)}`}
+              >{`${catalog}/${name}`}</Link>
+            ),
             Commit: <code>{commit.slice(0, 12)}</code>,
-            Catalog: newest && (newest === commit ? 'Has this commit' : <Status tone="busy">Has a newer commit</Status>),
+            Catalog:
+              newest && (newest === commit ? 'Has this commit' : <Status tone="busy">Has a newer commit</Status>),
           }}
         />
       </div>

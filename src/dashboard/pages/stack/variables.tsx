@@ -33,8 +33,8 @@ export default function StackVariables({ stack, services, record }: OfStack) {
         reveal={async () => (await call('readStackVariables', { stack })).values}
       />
       <p className="muted">
-        A service gets one of these if the <Link href={`/stacks/${stack}/edit`}>compose file</Link> uses it, as in <code>{'${NAME}'}</code>.
-        To change any environment variable of one service, open its settings:{' '}
+        A service gets one of these if the <Link href={`/stacks/${stack}/edit`}>compose file</Link> uses it, as in{' '}
+        <code>{'${NAME}'}</code>. To change any environment variable of one service, open its settings:{' '}
         {services.slice(0, 10).map(({ service }) => (
           <span key={service}>
             <Link href={`/services/${service}/settings`}>{service}</Link>{' '}

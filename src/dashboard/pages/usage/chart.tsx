@@ -41,7 +41,8 @@ function onScheme(notify: () => void): () => void {
 const day = { month: 'short', day: 'numeric' } as const;
 const clock = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' } as const;
 export const timeOf = (ms: number): string => new Date(ms).toLocaleString([], { ...day, ...clock });
-const tickOf = (ms: number): string => new Date(ms).toLocaleString([], new Date(ms).setHours(0, 0, 0, 0) === ms ? day : clock);
+const tickOf = (ms: number): string =>
+  new Date(ms).toLocaleString([], new Date(ms).setHours(0, 0, 0, 0) === ms ? day : clock);
 const height = 156;
 
 /** No line shows these. */
@@ -51,7 +52,11 @@ function lonePoints({ data }: Plot, line: number): number[] {
 }
 
 /** A canvas knows no variables, so the style sheet gives the colours to the element. */
-function optionsFor(element: HTMLElement, { format, isCount, least, lines }: ChartKind, range: [number, number]): Plot.Options {
+function optionsFor(
+  element: HTMLElement,
+  { format, isCount, least, lines }: ChartKind,
+  range: [number, number],
+): Plot.Options {
   const { color: ink, outlineColor: muted, borderColor: line, fontFamily, fontSize } = getComputedStyle(element);
   const axis = { stroke: muted, font: `${fontSize} ${fontFamily}`, ticks: { show: false } };
   const steps = Array.from({ length: 54 }, (_, at) =>
@@ -59,10 +64,17 @@ function optionsFor(element: HTMLElement, { format, isCount, least, lines }: Cha
   );
   const drawn = (at: number): Plot.Series => ({
     width: 1.5,
-    ...(at === 0 ? { stroke: ink, fill: `color-mix(in srgb, ${ink} 7%, transparent)` } : { stroke: muted, dash: [4, 3] }),
+    ...(at === 0
+      ? { stroke: ink, fill: `color-mix(in srgb, ${ink} 7%, transparent)` }
+      : { stroke: muted, dash: [4, 3] }),
     points: { size: 4, fill: ink, show: false, filter: lonePoints },
   });
-  const bars = { width: 0, fill: ink, paths: Plot.paths.bars?.({ align: 1, size: [0.9, Infinity, 2] }), points: { show: false } };
+  const bars = {
+    width: 0,
+    fill: ink,
+    paths: Plot.paths.bars?.({ align: 1, size: [0.9, Infinity, 2] }),
+    points: { show: false },
+  };
   return {
     width: element.clientWidth,
     height,
@@ -74,7 +86,13 @@ function optionsFor(element: HTMLElement, { format, isCount, least, lines }: Cha
     scales: { x: { range }, y: { range: (_plot, _least, most) => [0, Math.max((most ?? 0) * 1.15, least)] } },
     axes: [
       { ...axis, size: 24, space: 70, grid: { show: false }, values: (_plot, times) => times.map(tickOf) },
-      { ...axis, size: 80, incrs: steps, grid: { stroke: line, width: 1 }, values: (_plot, amounts) => amounts.map(format) },
+      {
+        ...axis,
+        size: 80,
+        incrs: steps,
+        grid: { stroke: line, width: 1 },
+        values: (_plot, amounts) => amounts.map(format),
+      },
     ],
     series: [{}, ...lines.map((_, at) => (isCount ? (bars as Plot.Series) : drawn(at)))],
   };
@@ -115,8 +133,11 @@ export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelec
     };
   }, [points, kind, isDark]);
   const known = points.flatMap((one) => lines.flatMap((of) => one[of] ?? []));
-  const summary = isCount ? `Total ${format(known.reduce((sum, one) => sum + one, 0))}` : `Peak ${format(Math.max(...known))}`;
-  const shown = pointed === undefined ? points.findLast((one) => lines.some((of) => one[of] !== undefined)) : points[pointed];
+  const summary = isCount
+    ? `Total ${format(known.reduce((sum, one) => sum + one, 0))}`
+    : `Peak ${format(Math.max(...known))}`;
+  const shown =
+    pointed === undefined ? points.findLast((one) => lines.some((of) => one[of] !== undefined)) : points[pointed];
   return (
     <figure className="card padded column">
       <figcaption className="field">
@@ -126,7 +147,8 @@ export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelec
         <p className="row">
           {lines.map((of, at) => (
             <span key={of} className={at > 0 ? 'muted' : undefined}>
-              <strong className="figure">{shown?.[of] === undefined ? unknown : format(shown[of])}</strong> <small>{names?.[at]}</small>
+              <strong className="figure">{shown?.[of] === undefined ? unknown : format(shown[of])}</strong>{' '}
+              <small>{names?.[at]}</small>
             </span>
           ))}
           <span className="grow" />

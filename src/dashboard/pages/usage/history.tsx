@@ -33,10 +33,26 @@ const charts: readonly ChartKind[] = [
   { label: 'Memory', lines: ['memory_bytes'], format: bytes, least: 2 ** 20 },
   { label: 'Requests', lines: ['requests_per_s'], format: (amount) => `${number(amount)}/s`, least: 0.4 },
   { label: 'Errors', lines: ['errors'], ...counted },
-  { label: 'Latency', lines: ['latency_p95_ms', 'latency_p50_ms'], names: ['p95', 'median'], format: milliseconds, least: 10 },
+  {
+    label: 'Latency',
+    lines: ['latency_p95_ms', 'latency_p50_ms'],
+    names: ['p95', 'median'],
+    format: milliseconds,
+    least: 10,
+  },
   { label: 'Restarts', lines: ['restarts'], ...counted },
-  { label: 'Network', lines: ['network_received_bytes_per_s', 'network_sent_bytes_per_s'], names: ['in', 'out'], ...transfer },
-  { label: 'Disk', lines: ['disk_written_bytes_per_s', 'disk_read_bytes_per_s'], names: ['written', 'read'], ...transfer },
+  {
+    label: 'Network',
+    lines: ['network_received_bytes_per_s', 'network_sent_bytes_per_s'],
+    names: ['in', 'out'],
+    ...transfer,
+  },
+  {
+    label: 'Disk',
+    lines: ['disk_written_bytes_per_s', 'disk_read_bytes_per_s'],
+    names: ['written', 'read'],
+    ...transfer,
+  },
   { label: 'Disk space in use', lines: ['disk_used_bytes'], format: bytes, least: 2 ** 20 },
 ];
 
@@ -54,15 +70,26 @@ export default function UsageHistory({ kind, name }: UsageProps) {
   const [range, setRange] = useTimeRange(fallback);
   const [search] = useSearchParams();
   const route = search.get('route') ?? undefined;
-  const history = useOperation('usageHistory', { subject: subjects[kind], [kind]: name, route, ...range }, { watch: [] });
-  const events = useOperation('listEvents', { subject: `${kind}/${name}`, notable: true, limit, ...range }, { watch: ['event', 'stack'] });
+  const history = useOperation(
+    'usageHistory',
+    { subject: subjects[kind], [kind]: name, route, ...range },
+    { watch: [] },
+  );
+  const events = useOperation(
+    'listEvents',
+    { subject: `${kind}/${name}`, notable: true, limit, ...range },
+    { watch: ['event', 'stack'] },
+  );
   const marks = (events.data ?? []).flatMap(({ first_at: at, id, mark, message }): Mark[] =>
     markKinds.flatMap((one) =>
       one.mark === mark ? { ...one, atMs: Date.parse(at), text: `${timeOf(Date.parse(at))} ${id}: ${message}` } : [],
     ),
   );
   const zoom = (sinceMs: number, untilMs: number): void =>
-    setRange({ since: new Date(sinceMs).toISOString(), until: new Date(Math.max(untilMs, sinceMs + 300_000)).toISOString() });
+    setRange({
+      since: new Date(sinceMs).toISOString(),
+      until: new Date(Math.max(untilMs, sinceMs + 300_000)).toISOString(),
+    });
   const kept = new URLSearchParams({ ...range }).toString();
   return (
     <>
@@ -87,19 +114,36 @@ export default function UsageHistory({ kind, name }: UsageProps) {
           <p className="muted">Marks may be missing: the events of this time have a gap.</p>
         )}
         <Loaded query={history}>
-          {(found) => <Charts history={found} marks={marks} onSelect={zoom} isNode={kind === 'node'} hasEnd={range.until !== undefined} />}
+          {(found) => (
+            <Charts
+              history={found}
+              marks={marks}
+              onSelect={zoom}
+              isNode={kind === 'node'}
+              hasEnd={range.until !== undefined}
+            />
+          )}
         </Loaded>
       </Section>
-      {kind !== 'node' && history.isSuccess && history.data.rows.length > 0 && <Totals kind={kind} history={history.data} kept={kept} />}
+      {kind !== 'node' && history.isSuccess && history.data.rows.length > 0 && (
+        <Totals kind={kind} history={history.data} kept={kept} />
+      )}
     </>
   );
 }
 
-function Charts({ hasEnd, history, isNode, ...props }: Omit<Parameters<typeof Chart>[0], 'kind'> & { hasEnd: boolean; isNode: boolean }) {
+function Charts({
+  hasEnd,
+  history,
+  isNode,
+  ...props
+}: Omit<Parameters<typeof Chart>[0], 'kind'> & { hasEnd: boolean; isNode: boolean }) {
   const { points: all, step_s: stepS, unanswered } = history;
   // A range up to now starts at its first measurement or mark, or a new app would be one dot at the edge.
   const markedMs = Math.min(...props.marks.map(({ atMs }) => atMs));
-  const first = all.findIndex(({ at, ...figures }) => Object.values(figures).some(Boolean) || Date.parse(at) + stepS * 1000 > markedMs);
+  const first = all.findIndex(
+    ({ at, ...figures }) => Object.values(figures).some(Boolean) || Date.parse(at) + stepS * 1000 > markedMs,
+  );
   const start = hasEnd ? 0 : Math.max(0, Math.min(first, all.length - leastPoints));
   const points = useMemo(() => all.slice(start), [all, start]);
   const known = charts.filter(({ lines }) => points.some((point) => lines.some((of) => point[of] !== undefined)));
@@ -124,7 +168,8 @@ function Charts({ hasEnd, history, isNode, ...props }: Omit<Parameters<typeof Ch
             ))}
             <span className="grow" />
             <small>
-              One point for {stepS === 3600 ? 'each hour' : stepS === 60 ? 'each minute' : `${stepS / 60} minutes`}. Drag to zoom in.
+              One point for {stepS === 3600 ? 'each hour' : stepS === 60 ? 'each minute' : `${stepS / 60} minutes`}.
+              Drag to zoom in.
             </small>
           </p>
           <div className="columns">
@@ -135,7 +180,8 @@ function Charts({ hasEnd, history, isNode, ...props }: Omit<Parameters<typeof Ch
           {!isNode && (
             <small className="muted">
               {points.every(({ requests }) => requests === undefined) && 'No requests were counted. '}
-              Only HTTP and gRPC requests that pass a route or a sidecar are counted, not TCP, UDP or other calls that stay in the kernel.
+              Only HTTP and gRPC requests that pass a route or a sidecar are counted, not TCP, UDP or other calls that
+              stay in the kernel.
             </small>
           )}
         </>
@@ -149,9 +195,19 @@ function figure(title: string, of: keyof Row, format: (amount: number) => string
 }
 
 /** `kept`: the time range, as a part of an address. */
-function Totals({ kind, history: { rows, since, until }, kept }: { kind: 'service' | 'stack'; history: History; kept: string }) {
+function Totals({
+  kind,
+  history: { rows, since, until },
+  kept,
+}: {
+  kind: 'service' | 'stack';
+  history: History;
+  kept: string;
+}) {
   const link = ({ route, service }: Row) => (
-    <Link href={`/services/${service}/usage?${kept}${route === undefined ? '' : `&route=${encodeURIComponent(route)}`}`}>
+    <Link
+      href={`/services/${service}/usage?${kept}${route === undefined ? '' : `&route=${encodeURIComponent(route)}`}`}
+    >
       {route ?? service}
     </Link>
   );

@@ -48,8 +48,8 @@ export function Account() {
                     : 'With one, you log in without a password.'}
                 </Credentials>
                 <Credentials type="token" user={name} actions={<CreateToken isPersonal />}>
-                  A personal token acts as you, and is revoked if your user is disabled. The command line asks for it, or with --user for
-                  your password:
+                  A personal token acts as you, and is revoked if your user is disabled. The command line asks for it,
+                  or with --user for your password:
                   <Command text={ctl('login', location.origin)} />
                 </Credentials>
               </>

@@ -16,7 +16,10 @@ export type Role = Roles[number]['role'];
 
 export const roleNames: readonly Role[] = ['viewer', 'deployer', 'operator', 'admin'];
 /** Spread it into the field for the name of a user or a token. */
-export const actorRule = { pattern: '[a-z0-9][a-z0-9._\\-]{0,31}', title: 'Lower-case letters, digits, dots and dashes' } as const;
+export const actorRule = {
+  pattern: '[a-z0-9][a-z0-9._\\-]{0,31}',
+  title: 'Lower-case letters, digits, dots and dashes',
+} as const;
 
 const types = {
   session: { title: 'Sessions', name: 'Login', list: 'listSessions', verb: 'end', end: 'endSession' },
@@ -53,12 +56,18 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
       operation={end}
       input={{ id }}
       changes={[
-        { subject: `${type}/${id}`, action: 'delete', notes: [isCurrent ? 'this logs you out' : 'the logins that came from it end too'] },
+        {
+          subject: `${type}/${id}`,
+          action: 'delete',
+          notes: [isCurrent ? 'this logs you out' : 'the logins that came from it end too'],
+        },
       ]}
       command={ctl(type, verb, id)}
       onDone={(ended) => 'remaining' in ended && setRevoked(ended)}
     >
-      {type === 'token' && <p>Its open invitations end with it. If it is a pipeline's, so do the tokens that it has created.</p>}
+      {type === 'token' && (
+        <p>Its open invitations end with it. If it is a pipeline's, so do the tokens that it has created.</p>
+      )}
       {type === 'passkey' && <p>Another user without a password or a second passkey then needs a new invitation.</p>}
     </Action>
   );
@@ -89,7 +98,11 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
             empty={<Empty title={`No ${type}s yet`}>{children}</Empty>}
             columns={[
               ...names,
-              { title: 'Roles', kind: 'detail', cell: ({ roles }) => <span className="muted">{describeRoles(roles)}</span> },
+              {
+                title: 'Roles',
+                kind: 'detail',
+                cell: ({ roles }) => <span className="muted">{describeRoles(roles)}</span>,
+              },
               {
                 title: 'Created',
                 kind: 'detail',
@@ -120,7 +133,12 @@ export function CreateToken({ isPersonal = false }) {
       label="Create a token"
       title={isPersonal ? 'Create a personal token' : 'Create a token for a pipeline'}
       operation={isPersonal ? 'createPersonalToken' : 'createApiToken'}
-      input={{ stacks, ttlMs: Number(days) * 86_400_000, ...(role !== '' && { role: role as Role }), ...(name !== '' && { name }) }}
+      input={{
+        stacks,
+        ttlMs: Number(days) * 86_400_000,
+        ...(role !== '' && { role: role as Role }),
+        ...(name !== '' && { name }),
+      }}
       changes={[
         {
           subject: 'token',
@@ -130,12 +148,23 @@ export function CreateToken({ isPersonal = false }) {
       ]}
       command={ctl('token', 'create', ...flags({ personal: isPersonal, role, stack: stacks, ttl: `${days}d`, name }))}
       onOpen={reset}
-      showResult={({ token }) => <CopyField label="Token" hint="Copy the token now. It is shown only once." text={token} />}
+      showResult={({ token }) => (
+        <CopyField label="Token" hint="Copy the token now. It is shown only once." text={token} />
+      )}
     >
       <div className="fields">
-        <TextField label="Name" hint={`In lower case, such as ${isPersonal ? 'laptop' : 'shop-ci'}`} {...actorRule} {...bind('name')} />
+        <TextField
+          label="Name"
+          hint={`In lower case, such as ${isPersonal ? 'laptop' : 'shop-ci'}`}
+          {...actorRule}
+          {...bind('name')}
+        />
         <TextField label="Days until it expires" type="number" min={1} max={365} required {...bind('days')} />
-        <SelectField label="Role" options={[...(isPersonal ? [{ value: '', label: 'Your roles' }] : []), ...roleNames]} {...bind('role')} />
+        <SelectField
+          label="Role"
+          options={[...(isPersonal ? [{ value: '', label: 'Your roles' }] : []), ...roleNames]}
+          {...bind('role')}
+        />
         <TextField label="Stacks" placeholder="The whole cluster" disabled={role === ''} {...bind('stacks')} />
       </div>
     </Action>

@@ -39,7 +39,11 @@ export function Users() {
             kind: 'detail',
             cell: ({ methods }) => <span className="muted">{methods.join(', ').replace('totp', 'TOTP')}</span>,
           },
-          { title: 'Actions', kind: 'actions', cell: (user) => <UserActions user={user} isOwn={user.name === person?.name} /> },
+          {
+            title: 'Actions',
+            kind: 'actions',
+            cell: (user) => <UserActions user={user} isOwn={user.name === person?.name} />,
+          },
         ]}
       />
       <div className="logins">
@@ -78,7 +82,13 @@ function Invite() {
       operation="inviteUser"
       input={{ name, roles }}
       isIncomplete={name === ''}
-      changes={[{ subject: `user/${name || 'NAME'}`, action: 'create', differences: [{ path: 'roles', after: describeRoles(roles) }] }]}
+      changes={[
+        {
+          subject: `user/${name || 'NAME'}`,
+          action: 'create',
+          differences: [{ path: 'roles', after: describeRoles(roles) }],
+        },
+      ]}
       command={ctl('user', 'invite', name || 'NAME', ...flags({ role: roleArguments(roles) }))}
       onOpen={() => {
         setName('');
@@ -112,7 +122,11 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
         operation="setUserRoles"
         input={{ name, roles }}
         changes={[
-          { subject, action: 'update', differences: [{ path: 'roles', before: describeRoles(user.roles), after: describeRoles(roles) }] },
+          {
+            subject,
+            action: 'update',
+            differences: [{ path: 'roles', before: describeRoles(user.roles), after: describeRoles(roles) }],
+          },
         ]}
         command={ctl('user', 'set-roles', name, ...roleArguments(roles))}
         onOpen={() => setRoles(user.roles)}
@@ -126,7 +140,9 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
           title={`Invite ${name} again`}
           operation="inviteUser"
           input={{ name, reset: true }}
-          changes={[{ subject, action: 'update', notes: [user.state === 'active' ? endsLogin : 'only the new link works'] }]}
+          changes={[
+            { subject, action: 'update', notes: [user.state === 'active' ? endsLogin : 'only the new link works'] },
+          ]}
           command={ctl('user', 'invite', name, '--reset')}
           showResult={showInvitation}
         />
@@ -157,7 +173,9 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
           title={`Delete ${name}`}
           operation="deleteUser"
           input={{ name }}
-          changes={[{ subject, action: 'delete', notes: ['the audit log keeps its records, and a new user can get this name'] }]}
+          changes={[
+            { subject, action: 'delete', notes: ['the audit log keeps its records, and a new user can get this name'] },
+          ]}
           command={ctl('user', 'delete', name)}
         />
       )}

@@ -1,4 +1,5 @@
-// The page of an invitation's link. Opening it changes nothing, so a reload or a scanner of links does not use the invitation up.
+// The page of an invitation's link. Opening it changes nothing, so a reload or a scanner of links does not use the
+// invitation up.
 import { useSyncExternalStore } from 'react';
 import { useLoginMethods } from '#dashboard/api/person.ts';
 import { Loaded } from '#dashboard/ui/layout.tsx';
@@ -27,7 +28,8 @@ export function Invitation() {
         {(data) => (
           <div className="card padded column">
             <p>
-              You are invited as <strong>{data.name}</strong>. {methods?.passkey ? 'Add a passkey, or choose' : 'Choose'} a password.
+              You are invited as <strong>{data.name}</strong>.{' '}
+              {methods?.passkey ? 'Add a passkey, or choose' : 'Choose'} a password.
             </p>
             {methods?.passkey && <AddPasskey invitation={invitation} onDone={enter} />}
             <PasswordForm account={data} invitation={invitation} onDone={enter} />

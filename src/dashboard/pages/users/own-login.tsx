@@ -1,11 +1,17 @@
-// Sets a user's own password, TOTP and passkeys: after an invitation, or on the page Account. These are no `Action`s: no command does
-// the same, and they have no difference to show.
+// Sets a user's own password, TOTP and passkeys: after an invitation, or on the page Account. These are no `Action`s:
+// no command does the same, and they have no difference to show.
 import { startRegistration } from '@simplewebauthn/browser';
 import { useMutation, useQuery } from '@tanstack/react-query';
 import { Secret, TOTP } from 'otpauth/slim';
 import { useState } from 'react';
 import { encode } from 'uqr';
-import { type Account, accountPaths, type BrowserSession, type NewPassword, passwordLength } from '#api/people-protocol.ts';
+import {
+  type Account,
+  accountPaths,
+  type BrowserSession,
+  type NewPassword,
+  passwordLength,
+} from '#api/people-protocol.ts';
 import { deviceSecret, send, sessionKey } from '#dashboard/api/client.ts';
 import { CheckField, CopyField, SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure } from '#dashboard/ui/layout.tsx';
@@ -18,8 +24,14 @@ interface ChangeProps {
 
 /** Sends a request about the account; with a body, a POST. */
 async function ask<R>(path: string, invitation: string | undefined, body?: unknown): Promise<R | undefined> {
-  const headers = { 'content-type': 'application/json', ...(invitation !== undefined && { authorization: `Bearer ${invitation}` }) };
-  const response = await send(path, { headers, ...(body !== undefined && { method: 'POST', body: JSON.stringify(body) }) });
+  const headers = {
+    'content-type': 'application/json',
+    ...(invitation !== undefined && { authorization: `Bearer ${invitation}` }),
+  };
+  const response = await send(path, {
+    headers,
+    ...(body !== undefined && { method: 'POST', body: JSON.stringify(body) }),
+  });
   return response.status === 204 ? undefined : ((await response.json()) as R);
 }
 
@@ -41,7 +53,9 @@ export function useAccount(invitation?: string) {
 export function AddPasskey({ invitation, onDone }: ChangeProps) {
   const { mutate, error, isPending } = useMutation({
     async mutationFn() {
-      const response = await startRegistration({ optionsJSON: (await ask(accountPaths.passkeyOptions, invitation, {})) as never });
+      const response = await startRegistration({
+        optionsJSON: (await ask(accountPaths.passkeyOptions, invitation, {})) as never,
+      });
       await save(accountPaths.passkey, invitation, { response, name: navigator.platform || 'browser' });
     },
     onSuccess: onDone,
@@ -67,7 +81,10 @@ export function PasswordForm({ account, invitation, onDone }: ChangeProps & { ac
       const { code, password, repeated } = values;
       if (password !== repeated) throw new Error('the two passwords differ');
       const totp = isNewTotp ? { seed, code } : false;
-      const body: NewPassword = { ...(password !== '' && { password }), ...(usesTotp !== account.has_totp && { totp }) };
+      const body: NewPassword = {
+        ...(password !== '' && { password }),
+        ...(usesTotp !== account.has_totp && { totp }),
+      };
       await save(accountPaths.password, invitation, { ...body, device: deviceSecret() });
     },
     onSuccess() {
@@ -94,7 +111,11 @@ export function PasswordForm({ account, invitation, onDone }: ChangeProps & { ac
         {...bind('password')}
       />
       <SecretField label="Repeat the password" required={values.password !== ''} {...bind('repeated')} />
-      <CheckField label="Also ask for a code of an authenticator app (TOTP)" checked={usesTotp} onChange={setUsesTotp} />
+      <CheckField
+        label="Also ask for a code of an authenticator app (TOTP)"
+        checked={usesTotp}
+        onChange={setUsesTotp}
+      />
       {isNewTotp && (
         <>
           <QrCode
@@ -105,7 +126,13 @@ export function PasswordForm({ account, invitation, onDone }: ChangeProps & { ac
             }).toString()}
           />
           <CopyField label="Key" hint="Scan the QR code with your app, or enter this key there" text={seed} />
-          <TextField label="Code" hint="The six digits that the app shows" inputMode="numeric" required {...bind('code')} />
+          <TextField
+            label="Code"
+            hint="The six digits that the app shows"
+            inputMode="numeric"
+            required
+            {...bind('code')}
+          />
         </>
       )}
       {error && <Failure error={error} />}
@@ -124,7 +151,13 @@ function QrCode({ text }: { text: string }) {
   const { data, size } = encode(text, { border: 4 });
   const squares = data.flatMap((row, y) => row.map((isDark, x) => (isDark ? `M${x} ${y}h1v1h-1z` : '')));
   return (
-    <svg role="img" aria-label="QR code for your authenticator app" viewBox={`0 0 ${size} ${size}`} width={220} height={220}>
+    <svg
+      role="img"
+      aria-label="QR code for your authenticator app"
+      viewBox={`0 0 ${size} ${size}`}
+      width={220}
+      height={220}
+    >
       <rect width={size} height={size} fill="#fff" />
       <path d={squares.join('')} fill="#000" shapeRendering="crispEdges" />
     </svg>

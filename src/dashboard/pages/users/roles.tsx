@@ -21,7 +21,8 @@ export function roleArguments(roles: Roles): string[] {
 export function RoleFields({ roles, onChange }: { roles: Roles; onChange: (roles: Roles) => void }) {
   const { data: stacks } = useRecords('stack');
   const listId = useId();
-  const set = (at: number, role: Role, stack = ''): void => onChange(roles.with(at, { role, ...(stack !== '' && { stack }) }));
+  const set = (at: number, role: Role, stack = ''): void =>
+    onChange(roles.with(at, { role, ...(stack !== '' && { stack }) }));
   return (
     <>
       {roles.map(({ role, stack = '' }, at) => {
@@ -42,7 +43,9 @@ export function RoleFields({ roles, onChange }: { roles: Roles; onChange: (roles
               value={stack}
               onChange={({ target }) => set(at, role, target.value.trim())}
             />
-            {roles.length > 1 && <QuietButton onClick={() => onChange(roles.toSpliced(at, 1))}>Remove role{number}</QuietButton>}
+            {roles.length > 1 && (
+              <QuietButton onClick={() => onChange(roles.toSpliced(at, 1))}>Remove role{number}</QuietButton>
+            )}
           </div>
         );
       })}

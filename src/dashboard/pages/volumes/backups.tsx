@@ -54,7 +54,13 @@ export function Backups({ service: only, warning }: { service?: string; warning?
 
 const slotOf = ({ service, slot }: Backups): string => `${service}/${slot}`;
 
-function State({ backup_at: last, problems: [problem], readable_backup_at: readable, running, verified_backup_at: verified }: Backups) {
+function State({
+  backup_at: last,
+  problems: [problem],
+  readable_backup_at: readable,
+  running,
+  verified_backup_at: verified,
+}: Backups) {
   if (running) return <Status tone="busy">{running.task === 'backup' ? 'Saving' : 'Verifying'}</Status>;
   if (problem !== undefined)
     return (
@@ -98,11 +104,17 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
   });
   const options = snapshots.map(({ at, found_at: foundAt, id, readable_at: readableAt, verified_at: verifiedAt }) => ({
     value: id,
-    label: [`${new Date(at).toLocaleString()}${foundAt ? ' (unconfirmed)' : ''}`, id, readableAt && (verifiedAt ? 'verified' : 'readable')]
+    label: [
+      `${new Date(at).toLocaleString()}${foundAt ? ' (unconfirmed)' : ''}`,
+      id,
+      readableAt && (verifiedAt ? 'verified' : 'readable'),
+    ]
       .filter(Boolean)
       .join(' · '),
   }));
-  const choice = <SelectField label="Backup" options={options} value={snapshot} onChange={({ target }) => setChosen(target.value)} />;
+  const choice = (
+    <SelectField label="Backup" options={options} value={snapshot} onChange={({ target }) => setChosen(target.value)} />
+  );
   return (
     <>
       <Action

@@ -61,7 +61,8 @@ function backupOf({ backup_at: at, no_backups: why }: Volume) {
 }
 
 function stateOf({ in_use: isUsed, mark }: Volume) {
-  if (mark) return <Status tone={mark === 'outdated' ? 'idle' : mark === 'diverged' ? 'bad' : 'busy'}>{wordsOf(mark)}</Status>;
+  if (mark)
+    return <Status tone={mark === 'outdated' ? 'idle' : mark === 'diverged' ? 'bad' : 'busy'}>{wordsOf(mark)}</Status>;
   return <Status tone={isUsed ? 'good' : 'idle'}>{isUsed ? 'In use' : 'Unused'}</Status>;
 }
 

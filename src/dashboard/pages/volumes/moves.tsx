@@ -28,7 +28,8 @@ function rowsOf(moves: readonly Move[], servers: ResultOf<'listDatabases'> = [])
   const restores = servers.flatMap(({ change, problem, restore, server }): Row[] => {
     if (!restore || (problem ?? change) === undefined) return [];
     const kept = restore.kept_as === undefined ? '' : `; the previous one was kept as ${restore.kept_as}`;
-    const message = problem ?? `restore of the database ${restore.database} to ${new Date(restore.at).toLocaleString()}${kept}`;
+    const message =
+      problem ?? `restore of the database ${restore.database} to ${new Date(restore.at).toLocaleString()}${kept}`;
     return [{ key: server, service: server, phase: restore.state, message }];
   });
   return [...restores, ...moves.map((move) => ({ ...move, key: `${move.service}/${move.move_id}`, move }))];
@@ -51,7 +52,10 @@ export function Moves({ service: only }: { service?: string }) {
             columns={[
               { title: 'Service', cell: ({ service }) => <ServiceLinks names={[service]} /> },
               { title: 'State', cell: ({ phase }) => <Status tone={tones[phase] ?? 'busy'}>{wordsOf(phase)}</Status> },
-              { title: 'Details', cell: ({ message, move }) => (move ? <Details {...move} /> : <Sentence text={message} />) },
+              {
+                title: 'Details',
+                cell: ({ message, move }) => (move ? <Details {...move} /> : <Sentence text={message} />),
+              },
               { title: 'Started', kind: 'detail', cell: ({ move }) => move && <Time at={move.created_at} /> },
               {
                 title: 'Actions',
@@ -70,7 +74,9 @@ function Details({ bytes, copied_bytes: copied, message, service }: Move) {
   return (
     <>
       <Sentence text={message} />
-      {bytes && copied !== undefined ? <Meter label={`Copied of ${service}`} share={Math.min(1, copied / bytes)} /> : null}
+      {bytes && copied !== undefined ? (
+        <Meter label={`Copied of ${service}`} share={Math.min(1, copied / bytes)} />
+      ) : null}
     </>
   );
 }
@@ -92,7 +98,8 @@ function Cancel({ service, slot }: Move) {
 /** `name`: `SERVICE/SLOT`. */
 export function StartMove({ name, from }: { name: string; from: string }) {
   const [chosen, setChosen] = useState<string>();
-  const active = useRecords('node').data?.filter(({ intent = 'active', state }) => state === 'active' && intent === 'active') ?? [];
+  const active =
+    useRecords('node').data?.filter(({ intent = 'active', state }) => state === 'active' && intent === 'active') ?? [];
   const nodes = active.map(({ node_id: id }) => id).filter((id) => id !== from);
   const to = chosen ?? nodes[0];
   if (to === undefined) return null;
@@ -103,7 +110,14 @@ export function StartMove({ name, from }: { name: string; from: string }) {
       title={`Move the data of ${name}`}
       operation="moveVolume"
       input={{ name, to }}
-      changes={[{ subject: `volume/${name}`, action: 'update', differences: [{ path: 'node_id', before: from, after: to }], notes }]}
+      changes={[
+        {
+          subject: `volume/${name}`,
+          action: 'update',
+          differences: [{ path: 'node_id', before: from, after: to }],
+          notes,
+        },
+      ]}
       command={ctl('volume', 'move', name, '--to', to)}
       // A node that becomes active while the dialog is open must not replace the one that the person has seen.
       onOpen={() => setChosen(to)}

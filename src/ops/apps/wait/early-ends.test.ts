@@ -12,7 +12,10 @@ interface Failure {
 
 const time = '2026-12-01T00:00:00Z';
 
-/** Returns the outcome of a wait that begins during the failure `first` of a build, and then sees `next`, or a ready service. */
+/**
+ * Returns the outcome of a wait that begins during the failure `first` of a build, and then sees `next`, or a ready
+ * service.
+ */
 async function waitThrough(first: Failure, next?: Failure): Promise<string> {
   const context = opContext();
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: time });
@@ -21,7 +24,9 @@ async function waitThrough(first: Failure, next?: Failure): Promise<string> {
   const { modRevision } = await readValid(context, 'service', ['web']);
   const report = (failure?: Failure) => {
     const blocked =
-      failure === undefined ? [] : [{ ...explain('build_failed', { node: 'n1', problem: 'no DNS', ...failure }), since: time }];
+      failure === undefined
+        ? []
+        : [{ ...explain('build_failed', { node: 'n1', problem: 'no DNS', ...failure }), since: time }];
     const ready = 1 - blocked.length;
     const status = { observed_mod_revision: modRevision, desired: 1, ready, updated: ready, blocked, conditions: [] };
     return putAs(context, keyOf('demo', 'service-status', 'web'), status);

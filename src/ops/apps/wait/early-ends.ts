@@ -1,4 +1,5 @@
-// Ends a wait early: if a grant is missing, if a registry requires a login, if a build fails, or if an instance keeps failing to start.
+// Ends a wait early: if a grant is missing, if a registry requires a login, if a build fails, or if an instance keeps
+// failing to start.
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import type { JobRun, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -23,9 +24,15 @@ export function grantKeys(clusterId: string, service: string): string[] {
   return kinds.map((kind) => keyOf(clusterId, kind, service));
 }
 
-/** Returns the failure of a service whose status waits for a grant; undefined if it does not. With `run`, only if that run waits too. */
+/**
+ * Returns the failure of a service whose status waits for a grant; undefined if it does not. With `run`, only if that
+ * run waits too.
+ */
 export function missingGrant(clusterId: string, mirror: Mirror, name: string, run?: JobRun): Progress | undefined {
-  if (run && (run.desired === 'stopped' || run.ending !== undefined || run.tasks?.some(({ state }) => state === 'running')))
+  if (
+    run &&
+    (run.desired === 'stopped' || run.ending !== undefined || run.tasks?.some(({ state }) => state === 'running'))
+  )
     return undefined;
   const read = <K extends (typeof kinds)[number]>(kind: K): RecordByKind[K] | undefined =>
     parseRecord(clusterId, kind, mirror.get(keyOf(clusterId, kind, name)));
@@ -55,14 +62,18 @@ export function missingLogin(clusterId: string, mirror: Mirror, name: string): P
   // The status may be older than the service or the login.
   if (!blocked || !service || service.modRevision !== status?.observed_mod_revision) return undefined;
   const { run, stack } = service.record;
-  const currentVersion = (id: SecretId) => mirroredEntry(clusterId, mirror, 'secret', id.scope, id.name)?.record.versions[0]?.version;
+  const currentVersion = (id: SecretId) =>
+    mirroredEntry(clusterId, mirror, 'secret', id.scope, id.name)?.record.versions[0]?.version;
   const { secret } = chooseLogin(registryHostOf(run?.image ?? ''), stack, currentVersion);
   const { details, message, reason } = blocked;
   if (secret?.version !== details?.['version']) return undefined;
   return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
 }
 
-/** Returns the check whether the build of a service has failed. An attempt from before the wait does not count: its cause may be fixed. */
+/**
+ * Returns the check whether the build of a service has failed. An attempt from before the wait does not count: its
+ * cause may be fixed.
+ */
 export function buildChecker(clusterId: string, name: string): (mirror: Mirror) => Progress | undefined {
   let earlier: unknown;
   return (mirror) => {
@@ -71,13 +82,17 @@ export function buildChecker(clusterId: string, name: string): (mirror: Mirror) 
     const attempt = blocked?.details?.['attempt'];
     earlier = attempt === undefined ? 0 : (earlier ?? attempt);
     if (attempt === earlier) return undefined;
-    if (!blocked || status?.observed_mod_revision !== mirror.get(keyOf(clusterId, 'service', name))?.modRevision) return undefined;
+    if (!blocked || status?.observed_mod_revision !== mirror.get(keyOf(clusterId, 'service', name))?.modRevision)
+      return undefined;
     const { details, message, reason } = blocked;
     return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
   };
 }
 
-/** Returns the check for one row of a wait. It gets all instances of the service each time; `isAwaited` selects those of the change. */
+/**
+ * Returns the check for one row of a wait. It gets all instances of the service each time; `isAwaited` selects those of
+ * the change.
+ */
 export function startChecker(): (
   instances: readonly ServiceInstance[],
   isAwaited: (one: ServiceInstance) => boolean,

@@ -1,6 +1,7 @@
 // Checks whether the routes of a service are served, for --wait.
-// Guarantees: reports done only if at least one ingress node is alive, and every live one serves all routes of the service, with their
-// passwords and own certificates; reports failed if no node has the role ingress, because waiting does not change that.
+// Guarantees: reports done only if at least one ingress node is alive, and every live one serves all routes of the
+// service, with their passwords and own certificates; reports failed if no node has the role ingress, because waiting
+// does not change that.
 import type { IngressTable, Node } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
@@ -20,7 +21,9 @@ import { parseRecord } from '#model/validation/parse-entry.ts';
 
 /** Returns the store prefixes that `routeChecker` reads. */
 export function routePrefixes(clusterId: string): string[] {
-  return (['service', 'service-status', 'ingress', 'node', 'liveness'] as const).map((kind) => prefixOf(clusterId, kind));
+  return (['service', 'service-status', 'ingress', 'node', 'liveness'] as const).map((kind) =>
+    prefixOf(clusterId, kind),
+  );
 }
 
 /** Returns the live ingress nodes with their tables. */
@@ -33,8 +36,15 @@ function ingressOf(clusterId: string, mirror: Mirror): { node: Node; table: Ingr
   });
 }
 
-/** Returns why a node fails the requests of a service's routes. It may be outdated by a new secret, so it does not end a wait. */
-export function routeFault(clusterId: string, mirror: Mirror, service: string): (Explained & { node: string }) | undefined {
+/**
+ * Returns why a node fails the requests of a service's routes. It may be outdated by a new secret, so it does not end a
+ * wait.
+ */
+export function routeFault(
+  clusterId: string,
+  mirror: Mirror,
+  service: string,
+): (Explained & { node: string }) | undefined {
   for (const { node, table } of ingressOf(clusterId, mirror)) {
     const fault = accountsFault(service, node, table) ?? certificateFault(service, node, table);
     if (fault) return { ...fault, node: node.node_id };
@@ -42,7 +52,10 @@ export function routeFault(clusterId: string, mirror: Mirror, service: string): 
   return undefined;
 }
 
-/** Adds the state of a service's routes to the progress of its instances. `leaving`: services whose HTTP routes it will get later. */
+/**
+ * Adds the state of a service's routes to the progress of its instances. `leaving`: services whose HTTP routes it will
+ * get later.
+ */
 export function routeChecker(
   clusterId: string,
   leaving: readonly string[] = [],
@@ -53,7 +66,9 @@ export function routeChecker(
     const services = mirroredEntries(clusterId, mirror, 'service');
     const edit = editCommand('service', service);
     const prefix = prefixOf(clusterId, 'service-status');
-    const statuses = new Map(mirroredEntries(clusterId, mirror, 'service-status').map((one) => [one.key.slice(prefix.length), one]));
+    const statuses = new Map(
+      mirroredEntries(clusterId, mirror, 'service-status').map((one) => [one.key.slice(prefix.length), one]),
+    );
     const conditions = statuses.get(service)?.record.conditions;
     const { claims, conflicts } = settleRoutes(services, statuses);
     const conflict = conflicts.find(({ claim, holder }) => claim.service === service && !leaving.includes(holder));
@@ -68,15 +83,20 @@ export function routeChecker(
     }
     // A policy may follow its service.
     const refused = conditions?.find(({ reason }) => reason === 'auth_refused');
-    if (refused) return { state: 'waiting', text: `${progress.text}: ${refused.message}`, advice: adviceOn('auth_refused') };
+    if (refused)
+      return { state: 'waiting', text: `${progress.text}: ${refused.message}`, advice: adviceOn('auth_refused') };
     const ingress = ingressOf(clusterId, mirror);
     const serving = ingress.map(({ node }) => node);
     const streams = streamStates(own.record, serving, conditions);
     const taken = streams.refused.find(({ type }) => type === 'route_conflict');
-    if (taken) return { state: 'failed', text: `has no route: ${taken.message}`, advice: adviceOn(taken.type, { edit }) };
+    if (taken)
+      return { state: 'failed', text: `has no route: ${taken.message}`, advice: adviceOn(taken.type, { edit }) };
     const ownClaims = claims.filter((claim) => claim.service === service);
     const fault = routeFault(clusterId, mirror, service);
-    const failing = fault && { text: fault.message, advice: adviceOn(fault.reason, { node: fault.node }, fault.details) };
+    const failing = fault && {
+      text: fault.message,
+      advice: adviceOn(fault.reason, { node: fault.node }, fault.details),
+    };
     const missing = missingRoute(ownClaims, ingress) ?? missingStream(streams) ?? failing;
     if (!missing) return progress;
     // An unreadable record may have the role.
@@ -84,7 +104,11 @@ export function routeChecker(
       const node = parseRecord(clusterId, 'node', kv);
       return !node || node.roles?.includes(ingressRole);
     });
-    return { state: mayServe ? 'waiting' : 'failed', text: `${progress.text}: ${missing.text}`, advice: missing.advice };
+    return {
+      state: mayServe ? 'waiting' : 'failed',
+      text: `${progress.text}: ${missing.text}`,
+      advice: missing.advice,
+    };
   };
 }
 
@@ -92,7 +116,10 @@ function missingStream({ missing, refused }: StreamStates): { text: string; advi
   const [first] = [...refused.map((reason) => ({ node: undefined, reason })), ...missing];
   if (!first) return undefined;
   const { node = 'NODE', reason } = first;
-  return { text: reason.message, advice: adviceOn(reason.reason, { node, edit: editCommand('node', node) }, reason.details) };
+  return {
+    text: reason.message,
+    advice: adviceOn(reason.reason, { node, edit: editCommand('node', node) }, reason.details),
+  };
 }
 
 function missingRoute(
@@ -111,11 +138,19 @@ function missingRoute(
       node.ingress_revision === table.revision &&
       // If another process uses the port of a route, Caddy still loads the table but answers 503 for this route.
       problem?.reason !== 'port_taken' &&
-      table.routes.some((route) => route.host === host && route.path === path && route.service === service && isInEffect(route, options));
+      table.routes.some(
+        (route) =>
+          route.host === host && route.path === path && route.service === service && isInEffect(route, options),
+      );
     const claim = claims.find((one) => !served(one));
     if (!claim) continue;
     return {
-      text: explain('routes_pending', { node: node.node_id, host: claim.host, path: claim.path, problem: problem?.message }).message,
+      text: explain('routes_pending', {
+        node: node.node_id,
+        host: claim.host,
+        path: claim.path,
+        problem: problem?.message,
+      }).message,
       advice: adviceOn(problem?.reason ?? 'routes_pending', { node: node.node_id }, problem?.details),
     };
   }

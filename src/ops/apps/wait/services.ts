@@ -25,15 +25,20 @@ import { routeChecker, routeFault, routePrefixes } from './routes-served.ts';
 import { type Rows, type Wait, waitRows } from '#ops/store/wait-rows.ts';
 
 /**
- * Waits until the services reach their desired state, and their routes are served. Fails with a rollout, in a crash loop, after failed
- * starts, without a grant or a login, or if a service is deleted or its change is replaced.
+ * Waits until the services reach their desired state, and their routes are served. Fails with a rollout, in a crash
+ * loop, after failed starts, without a grant or a login, or if a service is deleted or its change is replaced.
  * @role viewer for stacks
  */
-export function waitServices(context: OpContext, { targets, timeoutMs }: { targets: readonly Target[]; timeoutMs: number }): Wait {
+export function waitServices(
+  context: OpContext,
+  { targets, timeoutMs }: { targets: readonly Target[]; timeoutMs: number },
+): Wait {
   return waitRows(context, serviceRows(context, targets), timeoutMs);
 }
 
-/** Returns the rows of `waitServices`, for operations that also wait for other things. `leaving`: as for `routeChecker`. */
+/**
+ * Returns the rows of `waitServices`, for operations that also wait for other things. `leaving`: as for `routeChecker`.
+ */
 export function serviceRows({ clusterId }: OpContext, targets: readonly Target[], leaving?: readonly string[]): Rows {
   const routes = routeChecker(clusterId, leaving);
   const names = new Set(targets.map(({ service }) => service));
@@ -46,7 +51,9 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
       const { instances, status } = observed;
       const isSeen = status !== undefined && status.observed_mod_revision >= target.modRevision;
       const unstarted = checkStarts(instances, ({ revision }) => isSeen && revision === status.revision);
-      const progress = missingGrant(clusterId, mirror, service) ?? withSchedule(clusterId, mirror, service, progressOf(target, observed));
+      const progress =
+        missingGrant(clusterId, mirror, service) ??
+        withSchedule(clusterId, mirror, service, progressOf(target, observed));
       const unbuilt = checkBuild(mirror);
       const withoutImage = missingLogin(clusterId, mirror, service) ?? unbuilt;
       const failure = progress.state === 'waiting' && (withoutImage ?? unstarted ?? crashLoop(mirror));
@@ -56,7 +63,12 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
     return { name: service, about: service, service, evaluate };
   });
   // Also the instances of other services, which may be the cause.
-  const watched = [prefixOf(clusterId, 'instance'), prefixOf(clusterId, 'grant'), loginPrefix(clusterId), ...routePrefixes(clusterId)];
+  const watched = [
+    prefixOf(clusterId, 'instance'),
+    prefixOf(clusterId, 'grant'),
+    loginPrefix(clusterId),
+    ...routePrefixes(clusterId),
+  ];
   return { rows, watched };
 }
 
@@ -68,7 +80,9 @@ function withSchedule(clusterId: string, mirror: Mirror, name: string, progress:
   return scheduleProgress(entry, status, instances);
 }
 
-/** Says what keeps a service from becoming ready; undefined if its current status and the ingress nodes name nothing. */
+/**
+ * Says what keeps a service from becoming ready; undefined if its current status and the ingress nodes name nothing.
+ */
 export function describeObstacle(clusterId: string, mirror: Mirror, name: string): string | undefined {
   const { instances, service = Infinity, status } = observe(clusterId, mirror, name);
   const [first = routeFault(clusterId, mirror, name)] =
@@ -77,12 +91,20 @@ export function describeObstacle(clusterId: string, mirror: Mirror, name: string
 }
 
 /** Returns the check whether a service is in a crash loop. `changed`: the services of the same change. */
-function crashLoopChecker(clusterId: string, name: string, changed: ReadonlySet<string>): (mirror: Mirror) => Progress | undefined {
+function crashLoopChecker(
+  clusterId: string,
+  name: string,
+  changed: ReadonlySet<string>,
+): (mirror: Mirror) => Progress | undefined {
   let memory: CrashMemory | undefined;
   return (mirror) => {
     const recordsOf = ({ modRevision, record }: Entry<Service>): ServiceRecords => {
       const { instances, status } = observe(clusterId, mirror, record.name);
-      return { service: record, instances, status: status && status.observed_mod_revision >= modRevision ? status : undefined };
+      return {
+        service: record,
+        instances,
+        status: status && status.observed_mod_revision >= modRevision ? status : undefined,
+      };
     };
     const entry = mirroredEntry(clusterId, mirror, 'service', name);
     const own = entry && recordsOf(entry);
@@ -94,16 +116,32 @@ function crashLoopChecker(clusterId: string, name: string, changed: ReadonlySet<
     ({ memory } = found);
     return (
       found.looping &&
-      failedProgressOf(found.looping, `crash loop after ${found.looping.restarts} restarts`, aboutRollback(own.service.stack, own.status))
+      failedProgressOf(
+        found.looping,
+        `crash loop after ${found.looping.restarts} restarts`,
+        aboutRollback(own.service.stack, own.status),
+      )
     );
   };
 }
 
-/** Waits until no instance of the deleted services is left. Fails if a service is created again. @role viewer for stacks */
-export function waitGone(context: OpContext, { services, timeoutMs }: { services: readonly string[]; timeoutMs: number }): Wait {
+/**
+ * Waits until no instance of the deleted services is left. Fails if a service is created again.
+ * @role viewer for stacks
+ */
+export function waitGone(
+  context: OpContext,
+  { services, timeoutMs }: { services: readonly string[]; timeoutMs: number },
+): Wait {
   const { clusterId } = context;
-  const rows = services.map((service) => ({ name: service, evaluate: (mirror: Mirror) => goneProgress(clusterId, mirror, service) }));
-  const watched = services.flatMap((service) => [keyOf(clusterId, 'service', service), prefixOf(clusterId, 'instance', service)]);
+  const rows = services.map((service) => ({
+    name: service,
+    evaluate: (mirror: Mirror) => goneProgress(clusterId, mirror, service),
+  }));
+  const watched = services.flatMap((service) => [
+    keyOf(clusterId, 'service', service),
+    prefixOf(clusterId, 'instance', service),
+  ]);
   return waitRows(context, { rows, watched }, timeoutMs);
 }
 
@@ -134,5 +172,8 @@ function goneProgress(clusterId: string, mirror: Mirror, service: string): Progr
   const states = Object.entries(Object.groupBy(observed.instances, ({ state }) => state)).map(
     ([state, some]) => `${some?.length} ${state}`,
   );
-  return { state: 'waiting', text: `${count(left, 'instance')} left${states.length > 0 ? `: ${states.join(', ')}` : ''}` };
+  return {
+    state: 'waiting',
+    text: `${count(left, 'instance')} left${states.length > 0 ? `: ${states.join(', ')}` : ''}`,
+  };
 }

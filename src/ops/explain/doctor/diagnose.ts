@@ -35,10 +35,10 @@ const noMachine: LocalFacts = {
 };
 
 /**
- * Runs the checks of the topics, or the usual ones. `local` and `fetchRoute` are no input, because only the process itself has them;
- * without them, the machine and the routes are reported as not checked.
- * `nodes` limits the topics `network` and `os`. Throws `invalid_argument` for an unknown topic, and `not_found` for an unknown node;
- * an error of the store becomes a finding.
+ * Runs the checks of the topics, or the usual ones. `local` and `fetchRoute` are no input, because only the process
+ * itself has them; without them, the machine and the routes are reported as not checked.
+ * `nodes` limits the topics `network` and `os`. Throws `invalid_argument` for an unknown topic, and `not_found` for an
+ * unknown node; an error of the store becomes a finding.
  * @role viewer
  */
 export async function diagnoseCluster(
@@ -47,7 +47,9 @@ export async function diagnoseCluster(
 ): Promise<Finding[]> {
   const unknown = requested.find((topic) => !topics.includes(topic));
   if (unknown !== undefined)
-    throw new PhotonError('invalid_argument', `${JSON.stringify(unknown)} is not a topic`, { expected: `one of ${topics.join(', ')}` });
+    throw new PhotonError('invalid_argument', `${JSON.stringify(unknown)} is not a topic`, {
+      expected: `one of ${topics.join(', ')}`,
+    });
   if (nodes && !requested.some((topic) => topic === 'network' || topic === 'os'))
     throw new PhotonError('invalid_argument', 'only the topics network and os take nodes');
   const named = nodes && [...new Set(nodes.map((node) => idOf('node', node)))];
@@ -60,10 +62,12 @@ export async function diagnoseCluster(
   };
   const pairs = requested.includes('network') && { pairs: await askAgents(context, store.nodes, named, tryPairs) };
   const systems = requested.includes('os') && { systems: await askAgents(context, store.nodes, named, readSystems) };
-  const asksMembers = requested.length === 0 || requested.some((topic) => topic === 'store' || topic === 'availability');
+  const asksMembers =
+    requested.length === 0 || requested.some((topic) => topic === 'store' || topic === 'availability');
   const voters = asksMembers ? await inspectStore(context, (inspector) => inspector.voters()) : undefined;
   const asked = requested.length > 0 ? requested : defaultTopics(voters);
-  const points = asked.includes('availability') && !store.isNode && { singlePoints: await known(() => readSinglePoints(context, voters)) };
+  const points = asked.includes('availability') &&
+    !store.isNode && { singlePoints: await known(() => readSinglePoints(context, voters)) };
   const facts = { nowMs: context.clock.now(), ...machine, ...ingress, ...pairs, ...systems, ...points };
   return diagnose({ ...facts, store: { ...store, isOwn, voters } }, asked);
 }
@@ -74,16 +78,26 @@ async function askAgents<T>(
   named: readonly string[] | undefined,
   ask: (context: AgentsContext, nodes: readonly string[]) => Promise<T>,
 ): Promise<Known<T>> {
-  if (!openAgents) return { unknown: 'this connection reads only records', next: 'run photoncloud-ctl doctor network os' };
-  return isKnown(all) ? known(() => ask({ ...context, openAgents }, named ?? all.value.map(({ node_id: id }) => id))) : all;
+  if (!openAgents)
+    return { unknown: 'this connection reads only records', next: 'run photoncloud-ctl doctor network os' };
+  return isKnown(all)
+    ? known(() => ask({ ...context, openAgents }, named ?? all.value.map(({ node_id: id }) => id)))
+    : all;
 }
 
-async function gatherIngress(context: OpContext, nodes: StoreFacts['nodes'], fetchRoute?: FetchRoute): Promise<Known<IngressFacts[]>> {
+async function gatherIngress(
+  context: OpContext,
+  nodes: StoreFacts['nodes'],
+  fetchRoute?: FetchRoute,
+): Promise<Known<IngressFacts[]>> {
   if (!fetchRoute) return { unknown: 'this connection reads only records', next: 'run photoncloud-ctl doctor ingress' };
   return isKnown(nodes) ? known(() => fetchRoutes(context, nodes.value, fetchRoute)) : nodes;
 }
 
-/** Reads each kind separately, because nodes and operators have different permissions. `nodeId`: the node of the caller's machine. */
+/**
+ * Reads each kind separately, because nodes and operators have different permissions. `nodeId`: the node of the
+ * caller's machine.
+ */
 async function gatherStore(context: OpContext, nodeId: string | undefined): Promise<Omit<StoreFacts, 'isOwn'>> {
   const broken: string[] = [];
   const access = inspectStore(context, (store) => store.state());
@@ -96,28 +110,42 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
       return recordsIn(found);
     });
   const backupTargets = all('backup-target');
-  const [meta, format, authorities, revoked, allNodes, controllers, alive, issued, nodeCertificates, everywhere] = await Promise.all([
-    known(() => recordOf(context, 'cluster')),
-    known(async () => formatOf(await readOne(context, 'cluster', []))),
-    known(() => recordOf(context, 'ca')),
-    all('revoked-certificate'),
-    all('node'),
-    all('controller'),
-    known(async () => new Set((await listKind(context, 'liveness')).flatMap((found) => keyIdsOf(found)))),
-    all('issued-certificate'),
-    all('node-certificate'),
-    all('assignment'),
-  ]);
+  const [meta, format, authorities, revoked, allNodes, controllers, alive, issued, nodeCertificates, everywhere] =
+    await Promise.all([
+      known(() => recordOf(context, 'cluster')),
+      known(async () => formatOf(await readOne(context, 'cluster', []))),
+      known(() => recordOf(context, 'ca')),
+      all('revoked-certificate'),
+      all('node'),
+      all('controller'),
+      known(async () => new Set((await listKind(context, 'liveness')).flatMap((found) => keyIdsOf(found)))),
+      all('issued-certificate'),
+      all('node-certificate'),
+      all('assignment'),
+    ]);
   // A node may read only its own assignments.
   const assignments = isKnown(everywhere) || nodeId === undefined ? everywhere : await all('assignment', nodeId);
   const assigned = isKnown(assignments)
     ? { value: new Set(assignments.value.map(({ node_id: node, service }) => `${node}/${service}`)) }
     : assignments;
   // Likewise only its own record.
-  const own = isKnown(allNodes) || nodeId === undefined ? undefined : await known(() => recordOf(context, 'node', nodeId));
+  const own =
+    isKnown(allNodes) || nodeId === undefined ? undefined : await known(() => recordOf(context, 'node', nodeId));
   const isNode = own !== undefined && isKnown(own);
   const nodes = isNode ? { value: own.value ? [own.value] : [] } : allNodes;
-  const records = { isNode, meta, authorities, revoked, nodes, controllers, alive, issued, nodeCertificates, assigned, broken };
+  const records = {
+    isNode,
+    meta,
+    authorities,
+    revoked,
+    nodes,
+    controllers,
+    alive,
+    issued,
+    nodeCertificates,
+    assigned,
+    broken,
+  };
   return {
     ...records,
     format: isKnown(format) ? format.value : undefined,
@@ -128,7 +156,11 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
   };
 }
 
-async function recordOf<K extends Kind>(context: OpContext, kind: K, ...ids: string[]): Promise<RecordByKind[K] | undefined> {
+async function recordOf<K extends Kind>(
+  context: OpContext,
+  kind: K,
+  ...ids: string[]
+): Promise<RecordByKind[K] | undefined> {
   const found = await readOne(context, kind, ids);
   if (found && !found.ok)
     throw new PhotonError('invalid_record', 'the record is invalid', {

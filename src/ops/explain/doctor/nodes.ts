@@ -20,7 +20,9 @@ export function readSystems(context: AgentsContext, nodes: readonly string[]): P
   return askEach(context, nodes, (agents, node, signal) => agents.system(node, signal));
 }
 
-/** Lets each node connect to the API of its peers, and to the mesh port of one of their instances. Throws `api_denied`. */
+/**
+ * Lets each node connect to the API of its peers, and to the mesh port of one of their instances. Throws `api_denied`.
+ */
 export async function tryPairs(context: AgentsContext, nodes: readonly string[]): Promise<PairFacts> {
   const alive = new Set((await listKind(context, 'liveness')).flatMap(keyIdsOf));
   const chosen = choosePeers(nodes.filter((node) => alive.has(node)));
@@ -38,7 +40,9 @@ export async function tryPairs(context: AgentsContext, nodes: readonly string[])
     endpoints.has(node)
       ? { unknown: `the agent of ${node} does not run, or does not reach the store`, next: checkMeshPath }
       : { unknown: `${node} has no running agent`, next: `photoncloud-ctl why node/${node}` };
-  return new Map(nodes.map((node) => [node, { peers: chosen.get(node) ?? [], paths: answers.get(node) ?? absent(node) }]));
+  return new Map(
+    nodes.map((node) => [node, { peers: chosen.get(node) ?? [], paths: answers.get(node) ?? absent(node) }]),
+  );
 }
 
 async function askEach<T>(
@@ -49,11 +53,14 @@ async function askEach<T>(
   const { answers, errors } = await withAgents(context, (agents) =>
     askEachNode(context, nodes, { atOnce, limitMs: answerMs }, (id, signal) => ask(agents, id, signal)),
   );
-  return new Map(nodes.map((id) => [id, errors.has(id) ? unknownOf(id, errors.get(id)) : { value: answers.get(id) as T }]));
+  return new Map(
+    nodes.map((id) => [id, errors.has(id) ? unknownOf(id, errors.get(id)) : { value: answers.get(id) as T }]),
+  );
 }
 
 function unknownOf(node: string, thrown: unknown): Unknown {
   const { code, message } = asPhotonError(thrown);
-  const next = code === 'policy_refused' ? 'allow it in node-agent.toml of the node' : `photoncloud-ctl why node/${node}`;
+  const next =
+    code === 'policy_refused' ? 'allow it in node-agent.toml of the node' : `photoncloud-ctl why node/${node}`;
   return { unknown: `${node}: ${message}`, next };
 }

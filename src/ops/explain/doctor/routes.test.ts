@@ -10,9 +10,26 @@ const unrouted = { status: 404, code: 'no_route' };
 /** The findings for one node with two routes, and the requests that it got. */
 async function diagnose(listen: string[], answer: (request: RouteRequest) => RouteAnswer, applied = 2) {
   const context = opContext();
-  const route = (host: string) => ({ id: host, host, path: '/a', service: 'web', upstream_addr: '10.0.0.1:1', created_revision: 1 });
-  await putAs(context, keyOf('demo', 'ingress', 'n1'), { revision: 2, listen: [], routes: ['x.example', '*.y.example'].map(route) });
-  const node = { node_id: 'n1', ip: '10.0.0.1', roles: ['ingress'], ingress_revision: applied, caddy: { listen, features: [] } };
+  const route = (host: string) => ({
+    id: host,
+    host,
+    path: '/a',
+    service: 'web',
+    upstream_addr: '10.0.0.1:1',
+    created_revision: 1,
+  });
+  await putAs(context, keyOf('demo', 'ingress', 'n1'), {
+    revision: 2,
+    listen: [],
+    routes: ['x.example', '*.y.example'].map(route),
+  });
+  const node = {
+    node_id: 'n1',
+    ip: '10.0.0.1',
+    roles: ['ingress'],
+    ingress_revision: applied,
+    caddy: { listen, features: [] },
+  };
   await putAs(context, keyOf('demo', 'node', 'n1'), node);
   const requests: string[] = [];
   const fetchRoute = (request: RouteRequest): Promise<RouteAnswer> => {
@@ -29,7 +46,11 @@ test('after a redirect to HTTPS, the answer over HTTPS decides', async () => {
     if (host !== 'x.example') return { status: 401 };
     return isSecure ? { status: 503, code: 'no_endpoint' } : { status: 308, location: 'https://x.example/a' };
   });
-  assert.deepEqual(requests.slice(1), ['10.0.0.1:80 x.example', '10.0.0.1:80 photoncloud-doctor.y.example', '10.0.0.1:443 x.example']);
+  assert.deepEqual(requests.slice(1), [
+    '10.0.0.1:80 x.example',
+    '10.0.0.1:80 photoncloud-doctor.y.example',
+    '10.0.0.1:443 x.example',
+  ]);
   assert.partialDeepStrictEqual(findings, [
     { result: 'fail', message: 'could not fetch x.example/a through node n1: status 503 (no_endpoint)' },
   ]);

@@ -23,7 +23,11 @@ import { readRecord } from '#ops/store/read.ts';
 export type FetchRoute = (request: RouteRequest) => Promise<RouteAnswer>;
 
 /** Fetches the routes of each ingress node's table through that node. */
-export async function fetchRoutes(context: OpContext, nodes: readonly Node[], fetchRoute: FetchRoute): Promise<IngressFacts[]> {
+export async function fetchRoutes(
+  context: OpContext,
+  nodes: readonly Node[],
+  fetchRoute: FetchRoute,
+): Promise<IngressFacts[]> {
   const facts = nodes
     .filter(({ roles }) => roles?.includes(ingressRole))
     .map(async (node) => {
@@ -49,7 +53,11 @@ export async function askFloatingAddress(
   return fetchRoute({ address, port, isSecure: false, host: unroutedHost, path: '/' });
 }
 
-async function askNode(node: Node, { routes }: IngressTable, fetchRoute: FetchRoute): Promise<Pick<IngressFacts, 'answers' | 'unrouted'>> {
+async function askNode(
+  node: Node,
+  { routes }: IngressTable,
+  fetchRoute: FetchRoute,
+): Promise<Pick<IngressFacts, 'answers' | 'unrouted'>> {
   const { plain, secure } = ingressPortsOf(node);
   const ask = async (port: number | undefined, host: string, path: string): Promise<RouteAnswer | undefined> =>
     port === undefined ? undefined : fetchRoute({ address: node.ip, port, isSecure: port === secure, host, path });

@@ -18,8 +18,13 @@ export const tour: Tour = async (ops, context) => {
   const target = { kind: 'service', id: 'web' };
   const { base, document } = await ops.readForEdit(context, target);
   assert.deepEqual(document, web);
-  assert.deepEqual(actions(await ops.putRecord(context, { ...target, sources: [sourceOf({ ...web, replicas: 3 })] })), ['updated']);
-  assert.equal((await ops.writeEdit(context, { ...target, base, source: sourceOf({ ...web, drain_s: 5 }) })).changed, true);
+  assert.deepEqual(actions(await ops.putRecord(context, { ...target, sources: [sourceOf({ ...web, replicas: 3 })] })), [
+    'updated',
+  ]);
+  assert.equal(
+    (await ops.writeEdit(context, { ...target, base, source: sourceOf({ ...web, drain_s: 5 }) })).changed,
+    true,
+  );
   assert.deepEqual((await ops.readForEdit(context, target)).document, { ...web, replicas: 3, drain_s: 5 });
 
   await assert.rejects(ops.deleteRecords(context, { kind: 'cluster', ids: [] }), { code: 'unsupported' });

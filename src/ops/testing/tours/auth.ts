@@ -4,7 +4,11 @@ import { putAs } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, cluster) => {
-  await putAs(cluster, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'test', created_at: '2026-12-01T00:00:00Z' });
+  await putAs(cluster, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'test',
+    created_at: '2026-12-01T00:00:00Z',
+  });
   assert.deepEqual(await ops.whoAmI(cluster), { name: 'anna@ops-1', roles: [{ role: 'admin' }] });
   const context = { ...cluster, person: { name: 'bob', roles: [{ role: 'deployer', stack: 'shop' }] } } as const;
   assert.deepEqual(await ops.canI(context, { operation: 'deploy-stack', stack: 'shop' }), { allowed: true });

@@ -9,13 +9,22 @@ const at = '2026-12-01T00:00:00Z';
 
 export const tour: Tour = async (ops, context) => {
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: at });
-  const target = { name: 'far', location: 'https://s3.example/bucket/', accessKeyId: 'id', secretAccessKey: 'swordfish' };
+  const target = {
+    name: 'far',
+    location: 'https://s3.example/bucket/',
+    accessKeyId: 'id',
+    secretAccessKey: 'swordfish',
+  };
   const sftp = { location: 'sftp://u@nas/data', hostKey: 'nas ssh-ed25519 AAAAC3Nz' };
   const before = await context.store.list('');
   for (const wrong of [
     { location: 'https://id:swordfish@s3.example/bucket' },
     { location: '/backups/../etc' },
-    { location: 'sftp://-oProxyCommand=x@nas/data', hostKey: sftp.hostKey, privateKey: '-----BEGIN PRIVATE KEY-----\nx' },
+    {
+      location: 'sftp://-oProxyCommand=x@nas/data',
+      hostKey: sftp.hostKey,
+      privateKey: '-----BEGIN PRIVATE KEY-----\nx',
+    },
     { secretAccessKey: undefined },
     { location: sftp.location, privateKey: '-----BEGIN PRIVATE KEY-----\nswordfish' },
     { ...sftp, privateKey: '-----BEGIN OPENSSH PRIVATE KEY-----\nswordfish' },
@@ -26,7 +35,10 @@ export const tour: Tour = async (ops, context) => {
   assert.deepEqual(await context.store.list(''), before);
   await ops.addBackupTarget(context, { ...target, minRetentionDays: 30 });
   await ops.addBackupTarget(context, target);
-  const [kept, keys] = [{ name: 'far', location: target.location, keepKeys: true }, await readRecords(context, 'secret')];
+  const [kept, keys] = [
+    { name: 'far', location: target.location, keepKeys: true },
+    await readRecords(context, 'secret'),
+  ];
   await ops.addBackupTarget(context, { ...kept, region: 'eu' });
   assert.deepEqual(await readRecords(context, 'secret'), keys);
   const regionAfter = async (input: Parameters<typeof ops.addBackupTarget>[1]) => {
@@ -41,20 +53,38 @@ export const tour: Tour = async (ops, context) => {
   assert.equal((await ops.listBackupTargets(context))[0]?.min_retention_days, 30);
   assert.ok(!JSON.stringify(await context.store.list('')).includes('swordfish'));
 
-  await putAs(context, keyOf('demo', 'service', 'db'), { name: 'db', ports: {}, protocol: 'tcp', run: { image: 'db:1' } });
+  await putAs(context, keyOf('demo', 'service', 'db'), {
+    name: 'db',
+    ports: {},
+    protocol: 'tcp',
+    run: { image: 'db:1' },
+  });
   const snapshots = [{ id: '4bba301e', target: 'far', at, verified_at: at }];
   for (const service of ['db', 'deleted']) {
-    const record = { service, slot: '0', node_id: 'lost', sources: ['data'], repository: `demo/_/${service}/0`, created_at: at, snapshots };
+    const record = {
+      service,
+      slot: '0',
+      node_id: 'lost',
+      sources: ['data'],
+      repository: `demo/_/${service}/0`,
+      created_at: at,
+      snapshots,
+    };
     await putAs(context, keyOf('demo', 'backup', service, '0'), record);
   }
   const [listed, ...others] = await ops.listBackups(context, { slots: 'deleted/0' });
   assert.deepEqual([listed?.snapshots, listed?.verified_backup_at, others], [snapshots, at, []]);
-  const [own, other] = [await ops.readBackupAccess(context, { slots: 'db' }), await ops.readBackupAccess(context, { slots: 'deleted' })];
+  const [own, other] = [
+    await ops.readBackupAccess(context, { slots: 'db' }),
+    await ops.readBackupAccess(context, { slots: 'deleted' }),
+  ];
   assert.equal(own.repository, 's3:https://s3.example/bucket/demo/_/db/0');
   assert.notEqual(own.password, other.password);
   assert.ok(!JSON.stringify(await context.store.list('')).includes(own.password));
 
-  await assert.rejects(ops.runBackup(context, { slots: 'db', task: 'verify', snapshot: '00000000' }), { code: 'not_found' });
+  await assert.rejects(ops.runBackup(context, { slots: 'db', task: 'verify', snapshot: '00000000' }), {
+    code: 'not_found',
+  });
   for (const [result, outcome] of [
     [{ snapshot: '4bba301e' }, 'done'],
     [{ problem: 'it is damaged' }, 'failed'],
@@ -71,12 +101,20 @@ export const tour: Tour = async (ops, context) => {
   }
 
   const volumes = ['/srv/media', 'cache'].map((source, index) => ({ source, target: `/${index}` }));
-  const films = { name: 'films', ports: {}, protocol: 'tcp', run: { image: 'films:1', volumes }, backup: { enabled: false } };
+  const films = {
+    name: 'films',
+    ports: {},
+    protocol: 'tcp',
+    run: { image: 'films:1', volumes },
+    backup: { enabled: false },
+  };
   await putAs(context, keyOf('demo', 'service', 'films'), films);
   await assert.rejects(ops.includeInBackups(context, { name: '/srv', isIncluded: true }), { code: 'not_found' });
   await assert.rejects(ops.includeInBackups(context, { name: 'cache', isIncluded: true }), { code: 'conflict' });
   await putAs(context, keyOf('demo', 'service', 'films'), { ...films, backup: {} });
-  assert.deepEqual(await ops.includeInBackups(context, { name: 'films', isIncluded: false }), { sources: ['/srv/media', 'cache'] });
+  assert.deepEqual(await ops.includeInBackups(context, { name: 'films', isIncluded: false }), {
+    sources: ['/srv/media', 'cache'],
+  });
   await ops.includeInBackups(context, { name: '/srv/media/', isIncluded: true });
   assert.deepEqual(JSON.parse((await context.store.get(keyOf('demo', 'cluster'))).kv?.value ?? '').backup, {
     include: ['/srv/media'],
@@ -84,13 +122,28 @@ export const tour: Tour = async (ops, context) => {
   });
   assert.deepEqual((await ops.addBackupTarget(context, target)).excluded, ['cache']);
   const file = { source: '/srv/films.db', target: '/films.db', file: true };
-  await putAs(context, keyOf('demo', 'service', 'films'), { ...films, backup: {}, run: { image: 'films:1', volumes: [file] } });
-  await assert.rejects(ops.includeInBackups(context, { name: 'films', isIncluded: true }), /films\.db is a single file/);
-  const withNas = { image: 'films:1', volumes: [...volumes, { source: 'nas', target: '/nas', external: true, local: false }] };
+  await putAs(context, keyOf('demo', 'service', 'films'), {
+    ...films,
+    backup: {},
+    run: { image: 'films:1', volumes: [file] },
+  });
+  await assert.rejects(
+    ops.includeInBackups(context, { name: 'films', isIncluded: true }),
+    /films\.db is a single file/,
+  );
+  const withNas = {
+    image: 'films:1',
+    volumes: [...volumes, { source: 'nas', target: '/nas', external: true, local: false }],
+  };
   await putAs(context, keyOf('demo', 'service', 'films'), { ...films, backup: {}, run: withNas });
   assert.deepEqual(await ops.includeInBackups(context, { name: 'nas', isIncluded: false }), { sources: ['nas'] });
-  await assert.rejects(ops.includeInBackups(context, { name: 'nas', isIncluded: true }), /nas is on a network file system/);
-  assert.deepEqual(await ops.includeInBackups(context, { name: 'films', isIncluded: true }), { sources: ['/srv/media', 'cache'] });
+  await assert.rejects(
+    ops.includeInBackups(context, { name: 'nas', isIncluded: true }),
+    /nas is on a network file system/,
+  );
+  assert.deepEqual(await ops.includeInBackups(context, { name: 'films', isIncluded: true }), {
+    sources: ['/srv/media', 'cache'],
+  });
 
   assert.deepEqual(
     (await ops.listBackupTargets(context)).map((one) => [one.name, one.is_default, one.backups]),

@@ -20,8 +20,22 @@ export const tour: Tour = async (ops, cluster) => {
     const [spec, node] = [specOf(`app:${at + 1}`), `n${at + 1}`];
     const record: Service = { name: service, ...spec, update: { canary: 1 } };
     await putAs(context, keyOf('demo', 'service', service), record);
-    await putAs(context, keyOf('demo', 'revision', service, id), { service, revision: id, number: at + 1, created_at: since, spec });
-    const instance = { instance_id: `web-${node}`, service, node_id: node, ip: '10.0.0.1', port: 1, state: 'ready', revision: id };
+    await putAs(context, keyOf('demo', 'revision', service, id), {
+      service,
+      revision: id,
+      number: at + 1,
+      created_at: since,
+      spec,
+    });
+    const instance = {
+      instance_id: `web-${node}`,
+      service,
+      node_id: node,
+      ip: '10.0.0.1',
+      port: 1,
+      state: 'ready',
+      revision: id,
+    };
     await putAs(context, keyOf('demo', 'instance', service, instance.instance_id), instance);
   }
   assert.deepEqual(await ops.compareCanary(context, { service }), { revisions: [], unanswered: [] });
@@ -30,11 +44,17 @@ export const tour: Tour = async (ops, cluster) => {
   const rollout = { state: 'paused', revision, from_revision: old, since, canary: { instances: 1, ready_at: since } };
   const counts = { observed_mod_revision: 1, revision, desired: 1, ready: 2, updated: 1, blocked: [], conditions: [] };
   await putAs(context, keyOf('demo', 'service-status', service), { ...counts, rollout });
-  const waited = await settle(context, collect(ops.waitServices(context, { targets: [{ service, modRevision: 1 }], timeoutMs: 1000 })));
+  const waited = await settle(
+    context,
+    collect(ops.waitServices(context, { targets: [{ service, modRevision: 1 }], timeoutMs: 1000 })),
+  );
   assert.equal(waited.result.outcome, 'done');
   assert.match(JSON.stringify(waited.events), /1\/1 canaries ready; next: photoncloud-ctl rollout promote web/);
   const { revisions, unanswered } = await ops.compareCanary(context, { service });
-  assert.deepEqual([revisions.map((one) => one.error_rate), unanswered.map((one) => one.node_id)], [[undefined, 0.4], ['n1']]);
+  assert.deepEqual(
+    [revisions.map((one) => one.error_rate), unanswered.map((one) => one.node_id)],
+    [[undefined, 0.4], ['n1']],
+  );
 
   assert.equal((await ops.rolloutHistory(context, { service })).find(({ current }) => current)?.revision, old);
 

@@ -10,7 +10,11 @@ import type { Tour } from '#ops/testing/tour.ts';
 export const tour: Tour = async (ops, cluster) => {
   const [git, url, name] = [new MemoryGit(), 'https://git.example.org/ada/apps.git', 'ada-apps'];
   const context = { ...cluster, directories: noDirectories, openAgents: new MemoryAgents({ n1: { git } }).openAgents };
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'prod',
+    created_at: '2026-12-01T00:00:00Z',
+  });
   await putBuilder(context, 'n1');
   git.push(url, catalogFiles());
   assert.equal((await ops.addCatalog(context, { url })).name, name);
@@ -20,7 +24,10 @@ export const tour: Tour = async (ops, cluster) => {
   const input = { stack: 'notes', template: 'notes', hosts: [{ host: 'notes.local' }] };
   assert.equal((await collect(ops.diffApp(context, input))).result.changes[0]?.action, 'create');
   await collect(ops.deployApp(context, input));
-  assert.deepEqual(await ops.stackUrls(context, { stack: 'notes' }), ['http://notes.local', 'http://admin-notes.local']);
+  assert.deepEqual(await ops.stackUrls(context, { stack: 'notes' }), [
+    'http://notes.local',
+    'http://admin-notes.local',
+  ]);
   await ops.removeCatalog(context, { name });
   assert.deepEqual(await ops.listCatalogs(context), []);
 };

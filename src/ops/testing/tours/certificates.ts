@@ -15,7 +15,10 @@ export const tour: Tour = async (ops, context) => {
   const authorities = createAuthorities({ clusterId: 'demo', now });
   const [first, next] = [generationFacts(authorities), generationFacts(createAuthorities({ clusterId: 'demo', now }))];
   await ops.checkNoCa(context);
-  await assert.rejects(ops.addFirstCa(context, { ...first, root: { ...first.root, fingerprint_sha256: 'x' } }), invalid);
+  await assert.rejects(
+    ops.addFirstCa(context, { ...first, root: { ...first.root, fingerprint_sha256: 'x' } }),
+    invalid,
+  );
   assert.match((await ops.addFirstCa(context, first)).warnings.join(), /does not exist yet/);
   await assert.rejects(ops.checkNoCa(context), { code: 'already_exists' });
   const caIds = [first.issuing.ca_id];
@@ -46,9 +49,14 @@ export const tour: Tour = async (ops, context) => {
   assert.match(listed.events[0]?.message ?? '', /^skipped an invalid record/);
   const pem = { certificate: leaf.certPem + authorities.issuing.certPem, roots: authorities.root.certPem };
   assert.equal((await collect(ops.verifyCertificate(context, pem))).result.accepted, true);
-  assert.equal((await collect(ops.renewCertificates(context, { holder: 'service/web' }))).result.revoked_from, timestamp(now + 600_000));
-  const revoke = (selector: object) => collect(ops.revokeCertificates(context, { ...selector, reason: 'stolen', reissue: true }));
-  for (const selector of [{}, { holder: 'web' }, { fingerprint: '/'.repeat(64) }]) await assert.rejects(revoke(selector), invalid);
+  assert.equal(
+    (await collect(ops.renewCertificates(context, { holder: 'service/web' }))).result.revoked_from,
+    timestamp(now + 600_000),
+  );
+  const revoke = (selector: object) =>
+    collect(ops.revokeCertificates(context, { ...selector, reason: 'stolen', reissue: true }));
+  for (const selector of [{}, { holder: 'web' }, { fingerprint: '/'.repeat(64) }])
+    await assert.rejects(revoke(selector), invalid);
   assert.equal((await revoke({ node: 'n' })).result.certificates.length, 1);
   assert.equal((await collect(ops.findCertificates(context, { name: 'web' }))).result[0]?.state, 'revoked');
   assert.equal((await collect(ops.verifyCertificate(context, pem))).result.accepted, false);

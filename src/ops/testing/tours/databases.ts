@@ -30,7 +30,10 @@ export const tour: Tour = async (ops, context) => {
   await assert.rejects(ops.startDatabaseRestore(context, point), { code: 'unconfirmed' });
   const restore = await ops.startDatabaseRestore(context, { ...point, confirm: true });
   assert.deepEqual(await ops.cancelDatabaseChange(context, { server }), { changed: true });
-  const cancelled = await withController(context, ops.waitDatabaseChange(context, { server, request_id: restore.request_id }));
+  const cancelled = await withController(
+    context,
+    ops.waitDatabaseChange(context, { server, request_id: restore.request_id }),
+  );
   assert.equal(cancelled.outcome, 'failed');
   const { request_id: id = '' } = await ops.startDatabaseUpgrade(context, { server, image: 'postgres:18' });
   const { change } = await withController(context, ops.waitDatabaseChange(context, { server, request_id: id }));

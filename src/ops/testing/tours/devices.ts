@@ -11,7 +11,11 @@ export const tour: Tour = async (ops, context) => {
   await assert.rejects(ops.addDevice(context, laptop), { code: 'unsupported' });
 
   await putAs(context, keyOf('demo', 'cluster'), { ...meta, network: 'wireguard' });
-  assert.deepEqual(await ops.enableNetwork(context, {}), { changed: false, since_install: true, range: '10.212.0.0/16' });
+  assert.deepEqual(await ops.enableNetwork(context, {}), {
+    changed: false,
+    since_install: true,
+    range: '10.212.0.0/16',
+  });
   await assert.rejects(ops.enableNetwork(context, { range: '10.99.0.0/16' }), { code: 'invalid_argument' });
   const node = { address: '10.212.0.1', type: 'node', name: 'one', public_key: key('a'), endpoint: '203.0.113.7' };
   await putAs(context, keyOf('demo', 'peer', node.address), node);

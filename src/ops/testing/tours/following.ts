@@ -8,7 +8,11 @@ import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, cluster) => {
   const [git, stack, url, since] = [new MemoryGit(), 'shop', 'git@git.example:shop.git', '2026-12-01T00:00:00Z'];
-  const context = { ...cluster, directories: noDirectories, openAgents: new MemoryAgents({ n1: { git, buildLog: ['built'] } }).openAgents };
+  const context = {
+    ...cluster,
+    directories: noDirectories,
+    openAgents: new MemoryAgents({ n1: { git, buildLog: ['built'] } }).openAgents,
+  };
   await putAs(context, keyOf('demo', 'cluster'), {
     cluster_id: 'demo',
     environment: 'prod',
@@ -26,7 +30,8 @@ export const tour: Tour = async (ops, cluster) => {
   const { kv } = await context.store.get(keyOf('demo', 'stack', stack));
   const attempt = { commit, request, since, state: 'needs_grant', stack_revision: kv?.modRevision };
   await putAs(context, keyOf('demo', 'stack-status', stack), { stack, attempt });
-  const wait = async () => (await settle(context, collect(ops.waitCommit(context, { stack, request, timeoutMs: 1000 })))).result.outcome;
+  const wait = async () =>
+    (await settle(context, collect(ops.waitCommit(context, { stack, request, timeoutMs: 1000 })))).result.outcome;
   assert.deepEqual([await wait(), await ops.commitNotes(context, { stack })], ['failed', []]);
   assert.equal((await collect(ops.approveCommit(context, { stack, commit }))).result.written[0]?.action, 'created');
   assert.equal(await wait(), 'timed_out');

@@ -6,7 +6,11 @@ import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, context) => {
   const web = { name: 'web', protocol: 'http', ports: { http: 80 }, run: { image: 'web:1', privileged: true } };
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: '2026-12-01T00:00:00Z' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'dev',
+    created_at: '2026-12-01T00:00:00Z',
+  });
   await putAs(context, keyOf('demo', 'service', 'web'), web);
   const needed: unknown = await ops.addGrant(context, { services: ['web'] }).catch((thrown: unknown) => thrown);
   assert.ok(needed instanceof GrantNeeded);

@@ -9,7 +9,12 @@ export const tour: Tour = async (ops, context) => {
   const since = '2026-12-01T00:00:00Z';
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: since });
   const receiver = { url: 'https://logs.example/loki/api/v1/push', user: 'cluster', password: 'swordfish' };
-  for (const wrong of [{ url: 'file:///etc/passwd' }, { url: 'https://a:b@logs.example' }, { password: '' }, { tenant: 'a\r\nHost: b' }])
+  for (const wrong of [
+    { url: 'file:///etc/passwd' },
+    { url: 'https://a:b@logs.example' },
+    { password: '' },
+    { tenant: 'a\r\nHost: b' },
+  ])
     await assert.rejects(ops.enableLogForwarding(context, { ...receiver, ...wrong }), { code: 'invalid_argument' });
   assert.deepEqual(await ops.logForwardingStatus(context), { problems: [] });
   assert.deepEqual(await ops.enableLogForwarding(context, receiver), { host: 'logs.example', warnings: [] });

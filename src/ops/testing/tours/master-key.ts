@@ -8,7 +8,10 @@ import { shareText } from '#plan/secrets/master-key-shares.ts';
 export const tour: Tour = async (ops, cluster) => {
   const [old, id] = ['a'.repeat(16), 'b'.repeat(16)];
   const share = shareText({ keyId: id, data: '1'.repeat(66) });
-  const context: KeysContext = { ...cluster, askAboutKey: () => Promise.resolve({ key_id: id, shares: [share], shares_needed: 2 }) };
+  const context: KeysContext = {
+    ...cluster,
+    askAboutKey: () => Promise.resolve({ key_id: id, shares: [share], shares_needed: 2 }),
+  };
   const controller = {
     controller_id: 'c-1',
     api: ['https://10.0.0.1:8443'],

@@ -12,14 +12,23 @@ export const tour: Tour = async (ops, context) => {
     await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: `10.0.0.${at + 1}`, api_port: 9102 });
     await putAlive(context, id);
   }
-  const record = { service: 'db', slot: '0', node_id: 'n1', previous_node_id: 'n2', sources: ['data'], created_at: since };
+  const record = {
+    service: 'db',
+    slot: '0',
+    node_id: 'n1',
+    previous_node_id: 'n2',
+    sources: ['data'],
+    created_at: since,
+  };
   await putAs(context, keyOf('demo', 'volume', 'db', '0'), record);
   await putAs(context, keyOf('demo', 'volume', 'web', '0'), { ...record, service: 'web', sources: ['/srv/www'] });
   await assert.rejects(ops.moveVolume(context, { name: 'other', to: 'n2' }), { code: 'not_found' });
   await assert.rejects(ops.moveVolume(context, { name: 'data', to: 'n4' }), { code: 'not_found' });
   await assert.rejects(ops.moveVolume(context, { name: 'data', to: 'n1' }), /is on node n1 already/);
   await assert.rejects(ops.moveVolume(context, { name: 'web/0', to: 'n2' }), /\/srv\/www belongs to the machine/);
-  await assert.rejects(ops.moveVolume(context, { name: 'data', to: 'n2', maxBytesPerS: 1 }), { code: 'invalid_argument' });
+  await assert.rejects(ops.moveVolume(context, { name: 'data', to: 'n2', maxBytesPerS: 1 }), {
+    code: 'invalid_argument',
+  });
   await assert.rejects(ops.cancelMove(context, { name: 'data' }), { code: 'not_found' });
   assert.deepEqual(await ops.listMoves(context), []);
 
@@ -30,7 +39,12 @@ export const tour: Tour = async (ops, context) => {
   for (const changed of [true, false]) assert.equal((await ops.cancelMove(context, { name: 'data' })).changed, changed);
   assert.equal((await ops.listMoves(context))[0]?.desired, 'cancelled');
 
-  await putAs(context, keyOf('demo', 'move', 'db', move.move_id), { ...move, phase: 'done', switched_at: since, ended_at: since });
+  await putAs(context, keyOf('demo', 'move', 'db', move.move_id), {
+    ...move,
+    phase: 'done',
+    switched_at: since,
+    ended_at: since,
+  });
   await assert.rejects(ops.cancelMove(context, { name: 'data' }), /the data is on node n2 already/);
   assert.equal((await settle(context, collect(ops.waitMove(context, { move: id })))).result.outcome, 'done');
 
@@ -40,7 +54,10 @@ export const tour: Tour = async (ops, context) => {
     { service: 'mail', instance_id: 'mail-0', node_id: 'n3', slot: 0 },
     { mails: 'a', keys: 'b' },
   ];
-  const reason = { reason_code: 'copy_missing', reason_details: { problem: 'missing', volumes: ['mails', 'foreign', '/srv/lists'] } };
+  const reason = {
+    reason_code: 'copy_missing',
+    reason_details: { problem: 'missing', volumes: ['mails', 'foreign', '/srv/lists'] },
+  };
   await putAs(context, keyOf('demo', 'volume', 'mail', '0'), {
     ...record,
     service: 'mail',
@@ -49,27 +66,56 @@ export const tour: Tour = async (ops, context) => {
     created_at: '2020-01-01T00:00:00Z',
     copies,
   });
-  await putAs(context, keyOf('demo', 'instance', 'mail', 'mail-0'), { ...ids, ip: '10.0.0.3', port: 25, state: 'unhealthy', ...reason });
-  const assignment = { ...ids, managed: false, desired: 'running', health: { type: 'none' }, mesh: { mode: 'none' }, copies };
+  await putAs(context, keyOf('demo', 'instance', 'mail', 'mail-0'), {
+    ...ids,
+    ip: '10.0.0.3',
+    port: 25,
+    state: 'unhealthy',
+    ...reason,
+  });
+  const assignment = {
+    ...ids,
+    managed: false,
+    desired: 'running',
+    health: { type: 'none' },
+    mesh: { mode: 'none' },
+    copies,
+  };
   await putAs(context, keyOf('demo', 'assignment', 'n3', 'mail', 'mail-0'), {
     ...assignment,
     run: { image: 'mail', volumes: [{ source: '/srv/lists', target: '/lists', read_only: true }] },
     copies: { ...copies, '/srv/lists': 'c' },
   });
   const saved = { repository: 'demo/_/mail/0', snapshots: [{ id: '4bba301e', target: 'far', at: record.created_at }] };
-  await putAs(context, keyOf('demo', 'backup', 'mail', '0'), { ...record, ...saved, service: 'mail', sources: ['mails'] });
+  await putAs(context, keyOf('demo', 'backup', 'mail', '0'), {
+    ...record,
+    ...saved,
+    service: 'mail',
+    sources: ['mails'],
+  });
   assert.deepEqual(await ops.startEmpty(context, { slots: 'mail' }), {
     node_id: 'n3',
     volumes: ['mails', '/srv/lists'],
     last_backup: '4bba301e',
   });
-  assert.match((await context.store.get(keyOf('demo', 'assignment', 'n3', 'mail', 'mail-0'))).kv?.value ?? '', /lists":\s*"unchecked"/);
+  assert.match(
+    (await context.store.get(keyOf('demo', 'assignment', 'n3', 'mail', 'mail-0'))).kv?.value ?? '',
+    /lists":\s*"unchecked"/,
+  );
   assert.doesNotMatch((await context.store.get(keyOf('demo', 'volume', 'mail', '0'))).kv?.value ?? '', /2020-01-01/);
-  assert.match((await context.store.get(keyOf('demo', 'volume', 'mail', '0'))).kv?.value ?? '', /"copies":\s*\{\s*"keys":\s*"b"\s*\}/);
+  assert.match(
+    (await context.store.get(keyOf('demo', 'volume', 'mail', '0'))).kv?.value ?? '',
+    /"copies":\s*\{\s*"keys":\s*"b"\s*\}/,
+  );
 
   const old = { name: 'mails', node: 'n2' };
   await assert.rejects(ops.chooseVolume(context, old), /n2 reports no diverged or outdated copy/);
-  await putAs(context, keyOf('demo', 'node', 'n2'), { node_id: 'n2', ip: '10.0.0.2', api_port: 9102, marked_volumes: ['mails'] });
+  await putAs(context, keyOf('demo', 'node', 'n2'), {
+    node_id: 'n2',
+    ip: '10.0.0.2',
+    api_port: 9102,
+    marked_volumes: ['mails'],
+  });
   await assert.rejects(ops.chooseVolume(context, old), { code: 'unconfirmed' });
   assert.equal((await ops.chooseVolume(context, { ...old, confirm: true })).move.from, 'n3');
   await assert.rejects(ops.copyVolume(context, { ...old, as: 'keys' }), /the volume keys exists/);

@@ -28,7 +28,13 @@ export const tour: Tour = async (ops, cluster) => {
   assert.equal((await ops.revokeToken(context, { token })).changed, true);
 
   for (const id of ['m1', 'm2', 'm3']) {
-    const machine = { machine_id: id, hostname: `host-${id}`, ip: '10.0.0.7', key_sha256: 'd'.repeat(64), announced_at: since };
+    const machine = {
+      machine_id: id,
+      hostname: `host-${id}`,
+      ip: '10.0.0.7',
+      key_sha256: 'd'.repeat(64),
+      announced_at: since,
+    };
     await putAs(context, keyOf('demo', 'waiting-machine', id), machine);
   }
   const { node_id: node } = await ops.approveMachine(context, { machine: 'm1' });
@@ -49,8 +55,14 @@ export const tour: Tour = async (ops, cluster) => {
   assert.deepEqual(early.result, { outcome: 'timed_out', pending: { about: `node/${node}` }, cause: 'no_leader' });
   const conditions = [{ type: 'draining', reason: 'done', message: 'nothing in use is left on it', since }];
   await putAs(context, keyOf('demo', 'node', node), { node_id: node, ip: '10.0.0.7', intent: 'draining', conditions });
-  assert.equal((await settle(context, collect(ops.waitDrained(context, { node, timeoutMs: 1000 })))).result.outcome, 'done');
-  assert.equal((await settle(context, collect(ops.leaveNode(context, { node, timeoutMs: 1000 })))).result.outcome, 'done');
+  assert.equal(
+    (await settle(context, collect(ops.waitDrained(context, { node, timeoutMs: 1000 })))).result.outcome,
+    'done',
+  );
+  assert.equal(
+    (await settle(context, collect(ops.leaveNode(context, { node, timeoutMs: 1000 })))).result.outcome,
+    'done',
+  );
   await assert.rejects(ops.deleteNode(context, { node }), { code: 'not_found' });
   assert.deepEqual((await ops.deleteNode(context, { node: 'other' })).warnings, [
     'no machine can join as node/other any more with machine/m2',

@@ -34,7 +34,9 @@ export const tour: Tour = async (ops, context) => {
   assert.deepEqual(await ops.listPastProblems({ ...context, eventLog }, { since: '12h' }), []);
 
   const stop = new AbortController();
-  const watching = collect(ops.watchRecords({ ...context, signal: stop.signal }, { kind: 'service', ids: ['web'], withStatus: true }));
+  const watching = collect(
+    ops.watchRecords({ ...context, signal: stop.signal }, { kind: 'service', ids: ['web'], withStatus: true }),
+  );
   const following = collect(ops.followEvents({ ...context, signal: stop.signal }, {}));
   await context.clock.advance(1000);
   await tell('scaled');
@@ -61,23 +63,35 @@ export const tour: Tour = async (ops, context) => {
   const problems = await ops.listProblems(context);
   assert.deepEqual(problems.map(({ reason }) => reason).slice(0, 2), ['no_leader', 'invalid_record']);
   assert.deepEqual((await ops.clusterStatus(context)).findings, problems);
-  const access = (await ops.diagnoseCluster(context, { topics: ['store'] })).find(({ check }) => check === 'store_access');
+  const access = (await ops.diagnoseCluster(context, { topics: ['store'] })).find(
+    ({ check }) => check === 'store_access',
+  );
   assert.match(access?.message ?? '', /^not checked/);
-  await assert.rejects(ops.diagnoseCluster(context, { topics: ['constructor' as 'store'] }), { code: 'invalid_argument' });
+  await assert.rejects(ops.diagnoseCluster(context, { topics: ['constructor' as 'store'] }), {
+    code: 'invalid_argument',
+  });
 
   const state = { isOn: false, isFull: true, version: '3.5.36', peerUrls: [] };
   const full = {
     ...context,
-    inspector: { state: () => Promise.resolve(state), people: () => Promise.resolve([]), voters: () => Promise.resolve([]) },
+    inspector: {
+      state: () => Promise.resolve(state),
+      people: () => Promise.resolve([]),
+      voters: () => Promise.resolve([]),
+    },
   };
   assert.equal((await ops.clusterStatus(full)).findings[0]?.reason, 'store_full');
   assert.ok((await ops.explainSubject(full, { subject: 'web' })).blocked.some(({ reason }) => reason === 'store_full'));
   assert.equal((await ops.diagnoseCluster(full, {})).find(({ check }) => check === 'store_space')?.result, 'fail');
 
   const hasAvailability = async (members: number, ...topics: 'availability'[]): Promise<boolean> => {
-    const voters = () => Promise.resolve(Array.from({ length: members }, (_, at) => ({ hosts: [`10.0.0.${at}`], isHealthy: true })));
+    const voters = () =>
+      Promise.resolve(Array.from({ length: members }, (_, at) => ({ hosts: [`10.0.0.${at}`], isHealthy: true })));
     const findings = await ops.diagnoseCluster({ ...full, inspector: { ...full.inspector, voters } }, { topics });
     return findings.some(({ check, message }) => check === 'availability' && message.includes('web (not ready)'));
   };
-  assert.deepEqual([await hasAvailability(1), await hasAvailability(1, 'availability'), await hasAvailability(3)], [false, true, true]);
+  assert.deepEqual(
+    [await hasAvailability(1), await hasAvailability(1, 'availability'), await hasAvailability(3)],
+    [false, true, true],
+  );
 };

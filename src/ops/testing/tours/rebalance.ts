@@ -24,7 +24,10 @@ export const tour: Tour = async (ops, context) => {
     run: { image: 'app:1' },
   });
   const status = { observed_mod_revision: 1000, desired: 2, ready: 2, updated: 2, blocked: [], conditions: [] };
-  await putAs(context, keyOf('demo', 'service-status', 'web'), { ...status, rollout: { state: 'complete', revision, since } });
+  await putAs(context, keyOf('demo', 'service-status', 'web'), {
+    ...status,
+    rollout: { state: 'complete', revision, since },
+  });
   for (const slot of [0, 1]) {
     const instance = {
       instance_id: `web-${slot}`,
@@ -48,14 +51,18 @@ export const tour: Tour = async (ops, context) => {
     sources: [{ file: 'node.yaml', text: '{kind: Node, node_id: n3, ip: 10.0.0.3}' }],
   });
   assert.match(blocked.find(({ reason }) => reason === 'rebalancing')?.message ?? '', /moves web\/1 from n1 to n2/);
-  const wait = async () => (await settle(context, collect(ops.waitRebalanced(context, { timeoutMs: 1000 })))).result.outcome;
+  const wait = async () =>
+    (await settle(context, collect(ops.waitRebalanced(context, { timeoutMs: 1000 })))).result.outcome;
   assert.equal(await wait(), 'timed_out');
   for (const changed of [true, false]) assert.deepEqual(await ops.cancelRebalance(context), { changed });
   for (const [state, outcome] of [
     ['skipped', 'failed'],
     ['done', 'done'],
   ]) {
-    await putAs(context, keyOf('demo', 'rebalance'), { requested_at: since, steps: steps.map((step) => ({ ...step, state })) });
+    await putAs(context, keyOf('demo', 'rebalance'), {
+      requested_at: since,
+      steps: steps.map((step) => ({ ...step, state })),
+    });
     assert.equal(await wait(), outcome);
   }
 

@@ -26,9 +26,12 @@ export const tour: Tour = async (ops, cluster) => {
   const wait = async () => (await settle(cluster, collect(ops.waitRebooted(context, input)))).result.outcome;
   assert.deepEqual(await ops.cancelReboot(context), { changed: false });
   await ops.startReboot(context, input);
-  await assert.rejects(ops.startReboot(context, { ...input, steps: steps.map((one) => ({ ...one, node_id: 'silent' })) }), {
-    code: 'conflict',
-  });
+  await assert.rejects(
+    ops.startReboot(context, { ...input, steps: steps.map((one) => ({ ...one, node_id: 'silent' })) }),
+    {
+      code: 'conflict',
+    },
+  );
   assert.deepEqual(await ops.cancelReboot(context), { changed: true });
   const { record } = await readValid(cluster, 'reboot', []);
   for (const [change, outcome] of [

@@ -5,7 +5,11 @@ import { putAs } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, context) => {
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: '2026-12-01T00:00:00Z' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'dev',
+    created_at: '2026-12-01T00:00:00Z',
+  });
   const login = { registry: 'registry.example:5000', username: 'anna', password: 'open sesame' };
   await ops.loginRegistry(context, { ...login, stack: 'shop' });
   assert.deepEqual(await ops.loginRegistry(context, login), { registry: login.registry, changed: true });

@@ -58,7 +58,8 @@ export const tour: Tour = async (ops, context) => {
   assert.equal((await ops.cancelMove(context, { name: 'db/1' })).id, lost?.id);
 
   await putUpdatedService(context);
-  const current = async () => (await ops.rolloutHistory(context, { service: 'notes' })).find((one) => one.current)?.number;
+  const current = async () =>
+    (await ops.rolloutHistory(context, { service: 'notes' })).find((one) => one.current)?.number;
   const restoring = collect(ops.restoreRevision(context, { slots: 'notes', toRevision: '1', confirm: true }));
   await restoreReaches(context, 'copying');
   await context.clock.advance(1000);

@@ -28,14 +28,25 @@ export const tour: Tour = async (ops, cluster) => {
   );
   assert.equal((await ops.pauseRollout(context, { service })).changed, true);
   assert.equal((await ops.resumeRollout(context, { service })).changed, true);
-  assert.deepEqual((await collect(ops.diffUndo(context, { service }))).result.changes[0]?.differences, image('app:2', 'app:1'));
+  assert.deepEqual(
+    (await collect(ops.diffUndo(context, { service }))).result.changes[0]?.differences,
+    image('app:2', 'app:1'),
+  );
   assert.equal((await ops.undoRollout(context, { service })).target.number, 1);
   assert.equal((await ops.rolloutHistory(context, { service })).find(({ current }) => current)?.number, 1);
   const { mod_revision: modRevision } = await ops.restartService(context, { service });
   assert.equal((await ops.rolloutStatus(context, { service })).observed, false);
 
-  const waited = await settle(context, collect(ops.waitServices(context, { targets: [{ service, modRevision }], timeoutMs: 1000 })));
-  assert.deepEqual(waited.result, { outcome: 'timed_out', pending: { about: service }, unfinished: [service], cause: 'no_leader' });
+  const waited = await settle(
+    context,
+    collect(ops.waitServices(context, { targets: [{ service, modRevision }], timeoutMs: 1000 })),
+  );
+  assert.deepEqual(waited.result, {
+    outcome: 'timed_out',
+    pending: { about: service },
+    unfinished: [service],
+    cause: 'no_leader',
+  });
   await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'service', service) }]);
   const gone = await settle(context, collect(ops.waitGone(context, { services: [service], timeoutMs: 1000 })));
   assert.deepEqual(gone.events.at(-1), { type: 'progress', rows: [{ name: service, state: 'done', text: 'gone' }] });

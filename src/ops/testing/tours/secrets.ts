@@ -4,7 +4,11 @@ import { putAs } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, context) => {
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: '2026-12-01T00:00:00Z' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'dev',
+    created_at: '2026-12-01T00:00:00Z',
+  });
   const secret = { name: 'token', stack: 'shop' };
   await ops.setSecret(context, { ...secret, value: 'AP8=' });
   const [listed] = await ops.listSecrets(context, {});

@@ -17,7 +17,11 @@ const bundleOf = (text: string): ComposeBundle => ({
 
 export const tour: Tour = async (ops, cluster) => {
   const context = { ...cluster, directories: noDirectories, openAgents: new MemoryAgents().openAgents };
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'prod',
+    created_at: '2026-12-01T00:00:00Z',
+  });
   const stack = 'shop';
   const bundle = bundleOf('services: { db: { image: "db:${TAG}" } }');
   assert.deepEqual((await collect(ops.convertBundle(context, { bundle }))).result[0]?.['run'], {
@@ -43,9 +47,14 @@ export const tour: Tour = async (ops, cluster) => {
     (await ops.listServices(context, { stack })).map((one) => [one.service, one.stack, one.state]),
     [['shop-db', stack, 'waiting']],
   );
-  assert.deepEqual([await ops.listServices(context, { stack: 'other' }), await ops.listServices(context, { service: 'shop' })], [[], []]);
+  assert.deepEqual(
+    [await ops.listServices(context, { stack: 'other' }), await ops.listServices(context, { service: 'shop' })],
+    [[], []],
+  );
   assert.equal((await collect(ops.stackStatus(context, { stack }))).result[0]?.image, 'db:1');
-  assert.deepEqual((await collect(ops.stackVariables(context, { stack }))).result, [{ service: 'shop-db', variables: {} }]);
+  assert.deepEqual((await collect(ops.stackVariables(context, { stack }))).result, [
+    { service: 'shop-db', variables: {} },
+  ]);
   const { file, number, text = '' } = await ops.readStackFile(context, { stack });
   await collect(ops.editStack(context, { stack, basedOn: number, file, text: text.replace('db:$', 'other:$') }));
   await collect(ops.setStackVariables(context, { stack, setVariables: { TAG: '2' } }));
@@ -54,13 +63,23 @@ export const tour: Tour = async (ops, cluster) => {
   assert.equal((await ops.exportStack(context, { stack })).files.length, 2);
   assert.equal((await collect(ops.rollbackStack(context, { stack, to: 1 }))).result[0]?.action, 'updated');
   assert.equal((await ops.stackHistory(context, { stack })).length, 4);
-  await collect(ops.changeService(context, { service: 'shop-db', domains: { 'db.example.org': { port: 80 } }, dryRun: true }));
+  await collect(
+    ops.changeService(context, { service: 'shop-db', domains: { 'db.example.org': { port: 80 } }, dryRun: true }),
+  );
   const resolveHost = () => Promise.resolve([]);
   assert.equal((await ops.checkDomain({ ...context, resolveHost }, { host: 'db.example.org' })).state, 'unknown');
   assert.equal((await collect(ops.deleteStack(context, { stack, confirm: true }))).result[0]?.action, 'deleted');
   assert.deepEqual(await ops.listStacks(context), []);
 
-  const takeover = { stack, node_id: 'a', project: stack, containers: [], services: {}, timeout_s: 300, since: '2026-12-01T00:00:00Z' };
+  const takeover = {
+    stack,
+    node_id: 'a',
+    project: stack,
+    containers: [],
+    services: {},
+    timeout_s: 300,
+    since: '2026-12-01T00:00:00Z',
+  };
   await putAs(context, keyOf('demo', 'takeover', stack), { ...takeover, phase: 'starting' });
   assert.equal((await ops.handBackStack(context, { stack })).changed, true);
   await putAs(context, keyOf('demo', 'takeover', stack), { ...takeover, phase: 'returned', failed_service: 'shop-db' });

@@ -26,13 +26,21 @@ export const tour: Tour = async (ops, context) => {
     await putAs(context, keyOf('demo', 'node', node), { node_id: node, ip: `10.0.0.${at + 1}` });
     await putAs(context, keyOf('demo', 'ingress', node), { revision: 1, listen: [], routes: [], https });
     await putAs(context, keyOf('demo', 'tls-report', node), { node_id: node, hosts });
-    const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: node, boot_id: 'boot', version: '1' };
+    const liveness = {
+      session: '0123456789abcdef',
+      agent_uid: '0123456789abcdef',
+      machine_id: node,
+      boot_id: 'boot',
+      version: '1',
+    };
     if (node !== 'n3') await putAs(context, keyOf('demo', 'liveness', node), liveness);
   }
   assert.deepEqual(await ops.readInternalRoot(context), { root_pem: 'the root' });
   const rows = await ops.listHostCertificates(context);
   assert.deepEqual(
-    rows.map(({ host, node_id: node, problems, state }) => [host, node, state, ...problems.map(({ reason }) => reason)].join(' ')),
+    rows.map(({ host, node_id: node, problems, state }) =>
+      [host, node, state, ...problems.map(({ reason }) => reason)].join(' '),
+    ),
     [
       'a.org n1 valid',
       'a.org n2 failed https_failed',

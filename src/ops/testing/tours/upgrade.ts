@@ -14,7 +14,10 @@ export const tour: Tour = async (ops, context) => {
   await assert.rejects(finish(), { code: 'conflict', message: /node\/one is unknown/ });
   const liveness = { session: 's', agent_uid: 'a', machine_id: 'm', boot_id: 'b', version: '2.0.0' };
   const lease = await context.store.leaseGrant(60);
-  await context.store.transact([], [{ type: 'put', key: keyOf('demo', 'liveness', 'one'), value: JSON.stringify(liveness), lease }]);
+  await context.store.transact(
+    [],
+    [{ type: 'put', key: keyOf('demo', 'liveness', 'one'), value: JSON.stringify(liveness), lease }],
+  );
   const controller = { controller_id: 'c', api: [], master_key_ids: [], endpoints: [], node_addresses: [], ca_ids: [] };
   await putAs(context, keyOf('demo', 'controller', 'c'), { ...controller, version: '1.0.0' });
   await assert.rejects(finish(), { code: 'conflict', message: /controller\/c has version "1.0.0"/ });

@@ -13,7 +13,9 @@ export const tour: Tour = async (ops, context) => {
   const admin = as({ user: 'root@host', roles: [{ role: 'admin' }], sources: [] });
   const anna = { name: 'anna', roles: [{ role: 'viewer' as const }] };
   const states = async () => (await ops.listUsers(admin)).map(({ state }) => state);
-  await assert.rejects(ops.inviteUser(as({ ...admin.logins.holder, roles: [{ role: 'operator' }] }), anna), { code: 'api_denied' });
+  await assert.rejects(ops.inviteUser(as({ ...admin.logins.holder, roles: [{ role: 'operator' }] }), anna), {
+    code: 'api_denied',
+  });
   await assert.rejects(ops.inviteUser(admin, { name: 'anna' }), { code: 'invalid_argument' });
   await assert.rejects(ops.inviteUser(admin, { ...anna, reset: true }), { code: 'not_found' });
   assert.match((await ops.inviteUser(admin, anna)).url, /^https:\/\/ops-1:8443\/invitation#photoncloud_invitation_/);

@@ -8,7 +8,11 @@ import type { Tour } from '#ops/testing/tour.ts';
 export const tour: Tour = async (ops, context) => {
   const [stack, name] = ['shop', 'shop-db'];
   const spec = { ports: {}, protocol: 'tcp', run: { image: 'db:1' } } as const;
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'prod',
+    created_at: '2026-12-01T00:00:00Z',
+  });
   await putAs(context, keyOf('demo', 'service', name), { name, stack, ...spec });
   assert.equal(await ops.completeName(context, { name: 'db' }), name);
   assert.equal((await collect(ops.selectServices(context, { stack, services: ['db'] }))).result[0]?.name, name);
@@ -18,5 +22,8 @@ export const tour: Tour = async (ops, context) => {
   const openSecrets = memorySecrets(context, () => ({ digest: `db@sha256:${'1'.repeat(64)}` }));
   assert.equal((await collect(ops.pullStack({ ...context, openSecrets }, { stack }))).result[0]?.action, 'updated');
   const interrupted = { ...context, openAgents: new MemoryAgents().openAgents, signal: AbortSignal.abort() };
-  assert.equal((await settle(context, collect(ops.runOnce(interrupted, { service: name, id: 'a1', command: ['id'] })))).result, undefined);
+  assert.equal(
+    (await settle(context, collect(ops.runOnce(interrupted, { service: name, id: 'a1', command: ['id'] })))).result,
+    undefined,
+  );
 };

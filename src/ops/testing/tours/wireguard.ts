@@ -4,9 +4,17 @@ import { collect, putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, context) => {
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: '2026-12-01T00:00:00Z' });
+  await putAs(context, keyOf('demo', 'cluster'), {
+    cluster_id: 'demo',
+    environment: 'dev',
+    created_at: '2026-12-01T00:00:00Z',
+  });
   await putAs(context, keyOf('demo', 'node', 'one'), { node_id: 'one', ip: '10.212.7.1' });
-  await putAs(context, keyOf('demo', 'container-range', '10.208.0.0'), { address: '10.208.0.0', range: '10.208.0.0/18', node_id: 'one' });
+  await putAs(context, keyOf('demo', 'container-range', '10.208.0.0'), {
+    address: '10.208.0.0',
+    range: '10.208.0.0/18',
+    node_id: 'one',
+  });
   const refusals = [
     [undefined, /overlaps the address of node\/one/],
     ['10.208.3.0/24', /overlaps the containers of node\/one/],
@@ -22,6 +30,11 @@ export const tour: Tour = async (ops, context) => {
   const { events, result } = await settle(context, collect(ops.waitConnected(context, { timeoutMs: 1000 })));
   assert.equal(result.outcome, 'timed_out');
   assert.match(JSON.stringify(events), /not connected: its agent does not run/);
-  assert.equal((await settle(context, collect(ops.waitFloatingAddress(context, { timeoutMs: 1000 })))).result.outcome, 'done');
-  await assert.rejects(ops.addDevice(context, { name: 'laptop', publicKey: `${'b'.repeat(42)}A=` }), { code: 'unsupported' });
+  assert.equal(
+    (await settle(context, collect(ops.waitFloatingAddress(context, { timeoutMs: 1000 })))).result.outcome,
+    'done',
+  );
+  await assert.rejects(ops.addDevice(context, { name: 'laptop', publicKey: `${'b'.repeat(42)}A=` }), {
+    code: 'unsupported',
+  });
 };

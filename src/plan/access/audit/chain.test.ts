@@ -23,8 +23,14 @@ function signed(ends: Pick<AuditHead, 'first_seq' | 'seq' | 'sha256'>, by = own)
 
 /** A chain of `length` records. Records before number `first` were pruned. */
 function chainOf(length: number, first = 1): { records: Record[]; heads: AuditHead[] } {
-  const acts = Array.from({ length }, (_, at): Act => ({ actor: 'a@b', action: 'node_joined', subject: `n${at}`, result: 'done' }));
-  const records = appendActs(writer, { seq: 0, sha256: noRecord }, acts, nowMs).map((text, at) => ({ seq: at + 1, text }));
+  const acts = Array.from(
+    { length },
+    (_, at): Act => ({ actor: 'a@b', action: 'node_joined', subject: `n${at}`, result: 'done' }),
+  );
+  const records = appendActs(writer, { seq: 0, sha256: noRecord }, acts, nowMs).map((text, at) => ({
+    seq: at + 1,
+    text,
+  }));
   const heads = records.map(({ seq, text }) =>
     signed({ first_seq: formatSeq(Math.min(first, seq)), seq: formatSeq(seq), sha256: sha256Hex(text) }),
   );
@@ -51,9 +57,15 @@ test('records are valid for any text from other programs, and an intact chain ha
   const words = fc.string({ unit: 'binary', maxLength: 2000 });
   fc.assert(
     fc.property(fc.array(fc.tuple(words, words, words), { minLength: 1, maxLength: 5 }), (texts) => {
-      const acts = texts.map(([actor, subject, reason]): Act => ({ actor, action: 'token_refused', subject, result: 'refused', reason }));
-      const records = appendActs(writer, { seq: 0, sha256: noRecord }, acts, nowMs).map((text, at) => ({ seq: at + 1, text }));
-      for (const { text } of records) assert.ok(validateRecord('audit-record', JSON.parse(text), { unknownFields: 'refuse' }).ok);
+      const acts = texts.map(
+        ([actor, subject, reason]): Act => ({ actor, action: 'token_refused', subject, result: 'refused', reason }),
+      );
+      const records = appendActs(writer, { seq: 0, sha256: noRecord }, acts, nowMs).map((text, at) => ({
+        seq: at + 1,
+        text,
+      }));
+      for (const { text } of records)
+        assert.ok(validateRecord('audit-record', JSON.parse(text), { unknownFields: 'refuse' }).ok);
       const head = signed({ seq: formatSeq(records.length), sha256: sha256Hex(records.at(-1)?.text ?? '') });
       assert.deepEqual(verify(head, records), []);
     }),
@@ -142,7 +154,13 @@ test('digests in other chains reveal changes that the chain itself can not prove
   ]);
   assert.deepEqual(verify(heads[3], records, witnessed), []);
   assert.deepEqual(verify(heads[1], records.slice(0, 2), witnessed), ['cut_off 3', 'cut_off 4']);
-  assert.deepEqual(verify(undefined, [], witnessed), ['cut_off 1', 'cut_off 2', 'cut_off 3', 'cut_off 4', 'head_missing']);
+  assert.deepEqual(verify(undefined, [], witnessed), [
+    'cut_off 1',
+    'cut_off 2',
+    'cut_off 3',
+    'cut_off 4',
+    'head_missing',
+  ]);
   // The owner of the key can write another valid chain, but can't change the digests in other chains.
   const again = appendActs(
     writer,

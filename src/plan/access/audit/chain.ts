@@ -1,6 +1,6 @@
 // Builds, signs and verifies chains of audit records, and says how long they are kept.
-// Guarantees: without the writer's key, no record can be removed, changed or reordered unnoticed. Only an end that no other writer has
-// witnessed yet can be removed, together with the restoration of an older head.
+// Guarantees: without the writer's key, no record can be removed, changed or reordered unnoticed. Only an end that no
+// other writer has witnessed yet can be removed, together with the restoration of an older head.
 import { createHash, createPublicKey, verify } from 'node:crypto';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
@@ -26,7 +26,12 @@ export function formatSeq(seq: number): string {
 }
 
 /** Returns the texts of the audit records for some actions, in order. The first one follows record `after`. */
-export function appendActs(writer: string, after: { seq: number; sha256: string }, acts: readonly Act[], nowMs: number): string[] {
+export function appendActs(
+  writer: string,
+  after: { seq: number; sha256: string },
+  acts: readonly Act[],
+  nowMs: number,
+): string[] {
   let { seq, sha256: previous } = after;
   return acts.map(({ actor, action, subject, result, reason, count, changed }) => {
     const record: AuditRecord = {
@@ -54,7 +59,10 @@ function cut(text: string): string {
 }
 
 /** Returns the bytes that a writer signs. */
-export function signedText(clusterId: string, head: Pick<AuditHead, 'writer' | 'first_seq' | 'seq' | 'sha256'>): Buffer {
+export function signedText(
+  clusterId: string,
+  head: Pick<AuditHead, 'writer' | 'first_seq' | 'seq' | 'sha256'>,
+): Buffer {
   return Buffer.from([clusterId, head.writer, head.first_seq ?? formatSeq(1), head.seq, head.sha256].join('\n'));
 }
 
@@ -72,7 +80,10 @@ export function isSigned(clusterId: string, head: AuditHead): boolean {
 
 const witnessedAction = 'chain_witnessed';
 
-/** Returns an action that records the end of another writer's chain, so that removing records there requires changing this chain too. */
+/**
+ * Returns an action that records the end of another writer's chain, so that removing records there requires changing
+ * this chain too.
+ */
 export function chainWitnessedAct(actor: string, { writer, seq, sha256 }: AuditHead): Act {
   return { actor, action: witnessedAction, subject: `chain/${writer}`, result: 'done', reason: `${seq} ${sha256}` };
 }
@@ -106,7 +117,10 @@ export type Fault =
   | 'reordered'
   /** The signed head does not cover this record. */
   | 'unsigned'
-  /** The writer found its head missing, forged or outdated and started a new chain. Nothing proves the records before it. */
+  /**
+   * The writer found its head missing, forged or outdated and started a new chain. Nothing proves the records before
+   * it.
+   */
   | 'restarted';
 
 /** A fault in the chain of one writer. */
@@ -129,9 +143,13 @@ export interface StoredChain {
 }
 
 /** Verifies a chain and returns its faults, from the newest record to the oldest. Empty if the chain is intact. */
-export function verifyChain(clusterId: string, { writer, head, records, witnessed = new Map() }: StoredChain): Finding[] {
+export function verifyChain(
+  clusterId: string,
+  { writer, head, records, witnessed = new Map() }: StoredChain,
+): Finding[] {
   const findings: Finding[] = [];
-  const addFault = (fault: Fault, first: number, last = first): void => void findings.push({ writer, fault, seq: { first, last } });
+  const addFault = (fault: Fault, first: number, last = first): void =>
+    void findings.push({ writer, fault, seq: { first, last } });
   const signed = head && head.writer === writer && isSigned(clusterId, head) ? head : undefined;
   if (!signed) findings.push({ writer, fault: head ? 'head_forged' : 'head_missing' });
   const end = signed ? Number(signed.seq) : (records.at(-1)?.seq ?? 0);

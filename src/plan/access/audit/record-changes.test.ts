@@ -21,7 +21,9 @@ test('values of environment variables are hidden, wherever the change is; their 
 
 test('the size is bounded, whatever the record contains', () => {
   const long = '\u{1f600}'.repeat(100_000);
-  const found = auditedChanges(Array.from({ length: 1000 }, (_, at) => ({ path: `$.${long}${at}`, before: long, after: [long] })));
+  const found = auditedChanges(
+    Array.from({ length: 1000 }, (_, at) => ({ path: `$.${long}${at}`, before: long, after: [long] })),
+  );
   assert.deepEqual([found.changes?.length, found.more_changes], [32, 968]);
   assert.ok(JSON.stringify(found).length < 32 * 1000);
   for (const { path, before = '' } of found.changes ?? []) assert.ok(path.isWellFormed() && before.isWellFormed());

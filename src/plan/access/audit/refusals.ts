@@ -14,10 +14,23 @@ export interface FailedOperation {
 }
 
 /** The fields by which inputs name their subject, with its kind. */
-const subjectFields = { service: 'service', job: 'service', subject: 'service', subjects: 'service', volume: 'volume', stack: 'stack' };
+const subjectFields = {
+  service: 'service',
+  job: 'service',
+  subject: 'service',
+  subjects: 'service',
+  volume: 'volume',
+  stack: 'stack',
+};
 
-/** Returns the subject of the audit record; undefined if the failure is no refusal, or only that of a list for viewers. */
-export function refusedSubject(person: Person, { code, input, rule }: FailedOperation, facts: AccessFacts): string | undefined {
+/**
+ * Returns the subject of the audit record; undefined if the failure is no refusal, or only that of a list for viewers.
+ */
+export function refusedSubject(
+  person: Person,
+  { code, input, rule }: FailedOperation,
+  facts: AccessFacts,
+): string | undefined {
   const named = Object.entries(subjectFields).flatMap(([field, kind]) =>
     [isObject(input) ? input[field] : undefined].flat().flatMap((text) => {
       const name = typeof text === 'string' ? /^(?:service\/)?([\w.-]{1,128})$/.exec(text)?.[1] : undefined;
@@ -26,7 +39,8 @@ export function refusedSubject(person: Person, { code, input, rule }: FailedOper
   );
   const scope = stackScopeOf(person, 'viewer', facts);
   const isSeen = ({ kind, name }: { kind: string; name: string }): boolean =>
-    roleIn(person) !== undefined || (kind === 'volume' ? scope.hasVolume(name) : scope.hasStack(name) || scope.hasService(name));
+    roleIn(person) !== undefined ||
+    (kind === 'volume' ? scope.hasVolume(name) : scope.hasStack(name) || scope.hasService(name));
   const hidden = named.find((one) => !isSeen(one));
   const isDenied = code === 'api_denied' || code === 'store_denied';
   // To the user, the records of other stacks do not exist.

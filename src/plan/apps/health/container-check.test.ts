@@ -67,7 +67,8 @@ test('after a restart of the container, the app is not ready before the next pas
   assert.ok(probe);
   const again = { known: true, value: unit('a', { startedAt: 2, health: starting }) } as const;
   assert.equal(
-    probeStateOf({ assignment: assignment('a', { health: command }), unit: again, memory: { probe } }, undefined, 0)?.ready,
+    probeStateOf({ assignment: assignment('a', { health: command }), unit: again, memory: { probe } }, undefined, 0)
+      ?.ready,
     false,
   );
 });
@@ -94,7 +95,13 @@ test("a container's own check counts only if the service asks for it", () => {
 });
 
 test('during the start, checks run ten times as often, at most once a second and at least every five, unless the service sets that', () => {
-  const healths = [{ interval_s: 0.2 }, { interval_s: 3 }, { interval_s: 30 }, { interval_s: 600 }, { start_interval_s: 8 }];
+  const healths = [
+    { interval_s: 0.2 },
+    { interval_s: 3 },
+    { interval_s: 30 },
+    { interval_s: 600 },
+    { start_interval_s: 8 },
+  ];
   assert.deepEqual(
     healths.map((health) => containerCheckOf(assignment('a', { health: { ...command, ...health } }))?.startIntervalMs),
     [200, 1000, 3000, 5000, 8000],

@@ -1,6 +1,6 @@
 // Health checks that Docker runs in a container: the command of a service, or the HEALTHCHECK of its image. Pure.
-// Guarantees: Docker counts passes and failures, so the result survives restarts of the agent. While Docker does not respond, and after its
-// restart beside running containers, the last result stays.
+// Guarantees: Docker counts passes and failures, so the result survives restarts of the agent. While Docker does not
+// respond, and after its restart beside running containers, the last result stays.
 import { healthOf } from '#model/apps/defaults.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
@@ -15,15 +15,25 @@ const leastStartIntervalS = 1;
 export const mostStartIntervalS = 5;
 
 /** Returns the check that Docker runs in a new container; undefined if the agent probes the app from outside. */
-export function containerCheckOf({ health, protocol = 'tcp' }: Pick<Assignment, 'health' | 'protocol'>): UnitCheck | undefined {
-  const { type, command, interval_s, timeout_s, unhealthy_after, start_period_s, start_interval_s } = healthOf({ health, protocol });
+export function containerCheckOf({
+  health,
+  protocol = 'tcp',
+}: Pick<Assignment, 'health' | 'protocol'>): UnitCheck | undefined {
+  const { type, command, interval_s, timeout_s, unhealthy_after, start_period_s, start_interval_s } = healthOf({
+    health,
+    protocol,
+  });
   if (type !== 'command' && type !== 'image') return undefined;
-  const early = start_interval_s ?? Math.min(interval_s, mostStartIntervalS, Math.max(leastStartIntervalS, interval_s / 10));
+  const early =
+    start_interval_s ?? Math.min(interval_s, mostStartIntervalS, Math.max(leastStartIntervalS, interval_s / 10));
   const times = { intervalMs: 1000 * interval_s, timeoutMs: 1000 * timeout_s, startPeriodMs: 1000 * start_period_s };
   return { ...(command && { command }), ...times, startIntervalMs: 1000 * early, retries: unhealthy_after };
 }
 
-/** Returns the health of an app after this observation. `probed`: the result of the agent's own probes, if there are any. */
+/**
+ * Returns the health of an app after this observation. `probed`: the result of the agent's own probes, if there are
+ * any.
+ */
 export function probeStateOf(
   { assignment, unit: observed, memory }: Pick<LocalInstance, 'assignment' | 'unit' | 'memory'>,
   probed: ProbeState | undefined,
@@ -37,7 +47,8 @@ export function probeStateOf(
   const { state, failures, failure } = unit.health;
   const run = runKey(unit);
   const before = memory.probe?.unit === run ? memory.probe : firstProbeState(run, false, nowMs);
-  const ready = state === 'healthy' || (state === 'starting' && (before.ready || (probed?.unit === run && probed.ready)));
+  const ready =
+    state === 'healthy' || (state === 'starting' && (before.ready || (probed?.unit === run && probed.ready)));
   const next = { unit: run, ready, probes: before.probes, sinceMs: before.sinceMs, upSinceMs: before.upSinceMs };
   if (ready) return { ...next, passes: 1, failures: 0 };
   const unreadySinceMs = before.ready ? nowMs : before.unreadySinceMs;

@@ -1,5 +1,6 @@
 // `pre_stop`: calls an app over HTTP after its drain, before the agent stops it. Pure.
-// Guarantees: one call per run of a unit, and only if the unit is running. After any answer or a timeout, the agent stops the app.
+// Guarantees: one call per run of a unit, and only if the unit is running. After any answer or a timeout, the agent
+// stops the app.
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { appEndpoint } from '#plan/network/addresses/container-addresses.ts';
 import { listens, type LocalInstance } from '#plan/core/node/local-instance.ts';
@@ -7,7 +8,10 @@ import type { Unit } from '#plan/core/unit.ts';
 import { runKey } from './readiness-and-crashes.ts';
 import type { HookTarget, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 
-export type HookStep = { action: 'call'; unit: string; target: HookTarget } | { action: 'wait' } | { action: 'nothing' };
+export type HookStep =
+  | { action: 'call'; unit: string; target: HookTarget }
+  | { action: 'wait' }
+  | { action: 'nothing' };
 
 const defaultTimeoutS = 10;
 

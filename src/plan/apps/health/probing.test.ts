@@ -17,7 +17,13 @@ test('a container is probed at its own address, or at its published port if this
     return probeTargetOf(work, health);
   };
   const rest = { type: 'tcp', path: health.path, timeoutMs: health.timeout_s * 1000 };
-  assert.deepEqual(at({ address: '10.210.0.2', pid: 7 }), { ...rest, addr: '10.210.0.2', port: 80, container: 'own', pid: 7 });
+  assert.deepEqual(at({ address: '10.210.0.2', pid: 7 }), {
+    ...rest,
+    addr: '10.210.0.2',
+    port: 80,
+    container: 'own',
+    pid: 7,
+  });
   assert.deepEqual(at({ pid: 7 }), { ...rest, addr: '127.0.0.11', port: 20_000, container: 'published', pid: 7 });
   const process: Parameters<typeof assignment>[1] = { run: { driver: 'process', command: ['/app'] } };
   assert.deepEqual(at({ pid: 7 }, process), { ...rest, addr: '127.0.0.11', port: 20_000, pid: 7 });
@@ -57,7 +63,10 @@ test('a process that listens at the wrong address or port gets advice; a process
     [[at('::', 9124), at('::', 9123)], 'it listens on 9123, 9124, not on $PORT (20061); have it listen on $PORT'],
     // The app would not be reachable at a fixed port either.
     [[at('127.0.0.1', 9123)], 'it listens on 9123, not on $PORT (20061); have it listen on $PORT'],
-    [[at('127.0.0.1', 20_061), at('::', 9123)], 'it listens on 127.0.0.1:20061, not on $HOST (10.0.0.5); have it listen on $HOST'],
+    [
+      [at('127.0.0.1', 20_061), at('::', 9123)],
+      'it listens on 127.0.0.1:20061, not on $HOST (10.0.0.5); have it listen on $HOST',
+    ],
   ] as const) {
     assert.equal(misplacedProcess({ addr, port: 20_061 }, listeners), said, JSON.stringify(listeners));
   }

@@ -46,13 +46,19 @@ interface ProbedApp extends ReachedApp {
   assignment: ReachedApp['assignment'] & Pick<Assignment, 'protocol'>;
 }
 
-/** Returns where the agent probes the app over the network; undefined if it has no address, or another kind of check. */
-export function probeTargetOf(work: ProbedApp, { type, path, max_status: maxStatus, timeout_s }: ResolvedHealth): ProbeTarget | undefined {
+/**
+ * Returns where the agent probes the app over the network; undefined if it has no address, or another kind of check.
+ */
+export function probeTargetOf(
+  work: ProbedApp,
+  { type, path, max_status: maxStatus, timeout_s }: ResolvedHealth,
+): ProbeTarget | undefined {
   const app = appEndpoint(work);
   const container = work.unit.known ? work.unit.value : undefined;
   // The image has no check of its own.
   const probe = type === 'image' && container && !container.health ? 'tcp' : type;
-  if (!app || !listens(work.assignment) || probe === 'none' || probe === 'command' || probe === 'image') return undefined;
+  if (!app || !listens(work.assignment) || probe === 'none' || probe === 'command' || probe === 'image')
+    return undefined;
   const pid = driverOf(work.assignment) && container?.pid;
   const isUnit = work.assignment.run?.unit !== undefined;
   return {
@@ -76,7 +82,10 @@ export function checkTargetOf(
   return { type: 'command', driver, instance: assignment.instance_id, command, timeoutMs: timeout_s * 1000 };
 }
 
-/** Returns why the app's listener is unreachable from outside its container; undefined if it is reachable, or if none was found. */
+/**
+ * Returns why the app's listener is unreachable from outside its container; undefined if it is reachable, or if none
+ * was found.
+ */
 export function misplacedListener(port: number, listeners: readonly Listener[]): string | undefined {
   const seen = listeners.filter(({ address }) => address !== dockerDns);
   const [first, ...more] = seen.filter((one) => one.port === port);
@@ -89,7 +98,10 @@ export function misplacedListener(port: number, listeners: readonly Listener[]):
   return `its container listens on port ${others.join(', ')}, not on ${port}; correct the service's ports, or have the app listen on ${port}`;
 }
 
-/** Returns why a process does not listen where it is probed, or undefined. `seen`: listeners of the process and its descendants. */
+/**
+ * Returns why a process does not listen where it is probed, or undefined. `seen`: listeners of the process and its
+ * descendants.
+ */
 export function misplacedProcess(
   { addr, isUnit, port }: Pick<ProbeTarget, 'addr' | 'isUnit' | 'port'>,
   seen: readonly Listener[],
@@ -107,12 +119,20 @@ export function misplacedProcess(
   if (here) return `it listens on ${hostPort(here.address, port)}, not on $HOST (${addr}); have it listen on $HOST`;
   const [fixed, ...more] = portsOf(reached);
   const remedy =
-    fixed !== undefined && more.length === 0 ? `have it listen on $PORT, or set run.host_port: ${fixed}` : 'have it listen on $PORT';
+    fixed !== undefined && more.length === 0
+      ? `have it listen on $PORT, or set run.host_port: ${fixed}`
+      : 'have it listen on $PORT';
   return `it listens on ${portsOf(seen).join(', ')}, not on $PORT (${port}); ${remedy}`;
 }
 
-/** Returns why a container on the host network does not listen where it is probed, or undefined. `seen`: listeners of its processes. */
-export function misplacedOnHost({ addr, port }: Pick<ProbeTarget, 'addr' | 'port'>, seen: readonly Listener[]): string | undefined {
+/**
+ * Returns why a container on the host network does not listen where it is probed, or undefined. `seen`: listeners of
+ * its processes.
+ */
+export function misplacedOnHost(
+  { addr, port }: Pick<ProbeTarget, 'addr' | 'port'>,
+  seen: readonly Listener[],
+): string | undefined {
   const here = seen.filter((one) => one.port === port);
   const [first] = here;
   if (!first) return misplacedListener(port, seen);

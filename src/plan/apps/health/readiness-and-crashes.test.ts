@@ -2,10 +2,23 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sentenceOf } from '#model/explain/reasons.ts';
 import { healthOf } from '#model/apps/defaults.ts';
-import { afterCrash, afterProbe, exitReason, firstProbeState, probePauseMs, sharedPauseMs } from './readiness-and-crashes.ts';
+import {
+  afterCrash,
+  afterProbe,
+  exitReason,
+  firstProbeState,
+  probePauseMs,
+  sharedPauseMs,
+} from './readiness-and-crashes.ts';
 import { unit } from '#plan/loops/node/testing/fixtures.ts';
 
-const health = { ...healthOf({ protocol: 'http' }), healthy_after: 2, unhealthy_after: 3, start_period_s: 10, interval_s: 5 };
+const health = {
+  ...healthOf({ protocol: 'http' }),
+  healthy_after: 2,
+  unhealthy_after: 3,
+  start_period_s: 10,
+  interval_s: 5,
+};
 const pass = { ok: true } as const;
 const fail = { ok: false, reason: 'no' } as const;
 
@@ -32,7 +45,10 @@ test('failures within the start period do not count', () => {
 
 test('an app that was ready once has no start period any more', () => {
   const results = [pass, pass, fail, fail, fail, fail, fail];
-  assert.deepEqual({ ready: probed(results, 500).ready, failures: probed(results, 500).failures }, { ready: false, failures: 5 });
+  assert.deepEqual(
+    { ready: probed(results, 500).ready, failures: probed(results, 500).failures },
+    { ready: false, failures: 5 },
+  );
 });
 
 test('the start period counts from the start of the unit, not from the start of the agent', () => {
@@ -60,7 +76,10 @@ test('a crash is counted once, however often the agent sees it', () => {
 test('the end of a unit has a code, with the exit code or the message of the engine', () => {
   assert.deepEqual(exitReason(unit('a', { exitCode: 3 })), { code: 'exited', details: { exit_code: 3 } });
   assert.deepEqual(exitReason(unit('a')), { code: 'exited', details: {} });
-  assert.equal(sentenceOf(exitReason(unit('a', { state: 'exited', exitCode: 137, oomKills: 1 }))), 'killed: its node ran out of memory');
+  assert.equal(
+    sentenceOf(exitReason(unit('a', { state: 'exited', exitCode: 137, oomKills: 1 }))),
+    'killed: its node ran out of memory',
+  );
   const failed = exitReason(unit('a', { error: 'exec format error' }));
   assert.deepEqual(failed, { code: 'start_failed', details: { problem: 'exec format error' } });
 });

@@ -1,6 +1,7 @@
 // Derives readiness from probe results, and restart pauses from crashes. Pure.
-// Guarantees: until a unit is ready for the first time, failures within its start period do not count. Then `unhealthy_after` failures in a
-// row make an instance unready, and `healthy_after` passes in a row make it ready. Each crash counts once.
+// Guarantees: until a unit is ready for the first time, failures within its start period do not count. Then
+// `unhealthy_after` failures in a row make an instance unready, and `healthy_after` passes in a row make it ready. Each
+// crash counts once.
 import type { Resources } from '#model/core/generated.ts';
 import type { ResolvedHealth } from '#model/apps/defaults.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
@@ -48,7 +49,10 @@ export function afterProbe(
   };
 }
 
-/** Returns the pause until the next probe. During the start period, by default it grows from 25 ms to a tenth of the interval. */
+/**
+ * Returns the pause until the next probe. During the start period, by default it grows from 25 ms to a tenth of the
+ * interval.
+ */
 export function probePauseMs(state: ProbeState, health: ResolvedHealth, nowMs: number): number {
   const intervalMs = health.interval_s * 1000;
   if (!starting(state, health, nowMs)) return intervalMs;
@@ -56,7 +60,10 @@ export function probePauseMs(state: ProbeState, health: ResolvedHealth, nowMs: n
   return Math.min(intervalMs / 10, 25 * 2 ** Math.min(state.probes, 20));
 }
 
-/** Changes a pause by at most a tenth, so that it ends with those of other probes: together they take much less processor time. */
+/**
+ * Changes a pause by at most a tenth, so that it ends with those of other probes: together they take much less
+ * processor time.
+ */
 export function sharedPauseMs(pauseMs: number, nowMs: number): number {
   const stepMs = pauseMs / 5;
   return Math.round((nowMs + pauseMs) / stepMs) * stepMs - nowMs;
@@ -65,7 +72,10 @@ export function sharedPauseMs(pauseMs: number, nowMs: number): number {
 /** 128 + SIGKILL. */
 const killedCode = 137;
 
-/** Checks whether the unit was killed for lack of memory. An app that exits with a code of its own has survived the kill of a child. */
+/**
+ * Checks whether the unit was killed for lack of memory. An app that exits with a code of its own has survived the kill
+ * of a child.
+ */
 export function isOutOfMemory({ exitCode = killedCode, oomKills = 0, state }: Unit): boolean {
   return state === 'exited' && oomKills > 0 && exitCode === killedCode;
 }

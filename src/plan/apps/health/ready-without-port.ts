@@ -1,9 +1,13 @@
-// Decides when an app without a port is ready: nothing can probe it from outside, so it must run for a while, or open a port. Pure.
+// Decides when an app without a port is ready: nothing can probe it from outside, so it must run for a while, or open a
+// port. Pure.
 // Guarantees: an app that ends sooner was never ready. If the clock was set back, a running app does not wait.
 import { healthOf } from '#model/apps/defaults.ts';
 import { listens, type LocalInstance } from '#plan/core/node/local-instance.ts';
 
-/** Returns the ms until the app has run for `healthy_after` intervals; undefined if it has, or if that does not decide its state. */
+/**
+ * Returns the ms until the app has run for `healthy_after` intervals; undefined if it has, or if that does not decide
+ * its state.
+ */
 export function settlesInMs(
   { assignment, memory, unit }: Pick<LocalInstance, 'assignment' | 'memory' | 'unit'>,
   nowMs: number,
@@ -12,7 +16,14 @@ export function settlesInMs(
   const { healthy_after: passes, interval_s: intervalS, type } = healthOf({ health, protocol });
   const found = unit.known ? unit.value : undefined;
   const isChecked = type !== 'none' && !(type === 'image' && !found?.health);
-  if (job || listens(assignment) || memory.listening || isChecked || found?.state !== 'running' || found.startedAt === undefined)
+  if (
+    job ||
+    listens(assignment) ||
+    memory.listening ||
+    isChecked ||
+    found?.state !== 'running' ||
+    found.startedAt === undefined
+  )
     return undefined;
   const settlesMs = 1000 * passes * intervalS;
   const ranMs = nowMs - found.startedAt;
@@ -20,8 +31,9 @@ export function settlesInMs(
 }
 
 /**
- * Returns the ms until a container of a stack is ready although nothing listens at its main port, 0 from then on; undefined if its check
- * decides. Compose files also declare ports that stay closed, such as that of a debugger. But of the published ones, one must be open.
+ * Returns the ms until a container of a stack is ready although nothing listens at its main port, 0 from then on;
+ * undefined if its check decides. Compose files also declare ports that stay closed, such as that of a debugger. But of
+ * the published ones, one must be open.
  */
 export function mainPortDueInMs(
   { assignment, memory, unit }: Pick<LocalInstance, 'assignment' | 'memory' | 'unit'>,
@@ -35,6 +47,7 @@ export function mainPortDueInMs(
   if (memory.listening?.some((port) => port === app?.container_port)) return undefined;
   const published = run?.publish ?? [];
   // Only TCP ports are observed.
-  if (published.length > 0 && published.every((one) => one.protocol !== 'udp' && !memory.listening?.includes(one.port))) return undefined;
+  if (published.length > 0 && published.every((one) => one.protocol !== 'udp' && !memory.listening?.includes(one.port)))
+    return undefined;
   return Math.max(0, found.startedAt + 1000 * (memory.listening ? passes * intervalS : startS) - nowMs);
 }

@@ -1,11 +1,14 @@
 // `run.restart_policy`: decides whether an app that has exited stays ended. Pure.
-// Guarantees: only an exit that the agent has watched counts. A shutdown of the machine or of the engine also ends apps with code 0, and
-// these start again. An ended app stays ended, even after a reboot or the removal of its container.
+// Guarantees: only an exit that the agent has watched counts. A shutdown of the machine or of the engine also ends apps
+// with code 0, and these start again. An ended app stays ended, even after a reboot or the removal of its container.
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { type InstanceMemory, instanceKey, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { runKey } from './readiness-and-crashes.ts';
 
-/** Returns what the agent remembers of an app's exit after this snapshot. `isRestarting`: the agent has stopped it for a restart. */
+/**
+ * Returns what the agent remembers of an app's exit after this snapshot. `isRestarting`: the agent has stopped it for a
+ * restart.
+ */
 export function endAfter(
   { busy, ended }: Pick<NodeSnapshot, 'busy' | 'ended'>,
   { assignment, isResting, joining, memory, name, outage, unit: observed }: LocalInstance,
@@ -21,10 +24,12 @@ export function endAfter(
   const unit = observed.value;
   if (!unit) return { ...kept, watch: 'on' };
   const { exitCode } = unit;
-  const isFinal = unit.state === 'exited' && exitCode !== undefined && !unit.error && (exitCode === 0 || policy === 'never');
+  const isFinal =
+    unit.state === 'exited' && exitCode !== undefined && !unit.error && (exitCode === 0 || policy === 'never');
   if (!isFinal) return { watch: 'on' };
   if (before !== undefined) return { endedWith: exitCode, watch: 'on' };
-  const isStopped = isRestarting || isResting || outage !== 'none' || [memory.halted, memory.crash?.unit].includes(runKey(unit));
+  const isStopped =
+    isRestarting || isResting || outage !== 'none' || [memory.halted, memory.crash?.unit].includes(runKey(unit));
   if (!memory.watch || isStopped) return { watch: 'on' };
   // The running action may have stopped the unit, to replace it.
   return busy.has(instanceKey(name)) ? { watch: 'undecided' } : { endedWith: exitCode, watch: 'on' };

@@ -1,6 +1,7 @@
-// Restarts instances that are not ready for too long (`health.restart_after_s`), or whose joined namespaces are lost. Pure.
-// Guarantees: the time counts from when the instance was last ready, or from the end of its start period if it never was. Stopped or
-// leaving instances are not restarted. A restart counts as a crash, so pauses between restarts grow.
+// Restarts instances that are not ready for too long (`health.restart_after_s`), or whose joined namespaces are lost.
+// Pure.
+// Guarantees: the time counts from when the instance was last ready, or from the end of its start period if it never
+// was. Stopped or leaving instances are not restarted. A restart counts as a crash, so pauses between restarts grow.
 import { type LocalInstance, whyRejoin } from '#plan/core/node/local-instance.ts';
 import type { ProbeState, Restart } from '#plan/core/node/snapshot.ts';
 import { healthOf } from '#model/apps/defaults.ts';
@@ -9,11 +10,21 @@ import { reasonOf } from '#model/explain/reasons.ts';
 import { runKey } from './readiness-and-crashes.ts';
 
 /** Returns when to restart the instance if it is still not ready, in monotonic ms; undefined if no restart is due. */
-export function livenessDueMs({ assignment, unit, memory }: Pick<LocalInstance, 'assignment' | 'unit' | 'memory'>): number | undefined {
+export function livenessDueMs({
+  assignment,
+  unit,
+  memory,
+}: Pick<LocalInstance, 'assignment' | 'unit' | 'memory'>): number | undefined {
   const { probe } = memory;
   const health = healthOf({ health: assignment.health, protocol: assignment.protocol ?? 'tcp' });
   const run = unit.known && unit.value?.state === 'running' ? runKey(unit.value) : undefined;
-  if (health.restart_after_s === undefined || driverOf(assignment) === undefined || !probe || probe.ready || probe.unit !== run)
+  if (
+    health.restart_after_s === undefined ||
+    driverOf(assignment) === undefined ||
+    !probe ||
+    probe.ready ||
+    probe.unit !== run
+  )
     return undefined;
   return unreadyFromMs(probe, health.start_period_s) + 1000 * health.restart_after_s;
 }

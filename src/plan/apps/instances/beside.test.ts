@@ -15,24 +15,50 @@ const late = { command: ['/check'], timeoutMs: 1000 };
 const starting: Unit = { ...unit('a'), startedAt: snapshot.nowMs, health: { state: 'starting', failures: 0, late } };
 
 function workOf(one: Assignment, value: Unit, change: Partial<LocalInstance> = {}): LocalInstance {
-  return { name: 'web/a', assignment: one, origin: 'assigned', unit: { known: true, value }, memory: {}, outage: 'none', ...change };
+  return {
+    name: 'web/a',
+    assignment: one,
+    origin: 'assigned',
+    unit: { known: true, value },
+    memory: {},
+    outage: 'none',
+    ...change,
+  };
 }
 
 test('a container beside an app joins it, and has its user and mounts, but not its ports, labels, names or GPUs', () => {
   const own = { user: '70', volumes: [{ source: 'data', target: '/data' }], working_dir: '/data' };
-  const others = { publish: [{ port: 80 }], labels: { a: 'b' }, dns: ['10.0.0.1'], sysctls: { 'net.a': '1' }, gpus: ['all'], tty: true };
+  const others = {
+    publish: [{ port: 80 }],
+    labels: { a: 'b' },
+    dns: ['10.0.0.1'],
+    sysctls: { 'net.a': '1' },
+    gpus: ['all'],
+    tty: true,
+  };
   const work = workOf({ ...checked, run: { image: 'app:1', args: ['serve'], ...own, ...others } }, starting);
   const spec = besideSpecOf(snapshot, work, starting, 'check', ['/check']);
-  assert.deepEqual(spec.container, { working_dir: '/data', join: { service: 'web', network: true, pid: true }, attached: true });
-  assert.deepEqual([spec.joined, spec.user, spec.volumes.length, spec.command, spec.args], [starting.id, '70', 1, ['/check'], []]);
-  for (const field of ['publish', 'publications', 'dns', 'network', 'address', 'check']) assert.ok(!(field in spec), field);
+  assert.deepEqual(spec.container, {
+    working_dir: '/data',
+    join: { service: 'web', network: true, pid: true },
+    attached: true,
+  });
+  assert.deepEqual(
+    [spec.joined, spec.user, spec.volumes.length, spec.command, spec.args],
+    [starting.id, '70', 1, ['/check'], []],
+  );
+  for (const field of ['publish', 'publications', 'dns', 'network', 'address', 'check'])
+    assert.ok(!(field in spec), field);
 });
 
 test('if the engine would wait a whole interval, the agent checks beside a starting app, less often as it gets older', () => {
   const pauseAt = (ageMs: number): unknown =>
     earlyCheckOf({ ...snapshot, nowMs: snapshot.nowMs + ageMs }, workOf(checked, starting))?.pauseMs;
   assert.deepEqual([0, 60_000].map(pauseAt), [3000, 30_000]);
-  assert.equal(earlyCheckOf(snapshot, workOf(checked, { ...starting, health: { state: 'starting', failures: 0 } })), undefined);
+  assert.equal(
+    earlyCheckOf(snapshot, workOf(checked, { ...starting, health: { state: 'starting', failures: 0 } })),
+    undefined,
+  );
   assert.equal(earlyCheckOf(snapshot, workOf(checked, starting, { refusal: reasonOf('rebooting') })), undefined);
 });
 

@@ -1,6 +1,6 @@
 // Containers that run a command for a running app, in place of Docker's EXEC. Pure.
-// Guarantees: such a container has the app's image, user, variables, mounts, network and processes, and no right that the app lacks. Files
-// outside of mounts are its own. None starts for an instance that leaves or is refused.
+// Guarantees: such a container has the app's image, user, variables, mounts, network and processes, and no right that
+// the app lacks. Files outside of mounts are its own. None starts for an instance that leaves or is refused.
 import { driverOf } from '#model/core/drivers.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { containerCheckOf } from '#plan/apps/health/container-check.ts';
@@ -14,7 +14,9 @@ import { unitSpecOf } from './next-step.ts';
 
 /** The options that a container beside the app has too. With a GPU, NVIDIA's runtime would write files to it. */
 const sharedOptions: ReadonlySet<string> = new Set(
-  'cpu_shares cpuset device_cgroup_rules devices files group_add ipc pid privileged shm_bytes ulimits unset_env working_dir'.split(' '),
+  'cpu_shares cpuset device_cgroup_rules devices files group_add ipc pid privileged shm_bytes ulimits unset_env working_dir'.split(
+    ' ',
+  ),
 );
 
 /** Returns the running container of an instance, if another one may start beside it. */
@@ -24,10 +26,27 @@ export function joinableUnitOf(work: LocalInstance): Unit | undefined {
   return isCurrent && !isEnding(work) && !work.refusal ? unit : undefined;
 }
 
-/** Returns the spec of a container that runs `command` beside `unit`. `purpose`: unique among those of one run of the unit. */
-export function besideSpecOf(snapshot: NodeSnapshot, work: LocalInstance, unit: Unit, purpose: string, command: string[]): UnitSpec {
+/**
+ * Returns the spec of a container that runs `command` beside `unit`. `purpose`: unique among those of one run of the
+ * unit.
+ */
+export function besideSpecOf(
+  snapshot: NodeSnapshot,
+  work: LocalInstance,
+  unit: Unit,
+  purpose: string,
+  command: string[],
+): UnitSpec {
   const app = unitSpecOf(snapshot, work, undefined);
-  const { check: _check, dns: _dns, publications: _all, publish: _port, publishExtra: _ports, resolvConf: _file, ...own } = app;
+  const {
+    check: _check,
+    dns: _dns,
+    publications: _all,
+    publish: _port,
+    publishExtra: _ports,
+    resolvConf: _file,
+    ...own
+  } = app;
   const options = Object.entries(app.container ?? {}).filter(([name]) => sharedOptions.has(name));
   const join = { service: app.labels.service, network: true, pid: app.container?.pid !== 'host' };
   const name = `beside-${sha256Hex(`${runKey(unit)}/${purpose}`).slice(0, 16)}`;
@@ -49,8 +68,9 @@ export function besideSpecOf(snapshot: NodeSnapshot, work: LocalInstance, unit: 
 const leastPauseMs = 2000;
 
 /**
- * Returns the check that the agent runs itself until an app passes for the first time; undefined if the engine checks soon enough. The
- * pause grows with the age of the app, as a check that needs a file of the app's own container never passes there.
+ * Returns the check that the agent runs itself until an app passes for the first time; undefined if the engine checks
+ * soon enough. The pause grows with the age of the app, as a check that needs a file of the app's own container never
+ * passes there.
  */
 export function earlyCheckOf(snapshot: NodeSnapshot, work: LocalInstance): EarlyCheckTarget | undefined {
   const [unit, driver, check] = [joinableUnitOf(work), driverOf(work.assignment), containerCheckOf(work.assignment)];

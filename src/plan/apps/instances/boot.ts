@@ -1,6 +1,7 @@
 // Finds the apps that have not run since the boot, and decides the order in which they start. Pure.
-// Guarantees: an app that ended with its machine has not crashed. It starts after the sidecar and after its dependencies, but waits for
-// a dependency five minutes at most, and not for one on another node while the store is unreachable.
+// Guarantees: an app that ended with its machine has not crashed. It starts after the sidecar and after its
+// dependencies, but waits for a dependency five minutes at most, and not for one on another node while the store is
+// unreachable.
 import { dependenciesOf, desiredOf } from '#model/apps/defaults.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
@@ -22,43 +23,74 @@ function isWaiting(work: LocalInstance): boolean {
   return work.isResting === true && work.memory.endedWith === undefined && !isLeaving(work);
 }
 
-/** Returns the address of an instance on another node; undefined if it has no port, or is not ready: another program may have its port. */
+/**
+ * Returns the address of an instance on another node; undefined if it has no port, or is not ready: another program may
+ * have its port.
+ */
 export function calledAddressOf(record: ServiceInstance): { addr: string; port: number } | undefined {
-  return record.has_no_port || record.state !== 'ready' ? undefined : { addr: record.ip, port: record.mesh_port ?? record.port };
+  return record.has_no_port || record.state !== 'ready'
+    ? undefined
+    : { addr: record.ip, port: record.mesh_port ?? record.port };
 }
 
 /** Returns `steps` without the start of an instance that must wait for a dependency. */
-export function inBootOrder(snapshot: NodeSnapshot, all: readonly LocalInstance[], work: LocalInstance, steps: Steps): Steps {
-  const wait = isWaiting(work) && steps.actions.some(({ kind }) => kind === 'start_unit') ? dependencyWait(snapshot, all, work) : undefined;
+export function inBootOrder(
+  snapshot: NodeSnapshot,
+  all: readonly LocalInstance[],
+  work: LocalInstance,
+  steps: Steps,
+): Steps {
+  const wait =
+    isWaiting(work) && steps.actions.some(({ kind }) => kind === 'start_unit')
+      ? dependencyWait(snapshot, all, work)
+      : undefined;
   if (!wait) return steps;
   const actions = steps.actions.filter(({ kind }) => kind !== 'start_unit');
   return { actions, blocked: [{ key: instanceKey(work.name), ...explainReason(wait) }] };
 }
 
-function dependencyWait(snapshot: NodeSnapshot, all: readonly LocalInstance[], { assignment, memory }: LocalInstance): Reason | undefined {
+function dependencyWait(
+  snapshot: NodeSnapshot,
+  all: readonly LocalInstance[],
+  { assignment, memory }: LocalInstance,
+): Reason | undefined {
   if (snapshot.monotonicMs - (memory.restingSinceMs ?? snapshot.monotonicMs) >= patienceMs) return undefined;
   const services = dependenciesOf(assignment).filter((service) => !isMet(snapshot, all, assignment, service));
-  const problems = services.map((name) => `${name}: ${assignment.after?.includes(name) ? 'it is not ready' : 'it has not started'}`);
+  const problems = services.map(
+    (name) => `${name}: ${assignment.after?.includes(name) ? 'it is not ready' : 'it has not started'}`,
+  );
   return services.length === 0 ? undefined : reasonOf('waiting_for_dependency', { services, problems });
 }
 
-function isMet(snapshot: NodeSnapshot, all: readonly LocalInstance[], { after = [] }: Assignment, service: string): boolean {
+function isMet(
+  snapshot: NodeSnapshot,
+  all: readonly LocalInstance[],
+  { after = [] }: Assignment,
+  service: string,
+): boolean {
   const views = snapshot.trustLevel === 'trusted' ? snapshot.dependencies?.get(service) : [];
   if (!views) return false;
   const needsReady = after.includes(service);
   // A job has done its work before the boot.
-  const here = all.filter((one) => one.assignment.service === service && !one.assignment.job && !isLeaving(one) && one.outage === 'none');
-  const elsewhere = views.filter(({ record }) => record.node_id !== snapshot.nodeId && !record.job && desiredOf(record) === 'running');
+  const here = all.filter(
+    (one) => one.assignment.service === service && !one.assignment.job && !isLeaving(one) && one.outage === 'none',
+  );
+  const elsewhere = views.filter(
+    ({ record }) => record.node_id !== snapshot.nodeId && !record.job && desiredOf(record) === 'running',
+  );
   const isMetHere = (one: LocalInstance): boolean => {
     if (one.memory.endedWith === 0) return true;
-    if (!needsReady && driverOf(one.assignment)) return one.unit.known && one.unit.value?.startedAt !== undefined && !one.isResting;
+    if (!needsReady && driverOf(one.assignment))
+      return one.unit.known && one.unit.value?.startedAt !== undefined && !one.isResting;
     // The sidecar calls it only if its record allows that.
     const record = views.find((view) => view.record.instance_id === one.assignment.instance_id)?.record;
     return isReadyHere(snapshot, one) && (!record || record.state === 'ready' || mayAnswer(record));
   };
   const isMetThere = ({ isReachable, record }: DependencyView): boolean => {
     if (record.state === 'completed') return true;
-    const hasStarted = record.started === true && !['node_lost', 'rebooting', 'waiting_for_dependency'].includes(record.reason_code ?? '');
+    const hasStarted =
+      record.started === true &&
+      !['node_lost', 'rebooting', 'waiting_for_dependency'].includes(record.reason_code ?? '');
     return isReachable && (record.state === 'ready' || (!needsReady && hasStarted));
   };
   return here.length + elsewhere.length === 0 || here.some(isMetHere) || elsewhere.some(isMetThere);

@@ -2,8 +2,8 @@
 import { PhotonError } from '#model/core/errors.ts';
 
 /**
- * The oldest is that of Docker 20.10 and of Podman. The newest is that of the newest engine that the tests boot, Docker 28.5. Before you
- * raise it, read the API's version history for each field that the agent or the CLI reads or sends.
+ * The oldest is that of Docker 20.10 and of Podman. The newest is that of the newest engine that the tests boot, Docker
+ * 28.5. Before you raise it, read the API's version history for each field that the agent or the CLI reads or sends.
  */
 export const spokenApi = { oldest: '1.41', newest: '1.51' } as const;
 
@@ -26,7 +26,10 @@ export function apiMismatchOf(engine: EngineVersion): { message: string; advice:
   const message = `Docker ${version} supports the API versions ${least} to ${most}, and PhotonCloud only ${oldest} to ${newest}`;
   if (!isAtLeast(most, oldest)) return { message, advice: 'install Docker 20.10 or newer' };
   if (isAtLeast(newest, least)) return undefined;
-  return { message, advice: `upgrade PhotonCloud, or set DOCKER_MIN_API_VERSION=${newest} in the environment of docker.service` };
+  return {
+    message,
+    advice: `upgrade PhotonCloud, or set DOCKER_MIN_API_VERSION=${newest} in the environment of docker.service`,
+  };
 }
 
 /** An `engine_unreachable` that no retry and no restart fixes. */
@@ -47,5 +50,7 @@ export interface StoreInfo {
 
 /** Checks whether Docker keeps images and containers in containerd, as a new Docker 29 does. */
 export function usesContainerdStore({ DriverStatus: rows }: StoreInfo): boolean {
-  return rows?.some(([name, value]) => name === 'driver-type' && value?.startsWith('io.containerd.snapshotter.')) === true;
+  return (
+    rows?.some(([name, value]) => name === 'driver-type' && value?.startsWith('io.containerd.snapshotter.')) === true
+  );
 }

@@ -9,7 +9,8 @@ test('with SELinux or remapped users, containers cannot read private files of th
 });
 
 test("only Docker's own seccomp profile is the usual one, by its old and its new name", () => {
-  const has = (profile: string): boolean => hasUsualSeccomp({ SecurityOptions: ['name=apparmor', `name=seccomp,profile=${profile}`] });
+  const has = (profile: string): boolean =>
+    hasUsualSeccomp({ SecurityOptions: ['name=apparmor', `name=seccomp,profile=${profile}`] });
   assert.deepEqual(['default', 'builtin', '/etc/docker/default', 'unconfined'].map(has), [true, true, false, false]);
   assert.equal(hasUsualSeccomp({}), false);
 });

@@ -13,13 +13,21 @@ export interface EngineInfo {
 }
 
 /** Returns the limits that the engine's machine can't enforce, because it lacks their cgroup controller. */
-export function missingLimits({ MemoryLimit: memory, CpuCfsQuota: cpu, PidsLimit: processes, CPUSet: cpuset }: EngineInfo): string[] {
+export function missingLimits({
+  MemoryLimit: memory,
+  CpuCfsQuota: cpu,
+  PidsLimit: processes,
+  CPUSet: cpuset,
+}: EngineInfo): string[] {
   const known = { memory, CPU: cpu, processes, cpuset };
   return Object.entries(known).flatMap(([name, enforced]) => (enforced === false ? [name] : []));
 }
 
 /** Returns those of the `missingLimits` that the containers of a service have. */
-export function ignoredLimits({ resources, run }: Pick<Service, 'resources' | 'run'>, missing: readonly string[]): string[] {
+export function ignoredLimits(
+  { resources, run }: Pick<Service, 'resources' | 'run'>,
+  missing: readonly string[],
+): string[] {
   if (missing.length === 0 || !run || !abilitiesOf(run).isContainer) return [];
   const limits: Record<string, unknown> = {
     memory: resources?.memory_bytes ?? run.memory_reservation_bytes,
@@ -35,7 +43,10 @@ export function canReadPrivateFiles({ SecurityOptions: options = [] }: EngineInf
   return !options.some((option) => /^name=(selinux|userns)\b/.test(option));
 }
 
-/** Checks whether Docker filters system calls by its own profile. An operator's profile may be stricter than that of the agent. */
+/**
+ * Checks whether Docker filters system calls by its own profile. An operator's profile may be stricter than that of the
+ * agent.
+ */
 export function hasUsualSeccomp({ SecurityOptions: options = [] }: EngineInfo): boolean {
   return options.some((option) => /^name=seccomp,profile=(default|builtin)$/.test(option));
 }

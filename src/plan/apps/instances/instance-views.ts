@@ -1,5 +1,6 @@
 // The instances of one service, with the state that follows from their records, their nodes and the clock.
-// Guarantees: an instance with a broken record or assignment is marked, so that no decision depends on the other half alone.
+// Guarantees: an instance with a broken record or assignment is marked, so that no decision depends on the other half
+// alone.
 import { desiredOf } from '#model/apps/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -34,7 +35,10 @@ export interface InstanceView {
   ready: boolean;
   /** Ready for at least min_ready_s, or completed. */
   available: boolean;
-  /** Ready, or perhaps ready: it is slow, or its lost node has returned, and the agent has not reported the instance yet. */
+  /**
+   * Ready, or perhaps ready: it is slow, or its lost node has returned, and the agent has not reported the instance
+   * yet.
+   */
   mayServe: boolean;
   /** Its app answers health checks too slowly, but callers use it while no instance is ready. */
   slow: boolean;
@@ -54,7 +58,10 @@ export interface ServiceParts {
   broken: InvalidRecord[];
 }
 
-/** Returns the instances and assignments of a service. `minReadyMs`: how long an instance must be ready to count as available. */
+/**
+ * Returns the instances and assignments of a service. `minReadyMs`: how long an instance must be ready to count as
+ * available.
+ */
 export function servicePartsOf(context: PlanContext, name: string, minReadyMs: number): ServiceParts {
   const { tables } = context.snapshot;
   const invalid = context.invalid.partsOf.get(name) ?? [];
@@ -129,7 +136,10 @@ function viewInstance(
 /** Time that an agent may need after a drain, to stop and remove the app. */
 const strandedAfterMs = 60_000;
 
-/** Checks whether a draining instance does not run or is long past its drain, on a node that lacks the engine to remove it. */
+/**
+ * Checks whether a draining instance does not run or is long past its drain, on a node that lacks the engine to remove
+ * it.
+ */
 export function isStranded(
   { nowMs }: { nowMs: number },
   node: Node | undefined,

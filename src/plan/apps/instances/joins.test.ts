@@ -12,14 +12,20 @@ import { assignment, later, network, nodeState, shortestDay, unit } from '#plan/
 import type { Unit } from '#plan/core/unit.ts';
 
 function inStack(service: string, run: Run = {}, change: Partial<Assignment> = {}): Assignment {
-  const { protocol: _protocol, ...rest } = assignment(service, { service, stack: 's', mesh: { mode: 'none' }, health: { type: 'none' } });
+  const { protocol: _protocol, ...rest } = assignment(service, {
+    service,
+    stack: 's',
+    mesh: { mode: 'none' },
+    health: { type: 'none' },
+  });
   return { ...rest, run: { image: 'app:1', ...run }, ...change };
 }
 
 const join = { service: 's-vpn', network: true, pid: true };
 const [vpn, app] = [inStack('s-vpn'), inStack('s-app', { join })];
 const vpnUnit = (change: Partial<Unit> = {}): Unit => unit('s-vpn', change, 's-vpn');
-const appUnit = (change: Partial<Unit> = {}): Unit => unit('s-app', { joined: 'u-s-vpn', startedAt: 2, ...change }, 's-app');
+const appUnit = (change: Partial<Unit> = {}): Unit =>
+  unit('s-app', { joined: 'u-s-vpn', startedAt: 2, ...change }, 's-app');
 
 function nodeOf(assignments: Assignment[], units: Unit[], change: Partial<NodeSnapshot> = {}): NodeSnapshot {
   return nodeState({
@@ -47,7 +53,10 @@ function grantOf(one: Assignment, joined: string[] = []): Grant {
 }
 
 test('a joiner is created in the running container of its target, with its resolv.conf and without a network or name of its own', () => {
-  assert.match(nextOf(nodeOf([vpn, app], [vpnUnit({ state: 'created' })])), /^waits to join s-vpn: it has no running container/);
+  assert.match(
+    nextOf(nodeOf([vpn, app], [vpnUnit({ state: 'created' })])),
+    /^waits to join s-vpn: it has no running container/,
+  );
   const [create] = stepsOf(nodeOf([vpn, app], [vpnUnit({ resolvConf: '/resolv.conf' })])).actions;
   const { container, joined, network: own, resolvConf } = create?.kind === 'create_unit' ? create.spec : assert.fail();
   assert.deepEqual([container, joined, own, resolvConf], [{ join }, 'u-s-vpn', undefined, '/resolv.conf']);
@@ -75,12 +84,16 @@ test('the agent joins no target of another stack, of the machine, with its own n
     [inStack('s-vpn', {}, { stack: 'other' }), /another stack/],
     [inStack('s-vpn', { network: 'host' }), /the host network/],
     [inStack('s-vpn', { pid: 'host' }), /the machine's processes/],
-    [inStack('s-vpn', { volumes: [{ source: '/etc/localtime', target: '/etc/x/../hosts', read_only: true }] }), /its own \/etc\/hosts/],
+    [
+      inStack('s-vpn', { volumes: [{ source: '/etc/localtime', target: '/etc/x/../hosts', read_only: true }] }),
+      /its own \/etc\/hosts/,
+    ],
     [inStack('s-vpn', {}, { desired: 'draining' }), /no running container/],
     [inStack('s-vpn', { privileged: true }), /no grant covers it/],
   ];
   const grants = [{ service: 's-vpn', access: ['network', 'pid'], later_revisions: true }];
-  for (const [target, expected] of targets) assert.match(nextOf(nodeOf([target, app], [vpnUnit()], { grants })), expected);
+  for (const [target, expected] of targets)
+    assert.match(nextOf(nodeOf([target, app], [vpnUnit()], { grants })), expected);
 });
 
 test('if one of the two has a grant, the agent starts the joiner only if both have one', () => {
@@ -100,7 +113,10 @@ test('if one of the two has a grant, the agent starts the joiner only if both ha
 });
 
 test('a granted joiner waits until a joiner without a grant has stopped', () => {
-  const [strongApp, spy] = [inStack('s-app', { join, privileged: true }), inStack('s-spy', { join }, { desired: 'draining' })];
+  const [strongApp, spy] = [
+    inStack('s-app', { join, privileged: true }),
+    inStack('s-spy', { join }, { desired: 'draining' }),
+  ];
   const grants = [vpn, strongApp].map((one) => grantOf(one, ['s-vpn']));
   const units = [vpnUnit(), unit('s-spy', { joined: 'u-s-vpn', startedAt: 2 }, 's-spy')];
   assert.match(nextOf(nodeOf([vpn, strongApp, spy], units, { grants })), /s-spy must stop first/);

@@ -1,5 +1,6 @@
 // `run.join`: chooses the container whose namespaces an instance joins, and notices when they are lost. Pure.
-// Guarantees: the target runs, stays, belongs to the same stack, and may start itself. No join leads to a namespace of the machine.
+// Guarantees: the target runs, stays, belongs to the same stack, and may start itself. No join leads to a namespace of
+// the machine.
 import type { Assignment } from '#model/core/generated.ts';
 import { networkFilesOf } from '#model/apps/joins.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
@@ -18,7 +19,10 @@ interface Local {
 
 const unitOf = ({ unit }: Local): Unit | undefined => (unit.known ? unit.value : undefined);
 
-/** Adds `joining` to the instances with `run.join`, and a refusal to those that must wait. `isGranted`: whether an instance needs a grant. */
+/**
+ * Adds `joining` to the instances with `run.join`, and a refusal to those that must wait. `isGranted`: whether an
+ * instance needs a grant.
+ */
 export function withJoins<One extends Local>(work: One[], nowMs: number, isGranted: (one: One) => boolean): One[] {
   return work.map((one) => {
     const join = one.assignment.run?.join;
@@ -38,7 +42,10 @@ function joinTargetOf(joiner: Local, service: string, work: readonly Local[]): U
   const { run = {}, stack } = joiner.assignment;
   const isJoined = (one: Local): number => Number(unitOf(one)?.id === unitOf(joiner)?.joined);
   const [found] = work
-    .filter(({ assignment, origin }) => assignment.service === service && assignment.desired === 'running' && origin !== 'leaving')
+    .filter(
+      ({ assignment, origin }) =>
+        assignment.service === service && assignment.desired === 'running' && origin !== 'leaving',
+    )
     .filter((one) => unitOf(one)?.state === 'running')
     .sort((a, b) => isJoined(b) - isJoined(a) || (a.assignment.slot ?? 0) - (b.assignment.slot ?? 0));
   const [unit, other = {}] = [found && unitOf(found), found?.assignment.run];
@@ -53,12 +60,21 @@ function joinTargetOf(joiner: Local, service: string, work: readonly Local[]): U
   return file === undefined ? unit : `it mounts its own ${file}; mount one here too`;
 }
 
-/** Names a container that must stop first: one that lost its right to shared namespaces reaches new processes there for up to an hour. */
+/**
+ * Names a container that must stop first: one that lost its right to shared namespaces reaches new processes there for
+ * up to an hour.
+ */
 function intruderBeside(joiner: Local, work: readonly Local[], nowMs: number): string | undefined {
   const { stack } = joiner.assignment;
   const found = work.find((one) => {
     const unit = unitOf(one);
-    if (one === joiner || unit?.state !== 'running' || unit.joined === undefined || (one.assignment.stack ?? stack) !== stack) return false;
+    if (
+      one === joiner ||
+      unit?.state !== 'running' ||
+      unit.joined === undefined ||
+      (one.assignment.stack ?? stack) !== stack
+    )
+      return false;
     return one.refusal?.code === 'grant_missing' || !one.assignment.run?.join || hasLost(one, work, nowMs);
   });
   return found && `${found.assignment.instance_id} must stop first`;

@@ -1,4 +1,5 @@
-// Tests what an agent does with an instance by itself: restarts of unready apps, the stop in a long outage, and `pre_stop`.
+// Tests what an agent does with an instance by itself: restarts of unready apps, the stop in a long outage, and
+// `pre_stop`.
 import { localInstancesOf } from './local-instances.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -25,10 +26,17 @@ function running(one: Assignment): NodeSnapshot {
 }
 
 /** A running instance with a probe state for its current unit run. */
-function probed(one: Assignment, probe: Partial<NonNullable<InstanceMemory['probe']>>, change: Partial<NodeSnapshot> = {}): NodeSnapshot {
+function probed(
+  one: Assignment,
+  probe: Partial<NonNullable<InstanceMemory['probe']>>,
+  change: Partial<NodeSnapshot> = {},
+): NodeSnapshot {
   const snapshot = running(one);
   const memory = new Map([
-    [`web/${one.instance_id}`, { probe: { ...firstProbeState(runKey(unit(one.instance_id)), false, 0), probes: 3, ...probe } }],
+    [
+      `web/${one.instance_id}`,
+      { probe: { ...firstProbeState(runKey(unit(one.instance_id)), false, 0), probes: 3, ...probe } },
+    ],
   ]);
   return { ...snapshot, memory, ...change };
 }
@@ -51,7 +59,11 @@ test('an instance that is not ready for too long is restarted, counted from its 
   assert.deepEqual(at({ sinceMs: 0, ready: true }, 900_000), [], 'what is ready is left alone');
   assert.deepEqual(at({ sinceMs: 0, unit: 'another run' }, 900_000), [], 'the probe is of a previous run');
   const other = assignment('a', { ...none, health: { type: 'http', path: '/', start_period_s: 10 } });
-  assert.deepEqual(kinds(look(probed(other, { sinceMs: 0 }, { monotonicMs: 900_000 }))), [], 'restart_after_s is not set');
+  assert.deepEqual(
+    kinds(look(probed(other, { sinceMs: 0 }, { monotonicMs: 900_000 }))),
+    [],
+    'restart_after_s is not set',
+  );
   const waiting = look(probed(live, { sinceMs: 0 }, { monotonicMs: 50_000 }));
   assert.equal(planAgainInMs(waiting, localInstancesOf(waiting)), 20_000);
 });
@@ -82,7 +94,8 @@ test('a restart for liveness is reported as such, waits like a crash, and counts
 });
 
 test('an instance is restarted while the store is unreachable, but not before the first read or during a drain', () => {
-  const due = (change: Partial<NodeSnapshot>): string[] => kinds(look(probed(live, { sinceMs: 0 }, { monotonicMs: 70_000, ...change })));
+  const due = (change: Partial<NodeSnapshot>): string[] =>
+    kinds(look(probed(live, { sinceMs: 0 }, { monotonicMs: 70_000, ...change })));
   assert.deepEqual(due({ trustLevel: 'frozen' }), ['stop_unit']);
   assert.deepEqual(due({ trustLevel: 'waiting' }), []);
   assert.deepEqual(due({ assignments: [{ ...live, desired: 'draining' }] }), []);
@@ -162,7 +175,9 @@ test('a draining instance is also stopped during a store outage, and removed whe
   assert.ok(stop);
   const stopped = look({ ...applied(over, stop), ...storeOutage(100) });
   assert.deepEqual(kinds(stopped), []);
-  assert.deepEqual(kinds(look({ ...stopped, trustLevel: 'trusted', storeOutage: { forMs: 0, triedForMs: 0 } })), ['remove_unit']);
+  assert.deepEqual(kinds(look({ ...stopped, trustLevel: 'trusted', storeOutage: { forMs: 0, triedForMs: 0 } })), [
+    'remove_unit',
+  ]);
 });
 
 test('a new agent stops no instance before it has tried to reach the store, and starts no stopped one', () => {
@@ -193,7 +208,12 @@ test('an instance without stop_after_s is never stopped, however long the store 
 
 // ---------------------------------------------------------------- pre_stop
 
-const reported = assignment('a', { ...none, desired: 'draining', drain_s: 0, pre_stop: { path: '/bye', timeout_s: 7 } });
+const reported = assignment('a', {
+  ...none,
+  desired: 'draining',
+  drain_s: 0,
+  pre_stop: { path: '/bye', timeout_s: 7 },
+});
 
 /** An instance whose drain has just ended. */
 function drainedNow(one: Assignment, change: Partial<NodeSnapshot> = {}): NodeSnapshot {
@@ -210,7 +230,10 @@ test('an app gets one pre_stop call per run; after any result of the call the ag
   const under = { ...now, hooks: new Map([['web/a', { unit: call.unit, over: false }]]) };
   assert.deepEqual(kinds(under), []);
   assert.equal(planNode(under).blocked[0]?.reason, 'pre_stop');
-  const failed = { ...now, hooks: new Map([['web/a', { unit: call.unit, over: true, problem: 'POST /bye: it answered 500' }]]) };
+  const failed = {
+    ...now,
+    hooks: new Map([['web/a', { unit: call.unit, over: true, problem: 'POST /bye: it answered 500' }]]),
+  };
   assert.deepEqual(kinds(failed), ['stop_unit', 'remove_unit']);
   const [work] = localInstancesOf(failed);
   assert.ok(work);
@@ -230,7 +253,9 @@ test('every removal of a running app calls pre_stop: a deleted record, another r
   assert.deepEqual(kinds(outdated), ['pre_stop']);
   const outage = drainedNow({ ...desired, stop_after_s: 60 }, storeOutage(100));
   assert.deepEqual(kinds(outage), ['pre_stop']);
-  const ended = drainedNow(reported, { engines: { docker: { known: true, value: [unit('a', { state: 'exited' })] }, process: undefined } });
+  const ended = drainedNow(reported, {
+    engines: { docker: { known: true, value: [unit('a', { state: 'exited' })] }, process: undefined },
+  });
   assert.deepEqual(kinds(ended), ['remove_unit']);
   const restarted = look(probed({ ...live, pre_stop: { path: '/bye' } }, { sinceMs: 0 }, { monotonicMs: 70_000 }));
   assert.deepEqual(kinds(restarted), ['stop_unit'], 'one that does not respond is not asked');
@@ -249,20 +274,29 @@ test('the removal of an instance whose record is deleted names its stack, for th
 // ---------------------------------------------------------------- restarts have pauses
 
 /** How an app behaves after each start: how long it runs, or that it never becomes ready. */
-const livesArb = fc.array(fc.oneof(fc.constantFrom(0, 1, 50, 1000, 30_000, 299_000, 700_000), fc.constant('hangs' as const)), {
-  minLength: 1,
-  maxLength: 40,
-});
+const livesArb = fc.array(
+  fc.oneof(fc.constantFrom(0, 1, 50, 1000, 30_000, 299_000, 700_000), fc.constant('hangs' as const)),
+  {
+    minLength: 1,
+    maxLength: 40,
+  },
+);
 
 /**
- * Lets the planner run an app that behaves like this. Returns the times of its starts, its failures in a row at each start, and the number
- * of pulls and new units.
+ * Lets the planner run an app that behaves like this. Returns the times of its starts, its failures in a row at each
+ * start, and the number of pulls and new units.
  */
-function startsOf(lives: readonly (number | 'hangs')[], chance: () => number): { starts: number[]; failures: number[]; creates: number } {
+function startsOf(
+  lives: readonly (number | 'hangs')[],
+  chance: () => number,
+): { starts: number[]; failures: number[]; creates: number } {
   const one = assignment('a', { ...none, health: { type: 'http', path: '/', start_period_s: 1, restart_after_s: 1 } });
   let now: NodeSnapshot = {
     ...running(one),
-    engines: { docker: { known: true, value: [unit('a', { state: 'exited', startedAt: 0, exitCode: 1 })] }, process: undefined },
+    engines: {
+      docker: { known: true, value: [unit('a', { state: 'exited', startedAt: 0, exitCode: 1 })] },
+      process: undefined,
+    },
   };
   const starts: number[] = [];
   const failures: number[] = [];
@@ -274,7 +308,10 @@ function startsOf(lives: readonly (number | 'hangs')[], chance: () => number): {
     const current = engine?.known ? engine.value[0] : undefined;
     assert.ok(current);
     if (current.state === 'running' && now.monotonicMs >= endsAtMs) {
-      now = { ...now, engines: { docker: { known: true, value: [{ ...current, state: 'exited', exitCode: 1 }] }, process: undefined } };
+      now = {
+        ...now,
+        engines: { docker: { known: true, value: [{ ...current, state: 'exited', exitCode: 1 }] }, process: undefined },
+      };
     }
     const probe = firstProbeState(runKey(current), lives[life - 1] !== 'hangs', starts.at(-1) ?? 0);
     now = { ...now, memory: remember(now, localInstancesOf(now), new Map([['web/a', probe]]), chance) };
@@ -286,7 +323,10 @@ function startsOf(lives: readonly (number | 'hangs')[], chance: () => number): {
       failures.push(now.memory.get('web/a')?.crash?.failures ?? 0);
       const lived = lives[life++] ?? 0;
       endsAtMs = lived === 'hangs' ? Number.POSITIVE_INFINITY : now.monotonicMs + lived;
-      now = { ...now, engines: { docker: { known: true, value: [unit('a', { startedAt: now.monotonicMs })] }, process: undefined } };
+      now = {
+        ...now,
+        engines: { docker: { known: true, value: [unit('a', { startedAt: now.monotonicMs })] }, process: undefined },
+      };
     }
     const due = planAgainInMs(now, localInstancesOf(now));
     const endMs = endsAtMs > now.monotonicMs ? endsAtMs - now.monotonicMs : 30_000;
@@ -309,7 +349,8 @@ test('an app that keeps failing starts less and less often and is never recreate
         assert.ok(apartMs >= Math.floor(step / 2), `start ${at} after ${apartMs} ms, with ${count} failures in a row`);
         const lived = lives[at - 1];
         if (lived === 700_000) assert.equal(count, 1, 'a stable run forgives');
-        else if (lived !== 'hangs' && (lived ?? 0) < 1000) assert.equal(count, (failures[at - 1] ?? 0) + 1, 'a short one counts on');
+        else if (lived !== 'hangs' && (lived ?? 0) < 1000)
+          assert.equal(count, (failures[at - 1] ?? 0) + 1, 'a short one counts on');
       }
     }),
     { numRuns: 200 },

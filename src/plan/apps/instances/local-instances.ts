@@ -27,11 +27,20 @@ function unitOf(snapshot: NodeSnapshot, assignment: Assignment): Observed<Unit |
   if (!engine) return { known: false, reason: sentenceOf(driverOff(assignment, driver)) };
   if (!engine.known) return engine;
   const { service, instance_id } = assignment;
-  return { known: true, value: engine.value.find((unit) => unit.labels.service === service && unit.labels.instance === instance_id) };
+  return {
+    known: true,
+    value: engine.value.find((unit) => unit.labels.service === service && unit.labels.instance === instance_id),
+  };
 }
 
-/** Returns the reason `driver_off`: the agent does nothing for this instance. If the instance is leaving, it may still be running. */
-export function driverOff({ desired, node_id, service, instance_id }: Assignment, driver: DriverName): Reason<'driver_off'> {
+/**
+ * Returns the reason `driver_off`: the agent does nothing for this instance. If the instance is leaving, it may still
+ * be running.
+ */
+export function driverOff(
+  { desired, node_id, service, instance_id }: Assignment,
+  driver: DriverName,
+): Reason<'driver_off'> {
   const assignment = desired === 'running' ? undefined : `assignments/${node_id}/${service}/${instance_id}`;
   return reasonOf('driver_off', { driver, assignment });
 }
@@ -50,7 +59,10 @@ function orphanAssignment(unit: Unit, driver: DriverName, nodeId: string): Assig
   };
 }
 
-/** Returns why no grant covers an assignment. The controller checks this too, but a grant may expire later, or while no controller runs. */
+/**
+ * Returns why no grant covers an assignment. The controller checks this too, but a grant may expire later, or while no
+ * controller runs.
+ */
 function whyUngranted({ grants }: NodeSnapshot, assignment: Assignment): Reason | undefined {
   const workload = workloadOfAssignment(assignment, reservedBy(grants));
   const gap = runGap(
@@ -60,11 +72,18 @@ function whyUngranted({ grants }: NodeSnapshot, assignment: Assignment): Reason 
   return gap && grantMissing(assignment.service, workload, gap);
 }
 
-/** Returns `port_taken` for a port at a bridge's address, which placement does not know: the app would get a stopped sidecar's calls. */
+/**
+ * Returns `port_taken` for a port at a bridge's address, which placement does not know: the app would get a stopped
+ * sidecar's calls.
+ */
 function takenGateway({ networks }: NodeSnapshot, { run }: Assignment): Reason | undefined {
   for (const { addr, port } of machinePortsOf(run)) {
     const owner = networks.known ? networks.value.find(({ gateway }) => gateway === addr) : undefined;
-    if (owner) return reasonOf('port_taken', { port, problem: `the address ${addr} belongs to the sidecar of ${owner.service}` });
+    if (owner)
+      return reasonOf('port_taken', {
+        port,
+        problem: `the address ${addr} belongs to the sidecar of ${owner.service}`,
+      });
   }
   return undefined;
 }
@@ -76,13 +95,17 @@ function admitted(snapshot: NodeSnapshot, assignment: Assignment): Pick<LocalIns
   const taken = problem ? reasonOf('port_taken', { port, problem }) : undefined;
   const refusal = refused
     ? reasonOf('policy_refused', refused)
-    : (whyUngranted(snapshot, assignment) ?? taken ?? takenGateway(snapshot, assignment) ?? whyMarked(snapshot, assignment));
+    : (whyUngranted(snapshot, assignment) ??
+      taken ??
+      takenGateway(snapshot, assignment) ??
+      whyMarked(snapshot, assignment));
   if (!refusal) return { assignment };
   const isClosed = (port: number): boolean =>
     snapshot.ownPorts?.has(port) === true || assignment.host_access?.includes(`loopback:${port}`) === true;
   const { upstreams = [] } = assignment.mesh;
   const open = upstreams.filter(({ bind }) => !isClosed(bind));
-  const limited = open.length < upstreams.length ? { ...assignment, mesh: { ...assignment.mesh, upstreams: open } } : assignment;
+  const limited =
+    open.length < upstreams.length ? { ...assignment, mesh: { ...assignment.mesh, upstreams: open } } : assignment;
   const { app: _app, ...unreached } = limited;
   return { assignment: assignment.managed ? limited : unreached, refusal };
 }
@@ -94,7 +117,10 @@ function isResting(run: string | null | undefined, observed: LocalInstance['unit
   return unit?.state !== 'exited' || run === null || run === runKey(unit);
 }
 
-/** Orders a shutdown: an instance serves until the apps of this node that depend on it have exited. Those of a cycle stop together. */
+/**
+ * Orders a shutdown: an instance serves until the apps of this node that depend on it have exited. Those of a cycle
+ * stop together.
+ */
 function inShutdown(snapshot: NodeSnapshot, work: readonly LocalInstance[]): LocalInstance[] {
   const byService = Map.groupBy(work, ({ assignment }) => assignment.service);
   const neededBy = (service: string): Set<string> => {
@@ -127,7 +153,8 @@ export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
     work.set(name, { name, origin, unit, memory, outage, ...rest, ...admitted(snapshot, assignment) });
   };
   for (const assignment of snapshot.assignments) add(assignment, 'assigned');
-  for (const assignment of snapshot.leaving) add(assignment, snapshot.broken.has(instanceName(assignment)) ? 'broken' : 'leaving');
+  for (const assignment of snapshot.leaving)
+    add(assignment, snapshot.broken.has(instanceName(assignment)) ? 'broken' : 'leaving');
   for (const driver of driverNames) {
     const engine = snapshot.engines[driver];
     for (const unit of engine?.known ? engine.value : []) {
@@ -147,8 +174,15 @@ export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
   );
 }
 
-/** Returns the instances that run with a copy, or may: their engine does not respond, or an action may be starting them. */
-export function instancesUsing({ busy }: Pick<NodeSnapshot, 'busy'>, work: readonly LocalInstance[], source: string): string[] {
-  const mayRun = ({ name, unit }: LocalInstance): boolean => !unit.known || unit.value?.state === 'running' || busy.has(instanceKey(name));
+/**
+ * Returns the instances that run with a copy, or may: their engine does not respond, or an action may be starting them.
+ */
+export function instancesUsing(
+  { busy }: Pick<NodeSnapshot, 'busy'>,
+  work: readonly LocalInstance[],
+  source: string,
+): string[] {
+  const mayRun = ({ name, unit }: LocalInstance): boolean =>
+    !unit.known || unit.value?.state === 'running' || busy.has(instanceKey(name));
   return work.filter((one) => usesCopy(one.assignment, source) && mayRun(one)).map(({ name }) => name);
 }

@@ -1,7 +1,7 @@
 // Plans the next safe step of one instance. Pure.
-// Guarantees: units are created or removed only if the store is trusted. They are stopped only then, or if the service asks for it
-// (`stop_after_s`, `health.restart_after_s`, `run.join`), or for a shutdown. An unreachable engine causes no step. A leaving unit is drained before it is
-// stopped. Without `run.join`, no instance waits for another one.
+// Guarantees: units are created or removed only if the store is trusted. They are stopped only then, or if the service
+// asks for it (`stop_after_s`, `health.restart_after_s`, `run.join`), or for a shutdown. An unreachable engine causes
+// no step. A leaving unit is drained before it is stopped. Without `run.join`, no instance waits for another one.
 import { imageKey } from '#plan/core/node/images-view.ts';
 import {
   areNamesUnproven,
@@ -45,10 +45,16 @@ import { instanceKey, type NodeAction, type NodeSnapshot } from '#plan/core/node
 import { needsUser, processUserOf } from '#plan/grants/process-users.ts';
 import { driverOff } from './local-instances.ts';
 
-/** Failed starts before a broken unit is replaced. A new unit could fail for the same reason, so this must not happen too often. */
+/**
+ * Failed starts before a broken unit is replaced. A new unit could fail for the same reason, so this must not happen
+ * too often.
+ */
 const brokenAfter = 4;
 
-/** Returns the pause before the agent counts the connections of an instance: short at first; undefined if its drain does not wait for them. */
+/**
+ * Returns the pause before the agent counts the connections of an instance: short at first; undefined if its drain does
+ * not wait for them.
+ */
 export function countAgainInMs(work: LocalInstance, monotonicMs: number): number | undefined {
   const since = work.memory.drainingSinceMs;
   if (since === undefined || !serves(work) || phaseOf(work, monotonicMs) !== 'draining') return undefined;
@@ -76,7 +82,9 @@ export function planInstance(snapshot: NodeSnapshot, work: LocalInstance): Steps
   const key = instanceKey(work.name);
   const blocked = (reason: Reason, retryInMs?: number): Steps => ({
     actions: [],
-    blocked: [{ key, ...explainReason(reason), ...(retryInMs === undefined ? {} : { retryAt: snapshot.nowMs + retryInMs }) }],
+    blocked: [
+      { key, ...explainReason(reason), ...(retryInMs === undefined ? {} : { retryAt: snapshot.nowMs + retryInMs }) },
+    ],
   });
   if (!snapshot.engines[driver] && !isLeaving(work)) return blocked(driverOff(work.assignment, driver));
   if (!work.unit.known) {
@@ -121,7 +129,10 @@ function about(at: Position): { key: string; service: string; instance: string; 
   return { key: instanceKey(at.work.name), service, instance: instance_id, driver: at.driver };
 }
 
-/** Returns the fields of a start, with the expected copies. Its handler checks them: an observation would be outdated after a pull. */
+/**
+ * Returns the fields of a start, with the expected copies. Its handler checks them: an observation would be outdated
+ * after a pull.
+ */
 function aboutStart(at: Position): ReturnType<typeof about> & Pick<Assignment, 'copies'> {
   const { copies } = at.work.assignment;
   return { ...about(at), ...(copies && { copies }) };
@@ -134,7 +145,8 @@ function stepsTowardsRunning(at: Position): Steps {
   if (!unit && snapshot.trustLevel !== 'trusted') return blocked(frozenReason(snapshot));
   if (work.refusal && unit?.state !== 'running') return blocked(work.refusal);
   const taken = takenControl(snapshot, work.assignment, unit);
-  // The address is part of the unit's environment: remove the unit, and create a new one after the controller has chosen another port.
+  // The address is part of the unit's environment: remove the unit, and create a new one after the controller has
+  // chosen another port.
   if (taken !== undefined) return unit ? stepsTowardsGone(at, sentenceOf(taken)) : blocked(taken);
   if (!unit) return stepsTowardsUnit(at);
   const { revision } = work.assignment;
@@ -155,7 +167,9 @@ function stepsTowardsRunning(at: Position): Steps {
   switch (unit.state) {
     case 'running': {
       const { restarting } = work.memory;
-      return restarting ? { actions: [stopUnit(at, unit, sentenceOf(restarting.reason))], blocked: [] } : { actions: [], blocked: [] };
+      return restarting
+        ? { actions: [stopUnit(at, unit, sentenceOf(restarting.reason))], blocked: [] }
+        : { actions: [], blocked: [] };
     }
     case 'created':
       return firstStart(at, unit, 'created but not started');
@@ -169,8 +183,13 @@ function stepsTowardsRunning(at: Position): Steps {
       const unconfined = filterGate(snapshot, work.assignment);
       if (unconfined) return blocked(unconfined);
       const reason =
-        work.memory.halted === undefined ? (why ?? 'it has exited') : 'the store is reachable again and still has its assignment';
-      return { actions: [{ ...aboutStart(at), kind: 'start_unit', unit: unit.id, restart: true, reason }], blocked: [] };
+        work.memory.halted === undefined
+          ? (why ?? 'it has exited')
+          : 'the store is reachable again and still has its assignment';
+      return {
+        actions: [{ ...aboutStart(at), kind: 'start_unit', unit: unit.id, restart: true, reason }],
+        blocked: [],
+      };
     }
   }
 }
@@ -185,19 +204,26 @@ function firstStart(at: Position, unit: Unit, reason: string): Steps {
 /** A previous sidecar may keep its ports for a moment. */
 const takenAfterMs = 10_000;
 
-/** Returns why an app must not run with its control address: another process listens there and would receive the app's calls. */
+/**
+ * Returns why an app must not run with its control address: another process listens there and would receive the app's
+ * calls.
+ */
 function takenControl(snapshot: NodeSnapshot, assignment: Assignment, unit: Unit | undefined): Reason | undefined {
   const { monotonicMs, mesh, trustLevel } = snapshot;
   const control = controlAddress(snapshot, assignment.service);
   // The unit of a task is never replaced.
-  if (control === undefined || (assignment.job && unit) || trustLevel !== 'trusted' || !needsMesh(snapshot, assignment)) return undefined;
+  if (control === undefined || (assignment.job && unit) || trustLevel !== 'trusted' || !needsMesh(snapshot, assignment))
+    return undefined;
   if (!takenAddresses(snapshot, assignment.service).includes(control)) return undefined;
   if (monotonicMs - (mesh.pendingSinceMs ?? monotonicMs) >= takenAfterMs)
     return reasonOf('port_taken', { address: control, port: portOf(control) });
   return unit ? undefined : reasonOf('sidecar_pending', { address: control });
 }
 
-/** Checks whether the unit can never start again and may be replaced; that of a task only for another address, before it ever ran. */
+/**
+ * Checks whether the unit can never start again and may be replaced; that of a task only for another address, before it
+ * ever ran.
+ */
 function isBroken({ snapshot, work }: Position): boolean {
   if (snapshot.trustLevel !== 'trusted' || work.origin !== 'assigned') return false;
   // The address is part of the unit: only another unit can have another one.
@@ -209,15 +235,16 @@ function isBroken({ snapshot, work }: Position): boolean {
 }
 
 /**
- * Returns why a first start, also that after a boot, must wait: for the rules of its bridge, for a certificate, without which the sidecar
- * can't identify the app to other services, or for a sidecar that responds to its first DNS query.
+ * Returns why a first start, also that after a boot, must wait: for the rules of its bridge, for a certificate, without
+ * which the sidecar can't identify the app to other services, or for a sidecar that responds to its first DNS query.
  */
 function startGate(at: Position): Reason | undefined {
   const { snapshot, work } = at;
   const { run = {} } = work.assignment;
   const network = abilitiesOf(run).hasOwnNetwork ? containerNetworkOf(snapshot, work.assignment) : undefined;
   if (network && isFilterPending(snapshot, network)) return reasonOf('network_pending', { service: network.service });
-  if (isHostFilterPending(snapshot, work.assignment)) return reasonOf('network_pending', { service: work.assignment.service });
+  if (isHostFilterPending(snapshot, work.assignment))
+    return reasonOf('network_pending', { service: work.assignment.service });
   const unconfined = filterGate(snapshot, work.assignment);
   if (unconfined) return unconfined;
   if (!needsMesh(snapshot, work.assignment)) return taskGate(snapshot, work.assignment);
@@ -225,7 +252,8 @@ function startGate(at: Position): Reason | undefined {
   const certificate = snapshot.mesh.certificates.get(service);
   // Without the store no controller signs, and an app that ran before may serve its published ports.
   const awaitsCertificate = !work.isResting || snapshot.trustLevel === 'trusted';
-  if (awaitsCertificate && (!certificate || certificate.state === 'expired')) return reasonOf('certificate_pending', { service });
+  if (awaitsCertificate && (!certificate || certificate.state === 'expired'))
+    return reasonOf('certificate_pending', { service });
   const asksSidecar = network?.bridge !== undefined || run.network === 'host';
   // After a boot the sidecar of the node starts too, and processes call it at once.
   const isPending = work.isResting
@@ -240,7 +268,8 @@ function stepsTowardsUnit(at: Position): Steps {
   const { assignment } = work;
   const run = runHere(snapshot, assignment);
   const { hasImage, hasOwnNetwork, isContainer } = abilitiesOf(run);
-  if (needsUser(assignment) && snapshot.processUsers && run.user === undefined) return blocked(reasonOf('users_used_up'));
+  if (needsUser(assignment) && snapshot.processUsers && run.user === undefined)
+    return blocked(reasonOf('users_used_up'));
   const network = hasOwnNetwork ? containerNetworkOf(snapshot, assignment) : undefined;
   const actions: NodeAction[] = [];
   const image = assignment.image_digest ?? run.image;
@@ -248,7 +277,13 @@ function stepsTowardsUnit(at: Position): Steps {
     if (!image) return blocked(reasonOf('invalid_record', { problem: 'the assignment names no image' }));
     const { stack } = assignment;
     if (!snapshot.images.has(imageKey(image, stack)))
-      actions.push({ ...about(at), kind: 'ensure_image', image, ...(stack !== undefined && { stack }), reason: `runs ${image}` });
+      actions.push({
+        ...about(at),
+        kind: 'ensure_image',
+        image,
+        ...(stack !== undefined && { stack }),
+        reason: `runs ${image}`,
+      });
   }
   if ((hasOwnNetwork && !network) || (isContainer && (areNamesUnproven(snapshot) || isResolvConfPending(snapshot)))) {
     const waits = blocked(reasonOf('network_pending', { service: assignment.service }));
@@ -258,23 +293,35 @@ function stepsTowardsUnit(at: Position): Steps {
   const spec = unitSpecOf(snapshot, work, run.network === 'none' || run.join?.network ? undefined : network);
   actions.push({ ...aboutStart(at), kind: 'create_unit', spec, reason: 'assigned to this node' });
   const gate = startGate(at);
-  // The next plan starts a task: the store may have been lost during the image pull, and the task may run elsewhere by then.
-  if (!gate && !assignment.job) actions.push({ ...aboutStart(at), kind: 'start_unit', restart: false, reason: 'assigned to this node' });
+  // The next plan starts a task: the store may have been lost during the image pull, and the task may run elsewhere by
+  // then.
+  if (!gate && !assignment.job)
+    actions.push({ ...aboutStart(at), kind: 'start_unit', restart: false, reason: 'assigned to this node' });
   return { actions, blocked: gate ? blocked(gate).blocked : [] };
 }
 
 function stepsTowardsGone(at: Position, why?: string): Steps {
   const { work, unit } = at;
   if (!unit) return { actions: [], blocked: [] };
-  const reason = why ?? (work.origin === 'leaving' ? 'no longer assigned to this node' : `its desired state is ${work.assignment.desired}`);
+  const reason =
+    why ??
+    (work.origin === 'leaving' ? 'no longer assigned to this node' : `its desired state is ${work.assignment.desired}`);
   const { stack } = work.assignment;
-  const remove: NodeAction = { ...about(at), kind: 'remove_unit', unit: unit.id, ...(stack !== undefined && { stack }), reason };
+  const remove: NodeAction = {
+    ...about(at),
+    kind: 'remove_unit',
+    unit: unit.id,
+    ...(stack !== undefined && { stack }),
+    reason,
+  };
   if (outputIsDue(at.snapshot, work)) return at.blocked(reasonOf('output_pending'));
   if (unit.state !== 'running') return { actions: [remove], blocked: [] };
   const steps = stepsTowardsStop(at, reason);
   // Before a task's unit is removed, the agent must read its exit code and its last output.
   if (work.assignment.job && work.origin === 'assigned') return steps;
-  return steps.actions.some(({ kind }) => kind === 'stop_unit') ? { ...steps, actions: [...steps.actions, remove] } : steps;
+  return steps.actions.some(({ kind }) => kind === 'stop_unit')
+    ? { ...steps, actions: [...steps.actions, remove] }
+    : steps;
 }
 
 /** Calls `pre_stop` first, if the service has it. */
@@ -289,7 +336,14 @@ function stepsTowardsStop(at: Position, reason: string): Steps {
 
 function stopUnit(at: Position, unit: Unit, reason: string): NodeAction {
   const run = resolveRun(at.work.assignment.run ?? {});
-  return { ...about(at), kind: 'stop_unit', unit: unit.id, signal: run.stop_signal, timeoutS: run.stop_timeout_s, reason };
+  return {
+    ...about(at),
+    kind: 'stop_unit',
+    unit: unit.id,
+    signal: run.stop_signal,
+    timeoutS: run.stop_timeout_s,
+    reason,
+  };
 }
 
 /** Returns the run spec with its defaults, and with the user that a new process gets on this node. */
@@ -310,14 +364,18 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
     [slotVariable]: String(assignment.slot ?? 0),
     ...(assignment.is_seed && { PHOTONCLOUD_SEED: assignment.instance_id }),
   };
-  // As with Docker Compose: PORT would override that of the image. Only PHOTONCLOUD_MESH has the address of `upstreams`.
+  // As with Docker Compose: PORT would override that of the image. Only PHOTONCLOUD_MESH has the address of
+  // `upstreams`.
   if (isContainer && assignment.stack !== undefined)
     return { ...run?.env, ...taskEnvironment(assignment), ...slot, ...(assignment.mesh.upstreams?.length && mesh) };
   return {
-    // A process listens only on this address, so that it is not reachable from elsewhere. `HOST` of the service overrides it.
+    // A process listens only on this address, so that it is not reachable from elsewhere. `HOST` of the service
+    // overrides it.
     ...(app && !isContainer && listens(assignment) ? { HOST: app.addr } : {}),
     // Many programs fail without a home directory, and a user that the agent chose has no entry in /etc/passwd.
-    ...(run?.user === undefined && /^\d/.test(processUserOf(snapshot.processUsers, assignment) ?? '') ? { HOME: '/' } : {}),
+    ...(run?.user === undefined && /^\d/.test(processUserOf(snapshot.processUsers, assignment) ?? '')
+      ? { HOME: '/' }
+      : {}),
     ...run?.env,
     ...(port === undefined || !listens(assignment) ? {} : { PORT: ownPort ?? String(port) }),
     // A container listens where its image decides.
@@ -332,7 +390,11 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
 }
 
 /** Returns the extra ports of an app that callers reach at a port of this machine. */
-function publishedExtra(snapshot: NodeSnapshot, assignment: Assignment, network: UnitNetwork | undefined): PublishedPort[] {
+function publishedExtra(
+  snapshot: NodeSnapshot,
+  assignment: Assignment,
+  network: UnitNetwork | undefined,
+): PublishedPort[] {
   const { app, extra_ports: extra = [] } = assignment;
   if (!app || assignment.run?.network === 'host') return [];
   const { hasOwnNetwork } = abilitiesOf(assignment.run ?? {});
@@ -341,9 +403,23 @@ function publishedExtra(snapshot: NodeSnapshot, assignment: Assignment, network:
     .map(({ app_port: port, port: inside }) => ({ addr: app.addr, port, containerPort: inside }));
 }
 
-export function volumesOf(run: ResolvedRun, { service, slot }: Pick<Assignment, 'service' | 'slot'>): UnitSpec['volumes'] {
+export function volumesOf(
+  run: ResolvedRun,
+  { service, slot }: Pick<Assignment, 'service' | 'slot'>,
+): UnitSpec['volumes'] {
   return runOfSlot(run, slot).volumes.map(
-    ({ content, external, file, must_exist: mustExist, origin, pool, read_only: readOnly, relabel, source, target }) => ({
+    ({
+      content,
+      external,
+      file,
+      must_exist: mustExist,
+      origin,
+      pool,
+      read_only: readOnly,
+      relabel,
+      source,
+      target,
+    }) => ({
       source,
       target,
       readOnly,
@@ -371,11 +447,18 @@ export function unitSpecOf(
   const { hasImage, hasOwnNetwork, isContainer, schedulesChecks } = abilitiesOf(run);
   const check = schedulesChecks ? containerCheckOf(assignment) : undefined;
   const extra = publishedExtra(snapshot, assignment, network);
-  const exposed = app && listens(assignment) ? [app.container_port, ...(assignment.extra_ports ?? []).map(({ port }) => port)] : [];
+  const exposed =
+    app && listens(assignment) ? [app.container_port, ...(assignment.extra_ports ?? []).map(({ port }) => port)] : [];
   const isOnHost = run.network === 'host';
   const table = tableOf(snapshot.clusterId, snapshot.nodeId);
   return {
-    labels: { cluster: snapshot.clusterId, node: snapshot.nodeId, service, instance: instance_id, revision: assignment.revision ?? '' },
+    labels: {
+      cluster: snapshot.clusterId,
+      node: snapshot.nodeId,
+      service,
+      instance: instance_id,
+      revision: assignment.revision ?? '',
+    },
     ...(image !== undefined && hasImage && { image }),
     ...(run.command && { command: run.command }),
     ...(run.digest !== undefined && { digest: run.digest }),
@@ -433,5 +516,7 @@ type ExternalNetworks = NonNullable<Run['external_networks']>;
 
 /** Adds the name that Docker Compose gives a replica to its aliases on networks of Docker. */
 function withReplicaName(networks: ExternalNetworks, { service, slot = 0, stack }: Assignment): ExternalNetworks {
-  return stack === undefined ? networks : networks.map((one) => ({ ...one, aliases: [...(one.aliases ?? []), `${service}-${slot + 1}`] }));
+  return stack === undefined
+    ? networks
+    : networks.map((one) => ({ ...one, aliases: [...(one.aliases ?? []), `${service}-${slot + 1}`] }));
 }

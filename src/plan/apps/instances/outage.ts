@@ -1,7 +1,8 @@
-// Stops instances during a long outage of the store, if their service asks for it (`stop_after_s`): drained, stopped, and started again if
-// the store is reachable and still has their assignments. A shutdown of the machine stops all instances in the same way. Pure.
-// Guarantees: an outage affects no other service. Nothing stops before this run of the agent has tried for a while to reach the store. A
-// stopped instance stays stopped until the store is reachable.
+// Stops instances during a long outage of the store, if their service asks for it (`stop_after_s`): drained, stopped,
+// and started again if the store is reachable and still has their assignments. A shutdown of the machine stops all
+// instances in the same way. Pure.
+// Guarantees: an outage affects no other service. Nothing stops before this run of the agent has tried for a while to
+// reach the store. A stopped instance stays stopped until the store is reachable.
 import type { Assignment } from '#model/core/generated.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';

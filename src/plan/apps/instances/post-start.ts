@@ -1,6 +1,7 @@
 // `run.post_start`: commands that run beside a new container. Pure.
-// Guarantees: the instance is not ready until all have succeeded. After that they never run again for this container; after a failure, only
-// at its next start or that of the agent. A command that has changed a file which the app can't see has failed.
+// Guarantees: the instance is not ready until all have succeeded. After that they never run again for this container;
+// after a failure, only at its next start or that of the agent. A command that has changed a file which the app can't
+// see has failed.
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { lastOutputLine } from '#plan/apps/health/last-output.ts';
 import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
@@ -18,26 +19,41 @@ function resultFor({ postStarts }: Results, name: string, unit: Unit): PostStart
 }
 
 /** Returns the containers that must run beside an instance, in order; undefined if none is due. */
-export function duePostStart(snapshot: NodeSnapshot, work: LocalInstance): { unit: Unit; specs: UnitSpec[] } | undefined {
+export function duePostStart(
+  snapshot: NodeSnapshot,
+  work: LocalInstance,
+): { unit: Unit; specs: UnitSpec[] } | undefined {
   const { post_start: hooks = [] } = work.assignment.run ?? {};
   const unit = hooks.length > 0 ? joinableUnitOf(work) : undefined;
   if (!unit || resultFor(snapshot, work.name, unit)) return undefined;
   const specs = hooks.map(({ command, env, privileged, user, working_dir }, at): UnitSpec => {
     const spec = besideSpecOf(snapshot, work, unit, `post_start/${at}`, command);
-    const container = { ...spec.container, ...(privileged && { privileged }), ...(working_dir !== undefined && { working_dir }) };
+    const container = {
+      ...spec.container,
+      ...(privileged && { privileged }),
+      ...(working_dir !== undefined && { working_dir }),
+    };
     return { ...spec, container, ...(env && { hookEnv: env }), ...(user !== undefined && { user }) };
   });
   return { unit, specs };
 }
 
-/** Returns why a running instance is not ready because of `post_start`; undefined if it has none, or if it has succeeded. */
-export function postStartWait(snapshot: Results, { assignment, name, unit: observed }: LocalInstance): Reason | undefined {
+/**
+ * Returns why a running instance is not ready because of `post_start`; undefined if it has none, or if it has
+ * succeeded.
+ */
+export function postStartWait(
+  snapshot: Results,
+  { assignment, name, unit: observed }: LocalInstance,
+): Reason | undefined {
   if (!assignment.run?.post_start?.length) return undefined;
   const unit = observed.known ? observed.value : undefined;
   // While the engine does not respond, the last result stays.
   const result = unit ? resultFor(snapshot, name, unit) : snapshot.postStarts?.get(name);
   if (!result) return reasonOf('post_start');
-  return result.failure && reasonOf('post_start_failed', { problem: result.failure.problem, output: result.failure.output });
+  return (
+    result.failure && reasonOf('post_start_failed', { problem: result.failure.problem, output: result.failure.output })
+  );
 }
 
 /** Temporary files, logs, and the settings and caches that tools keep in a home directory. */
@@ -49,7 +65,8 @@ export function postStartProblem(
   { changed, exitCode, output }: BesideResult,
 ): { problem: string; output?: string } | undefined {
   const last = lastOutputLine(output);
-  if (exitCode !== 0) return { problem: `post_start[${at}] exited with code ${exitCode}`, ...(last !== '' && { output: last }) };
+  if (exitCode !== 0)
+    return { problem: `post_start[${at}] exited with code ${exitCode}`, ...(last !== '' && { output: last }) };
   const above = new Set(changed.flatMap(directoriesAbove));
   const lost = changed.find((path) => !above.has(path) && !scratch.test(path));
   if (lost === undefined) return undefined;

@@ -1,6 +1,7 @@
 // Keeps what the agent must remember between snapshots: drains, crashes, addresses, and the last desired state. Pure.
-// Guarantees: a drain starts only at the request of a trusted store, or during an outage if the service asks for it. If an assignment
-// disappears, it is kept until nothing of its instance is left. If its record becomes unreadable, its last valid version is kept.
+// Guarantees: a drain starts only at the request of a trusted store, or during an outage if the service asks for it. If
+// an assignment disappears, it is kept until nothing of its instance is left. If its record becomes unreadable, its
+// last valid version is kept.
 import { containerAddresses } from '#plan/network/addresses/container-addresses.ts';
 import { isEnding, isLeaving, type LocalInstance, phaseOf } from '#plan/core/node/local-instance.ts';
 import type { Assignment, ContainerRange, DriverName, Grant, IngressTable } from '#model/core/generated.ts';
@@ -11,7 +12,13 @@ import { begunAfter, taskEnd } from './task.ts';
 import { probeStateOf } from '#plan/apps/health/container-check.ts';
 import { endAfter } from '#plan/apps/health/restart-policy.ts';
 import { restartAfter } from '#plan/apps/health/restart-unready.ts';
-import { instanceKey, type InstanceMemory, instanceName, type NodeSnapshot, type ProbeState } from '#plan/core/node/snapshot.ts';
+import {
+  instanceKey,
+  type InstanceMemory,
+  instanceName,
+  type NodeSnapshot,
+  type ProbeState,
+} from '#plan/core/node/snapshot.ts';
 
 /** The node's desired state from the last trusted store. Saved on disk for outages. */
 export interface DesiredState {
@@ -32,7 +39,10 @@ export interface DesiredState {
   ended?: Record<string, number>;
   /** Set if it was saved before this boot, and the agent has not trusted the store since. */
   isFromLastBoot?: true;
-  /** The apps that have not run since the boot, by `service/instance`, with their last run; null until their unit was observed. */
+  /**
+   * The apps that have not run since the boot, by `service/instance`, with their last run; null until their unit was
+   * observed.
+   */
   resting?: Record<string, string | null>;
   /** Of the services with assignments. */
   grants?: Grant[];
@@ -58,7 +68,11 @@ export interface DesiredRecords {
 }
 
 /** Adopts the store's current records. `drivers`: the drivers that this agent runs. */
-export function desiredStateAfter(before: DesiredState | undefined, seen: DesiredRecords, drivers: ReadonlySet<DriverName>): DesiredState {
+export function desiredStateAfter(
+  before: DesiredState | undefined,
+  seen: DesiredRecords,
+  drivers: ReadonlySet<DriverName>,
+): DesiredState {
   const grants = [...seen.grants].flatMap(([service, grant]) =>
     grant === 'broken' ? (before?.grants?.find((one) => one.service === service) ?? []) : grant,
   );
@@ -72,7 +86,9 @@ export function desiredStateAfter(before: DesiredState | undefined, seen: Desire
     if (!now.has(name)) leaving.set(name, assignment);
   }
   const table = seen.table === 'broken' ? before?.table : seen.table;
-  const known = new Set([...(before?.assignments ?? []), ...(before?.leaving ?? [])].filter(driverOf).map(instanceName));
+  const known = new Set(
+    [...(before?.assignments ?? []), ...(before?.leaving ?? [])].filter(driverOf).map(instanceName),
+  );
   const added = seen.assignments.filter((one) => !known.has(instanceName(one)));
   // Those that were assigned while the machine was off start in order too.
   const resting = { ...(before?.isFromLastBoot && atRest(added)), ...before?.resting };
@@ -100,7 +116,9 @@ export function desiredStateAfter(before: DesiredState | undefined, seen: Desire
 }
 
 function atRest(assignments: readonly Assignment[]): Record<string, null> {
-  return Object.fromEntries(assignments.filter((one) => driverOf(one) && !one.job).map((one) => [instanceName(one), null]));
+  return Object.fromEntries(
+    assignments.filter((one) => driverOf(one) && !one.job).map((one) => [instanceName(one), null]),
+  );
 }
 
 /** Marks a saved desired state as that of a previous boot, with all its apps at rest. */
@@ -108,8 +126,15 @@ export function afterBoot(saved: DesiredState): DesiredState {
   return { ...saved, isFromLastBoot: true, resting: atRest([...saved.assignments, ...saved.leaving]) };
 }
 
-/** Removes the apps that have started since the boot. Adds those that a shutdown has stopped: a soft reboot keeps the boot id. */
-export function withResting(desired: DesiredState, work: readonly LocalInstance[], isShuttingDown = false): DesiredState {
+/**
+ * Removes the apps that have started since the boot. Adds those that a shutdown has stopped: a soft reboot keeps the
+ * boot id.
+ */
+export function withResting(
+  desired: DesiredState,
+  work: readonly LocalInstance[],
+  isShuttingDown = false,
+): DesiredState {
   const { resting: before = {}, ...rest } = desired;
   const runs = work.flatMap(({ isResting, memory, name, unit }) => {
     const run = unit.known && unit.value?.state === 'exited' ? runKey(unit.value) : '';
@@ -123,8 +148,12 @@ export function withResting(desired: DesiredState, work: readonly LocalInstance[
 
 /** Removes instances that left and of which nothing remains. */
 export function withoutGone(desired: DesiredState, work: readonly LocalInstance[], monotonicMs: number): DesiredState {
-  const gone = new Set(work.filter((one) => one.origin === 'leaving' && phaseOf(one, monotonicMs) === 'gone').map((one) => one.name));
-  return gone.size === 0 ? desired : { ...desired, leaving: desired.leaving.filter((assignment) => !gone.has(instanceName(assignment))) };
+  const gone = new Set(
+    work.filter((one) => one.origin === 'leaving' && phaseOf(one, monotonicMs) === 'gone').map((one) => one.name),
+  );
+  return gone.size === 0
+    ? desired
+    : { ...desired, leaving: desired.leaving.filter((assignment) => !gone.has(instanceName(assignment))) };
 }
 
 /** Adds the tasks that have started, and removes those of which nothing remains. */
@@ -136,9 +165,15 @@ export function withBegun(desired: DesiredState, work: readonly LocalInstance[])
 }
 
 /** Adds the tasks that the agent stops now: their end may be reported only after the boot. */
-export function withInterrupted(desired: DesiredState, work: readonly LocalInstance[], monotonicMs: number): DesiredState {
+export function withInterrupted(
+  desired: DesiredState,
+  work: readonly LocalInstance[],
+  monotonicMs: number,
+): DesiredState {
   const { interrupted: before = [], ...rest } = desired;
-  const tasks = work.filter((one) => one.assignment.job && (before.includes(one.name) || phaseOf(one, monotonicMs) === 'halting'));
+  const tasks = work.filter(
+    (one) => one.assignment.job && (before.includes(one.name) || phaseOf(one, monotonicMs) === 'halting'),
+  );
   const interrupted = tasks.map(({ name }) => name);
   if (sameJson(interrupted, before)) return desired;
   return interrupted.length > 0 ? { ...rest, interrupted } : rest;
@@ -147,7 +182,9 @@ export function withInterrupted(desired: DesiredState, work: readonly LocalInsta
 /** Notes the apps that stay ended. */
 export function withEnded(desired: DesiredState, work: readonly LocalInstance[]): DesiredState {
   const { ended: before = {}, ...rest } = desired;
-  const codes = work.flatMap(({ memory: { endedWith }, name }) => (endedWith === undefined ? [] : [[name, endedWith] as const]));
+  const codes = work.flatMap(({ memory: { endedWith }, name }) =>
+    endedWith === undefined ? [] : [[name, endedWith] as const],
+  );
   const ended = Object.fromEntries(codes);
   if (sameJson(ended, before)) return desired;
   return codes.length > 0 ? { ...rest, ended } : rest;
@@ -157,7 +194,16 @@ export function withEnded(desired: DesiredState, work: readonly LocalInstance[])
 export function remember(
   snapshot: Pick<
     NodeSnapshot,
-    'nowMs' | 'monotonicMs' | 'trustLevel' | 'busy' | 'engines' | 'networks' | 'waits' | 'mesh' | 'ended' | 'interrupted'
+    | 'nowMs'
+    | 'monotonicMs'
+    | 'trustLevel'
+    | 'busy'
+    | 'engines'
+    | 'networks'
+    | 'waits'
+    | 'mesh'
+    | 'ended'
+    | 'interrupted'
   >,
   work: readonly LocalInstance[],
   probes: ReadonlyMap<string, ProbeState>,
@@ -169,18 +215,23 @@ export function remember(
     const { drainingSinceMs, drainBeganAt = snapshot.nowMs, crash, inbound, listening } = one.memory;
     const memory: InstanceMemory = {};
     const ending = isEnding(one);
-    const since = drainingSinceMs ?? (snapshot.trustLevel === 'trusted' || one.outage === 'stop' ? snapshot.monotonicMs : undefined);
+    const since =
+      drainingSinceMs ??
+      (snapshot.trustLevel === 'trusted' || one.outage === 'stop' ? snapshot.monotonicMs : undefined);
     if (ending && since !== undefined) {
       memory.drainingSinceMs = since;
       memory.drainBeganAt = drainBeganAt;
     }
     if (ending && inbound !== undefined) memory.inbound = inbound;
-    if (one.isResting && snapshot.trustLevel !== 'waiting') memory.restingSinceMs = one.memory.restingSinceMs ?? snapshot.monotonicMs;
+    if (one.isResting && snapshot.trustLevel !== 'waiting')
+      memory.restingSinceMs = one.memory.restingSinceMs ?? snapshot.monotonicMs;
     if (listening) memory.listening = listening;
     const probe = probeStateOf(one, probes.get(one.name), snapshot.monotonicMs);
     if (probe) memory.probe = probe;
     const probed = { ...one, memory: { ...one.memory, ...(probe && { probe }) } };
-    const restarting = ending ? undefined : restartAfter(probed, snapshot.monotonicMs, snapshot.busy.has(instanceKey(one.name)));
+    const restarting = ending
+      ? undefined
+      : restartAfter(probed, snapshot.monotonicMs, snapshot.busy.has(instanceKey(one.name)));
     if (restarting) memory.restarting = restarting;
     if (crash) memory.crash = crash;
     const address = addresses.get(one.name);

@@ -38,7 +38,11 @@ function verdict(snapshot: NodeSnapshot, before: ServiceInstance): [State, strin
   return [state, code];
 }
 
-const probe = (change: Partial<ProbeState> = {}): ProbeState => ({ ...firstProbeState('u', false, 990_000), probes: 1, ...change });
+const probe = (change: Partial<ProbeState> = {}): ProbeState => ({
+  ...firstProbeState('u', false, 990_000),
+  probes: 1,
+  ...change,
+});
 const plain = assignment('a', { mesh: { mode: 'none' } });
 
 function at(change: Partial<NodeSnapshot>, probed?: ProbeState): NodeSnapshot {
@@ -62,7 +66,18 @@ const draining = [assignment('a', { desired: 'draining' })];
 describe('states and reasons', () => {
   const exited = docker(unit('a', { state: 'exited', exitCode: 3 }));
   const crash = new Map([
-    ['web/a', { crash: { failures: 1, failedAt: 0, retryAt: 2_000_000, unit: 'x', reason: reasonOf('exited', { exit_code: 3 }) } }],
+    [
+      'web/a',
+      {
+        crash: {
+          failures: 1,
+          failedAt: 0,
+          retryAt: 2_000_000,
+          unit: 'x',
+          reason: reasonOf('exited', { exit_code: 3 }),
+        },
+      },
+    ],
   ]);
   const meshed = { assignments: [assignment('a')] };
   const served = { configDigest: '', fingerprintSha256: '', trusts: [], problems: [], taken: [] };
@@ -78,7 +93,13 @@ describe('states and reasons', () => {
     ['not probed yet', at({}), 'starting', 'starting', undefined],
     ['probes pass', at({}, probe({ ready: true })), 'starting', 'ready', undefined],
     ['probes fail at first', at({}, probe({ reason: 'no' })), 'starting', 'starting', undefined],
-    ['probes fail after the start period', at({}, probe({ reason: 'no', failures: 3 })), 'starting', 'unhealthy', 'probe_failed'],
+    [
+      'probes fail after the start period',
+      at({}, probe({ reason: 'no', failures: 3 })),
+      'starting',
+      'unhealthy',
+      'probe_failed',
+    ],
     ['probes pass again', at({}, probe({ ready: true })), 'unhealthy', 'ready', undefined],
     ['probes fail', at({}, probe({ reason: 'no', failures: 3 })), 'ready', 'unhealthy', 'probe_failed'],
     ['a previous agent found it ready', at({}, probe({ reason: 'no', failures: 2 })), 'ready', 'ready', undefined],
@@ -89,7 +110,13 @@ describe('states and reasons', () => {
       'unhealthy',
       'probe_failed',
     ],
-    ['no probe configured', at({ assignments: [{ ...plain, health: { type: 'none' } }] }), 'starting', 'ready', undefined],
+    [
+      'no probe configured',
+      at({ assignments: [{ ...plain, health: { type: 'none' } }] }),
+      'starting',
+      'ready',
+      undefined,
+    ],
     ['no sidecar yet', at(meshed, probe({ ready: true, sinceMs: 999_000 })), 'starting', 'starting', undefined],
     ['no sidecar for a long time', at(meshed, probe({ ready: true })), 'starting', 'starting', 'sidecar_pending'],
     [
@@ -127,7 +154,11 @@ describe('states and reasons', () => {
     ['crashed at its first start', at({ engines: exited, memory: crash }), 'starting', 'unhealthy', 'exited'],
     [
       'it ended, and another program uses its port now',
-      at({ engines: exited, memory: crash, waits: new Map([['instance/web/a', { ...wait('port_taken'), failures: 6 }]]) }),
+      at({
+        engines: exited,
+        memory: crash,
+        waits: new Map([['instance/web/a', { ...wait('port_taken'), failures: 6 }]]),
+      }),
       'unhealthy',
       'unhealthy',
       'port_taken',
@@ -173,10 +204,28 @@ describe('states and reasons', () => {
       'starting',
       'certificate_pending',
     ],
-    ['the engine is unknown', at({ engines: { docker: { known: false, reason: 'no' }, process: undefined } }), 'ready', 'ready', undefined],
+    [
+      'the engine is unknown',
+      at({ engines: { docker: { known: false, reason: 'no' }, process: undefined } }),
+      'ready',
+      'ready',
+      undefined,
+    ],
     ['the engine is unknown, probes pass', at(unknown, probe({ ready: true })), 'ready', 'ready', undefined],
-    ['the engine is unknown, a probe fails', at(unknown, probe({ reason: 'no', failures: 2 })), 'ready', 'ready', undefined],
-    ['the engine is unknown, probes fail', at(unknown, probe({ reason: 'no', failures: 3 })), 'ready', 'unhealthy', 'probe_failed'],
+    [
+      'the engine is unknown, a probe fails',
+      at(unknown, probe({ reason: 'no', failures: 2 })),
+      'ready',
+      'ready',
+      undefined,
+    ],
+    [
+      'the engine is unknown, probes fail',
+      at(unknown, probe({ reason: 'no', failures: 3 })),
+      'ready',
+      'unhealthy',
+      'probe_failed',
+    ],
     [
       'the engine is unknown, no probe configured',
       at({ ...unknown, assignments: [{ ...plain, health: { type: 'none' } }] }),
@@ -191,8 +240,20 @@ describe('states and reasons', () => {
       'starting',
       'engine_unreachable',
     ],
-    ['its driver is off', at({ engines: { docker: undefined, process: undefined } }), 'starting', 'starting', 'driver_off'],
-    ['its driver was turned off', at({ engines: { docker: undefined, process: undefined } }), 'ready', 'ready', undefined],
+    [
+      'its driver is off',
+      at({ engines: { docker: undefined, process: undefined } }),
+      'starting',
+      'starting',
+      'driver_off',
+    ],
+    [
+      'its driver was turned off',
+      at({ engines: { docker: undefined, process: undefined } }),
+      'ready',
+      'ready',
+      undefined,
+    ],
     [
       'draining, its driver is off',
       at({ assignments: draining, engines: { docker: undefined, process: undefined } }),
@@ -208,10 +269,19 @@ describe('states and reasons', () => {
       undefined,
     ],
     ['draining', at({ assignments: draining }), 'ready', 'draining', undefined],
-    ['stopped, no unit left', at({ assignments: [{ ...plain, desired: 'stopped' }], engines: docker() }), 'draining', 'gone', undefined],
+    [
+      'stopped, no unit left',
+      at({ assignments: [{ ...plain, desired: 'stopped' }], engines: docker() }),
+      'draining',
+      'gone',
+      undefined,
+    ],
     [
       'stopped, the engine is unknown',
-      at({ assignments: [{ ...plain, desired: 'stopped' }], engines: { docker: { known: false, reason: 'no' }, process: undefined } }),
+      at({
+        assignments: [{ ...plain, desired: 'stopped' }],
+        engines: { docker: { known: false, reason: 'no' }, process: undefined },
+      }),
       'draining',
       'draining',
       undefined,
@@ -278,7 +348,8 @@ test('in a stack, a container without a check is ready although its main port st
 
 test('in a stack, an app that exits with 0 is completed only if it has no port', () => {
   const { protocol: _protocol, ...worker } = assignment('a', { mesh: { mode: 'none', every_port: true } });
-  const ended = (one: typeof plain): NodeSnapshot => at({ assignments: [one], memory: new Map([['web/a', { endedWith: 0 }]]) });
+  const ended = (one: typeof plain): NodeSnapshot =>
+    at({ assignments: [one], memory: new Map([['web/a', { endedWith: 0 }]]) });
   assert.deepEqual(verdict(ended(worker), record('starting')), ['completed', undefined]);
   assert.deepEqual(verdict(ended({ ...worker, protocol: 'tcp' }), record('starting')), ['unhealthy', 'not_restarted']);
 });
@@ -288,7 +359,10 @@ test('a start that keeps failing reports its attempts once', () => {
     const snapshot = at({ engines: docker(), waits: new Map([['instance/web/a', { ...wait(code), failures }]]) });
     return wholeVerdict(snapshot, record('starting')).reason_details?.['attempts'];
   };
-  assert.deepEqual([attempts('image_missing', 3), attempts('image_missing', 4), attempts('image_missing', 9)], [undefined, 4, 4]);
+  assert.deepEqual(
+    [attempts('image_missing', 3), attempts('image_missing', 4), attempts('image_missing', 9)],
+    [undefined, 4, 4],
+  );
   assert.deepEqual([attempts('process_failed', 9), attempts('engine_unreachable', 9)], [7, undefined]);
 });
 
@@ -311,7 +385,11 @@ test('only an app that was ready, and then did not respond in time, counts as sl
 });
 
 test('a started instance needs its driver to end, even if the agent has forgotten the start', () => {
-  const off = at({ assignments: draining, untouched: new Set(['web/a']), engines: { docker: undefined, process: undefined } });
+  const off = at({
+    assignments: draining,
+    untouched: new Set(['web/a']),
+    engines: { docker: undefined, process: undefined },
+  });
   assert.deepEqual(
     verdict(off, { ...record('ready'), container_id: 'u-a' }),
     ['draining', 'driver_off'],
@@ -326,7 +404,11 @@ test('a draining task with an unresponsive engine is gone only if it never start
   assert.equal(verdict(ending, record('starting'))[0], 'gone');
   assert.equal(verdict({ ...ending, begun: new Set(['web/a']) }, record('starting'))[0], 'draining');
   assert.equal(verdict(ending, record('starting', { container_id: 'u-a' }))[0], 'draining');
-  assert.equal(verdict(at({ assignments: [{ ...plain, job }], ...silent }), record('starting'))[0], 'starting', 'it is still desired');
+  assert.equal(
+    verdict(at({ assignments: [{ ...plain, job }], ...silent }), record('starting'))[0],
+    'starting',
+    'it is still desired',
+  );
 });
 
 test('a reason that another version of the agent wrote is kept until another reason applies', () => {
@@ -354,20 +436,31 @@ test('law: states only move forward, except ready and unhealthy', () => {
   const states = fc.constantFrom<State>('starting', 'ready', 'unhealthy', 'draining', 'gone');
   const desired = fc.constantFrom('running' as const, 'draining' as const, 'stopped' as const);
   fc.assert(
-    fc.property(units, states, desired, fc.boolean(), fc.nat(5), fc.boolean(), (unitState, before, assigned, ready, failures, known) => {
-      const found = unitState === undefined ? [] : [unit('a', { state: unitState })];
-      const snapshot = at(
-        {
-          assignments: [{ ...plain, desired: assigned }],
-          engines: { docker: known ? { known: true, value: found } : { known: false, reason: 'no' }, process: undefined },
-        },
-        probe({ ready, failures }),
-      );
-      const [after] = verdict(snapshot, record(before));
-      assert.ok(rank[after] >= rank[before], `${before} to ${after}`);
-      if (after === 'starting') assert.equal(before, 'starting');
-      if (after === 'gone' && before !== 'gone') assert.ok(known && found.length === 0);
-    }),
+    fc.property(
+      units,
+      states,
+      desired,
+      fc.boolean(),
+      fc.nat(5),
+      fc.boolean(),
+      (unitState, before, assigned, ready, failures, known) => {
+        const found = unitState === undefined ? [] : [unit('a', { state: unitState })];
+        const snapshot = at(
+          {
+            assignments: [{ ...plain, desired: assigned }],
+            engines: {
+              docker: known ? { known: true, value: found } : { known: false, reason: 'no' },
+              process: undefined,
+            },
+          },
+          probe({ ready, failures }),
+        );
+        const [after] = verdict(snapshot, record(before));
+        assert.ok(rank[after] >= rank[before], `${before} to ${after}`);
+        if (after === 'starting') assert.equal(before, 'starting');
+        if (after === 'gone' && before !== 'gone') assert.ok(known && found.length === 0);
+      },
+    ),
   );
 });
 
@@ -393,7 +486,14 @@ test('an instance is reported if something changed, and at once if the controlle
 });
 
 test('the conditions of a node follow from its snapshot', () => {
-  const served = { configDigest: '', instances: [], fingerprintSha256: '', trusts: [], problems: ['broken file'], taken: [] };
+  const served = {
+    configDigest: '',
+    instances: [],
+    fingerprintSha256: '',
+    trusts: [],
+    problems: ['broken file'],
+    taken: [],
+  };
   const base = nodeState();
   const snapshot = nodeState({
     assignments: [assignment('a')],
@@ -410,7 +510,9 @@ test('the conditions of a node follow from its snapshot', () => {
         ['web', served],
         ['ingress', { ...served, problems: [], taken: ['127.0.0.1:20005'] }],
       ]),
-      certificates: new Map([['web', { fingerprint: 'f', state: 'expired', notAfter: shortestDay, certFile: '', keyFile: '' }]]),
+      certificates: new Map([
+        ['web', { fingerprint: 'f', state: 'expired', notAfter: shortestDay, certFile: '', keyFile: '' }],
+      ]),
     },
     caddy: { ...base.caddy, mode: 'off', table: { revision: 1, listen: [], routes: [] } },
   });
@@ -429,18 +531,27 @@ test('the conditions of a node follow from its snapshot', () => {
     'sidecar_problem',
     'sidecar_problem',
   ]);
-  assert.deepEqual(found.find(({ reason }) => reason === 'port_taken')?.details, { address: '127.0.0.1:20005', port: 20_005 });
+  assert.deepEqual(found.find(({ reason }) => reason === 'port_taken')?.details, {
+    address: '127.0.0.1:20005',
+    port: 20_005,
+  });
   assert.equal(found.find(({ reason }) => reason === 'engine_unreachable')?.details?.['advice'], 'Allow it');
 });
 
 test('an ingress node whose Caddy does not start or keeps exiting reports that, until it has no routes', () => {
   const { caddy } = nodeState();
   const waits = new Map([['caddy', wait('process_failed')]]);
-  const reasonsOf = (snapshot: NodeSnapshot): string[] => nodeConditionsOf(snapshot, planNode(snapshot)).map(({ reason }) => reason);
-  const absent = { ...caddy, mode: 'managed', process: { known: true, value: { state: 'absent', failures: 0 } } } as const;
-  assert.deepEqual(reasonsOf(nodeState({ waits, caddy: { ...absent, table: { revision: 1, listen: [], routes: [] } } })), [
-    'caddy_unreachable',
-  ]);
+  const reasonsOf = (snapshot: NodeSnapshot): string[] =>
+    nodeConditionsOf(snapshot, planNode(snapshot)).map(({ reason }) => reason);
+  const absent = {
+    ...caddy,
+    mode: 'managed',
+    process: { known: true, value: { state: 'absent', failures: 0 } },
+  } as const;
+  assert.deepEqual(
+    reasonsOf(nodeState({ waits, caddy: { ...absent, table: { revision: 1, listen: [], routes: [] } } })),
+    ['caddy_unreachable'],
+  );
   assert.deepEqual(reasonsOf(nodeState({ waits, caddy: absent })), []);
   const exited = (failures: number): NodeSnapshot['caddy'] => ({
     ...absent,
@@ -448,7 +559,10 @@ test('an ingress node whose Caddy does not start or keeps exiting reports that, 
     running: { known: false, reason: 'refused' },
     process: { known: true, value: { state: 'exited', failures } },
   });
-  assert.deepEqual([reasonsOf(nodeState({ caddy: exited(1) })), reasonsOf(nodeState({ caddy: exited(3) }))], [[], ['caddy_unreachable']]);
+  assert.deepEqual(
+    [reasonsOf(nodeState({ caddy: exited(1) })), reasonsOf(nodeState({ caddy: exited(3) }))],
+    [[], ['caddy_unreachable']],
+  );
 });
 
 test('a node reports a required driver that is disabled, and a missing token', () => {
@@ -466,19 +580,26 @@ test('a node reports a required driver that is disabled, and a missing token', (
 test('a second writer is reported while it runs, and for a day after it was killed', () => {
   const killed = { container: 'db.taken-over', service: 'shop-db', seen_at: timestamp(shortestDay) };
   const after = (hours: number): string[] => {
-    const secondWriters = [killed, { ...killed, container: 'web-1', service: 'shop-web', problem: 'permission denied' }];
+    const secondWriters = [
+      killed,
+      { ...killed, container: 'web-1', service: 'shop-web', problem: 'permission denied' },
+    ];
     const snapshot = nodeState({ nowMs: shortestDay + hours * 3_600_000, secondWriters });
     return nodeConditionsOf(snapshot, planNode(snapshot)).map(({ message, type }) => `${type}: ${message}`);
   };
   const [running = '', ended = ''] = after(23);
-  assert.match(running, /^second_writer: the data of shop-web has .*could not kill the container web-1 .*permission denied$/);
+  assert.match(
+    running,
+    /^second_writer: the data of shop-web has .*could not kill the container web-1 .*permission denied$/,
+  );
   assert.match(ended, /^second_writer_killed: the data of shop-db had .*the container db.taken-over of/);
   assert.deepEqual(after(24), [running]);
 });
 
 test('a refused certificate is reported only while its service is assigned to the node', () => {
   const refused = new Map([['mesh/web', wait('api_denied')]]);
-  const typesOf = (snapshot: NodeSnapshot): string[] => nodeConditionsOf(snapshot, planNode(snapshot)).map(({ type }) => type);
+  const typesOf = (snapshot: NodeSnapshot): string[] =>
+    nodeConditionsOf(snapshot, planNode(snapshot)).map(({ type }) => type);
   assert.deepEqual(typesOf(nodeState({ assignments: [plain], waits: refused })), ['certificate_failed']);
   assert.deepEqual(typesOf(nodeState({ waits: refused })), []);
 });

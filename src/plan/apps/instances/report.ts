@@ -1,6 +1,6 @@
 // Creates an agent's reports: the state of its instances, and the facts and conditions of its node. Pure.
-// Guarantees: states only move forward, except among ready, unhealthy and completed. Unknown facts change nothing. Of unchanged reports,
-// only the node's is written, for its heartbeat.
+// Guarantees: states only move forward, except among ready, unhealthy and completed. Unknown facts change nothing. Of
+// unchanged reports, only the node's is written, for its heartbeat.
 import { driverOff } from './local-instances.ts';
 import { isLeaving, type LocalInstance, phaseOf, listens } from '#plan/core/node/local-instance.ts';
 import type { InstanceReport, NodeReport, ServiceInstance } from '#model/core/generated.ts';
@@ -68,7 +68,12 @@ import { caddyAddressesOf } from '#model/ingress/routes.ts';
 const sidecarPatienceMs = 10_000;
 
 /** Returns the current state and reason of an instance. */
-export function instanceVerdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalInstance, record: ServiceInstance): Verdict {
+export function instanceVerdictOf(
+  snapshot: NodeSnapshot,
+  plan: NodePlan,
+  work: LocalInstance,
+  record: ServiceInstance,
+): Verdict {
   const kept: Verdict = { state: record.state, ...reasonFieldsOf(record) };
   if (record.state === 'gone') return kept;
   const task = isLeaving(work) ? undefined : taskVerdict(snapshot, work, record);
@@ -108,17 +113,27 @@ export function instanceVerdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: 
     if (unit.state === 'exited' && halted !== undefined)
       return unhealthy(reasonOf('store_outage', { after_s: work.assignment.stop_after_s ?? 0 }));
     // The firewall, not the app, is why it stays down.
-    if (unit.state === 'exited' && waits?.reason_code && waits.reason_code === filterGate(snapshot, work.assignment)?.code)
+    if (
+      unit.state === 'exited' &&
+      waits?.reason_code &&
+      waits.reason_code === filterGate(snapshot, work.assignment)?.code
+    )
       return { state: 'unhealthy', ...waits };
-    if (unit.state === 'exited') return unhealthy(work.refusal ?? startFailure(snapshot, work) ?? crash?.reason ?? reasonOf('exited'));
+    if (unit.state === 'exited')
+      return unhealthy(work.refusal ?? startFailure(snapshot, work) ?? crash?.reason ?? reasonOf('exited'));
     if (restarting) return unhealthy(restarting.reason);
   } else if (work.refusal) return notReady(record, reasonFields(work.refusal));
   return verdictOfProbe(snapshot, work, record);
 }
 
-/** Returns why an app has not run since the boot. The wait for the sidecar is part of each boot, so it counts as `rebooting`. */
+/**
+ * Returns why an app has not run since the boot. The wait for the sidecar is part of each boot, so it counts as
+ * `rebooting`.
+ */
 function whyResting(waits: ReasonFields | undefined): ReasonFields {
-  return waits?.reason_code === undefined || waits.reason_code === 'sidecar_pending' ? reasonFields(reasonOf('rebooting')) : waits;
+  return waits?.reason_code === undefined || waits.reason_code === 'sidecar_pending'
+    ? reasonFields(reasonOf('rebooting'))
+    : waits;
 }
 
 /** Checks whether the agent would report an instance as ready now. */
@@ -136,7 +151,10 @@ function notReady(record: Verdict, reason: ReasonFields | undefined): Verdict {
   return { state: record.state === 'starting' ? 'starting' : 'unhealthy', ...reason };
 }
 
-/** Returns why the last start failed, unless that may pass within seconds. It stays until a start succeeds, so that it does not flap. */
+/**
+ * Returns why the last start failed, unless that may pass within seconds. It stays until a start succeeds, so that it
+ * does not flap.
+ */
 function startFailure(snapshot: NodeSnapshot, work: LocalInstance): Reason | undefined {
   const wait = snapshot.waits.get(instanceKey(work.name));
   if (!wait || isTransientFailure(wait)) return undefined;
@@ -147,7 +165,12 @@ function startFailure(snapshot: NodeSnapshot, work: LocalInstance): Reason | und
   return attempts === undefined ? reason : withDetails(reason, { attempts });
 }
 
-function whyNotRunning(snapshot: NodeSnapshot, plan: NodePlan, work: LocalInstance, record: ServiceInstance): ReasonFields | undefined {
+function whyNotRunning(
+  snapshot: NodeSnapshot,
+  plan: NodePlan,
+  work: LocalInstance,
+  record: ServiceInstance,
+): ReasonFields | undefined {
   const key = instanceKey(work.name);
   const { service } = work.assignment;
   if (snapshot.waits.has(key)) {
@@ -160,7 +183,9 @@ function whyNotRunning(snapshot: NodeSnapshot, plan: NodePlan, work: LocalInstan
   if (found.reason !== 'certificate_pending' && found.reason !== 'network_pending') return explainedFields(found);
   // Steps that take seconds are not reported: each report is a write that all watchers receive.
   const behind = snapshot.waits.get(meshKey(service)) ?? snapshot.waits.get(`network/${service}`);
-  return behind && reasonFields(reasonOf(found.reason, { service, problem: behind.message, advice: behind.facts?.advice }));
+  return (
+    behind && reasonFields(reasonOf(found.reason, { service, problem: behind.message, advice: behind.facts?.advice }))
+  );
 }
 
 function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Verdict): Verdict {
@@ -184,7 +209,8 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ver
     if (!probe) return kept;
     if (!probe.ready) {
       const limit = work.assignment.health.unhealthy_after ?? 3;
-      // Callers use it, as a previous agent reported it as ready. It stays so until this agent has seen enough failures.
+      // Callers use it, as a previous agent reported it as ready. It stays so until this agent has seen enough
+      // failures.
       const isCalled = record.state === 'ready' || record.reason_code === 'node_lost';
       if (isCalled && !work.memory.crash && probe.failures < limit) return kept;
       // It has not failed yet after a boot, and callers may use it.
@@ -192,7 +218,8 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ver
       const counted = probe.failures > 0 || record.state !== 'starting';
       if (!counted) return notReady(record, undefined);
       const enough = record.state !== 'starting' || probe.failures >= limit;
-      // With a timeout, callers may use the instance. Until its sidecar has opened its port, another program may answer there.
+      // With a timeout, callers may use the instance. Until its sidecar has opened its port, another program may answer
+      // there.
       const isServing = isCalled || isSlow(record) || !awaitsSidecar(snapshot, work);
       const reason = reasonOf('probe_failed', {
         problem: probe.reason,
@@ -202,7 +229,8 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ver
     }
   }
   // After a crash its reason stays, so that it does not flap.
-  if (settlesInMs(work, snapshot.nowMs) !== undefined) return notReady(record, work.memory.crash && reasonFields(work.memory.crash.reason));
+  if (settlesInMs(work, snapshot.nowMs) !== undefined)
+    return notReady(record, work.memory.crash && reasonFields(work.memory.crash.reason));
   if (record.state !== 'ready' && awaitsSidecar(snapshot, work)) return notReady(record, whyUnserved);
   return { state: 'ready' };
 }
@@ -212,13 +240,19 @@ function whySidecarDown({ mesh, waits }: NodeSnapshot, service: string): Reason 
   if (!mesh.processes.known || mesh.served.has(service)) return undefined;
   const process = meshProcessOf(mesh.isolation, service);
   const { failures = 0 } = mesh.processes.value.get(process) ?? {};
-  const problem = waits.get(`process/${process}`)?.message ?? (failures >= downAfterExits ? 'it exits repeatedly' : undefined);
+  const problem =
+    waits.get(`process/${process}`)?.message ?? (failures >= downAfterExits ? 'it exits repeatedly' : undefined);
   return problem === undefined
     ? undefined
-    : reasonOf('sidecar_down', { problem: `the sidecar, which passes calls to and between apps, does not run: ${problem}` });
+    : reasonOf('sidecar_down', {
+        problem: `the sidecar, which passes calls to and between apps, does not run: ${problem}`,
+      });
 }
 
-/** Checks whether an instance waits for its sidecar. A container of a stack gets calls at its mesh port even if it declares no port. */
+/**
+ * Checks whether an instance waits for its sidecar. A container of a stack gets calls at its mesh port even if it
+ * declares no port.
+ */
 function awaitsSidecar(snapshot: NodeSnapshot, work: LocalInstance): boolean {
   const { assignment } = work;
   if (!needsMesh(snapshot, assignment)) return false;
@@ -246,7 +280,12 @@ export interface InstanceFacts {
 }
 
 /** Returns the record of an instance with what the agent observes now. */
-export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: Unit | undefined, facts: InstanceFacts): ServiceInstance {
+export function instanceAfter(
+  record: ServiceInstance,
+  verdict: Verdict,
+  unit: Unit | undefined,
+  facts: InstanceFacts,
+): ServiceInstance {
   const { health_note: _note, reason: _reason, reason_code: _code, reason_details: _details, ...rest } = record;
   const next: ServiceInstance = { ...rest, ...verdict, ...withListeningPorts(record, facts.listening) };
   if (facts.routed || verdict.state === 'gone') delete next.container_address;
@@ -266,11 +305,16 @@ export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: U
 }
 
 /**
- * Returns the report of an instance; undefined if it would add nothing to the last report or, without one, to the record. `isAsked`: the
- * controller waits for a report, whatever it says.
+ * Returns the report of an instance; undefined if it would add nothing to the last report or, without one, to the
+ * record. `isAsked`: the controller waits for a report, whatever it says.
  */
 export function instanceReport(
-  { before, after, last, isAsked }: { before: ServiceInstance; after: ServiceInstance; last: InstanceReport | undefined; isAsked: boolean },
+  {
+    before,
+    after,
+    last,
+    isAsked,
+  }: { before: ServiceInstance; after: ServiceInstance; last: InstanceReport | undefined; isAsked: boolean },
   nowMs: number,
 ): InstanceReport | undefined {
   const next = observedPart(after);
@@ -351,17 +395,25 @@ type AgentCondition = (typeof agentConditions)[number];
 
 /** Checks whether a failed action is still needed: a refused route may have been removed meanwhile. */
 function isStillPlanned({ busy, waits }: NodeSnapshot, { actions, blocked }: NodePlan, key: string): boolean {
-  return busy.has(key) || actions.some((one) => one.key === key) || blocked.some(({ reason }) => reason === waits.get(key)?.code);
+  return (
+    busy.has(key) ||
+    actions.some((one) => one.key === key) ||
+    blocked.some(({ reason }) => reason === waits.get(key)?.code)
+  );
 }
 
 /** Returns why Caddy does not run, or lacks the routes. */
 function* caddyProblems(snapshot: NodeSnapshot, plan: NodePlan): Generator<[AgentCondition, Reason]> {
   const wait = isStillPlanned(snapshot, plan, 'caddy') ? snapshot.waits.get('caddy') : undefined;
   if (wait?.code === 'caddy_refused') yield [wait.code, reasonOfFailure(wait)];
-  if (wait?.code === 'process_failed') yield ['caddy_unreachable', reasonOf('caddy_unreachable', { problem: wait.message })];
+  if (wait?.code === 'process_failed')
+    yield ['caddy_unreachable', reasonOf('caddy_unreachable', { problem: wait.message })];
   const { process, running, table } = snapshot.caddy;
   if (table && !running.known && process.known && (process.value.failures ?? 0) >= downAfterExits)
-    yield ['caddy_unreachable', reasonOf('caddy_unreachable', { problem: 'the reverse proxy (Caddy) exits repeatedly' })];
+    yield [
+      'caddy_unreachable',
+      reasonOf('caddy_unreachable', { problem: 'the reverse proxy (Caddy) exits repeatedly' }),
+    ];
   for (const blocked of plan.blocked) {
     const reason = readReason(blocked.reason, blocked.details);
     if (reason?.code === 'caddy_off' || reason?.code === 'caddy_unreachable') yield [reason.code, reason];
@@ -378,23 +430,33 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
   for (const driver of driverNames) {
     const engine = snapshot.engines[driver];
     if (engine && !engine.known)
-      add('engine_unreachable', reasonOf('engine_unreachable', { driver, problem: engine.reason, advice: engine.advice }));
+      add(
+        'engine_unreachable',
+        reasonOf('engine_unreachable', { driver, problem: engine.reason, advice: engine.advice }),
+      );
     const left = snapshot.leaving.filter((assignment) => !snapshot.untouched.has(instanceName(assignment)));
     if (!engine && [...snapshot.assignments, ...left].some((assignment) => driverOf(assignment) === driver))
       add('driver_off', reasonOf('driver_off', { driver }));
   }
-  if (snapshot.engineDisk && isAlmostFull(snapshot.engineDisk)) add('disk_low', reasonOf('disk_low', { path: snapshot.engineDisk.path }));
+  if (snapshot.engineDisk && isAlmostFull(snapshot.engineDisk))
+    add('disk_low', reasonOf('disk_low', { path: snapshot.engineDisk.path }));
   for (const { path, problem } of snapshot.unusableDisks ?? [])
     if (problem === 'full') add('disk_full', reasonOf('no_space', { path }));
     else add('disk_read_only', reasonOf('disk_read_only', { path }));
   for (const reason of divergedCopies(snapshot)) add('copy_diverged', reason);
   const lost = snapshot.identity && identityProblem(snapshot.nodeId, snapshot.identity);
   if (lost) add('identity_lost', reasonOf('identity_lost', { problem: lost.message, advice: lost.next }));
-  const here = new Set([identityKey, ...[...snapshot.assignments, ...snapshot.leaving].map(({ service }) => meshKey(service))]);
+  const here = new Set([
+    identityKey,
+    ...[...snapshot.assignments, ...snapshot.leaving].map(({ service }) => meshKey(service)),
+  ]);
   for (const [key, wait] of [...snapshot.waits].sort(([a], [b]) => (a < b ? -1 : 1))) {
     if (wait.code === 'disk_full') add('disk_full', reasonOfFailure(wait));
     // A refused certificate does not matter after its service has left the node.
-    if (here.has(key) && (wait.code.startsWith('api_') || wait.code === 'certificate_invalid' || wait.code === 'invalid_config'))
+    if (
+      here.has(key) &&
+      (wait.code.startsWith('api_') || wait.code === 'certificate_invalid' || wait.code === 'invalid_config')
+    )
       add('certificate_failed', reasonOfFailure(wait));
     if (key.startsWith('process/')) add('sidecar_down', reasonOfFailure(wait));
   }
@@ -402,7 +464,8 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
   const { features, running, table } = snapshot.caddy;
   if (running.known && table?.proxies?.proxy_protocol && !features?.includes('proxy_protocol'))
     add('caddy_too_old', reasonOf('caddy_too_old'));
-  for (const reason of [accountsProblem(snapshot.caddy), keepalivedProblem(snapshot)]) if (reason) add(reason.code, reason);
+  for (const reason of [accountsProblem(snapshot.caddy), keepalivedProblem(snapshot)])
+    if (reason) add(reason.code, reason);
   if (snapshot.mesh.processes.known) {
     for (const [name, { failures = 0 }] of snapshot.mesh.processes.value) {
       // The message stays the same, so that it does not flap.
@@ -411,13 +474,17 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
   }
   for (const [service, certificate] of snapshot.mesh.certificates) {
     if (certificate.state === 'expired')
-      add('certificate_expired', reasonOf('certificate_expired', { service, expired_at: timestamp(certificate.notAfter) }));
+      add(
+        'certificate_expired',
+        reasonOf('certificate_expired', { service, expired_at: timestamp(certificate.notAfter) }),
+      );
   }
   for (const [service, problem] of snapshot.mesh.barred) {
     if (here.has(meshKey(service))) add('certificate_revoked', reasonOf('certificate_revoked', { service, problem }));
   }
   for (const [service, served] of snapshot.mesh.served) {
-    for (const problem of served.problems.slice(0, 4)) add('sidecar_problem', reasonOf('sidecar_problem', { service, problem }));
+    for (const problem of served.problems.slice(0, 4))
+      add('sidecar_problem', reasonOf('sidecar_problem', { service, problem }));
     // Ingress routes have no instance that could report this problem.
     for (const address of service === reservedService ? takenAddresses(snapshot, service) : [])
       add('sidecar_problem', reasonOf('port_taken', { address, port: portOf(address) }));
@@ -427,7 +494,8 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
   // Also on an empty node: otherwise it would get instances again.
   if (unfiltered && filterFailureOf(snapshot) !== undefined)
     add('isolation_off', reasonOf('filter_failed', { problem: sentenceOf(unfiltered) }));
-  else if (unfiltered && snapshot.assignments.some((assignment) => needsMesh(snapshot, assignment))) add(unfiltered.code, unfiltered);
+  else if (unfiltered && snapshot.assignments.some((assignment) => needsMesh(snapshot, assignment)))
+    add(unfiltered.code, unfiltered);
   const detour = localCallsProblem(snapshot);
   if (detour) add(detour.code, detour);
   for (const reason of [...routingProblems(snapshot), ...secondWriterProblems(snapshot)]) add(reason.code, reason);
@@ -441,7 +509,10 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
 
 const mostConditions = 40;
 
-/** Returns the report of the node; undefined if nothing has changed and no heartbeat is due. `facts` has all conditions to report. */
+/**
+ * Returns the report of the node; undefined if nothing has changed and no heartbeat is due. `facts` has all conditions
+ * to report.
+ */
 export function nodeReport(
   snapshot: NodeSnapshot,
   before: Partial<NodeReport>,
@@ -498,7 +569,9 @@ function caddyNow(snapshot: NodeSnapshot, before: NodeReport['caddy']): NodeRepo
   if (!caddy.running.known) return before;
   const listen = caddyAddressesOf(caddy.table, caddy);
   // In one report with `ingress_revision`, so that a wait never sees the routes without their faults.
-  const unusable = secureAddress(listen) ? unusableCertificates(snapshot, caddy.table, desiredPems(caddy.table, caddy)) : [];
+  const unusable = secureAddress(listen)
+    ? unusableCertificates(snapshot, caddy.table, desiredPems(caddy.table, caddy))
+    : [];
   return {
     listen: listen.slice(0, 16),
     features: [...(caddy.features ?? [])],

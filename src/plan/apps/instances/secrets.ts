@@ -1,6 +1,8 @@
-// Plans the secrets of the instances on this node: fetch them, write them to memory, signal the app, and remove them. Pure.
-// Guarantees: no unit is created or started without its secrets. An app gets one signal for all files that change together, and none if it
-// has started with them. An instance that is refused or leaves gets no new version. Secrets are removed only if the store is trusted.
+// Plans the secrets of the instances on this node: fetch them, write them to memory, signal the app, and remove them.
+// Pure.
+// Guarantees: no unit is created or started without its secrets. An app gets one signal for all files that change
+// together, and none if it has started with them. An instance that is refused or leaves gets no new version. Secrets
+// are removed only if the store is trusted.
 import { type ResolvedRun, resolveRun } from '#model/apps/run.ts';
 import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
 import type { SecretUse } from '#model/core/generated.ts';
@@ -48,29 +50,57 @@ function positionOf(snapshot: NodeSnapshot, work: LocalInstance): Position | und
 /** Adds the steps that an instance's secrets need to `steps`, and removes a start that must wait for them. */
 export function withSecrets(snapshot: NodeSnapshot, work: LocalInstance, steps: Steps): Steps {
   const [at, driver] = [positionOf(snapshot, work), driverOf(work.assignment)];
-  const isDesired = snapshot.trustLevel !== 'waiting' && !work.refusal && phaseOf(work, snapshot.monotonicMs) === 'desired';
+  const isDesired =
+    snapshot.trustLevel !== 'waiting' && !work.refusal && phaseOf(work, snapshot.monotonicMs) === 'desired';
   if (!at || !driver || !isDesired) return steps;
   const { instance_id: instance, revision = '', service } = work.assignment;
   const about = { key: instanceKey(work.name), service, instance, driver };
   const missing = at.used.flatMap(({ version, ...id }) =>
     version === undefined || isCached(snapshot, { ...id, version }) ? [] : [{ ...id, version }],
   );
-  const isCurrent = at.used.every(({ version }, index) => version !== undefined && version === at.written?.versions[index]);
-  const fetch: NodeAction = { ...about, key: fetchKey(work), kind: 'fetch_secrets', secrets: missing, reason: 'it needs them' };
-  const actions: NodeAction[] = missing.length === 0 || (isCurrent && snapshot.policy.keep_secrets === false) ? [] : [fetch];
+  const isCurrent = at.used.every(
+    ({ version }, index) => version !== undefined && version === at.written?.versions[index],
+  );
+  const fetch: NodeAction = {
+    ...about,
+    key: fetchKey(work),
+    kind: 'fetch_secrets',
+    secrets: missing,
+    reason: 'it needs them',
+  };
+  const actions: NodeAction[] =
+    missing.length === 0 || (isCurrent && snapshot.policy.keep_secrets === false) ? [] : [fetch];
   const isEnding = steps.actions.some(({ kind }) => kind === 'stop_unit' || kind === 'remove_unit');
-  if (isEnding || (at.unit && at.unit.labels.revision !== revision)) return { ...steps, actions: [...actions, ...steps.actions] };
+  if (isEnding || (at.unit && at.unit.labels.revision !== revision))
+    return { ...steps, actions: [...actions, ...steps.actions] };
   const versions = isCurrent ? undefined : versionsToWrite(at);
   const signals = dueSignals(at);
-  if (versions) actions.push({ ...about, kind: 'write_secrets', ...writeOf(at, versions), reason: 'it lacks these versions' });
-  else if (at.unit && signals.length > 0 && (isReadyHere(snapshot, work) || snapshot.nowMs - (at.unit.startedAt ?? 0) >= signalAfterMs))
-    actions.push({ ...about, kind: 'signal_unit', unit: at.unit.id, signals, reason: 'the files of its secrets have changed' });
+  if (versions)
+    actions.push({ ...about, kind: 'write_secrets', ...writeOf(at, versions), reason: 'it lacks these versions' });
+  else if (
+    at.unit &&
+    signals.length > 0 &&
+    (isReadyHere(snapshot, work) || snapshot.nowMs - (at.unit.startedAt ?? 0) >= signalAfterMs)
+  )
+    actions.push({
+      ...about,
+      kind: 'signal_unit',
+      unit: at.unit.id,
+      signals,
+      reason: 'the files of its secrets have changed',
+    });
   const isComplete = versions !== undefined || at.used.every((_, index) => at.written?.versions[index]);
   if (isComplete || !steps.actions.some(startsApp)) return { ...steps, actions: [...actions, ...steps.actions] };
-  return { actions: [...actions, ...steps.actions.filter((one) => !startsApp(one))], blocked: [{ key: about.key, ...whyWaiting(at) }] };
+  return {
+    actions: [...actions, ...steps.actions.filter((one) => !startsApp(one))],
+    blocked: [{ key: about.key, ...whyWaiting(at) }],
+  };
 }
 
-/** Returns the action key for fetching secrets. It is not the instance's: an unreachable controller must not delay a restart or a stop. */
+/**
+ * Returns the action key for fetching secrets. It is not the instance's: an unreachable controller must not delay a
+ * restart or a stop.
+ */
 function fetchKey({ name }: LocalInstance): string {
   return `secrets/${name}`;
 }
@@ -85,9 +115,13 @@ function whyWaiting({ snapshot, used, work }: Position): ReturnType<typeof expla
   return explainReason(reasonOf('secret_pending', { secrets: secrets.slice(0, 8), ...failure }));
 }
 
-/** Returns the versions to write: all, or none. After a boot, an app starts with its previous files if no controller gives new ones. */
+/**
+ * Returns the versions to write: all, or none. After a boot, an app starts with its previous files if no controller
+ * gives new ones.
+ */
 function versionsToWrite({ run, snapshot, unit, used, work, written }: Position): string[] | undefined {
-  const takesPrevious = unit !== undefined && unit.state !== 'running' && !written && snapshot.waits.has(fetchKey(work));
+  const takesPrevious =
+    unit !== undefined && unit.state !== 'running' && !written && snapshot.waits.has(fetchKey(work));
   const versions = used.flatMap((one, index) => {
     if (isCached(snapshot, one)) return one.version ?? [];
     const mayDiffer = takesPrevious && run.secrets?.[index]?.on_change !== undefined;
@@ -106,7 +140,8 @@ function writeOf(at: Position, versions: string[]) {
   const uses = (run.secrets ?? []).map((use, index) => ({ ...use, version: versions[index] ?? '' }));
   const isChanged = (index: number): boolean => versions[index] !== written?.versions[index];
   const files = secretFilesOf(run).filter((file) => isChanged(file.at));
-  const signalOf = (use: SecretUse | undefined): string[] => (use?.on_change === 'signal' ? [use.signal ?? 'SIGHUP'] : []);
+  const signalOf = (use: SecretUse | undefined): string[] =>
+    use?.on_change === 'signal' ? [use.signal ?? 'SIGHUP'] : [];
   const signals = [...new Set([...dueSignals(at), ...files.flatMap((file) => signalOf(uses[file.at]))])].sort();
   const due = unit?.state === 'running' && signals.length > 0 && { due: { run: runKey(unit), signals } };
   const { isContainer, usesMachineUsers } = abilitiesOf(run);
@@ -133,7 +168,12 @@ export function planSecretRemovals(snapshot: NodeSnapshot, work: readonly LocalI
   };
   const names = snapshot.trustLevel === 'trusted' ? [...snapshot.secrets.written.keys()].filter(isGone).sort() : [];
   return {
-    actions: names.map((name) => ({ kind: 'remove_secrets', key: instanceKey(name), name, reason: 'the instance has left' })),
+    actions: names.map((name) => ({
+      kind: 'remove_secrets',
+      key: instanceKey(name),
+      name,
+      reason: 'the instance has left',
+    })),
     blocked: [],
   };
 }
@@ -148,7 +188,10 @@ export function keptSecrets(snapshot: NodeSnapshot, work: readonly LocalInstance
   return [...cached.filter(isUsed), ...usedRouteSecrets(snapshot)];
 }
 
-/** Returns the versions of the files that change without a restart, as the app has them; undefined until it has got its signal. */
+/**
+ * Returns the versions of the files that change without a restart, as the app has them; undefined until it has got its
+ * signal.
+ */
 export function secretVersionsOf(snapshot: NodeSnapshot, work: LocalInstance): string[] | undefined {
   const at = positionOf(snapshot, work);
   if (!at?.written || dueSignals(at).length > 0) return undefined;

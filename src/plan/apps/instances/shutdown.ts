@@ -1,8 +1,16 @@
-// A shutdown of the machine: keepalived and Caddy stop first, then each app before those that it depends on, then the sidecars. Pure.
-// Guarantees: removes nothing, so that everything starts again after the boot. It ends also without the store or an engine.
+// A shutdown of the machine: keepalived and Caddy stop first, then each app before those that it depends on, then the
+// sidecars. Pure.
+// Guarantees: removes nothing, so that everything starts again after the boot. It ends also without the store or an
+// engine.
 import { isDrained, type LocalInstance, type Steps } from '#plan/core/node/local-instance.ts';
 import { hasFailedToStop, shutdownCause } from './outage.ts';
-import { instanceKey, type NodeAction, type NodeSnapshot, type Observed, type ProcessView } from '#plan/core/node/snapshot.ts';
+import {
+  instanceKey,
+  type NodeAction,
+  type NodeSnapshot,
+  type Observed,
+  type ProcessView,
+} from '#plan/core/node/snapshot.ts';
 import { keepalivedKey } from '#plan/ingress/node/keepalived.ts';
 
 function haveAppsEnded(snapshot: NodeSnapshot, work: readonly LocalInstance[]): boolean {
@@ -16,20 +24,33 @@ function haveAppsEnded(snapshot: NodeSnapshot, work: readonly LocalInstance[]): 
 }
 
 /** Stops keepalived, then Caddy, and the sidecars after the last app. Undefined: the sidecars are still needed. */
-export function planShutdown(snapshot: NodeSnapshot, work: readonly LocalInstance[]): { ingress: Steps; sidecars: Steps | undefined } {
+export function planShutdown(
+  snapshot: NodeSnapshot,
+  work: readonly LocalInstance[],
+): { ingress: Steps; sidecars: Steps | undefined } {
   const { caddy, keepalived, mesh } = snapshot;
   const how = { reason: shutdownCause, isForShutdown: true } as const;
   const stepsOf = (actions: NodeAction[]): Steps => ({
     actions: actions.filter(({ key }) => !hasFailedToStop(snapshot, key)),
     blocked: [],
   });
-  const runs = (process: Observed<ProcessView> | undefined): boolean => process?.known === true && process.value.state === 'running';
-  const sidecars = [...(mesh.processes.known ? mesh.processes.value : [])].filter(([, { state }]) => state === 'running');
-  const stops = sidecars.map(([process]): NodeAction => ({ kind: 'stop_sidecar', key: `process/${process}`, process, ...how }));
+  const runs = (process: Observed<ProcessView> | undefined): boolean =>
+    process?.known === true && process.value.state === 'running';
+  const sidecars = [...(mesh.processes.known ? mesh.processes.value : [])].filter(
+    ([, { state }]) => state === 'running',
+  );
+  const stops = sidecars.map(
+    ([process]): NodeAction => ({ kind: 'stop_sidecar', key: `process/${process}`, process, ...how }),
+  );
   const handOver = stepsOf(runs(keepalived?.process) ? [{ kind: 'stop_keepalived', key: keepalivedKey, ...how }] : []);
   const ingress =
-    handOver.actions.length > 0 ? handOver : stepsOf(runs(caddy.process) ? [{ kind: 'stop_caddy', key: 'caddy', ...how }] : []);
-  return { ingress, sidecars: ingress.actions.length === 0 && haveAppsEnded(snapshot, work) ? stepsOf(stops) : undefined };
+    handOver.actions.length > 0
+      ? handOver
+      : stepsOf(runs(caddy.process) ? [{ kind: 'stop_caddy', key: 'caddy', ...how }] : []);
+  return {
+    ingress,
+    sidecars: ingress.actions.length === 0 && haveAppsEnded(snapshot, work) ? stepsOf(stops) : undefined,
+  };
 }
 
 /** Checks whether the machine shuts down, and nothing is left to stop. */

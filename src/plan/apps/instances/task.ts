@@ -1,6 +1,7 @@
 // Plans the tasks of jobs on this node: a unit starts once, and its result is reported before it is removed. Pure.
-// Guarantees: an exited unit is never started again, and a missing one is not replaced. No task starts while the store is not trusted,
-// because the task may run elsewhere by then. A task is `gone` only after its output is saved, or can't be saved.
+// Guarantees: an exited unit is never started again, and a missing one is not replaced. No task starts while the store
+// is not trusted, because the task may run elsewhere by then. A task is `gone` only after its output is saved, or can't
+// be saved.
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
 import { type Reason, reasonFields, type ReasonFields, reasonFieldsOf, reasonOf } from '#model/explain/reasons.ts';
@@ -40,14 +41,17 @@ function endOf(unit: Unit, { resources }: LocalInstance['assignment'], nowMs: nu
 }
 
 /** Checks whether the task's unit has exited or disappeared: no unit is created or started for it again. */
-export function isOver({ begun }: Seen, { assignment, name, unit }: Pick<LocalInstance, 'assignment' | 'name' | 'unit'>): boolean {
+export function isOver(
+  { begun }: Seen,
+  { assignment, name, unit }: Pick<LocalInstance, 'assignment' | 'name' | 'unit'>,
+): boolean {
   if (!assignment.job || !unit.known) return false;
   return unit.value ? unit.value.state === 'exited' : begun.has(name);
 }
 
 /**
- * Checks whether the task certainly never ran, although its engine is unreachable: the agent starts a unit only after it has seen it. An
- * agent that lost its state files relies on the record.
+ * Checks whether the task certainly never ran, although its engine is unreachable: the agent starts a unit only after
+ * it has seen it. An agent that lost its state files relies on the record.
  */
 export function neverBegan(
   { begun }: Seen,
@@ -62,14 +66,25 @@ export function outputIsDue(
   { outputs }: Seen,
   { assignment, name, origin, unit }: Pick<LocalInstance, 'assignment' | 'name' | 'origin' | 'unit'>,
 ): boolean {
-  return assignment.job !== undefined && origin === 'assigned' && unit.known && unit.value?.state === 'exited' && !outputs.has(name);
+  return (
+    assignment.job !== undefined &&
+    origin === 'assigned' &&
+    unit.known &&
+    unit.value?.state === 'exited' &&
+    !outputs.has(name)
+  );
 }
 
-/** Returns the tasks whose unit was seen, until nothing of them is left on this node. A unit replaced before it ran does not count. */
+/**
+ * Returns the tasks whose unit was seen, until nothing of them is left on this node. A unit replaced before it ran does
+ * not count.
+ */
 export function begunAfter(before: readonly string[], work: readonly LocalInstance[]): string[] {
   const known = new Set(before);
-  const isSeen = ({ name, unit }: LocalInstance): boolean => known.has(name) || (unit.known && unit.value !== undefined);
-  const isReplaced = (one: LocalInstance): boolean => one.unit.known && one.unit.value?.state === 'created' && needsOtherAddress(one);
+  const isSeen = ({ name, unit }: LocalInstance): boolean =>
+    known.has(name) || (unit.known && unit.value !== undefined);
+  const isReplaced = (one: LocalInstance): boolean =>
+    one.unit.known && one.unit.value?.state === 'created' && needsOtherAddress(one);
   return work
     .filter((one) => one.assignment.job !== undefined && isSeen(one) && !isReplaced(one))
     .map(({ name }) => name)
@@ -94,7 +109,10 @@ export function taskVerdict(snapshot: Seen, work: LocalInstance, record: Service
 }
 
 /** Returns the exit code and end time for the record of a completed task. */
-export function endFacts(state: ServiceInstance['state'], end: TaskEnd | undefined): Pick<ServiceInstance, 'exit_code' | 'ended_at'> {
+export function endFacts(
+  state: ServiceInstance['state'],
+  end: TaskEnd | undefined,
+): Pick<ServiceInstance, 'exit_code' | 'ended_at'> {
   if (state !== 'gone' || !end) return {};
   return { ended_at: timestamp(end.endedAtMs), ...(end.exitCode !== undefined && { exit_code: end.exitCode }) };
 }

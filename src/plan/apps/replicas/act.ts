@@ -1,5 +1,6 @@
 // Step 3 for a managed service: acts on each of its slots, within the budget.
-// Guarantees: a serving instance stops only after its successor can replace it, unless the service requests the opposite order.
+// Guarantees: a serving instance stops only after its successor can replace it, unless the service requests the
+// opposite order.
 import { drainSecondsOf } from '#model/apps/defaults.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { isLastWorking, spendStop } from './budget.ts';
@@ -9,7 +10,17 @@ import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
 import { type ManagedService, rebalanceOf, requestFor } from './managed-service.ts';
 import { type Occupant, type Slot, type SlotState, servingInstanceOf } from './slots.ts';
-import { hasRoom, keepPlace, mayMove, type Pass, sharesData, start, waitsForData, waitsForDependency, waitsForNode } from './start.ts';
+import {
+  hasRoom,
+  keepPlace,
+  mayMove,
+  type Pass,
+  sharesData,
+  start,
+  waitsForData,
+  waitsForDependency,
+  waitsForNode,
+} from './start.ts';
 import { isMember, turnToStop, whyMemberEnds } from './members.ts';
 
 const actions: Readonly<Record<SlotState, (pass: Pass, slot: Slot) => void>> = {
@@ -25,7 +36,8 @@ const actions: Readonly<Record<SlotState, (pass: Pass, slot: Slot) => void>> = {
     if (view) blocked.push({ slot: number, ...explain('unheard', { instance: view.id, node: view.node.id }) });
   },
   needsSuccessor: replace,
-  empty: (pass, { number }) => start(pass, number, `a ${pass.managed.beside.length > 0 ? 'canary' : 'replica'} is missing`),
+  empty: (pass, { number }) =>
+    start(pass, number, `a ${pass.managed.beside.length > 0 ? 'canary' : 'replica'} is missing`),
 };
 
 /** Plans the next action of each slot. Surplus slots first release their place. */
@@ -37,16 +49,26 @@ export function actOnSlots(pass: Pass, slots: readonly Slot[]): void {
 /** No other instance takes the calls of a held one, so a long drain would only make the stop longer. */
 const heldDrainS = 1;
 
-/** Stops the instances of a held slot whatever the budget, as the hold's owner has chosen the time. Returns whether the slot is held. */
+/**
+ * Stops the instances of a held slot whatever the budget, as the hold's owner has chosen the time. Returns whether the
+ * slot is held.
+ */
 function keepStopped(pass: Pass, { number, occupants, state }: Slot): boolean {
   const { context, service } = pass.managed;
   if (context.holds.length === 0) return false;
   const assignments = occupants.flatMap(({ view }) => view.assignment?.record ?? []);
-  const [hold] = [{ service: service.name, slot: number }, ...assignments].flatMap((user) => holdOn(context, user) ?? []);
+  const [hold] = [{ service: service.name, slot: number }, ...assignments].flatMap(
+    (user) => holdOn(context, user) ?? [],
+  );
   if (!hold) return false;
   for (const { view } of occupants.filter((one) => !one.view.unreported)) {
     spendStop(pass.budget, view);
-    endInstance(context, { ...view, record: { ...view.record, held: true } }, hold.reason.message, service.drain_s ?? heldDrainS);
+    endInstance(
+      context,
+      { ...view, record: { ...view.record, held: true } },
+      hold.reason.message,
+      service.drain_s ?? heldDrainS,
+    );
   }
   if (state === 'surplus') return true;
   keepPlace(pass, number);
@@ -54,20 +76,30 @@ function keepStopped(pass: Pass, { number, occupants, state }: Slot): boolean {
   return true;
 }
 
-/** Orders the slots. With a surge, those whose successors may find no room come last: replacing the others frees room for them. */
+/**
+ * Orders the slots. With a surge, those whose successors may find no room come last: replacing the others frees room
+ * for them.
+ */
 function inOrder({ budget, managed }: Pass, slots: readonly Slot[]): readonly Slot[] {
-  const outdated = slots.filter((slot) => slot.state !== 'surplus' && slot.occupants.some(({ state }) => state === 'outdated'));
-  if (outdated.length < 2 || managed.slotNodes || managed.update.order === 'stop-first' || budget.starts <= 0) return slots;
+  const outdated = slots.filter(
+    (slot) => slot.state !== 'surplus' && slot.occupants.some(({ state }) => state === 'outdated'),
+  );
+  if (outdated.length < 2 || managed.slotNodes || managed.update.order === 'stop-first' || budget.starts <= 0)
+    return slots;
   const late = new Map(outdated.map((slot) => [slot, managed.placer().lateness(requestFor(managed, slot.number))]));
   const turn = (slot: Slot): number => late.get(slot) ?? (slot.state === 'empty' ? Number.MAX_VALUE : 0);
   return slots.toSorted((a, b) => turn(a) - turn(b));
 }
 
-/** Stops a surplus instance. That of a global service leaves a node whatever the budget, as no other instance replaces it. */
+/**
+ * Stops a surplus instance. That of a global service leaves a node whatever the budget, as no other instance replaces
+ * it.
+ */
 function stopSurplus(pass: Pass, view: InstanceView): void {
   const { context, service, slotNodes } = pass.managed;
   if (!slotNodes) return stop(pass, view, 'there are more instances than replicas');
-  if ([...slotNodes.values()].includes(view.node.id)) return stop(pass, view, `node ${view.node.id} has another instance`);
+  if ([...slotNodes.values()].includes(view.node.id))
+    return stop(pass, view, `node ${view.node.id} has another instance`);
   spendStop(pass.budget, view);
   endInstance(context, view, `the service no longer runs on node ${view.node.id}`, drainSecondsOf(service));
 }
@@ -85,11 +117,16 @@ function replace(pass: Pass, { number, occupants }: Slot): void {
   // A member that has lost its copy must not return with its node.
   for (const { cause, state, view } of occupants) if (state === 'dead' && isMember(view)) stop(pass, view, cause);
   // Serving instances stay until their successor may start.
-  if (living.length > 0 && (waitsForDependency(pass, number) || waitsForData(pass, number) || waitsForNode(pass, number))) return;
+  if (
+    living.length > 0 &&
+    (waitsForDependency(pass, number) || waitsForData(pass, number) || waitsForNode(pass, number))
+  )
+    return;
   const stopsFirst = mustStopFirst(managed, living);
   const standIn = servingInstanceOf(living);
   for (const { cause, state, view } of living) {
-    // If a new rollout interrupts another one, a slot may have two instances, which use up the surge that their successor needs.
+    // If a new rollout interrupts another one, a slot may have two instances, which use up the surge that their
+    // successor needs.
     if (view !== standIn && standIn) stop(pass, view, `${standIn.id} fills the same slot`);
     else if (view.mayServe && !view.ready && !view.slow) continue;
     else if (
@@ -119,7 +156,8 @@ function makeRoom({ budget, managed }: Pass, slot: number, living: readonly Occu
 function mustStopFirst(managed: ManagedService, living: readonly Occupant[]): boolean {
   if (living.some(({ view }) => sharesData(managed, view))) return true;
   // An app that gets no calls may still work, and its successor has no calls to take over.
-  const mayWorkUnseen = ({ state, view }: Occupant): boolean => state === 'misplaced' && !view.mayServe && view.record.started === true;
+  const mayWorkUnseen = ({ state, view }: Occupant): boolean =>
+    state === 'misplaced' && !view.mayServe && view.record.started === true;
   if (managed.service.update?.order === 'stop-first' && living.length > 0 && living.every(mayWorkUnseen)) return true;
   // A rebalance is never urgent, so it keeps the order of the service.
   if (managed.update.order === 'stop-first' && living.some(({ view }) => rebalanceOf(managed, view))) return true;

@@ -1,6 +1,7 @@
 // Adopts instances of a managed service that an operator wrote by hand: pins them to their node and gives them a slot.
-// Guarantees: an instance whose port is in use by another one is not adopted, and the status of the service reports it. Nor is one that
-// is registered for another program: a deployer can add `run`. No call reaches an adopted instance before its agent reports it.
+// Guarantees: an instance whose port is in use by another one is not adopted, and the status of the service reports it.
+// Nor is one that is registered for another program: a deployer can add `run`. No call reaches an adopted instance
+// before its agent reports it.
 import { extraPortsOf } from '#model/network/ports.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
@@ -43,14 +44,19 @@ export function adoptManual(context: PlanContext, target: InstanceSpec, { instan
   });
 }
 
-/** Returns the instances with the adopted records. An adopted instance stays as it is until the store has these records. */
+/**
+ * Returns the instances with the adopted records. An adopted instance stays as it is until the store has these records.
+ */
 export function withAdopted(instances: InstanceView[], adoptions: readonly Adoption[]): InstanceView[] {
   if (adoptions.length === 0) return instances;
   const adopted = new Map(adoptions.map((adoption) => [adoption.view, adoptedView(adoption)]));
   return instances.map((view) => adopted.get(view) ?? view);
 }
 
-/** Returns the view of an adopted instance. One that has yet to start replaces no other one yet, whatever state was written by hand. */
+/**
+ * Returns the view of an adopted instance. One that has yet to start replaces no other one yet, whatever state was
+ * written by hand.
+ */
 function adoptedView({ record, view }: Adoption): InstanceView {
   const unready = record?.state === 'starting' && { ready: false, available: false, mayServe: false, slow: false };
   return { ...view, record: record ?? view.record, staysAsIs: true, ...unready };
@@ -60,7 +66,13 @@ function adoptedView({ record, view }: Adoption): InstanceView {
 export function writeAdoptions(context: PlanContext, adoptions: readonly Adoption[]): void {
   for (const { view, writes } of adoptions)
     if (writes.length > 0)
-      planAction(context, 'instance_adopt', view.entry.key, 'it was written by hand and counts towards the replicas', writes);
+      planAction(
+        context,
+        'instance_adopt',
+        view.entry.key,
+        'it was written by hand and counts towards the replicas',
+        writes,
+      );
 }
 
 function isManual({ assignment, staysAsIs, gone, record, isEnding }: InstanceView): boolean {
@@ -86,7 +98,10 @@ function adopt(
   { assignment: before, entry }: InstanceView,
   use: NodeUse,
 ): Pick<Adoption, 'record' | 'writes'> {
-  const meshPort = meshModeOf(target.service) === 'none' ? undefined : (record.mesh_port ?? use.ports.allocate(use.node.ip, use.range));
+  const meshPort =
+    meshModeOf(target.service) === 'none'
+      ? undefined
+      : (record.mesh_port ?? use.ports.allocate(use.node.ip, use.range));
   const instance: ServiceInstance = {
     ...record,
     ip: use.node.ip,
@@ -99,7 +114,10 @@ function adopt(
   };
   const assignment = expectingCopies(context.snapshot.tables, managedAssignment(use, target, instance));
   const key = context.key('assignment', instance.node_id, instance.service, instance.instance_id);
-  const writes: RecordWrite[] = [replace(entry, withLocalPorts(instance, assignment)), ...volumeWrites(context, assignment)];
+  const writes: RecordWrite[] = [
+    replace(entry, withLocalPorts(instance, assignment)),
+    ...volumeWrites(context, assignment),
+  ];
   if (!before) writes.push({ key, record: assignment, expect: 0 });
   else if (!sameJson(before.record, assignment)) writes.push(replace(before, assignment));
   return { record: instance, writes };

@@ -1,7 +1,8 @@
 // Decides how many instances of a managed service may start and stop in one pass.
-// Guarantees: starts never lead to more than replicas + max_surge instances, and stops never leave fewer than replicas − max_unavailable
-// available ones, whichever actions of a plan succeed. With start-first, up to `replicas` draining instances do not count. During a mass loss,
-// and while the node of an instance is in doubt, the last instance that is known to work stays.
+// Guarantees: starts never lead to more than replicas + max_surge instances, and stops never leave fewer than replicas
+// − max_unavailable available ones, whichever actions of a plan succeed. With start-first, up to `replicas` draining
+// instances do not count. During a mass loss, and while the node of an instance is in doubt, the last instance that is
+// known to work stays.
 import { isInDoubt } from '#plan/nodes/node-health.ts';
 import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
 import type { ManagedService } from './managed-service.ts';
@@ -10,7 +11,10 @@ import type { ManagedService } from './managed-service.ts';
 export interface Budget {
   /** Instances that may still start. */
   starts: number;
-  /** Instances that may still stop, counted separately: those that may serve, those that are ready, those that are available. */
+  /**
+   * Instances that may still stop, counted separately: those that may serve, those that are ready, those that are
+   * available.
+   */
   serving: number;
   ready: number;
   available: number;

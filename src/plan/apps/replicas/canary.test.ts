@@ -11,7 +11,8 @@ class Web extends ModelCluster {
   constructor(change: Partial<Service> = {}) {
     super();
     for (const id of ['a', 'b', 'c']) this.addNode(id);
-    this.becomesReady = ({ instance_id: id }) => this.assignments('web').find((one) => one.instance_id === id)?.run?.image !== 'bad';
+    this.becomesReady = ({ instance_id: id }) =>
+      this.assignments('web').find((one) => one.instance_id === id)?.run?.image !== 'bad';
     this.put('service', serviceOf('web', { replicas: 3, run: { image: 'v1' }, update: { canary: 1 }, ...change }));
     this.settle();
   }
@@ -107,7 +108,11 @@ test('a third revision replaces the canaries, and the old one ends them; neither
   assert.equal(web.images, 'v1 v1 v1 v3');
   web.deploy('v1');
   assert.deepEqual([web.images, web.idsOf('v1'), web.rollout?.state], ['v1 v1 v1', old, 'complete']);
-  assert.equal(previousRevision(web.record, recordedRevisions(web.tables, 'web'), web.status('web')), undefined, 'no undo leads to them');
+  assert.equal(
+    previousRevision(web.record, recordedRevisions(web.tables, 'web'), web.status('web')),
+    undefined,
+    'no undo leads to them',
+  );
 });
 
 test('a promotion does not hold for a later return of its revision', () => {
@@ -210,7 +215,9 @@ test('a service whose revisions cannot run side by side is refused with the reas
     [{ kind: 'job', ports: {}, protocol: 'tcp' }, /update.*job/],
   ];
   for (const [change, reason] of cases) {
-    const result = validateRecord('service', serviceOf('web', { update: { canary: 1 }, ...change }), { unknownFields: 'refuse' });
+    const result = validateRecord('service', serviceOf('web', { update: { canary: 1 }, ...change }), {
+      unknownFields: 'refuse',
+    });
     assert.match(result.ok ? '' : JSON.stringify(result.problems), reason);
   }
 });

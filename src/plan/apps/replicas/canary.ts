@@ -1,6 +1,8 @@
-// Divides a service whose rollout awaits its promotion into two groups, which the same steps plan: the replicas, and the canaries.
-// Guarantees: a canary never fills the place of a replica, so replicas that are missing or move keep the previous revision. Together the
-// groups have the budget of the service, plus one instance for each canary. No canary starts on the data of another instance.
+// Divides a service whose rollout awaits its promotion into two groups, which the same steps plan: the replicas, and
+// the canaries.
+// Guarantees: a canary never fills the place of a replica, so replicas that are missing or move keep the previous
+// revision. Together the groups have the budget of the service, plus one instance for each canary. No canary starts on
+// the data of another instance.
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import { exists, type InstanceView, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
@@ -18,9 +20,17 @@ export function splitOffCanaries(managed: ManagedService): { replicas: ManagedSe
   const [old, own] = [membersOf(managed, (of) => of !== revision), membersOf(managed, (of) => of === revision)];
   const { instances } = rollout.canary;
   // A pause keeps the canaries that run, and adds none.
-  const count = update.paused || imageWait ? Math.min(instances, new Set(own.running.map(({ record }) => record.slot)).size) : instances;
+  const count =
+    update.paused || imageWait
+      ? Math.min(instances, new Set(own.running.map(({ record }) => record.slot)).size)
+      : instances;
   const missing = Math.max(0, count - own.parts.instances.filter(exists).length - own.parts.orphans.length);
-  const replicas = { ...managed, ...old, ...startsOf(managed, decision.target, old.parts), room: managed.room + count - missing };
+  const replicas = {
+    ...managed,
+    ...old,
+    ...startsOf(managed, decision.target, old.parts),
+    room: managed.room + count - missing,
+  };
   const target = { service, revision, spec, imageDigest: imageToRun(image) };
   const { dependency, placer } = startsOf(managed, target, parts);
   const canaries: ManagedService = {
@@ -38,7 +48,10 @@ export function splitOffCanaries(managed: ManagedService): { replicas: ManagedSe
   return { replicas, canaries };
 }
 
-function membersOf({ parts, running }: ManagedService, has: (revision?: string) => boolean): Pick<ManagedService, 'parts' | 'running'> {
+function membersOf(
+  { parts, running }: ManagedService,
+  has: (revision?: string) => boolean,
+): Pick<ManagedService, 'parts' | 'running'> {
   const isMember = ({ record }: { record: { revision?: string } }): boolean => has(record.revision);
   return {
     parts: { ...parts, instances: parts.instances.filter(isMember), orphans: parts.orphans.filter(isMember) },
@@ -46,11 +59,18 @@ function membersOf({ parts, running }: ManagedService, has: (revision?: string) 
   };
 }
 
-/** Returns why canaries can't run, from what `apply` can't know: the volumes of an image, and the records of other services. */
+/**
+ * Returns why canaries can't run, from what `apply` can't know: the volumes of an image, and the records of other
+ * services.
+ */
 function whyImpossible(canaries: ManagedService, old: ServiceParts): Explained | undefined {
   const { context, service } = canaries;
   const writer = old.instances.find((view) => sharesData(canaries, view));
-  if (writer) return explain('canary_impossible', { service: service.name, problem: `${writer.id} may write to the same volume` });
+  if (writer)
+    return explain('canary_impossible', {
+      service: service.name,
+      problem: `${writer.id} may write to the same volume`,
+    });
   if (context.joinedWith(service.name).length === 0) return undefined;
   return explain('canary_impossible', { service: service.name, problem: 'another service shares their namespaces' });
 }

@@ -27,8 +27,9 @@ import { sendersOf } from '#plan/images/sources.ts';
 import { isMember, whyMemberAbsent, whyMemberEnds } from './members.ts';
 
 /**
- * current: as desired, or left alone in doubt. outdated: an instance of another revision replaces it. misplaced: an instance on another
- * node replaces it. unstartable: it can never start on its node, and ends first. dead: its node is failed, and it may be replaced.
+ * current: as desired, or left alone in doubt. outdated: an instance of another revision replaces it. misplaced: an
+ * instance on another node replaces it. unstartable: it can never start on its node, and ends first. dead: its node is
+ * failed, and it may be replaced.
  */
 export type InstanceState = 'current' | 'outdated' | 'misplaced' | 'unstartable' | 'dead';
 
@@ -48,7 +49,8 @@ export function classifyInstance(managed: ManagedService, view: InstanceView): C
   if (view.staysAsIs) return current;
   const { entry: node, health, id } = view.node;
   if (view.failedWithNode && isBound(managed, view) && node) return staysWithFailedNode(managed, view);
-  if (view.failedWithNode) return staysBound(managed, view, `${id} reboots`) ?? { state: 'dead', cause: `node ${id} is failed` };
+  if (view.failedWithNode)
+    return staysBound(managed, view, `${id} reboots`) ?? { state: 'dead', cause: `node ${id} is failed` };
   if (view.heldUntilMs !== undefined) return waitsForNode(managed, view, view.heldUntilMs);
   if (health === 'lost') return waitsUntilFailed(managed, view);
   if (isInDoubt(view.node) || !node) return current;
@@ -65,13 +67,20 @@ function staysWithFailedNode(managed: ManagedService, view: InstanceView): Class
   const slot = { service: record.service, slot: record.slot ?? 0 };
   const wait = whyMemberAbsent(managed, slot.slot, node.id) ?? managed.context.moves.waits.get(slotName(slot));
   if (wait && !record.pinned) return blocked(view, wait);
-  return blocked(view, record.pinned ? explain('pinned', about) : explain('local_volume', { ...about, volume: volumeOf(managed, view) }));
+  return blocked(
+    view,
+    record.pinned ? explain('pinned', about) : explain('local_volume', { ...about, volume: volumeOf(managed, view) }),
+  );
 }
 
 /** Keeps an instance on a lost node, because its service waits longer than the cluster does. */
 function waitsForNode({ service }: ManagedService, view: InstanceView, untilMs: number): Classified {
   const afterS = service.disconnect?.replace_after_s ?? 0;
-  return blocked(view, explain('node_lost', { instance: view.id, node: view.node.id, replace_after_s: afterS }), untilMs);
+  return blocked(
+    view,
+    explain('node_lost', { instance: view.id, node: view.node.id, replace_after_s: afterS }),
+    untilMs,
+  );
 }
 
 function waitsUntilFailed({ context }: ManagedService, view: InstanceView): Classified {
@@ -81,8 +90,15 @@ function waitsUntilFailed({ context }: ManagedService, view: InstanceView): Clas
   return blocked(view, explain('node_lost', { instance: view.id, node: id }), nowMs + changesAtMs - monotonicMs);
 }
 
-function blocked({ record: { slot } }: InstanceView, reason: Omit<BlockedSlot, 'slot' | 'retryAt'>, retryAt?: number): Classified {
-  return { ...current, blocked: { ...(slot !== undefined && { slot }), ...reason, ...(retryAt !== undefined && { retryAt }) } };
+function blocked(
+  { record: { slot } }: InstanceView,
+  reason: Omit<BlockedSlot, 'slot' | 'retryAt'>,
+  retryAt?: number,
+): Classified {
+  return {
+    ...current,
+    blocked: { ...(slot !== undefined && { slot }), ...reason, ...(retryAt !== undefined && { retryAt }) },
+  };
 }
 
 // ---------------------------------------------------------------- its revision
@@ -91,9 +107,14 @@ function whyOutdated(managed: ManagedService, view: InstanceView, node: Node): s
   const { decision, service } = managed;
   const { assignment, mayServe, record, restored } = view;
   if (restored) return 'its record was deleted by hand';
-  if (decision.isOutdated(record.revision, mayServe)) return `the service should run revision ${decision.target.revision}`;
-  if (assignment?.record.run?.secrets && assignment.record.stack !== service.stack) return 'it has the secrets of another stack';
-  if (assignment) return fitsNode(assignment.record, record, service, node) ? undefined : 'mesh_mode or an address of its node changed';
+  if (decision.isOutdated(record.revision, mayServe))
+    return `the service should run revision ${decision.target.revision}`;
+  if (assignment?.record.run?.secrets && assignment.record.stack !== service.stack)
+    return 'it has the secrets of another stack';
+  if (assignment)
+    return fitsNode(assignment.record, record, service, node)
+      ? undefined
+      : 'mesh_mode or an address of its node changed';
   return specFor(managed, record.revision) ? undefined : 'its assignment and the record of its revision are missing';
 }
 
@@ -105,9 +126,14 @@ function fitsNode(assignment: Assignment, instance: ServiceInstance, service: Se
   return assignment.mesh.mode === mode && assignment.app?.addr === addr && instance.ip === node.ip;
 }
 
-function specFor({ context, decision, service }: ManagedService, revision: string | undefined): ServiceRevision['spec'] | undefined {
+function specFor(
+  { context, decision, service }: ManagedService,
+  revision: string | undefined,
+): ServiceRevision['spec'] | undefined {
   if (revision === decision.revision) return revisionSpecOf(service);
-  return revision === undefined ? undefined : context.snapshot.tables.revisions.get(service.name)?.get(revision)?.record.spec;
+  return revision === undefined
+    ? undefined
+    : context.snapshot.tables.revisions.get(service.name)?.get(revision)?.record.spec;
 }
 
 // ---------------------------------------------------------------- its place
@@ -128,7 +154,8 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
   if (withoutImage) return withoutImage;
   const mounts = { claims: managed.context.disks, run: view.assignment?.record.run ?? {}, slot: view.record.slot ?? 0 };
   const marked = view.record.reason_code === 'copy_marked' ? markedCopyOn(node, mounts) : undefined;
-  if (marked !== undefined) return leaves(managed, view, 'unstartable', `node ${id} has an outdated or incomplete copy of ${marked}`);
+  if (marked !== undefined)
+    return leaves(managed, view, 'unstartable', `node ${id} has an outdated or incomplete copy of ${marked}`);
   const refusal = refusedRun(view, node);
   if (refusal) return leaves(managed, view, 'unstartable', `the policy of node ${id} refuses ${refusal.value}`);
   // It was placed before the node had reported its architecture. With an emulator, it may work.
@@ -151,7 +178,8 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
   const { atMs, problem } = eviction;
   const bound = staysBound(managed, view, `${id} ${problem}`);
   if (bound) return bound;
-  if (atMs <= managed.context.snapshot.nowMs || isBound(managed, view)) return leaves(managed, view, 'misplaced', `node ${id} ${problem}`);
+  if (atMs <= managed.context.snapshot.nowMs || isBound(managed, view))
+    return leaves(managed, view, 'misplaced', `node ${id} ${problem}`);
   return blocked(view, explain('moves_soon', { instance: view.id, node: id, problem }), atMs);
 }
 
@@ -160,12 +188,16 @@ function classifyMissingImage(managed: ManagedService, view: InstanceView, node:
   const { tables } = managed.context.snapshot;
   const { image_digest: built, run = {} } = view.assignment?.record ?? {};
   // Its successor gets the result of the next build, also on the same node.
-  if (run.build) return sendersOf(tables, built).length > 0 ? undefined : { state: 'unstartable', cause: 'no node has its image' };
+  if (run.build)
+    return sendersOf(tables, built).length > 0 ? undefined : { state: 'unstartable', cause: 'no node has its image' };
   const isLacking = lacksImage(node, run, sendersOf(tables, run.image));
   return isLacking ? leaves(managed, view, 'unstartable', `node ${node.node_id} no longer has its image`) : undefined;
 }
 
-/** Returns why the node's policy refuses an instance. It applies at each start: a unit stays until its agent refuses to start it again. */
+/**
+ * Returns why the node's policy refuses an instance. It applies at each start: a unit stays until its agent refuses to
+ * start it again.
+ */
 function refusedRun({ assignment, ready, record }: InstanceView, node: Node): PolicyRefusal | undefined {
   const mayRun = ready || (record.container_id !== undefined && record.reason_code !== 'policy_refused');
   return mayRun || !assignment ? undefined : nodePolicyRefusal(node, assignment.record);
@@ -182,7 +214,10 @@ function leaves(managed: ManagedService, view: InstanceView, state: InstanceStat
   return blocked(view, explain('bound', { instance: view.id, node: view.node.id, problem: cause, volume }));
 }
 
-/** Keeps an instance on the node to which its slot is bound, in spite of a problem there. Undefined if it is not bound, or also by data. */
+/**
+ * Keeps an instance on the node to which its slot is bound, in spite of a problem there. Undefined if it is not bound,
+ * or also by data.
+ */
 function staysBound(managed: ManagedService, view: InstanceView, problem: string): Classified | undefined {
   const binding = bindingOf(managed, view.record.slot ?? -1);
   return binding?.node === view.node.id && !isBound(managed, view)
@@ -199,7 +234,10 @@ function assignedDriver({ assignment }: InstanceView): DriverName {
   return driverOfRun(assignment?.record.run ?? {});
 }
 
-/** Checks whether another process uses a port allocated for the instance: its successor gets another one. A fixed port can't change. */
+/**
+ * Checks whether another process uses a port allocated for the instance: its successor gets another one. A fixed port
+ * can't change.
+ */
 function usesTakenPort({ snapshot }: PlanContext, view: InstanceView): boolean {
   if (view.ready || !hasReason(view.record, 'port_taken')) return false;
   const fixed = hostPortsOf(view.assignment?.record ?? {});

@@ -4,10 +4,14 @@ import { isAbsent } from '#plan/nodes/node-health.ts';
 
 const firstSubsetOf = ({ assignment }: InstanceView): string | undefined => assignment?.record.subsets?.[0]?.name;
 
-/** Returns the first subset if it is known to be empty. An instance whose agent is absent may be in any, and one without subsets is in it. */
+/**
+ * Returns the first subset if it is known to be empty. An instance whose agent is absent may be in any, and one without
+ * subsets is in it.
+ */
 export function emptySubsetOf(instances: readonly InstanceView[]): string | undefined {
   const ready = instances.find((view) => view.ready && !view.isEnding);
   const subset = ready && firstSubsetOf(ready);
-  const mayGetCalls = (view: InstanceView): boolean => !view.gone && (isAbsent(view.node) || view.record.subset === firstSubsetOf(view));
+  const mayGetCalls = (view: InstanceView): boolean =>
+    !view.gone && (isAbsent(view.node) || view.record.subset === firstSubsetOf(view));
   return subset === undefined || instances.some(mayGetCalls) ? undefined : subset;
 }

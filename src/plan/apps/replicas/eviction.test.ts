@@ -23,7 +23,12 @@ function scene(fields: Partial<Service> = {}, state: Partial<ServiceInstance> = 
   cluster.settle();
   cluster.addNode('b');
   cluster.asleep.add('a');
-  cluster.put('instance', { ...(cluster.instances('web')[0] as ServiceInstance), container_id: 'c0', started: true, ...state });
+  cluster.put('instance', {
+    ...(cluster.instances('web')[0] as ServiceInstance),
+    container_id: 'c0',
+    started: true,
+    ...state,
+  });
   pass(cluster, 30);
   return cluster;
 }
@@ -38,7 +43,8 @@ function report(cluster: ModelCluster, id: string, ...causes: Cause[]): void {
   );
 }
 
-const running = (cluster: ModelCluster): ServiceInstance[] => cluster.instances('web').filter(({ desired }) => desired === 'running');
+const running = (cluster: ModelCluster): ServiceInstance[] =>
+  cluster.instances('web').filter(({ desired }) => desired === 'running');
 const placesOf = (cluster: ModelCluster): string =>
   running(cluster)
     .map(({ node_id: id }) => id)
@@ -72,7 +78,13 @@ test('short faults, and faults of another engine or of a single write, move no r
     pass(cluster, 15);
     report(cluster, 'a');
   }
-  report(cluster, 'a', { ...deadEngine, details: { driver: 'process' } }, { ...fullDisk, reason: 'disk_full' }, noSidecar);
+  report(
+    cluster,
+    'a',
+    { ...deadEngine, details: { driver: 'process' } },
+    { ...fullDisk, reason: 'disk_full' },
+    noSidecar,
+  );
   pass(cluster, 100);
   assert.equal(placesOf(cluster), 'a');
 });
@@ -123,7 +135,10 @@ test('an instance stays if it has data, or may have some that only its engine kn
 });
 
 test('an instance that must never run twice moves only if it is known not to run', () => {
-  for (const fields of [{ update: { order: 'stop-first' } }, { update: { max_surge: 0, max_unavailable: 1 } }] as const) {
+  for (const fields of [
+    { update: { order: 'stop-first' } },
+    { update: { max_surge: 0, max_unavailable: 1 } },
+  ] as const) {
     for (const [state, place] of [
       [{}, 'a'],
       [{ ...lost, reason_code: 'probe_failed' }, 'a'],

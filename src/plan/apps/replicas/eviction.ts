@@ -1,6 +1,7 @@
 // Decides whether an instance leaves a node that can't do its work. Pure.
-// Guarantees: an instance leaves only after the fault has lasted, and for a node without a fault. One that works leaves only if its
-// successor can start first. One that may have data, or must never run twice, stays while its engine can't answer for it.
+// Guarantees: an instance leaves only after the fault has lasted, and for a node without a fault. One that works leaves
+// only if its successor can start first. One that may have data, or must never run twice, stays while its engine can't
+// answer for it.
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { Node } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -14,16 +15,23 @@ import { sharesData } from './start.ts';
 const ofNode = ['certificate_pending', 'network_pending', 'sidecar_pending', 'sidecar_down', 'disk_full'];
 
 /** Returns when the instance must leave (wall clock, ms), and the fault of its node; undefined if it stays. */
-export function evictionOf(managed: ManagedService, view: InstanceView, node: Node): { atMs: number; problem: string } | undefined {
+export function evictionOf(
+  managed: ManagedService,
+  view: InstanceView,
+  node: Node,
+): { atMs: number; problem: string } | undefined {
   if (!isUnfit(node)) return undefined;
   const { assignment, record } = view;
   const { run = {} } = assignment?.record ?? {};
-  const isHindered = !view.mayServe && (record.container_id === undefined || ofNode.some((code) => hasReason(record, code)));
+  const isHindered =
+    !view.mayServe && (record.container_id === undefined || ofNode.some((code) => hasReason(record, code)));
   const fault = faultsOf(node, driverOfRun(run)).find(({ empties }) => empties || isHindered);
   const hasEnded = record.state === 'completed' || hasReason(record, 'not_restarted');
   // A joiner follows the container that it joins.
   if (!fault || hasEnded || run.join || mustStay(managed, view, node) || !hasFitNode(managed, view)) return undefined;
-  const sinceMs = Math.max(...[fault.condition.since, record.registered_at ?? ''].map((time) => parseTimestamp(time) ?? 0));
+  const sinceMs = Math.max(
+    ...[fault.condition.since, record.registered_at ?? ''].map((time) => parseTimestamp(time) ?? 0),
+  );
   return { atMs: sinceMs + 1000 * managed.context.timings.unfit_after_s, problem: fault.text };
 }
 
@@ -32,7 +40,10 @@ function mustStay(managed: ManagedService, view: InstanceView, node: Node): bool
   const { assignment, mayServe, record } = view;
   const { run = {} } = assignment?.record ?? {};
   const runsAlone =
-    update.max_surge === 0 || service.update?.order === 'stop-first' || service.disconnect !== undefined || sharesData(managed, view);
+    update.max_surge === 0 ||
+    service.update?.order === 'stop-first' ||
+    service.disconnect !== undefined ||
+    sharesData(managed, view);
   if (mayServe) return runsAlone || isBound(managed, view);
   if (!record.started || !lacksEngine(node, driverOfRun(run)) || isBound(managed, view)) return false;
   return hasWritableVolumes(record, run) || (runsAlone && !hasReason(record, 'engine_lost'));
@@ -47,5 +58,7 @@ function hasFitNode(managed: ManagedService, { entry, record: { slot } }: Instan
     other.record.slot === slot && other.entry.createRevision > entry.createRevision && !other.isEnding;
   // Its successor may use the only free place.
   if (parts.instances.some((other) => isSuccessor(other) && isFit(other.node.id))) return true;
-  return [...managed.placer().refusals(requestFor(managed, slot))].some(([id, refusal]) => refusal === undefined && isFit(id));
+  return [...managed.placer().refusals(requestFor(managed, slot))].some(
+    ([id, refusal]) => refusal === undefined && isFit(id),
+  );
 }

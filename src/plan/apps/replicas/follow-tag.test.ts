@@ -23,7 +23,10 @@ class Scene extends ModelCluster {
     this.registry = () => (this.tag === 'down' ? { problem: 'timed out' } : { digest: `app@${this.tag}` });
     this.becomesReady = ({ instance_id: id }) =>
       !this.assignments('web').some((one) => one.instance_id === id && one.image_digest?.includes('bad'));
-    this.service = serviceOf('web', { ...more, update: { deadline_s: 60, follow: { schedule: `${hourS}` }, ...more.update } });
+    this.service = serviceOf('web', {
+      ...more,
+      update: { deadline_s: 60, follow: { schedule: `${hourS}` }, ...more.update },
+    });
     prepare?.(this);
     this.edit({});
   }
@@ -33,7 +36,10 @@ class Scene extends ModelCluster {
     if (action.kind !== 'backup_request') return super.apply(action);
     const { expect, key, record } = action.writes[0] ?? assert.fail();
     if (expect !== 0) return false;
-    const end = this.backupResult && { results: [{ slot: '0', ...this.backupResult }], ended_at: timestamp(this.nowMs) };
+    const end = this.backupResult && {
+      results: [{ slot: '0', ...this.backupResult }],
+      ended_at: timestamp(this.nowMs),
+    };
     this.putText(key, JSON.stringify({ ...record, ...end }));
     return true;
   }
@@ -62,7 +68,9 @@ class Scene extends ModelCluster {
   undo(image: string): void {
     const revisions = recordedRevisions(this.tables, 'web');
     const { revision = '' } = revisions.find((one) => one.image_digest === `app@${image}`) ?? {};
-    this.edit({ returned_to: { revision, after_number: Math.max(...revisions.map(({ number = 0, order = number }) => order)) } });
+    this.edit({
+      returned_to: { revision, after_number: Math.max(...revisions.map(({ number = 0, order = number }) => order)) },
+    });
   }
 }
 
@@ -93,7 +101,10 @@ test('without data, a failed update is rolled back, and neither an edit nor a la
   scene.after(hourS, 'bad');
   assert.deepEqual(scene.images, ['bad', 'one']);
   scene.after(60);
-  assert.deepEqual([scene.images, scene.conditions, scene.status('web')?.rollout?.state], [['one'], ['update_returned'], 'complete']);
+  assert.deepEqual(
+    [scene.images, scene.conditions, scene.status('web')?.rollout?.state],
+    [['one'], ['update_returned'], 'complete'],
+  );
   scene.edit({ replicas: 2 });
   scene.after(hourS);
   assert.deepEqual(scene.images, ['one', 'one']);

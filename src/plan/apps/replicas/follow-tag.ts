@@ -1,6 +1,8 @@
-// `update.follow`: asks the registry on a schedule, and records a new revision if the tag has moved (requested-revision.ts).
-// Guarantees: no update of a service with data without a backup that has just succeeded, none beyond a grant, and none to an image that
-// has failed. A check that is due waits for the end of a rollout. An image that a person has undone stays undone until the tag moves again.
+// `update.follow`: asks the registry on a schedule, and records a new revision if the tag has moved
+// (requested-revision.ts).
+// Guarantees: no update of a service with data without a backup that has just succeeded, none beyond a grant, and none
+// to an image that has failed. A check that is due waits for the end of a rollout. An image that a person has undone
+// stays undone until the tag moves again.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
@@ -33,7 +35,12 @@ export function planFollow(managed: ManagedService): Pick<ServiceReport, 'condit
     return {
       conditions: [
         ...conditions,
-        conditionOf(explain('update_skipped', { problem: `update.follow ${problem}`, advice: 'correct its schedule or time_zone' })),
+        conditionOf(
+          explain('update_skipped', {
+            problem: `update.follow ${problem}`,
+            advice: 'correct its schedule or time_zone',
+          }),
+        ),
       ],
     };
   }
@@ -61,11 +68,18 @@ function newestRevisionOf({ base, context, service }: ManagedService): ServiceRe
 
 function failuresOf(managed: ManagedService): ReportedCondition[] {
   const { context, decision, service } = managed;
-  const { followed, image_digest: image = '' } = context.snapshot.tables.revisions.get(service.name)?.get(decision.revision)?.record ?? {};
+  const { followed, image_digest: image = '' } =
+    context.snapshot.tables.revisions.get(service.name)?.get(decision.revision)?.record ?? {};
   if (decision.rollout.state === 'failed' && followed?.from !== undefined && followed.backup_at !== undefined)
-    return [conditionOf(explain('update_failed', { service: service.name, image, at: followed.backup_at, previous: followed.from }))];
+    return [
+      conditionOf(
+        explain('update_failed', { service: service.name, image, at: followed.backup_at, previous: followed.from }),
+      ),
+    ];
   const newest = service.update?.follow && newestRevisionOf(managed);
-  return newest && isAbandoned(newest) ? [conditionOf(explain('update_returned', { image: newest.image_digest ?? '' }))] : [];
+  return newest && isAbandoned(newest)
+    ? [conditionOf(explain('update_returned', { image: newest.image_digest ?? '' }))]
+    : [];
 }
 
 function check(managed: ManagedService, due: string): Outcome {
@@ -78,11 +92,15 @@ function check(managed: ManagedService, due: string): Outcome {
   const answer = memory.images?.get(key);
   if (!answer) return waits(managed);
   if ('refusal' in answer) return skip(answer.refusal, answer.advice ?? 'add a login: photoncloud-ctl registry login');
-  if ('problem' in answer) return skip(answer.problem, 'check the registry and run.image; the controller asks again on schedule');
+  if ('problem' in answer)
+    return skip(answer.problem, 'check the registry and run.image; the controller asks again on schedule');
   const { digest } = answer;
   const failed = recordedRevisions(tables, service.name).filter((one) => one.followed && one.failed);
   if ([image, newestRevisionOf(managed), ...failed].some((one) => one?.image_digest === digest)) return 'done';
-  if (workloadOfService(service, context.reserved).access.length > 0 && !tables.grants.get(service.name)?.record.later_revisions)
+  if (
+    workloadOfService(service, context.reserved).access.length > 0 &&
+    !tables.grants.get(service.name)?.record.later_revisions
+  )
     return skip(
       `the tag names ${digest}, but the grant holds only for the running image`,
       `as an operator: photoncloud-ctl rollout restart ${service.name}; or apply it with --allow-host-access --later-revisions`,
@@ -90,7 +108,11 @@ function check(managed: ManagedService, due: string): Outcome {
   return updateTo(managed, answer, sha256Hex(`${decision.revision} ${digest} ${due}`).slice(0, 16));
 }
 
-function updateTo(managed: ManagedService, answer: Extract<ImageAnswer, { digest: string }>, revision: string): Outcome {
+function updateTo(
+  managed: ManagedService,
+  answer: Extract<ImageAnswer, { digest: string }>,
+  revision: string,
+): Outcome {
   const { digest } = answer;
   const { base, context, decision, entry, service } = managed;
   const { nowMs, tables } = context.snapshot;

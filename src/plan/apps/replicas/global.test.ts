@@ -5,7 +5,10 @@ import fc from '#model/testing/fast-check.ts';
 import { whyStillOnNode, leftOnNodes } from '#plan/placement/drain.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
-const withData = (image: string): NonNullable<Service['run']> => ({ image, volumes: [{ source: 'data', target: '/data' }] });
+const withData = (image: string): NonNullable<Service['run']> => ({
+  image,
+  volumes: [{ source: 'data', target: '/data' }],
+});
 
 function clusterWith(more: Partial<Service> = {}): ModelCluster {
   const cluster = new ModelCluster();
@@ -36,7 +39,8 @@ const nodesOf = (cluster: ModelCluster): string[] =>
     .map(({ node_id: id }) => id)
     .sort();
 const idsOf = (cluster: ModelCluster): string[] => cluster.instances('logs').map(({ instance_id: id }) => id);
-const blockedOf = (cluster: ModelCluster): string[] | undefined => cluster.status('logs')?.blocked.map(({ reason }) => reason);
+const blockedOf = (cluster: ModelCluster): string[] | undefined =>
+  cluster.status('logs')?.blocked.map(({ reason }) => reason);
 
 test('a global service follows nodes that join and labels that change, and keeps its other instances', () => {
   const cluster = clusterWith({ placement: { constraints: ['zone==x'] } });
@@ -82,9 +86,13 @@ test('a rollout replaces each instance on its own node, also on a cordoned one, 
     const before = slots();
     edit(cluster, 'b', { intent: 'cordoned' });
     cluster.put('service', serviceOf('logs', { mode: 'global', run: run('app:2') }));
-    const ready = (): number => cluster.instances('logs').filter(({ desired, state }) => state === 'ready' && desired === 'running').length;
+    const ready = (): number =>
+      cluster.instances('logs').filter(({ desired, state }) => state === 'ready' && desired === 'running').length;
     cluster.settle(200, () => assert.ok(ready() >= (run === withData ? 2 : 3)));
-    assert.deepEqual([slots(), cluster.status('logs')?.updated, cluster.status('logs')?.rollout?.state], [before, 3, 'complete']);
+    assert.deepEqual(
+      [slots(), cluster.status('logs')?.updated, cluster.status('logs')?.rollout?.state],
+      [before, 3, 'complete'],
+    );
   }
 });
 
@@ -99,7 +107,10 @@ test('the instance of a failed node is not replaced elsewhere; with data, it sta
   cluster.settle();
   cluster.live('a');
   cluster.settle();
-  assert.deepEqual([idsOf(cluster).slice(0, 3), nodesOf(cluster), cluster.status('logs')?.ready], [before, ['a', 'b', 'c', 'd'], 4]);
+  assert.deepEqual(
+    [idsOf(cluster).slice(0, 3), nodesOf(cluster), cluster.status('logs')?.ready],
+    [before, ['a', 'b', 'c', 'd'], 4],
+  );
 });
 
 test('a node without room is named in the status, and its instance starts nowhere else', () => {
@@ -145,7 +156,10 @@ test('after any changes, each matching node has exactly one instance, and the da
         else if ('image' in one)
           cluster.put(
             'service',
-            serviceOf('logs', { ...specOf(one.image), ...(one.replicas ? { replicas: one.replicas } : { mode: 'global' }) }),
+            serviceOf('logs', {
+              ...specOf(one.image),
+              ...(one.replicas ? { replicas: one.replicas } : { mode: 'global' }),
+            }),
           );
         else
           for (let round = 0; round < one.rounds; round++) {

@@ -1,6 +1,6 @@
 // `mode: global`: gives a slot to each node that runs an instance of the service.
-// Guarantees: a node keeps its slot while it has an instance or data of the service, and no other node gets that slot. A cordon changes
-// nothing. A draining node keeps its slot until only instances of global services are left there.
+// Guarantees: a node keeps its slot while it has an instance or data of the service, and no other node gets that slot.
+// A cordon changes nothing. A draining node keeps its slot until only instances of global services are left there.
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { Service, ServiceRevision } from '#model/core/generated.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
@@ -29,14 +29,17 @@ export function globalSlots(
   const open = eligibleNodesOf(context, service, new Set(living.map(({ node }) => node)));
   // An instance that works, or that has another image, keeps its node.
   const working = new Set(
-    parts.instances.flatMap(({ node, ready, record }) => (ready || record.revision !== requested.revision ? node.id : [])),
+    parts.instances.flatMap(({ node, ready, record }) =>
+      ready || record.revision !== requested.revision ? node.id : [],
+    ),
   );
   for (const id of open.difference(working))
     if (lacksArchitecture(context.nodes.get(id).entry?.record ?? {}, requested.image_architectures)) open.delete(id);
   const slots = new Map<number, string>();
   const taken = new Set<number>();
   for (const claims of [living, failed, data, ended]) {
-    for (const { node, slot } of claims) if (!taken.has(slot) && !slots.has(slot) && open.delete(node)) slots.set(slot, node);
+    for (const { node, slot } of claims)
+      if (!taken.has(slot) && !slots.has(slot) && open.delete(node)) slots.set(slot, node);
     for (const { slot } of claims) taken.add(slot);
   }
   const { invalid } = context.snapshot.tables;
@@ -50,13 +53,22 @@ export function globalSlots(
 
 const bySlot = (a: Claim, b: Claim): number => a.slot - b.slot || (a.node < b.node ? -1 : 1);
 
-/** Lists the slots that instances claim on nodes, by their state. Of several slots on a node, one with a ready instance comes first. */
-function claimsOf({ snapshot }: PlanContext, { instances, name }: ServiceParts): Record<'ended' | 'failed' | 'living', Claim[]> {
+/**
+ * Lists the slots that instances claim on nodes, by their state. Of several slots on a node, one with a ready instance
+ * comes first.
+ */
+function claimsOf(
+  { snapshot }: PlanContext,
+  { instances, name }: ServiceParts,
+): Record<'ended' | 'failed' | 'living', Claim[]> {
   const claims = (test: (view: InstanceView) => boolean): Claim[] =>
     instances
-      .flatMap((view) => (view.record.slot !== undefined && test(view) ? { slot: view.record.slot, node: view.node.id } : []))
+      .flatMap((view) =>
+        view.record.slot !== undefined && test(view) ? { slot: view.record.slot, node: view.node.id } : [],
+      )
       .sort(bySlot);
-  const lives = (view: InstanceView): boolean => !view.gone && !view.failedWithNode && (!view.isEnding || view.staysAsIs);
+  const lives = (view: InstanceView): boolean =>
+    !view.gone && !view.failedWithNode && (!view.isEnding || view.staysAsIs);
   // The record of their instance is broken, or was deleted by hand.
   const known = new Set(instances.map(({ id }) => id));
   const unknown = [...(snapshot.tables.assignments.get(name)?.values() ?? [])].flatMap(
@@ -70,7 +82,10 @@ function claimsOf({ snapshot }: PlanContext, { instances, name }: ServiceParts):
   };
 }
 
-/** Returns the nodes that a global service runs on. `occupied`: nodes with an instance, which stays while their state is in doubt. */
+/**
+ * Returns the nodes that a global service runs on. `occupied`: nodes with an instance, which stays while their state is
+ * in doubt.
+ */
 function eligibleNodesOf(context: PlanContext, service: Service, occupied: ReadonlySet<string>): Set<string> {
   const { nodes, snapshot } = context;
   const draining = new Set(nodes.known.flatMap(({ id, intent }) => (intent === 'draining' ? id : [])));

@@ -33,7 +33,9 @@ class Grown extends ModelCluster {
   }
 
   override apply(action: Parameters<ModelCluster['apply']>[0]): boolean {
-    this.events.push(...eventsOfAction(action, this.tables).flatMap(({ message, reason }) => (reason === 'left_node' ? message : [])));
+    this.events.push(
+      ...eventsOfAction(action, this.tables).flatMap(({ message, reason }) => (reason === 'left_node' ? message : [])),
+    );
     return super.apply(action);
   }
 
@@ -103,13 +105,18 @@ test('an update that does not fit moves an unbound instance, and leaves a bound 
     const before = cluster.instances('web');
     cluster.update(large);
     assert.deepEqual(cluster.instances('web'), before);
-    assert.match(cluster.blocked ?? '', /^it stays on node a, because it (publishes ports|uses the Docker socket): a has too little room/);
+    assert.match(
+      cluster.blocked ?? '',
+      /^it stays on node a, because it (publishes ports|uses the Docker socket): a has too little room/,
+    );
   }
 });
 
 test('a bound instance is updated on a cordoned node, with max_per_node, and in spite of a preference; no rebalance moves it', () => {
   for (const run of uses) {
-    const cluster = new Grown(run, { placement: { max_per_node: 1, preferences: [{ constraint: 'node.id==b', weight: 50 }] } });
+    const cluster = new Grown(run, {
+      placement: { max_per_node: 1, preferences: [{ constraint: 'node.id==b', weight: 50 }] },
+    });
     assert.deepEqual(planRebalance(cluster.snapshot(), {}).steps, []);
     assert.deepEqual([cluster.update(), cluster.status('web')?.updated], ['a', 1]);
     cluster.set('a', { intent: 'cordoned' });
@@ -143,7 +150,9 @@ test('a drain, a loss and a constraint move a bound instance, report that once, 
       const next = cluster.change({ stopped: false });
       assert.match(next, /^[bc]$/);
       const notices = (): string[] => {
-        const all = [...cluster.store].flatMap(([key, one]) => parseEntry(clusterId, { key, ...one, lease: '0' }) ?? []);
+        const all = [...cluster.store].flatMap(
+          ([key, one]) => parseEntry(clusterId, { key, ...one, lease: '0' }) ?? [],
+        );
         return findProblems({
           all,
           nowMs: cluster.nowMs,
@@ -179,12 +188,20 @@ test('a reboot lists a bound service as down, and leaves it on its node even whi
   };
   const [step = assert.fail()] = planReboot(cluster.snapshot(), request).steps;
   assert.deepEqual(step.down, ['other', 'web']);
-  const reboot = { boot_id: 'boot', phase: 'draining', intent: 'active', requested_at: timestamp(cluster.nowMs) } as const;
+  const reboot = {
+    boot_id: 'boot',
+    phase: 'draining',
+    intent: 'active',
+    requested_at: timestamp(cluster.nowMs),
+  } as const;
   assert.equal(cluster.set('a', { intent: 'draining', leave_data: true, reboot }), 'a');
   assert.deepEqual(nextOfReboot(cluster.tables, step, true).act, { order: 'ordered' });
   assert.equal(cluster.set('a', { reboot: { ...reboot, phase: 'updating' } }), 'a');
   cluster.set('a', { reboot: { ...reboot, phase: 'ordered' } });
-  assert.deepEqual([cluster.lose('a'), cluster.blocked], ['a', 'it stays on node a, because it publishes ports: a reboots']);
+  assert.deepEqual(
+    [cluster.lose('a'), cluster.blocked],
+    ['a', 'it stays on node a, because it publishes ports: a reboots'],
+  );
 });
 
 test('an app that has never started binds nothing', () => {

@@ -1,6 +1,7 @@
 // The node on which each slot of a service runs or ran last, and whether the slot is bound to it.
-// Guarantees: the status keeps the node of a slot without an instance, so it survives an update that waits, a stop, and a new controller.
-// A slot is bound only after an app has started there, and until its node is drained, lost, or excluded by its placement.
+// Guarantees: the status keeps the node of a slot without an instance, so it survives an update that waits, a stop, and
+// a new controller. A slot is bound only after an app has started there, and until its node is drained, lost, or
+// excluded by its placement.
 import { machineUseOf } from '#model/apps/machine-use.ts';
 import type { Service, ServiceStatus } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -37,10 +38,16 @@ const mostStored = 1000;
 const occupies = ({ gone, isEnding }: InstanceView): boolean => !isEnding && !gone;
 
 /** Returns the node of each slot, from its instances and from the status of the service. */
-export function lastNodesOf(context: PlanContext, service: Service, { instances }: ServiceParts, replicas: number): LastNodes {
+export function lastNodesOf(
+  context: PlanContext,
+  service: Service,
+  { instances }: ServiceParts,
+  replicas: number,
+): LastNodes {
   const stored = context.snapshot.tables.statuses.get(service.name)?.record.last_nodes ?? [];
   const found = new Map<number, LastNode>();
-  for (const { bound = false, left, node_id: node, slot } of stored) found.set(slot, { node, isBound: bound, isVacant: true, left });
+  for (const { bound = false, left, node_id: node, slot } of stored)
+    found.set(slot, { node, isBound: bound, isVacant: true, left });
   const oldestFirst = instances.toSorted((a, b) => a.entry.createRevision - b.entry.createRevision);
   for (const [slot, views] of Map.groupBy(oldestFirst, ({ record }) => record.slot)) {
     if (slot === undefined) continue;
@@ -63,13 +70,22 @@ function nodeOfInstance(
   const use = machineUseOf((assignment?.record ?? service).run);
   if (use === undefined) return { node: node.id, isBound: false };
   const hasStarted = ready || record.started === true;
-  if (!before || before.node === node.id) return { node: node.id, isBound: hasStarted || before?.isBound === true, left: before?.left };
+  if (!before || before.node === node.id)
+    return { node: node.id, isBound: hasStarted || before?.isBound === true, left: before?.left };
   const problem = whyReleased(context, service, before.node);
-  const left = { from: before.node, at: timestamp(context.snapshot.nowMs), use, ...(problem !== undefined && { problem }) };
+  const left = {
+    from: before.node,
+    at: timestamp(context.snapshot.nowMs),
+    use,
+    ...(problem !== undefined && { problem }),
+  };
   return { node: node.id, isBound: hasStarted, left: before.isBound ? left : undefined };
 }
 
-/** Gives the vacant slots the numbers that the next instances get, which are the lowest free ones, and drops the surplus. */
+/**
+ * Gives the vacant slots the numbers that the next instances get, which are the lowest free ones, and drops the
+ * surplus.
+ */
 function renumbered(found: LastNodes, replicas: number): LastNodes {
   const kept = new Map([...found].filter(([, { isVacant }]) => !isVacant));
   if (kept.size === found.size) return found;
@@ -89,7 +105,12 @@ export function storedNodesOf(lastNodes: LastNodes): Stored {
     .filter(([, { isBound, isVacant, left }]) => isBound || isVacant || left)
     .sort(([a], [b]) => a - b)
     .slice(0, mostStored)
-    .map(([slot, { isBound, left, node }]) => ({ slot, node_id: node, ...(isBound && { bound: true }), ...(left && { left }) }));
+    .map(([slot, { isBound, left, node }]) => ({
+      slot,
+      node_id: node,
+      ...(isBound && { bound: true }),
+      ...(left && { left }),
+    }));
 }
 
 /** Returns the node to which the next instance of a slot is bound; undefined if it may run elsewhere. */
@@ -97,14 +118,17 @@ export function bindingOf({ context, decision, lastNodes, service }: Observed, s
   const { run } = decision.target.spec;
   const [last, use] = [lastNodes.get(slot), machineUseOf(run)];
   // A joiner runs where its target does.
-  if (!last?.isBound || use === undefined || run.join || whyReleased(context, service, last.node) !== undefined) return undefined;
+  if (!last?.isBound || use === undefined || run.join || whyReleased(context, service, last.node) !== undefined)
+    return undefined;
   const isTaken = (other: LastNode): boolean => !other.isVacant && other.node === last.node;
   // Another replica has moved there, and has the port.
   if (last.isVacant && machinePortsOf(run).length > 0 && [...lastNodes.values()].some(isTaken)) return undefined;
   return { node: last.node, use };
 }
 
-/** Returns why a node binds no slot of a service; undefined if it does. A reboot drains it too, but its address returns. */
+/**
+ * Returns why a node binds no slot of a service; undefined if it does. A reboot drains it too, but its address returns.
+ */
 function whyReleased({ invalid, nodes }: PlanContext, { placement = {} }: Service, id: string): string | undefined {
   const { entry, health, intent } = nodes.get(id);
   if (!entry) return invalid.nodes.has(id) ? undefined : 'that node was deleted';

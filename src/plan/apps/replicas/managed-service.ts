@@ -1,4 +1,5 @@
-// The state of a managed service in one pass: what its record requests, its instances, and the revision that they should run.
+// The state of a managed service in one pass: what its record requests, its instances, and the revision that they
+// should run.
 // Guarantees: decides nothing about instances, and writes nothing.
 import { isGlobal, replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { revisionOfStored } from '#model/apps/revision.ts';
@@ -28,7 +29,10 @@ import { buildWait } from '#plan/apps/rollouts/builds.ts';
 import { imageToRun } from '#plan/images/reference.ts';
 import { sendersFor } from '#plan/images/sources.ts';
 
-/** Backs up the data of a service before it gets this revision and image. `at`: the end of the backup; absent if it has no data. */
+/**
+ * Backs up the data of a service before it gets this revision and image. `at`: the end of the backup; absent if it has
+ * no data.
+ */
 export type BackUpBeforeUpdate = (
   context: PlanContext,
   service: Service,
@@ -65,7 +69,11 @@ export interface ManagedService extends Recording {
 }
 
 /** Collects what the three steps of `planManaged` read. */
-export function observeService(context: PlanContext, entry: Entry<Service>, backUp: BackUpBeforeUpdate): ManagedService {
+export function observeService(
+  context: PlanContext,
+  entry: Entry<Service>,
+  backUp: BackUpBeforeUpdate,
+): ManagedService {
   const service = entry.record;
   const found = servicePartsOf(context, service.name, 1000 * updateSettingsOf(service).min_ready_s);
   const hasVolumes = ({ assignment, record }: InstanceView): boolean => {
@@ -83,7 +91,8 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
   const running = found.instances.filter((view) => !view.isEnding && !view.gone);
   const existing = found.instances.filter(exists);
   // The limit keeps drains that never end from filling the cluster.
-  const overlap = update.order === 'start-first' ? Math.min(replicas, existing.filter(({ isEnding }) => isEnding).length) : 0;
+  const overlap =
+    update.order === 'start-first' ? Math.min(replicas, existing.filter(({ isEnding }) => isEnding).length) : 0;
   const room = replicas + update.max_surge + overlap - existing.length - found.orphans.length - found.broken.length;
   const imageWait = imageWaitOf(context, service, revision, image, replicas);
   const emptySubset = emptySubsetOf(found.instances);
@@ -104,7 +113,9 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
     nowMs,
     isComplete: isComplete(running, revision, replicas, update.max_unavailable) && emptySubset === undefined,
     emptySubset,
-    available: new Set(running.flatMap(({ available, record }) => (available && record.revision === revision ? [record.slot] : []))).size,
+    available: new Set(
+      running.flatMap(({ available, record }) => (available && record.revision === revision ? [record.slot] : [])),
+    ).size,
   });
   const adoptions = adoptManual(context, decision.target, found);
   const parts = { ...found, instances: withAdopted(found.instances, adoptions) };
@@ -132,7 +143,13 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
   };
 }
 
-function imageWaitOf(context: PlanContext, service: Service, revision: string, image: RevisionImage | undefined, replicas: number) {
+function imageWaitOf(
+  context: PlanContext,
+  service: Service,
+  revision: string,
+  image: RevisionImage | undefined,
+  replicas: number,
+) {
   if (!image) return loginWait(context, service, revision);
   const spec = service.run?.build && image.built_image === undefined && replicas > 0 && revisionSpecOf(service);
   return spec ? buildWait(context, { service, revision, spec, imageDigest: undefined }) : undefined;
@@ -148,7 +165,9 @@ export function startsOf(
   const slots = (): Map<number, string> => new Map([...returningNodes(context, lastNodes), ...stayingNodes(parts)]);
   return {
     placer: once(() => new Placer(context.fleet(), placementRequestOf(service, spec, { slot: 0 }), slots())),
-    dependency: once(() => startWait(context, target) ?? dependencyWait(context, service) ?? upgradeWait(context, service, spec.run)),
+    dependency: once(
+      () => startWait(context, target) ?? dependencyWait(context, service) ?? upgradeWait(context, service, spec.run),
+    ),
   };
 }
 
@@ -157,7 +176,12 @@ function once<T>(evaluate: () => T): () => T {
   return () => (found ??= { value: evaluate() }).value;
 }
 
-function isComplete(running: readonly InstanceView[], revision: string, replicas: number, maxUnavailable: number): boolean {
+function isComplete(
+  running: readonly InstanceView[],
+  revision: string,
+  replicas: number,
+  maxUnavailable: number,
+): boolean {
   const slots = new Set<number>();
   const held = new Set<number>();
   for (const { available, failedWithNode, heldUntilMs, record } of running) {
@@ -173,13 +197,16 @@ function isComplete(running: readonly InstanceView[], revision: string, replicas
 /** Returns the revisions of instances, the most frequent first. */
 function revisionsOf(views: readonly InstanceView[]): string[] {
   const counts = new Map<string, number>();
-  for (const { record } of views) if (record.revision !== undefined) counts.set(record.revision, (counts.get(record.revision) ?? 0) + 1);
+  for (const { record } of views)
+    if (record.revision !== undefined) counts.set(record.revision, (counts.get(record.revision) ?? 0) + 1);
   return [...counts].sort(([a, of], [b, others]) => others - of || (a < b ? -1 : 1)).map(([revision]) => revision);
 }
 
 /** Returns when the drain of the last draining instance ends, by the wall clock; 0 if none drains. */
 export function drainedByMs({ instances }: ServiceParts): number {
-  const deadlines = instances.flatMap(({ assignment, isEnding }) => (isEnding && assignment?.record.drain_deadline) || []);
+  const deadlines = instances.flatMap(
+    ({ assignment, isEnding }) => (isEnding && assignment?.record.drain_deadline) || [],
+  );
   return Math.max(0, ...deadlines.map((deadline) => parseTimestamp(deadline) ?? 0));
 }
 
@@ -190,9 +217,14 @@ function stayingNodes({ instances }: ServiceParts): Map<number, string> {
   return new Map(living.flatMap(({ node, record: { slot } }) => (slot === undefined ? [] : [[slot, node.id]])));
 }
 
-/** Returns the node to which each vacant slot returns if it fits. It counts there already, so that no other slot takes its place. */
+/**
+ * Returns the node to which each vacant slot returns if it fits. It counts there already, so that no other slot takes
+ * its place.
+ */
 function returningNodes({ nodes }: PlanContext, lastNodes: LastNodes): [number, string][] {
-  return [...lastNodes].flatMap(([slot, { isVacant, node }]) => (isVacant && isPlaceable(nodes.get(node)) ? [[slot, node]] : []));
+  return [...lastNodes].flatMap(([slot, { isVacant, node }]) =>
+    isVacant && isPlaceable(nodes.get(node)) ? [[slot, node]] : [],
+  );
 }
 
 /** Returns what the next instance of a slot needs from a node. */
@@ -219,8 +251,12 @@ export function requestFor(
 }
 
 /** Returns the architectures of a revision's image; undefined if they are unknown. */
-export function architecturesOf({ context, decision, image, service }: ManagedService, revision = ''): readonly string[] | undefined {
-  const known = revision === decision.revision ? image : context.snapshot.tables.revisions.get(service.name)?.get(revision)?.record;
+export function architecturesOf(
+  { context, decision, image, service }: ManagedService,
+  revision = '',
+): readonly string[] | undefined {
+  const known =
+    revision === decision.revision ? image : context.snapshot.tables.revisions.get(service.name)?.get(revision)?.record;
   return known?.image_architectures;
 }
 

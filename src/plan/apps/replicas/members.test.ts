@@ -17,7 +17,10 @@ const serverOf = (image = 'app:2', source = 'data'): Service => ({
   run: { image, volumes: [{ ...volume, source }] },
 });
 
-/** Its members elect the first ready one, if the primary has ended. It notes the slots that stop, and each change of the primary. */
+/**
+ * Its members elect the first ready one, if the primary has ended. It notes the slots that stop, and each change of the
+ * primary.
+ */
 class Members extends RestoringCluster {
   elects = true;
   readonly events: string[] = [];
@@ -66,10 +69,12 @@ class Members extends RestoringCluster {
     // The constructor of the base class runs the agents too.
     if (!this.events) return;
     const all = this.instances('db');
-    for (const [at, one] of all.entries()) if (one.state === 'gone' && before[at]?.state !== 'gone') this.events.push(`stop ${one.slot}`);
+    for (const [at, one] of all.entries())
+      if (one.state === 'gone' && before[at]?.state !== 'gone') this.events.push(`stop ${one.slot}`);
     const ready = all.filter(({ node_id: id, state }) => state === 'ready' && this.tables.liveness.has(id));
     this.fewestReady = Math.min(this.fewestReady, ready.length);
-    if (this.elects && ready[0] && !ready.some(({ subset }) => subset)) this.change(ready[0].slot, { subset: 'primary' });
+    if (this.elects && ready[0] && !ready.some(({ subset }) => subset))
+      this.change(ready[0].slot, { subset: 'primary' });
   }
 
   change(slot: number | undefined, fields: Partial<ServiceInstance>): void {
@@ -93,7 +98,10 @@ test('slot 0 of a single server is the seed, and the others start only once it i
   cluster.elects = false;
   cluster.put('service', serverOf('app:3', 'upgraded'));
   cluster.settle();
-  assert.deepEqual([cluster.seeds(), cluster.placesOf(), cluster.reasons()], [[0], ['n0'], ['member_waits', 'member_waits']]);
+  assert.deepEqual(
+    [cluster.seeds(), cluster.placesOf(), cluster.reasons()],
+    [[0], ['n0'], ['member_waits', 'member_waits']],
+  );
   assert.equal(cluster.fewestReady, 0);
 });
 
@@ -102,7 +110,10 @@ test('a first replicated revision that fails does not return to the single serve
   cluster.becomesReady = () => false;
   cluster.put('service', { ...serverOf(), update: { auto_rollback: true } });
   cluster.wait(700);
-  assert.deepEqual([cluster.status('db')?.rollout?.state, cluster.assignments('db').map(({ run }) => run?.image)], ['failed', ['app:2']]);
+  assert.deepEqual(
+    [cluster.status('db')?.rollout?.state, cluster.assignments('db').map(({ run }) => run?.image)],
+    ['failed', ['app:2']],
+  );
 });
 
 test('the first members keep running while the image of a second replicated revision is built', () => {
@@ -123,7 +134,10 @@ test('an update replaces one member at a time, the primary last, and none is a s
   const cluster = new Members(3);
   cluster.put('service', serverOf('app:3'));
   cluster.settle();
-  assert.deepEqual([cluster.events, cluster.fewestReady, cluster.seeds()], [['stop 1', 'stop 2', 'stop 0', 'primary 1'], 2, []]);
+  assert.deepEqual(
+    [cluster.events, cluster.fewestReady, cluster.seeds()],
+    [['stop 1', 'stop 2', 'stop 0', 'primary 1'], 2, []],
+  );
   cluster.events.length = 0;
   cluster.put('service', { ...serverOf('app:3'), stopped: true });
   cluster.settle();
@@ -135,7 +149,10 @@ test('without a spare, a drain stops a member and copies nothing; a second drain
   const [one, two] = [cluster.nodeOf(1), cluster.nodeOf(2)];
   cluster.intend(one, 'draining');
   cluster.intend(two, 'draining');
-  assert.deepEqual([cluster.events, cluster.moves(), cluster.reasons().sort()], [['stop 1'], [], ['member_absent', 'member_needed']]);
+  assert.deepEqual(
+    [cluster.events, cluster.moves(), cluster.reasons().sort()],
+    [['stop 1'], [], ['member_absent', 'member_needed']],
+  );
   cluster.intend(one, 'active');
   assert.deepEqual([cluster.events, cluster.nodeOf(1), cluster.fewestReady], [['stop 1', 'stop 2'], one, 2]);
 });
@@ -224,7 +241,11 @@ test('a member whose copy is missing starts empty on its node', () => {
   cluster.put('volume', { ...record, copies }, 'db', '1');
   cluster.put('assignment', { ...(cluster.assignments('db').find(({ slot }) => slot === 1) ?? assert.fail()), copies });
   cluster.becomesReady = ({ reason_code: code }) => code === undefined;
-  const reason = { reason: 'missing', reason_code: 'copy_missing', reason_details: { problem: 'missing', volumes: ['data.slot-1'] } };
+  const reason = {
+    reason: 'missing',
+    reason_code: 'copy_missing',
+    reason_details: { problem: 'missing', volumes: ['data.slot-1'] },
+  };
   cluster.change(1, { state: 'unhealthy', ...reasonFieldsOf(reason) });
   cluster.settle();
   assert.deepEqual([cluster.events, cluster.nodeOf(1), cluster.status('db')?.ready], [['stop 1'], record.node_id, 3]);
@@ -258,7 +279,10 @@ test('a released standby stops, and clones the primary once its node has set its
   cluster.release(1);
   cluster.ends = () => undefined;
   cluster.settle();
-  assert.deepEqual([cluster.events, cluster.nodeOf(1), cluster.orders().map(({ node_id: id }) => id)], [['stop 1'], '', [node]]);
+  assert.deepEqual(
+    [cluster.events, cluster.nodeOf(1), cluster.orders().map(({ node_id: id }) => id)],
+    [['stop 1'], '', [node]],
+  );
   cluster.ends = () => 'done';
   cluster.settle();
   assert.deepEqual([cluster.nodeOf(1), cluster.copies(), cluster.status('db')?.ready], [node, ['0', '1', '2'], 3]);
@@ -336,7 +360,9 @@ test('a drain moves a single server while the image for its replicas is not buil
 
 /** Returns the members that run on living nodes, and are not ending. */
 const runningOf = (cluster: Members): ServiceInstance[] =>
-  cluster.instances('db').filter(({ desired, node_id: id }) => desired === 'running' && cluster.tables.liveness.has(id));
+  cluster
+    .instances('db')
+    .filter(({ desired, node_id: id }) => desired === 'running' && cluster.tables.liveness.has(id));
 
 function checkLaws(cluster: Members, { key, kind, reason, writes }: ClusterAction): void {
   const ready = runningOf(cluster).filter(({ state }) => state === 'ready');
@@ -349,7 +375,9 @@ function checkLaws(cluster: Members, { key, kind, reason, writes }: ClusterActio
     );
   for (const { record } of kind === 'instance_create' ? writes : []) {
     if (!record || !('is_seed' in record)) continue;
-    const running = cluster.instances('db').filter(({ node_id: id, state }) => state !== 'gone' && cluster.tables.liveness.has(id));
+    const running = cluster
+      .instances('db')
+      .filter(({ node_id: id, state }) => state !== 'gone' && cluster.tables.liveness.has(id));
     assert.deepEqual([cluster.copies(), running], [[String(record.slot)], []]);
   }
 }
@@ -365,7 +393,11 @@ test('the guarantees hold under random faults, releases and updates, and the ser
       () => cluster.copies().length > 1 && cluster.release(Number(pick(cluster.copies()))),
       (node) => cluster.damage(...runningOf(cluster).flatMap(({ node_id: id, slot = 0 }) => (id === node ? slot : []))),
       (_, step) =>
-        cluster.put('service', { ...serverOf(`app:${step}`), update: { max_unavailable: 2 }, disconnect: { replace_after_s: 300 } }),
+        cluster.put('service', {
+          ...serverOf(`app:${step}`),
+          update: { max_unavailable: 2 },
+          disconnect: { replace_after_s: 300 },
+        }),
     ];
     cluster.check = (action) => checkLaws(cluster, action);
     for (const { record } of cluster.tables.volumes.get('db')?.values() ?? [])
@@ -399,7 +431,9 @@ test('only slot 0 is backed up; its restore stops all members, and makes it the 
   cluster.asleep.clear();
   cluster.settle();
   assert.deepEqual([cluster.fewestReady, cluster.seeded, cluster.status('db')?.ready], [0, [0, 0], 3]);
-  assert.ok([1, 2].every((slot) => (cluster.tables.volumes.get('db')?.get(String(slot))?.record.created_at ?? '') > restoredAt));
+  assert.ok(
+    [1, 2].every((slot) => (cluster.tables.volumes.get('db')?.get(String(slot))?.record.created_at ?? '') > restoredAt),
+  );
 });
 
 test('after a total loss, only slot 0 waits for a restore, or none if a copy is left', () => {

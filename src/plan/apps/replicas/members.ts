@@ -1,7 +1,9 @@
-// The members of a service with a replicated volume: which one may start empty, in which order they stop, and when one is rebuilt (ADR 33).
-// Guarantees: only the seed starts without a copy while no primary is ready, and no other slot then has a copy or a member. A slot abandons
-// its copy only while another one is the ready primary, and one slot at a time. A record names the copy of the ready primary; any other
-// member without a record ends. A ready member stops only while all others are ready. Members with different volumes never run together.
+// The members of a service with a replicated volume: which one may start empty, in which order they stop, and when one
+// is rebuilt (ADR 33).
+// Guarantees: only the seed starts without a copy while no primary is ready, and no other slot then has a copy or a
+// member. A slot abandons its copy only while another one is the ready primary, and one slot at a time. A record names
+// the copy of the ready primary; any other member without a record ends. A ready member stops only while all others are
+// ready. Members with different volumes never run together.
 import type { Volume } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -21,20 +23,23 @@ import { abandonWrites, asideOrderOf, asideWrites, replicaCopiesOf } from '#plan
 import type { ManagedService } from './managed-service.ts';
 import { whyNotPlaceable } from '#plan/nodes/node-health.ts';
 
-const sourceOf = ({ decision }: ManagedService): string | undefined => replicatedVolumeOf(decision.target.spec.run)?.source;
+const sourceOf = ({ decision }: ManagedService): string | undefined =>
+  replicatedVolumeOf(decision.target.spec.run)?.source;
 
 const copiesOf = ({ context, decision, service }: ManagedService): Entry<Volume>[] =>
   replicaCopiesOf(context.snapshot.tables, { name: service.name, run: decision.target.spec.run });
 
 /** Checks whether an instance has a replicated volume. */
-export const isMember = ({ assignment }: InstanceView): boolean => replicatedVolumeOf(assignment?.record.run) !== undefined;
+export const isMember = ({ assignment }: InstanceView): boolean =>
+  replicatedVolumeOf(assignment?.record.run) !== undefined;
 
 /** Checks whether an instance has other data than the next ones, as a single server has before its first replica. */
 function isForeign(managed: ManagedService, { assignment }: InstanceView): boolean {
   return assignment !== undefined && replicatedVolumeOf(assignment.record.run)?.source !== sourceOf(managed);
 }
 
-const isPrimary = (view: InstanceView): boolean => isMember(view) && subsetOf(view.record) === view.assignment?.record.subsets?.[0]?.name;
+const isPrimary = (view: InstanceView): boolean =>
+  isMember(view) && subsetOf(view.record) === view.assignment?.record.subsets?.[0]?.name;
 
 /** Returns the members that are known to be the primary, or to follow one. */
 const readyOf = (managed: ManagedService): InstanceView[] =>
@@ -62,10 +67,15 @@ export function whyMemberEnds(managed: ManagedService, view: InstanceView): stri
 
 /** Checks whether an empty member in this slot would find a primary to clone. */
 function hasPrimary(managed: ManagedService, slot: number | undefined): boolean {
-  return readyOf(managed).some((view) => view.record.slot !== slot && isPrimary(view) && whyMemberEnds(managed, view) === undefined);
+  return readyOf(managed).some(
+    (view) => view.record.slot !== slot && isPrimary(view) && whyMemberEnds(managed, view) === undefined,
+  );
 }
 
-/** Checks whether a slot begins the data: it has the only copy, or is slot 0 while none has one. An unreadable record may be a copy. */
+/**
+ * Checks whether a slot begins the data: it has the only copy, or is slot 0 while none has one. An unreadable record
+ * may be a copy.
+ */
 export function isSeed(managed: ManagedService, slot: number): boolean {
   const { context, parts, service } = managed;
   const isBroken = [...context.snapshot.tables.invalid.values()].some(({ ids }) => ids['service'] === service.name);
@@ -82,7 +92,8 @@ export function memberWait(managed: ManagedService, slot: number): Explained | u
   const foreign = parts.instances.find((view) => exists(view) && isForeign(managed, view));
   if (foreign) return explain('member_waits', { problem: `the end of ${foreign.id}` });
   // The revision of a single server runs until its successor has an image.
-  if (sourceOf(managed) === undefined) return slot === 0 ? undefined : explain('member_waits', { problem: 'the new revision' });
+  if (sourceOf(managed) === undefined)
+    return slot === 0 ? undefined : explain('member_waits', { problem: 'the new revision' });
   const copies = copiesOf(managed).map(({ record }) => Number(record.slot));
   // After a restore, it would join the members that still stop.
   if (copies.join() === String(slot) && !isSeed(managed, slot) && !hasPrimary(managed, slot))
@@ -97,10 +108,15 @@ export function whyMemberAbsent(managed: ManagedService, slot: number, id: strin
   if (sourceOf(managed) === undefined || (node.health !== 'failed' && node.intent !== 'draining')) return undefined;
   // The primary may run without its agent.
   if (readyOf(managed).length > 0) return explain('member_absent', { node: id, problem: whyNotPlaceable(node) });
-  return node.health === 'failed' ? explain('member_lost', { node: id, volume: `${managed.service.name}/${slot}` }) : undefined;
+  return node.health === 'failed'
+    ? explain('member_lost', { node: id, volume: `${managed.service.name}/${slot}` })
+    : undefined;
 }
 
-/** Returns what an empty member waits for on a node that has a previous copy of its slot, and orders the node to set that aside. */
+/**
+ * Returns what an empty member waits for on a node that has a previous copy of its slot, and orders the node to set
+ * that aside.
+ */
 export function oldCopyWait(managed: ManagedService, slot: number, node: string): Explained | undefined {
   const { context, service } = managed;
   const { tables } = context.snapshot;
@@ -108,7 +124,8 @@ export function oldCopyWait(managed: ManagedService, slot: number, node: string)
   if (name === undefined) return undefined;
   const copy = { service: service.name, node, source: volumeOfSlot(name, slot) };
   const order = asideOrderOf(tables, copy);
-  const isLeft = tables.nodes.get(node)?.record.volumes?.includes(copy.source) && !context.disks.isRecorded(node, copy.source);
+  const isLeft =
+    tables.nodes.get(node)?.record.volumes?.includes(copy.source) && !context.disks.isRecorded(node, copy.source);
   if (order ? statusOfStep(order)?.state === 'done' : !isLeft || isSeed(managed, slot)) return undefined;
   const writes = asideWrites(context, copy);
   if (writes[0])
@@ -120,33 +137,52 @@ export function oldCopyWait(managed: ManagedService, slot: number, node: string)
       writes,
     );
   const failure = order && statusOfStep(order)?.problem;
-  return explain('member_waits', { problem: `node ${node} to set its previous copy aside${failure ? `: ${failure}` : ''}` });
+  return explain('member_waits', {
+    problem: `node ${node} to set its previous copy aside${failure ? `: ${failure}` : ''}`,
+  });
 }
 
 /**
- * Decides whether a member stops `now`, `later`, or within the budget. Standbys stop before the primary, so that it switches over once. If
- * all stop, released ones are the first, and slot 0 is the last: it then has every write, for an upgrade or a backup.
+ * Decides whether a member stops `now`, `later`, or within the budget. Standbys stop before the primary, so that it
+ * switches over once. If all stop, released ones are the first, and slot 0 is the last: it then has every write, for an
+ * upgrade or a backup.
  */
-export function turnToStop(managed: ManagedService, view: InstanceView, hasStoppedOne: boolean): 'now' | 'later' | undefined {
+export function turnToStop(
+  managed: ManagedService,
+  view: InstanceView,
+  hasStoppedOne: boolean,
+): 'now' | 'later' | undefined {
   const { context, decision, parts, replicas, service } = managed;
   if (view.failedWithNode || (!isMember(view) && sourceOf(managed) === undefined)) return undefined;
   const others = parts.instances.filter((one) => one !== view && !one.stranded && one.node.health === 'alive');
   const rankOf = (one: InstanceView): number =>
-    isReleased(managed, one) ? Number(isPrimary(one)) - 2 : replicas === 0 && one.record.slot === 0 ? 2 : Number(isPrimary(one));
+    isReleased(managed, one)
+      ? Number(isPrimary(one)) - 2
+      : replicas === 0 && one.record.slot === 0
+        ? 2
+        : Number(isPrimary(one));
   const earlier = others.filter((one) => exists(one) && rankOf(one) < rankOf(view));
   if (replicas === 0) return earlier.length > 0 ? 'later' : 'now';
   const ready = readyOf(managed);
   // It would delay the seed, or serve data that a restore has replaced.
-  if (isReleased(managed, view) && (ready.length === 0 || isSetAside(managed, view.record.slot, view.node.id))) return 'now';
-  const isOutdated = (one: InstanceView): boolean => isReleased(managed, one) || decision.isOutdated(one.record.revision, one.mayServe);
-  if (isForeign(managed, view) || (view.node.intent !== 'draining' && isSeed(managed, view.record.slot ?? -1))) return 'now';
+  if (isReleased(managed, view) && (ready.length === 0 || isSetAside(managed, view.record.slot, view.node.id)))
+    return 'now';
+  const isOutdated = (one: InstanceView): boolean =>
+    isReleased(managed, one) || decision.isOutdated(one.record.revision, one.mayServe);
+  if (isForeign(managed, view) || (view.node.intent !== 'draining' && isSeed(managed, view.record.slot ?? -1)))
+    return 'now';
   if (view.ready && (ready.length < replicas || (isOutdated(view) && earlier.some(isOutdated)))) return 'later';
-  // A member that is not ready may still have a vote. So it waits from the stop of another one until the successor has started.
-  const isReplaced = (one: InstanceView): boolean => one.isEnding || (one.record.state === 'starting' && !isOutdated(one));
+  // A member that is not ready may still have a vote. So it waits from the stop of another one until the successor has
+  // started.
+  const isReplaced = (one: InstanceView): boolean =>
+    one.isEnding || (one.record.state === 'starting' && !isOutdated(one));
   const awaitsAside = ({ health, id }: NodeView): boolean =>
     health === 'alive' && Array.from({ length: replicas }).some((_, slot) => isSetAside(managed, slot, id));
   const isBusy =
-    hasStoppedOne || others.some(isReplaced) || hasHeldInstance(context, service.name) || context.nodes.known.some(awaitsAside);
+    hasStoppedOne ||
+    others.some(isReplaced) ||
+    hasHeldInstance(context, service.name) ||
+    context.nodes.known.some(awaitsAside);
   return isBusy && (ready.length > 0 || view.record.started) ? 'later' : undefined;
 }
 
@@ -159,7 +195,9 @@ export function recordPrimary(managed: ManagedService): boolean {
     const { is_seed: wasSeed, ...plain } = assignment.record;
     // If it is alone again later, only a new instance begins the data again.
     if (wasSeed && copiesOf(managed).some((copy) => Number(copy.record.slot) !== record.slot)) {
-      planAction(context, 'assignment_write', assignment.key, 'it is no longer the only member', [replace(assignment, plain)]);
+      planAction(context, 'assignment_write', assignment.key, 'it is no longer the only member', [
+        replace(assignment, plain),
+      ]);
       return true;
     }
     // Its machine has returned after the release. A seed would lack the writes that it accepts now.
@@ -177,12 +215,20 @@ export function recordPrimary(managed: ManagedService): boolean {
 export function rebuildMember(managed: ManagedService, hasSpare: (slot: number) => boolean): boolean {
   const { context, decision, parts, replicas, service } = managed;
   if (sourceOf(managed) === undefined) return false;
-  const records = [...(context.snapshot.tables.volumes.get(service.name)?.values() ?? [])].sort((a, b) => (a.key < b.key ? -1 : 1));
+  const records = [...(context.snapshot.tables.volumes.get(service.name)?.values() ?? [])].sort((a, b) =>
+    a.key < b.key ? -1 : 1,
+  );
   for (const entry of records) {
     const [slot, node] = [Number(entry.record.slot), context.nodes.get(entry.record.node_id)];
-    if (!hasPrimary(managed, slot) || context.moves.underWay.some((move) => concerns(move, { service: service.name, slot }))) continue;
+    if (
+      !hasPrimary(managed, slot) ||
+      context.moves.underWay.some((move) => concerns(move, { service: service.name, slot }))
+    )
+      continue;
     const own = parts.instances.filter(({ record }) => record.slot === slot);
-    const missing = own.flatMap(({ record }) => missingCopies(record)).filter((source) => entry.record.copies?.[source] !== undefined);
+    const missing = own
+      .flatMap(({ record }) => missingCopies(record))
+      .filter((source) => entry.record.copies?.[source] !== undefined);
     if (missing.length > 0) {
       const reason = `node ${node.id} lacks the copy; the member starts empty`;
       planAction(context, 'member_rebuild', entry.key, reason, [replace(entry, withoutCopies(entry.record, missing))]);

@@ -43,7 +43,11 @@ test('if a rollout replaces another one at full surge, the slot with two instanc
 });
 
 /** A service whose two instances have become too slow for their health checks, when a new revision is requested. */
-function slowService(onNodes: readonly string[], fields: object = {}, change: object = { run: { image: 'app:2' } }): ModelCluster {
+function slowService(
+  onNodes: readonly string[],
+  fields: object = {},
+  change: object = { run: { image: 'app:2' } },
+): ModelCluster {
   const cluster = new ModelCluster();
   for (const id of onNodes) cluster.addNode(id, { capacity: { memory_bytes: 1e9 } });
   cluster.put('service', serviceOf('web', { replicas: 2, ...fields }));
@@ -51,7 +55,8 @@ function slowService(onNodes: readonly string[], fields: object = {}, change: ob
   const slow = reasonFields(reasonOf('probe_failed', { problem: 'no response within 2000 ms', timeout_ms: 2000 }));
   const old = new Set(cluster.instances('web').map(({ instance_id: id }) => id));
   cluster.becomesReady = ({ instance_id: id }) => !old.has(id);
-  for (const instance of cluster.instances('web')) cluster.put('instance', { ...instance, state: 'unhealthy', ...slow });
+  for (const instance of cluster.instances('web'))
+    cluster.put('instance', { ...instance, state: 'unhealthy', ...slow });
   cluster.put('service', serviceOf('web', { replicas: 2, ...fields, ...change }));
   return cluster;
 }
@@ -61,7 +66,9 @@ test('if health checks of all instances get no response in time, a rollout still
   for (let round = 0; round < 20; round++) {
     for (const action of cluster.plan().actions) {
       cluster.apply(action);
-      const serving = cluster.instances('web').filter(({ desired, state }) => desired === 'running' && state !== 'starting');
+      const serving = cluster
+        .instances('web')
+        .filter(({ desired, state }) => desired === 'running' && state !== 'starting');
       assert.ok(serving.length >= 2, `${serving.length} can answer after ${action.kind} ${action.key}`);
     }
     cluster.runAgents();
@@ -75,7 +82,11 @@ test('if health checks of all instances get no response in time, a rollout still
 });
 
 test('instances that no longer answer do not block a rollout, whatever its order and the free room', () => {
-  for (const fields of [{ update: { order: 'stop-first' } }, { resources: { memory_bytes: 6e8 } }, { placement: { max_per_node: 1 } }]) {
+  for (const fields of [
+    { update: { order: 'stop-first' } },
+    { resources: { memory_bytes: 6e8 } },
+    { placement: { max_per_node: 1 } },
+  ]) {
     const cluster = slowService(['a', 'b'], fields);
     cluster.settle();
     assert.equal(cluster.status('web')?.rollout?.state, 'complete', JSON.stringify([fields, cluster.status('web')]));
@@ -83,7 +94,8 @@ test('instances that no longer answer do not block a rollout, whatever its order
 });
 
 test('instances that answer too slowly stay if their end would give their successors no place', () => {
-  const ready = (cluster: ModelCluster): string[] => cluster.instances('web').map(({ desired, state }) => `${desired} ${state}`);
+  const ready = (cluster: ModelCluster): string[] =>
+    cluster.instances('web').map(({ desired, state }) => `${desired} ${state}`);
   const impossible = slowService(['a', 'b'], {}, { placement: { constraints: ['zone==nowhere'] } });
   impossible.settle();
   assert.deepEqual(ready(impossible), ['running unhealthy', 'running unhealthy']);
@@ -96,7 +108,8 @@ test('instances that answer too slowly stay if their end would give their succes
 test('a health check by command belongs to the revision: other instances keep their probe until they are replaced', () => {
   const cluster = new ModelCluster();
   for (const id of ['a', 'b']) cluster.addNode(id);
-  const health = (): Set<string> => new Set(cluster.assignments('web').map(({ revision, health: { type } }) => `${revision} ${type}`));
+  const health = (): Set<string> =>
+    new Set(cluster.assignments('web').map(({ revision, health: { type } }) => `${revision} ${type}`));
   cluster.put('service', serviceOf('web', { replicas: 2 }));
   cluster.settle();
   const seen = health();
@@ -113,7 +126,9 @@ test('a health check by command belongs to the revision: other instances keep th
     cluster.instances('web').map(({ instance_id: id }) => id),
     ids,
   );
-  assert.ok(cluster.assignments('web').every(({ health: { restart_after_s: seconds, command } }) => seconds === 8 && command));
+  assert.ok(
+    cluster.assignments('web').every(({ health: { restart_after_s: seconds, command } }) => seconds === 8 && command),
+  );
   cluster.put('service', serviceOf('web', { replicas: 2, health: { type: 'image' } }));
   cluster.settle();
   assert.deepEqual(
@@ -127,7 +142,8 @@ function updateWithoutEnd(cluster: ModelCluster, more: Partial<Service>): void {
   cluster.put('service', serviceOf('web', more));
   for (let round = 0; round < 20; round++) {
     for (const action of cluster.plan().actions) cluster.apply(action);
-    for (const one of cluster.instances('web')) if (one.state === 'starting') cluster.put('instance', { ...one, state: 'ready' });
+    for (const one of cluster.instances('web'))
+      if (one.state === 'starting') cluster.put('instance', { ...one, state: 'ready' });
     cluster.pass(1);
   }
 }
@@ -164,10 +180,18 @@ test('an instance that was written by hand as ready ends no serving instance bef
   cluster.put('service', serviceOf('web'));
   cluster.settle();
   const [serving] = cluster.instances('web');
-  cluster.put('instance', { instance_id: 'hand', service: 'web', node_id: 'b', ip: '10.0.0.2', port: 7000, state: 'ready' });
+  cluster.put('instance', {
+    instance_id: 'hand',
+    service: 'web',
+    node_id: 'b',
+    ip: '10.0.0.2',
+    port: 7000,
+    state: 'ready',
+  });
   cluster.asleep.add('b');
   cluster.settle();
-  const states = () => cluster.instances('web').map(({ desired, instance_id: id, state }) => `${id} ${state} ${desired}`);
+  const states = () =>
+    cluster.instances('web').map(({ desired, instance_id: id, state }) => `${id} ${state} ${desired}`);
   assert.deepEqual(states().sort(), ['hand starting running', `${serving?.instance_id} ready running`]);
   cluster.asleep.clear();
   cluster.settle();

@@ -1,5 +1,7 @@
-// Plans a managed service: its instances get the number, the revision and the placement that its record requests, in three steps.
-// 1. classify: each instance and slot gets a state, with its reason. 2. budget: how many instances may start and stop now.
+// Plans a managed service: its instances get the number, the revision and the placement that its record requests, in
+// three steps.
+// 1. classify: each instance and slot gets a state, with its reason. 2. budget: how many instances may start and stop
+//    now.
 // 3. act: the actions on each slot, within the budget.
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
@@ -24,11 +26,13 @@ import { rebuildMember, recordPrimary } from './members.ts';
 export function planManaged(context: PlanContext, entry: Entry<Service>, backUp: BackUpBeforeUpdate): ServiceReport {
   const managed = observeService(context, entry, backUp);
   const { decision, image, imageWait } = managed;
-  if (!image && !imageWait) context.blocked.push({ key: entry.key, ...explain('image_pending', { image: entry.record.run?.image ?? '' }) });
+  if (!image && !imageWait)
+    context.blocked.push({ key: entry.key, ...explain('image_pending', { image: entry.record.run?.image ?? '' }) });
   // A login or a build may take days, in which the previous revision needs its instances.
   if (!image && (!imageWait || decision.target.revision === decision.revision)) return serviceReportOf(managed, []);
   // The next plan does the rest, so that no two actions write the same instance.
-  if (recordPrimary(managed) || rebuildMember(managed, (slot) => hasRoom(managed, slot))) return serviceReportOf(managed, []);
+  if (recordPrimary(managed) || rebuildMember(managed, (slot) => hasRoom(managed, slot)))
+    return serviceReportOf(managed, []);
   const orphans = Map.groupBy(managed.parts.orphans, (orphan) => decideOrphan(context, orphan));
 
   const staying = [...(orphans.get('restore') ?? []), ...(orphans.get('stay') ?? [])];

@@ -18,7 +18,12 @@ export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[])
   const completed = ready.filter(({ record }) => record.state === 'completed').length;
   const nowhere = managed.slotNodes?.size === 0 ? [explain('no_matching_node')] : [];
   const ofSlots = blocked.filter(({ message }) => message !== managed.imageWait?.message);
-  const all: BlockedSlot[] = [...nowhere, ...pausedRollout(managed), ...adoptions.flatMap((one) => one.blocked ?? []), ...ofSlots];
+  const all: BlockedSlot[] = [
+    ...nowhere,
+    ...pausedRollout(managed),
+    ...adoptions.flatMap((one) => one.blocked ?? []),
+    ...ofSlots,
+  ];
   // Even if no instance is due, or the rollout has failed because of it.
   const missing = secretWait(context, entry.record);
   if (missing && !all.some(({ reason }) => reason === missing.reason)) all.push(missing);
@@ -56,7 +61,10 @@ interface RunningImage {
   nodes: Set<string>;
 }
 
-/** Returns the images that the instances of the requested revision run, by their digest without the name of the repository. */
+/**
+ * Returns the images that the instances of the requested revision run, by their digest without the name of the
+ * repository.
+ */
 function imagesOf({ decision, running }: ManagedService): Map<string, RunningImage> {
   const images = new Map<string, RunningImage>();
   for (const { record } of running) {
@@ -81,11 +89,14 @@ function pausedRollout({ decision, imageWait, service }: ManagedService): Blocke
   return state === 'paused' ? [explain('rollout_paused', { service: service.name, revision, previous })] : [];
 }
 
-/** Requests a plan at the deadline of the rollout, and when a ready instance has been ready for long enough to count. */
+/**
+ * Requests a plan at the deadline of the rollout, and when a ready instance has been ready for long enough to count.
+ */
 function reportTimers({ context, decision, entry, running, update }: ManagedService): void {
   const { memory, monotonicMs, nowMs } = context.snapshot;
   const { deadlineMs } = decision;
-  if (deadlineMs !== undefined) context.blocked.push({ key: entry.key, ...explain('rollout_deadline'), retryAt: deadlineMs });
+  if (deadlineMs !== undefined)
+    context.blocked.push({ key: entry.key, ...explain('rollout_deadline'), retryAt: deadlineMs });
   for (const view of running) {
     if (!view.ready || view.available) continue;
     const readyForMs = monotonicMs - (memory.readySinceMs.get(view.entry.key) ?? monotonicMs);

@@ -1,7 +1,7 @@
 // The slots of a managed service: which ones it keeps, and the state of each.
-// Guarantees: pure. If there are more slots than replicas, slots that are not ready end first, then those on the nodes with the most
-// instances, then the highest numbers. If instances have data, their nodes do not matter. A slot with a broken record stays, as its content
-// is unknown.
+// Guarantees: pure. If there are more slots than replicas, slots that are not ready end first, then those on the nodes
+// with the most instances, then the highest numbers. If instances have data, their nodes do not matter. A slot with a
+// broken record stays, as its content is unknown.
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import type { Entry, InvalidRecord } from '#model/store/entry.ts';
 import type { Assignment } from '#model/core/generated.ts';
@@ -16,9 +16,9 @@ export interface Occupant extends Pick<Classified, 'cause' | 'state'> {
 }
 
 /**
- * surplus: there are more slots than replicas. filled: an instance is as desired; others in the slot end. unknown: a record is broken, or
- * was deleted by hand. unreported: its instance was restored, and its agent has not reported it yet. needsSuccessor: a successor replaces
- * its instances. empty: it has no instance.
+ * surplus: there are more slots than replicas. filled: an instance is as desired; others in the slot end. unknown: a
+ * record is broken, or was deleted by hand. unreported: its instance was restored, and its agent has not reported it
+ * yet. needsSuccessor: a successor replaces its instances. empty: it has no instance.
  */
 export type SlotState = 'surplus' | 'filled' | 'unknown' | 'unreported' | 'needsSuccessor' | 'empty';
 
@@ -39,7 +39,10 @@ export interface Classification {
   blocked: BlockedSlot[];
 }
 
-/** Chooses the slots to keep, with their states. `orphans`: assignments whose instance record was deleted by hand; they may still run. */
+/**
+ * Chooses the slots to keep, with their states. `orphans`: assignments whose instance record was deleted by hand; they
+ * may still run.
+ */
 export function classifySlots(managed: ManagedService, orphans: readonly Entry<Assignment>[]): Classification {
   const { parts, replicas } = managed;
   const found = new Map<number, Candidate>();
@@ -90,17 +93,32 @@ function chooseSlots(found: ReadonlyMap<number, Candidate>, room: number, beside
   const free = new Set(shared.sort((a, b) => a - b).slice(0, room - kept.length));
   for (let number = 0; kept.length + free.size < room; number++) if (!found.has(number)) free.add(number);
   const empty = [...free].map((number): Slot => ({ number, state: 'empty', occupants: [] }));
-  return [...surplus.map(({ number, occupants }): Slot => ({ number, state: 'surplus', occupants })), ...kept.map(stateOf), ...empty];
+  return [
+    ...surplus.map(({ number, occupants }): Slot => ({ number, state: 'surplus', occupants })),
+    ...kept.map(stateOf),
+    ...empty,
+  ];
 }
 
-/** Returns a global service's slots. An instance with data on a failed node stays, so that no second one starts if the node returns. */
+/**
+ * Returns a global service's slots. An instance with data on a failed node stays, so that no second one starts if the
+ * node returns.
+ */
 function slotsOnNodes(found: ReadonlyMap<number, Candidate>, slotNodes: ReadonlyMap<number, string>): Slot[] {
   const stays = ({ state, view }: Occupant): boolean => view.failedWithNode && state === 'current';
   const surplus = [...found.values()]
     .filter(({ number }) => !slotNodes.has(number))
-    .map(({ number, occupants }): Slot => ({ number, state: 'surplus', occupants: occupants.filter((one) => !stays(one)) }));
+    .map(
+      ({ number, occupants }): Slot => ({
+        number,
+        state: 'surplus',
+        occupants: occupants.filter((one) => !stays(one)),
+      }),
+    );
   const numbers = [...slotNodes.keys()].sort((a, b) => a - b);
-  const empty = numbers.filter((number) => !found.has(number)).map((number): Slot => ({ number, state: 'empty', occupants: [] }));
+  const empty = numbers
+    .filter((number) => !found.has(number))
+    .map((number): Slot => ({ number, state: 'empty', occupants: [] }));
   // A node without an instance comes first: a rollout must not use up the starts.
   return [...surplus, ...empty, ...numbers.flatMap((number) => found.get(number) ?? []).map(stateOf)];
 }
@@ -112,7 +130,10 @@ function stateOf({ isUnknown, number, occupants }: Candidate): Slot {
   return { number, state: occupants.some(({ view }) => view.unreported) ? 'unreported' : 'needsSuccessor', occupants };
 }
 
-/** Orders slots by which to keep first: unknown, placed by hand, ready, perhaps ready, on a living node; then the lowest number. */
+/**
+ * Orders slots by which to keep first: unknown, placed by hand, ready, perhaps ready, on a living node; then the lowest
+ * number.
+ */
 function byWorth(a: Candidate, b: Candidate): number {
   return worth(b) - worth(a) || a.number - b.number;
 }
@@ -129,7 +150,9 @@ function inTurn(ordered: Candidate[]): Candidate[] {
     counts.set(node, turn + 1);
     turns.set(slot, turn);
   }
-  return ordered.sort((a, b) => worth(b) - worth(a) || (turns.get(a) ?? 0) - (turns.get(b) ?? 0) || a.number - b.number);
+  return ordered.sort(
+    (a, b) => worth(b) - worth(a) || (turns.get(a) ?? 0) - (turns.get(b) ?? 0) || a.number - b.number,
+  );
 }
 
 function worth(slot: Candidate): number {
@@ -150,15 +173,20 @@ function slotOfBroken(service: string, broken: InvalidRecord): number | undefine
 }
 
 /**
- * Returns the current instance that fills a slot: one that stays as it is, else a ready one, else one placed by hand, else the oldest.
- * Never a draining one, which counts as current while its assignment is broken.
+ * Returns the current instance that fills a slot: one that stays as it is, else a ready one, else one placed by hand,
+ * else the oldest. Never a draining one, which counts as current while its assignment is broken.
  */
 function fillerOf(occupants: readonly Occupant[]): InstanceView | undefined {
   const current = occupants.filter(({ state, view }) => state === 'current' && !view.isEnding).map(({ view }) => view);
-  return current.sort((a, b) => Number(b.staysAsIs) - Number(a.staysAsIs) || Number(b.ready) - Number(a.ready) || byOrigin(a, b))[0];
+  return current.sort(
+    (a, b) => Number(b.staysAsIs) - Number(a.staysAsIs) || Number(b.ready) - Number(a.ready) || byOrigin(a, b),
+  )[0];
 }
 
-/** Returns the instance that serves a slot until its successor does: an available one, else a ready one, else one that may serve. */
+/**
+ * Returns the instance that serves a slot until its successor does: an available one, else a ready one, else one that
+ * may serve.
+ */
 export function servingInstanceOf(living: readonly Occupant[]): InstanceView | undefined {
   return living
     .map(({ view }) => view)

@@ -1,4 +1,5 @@
-// Starts the instances of a managed service, within the budget and on the most suitable nodes, and reports what they wait for.
+// Starts the instances of a managed service, within the budget and on the most suitable nodes, and reports what they
+// wait for.
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
@@ -21,7 +22,13 @@ import { disksOf } from '#plan/volumes/pools.ts';
 import { concerns } from '#plan/volumes/move-record.ts';
 import { type Home, joinedHomeOf } from '#plan/placement/joins.ts';
 import type { BlockedSlot } from '#plan/core/cluster/status.ts';
-import { managedAssignment, type OwnPorts, startingOn, takePorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
+import {
+  managedAssignment,
+  type OwnPorts,
+  startingOn,
+  takePorts,
+  withLocalPorts,
+} from '#plan/apps/services/assignments.ts';
 import type { Budget } from './budget.ts';
 import { deletionOf } from '#plan/apps/services/ending.ts';
 import { exists, type InstanceView, newInstanceId } from '#plan/apps/instances/instance-views.ts';
@@ -79,7 +86,8 @@ export function start(pass: Pass, slot: number, reason: string): void {
 
 /** Keeps the records of instances that a hold has stopped, and so their room on the node, for their successor. */
 export function keepPlace({ deletedBySuccessor, managed }: Pass, slot: number): void {
-  for (const view of previousOf(managed, slot).gone) if (view.record.held && view.node.health === 'alive') deletedBySuccessor.add(view);
+  for (const view of previousOf(managed, slot).gone)
+    if (view.record.held && view.node.health === 'alive') deletedBySuccessor.add(view);
 }
 
 function previousOf({ parts }: ManagedService, slot: number): Previous {
@@ -100,7 +108,10 @@ function waitsForBudget(pass: Pass): boolean {
   return true;
 }
 
-/** Checks whether `after`, a missing grant, a quota or the size of the service blocks the start of a slot; if so, records the reason. */
+/**
+ * Checks whether `after`, a missing grant, a quota or the size of the service blocks the start of a slot; if so,
+ * records the reason.
+ */
 export function waitsForDependency({ blocked, managed }: Pass, slot: number): boolean {
   const { context, decision, service } = managed;
   const dependency =
@@ -116,7 +127,9 @@ function homeFor({ context, decision, parts, service, slotNodes }: ManagedServic
   // Each instance of a global service uses the volumes of its own node.
   if (slotNodes) return undefined;
   const { run } = decision.target.spec;
-  const previous = parts.instances.find((view) => view.record.slot === slot && isPlaceable(view.node) && !view.record.held);
+  const previous = parts.instances.find(
+    (view) => view.record.slot === slot && isPlaceable(view.node) && !view.record.held,
+  );
   // An instance without an assignment is assumed to use the same volumes.
   const place = previous && { node: previous.node.id, run: previous.assignment?.record.run ?? run };
   const subject = { service: service.name, slot, run };
@@ -131,11 +144,16 @@ export function waitsForData(pass: Pass, slot: number): boolean {
   if (homeless) blocked.push({ slot, ...homeless });
   const tie = tieOf(home, undefined);
   // On the node of the instance that ends, its room becomes free.
-  const isThere = managed.parts.instances.some(({ gone, node, record }) => record.slot === slot && !gone && node.id === tie?.node);
+  const isThere = managed.parts.instances.some(
+    ({ gone, node, record }) => record.slot === slot && !gone && node.id === tie?.node,
+  );
   return homeless !== undefined || (tie !== undefined && !isThere && chooseNode(pass, slot, tie) === undefined);
 }
 
-/** Checks whether a slot's successor might not start on the present node, and no other node can take it; if so, records why. */
+/**
+ * Checks whether a slot's successor might not start on the present node, and no other node can take it; if so, records
+ * why.
+ */
 export function waitsForNode(pass: Pass, slot: number): boolean {
   const { managed } = pass;
   const { context, decision, parts, service } = managed;
@@ -152,7 +170,9 @@ export function waitsForNode(pass: Pass, slot: number): boolean {
       use &&
       unmetAffinity(
         use,
-        requestFor(managed, slot, { isTied: tieOf(homeFor(managed, slot), undefined) !== undefined || record.pinned === true }),
+        requestFor(managed, slot, {
+          isTied: tieOf(homeFor(managed, slot), undefined) !== undefined || record.pinned === true,
+        }),
       )
     )
       return true;
@@ -163,7 +183,10 @@ export function waitsForNode(pass: Pass, slot: number): boolean {
   return (tie !== undefined || !hasRoom(managed, slot)) && chooseNode(pass, slot, tie) === undefined;
 }
 
-/** Checks whether the successor of a bound slot would not fit on its node, even after the slot's instances end; if so, records why. */
+/**
+ * Checks whether the successor of a bound slot would not fit on its node, even after the slot's instances end; if so,
+ * records why.
+ */
 function waitsForBoundNode({ blocked, managed }: Pass, slot: number, binding: Binding): boolean {
   const { context, parts } = managed;
   const own = parts.instances.flatMap(({ assignment, record }) => (record.slot === slot && assignment?.record) || []);
@@ -174,23 +197,33 @@ function waitsForBoundNode({ blocked, managed }: Pass, slot: number, binding: Bi
   return reason !== undefined;
 }
 
-/** Checks whether a port that the slot lacks is one that its user no longer requests. Two services that swap ports must not both wait. */
+/**
+ * Checks whether a port that the slot lacks is one that its user no longer requests. Two services that swap ports must
+ * not both wait.
+ */
 function getsPortSoon(managed: ManagedService, slot: number, { node }: Binding): boolean {
   const { context } = managed;
   const use = context.fleet().use(node);
   const missing = use && missingPort(use, requestFor(managed, slot));
   const user = missing && portUser(context, use, missing);
   return (
-    user !== undefined && !claimedPortsOf(context.snapshot.tables.services.get(user.service)?.record ?? {}).includes(missing?.port ?? 0)
+    user !== undefined &&
+    !claimedPortsOf(context.snapshot.tables.services.get(user.service)?.record ?? {}).includes(missing?.port ?? 0)
   );
 }
 
-/** Returns why the next instance of a slot does not fit on the node to which the slot is bound; undefined if it fits. */
+/**
+ * Returns why the next instance of a slot does not fit on the node to which the slot is bound; undefined if it fits.
+ */
 function whyNotOnBoundNode(managed: ManagedService, slot: number, binding: Binding): Explained | undefined {
   const { context } = managed;
   const request = returningRequest(managed, slot, binding.node);
   const use = context.fleet().use(binding.node);
-  if (!use) return explain('bound_to_node', { ...binding, problem: `${binding.node} ${whyNotPlaceable(context.nodes.get(binding.node))}` });
+  if (!use)
+    return explain('bound_to_node', {
+      ...binding,
+      problem: `${binding.node} ${whyNotPlaceable(context.nodes.get(binding.node))}`,
+    });
   const filter = new Placer({ ...context.fleet(), uses: [use] }, request).refusals(request).get(binding.node);
   return filter && explain('bound_to_node', { ...binding, problem: lackText(context, filter, use, request) });
 }
@@ -202,7 +235,8 @@ function lacksRecord({ blocked, managed }: Pass, slot: number, home: Home | unde
   if (homeless) blocked.push({ slot, ...homeless });
   else if (decision.unreadable !== undefined) {
     const key = context.key('revision', service.name, decision.unreadable);
-    const problem = 'is invalid or missing, so this revision cannot start (fix the record, or roll out another revision)';
+    const problem =
+      'is invalid or missing, so this revision cannot start (fix the record, or roll out another revision)';
     blocked.push({ slot, ...explain('invalid_record', { key, problem }) });
   } else return false;
   return true;
@@ -229,7 +263,9 @@ export function sharesData(managed: ManagedService, view: InstanceView): boolean
   // An instance without an assignment is assumed to use the same volumes.
   const own = view.assignment?.record.run ?? run;
   // The volumes of its image are unknown until its agent has reported a container.
-  return mayWrite(run) && (view.record.container_id === undefined ? mayWrite(own) : hasWritableVolumes(view.record, own));
+  return (
+    mayWrite(run) && (view.record.container_id === undefined ? mayWrite(own) : hasWritableVolumes(view.record, own))
+  );
 }
 
 /** A normal drain ends within this time. */
@@ -256,7 +292,10 @@ interface Place {
   ports: OwnPorts;
 }
 
-/** Finds a node with room, and takes ports there. The successor of an ended instance may reuse the resources and ports of that one. */
+/**
+ * Finds a node with room, and takes ports there. The successor of an ended instance may reuse the resources and ports
+ * of that one.
+ */
 function findPlace(pass: Pass, slot: number, { gone, pinned }: Previous, home: Home | undefined): Place | undefined {
   const { context, decision, service } = pass.managed;
   const assignments = gone.flatMap(({ assignment }) => assignment?.record ?? []);
@@ -271,7 +310,10 @@ function findPlace(pass: Pass, slot: number, { gone, pinned }: Previous, home: H
   });
 }
 
-/** The only possible node of an instance, and the volume, the joined service or the use of the machine that binds the slot to it. */
+/**
+ * The only possible node of an instance, and the volume, the joined service or the use of the machine that binds the
+ * slot to it.
+ */
 interface Tie {
   node: string;
   volume?: string;
@@ -291,12 +333,21 @@ function placeNear(managed: ManagedService, slot: number, node: string): NodeUse
 }
 
 /**
- * Returns the cordoned or draining node to which a slot returns because it would have kept running there: after a hold, during a move, if
- * it is bound to the node, and if its app wrote its first data when the drain stopped it, as Redis does.
+ * Returns the cordoned or draining node to which a slot returns because it would have kept running there: after a hold,
+ * during a move, if it is bound to the node, and if its app wrote its first data when the drain stopped it, as Redis
+ * does.
  */
-function placeAgain(managed: ManagedService, slot: number, tie: Tie | undefined, gone: readonly InstanceView[]): NodeUse | undefined {
-  const { createRevision: boundAt = 0 } = managed.context.snapshot.tables.volumes.get(managed.service.name)?.get(String(slot)) ?? {};
-  const isMoving = managed.context.moves.underWay.some((move) => concerns(move, { service: managed.service.name, slot }));
+function placeAgain(
+  managed: ManagedService,
+  slot: number,
+  tie: Tie | undefined,
+  gone: readonly InstanceView[],
+): NodeUse | undefined {
+  const { createRevision: boundAt = 0 } =
+    managed.context.snapshot.tables.volumes.get(managed.service.name)?.get(String(slot)) ?? {};
+  const isMoving = managed.context.moves.underWay.some((move) =>
+    concerns(move, { service: managed.service.name, slot }),
+  );
   const returns = ({ entry, record }: InstanceView): boolean =>
     isMoving || (record.held ?? (!!record.written_volumes && entry.createRevision < boundAt));
   if (!tie || managed.context.nodes.get(tie.node).intent === 'active') return undefined;
@@ -351,7 +402,9 @@ function describeLack(managed: ManagedService, node: string, request: PlacementR
   const { context } = managed;
   const use = context.fleet().use(node);
   const filter = managed.placer().refusals(request).get(node);
-  return use && filter ? lackText(context, filter, use, request) : `${node} ${whyNotPlaceable(context.nodes.get(node))}`;
+  return use && filter
+    ? lackText(context, filter, use, request)
+    : `${node} ${whyNotPlaceable(context.nodes.get(node))}`;
 }
 
 /** Checks whether another node has room for the instance of a slot that stops first; if not, reports the reason. */
@@ -367,13 +420,21 @@ export function hasRoom(managed: ManagedService, slot: number): boolean {
 /** Returns when the first avoided port may be allocated again. */
 function portsFreeAt({ snapshot }: PlanContext): number | undefined {
   const { memory, monotonicMs, nowMs } = snapshot;
-  const untilMs = [...memory.avoidedPorts.values()].flatMap((ports) => [...ports.values()]).filter((ms) => ms > monotonicMs);
+  const untilMs = [...memory.avoidedPorts.values()]
+    .flatMap((ports) => [...ports.values()])
+    .filter((ms) => ms > monotonicMs);
   return untilMs.length === 0 ? undefined : nowMs + Math.min(...untilMs) - monotonicMs;
 }
 
 // ---------------------------------------------------------------- records
 
-function create(managed: ManagedService, slot: number, { ports, use }: Place, { gone, pinned }: Previous, reason: string): void {
+function create(
+  managed: ManagedService,
+  slot: number,
+  { ports, use }: Place,
+  { gone, pinned }: Previous,
+  reason: string,
+): void {
   const { context, decision, service } = managed;
   const { target } = decision;
   const instance: ServiceInstance = {
@@ -386,7 +447,8 @@ function create(managed: ManagedService, slot: number, { ports, use }: Place, { 
   };
   const assignment = expectingCopies(context.snapshot.tables, managedAssignment(use, target, instance));
   if (isSeed(managed, slot)) assignment.is_seed = true;
-  if (assignment.run?.volumes?.length || context.joinedWith(service.name).length > 0) context.sharedVolumes().add(assignment);
+  if (assignment.run?.volumes?.length || context.joinedWith(service.name).length > 0)
+    context.sharedVolumes().add(assignment);
   context.disks.add(use.view.id, disksOf(assignment.run, slot));
   const key = context.key('instance', service.name, instance.instance_id);
   const assignmentKey = context.key('assignment', use.view.id, service.name, instance.instance_id);

@@ -23,7 +23,10 @@ class BuildingCluster extends RestoringCluster {
       this.report({ state: 'running', problem, attempt: 2 }, open);
   }
 
-  report(status: NonNullable<VolumeOrder['status']>, order = this.builds()[0] ?? assert.fail('there is no build')): void {
+  report(
+    status: NonNullable<VolumeOrder['status']>,
+    order = this.builds()[0] ?? assert.fail('there is no build'),
+  ): void {
     this.put('volume-order', { ...order, status }, order.node_id, order.order_id);
     this.settle();
   }
@@ -70,7 +73,10 @@ test('one node builds on the digest of the tag, without the variables of the ser
   cluster.report({ state: 'done', image: first });
   assert.deepEqual([cluster.images(), cluster.reasons(), cluster.builds().length], [[], ['image_building'], 1]);
   cluster.list(node, first);
-  assert.deepEqual([cluster.images(), cluster.builds(), cluster.status('db')?.rollout?.state], [[first, first, first], [], 'complete']);
+  assert.deepEqual(
+    [cluster.images(), cluster.builds(), cluster.status('db')?.rollout?.state],
+    [[first, first, first], [], 'complete'],
+  );
   assert.ok(neededImages(cluster.tables)?.has(first));
 });
 
@@ -87,7 +93,14 @@ test('until the image is built, the previous revision runs and gets missing inst
 
 test('an instance that was written by hand waits for the build too', () => {
   const cluster = new BuildingCluster([]).deploy(built());
-  cluster.put('instance', { instance_id: 'mine', service: 'db', node_id: 'n1', ip: '10.0.0.2', port: 8080, state: 'starting' });
+  cluster.put('instance', {
+    instance_id: 'mine',
+    service: 'db',
+    node_id: 'n1',
+    ip: '10.0.0.2',
+    port: 8080,
+    state: 'starting',
+  });
   cluster.settle();
   assert.deepEqual(cluster.images(), []);
   cluster.finish(first);
@@ -112,8 +125,15 @@ test('a revision with the same script and image needs no build, unless a restart
   const cluster = new BuildingCluster([]).deploy(built());
   cluster.finish(first);
   cluster.deploy(built({}, { env: { A: '1' } }));
-  assert.deepEqual([cluster.builds(), cluster.assignments('db')[0]?.run?.env, cluster.images()], [[], { A: '1' }, [first]]);
-  for (const changed of [built({}, { image: 'app:2' }), built({}, { build: { script: 'other' } }), built({ restart: 1 })])
+  assert.deepEqual(
+    [cluster.builds(), cluster.assignments('db')[0]?.run?.env, cluster.images()],
+    [[], { A: '1' }, [first]],
+  );
+  for (const changed of [
+    built({}, { image: 'app:2' }),
+    built({}, { build: { script: 'other' } }),
+    built({ restart: 1 }),
+  ])
     assert.equal(cluster.deploy(changed).builds().length, 1);
   cluster.finish(second);
   assert.deepEqual(cluster.images(), [second]);
@@ -176,7 +196,9 @@ test('after a failure a second node builds, and no third; a service with data ha
   cluster.list(other.node_id, first);
   assert.deepEqual([cluster.builds(), cluster.images()], [[], [first]]);
 
-  const bound = new BuildingCluster([serviceOf('db', { run: { image: 'app:1', volumes } })]).deploy(built({}, { volumes }));
+  const bound = new BuildingCluster([serviceOf('db', { run: { image: 'app:1', volumes } })]).deploy(
+    built({}, { volumes }),
+  );
   bound.fail('no DNS');
   assert.deepEqual([bound.builds().length, bound.reasons()], [1, ['build_failed']]);
 });
@@ -189,7 +211,10 @@ test('a node without the API builds nothing, and a builder gets no existing imag
   cluster.addNode('open', { api_port: 9102 });
   cluster.settle();
   assert.deepEqual([cluster.finish(first), cluster.images()], ['open', []]);
-  assert.match(cluster.status('db')?.blocked[0]?.message ?? '', /open could not build its image: another node has the image/);
+  assert.match(
+    cluster.status('db')?.blocked[0]?.message ?? '',
+    /open could not build its image: another node has the image/,
+  );
 });
 
 test('instances run only on the architecture of the builder', () => {
@@ -280,7 +305,10 @@ test('no node gets a built image for another stack, and a service that changes i
   cluster.deploy(serviceOf('shop-job', { stack: 'shop', run: { image: first }, ...on('n1') }));
   cluster.deploy(serviceOf('blog-thief', { stack: 'blog', run: { image: first }, ...on('n2') }));
   assert.deepEqual(
-    [cluster.assignments('blog-thief').length, ...['n1', 'n2'].map((node) => imageSourcesFor(cluster.tables, first, node).length)],
+    [
+      cluster.assignments('blog-thief').length,
+      ...['n1', 'n2'].map((node) => imageSourcesFor(cluster.tables, first, node).length),
+    ],
     [1, 1, 0],
   );
   cluster.deploy(built({ name: 'shop-eu-db', stack: 'shop-eu', replicas: 2, ...on('n0') })).finish(second);

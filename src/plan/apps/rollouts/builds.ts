@@ -1,6 +1,7 @@
 // Has the image of a revision with `run.build` built, and records its id (ADR 32).
-// Guarantees: no instance starts on `run.image` alone. The builder is a node on which the service may run: one with its instances or its
-// data if there is any, and never another one while it has data. An order exists only while something waits for its result.
+// Guarantees: no instance starts on `run.image` alone. The builder is a node on which the service may run: one with its
+// instances or its data if there is any, and never another one while it has data. An order exists only while something
+// waits for its result.
 import type { Node, Service, ServiceRevision, VolumeOrder } from '#model/core/generated.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
@@ -22,14 +23,22 @@ import { mayWrite } from '#plan/volumes/placement.ts';
 
 /** A second node shows whether the first one is the cause of a failure. */
 const mostBuilders = 2;
-/** A report changes with each attempt, and in a queue with each build before it. The margin is for the pause and the cleanup. */
+/**
+ * A report changes with each attempt, and in a queue with each build before it. The margin is for the pause and the
+ * cleanup.
+ */
 const silentMinutes = buildLimits.minutes + 10;
 
-/** Returns why a service can't have `run.build`: no operator has seen the result, and its builder would gain the access on other nodes. */
+/**
+ * Returns why a service can't have `run.build`: no operator has seen the result, and its builder would gain the access
+ * on other nodes.
+ */
 export function buildRefusal(service: Service, reserved: Reserved, spec?: RevisionSpec): Explained | undefined {
   if (!(spec ?? service).run?.build) return undefined;
   const [access] = workloadOfService(service, reserved, spec).access;
-  return access === undefined ? undefined : explain('build_refused', { service: service.name, access: access.slice(0, 1024) });
+  return access === undefined
+    ? undefined
+    : explain('build_refused', { service: service.name, access: access.slice(0, 1024) });
 }
 
 /** Checks whether a reason means that a build needs a user. */
@@ -37,8 +46,13 @@ export function isBuildFailure(reason: string): boolean {
   return reason === 'build_failed' || reason === 'build_refused';
 }
 
-/** Returns why a revision waits for its build, and orders that; undefined if it needs none, or if a node has the image. */
-export function buildWait(context: PlanContext, { imageDigest, revision, service, spec }: InstanceSpec): Explained | undefined {
+/**
+ * Returns why a revision waits for its build, and orders that; undefined if it needs none, or if a node has the image.
+ */
+export function buildWait(
+  context: PlanContext,
+  { imageDigest, revision, service, spec }: InstanceSpec,
+): Explained | undefined {
   if (!spec.run.build) return undefined;
   const { builds, reserved, snapshot } = context;
   const refusal = buildRefusal(service, reserved, spec);
@@ -54,12 +68,18 @@ export function buildWait(context: PlanContext, { imageDigest, revision, service
 /** Deletes the orders of builds for which nothing in this plan has waited. */
 export function endBuilds(context: PlanContext): void {
   const kept = new Set([...context.builds.values()].flatMap(({ orders }) => orders));
-  const ended = entriesOf(context.snapshot.tables.orders).filter(({ key, record }) => record.task === 'build' && !kept.has(key));
+  const ended = entriesOf(context.snapshot.tables.orders).filter(
+    ({ key, record }) => record.task === 'build' && !kept.has(key),
+  );
   for (const entry of ended.sort((a, b) => (a.key < b.key ? -1 : 1)))
     planAction(context, 'build_advance', entry.key, 'nothing waits for this build', [remove(entry)]);
 }
 
-function advanceBuild(context: PlanContext, service: Service, recorded: Entry<ServiceRevision>): { wait: Explained; orders: string[] } {
+function advanceBuild(
+  context: PlanContext,
+  service: Service,
+  recorded: Entry<ServiceRevision>,
+): { wait: Explained; orders: string[] } {
   const { built_image: lost, image_architectures: architectures, revision, spec } = recorded.record;
   const affinities = context.affinitiesOf(service);
   const request = placementRequestOf(service, spec, { slot: 0, claims: context.disks, architectures, affinities });
@@ -88,11 +108,14 @@ function checkedOrder({ snapshot }: PlanContext, { key, record }: Entry<VolumeOr
   const failed = (problem: string): VolumeOrder => ({ ...record, status: { state: 'failed', problem } });
   const holders = [...tables.nodes.values()].filter((node) => node.record.images?.includes(record.status?.image ?? ''));
   // No other node has a new image. By naming an existing one, the builder would get that from its nodes.
-  if (holders.some((node) => node.record.node_id !== record.node_id)) return failed('another node has the image that it reports as new');
+  if (holders.some((node) => node.record.node_id !== record.node_id))
+    return failed('another node has the image that it reports as new');
   if (holders.length > 0 || record.status?.problem !== undefined) return record;
   const sinceMs = Math.max(memory.orderChangedMs.get(key) ?? monotonicMs, memory.leaderSinceMs);
   if (monotonicMs - sinceMs < silentMinutes * 60_000) return record;
-  return failed(record.status?.image ? 'it does not have the image that it reports' : `no progress for ${silentMinutes} minutes`);
+  return failed(
+    record.status?.image ? 'it does not have the image that it reports' : `no progress for ${silentMinutes} minutes`,
+  );
 }
 
 function mayBuild(context: PlanContext, request: PlacementRequest, node: string): boolean {
@@ -102,7 +125,11 @@ function mayBuild(context: PlanContext, request: PlacementRequest, node: string)
 }
 
 /** Returns the next node to build on, or why there is none. */
-function chooseBuilder(context: PlanContext, request: PlacementRequest, tried: readonly VolumeOrder[]): string | Explained {
+function chooseBuilder(
+  context: PlanContext,
+  request: PlacementRequest,
+  tried: readonly VolumeOrder[],
+): string | Explained {
   const [{ tables }, { run, service }, fleet] = [context.snapshot, request, context.fleet()];
   const isNew = (node: string): boolean => !tried.some(({ node_id: id }) => id === node);
   const withData = [
@@ -115,7 +142,10 @@ function chooseBuilder(context: PlanContext, request: PlacementRequest, tried: r
   if (staying !== undefined) return staying;
   const place = (isAllowed: (node: Node) => boolean) => {
     const uses = fleet.uses.filter(({ node }) => isNew(node.node_id) && isAllowed(node));
-    return new Placer({ ...fleet, uses }, request).place({ ...request, boundTo: mayWrite(run) ? withData[0] : undefined });
+    return new Placer({ ...fleet, uses }, request).place({
+      ...request,
+      boundTo: mayWrite(run) ? withData[0] : undefined,
+    });
   };
   const placed = place(canSend);
   if (placed.ok) return placed.use.view.id;
@@ -123,7 +153,10 @@ function chooseBuilder(context: PlanContext, request: PlacementRequest, tried: r
   if (own[0] !== undefined) return own[0];
   const closed = place(() => true);
   if (!closed.ok) return closed.reason ?? explain('image_building', {});
-  return explain('build_failed', { node: closed.use.view.id, problem: 'no other node could get it, because agent_api is off there' });
+  return explain('build_failed', {
+    node: closed.use.view.id,
+    problem: 'no other node could get it, because agent_api is off there',
+  });
 }
 
 function orderBuild(
@@ -145,17 +178,28 @@ function orderBuild(
     ...(base !== undefined && { image_digest: base }),
   };
   const id = `build-${sha256Hex(`${context.snapshot.nonce}/${at.owner}`).slice(0, 16)}`;
-  const [key, record] = [context.key('volume-order', at.node_id, id), { ...at, order_id: id, task: 'build' as const, volumes: [], app }];
+  const [key, record] = [
+    context.key('volume-order', at.node_id, id),
+    { ...at, order_id: id, task: 'build' as const, volumes: [], app },
+  ];
   planAction(context, 'build_advance', key, `no node has the image of ${at.owner}`, [{ key, record, expect: 0 }]);
 }
 
 /** Records the result of an order once its node reports the image: before, the next plan would take it for lost. */
-function followOrder(context: PlanContext, recorded: Entry<ServiceRevision>, { app, node_id: node, status }: VolumeOrder): Explained {
+function followOrder(
+  context: PlanContext,
+  recorded: Entry<ServiceRevision>,
+  { app, node_id: node, status }: VolumeOrder,
+): Explained {
   const { image = '', output } = status ?? {};
   const builder = context.snapshot.tables.nodes.get(node)?.record;
   if (builder?.images?.includes(image)) {
     const { built_for: _previous, ...kept } = recorded.record;
-    const built = { built_image: image, built_on: node, ...(builder.arch !== undefined && { image_architectures: [builder.arch] }) };
+    const built = {
+      built_image: image,
+      built_on: node,
+      ...(builder.arch !== undefined && { image_architectures: [builder.arch] }),
+    };
     planAction(context, 'build_advance', recorded.key, `${node} has built its image`, [
       replace(recorded, { ...kept, ...built, ...(app?.stack !== undefined && { built_for: app.stack }) }),
     ]);

@@ -1,6 +1,6 @@
 // Decides whether a service is in a crash loop, so that a wait for it can end. Pure.
-// Guarantees: an app may crash for its start period, and for as long as a service that it may need is starting. After that service is
-// ready, the app gets another start. In doubt there is no crash loop, and the wait ends at its timeout.
+// Guarantees: an app may crash for its start period, and for as long as a service that it may need is starting. After
+// that service is ready, the app gets another start. In doubt there is no crash loop, and the wait ends at its timeout.
 import { dependenciesOf, desiredOf, healthOf } from '#model/apps/defaults.ts';
 import type { Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { crashBackoff, pauseMs } from '#plan/core/backoff.ts';
@@ -8,11 +8,15 @@ import { crashBackoff, pauseMs } from '#plan/core/backoff.ts';
 /** Reasons after which the agent restarts an app. */
 export const crashes: ReadonlySet<string> = new Set(['exited', 'out_of_memory', 'start_failed', 'restarting']);
 
-/** Checks whether the app of an unfinished rollout has crashed and is not ready. Unlike a crash loop, that may still pass. */
+/**
+ * Checks whether the app of an unfinished rollout has crashed and is not ready. Unlike a crash loop, that may still
+ * pass.
+ */
 export function isRolloutCrashing({ rollout }: ServiceStatus, instances: readonly ServiceInstance[]): boolean {
   if (rollout?.state !== 'progressing') return false;
   return instances.some(
-    ({ reason_code: code = '', revision, state }) => revision === rollout.revision && state !== 'ready' && crashes.has(code),
+    ({ reason_code: code = '', revision, state }) =>
+      revision === rollout.revision && state !== 'ready' && crashes.has(code),
   );
 }
 
@@ -36,7 +40,10 @@ export interface CrashMemory {
 /** Compose files often have a short start period, and a database without a health check counts as ready too early. */
 const leastStartPeriodS = 30;
 
-/** Checks whether an app may need another service in order to start. Most apps do not declare that. `isChangedToo`: by the same change. */
+/**
+ * Checks whether an app may need another service in order to start. Most apps do not declare that. `isChangedToo`: by
+ * the same change.
+ */
 export function mayNeed(service: Service, other: Service, isChangedToo: boolean): boolean {
   if (other.name === service.name || dependenciesOf(other).includes(service.name)) return false;
   const named = [...dependenciesOf(service), ...(service.upstreams ?? []).map((one) => one.service)];
@@ -54,10 +61,13 @@ export function findCrashLoop(
   const all = [own, ...others].flatMap(({ instances }) => instances);
   const byId = (value: (one: ServiceInstance) => number) => new Map(all.map((one) => [one.instance_id, value(one)]));
   const memory: CrashMemory = {
-    past: byId(({ instance_id: id, restarts = 0, state }) => before?.past.get(id) ?? (state === 'ready' ? restarts : 0)),
+    past: byId(
+      ({ instance_id: id, restarts = 0, state }) => before?.past.get(id) ?? (state === 'ready' ? restarts : 0),
+    ),
     starting,
     atChange: byId(
-      ({ instance_id: id, restarts = 0 }) => (before?.starting === starting ? before.atChange.get(id) : undefined) ?? restarts,
+      ({ instance_id: id, restarts = 0 }) =>
+        (before?.starting === starting ? before.atChange.get(id) : undefined) ?? restarts,
     ),
   };
   // Services that all keep crashing do not wait for each other.
@@ -73,16 +83,27 @@ function isStarting({ instances, service, status }: ServiceRecords, caller: Serv
   if (service.kind === 'job') return instances.length > 0;
   if (status.rollout?.state === 'progressing' || status.ready + (status.completed ?? 0) < status.desired) return true;
   // A container of a stack without a health check is ready before it listens.
-  const isCalled = service.stack !== undefined && service.run.image !== undefined && dependenciesOf(caller).includes(service.name);
+  const isCalled =
+    service.stack !== undefined && service.run.image !== undefined && dependenciesOf(caller).includes(service.name);
   return isCalled && status.ready > 0 && instances.every(({ listening_ports: ports }) => ports === undefined);
 }
 
-function loopingIn({ instances, service, status }: ServiceRecords, { atChange, past }: CrashMemory): ServiceInstance | undefined {
+function loopingIn(
+  { instances, service, status }: ServiceRecords,
+  { atChange, past }: CrashMemory,
+): ServiceInstance | undefined {
   const least = restartsWithin(Math.max(leastStartPeriodS, healthOf(service).start_period_s));
   return instances.find((one) => {
     const { instance_id: id, reason_code: code = '', restarts = 0 } = one;
-    if (one.revision !== status?.revision || desiredOf(one) !== 'running' || one.state === 'ready' || !crashes.has(code)) return false;
-    // The reason of a crash stays for a while after a restart, so only the second restart proves that the first one has failed.
+    if (
+      one.revision !== status?.revision ||
+      desiredOf(one) !== 'running' ||
+      one.state === 'ready' ||
+      !crashes.has(code)
+    )
+      return false;
+    // The reason of a crash stays for a while after a restart, so only the second restart proves that the first one has
+    // failed.
     return restarts - (past.get(id) ?? 0) >= least && restarts - (atChange.get(id) ?? 0) >= 2;
   });
 }

@@ -65,7 +65,8 @@ export interface Progress {
 export function progressOf(target: Target, observed: Observed): Progress {
   const { status, instances } = observed;
   if (observed.service === undefined) return { state: 'failed', text: 'its record was deleted' };
-  if (!status || status.observed_mod_revision < target.modRevision) return { state: 'waiting', text: 'waiting for a controller' };
+  if (!status || status.observed_mod_revision < target.modRevision)
+    return { state: 'waiting', text: 'waiting for a controller' };
   const replacement = target.request && replacementOf(target.request, status, observed);
   if (replacement !== undefined) return replaced(target.service, replacement);
   if (observed.isJob && observed.replicas !== 0) return { state: 'done', text: 'seen by a controller' };
@@ -79,7 +80,9 @@ export function progressOf(target: Target, observed: Observed): Progress {
   const obstacles = obstaclesOf(target.service, status, instances);
   const root = rootObstacle(observed, new Set([target.service]));
   const found = root ?? obstacles[0];
-  const why = [...obstacles, ...(root ? [root] : [])].map(({ message, reason, what }) => `${what}${reason}: ${message}`).join('; ');
+  const why = [...obstacles, ...(root ? [root] : [])]
+    .map(({ message, reason, what }) => `${what}${reason}: ${message}`)
+    .join('; ');
   const advice = found && { advice: adviceOn(found.reason, found.about, found.details) };
   const { rollout } = status;
   if (rollout?.state === 'failed' || rollout?.state === 'rolled_back') {
@@ -91,15 +94,22 @@ export function progressOf(target: Target, observed: Observed): Progress {
       ...(update && { advice: adviceOn(update.type, {}, update.details) }),
     };
   }
-  const ended = instances.find((one) => ['not_restarted', 'post_start_failed'].includes(one.reason_code ?? '') && !isOther(one, status));
+  const ended = instances.find(
+    (one) => ['not_restarted', 'post_start_failed'].includes(one.reason_code ?? '') && !isOther(one, status),
+  );
   if (ended) return failedProgressOf(ended, counts);
   if (rollout?.canary && observed.replicas !== 0) {
     const { instances: canaries, ready_at: readyAt } = rollout.canary;
     const old = status.ready + completed - status.updated;
     const text = `${old}/${desired} ready, ${status.updated}/${canaries} canaries ready${why ? `: ${why}` : ''}`;
-    const isReady = readyAt !== undefined && old === desired && status.updated === canaries && instances.length === desired + canaries;
+    const isReady =
+      readyAt !== undefined &&
+      old === desired &&
+      status.updated === canaries &&
+      instances.length === desired + canaries;
     // Only a person can continue, so a longer wait would always time out.
-    if (isReady) return { state: 'done', text: `${text}; next: ${adviceOn('canary_waiting', { service: target.service })}` };
+    if (isReady)
+      return { state: 'done', text: `${text}; next: ${adviceOn('canary_waiting', { service: target.service })}` };
     return { state: 'waiting', text, ...advice };
   }
   // A global service without a node has all the instances that it needs, but its revision has not run.
@@ -107,10 +117,15 @@ export function progressOf(target: Target, observed: Observed): Progress {
     const toCheck = 'compare its placement with the roles and labels of the nodes: photoncloud-ctl node list';
     return { state: 'waiting', text: `${counts}: ${why || 'no node can run it'}`, advice: advice?.advice ?? toCheck };
   }
-  const complete = status.ready + completed >= desired && status.updated === desired && others.length === 0 && observed.unreadable === 0;
+  const complete =
+    status.ready + completed >= desired &&
+    status.updated === desired &&
+    others.length === 0 &&
+    observed.unreadable === 0;
   const isStopping = observed.replicas === 0 && instances.length > 0;
   const behind = instances.filter(
-    ({ secret_versions: has = [], state }) => state === 'ready' && observed.versions?.some((version) => !has.includes(version)),
+    ({ secret_versions: has = [], state }) =>
+      state === 'ready' && observed.versions?.some((version) => !has.includes(version)),
   );
   const isDue = isStopping || behind.length > 0 || status.conditions.some(({ type }) => type === 'subset_empty');
   if (complete && !isDue && rollout?.state !== 'progressing') return { state: 'done', text: counts };
@@ -118,7 +133,10 @@ export function progressOf(target: Target, observed: Observed): Progress {
   return { state: 'waiting', text: `${counts}${secrets}${why ? `: ${why}` : ''}`, ...advice };
 }
 
-/** Returns how to replace the revision that a service of a stack is rolling out; nothing if a rollback is impossible, or would harm. */
+/**
+ * Returns how to replace the revision that a service of a stack is rolling out; nothing if a rollback is impossible, or
+ * would harm.
+ */
 export function aboutRollback(stack: string | undefined, status: ServiceStatus | undefined): Partial<About> {
   return stack === undefined || status?.rollout?.from_revision === undefined || failedUpdateOf(status)
     ? {}
@@ -141,7 +159,10 @@ export function failedProgressOf(instance: ServiceInstance, text: string, more: 
   return { state: 'failed', text: `${text}: ${reason}: ${message}`, advice: adviceOn(reason, about, details) };
 }
 
-/** Checks whether an instance is of another revision, drains, or is a task of a previous job. Unmanaged services have no revision. */
+/**
+ * Checks whether an instance is of another revision, drains, or is a task of a previous job. Unmanaged services have no
+ * revision.
+ */
 function isOther(instance: ServiceInstance, status: ServiceStatus): boolean {
   if (desiredOf(instance) !== 'running' || instance.job) return true;
   return status.revision !== undefined && instance.revision !== undefined && instance.revision !== status.revision;
@@ -163,8 +184,13 @@ export function obstaclesOf(service: string, status: ServiceStatus, instances: r
   const blocked = status.blocked.find(({ reason }) => reason !== 'canary_waiting');
   if (blocked) {
     const { slot } = blocked;
-    const held = slot === undefined ? undefined : instances.find((one) => one.slot === slot && desiredOf(one) === 'running');
-    found.push({ ...blocked, what: slot === undefined ? '' : `slot ${slot}: `, about: { ...about, ...(held && aboutOf(held)) } });
+    const held =
+      slot === undefined ? undefined : instances.find((one) => one.slot === slot && desiredOf(one) === 'running');
+    found.push({
+      ...blocked,
+      what: slot === undefined ? '' : `slot ${slot}: `,
+      about: { ...about, ...(held && aboutOf(held)) },
+    });
   }
   const ill = instances.filter((one) => one.state !== 'ready' && one.reason !== undefined);
   const first = ill.find((one) => !isOther(one, status)) ?? ill[0];

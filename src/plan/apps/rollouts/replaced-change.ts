@@ -26,8 +26,8 @@ export function requestIn(service: Service): ServiceRequest {
 }
 
 /**
- * Names what has replaced a request; undefined if it still holds. A revision also holds with more or fewer replicas, but not with none.
- * `status` must not be older than the request. `now` describes the present record.
+ * Names what has replaced a request; undefined if it still holds. A revision also holds with more or fewer replicas,
+ * but not with none. `status` must not be older than the request. `now` describes the present record.
  */
 export function replacementOf(
   request: ServiceRequest,
@@ -37,7 +37,12 @@ export function replacementOf(
   const [{ revision }, { replicas }] = [request, now];
   if (revision !== undefined && now.isUnmanaged) return 'a service without run';
   // An image that `update.follow` has added belongs to the same spec.
-  if (revision !== undefined && status.revision !== undefined && revision !== status.revision && revision !== status.base_revision)
+  if (
+    revision !== undefined &&
+    status.revision !== undefined &&
+    revision !== status.revision &&
+    revision !== status.base_revision
+  )
     return `revision ${status.revision}`;
   const isExact = revision === undefined ? request.replicas !== undefined : request.replicas === 0 || replicas === 0;
   if (!isExact || replicas === request.replicas) return undefined;

@@ -1,4 +1,5 @@
-// Decides which revision a service requests: that of its spec, or a later one with the same spec that `update.follow` has added. Pure.
+// Decides which revision a service requests: that of its spec, or a later one with the same spec that `update.follow`
+// has added. Pure.
 // Guarantees: the result depends on records alone, and the controller changes it without a write to the service.
 import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Condition, Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
@@ -25,7 +26,11 @@ export function requestedRevision(
   base = revisionOfStored(service),
 ): string | undefined {
   // Without this, a broken record would start an older image on newer data.
-  if (base !== undefined && status?.base_revision === base && !revisions.some(({ revision }) => revision === status.revision))
+  if (
+    base !== undefined &&
+    status?.base_revision === base &&
+    !revisions.some(({ revision }) => revision === status.revision)
+  )
     return status.revision;
   const { after_number: after = -1, revision: chosen } = service.returned_to ?? {};
   const rankOf = (one: ServiceRevision): number => {
@@ -42,7 +47,14 @@ export function recordedRevisions({ revisions }: Pick<ClusterTables, 'revisions'
 
 /** Returns the revision that a service requests, reading its revisions and its status from the tables. */
 export function requestedIn(tables: ClusterTables, service: Service, base = revisionOfStored(service) ?? ''): string {
-  return requestedRevision(service, recordedRevisions(tables, service.name), tables.statuses.get(service.name)?.record, base) ?? base;
+  return (
+    requestedRevision(
+      service,
+      recordedRevisions(tables, service.name),
+      tables.statuses.get(service.name)?.record,
+      base,
+    ) ?? base
+  );
 }
 
 /** Returns an order above those of all revisions, and above that of the last `rollout undo`. */
@@ -51,10 +63,17 @@ export function nextOrder(service: Service, revisions: readonly ServiceRevision[
 }
 
 /** Returns the fields that place a new revision after the recorded ones. */
-export function nextPlace(service: Service, revisions: readonly ServiceRevision[]): Pick<ServiceRevision, 'based_on' | 'number' | 'order'> {
+export function nextPlace(
+  service: Service,
+  revisions: readonly ServiceRevision[],
+): Pick<ServiceRevision, 'based_on' | 'number' | 'order'> {
   const [number, order] = [1 + Math.max(0, ...revisions.map((one) => one.number ?? 0)), nextOrder(service, revisions)];
   const last = revisions.toSorted((a, b) => orderOf(b) - orderOf(a))[0]?.number;
-  return { number, ...(order !== number && { order }), ...(last !== undefined && last !== number - 1 && { based_on: last }) };
+  return {
+    number,
+    ...(order !== number && { order }),
+    ...(last !== undefined && last !== number - 1 && { based_on: last }),
+  };
 }
 
 /** Returns the service with the permission for this revision to replace all instances. */
@@ -62,12 +81,21 @@ export function withPromotion(service: Service, revision: string, revisions: rea
   return { ...service, promoted: { revision, after_number: nextOrder(service, revisions) - 1 } };
 }
 
-/** Checks whether a revision is promoted. That holds until the service requests another: if it returns later, it gets canaries again. */
+/**
+ * Checks whether a revision is promoted. That holds until the service requests another: if it returns later, it gets
+ * canaries again.
+ */
 export function isPromoted({ promoted }: Service, revision: string, revisions: readonly ServiceRevision[]): boolean {
-  return promoted?.revision === revision && revisions.every((one) => one.revision === revision || orderOf(one) <= promoted.after_number);
+  return (
+    promoted?.revision === revision &&
+    revisions.every((one) => one.revision === revision || orderOf(one) <= promoted.after_number)
+  );
 }
 
-/** Returns the condition of a failed update that may have changed data. Its advice replaces the usual one: an undo would harm. */
+/**
+ * Returns the condition of a failed update that may have changed data. Its advice replaces the usual one: an undo would
+ * harm.
+ */
 export function failedUpdateOf(status: ServiceStatus | undefined): Condition | undefined {
   return status?.conditions.find(({ type }) => type === 'update_failed');
 }

@@ -66,7 +66,11 @@ test('without an answer the revision runs the tag; its record and an event say w
   cluster.put('service', serviceOf('web', { replicas: 2 }));
   const events: string[] = [];
   cluster.settle(200, (action) => {
-    events.push(...eventsOfAction(action, cluster.tables).flatMap(({ reason, message }) => (reason === 'digest_unknown' ? [message] : [])));
+    events.push(
+      ...eventsOfAction(action, cluster.tables).flatMap(({ reason, message }) =>
+        reason === 'digest_unknown' ? [message] : [],
+      ),
+    );
   });
   assert.deepEqual(events, [
     'each node chooses the image for app:1 itself, because the controller got no digest: the registry docker.io is unreachable',
@@ -93,7 +97,10 @@ test('an image that is named by its digest starts whatever the registry answers'
 test('image ids and processes need no response', () => {
   const cluster = clusterWith((image) => assert.fail(`asked for ${image}`));
   cluster.addNode('d', { images: [`sha256:${'0'.repeat(64)}`] });
-  for (const [at, run] of [{ image: `sha256:${'0'.repeat(64)}` }, { driver: 'process' as const, command: ['/app'] }].entries()) {
+  for (const [at, run] of [
+    { image: `sha256:${'0'.repeat(64)}` },
+    { driver: 'process' as const, command: ['/app'] },
+  ].entries()) {
     cluster.put('service', serviceOf(`web-${at}`, { run }));
     cluster.settle();
     assert.equal(cluster.instances(`web-${at}`).length, 1);
@@ -160,7 +167,10 @@ test('while a revision needs a login, the previous one gets missing instances an
   cluster.settle();
   cluster.nowMs += 86_400_000;
   cluster.settle();
-  assert.deepEqual([cluster.instances('web').length, digests(cluster), cluster.instances('new')], [2, ['app:1@digest'], []]);
+  assert.deepEqual(
+    [cluster.instances('web').length, digests(cluster), cluster.instances('new')],
+    [2, ['app:1@digest'], []],
+  );
   for (const name of ['web', 'new']) {
     const { blocked, rollout } = cluster.status(name) ?? assert.fail();
     assert.deepEqual([blocked.map(({ reason }) => reason), rollout?.state], [['login_needed'], 'paused']);
@@ -168,7 +178,10 @@ test('while a revision needs a login, the previous one gets missing instances an
   logIn(cluster, '_', '1');
   cluster.settle();
   for (const name of ['web', 'new'])
-    assert.deepEqual([digests(cluster, name), cluster.status(name)?.rollout?.state], [[`${run.image}@digest`], 'complete']);
+    assert.deepEqual(
+      [digests(cluster, name), cluster.status(name)?.rollout?.state],
+      [[`${run.image}@digest`], 'complete'],
+    );
 });
 
 test("a stack's own login wins, and holds for no other stack, even if that names the digest", () => {

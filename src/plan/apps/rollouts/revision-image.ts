@@ -1,7 +1,10 @@
-// Decides which image a revision runs: the one that the registry has for its tag when the operator requests the revision.
-// Guarantees: the digest is known before the first instance starts, and never changes. It comes from the registry alone, never from a node.
-// If the registry does not respond, the revision runs the tag, and its record says why. If it requires a login, the revision waits.
-// A grant's image wins over the pin of a deployment, and both win over the registry. With `run.build`, builds.ts adds to that image.
+// Decides which image a revision runs: the one that the registry has for its tag when the operator requests the
+// revision.
+// Guarantees: the digest is known before the first instance starts, and never changes. It comes from the registry
+// alone, never from a node. If the registry does not respond, the revision runs the tag, and its record says why. If it
+// requires a login, the revision waits.
+// A grant's image wins over the pin of a deployment, and both win over the registry. With `run.build`, builds.ts adds
+// to that image.
 import type { Service, ServiceRevision } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
@@ -22,7 +25,10 @@ export type RevisionImage = Pick<
   'built_for' | 'built_image' | 'built_on' | 'image_architectures' | 'image_digest' | 'image_problem'
 >;
 
-/** Returns a revision's image; undefined until the registry responds, or while it requires a login: then no instance may start. */
+/**
+ * Returns a revision's image; undefined until the registry responds, or while it requires a login: then no instance may
+ * start.
+ */
 export function imageOfRevision(
   context: PlanContext,
   service: Service,
@@ -38,8 +44,15 @@ export function imageOfRevision(
   return base && { ...base, ...earlierBuildOf(tables, service, base) };
 }
 
-/** Returns the newest build of the same script on the same image, unless `rollout restart` has run since, which removes the pin. */
-function earlierBuildOf(tables: ClusterTables, { name, restart, run = {}, stack }: Service, base: RevisionImage): RevisionImage {
+/**
+ * Returns the newest build of the same script on the same image, unless `rollout restart` has run since, which removes
+ * the pin.
+ */
+function earlierBuildOf(
+  tables: ClusterTables,
+  { name, restart, run = {}, stack }: Service,
+  base: RevisionImage,
+): RevisionImage {
   const isSame = ({ image_digest: digest, spec }: ServiceRevision): boolean =>
     digest === base.image_digest &&
     spec.run.image === run.image &&
@@ -75,7 +88,8 @@ function pulledImageOf(
   const grant = tables.grants.get(name)?.record;
   const workload = workloadOfService(service, context.reserved);
   // Otherwise a deployer could move the tag, and restart the service.
-  const granted = hasTag && grant?.spec_sha256 !== undefined && grant.spec_sha256 === workload.spec ? grant.image : undefined;
+  const granted =
+    hasTag && grant?.spec_sha256 !== undefined && grant.spec_sha256 === workload.spec ? grant.image : undefined;
   if (granted !== undefined && isTagged(granted)) return { image_problem: 'its grant names the image by its tag' };
   // For an image whose digest is known, the registry adds only its architectures.
   const needsRegistry = granted === undefined && (hasTag || mayBeOfOtherStack(tables, run.image, service.stack));
@@ -88,13 +102,16 @@ function pulledImageOf(
   context.images.set(askedKey, { ...asked.question, image: chosen ?? run.image });
   const answer = memory.images.get(askedKey);
   if (!answer || ('refusal' in answer && needsRegistry)) return undefined;
-  if ('digest' in answer) return { ...(hasTag && { image_digest: answer.digest }), ...known, ...architecturesIn(answer) };
-  return 'problem' in answer && hasTag && chosen === undefined ? { image_problem: answer.problem.slice(0, 1000) } : known;
+  if ('digest' in answer)
+    return { ...(hasTag && { image_digest: answer.digest }), ...known, ...architecturesIn(answer) };
+  return 'problem' in answer && hasTag && chosen === undefined
+    ? { image_problem: answer.problem.slice(0, 1000) }
+    : known;
 }
 
 /**
- * Returns the pinned digest, unless `update.follow` has left it: the older image must not start on newer data. Without a pin, the database
- * of a stack keeps the image of its tag until a restart is requested.
+ * Returns the pinned digest, unless `update.follow` has left it: the older image must not start on newer data. Without
+ * a pin, the database of a stack keeps the image of its tag until a restart is requested.
  */
 function pinOf(tables: ClusterTables, service: Service): string | undefined {
   const { name, restart, run = {}, stack } = service;
@@ -103,7 +120,8 @@ function pinOf(tables: ClusterTables, service: Service): string | undefined {
   const [last] = recordedRevisions(tables, name)
     .filter((one) => !isAbandoned(one))
     .sort((a, b) => orderOf(b) - orderOf(a));
-  if (pinned === undefined) return last?.spec.run.image === run.image && last?.spec.restart === restart ? last?.image_digest : undefined;
+  if (pinned === undefined)
+    return last?.spec.run.image === run.image && last?.spec.restart === restart ? last?.image_digest : undefined;
   return last && pinnedDigestOf(last.spec.run) === pinned && last.image_digest !== pinned ? undefined : pinned;
 }
 
@@ -132,10 +150,15 @@ export function absentImageWait(context: PlanContext, service: Service, revision
   context.images.set(ownKey, question);
   const answer = memory.images.get(ownKey);
   if (!answer) return explain('image_pending', { image });
-  return 'problem' in answer && answer.isAbsent ? explain('image_not_found', { image, problem: answer.problem }) : undefined;
+  return 'problem' in answer && answer.isAbsent
+    ? explain('image_not_found', { image, problem: answer.problem })
+    : undefined;
 }
 
-/** Returns the registry lookup for a revision, and its key. Another login gives another key, so the controller asks again. */
+/**
+ * Returns the registry lookup for a revision, and its key. Another login gives another key, so the controller asks
+ * again.
+ */
 export function imageQuestionOf(
   context: PlanContext,
   { name, run, stack }: Service,
@@ -143,11 +166,21 @@ export function imageQuestionOf(
 ): { key: string; question: ImageQuestion } {
   const image = run?.image ?? '';
   const { secrets } = context.snapshot.tables;
-  const login = chooseLogin(registryHostOf(image), stack, (id) => secrets.get(secretKey(id))?.record.versions[0]?.version);
-  return { key: `${context.key('revision', name, revision)} ${login.secret?.version ?? ''}`, question: { image, ...login } };
+  const login = chooseLogin(
+    registryHostOf(image),
+    stack,
+    (id) => secrets.get(secretKey(id))?.record.versions[0]?.version,
+  );
+  return {
+    key: `${context.key('revision', name, revision)} ${login.secret?.version ?? ''}`,
+    question: { image, ...login },
+  };
 }
 
-/** Checks whether a node may have this image by the login of another stack. Then the registry decides, although the digest is known. */
+/**
+ * Checks whether a node may have this image by the login of another stack. Then the registry decides, although the
+ * digest is known.
+ */
 function mayBeOfOtherStack({ secrets }: ClusterTables, image: string, own: string | undefined): boolean {
   const host = registryHostOf(image);
   return [...secrets.values()].some(({ record }) => {

@@ -1,5 +1,6 @@
 // Records the revisions of a service, for rollbacks and for new instances of a previous revision.
-// Guarantees: a revision in use is never deleted; a revision keeps its number, and the last requested one has the highest order.
+// Guarantees: a revision in use is never deleted; a revision keeps its number, and the last requested one has the
+// highest order.
 import type { Entry } from '#model/store/entry.ts';
 import type { Service, ServiceRevision } from '#model/core/generated.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
@@ -26,10 +27,13 @@ function updateRevision(
   const request = isRequestedAgain && { order, requested_again_at: timestamp(context.snapshot.nowMs) };
   const next: ServiceRevision = { ...rest, ...request, spec: { ...rest.spec, run }, ...(failed && { failed }) };
   // The backup and the previous revision belong to its first rollout.
-  if (isRequestedAgain && rest.followed) next.followed = { base: rest.followed.base, ...(rest.followed.has_data && { has_data: true }) };
+  if (isRequestedAgain && rest.followed)
+    next.followed = { base: rest.followed.base, ...(rest.followed.has_data && { has_data: true }) };
   const result = failed ? 'its rollout missed the deadline' : 'its rollout starts again';
   const why = isSameResult ? 'a secret has another version' : result;
-  planAction(context, 'revision_record', recorded.key, isRequestedAgain ? 'the service asks for it again' : why, [replace(recorded, next)]);
+  planAction(context, 'revision_record', recorded.key, isRequestedAgain ? 'the service asks for it again' : why, [
+    replace(recorded, next),
+  ]);
 }
 
 const keptRevisions = 10;
@@ -59,7 +63,14 @@ export function recordRevisions(recording: Recording): void {
   const others = [...(known?.values() ?? [])].flatMap((other) => (other === recorded ? [] : other.record));
   if (!recorded && spec && image && !context.snapshot.tables.invalid.has(key)) {
     const created_at = timestamp(context.snapshot.nowMs);
-    const record: ServiceRevision = { service: service.name, revision, ...nextPlace(service, others), created_at, ...image, spec };
+    const record: ServiceRevision = {
+      service: service.name,
+      revision,
+      ...nextPlace(service, others),
+      created_at,
+      ...image,
+      spec,
+    };
     // Its record was deleted by hand.
     if (revision !== base) record.followed = { base, has_data: true };
     planAction(context, 'revision_record', key, 'the service asks for this revision', [{ key, record, expect: 0 }]);
@@ -70,13 +81,18 @@ export function recordRevisions(recording: Recording): void {
   deleteOldRevisions(context, service.name, isUsed);
 }
 
-/** Marks a revision as failed if its canaries end without a promotion, so that a second `rollout undo` does not roll back to it. */
+/**
+ * Marks a revision as failed if its canaries end without a promotion, so that a second `rollout undo` does not roll
+ * back to it.
+ */
 function markAborted({ context, decision, entry }: Recording): void {
   const { revisions, statuses } = context.snapshot.tables;
   const { canary, revision = '' } = statuses.get(entry.record.name)?.record.rollout ?? {};
   const left = canary && revision !== decision.revision ? revisions.get(entry.record.name)?.get(revision) : undefined;
   if (!left || left.record.failed || left.record.followed) return;
-  planAction(context, 'revision_record', left.key, 'its canaries were not promoted', [replace(left, { ...left.record, failed: true })]);
+  planAction(context, 'revision_record', left.key, 'its canaries were not promoted', [
+    replace(left, { ...left.record, failed: true }),
+  ]);
 }
 
 /** Deletes the oldest revisions that are not in use, if there are many. */
@@ -84,7 +100,9 @@ export function deleteOldRevisions(context: PlanContext, service: string, isUsed
   const known = context.snapshot.tables.revisions.get(service);
   if (!known || known.size <= keptRevisions) return;
   const idle = [...known.values()].filter(({ record }) => !isUsed(record.revision));
-  idle.sort((a, b) => orderOf(a.record) - orderOf(b.record) || a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1));
+  idle.sort(
+    (a, b) => orderOf(a.record) - orderOf(b.record) || a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1),
+  );
   for (const old of idle.slice(0, known.size - keptRevisions))
     planAction(context, 'revision_delete', old.key, 'it is unused, and newer revisions are kept', [remove(old)]);
 }

@@ -64,7 +64,8 @@ test('a rollout paused halfway keeps new instances, restores missing ones as the
   cluster.put('service', web('app:1'));
   cluster.settle();
   cluster.put('service', web('app:2', { update: { min_ready_s: 3 } }));
-  for (let round = 0; round < 60 && imagesOf(cluster).filter((image) => image === 'app:2').length < 2; round++) pass(cluster, 1);
+  for (let round = 0; round < 60 && imagesOf(cluster).filter((image) => image === 'app:2').length < 2; round++)
+    pass(cluster, 1);
   cluster.put('service', web('app:2', { update: { paused: true } }));
   cluster.settle();
   const half = imagesOf(cluster);
@@ -147,7 +148,8 @@ test('a revision keeps its number after a rollback, numbers have no gap, and tho
     cluster.settle();
   }
   const recordOf = (image: string) =>
-    [...(cluster.tables.revisions.get('web')?.values() ?? [])].find(({ record }) => record.spec.run.image === image)?.record;
+    [...(cluster.tables.revisions.get('web')?.values() ?? [])].find(({ record }) => record.spec.run.image === image)
+      ?.record;
   assert.partialDeepStrictEqual(recordOf('app:5'), { number: 5, based_on: 2 });
   assert.deepEqual(
     ['app:2', 'app:4'].map((image) => recordOf(image)?.requested_again_at !== undefined),
@@ -259,7 +261,8 @@ test('a revision that waits for an old instance to end reports it, and its deadl
   cluster.put('service', web('app:1', change));
   cluster.settle();
   cluster.put('service', web('app:2', change));
-  const leaving = (): string | undefined => cluster.instances('web').find(({ desired }) => desired === 'draining')?.node_id;
+  const leaving = (): string | undefined =>
+    cluster.instances('web').find(({ desired }) => desired === 'draining')?.node_id;
   for (let round = 0; round < 20 && leaving() === undefined; round++) {
     for (const action of cluster.plan().actions) cluster.apply(action);
     if (leaving() === undefined) cluster.runAgents();

@@ -1,11 +1,13 @@
 // Decides which revision a service should run, and the state of its rollout.
-// Guarantees: a rollout starts if the revision changes, if a failed rollout is edited, or if a revision that never ran gets its first
-// replicas. Its deadline always applies, except during a pause. A revision that missed the deadline gets no new instances while the
-// previous one is known; with auto_rollback, the previous one is restored. A paused rollout replaces nothing, and missing instances run the
-// previous revision. Broken or lost status and revision records do not change this, as the running instances show their revisions.
-// A revision of `update.follow` is rolled back without being asked; if the service has data, the previous image never starts by itself.
-// So is a revision that keeps `run`, and whose new checks of subsets leave the first subset empty.
-// With `update.canary`, nothing is replaced before the promotion. The deadline applies until the canaries are ready; then the rollout is paused.
+// Guarantees: a rollout starts if the revision changes, if a failed rollout is edited, or if a revision that never ran
+// gets its first replicas. Its deadline always applies, except during a pause. A revision that missed the deadline gets
+// no new instances while the previous one is known; with auto_rollback, the previous one is restored. A paused rollout
+// replaces nothing, and missing instances run the previous revision. Broken or lost status and revision records do not
+// change this, as the running instances show their revisions.
+// A revision of `update.follow` is rolled back without being asked; if the service has data, the previous image never
+// starts by itself. So is a revision that keeps `run`, and whose new checks of subsets leave the first subset empty.
+// With `update.canary`, nothing is replaced before the promotion. The deadline applies until the canaries are ready;
+// then the rollout is paused.
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Run, Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
@@ -65,7 +67,10 @@ export interface RolloutInput {
   available: number;
 }
 
-/** Decides the next state of the rollout, and the revision of new instances: the requested one, or the previous one after a failure. */
+/**
+ * Decides the next state of the rollout, and the revision of new instances: the requested one, or the previous one
+ * after a failure.
+ */
 export function decideRollout(input: RolloutInput): RolloutDecision {
   const rollout = afterProgress(input, afterCanaries(input, afterRequest(input)));
   const { revision } = input;
@@ -81,7 +86,8 @@ export function decideRollout(input: RolloutInput): RolloutDecision {
       // A paused rollout keeps the instances that it has created, a failed one only the ready ones.
       return !(of === revision && (rollout.state === 'paused' || (rollout.state === 'failed' && isReady)));
     },
-    deadlineMs: rollout.state === 'progressing' ? (wrongChecksAtMs(input, rollout) ?? timeOf(rollout.deadline)) : undefined,
+    deadlineMs:
+      rollout.state === 'progressing' ? (wrongChecksAtMs(input, rollout) ?? timeOf(rollout.deadline)) : undefined,
   };
 }
 
@@ -89,10 +95,14 @@ function followedOf({ revision, revisions }: RolloutInput): ServiceRevision['fol
   return revisions?.get(revision)?.record.followed;
 }
 
-/** Checks whether a first replicated revision, or the image of an automatic update, may have changed data. Without a record, it may. */
+/**
+ * Checks whether a first replicated revision, or the image of an automatic update, may have changed data. Without a
+ * record, it may.
+ */
 function hasChangedData(input: RolloutInput): boolean {
   const previous = input.revisions?.get(input.status?.record.rollout?.from_revision ?? '')?.record.spec.run;
-  if (previous && !replicatedVolumeOf(previous) && replicatedVolumeOf(input.service.record.run) && !input.waitsForImage) return true;
+  if (previous && !replicatedVolumeOf(previous) && replicatedVolumeOf(input.service.record.run) && !input.waitsForImage)
+    return true;
   const followed = followedOf(input);
   return followed ? followed.has_data === true : input.isFollowed === true;
 }
@@ -111,7 +121,8 @@ function afterRequest(input: RolloutInput): RolloutState {
   if (recorded.revision !== revision)
     return beginRollout(input, isProven || hasBegunReplicas(input, recorded) ? recorded.revision : fallback);
   if (state === 'complete') return isProven || input.replicas === 0 ? recorded : beginRollout(input, previous);
-  const isEdited = service.modRevision > (status?.record.observed_mod_revision ?? 0) && followedOf(input)?.from === undefined;
+  const isEdited =
+    service.modRevision > (status?.record.observed_mod_revision ?? 0) && followedOf(input)?.from === undefined;
   if (state === 'failed' || state === 'rolled_back') return isEdited ? beginRollout(input, previous) : recorded;
   const isPaused = canPause(input, previous) || recorded.canary?.ready_at !== undefined;
   if (state === 'progressing' && isPaused) {
@@ -119,11 +130,16 @@ function afterRequest(input: RolloutInput): RolloutState {
     return { ...rest, state: 'paused' };
   }
   // The duration of the pause does not count.
-  return state === 'paused' && !isPaused ? { ...recorded, state: 'progressing', deadline: deadlineOf(input) } : recorded;
+  return state === 'paused' && !isPaused
+    ? { ...recorded, state: 'progressing', deadline: deadlineOf(input) }
+    : recorded;
 }
 
 /** Checks whether the members of a rollout run in place of a single server, which cannot read their volume. */
-function hasBegunReplicas({ revisions, running }: RolloutInput, { from_revision: previous, revision }: RolloutState): boolean {
+function hasBegunReplicas(
+  { revisions, running }: RolloutInput,
+  { from_revision: previous, revision }: RolloutState,
+): boolean {
   const isReplicated = (one: string): boolean => replicatedVolumeOf(revisions?.get(one)?.record.spec.run) !== undefined;
   return previous !== undefined && !isReplicated(previous) && isReplicated(revision) && running.includes(revision);
 }
@@ -131,22 +147,38 @@ function hasBegunReplicas({ revisions, running }: RolloutInput, { from_revision:
 function beginRollout(input: RolloutInput, previous: string | undefined): RolloutState {
   const { nowMs, revision } = input;
   const from = previous === revision || leavesDatabase(input, previous) ? undefined : previous;
-  // Without an old instance, a canary would have nothing to run beside. The loss of the last one must not promote a revision.
+  // Without an old instance, a canary would have nothing to run beside. The loss of the last one must not promote a
+  // revision.
   const hasOld = input.mayHaveOld || input.status?.record.rollout?.canary !== undefined;
   const canary = needsPromotion(input, from) && hasOld && { canary: { instances: 0 } };
   const common = { revision, ...(from !== undefined && { from_revision: from }), since: timestamp(nowMs), ...canary };
-  return canPause(input, from) ? { state: 'paused', ...common } : { state: 'progressing', ...common, deadline: deadlineOf(input) };
+  return canPause(input, from)
+    ? { state: 'paused', ...common }
+    : { state: 'progressing', ...common, deadline: deadlineOf(input) };
 }
 
-/** Checks whether a database server wrote to other volumes in a revision. That one lacks the later writes, so only a user returns to it. */
+/**
+ * Checks whether a database server wrote to other volumes in a revision. That one lacks the later writes, so only a
+ * user returns to it.
+ */
 function leavesDatabase({ revisions, service: { record } }: RolloutInput, previous = ''): boolean {
-  const sourcesOf = (run: Run | undefined) => run?.volumes?.flatMap(({ read_only, source }) => (read_only ? [] : source)).join();
-  return record.metadata?.[marker] === 'server' && sourcesOf(record.run) !== sourcesOf(revisions?.get(previous)?.record.spec.run);
+  const sourcesOf = (run: Run | undefined) =>
+    run?.volumes?.flatMap(({ read_only, source }) => (read_only ? [] : source)).join();
+  return (
+    record.metadata?.[marker] === 'server' &&
+    sourcesOf(record.run) !== sourcesOf(revisions?.get(previous)?.record.spec.run)
+  );
 }
 
-/** Checks whether the rollout pauses. Without a previous revision there is nothing to keep, so an operator's pause has no effect. */
+/**
+ * Checks whether the rollout pauses. Without a previous revision there is nothing to keep, so an operator's pause has
+ * no effect.
+ */
 function canPause(input: RolloutInput, previous: string | undefined): boolean {
-  return input.waitsForImage || (updateSettingsOf(input.service.record).paused && previous !== undefined && isKnown(input, previous));
+  return (
+    input.waitsForImage ||
+    (updateSettingsOf(input.service.record).paused && previous !== undefined && isKnown(input, previous))
+  );
 }
 
 function deadlineOf({ heldUpUntilMs, nowMs, service }: RolloutInput): string {
@@ -186,7 +218,8 @@ function afterCanaries({ available, nowMs, replicas, service }: RolloutInput, ro
 function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState {
   const { isComplete, nowMs, revisions, service } = input;
   const { from_revision: previous, state } = rollout;
-  if (isComplete && !rollout.canary && state !== 'complete' && state !== 'rolled_back') return completed(rollout, input.replicas > 0);
+  if (isComplete && !rollout.canary && state !== 'complete' && state !== 'rolled_back')
+    return completed(rollout, input.replicas > 0);
   if (state === 'progressing' && nowMs >= (wrongChecksAtMs(input, rollout) ?? Number.POSITIVE_INFINITY)) {
     const empty = `with the checks of revision ${rollout.revision}, no instance was in the subset ${input.emptySubset} for ${emptyS} s`;
     return {
@@ -201,7 +234,8 @@ function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState
   const mayRollBack = isAsked || followedOf(input)?.from !== undefined;
   const late = `revision ${rollout.revision} was not ready within ${deadlineS} s`;
   const ended = withoutCanary(rollout);
-  if (hasChangedData(input)) return { ...ended, state: 'failed', message: `${late}; it may have changed the data, so it stays` };
+  if (hasChangedData(input))
+    return { ...ended, state: 'failed', message: `${late}; it may have changed the data, so it stays` };
   if (mayRollBack && previous !== undefined && revisions?.has(previous)) {
     const secrets = describeVersions(revisions.get(previous)?.record.spec.run, service.record.run);
     const message = `${late}; the service rolls back to revision ${previous}${secrets ? `, with ${secrets}` : ''}`;
@@ -215,13 +249,18 @@ function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState
 const emptyS = 60;
 
 /**
- * Returns when the new checks of subsets count as wrong, if that is before the deadline. Nothing shows it earlier: a check for the primary
- * first runs on one after the previous primary has stopped. Only the same `run` can return safely, as another may have changed the data.
+ * Returns when the new checks of subsets count as wrong, if that is before the deadline. Nothing shows it earlier: a
+ * check for the primary first runs on one after the previous primary has stopped. Only the same `run` can return
+ * safely, as another may have changed the data.
  */
-function wrongChecksAtMs({ emptySubset, revisions, service, status }: RolloutInput, rollout: RolloutState): number | undefined {
+function wrongChecksAtMs(
+  { emptySubset, revisions, service, status }: RolloutInput,
+  rollout: RolloutState,
+): number | undefined {
   if (emptySubset === undefined || service.record.update?.auto_rollback === false) return undefined;
   const [before, after] = [rollout.from_revision, rollout.revision].map((one = '') => revisions?.get(one)?.record.spec);
-  if (!before || !after || sameJson(before.subsets, after.subsets) || !sameJson(before.run, after.run)) return undefined;
+  if (!before || !after || sameJson(before.subsets, after.subsets) || !sameJson(before.run, after.run))
+    return undefined;
   const sinceMs = timeOf(status?.record.conditions.find(({ type }) => type === 'subset_empty')?.since);
   // If the subset was empty before, the rollout may be its repair.
   if (sinceMs === undefined || sinceMs < (timeOf(rollout.since) ?? 0)) return undefined;
@@ -240,7 +279,10 @@ function completed(rollout: RolloutState, hasReplicas: boolean): RolloutState {
 
 // ---------------------------------------------------------------- revision of new instances
 
-/** Returns the revision of new instances: the previous one if the rollout has stopped or has canaries. `unreadable`: its record is lost. */
+/**
+ * Returns the revision of new instances: the previous one if the rollout has stopped or has canaries. `unreadable`: its
+ * record is lost.
+ */
 function targetOf(
   input: RolloutInput,
   { canary, from_revision: previous, state }: RolloutState,
@@ -248,7 +290,8 @@ function targetOf(
   const { imageDigest, revision, revisions } = input;
   const service = input.service.record;
   const isStopped =
-    canary !== undefined || ((state === 'failed' || state === 'rolled_back' || state === 'paused') && !hasChangedData(input));
+    canary !== undefined ||
+    ((state === 'failed' || state === 'rolled_back' || state === 'paused') && !hasChangedData(input));
   const recorded = isStopped && previous !== undefined ? revisions?.get(previous)?.record : undefined;
   if (recorded) {
     const target = { service, revision: recorded.revision, spec: recorded.spec, imageDigest: imageToRun(recorded) };

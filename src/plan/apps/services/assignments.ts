@@ -1,13 +1,19 @@
-// Resolves what an agent needs to run one instance: when the instance is created, and in place if the service changes without a new
-// revision.
-// Guarantees: run, resources, app and revision of an assignment never change; health, drain, sidecar, the recorded image digest and the
-// versions of secrets that are not part of the revision may.
+// Resolves what an agent needs to run one instance: when the instance is created, and in place if the service changes
+// without a new revision.
+// Guarantees: run, resources, app and revision of an assignment never change; health, drain, sidecar, the recorded
+// image digest and the versions of secrets that are not part of the revision may.
 // Ports that the instances of a service on a node share are allocated once and stay.
 import { backupCommandsOf } from '#model/backups/backups.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { drainSecondsOf, healthOf, healthOfRevision } from '#model/apps/defaults.ts';
 import { appAddrOf } from '#model/nodes/defaults.ts';
-import { calledProtocolOf, extraPortsOf, fixedPortsOf, type PortsSpec, type ResolvedExtraPort } from '#model/network/ports.ts';
+import {
+  calledProtocolOf,
+  extraPortsOf,
+  fixedPortsOf,
+  type PortsSpec,
+  type ResolvedExtraPort,
+} from '#model/network/ports.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
 import { resolveRun } from '#model/apps/run.ts';
 import type { Assignment, InstancePort, Run, Service, ServiceInstance } from '#model/core/generated.ts';
@@ -21,8 +27,15 @@ import { heldAddressOf, type NodeUse } from '#plan/placement/node-usage.ts';
 import { oncePer } from '#model/core/once-per.ts';
 import { allocateSidecar } from '#plan/placement/sidecar-ports.ts';
 
-/** Returns the health check of an instance. `revision`: the health check of its revision; `protocol`: undefined if it has no port. */
-function healthFor(service: Service, revision: Service['health'], protocol: Assignment['protocol']): Assignment['health'] {
+/**
+ * Returns the health check of an instance. `revision`: the health check of its revision; `protocol`: undefined if it
+ * has no port.
+ */
+function healthFor(
+  service: Service,
+  revision: Service['health'],
+  protocol: Assignment['protocol'],
+): Assignment['health'] {
   const health = healthOfRevision(service.health, revision);
   return healthOf({ protocol, ...(health && { health }) });
 }
@@ -39,10 +52,15 @@ export function takePorts(
   const extra = extraPortsOf(spec);
   for (const one of machinePortsOf(spec.run)) use.ports.take(one.addr, portKeyOf(one));
   const [main, ...others] = takePairs(use, service, fixedPortsOf({ ...spec, extra_ports: extra }), spec.run) ?? [];
-  return main && { port: main.app, ...(main.mesh !== undefined && { mesh_port: main.mesh }), ...withPairs(extra, others) };
+  return (
+    main && { port: main.app, ...(main.mesh !== undefined && { mesh_port: main.mesh }), ...withPairs(extra, others) }
+  );
 }
 
-/** Allocates an instance's extra ports; undefined if none is free. Without any, the result is empty, so the record stays as it was. */
+/**
+ * Allocates an instance's extra ports; undefined if none is free. Without any, the result is empty, so the record stays
+ * as it was.
+ */
 export function takeExtraPorts(
   use: NodeUse,
   service: Service,
@@ -69,8 +87,16 @@ function withPairs(ports: readonly ResolvedExtraPort[], pairs: readonly Pair[]):
   return taken.length === 0 ? {} : { extra_ports: taken };
 }
 
-/** Takes an app port and a mesh port for each of `ports`. Fixed ones are taken first, so that none is allocated for another port. */
-function takePairs(use: NodeUse, service: Service, ports: readonly (number | undefined)[], run?: Run): Pair[] | undefined {
+/**
+ * Takes an app port and a mesh port for each of `ports`. Fixed ones are taken first, so that none is allocated for
+ * another port.
+ */
+function takePairs(
+  use: NodeUse,
+  service: Service,
+  ports: readonly (number | undefined)[],
+  run?: Run,
+): Pair[] | undefined {
   const appAddr = heldAddressOf(run, appAddressOf(use, meshModeOf(service)));
   for (const port of ports) if (port !== undefined) use.ports.take(appAddr, port);
   const pairs: Pair[] = [];
@@ -95,7 +121,12 @@ const runOfNew = oncePer(({ service, spec }: InstanceSpec) => resolveRun(withVer
 export function startingOn(use: NodeUse, ports: OwnPorts, { metadata, name }: Service, nowMs: number) {
   const version = metadata?.['version'];
   const place = { service: name, node_id: use.view.id, ip: use.node.ip, ...ports };
-  return { ...place, state: 'starting', ...(version !== undefined && { version }), registered_at: timestamp(nowMs) } as const;
+  return {
+    ...place,
+    state: 'starting',
+    ...(version !== undefined && { version }),
+    registered_at: timestamp(nowMs),
+  } as const;
 }
 
 /** Returns the managed assignment of a new instance that has its node, ports, slot and revision. */
@@ -119,7 +150,11 @@ export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: Se
     ...(spec.resources && { resources: spec.resources }),
     health: healthFor(service, spec.health, protocol),
     ...(protocol !== undefined && { protocol }),
-    app: { addr: appAddressOf(use, meshModeOf(service)), port: instance.port, container_port: containerPort ?? instance.port },
+    app: {
+      addr: appAddressOf(use, meshModeOf(service)),
+      port: instance.port,
+      container_port: containerPort ?? instance.port,
+    },
     ...(instance.extra_ports && { extra_ports: instance.extra_ports }),
     ...(spec.subsets && { subsets: spec.subsets }),
     mesh: allocateSidecar(use, spec.subsets ? { ...service, subsets: spec.subsets } : service, instance.mesh_port, run),
@@ -127,8 +162,13 @@ export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: Se
   };
 }
 
-/** Returns the fields that say how an instance stops, its order in a reboot, and its backup commands. They are not part of a revision. */
-export function endingOf(service: Service): Pick<Assignment, 'after' | 'after_started' | 'backup' | 'pre_stop' | 'stop_after_s'> {
+/**
+ * Returns the fields that say how an instance stops, its order in a reboot, and its backup commands. They are not part
+ * of a revision.
+ */
+export function endingOf(
+  service: Service,
+): Pick<Assignment, 'after' | 'after_started' | 'backup' | 'pre_stop' | 'stop_after_s'> {
   const { after, after_started, disconnect, pre_stop } = service;
   return {
     ...(after && { after }),
@@ -139,8 +179,16 @@ export function endingOf(service: Service): Pick<Assignment, 'after' | 'after_st
   };
 }
 
-/** Builds the assignment of an app that the operator starts: the agent runs only its sidecar and probe. `access`: what needs a grant. */
-export function unmanagedAssignment(use: NodeUse, service: Service, instance: ServiceInstance, access: string[]): Assignment {
+/**
+ * Builds the assignment of an app that the operator starts: the agent runs only its sidecar and probe. `access`: what
+ * needs a grant.
+ */
+export function unmanagedAssignment(
+  use: NodeUse,
+  service: Service,
+  instance: ServiceInstance,
+  access: string[],
+): Assignment {
   return {
     instance_id: instance.instance_id,
     service: service.name,
@@ -158,7 +206,10 @@ export function unmanagedAssignment(use: NodeUse, service: Service, instance: Se
 }
 
 /** Returns the record of an instance with the ports that its assignment uses; the same object if nothing changes. */
-export function withLocalPorts(instance: ServiceInstance, { mesh, protocol }: Pick<Assignment, 'mesh' | 'protocol'>): ServiceInstance {
+export function withLocalPorts(
+  instance: ServiceInstance,
+  { mesh, protocol }: Pick<Assignment, 'mesh' | 'protocol'>,
+): ServiceInstance {
   const { control, upstreams = [] } = mesh;
   const { mesh_port: meshPort } = instance;
   const ports = { ...(control !== undefined && { control }), ...(upstreams.length > 0 && { upstreams }) };
@@ -169,25 +220,39 @@ export function withLocalPorts(instance: ServiceInstance, { mesh, protocol }: Pi
     ...(protocol === undefined && (!mesh.every_port || instance.has_no_port) && { has_no_port: true }),
     ...(Object.keys(ports).length > 0 && { local_ports: ports }),
   };
-  if (used.mesh_port === meshPort && used.has_no_port === instance.has_no_port && sameJson(used.local_ports, instance.local_ports))
+  if (
+    used.mesh_port === meshPort &&
+    used.has_no_port === instance.has_no_port &&
+    sameJson(used.local_ports, instance.local_ports)
+  )
     return instance;
   const { has_no_port: _noPort, local_ports: _ports, mesh_port: _meshPort, ...rest } = instance;
   return { ...rest, ...used };
 }
 
-/** Returns the current health check of an instance. While a rollout adds or removes the port of its service, it keeps its own. */
+/**
+ * Returns the current health check of an instance. While a rollout adds or removes the port of its service, it keeps
+ * its own.
+ */
 export function healthNow(service: Service, { health, protocol }: Assignment): Assignment['health'] {
   const isAlike = (protocol === undefined) === (calledProtocolOf(service) === undefined);
   return isAlike ? healthFor(service, health, protocol) : health;
 }
 
-/** Returns the assignment with the secret versions that its service requests now, or the same object. The caller must check the grant. */
+/**
+ * Returns the assignment with the secret versions that its service requests now, or the same object. The caller must
+ * check the grant.
+ */
 export function withRequestedVersions(service: Service, assignment: Assignment): Assignment {
-  const run = assignment.run && assignment.stack === service.stack ? withVersionsOf(assignment.run, service.run) : undefined;
+  const run =
+    assignment.run && assignment.stack === service.stack ? withVersionsOf(assignment.run, service.run) : undefined;
   return !run || run === assignment.run ? assignment : { ...assignment, run };
 }
 
-/** Returns the assignment with its service's secret versions, hooks and probe: what changes in place, as far as a grant covers it. */
+/**
+ * Returns the assignment with its service's secret versions, hooks and probe: what changes in place, as far as a grant
+ * covers it.
+ */
 export function withInPlaceChanges(service: Service, assignment: Assignment): Assignment {
   const next = withRequestedVersions(service, assignment);
   if (!assignment.managed || assignment.job || service.kind === 'job') return next;
@@ -196,8 +261,20 @@ export function withInPlaceChanges(service: Service, assignment: Assignment): As
 }
 
 /** Returns the updated assignment; its identity and its run spec stay. */
-export function refreshedAssignment(use: NodeUse, service: Service, assignment: Assignment, imageDigest: string | undefined): Assignment {
-  const { after: _after, after_started: _started, backup: _commands, pre_stop: _hook, stop_after_s: _limit, ...rest } = assignment;
+export function refreshedAssignment(
+  use: NodeUse,
+  service: Service,
+  assignment: Assignment,
+  imageDigest: string | undefined,
+): Assignment {
+  const {
+    after: _after,
+    after_started: _started,
+    backup: _commands,
+    pre_stop: _hook,
+    stop_after_s: _limit,
+    ...rest
+  } = assignment;
   const next: Assignment = {
     ...rest,
     ...(assignment.managed && endingOf(service)),

@@ -124,7 +124,13 @@ test('a service that depends on a job waits until the last requested run has suc
   // The controller does not create the job's runs here: the test writes them.
   const reported = (...runs: Partial<JobRun>[]): string | undefined => {
     for (const [at, run] of runs.entries()) {
-      const record: JobRun = { service: 'migrate', run_id: `r${at}`, trigger: 'operator', created_at: `2026-12-01T00:00:0${at}Z`, ...run };
+      const record: JobRun = {
+        service: 'migrate',
+        run_id: `r${at}`,
+        trigger: 'operator',
+        created_at: `2026-12-01T00:00:0${at}Z`,
+        ...run,
+      };
       cluster.put('job-run', record, 'migrate', record.run_id);
     }
     const { blocked } = cluster.plan();
@@ -133,7 +139,10 @@ test('a service that depends on a job waits until the last requested run has suc
   assert.equal(reported(), 'waits for migrate: the job has not run yet');
   assert.equal(reported({ state: 'running' }), 'waits for migrate: its run r0 has not ended yet');
   assert.equal(reported({ state: 'failed' }), 'waits for migrate: its last run, r0, failed');
-  assert.equal(reported({ state: 'succeeded' }, { state: 'stopped' }), 'waits for migrate: its last run, r1, was stopped');
+  assert.equal(
+    reported({ state: 'succeeded' }, { state: 'stopped' }),
+    'waits for migrate: its last run, r1, was stopped',
+  );
   assert.equal(reported({ state: 'failed' }, { state: 'succeeded' }), undefined);
 });
 
@@ -174,13 +183,17 @@ test('a dependency cycle is found exactly if there is one, and the path is corre
         if (!way) continue;
         assert.equal(way[0], String(at));
         assert.equal(way.at(-1), String(at));
-        for (let step = 1; step < way.length; step++) assert.ok(afterOf(way[step - 1] ?? '').includes(way[step] ?? ''), way.join());
+        for (let step = 1; step < way.length; step++)
+          assert.ok(afterOf(way[step - 1] ?? '').includes(way[step] ?? ''), way.join());
       }
     }),
   );
 });
 
-/** A cluster with a ready `db` and a `web` that depends on it. Later instances of `db` do not become ready by themselves. */
+/**
+ * A cluster with a ready `db` and a `web` that depends on it. Later instances of `db` do not become ready by
+ * themselves.
+ */
 function withDatabase(): ModelCluster {
   const cluster = twoNodes();
   cluster.put('service', serviceOf('db'));
@@ -192,8 +205,20 @@ function withDatabase(): ModelCluster {
 
 /** Requests a run of a job that depends on `db`. Returns a function that checks whether it has begun. */
 function requestMigration(cluster: ModelCluster): () => boolean {
-  cluster.put('service', { name: 'migrate', kind: 'job', ports: {}, protocol: 'tcp', after: ['db'], run: { image: 'web:2' } });
-  cluster.put('job-run', { service: 'migrate', run_id: 'r', trigger: 'operator', created_at: '2026-12-01T00:00:00Z' }, 'migrate', 'r');
+  cluster.put('service', {
+    name: 'migrate',
+    kind: 'job',
+    ports: {},
+    protocol: 'tcp',
+    after: ['db'],
+    run: { image: 'web:2' },
+  });
+  cluster.put(
+    'job-run',
+    { service: 'migrate', run_id: 'r', trigger: 'operator', created_at: '2026-12-01T00:00:00Z' },
+    'migrate',
+    'r',
+  );
   return () => cluster.tables.jobRuns.get('migrate')?.get('r')?.record.revision !== undefined;
 }
 
@@ -216,7 +241,10 @@ test('a service does not wait for the rollout of a dependency that still serves'
   cluster.settle();
   cluster.put('service', serviceOf('web', { after: ['db'], replicas: 2, run: { image: 'web:2' } }));
   cluster.settle();
-  assert.deepEqual([cluster.status('db')?.rollout?.state, cluster.status('web')?.rollout?.state], ['progressing', 'complete']);
+  assert.deepEqual(
+    [cluster.status('db')?.rollout?.state, cluster.status('web')?.rollout?.state],
+    ['progressing', 'complete'],
+  );
 });
 
 for (const [state, update] of [

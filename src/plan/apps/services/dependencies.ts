@@ -1,7 +1,9 @@
-// `after`, `after_started` and `run.join`: the services that must be ready, or have started, before an instance of a service starts.
+// `after`, `after_started` and `run.join`: the services that must be ready, or have started, before an instance of a
+// service starts.
 // Guarantees: running instances are never affected; a cycle, which can never start, is reported with its services.
-// A job waits for the revision that a dependency is rolling out, unless that rollout is paused or has failed. A service does not: the wait
-// would use up its own deadline, delay the replacement of a lost instance, and keep a port that the dependency needs.
+// A job waits for the revision that a dependency is rolling out, unless that rollout is paused or has failed. A service
+// does not: the wait would use up its own deadline, delay the replacement of a lost instance, and keep a port that the
+// dependency needs.
 import { dependenciesOf, dependencyFieldOf, desiredOf } from '#model/apps/defaults.ts';
 import type { JobRun, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { isUpgradeJobName } from '#model/databases/marker.ts';
@@ -14,17 +16,24 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 
 /** Returns the services that new instances wait for, and why; undefined if an instance may start. */
-export function dependencyWait(context: PlanContext, service: Service): Explained<'waiting_for_dependency'> | undefined {
+export function dependencyWait(
+  context: PlanContext,
+  service: Service,
+): Explained<'waiting_for_dependency'> | undefined {
   const { tables } = context.snapshot;
   const waits = dependenciesOf(service).flatMap((name) => {
     const target = name === service.run?.join?.service ? tables.services.get(name)?.record : undefined;
-    if (target && target.stack !== service.stack) return [{ name, problem: `${name}: it belongs to another stack, so it can't be joined` }];
+    if (target && target.stack !== service.stack)
+      return [{ name, problem: `${name}: it belongs to another stack, so it can't be joined` }];
     const revision = service.kind === 'job' ? comingRevision(tables, name) : undefined;
     const problem = waitFor(context, name, service.after?.includes(name) ? 'ready' : 'started', revision);
     return problem === undefined ? [] : [{ name, problem }];
   });
   if (waits.length === 0) return undefined;
-  return explain('waiting_for_dependency', { services: waits.map(({ name }) => name), problems: waits.map(({ problem }) => problem) });
+  return explain('waiting_for_dependency', {
+    services: waits.map(({ name }) => name),
+    problems: waits.map(({ problem }) => problem),
+  });
 }
 
 /** Returns the revision that a service is rolling out or building, even if its status does not show that yet. */
@@ -38,10 +47,15 @@ function comingRevision(tables: ClusterTables, name: string): string | undefined
   if (rollout.state === 'complete') return undefined;
   // An edit may resume or retry the rollout.
   if (rollout.state === 'progressing' || observed < entry.modRevision) return revision;
-  return [...blocked.map(({ reason }) => reason), ...conditions.map(({ type }) => type)].includes('image_building') ? revision : undefined;
+  return [...blocked.map(({ reason }) => reason), ...conditions.map(({ type }) => type)].includes('image_building')
+    ? revision
+    : undefined;
 }
 
-/** Splits items into stages, so that each service comes after those that it depends on. Items that are no services come first. */
+/**
+ * Splits items into stages, so that each service comes after those that it depends on. Items that are no services come
+ * first.
+ */
 export function inDependencyOrder<T>(items: readonly T[], serviceOf: (item: T) => Service | undefined): T[][] {
   const stages: T[][] = [];
   for (let left = [...items]; left.length > 0; ) {
@@ -56,39 +70,60 @@ export function inDependencyOrder<T>(items: readonly T[], serviceOf: (item: T) =
   return stages;
 }
 
-/** Returns the jobs of an upgrade that use a volume of `run`, or are about to, even deleted ones: each runs a database server of its own. */
-export function upgradeWait({ snapshot: { tables } }: PlanContext, { name, stack }: Service, run: Run): Explained | undefined {
+/**
+ * Returns the jobs of an upgrade that use a volume of `run`, or are about to, even deleted ones: each runs a database
+ * server of its own.
+ */
+export function upgradeWait(
+  { snapshot: { tables } }: PlanContext,
+  { name, stack }: Service,
+  run: Run,
+): Explained | undefined {
   if (!run.volumes) return undefined;
   const sharesVolume = (job: Pick<Service, 'run' | 'stack'> | undefined): boolean =>
-    job?.stack === stack && !!job?.run?.volumes?.some(({ source }) => run.volumes?.some((own) => own.source === source));
+    job?.stack === stack &&
+    !!job?.run?.volumes?.some(({ source }) => run.volumes?.some((own) => own.source === source));
   const isDue = (job: string): boolean =>
     sharesVolume(tables.services.get(job)?.record) &&
     [...(tables.jobRuns.get(job)?.values() ?? [])].some(({ record: { state = 'pending' } }) => state === 'pending');
   const isRunning = (job: string): boolean =>
     [...(tables.assignments.get(job)?.values() ?? [])].some(
-      ({ record }) => sharesVolume(record) && tables.instances.get(job)?.get(record.instance_id)?.record.state !== 'gone',
+      ({ record }) =>
+        sharesVolume(record) && tables.instances.get(job)?.get(record.instance_id)?.record.state !== 'gone',
     );
   const named = [...tables.jobRuns.keys(), ...tables.assignments.keys()].filter((job) => isUpgradeJobName(job, name));
   const jobs = [...new Set(named)].filter((job) => isDue(job) || isRunning(job)).sort();
   if (jobs.length === 0) return undefined;
-  return explain('waiting_for_dependency', { services: jobs, problems: jobs.map((job) => `${job}: it uses the same volume`) });
+  return explain('waiting_for_dependency', {
+    services: jobs,
+    problems: jobs.map((job) => `${job}: it uses the same volume`),
+  });
 }
 
 /** With `revision`, only its instances count. */
-function waitFor(context: PlanContext, name: string, until: 'ready' | 'started', revision: string | undefined): string | undefined {
+function waitFor(
+  context: PlanContext,
+  name: string,
+  until: 'ready' | 'started',
+  revision: string | undefined,
+): string | undefined {
   const { isPartial, tables } = context.snapshot;
   const entry = tables.services.get(name);
   const broken = context.invalid.services.has(name);
   if (!entry && !broken) return isPartial ? undefined : `${name}: there is no such service`;
   // The instances and runs of a service count even if its record is broken.
   const all = [...(tables.instances.get(name)?.values() ?? [])].map(({ record }) => record);
-  const isMetBy = (some: ServiceInstance[]): boolean => hasReady(context, some) || (until === 'started' && hasStarted(context, name, some));
+  const isMetBy = (some: ServiceInstance[]): boolean =>
+    hasReady(context, some) || (until === 'started' && hasStarted(context, name, some));
   if (isMetBy(all)) {
-    if (revision === undefined || isMetBy(all.filter((one) => (one.revision ?? revision) === revision))) return undefined;
+    if (revision === undefined || isMetBy(all.filter((one) => (one.revision ?? revision) === revision)))
+      return undefined;
     return `${name}: its new revision ${until === 'ready' ? 'is not ready' : 'has not started'} yet`;
   }
   const isJob = entry ? entry.record.kind === 'job' : (tables.jobRuns.get(name)?.size ?? 0) > 0;
-  const wait = isJob ? jobWait(tables, name) : `${name}: ${until === 'ready' ? 'it has no ready instance' : 'its app has not started'}`;
+  const wait = isJob
+    ? jobWait(tables, name)
+    : `${name}: ${until === 'ready' ? 'it has no ready instance' : 'its app has not started'}`;
   return wait !== undefined && broken ? `${wait}, and its record is invalid` : wait;
 }
 
@@ -137,7 +172,8 @@ export function cycleOf(name: string, afterOf: (name: string) => readonly string
     for (const next of afterOf(at)) {
       if (next === name) {
         const way = [name];
-        for (let step: string | undefined = at; step !== undefined && step !== name; step = from.get(step)) way.unshift(step);
+        for (let step: string | undefined = at; step !== undefined && step !== name; step = from.get(step))
+          way.unshift(step);
         return [name, ...way];
       }
       if (from.has(next)) continue;
@@ -148,7 +184,9 @@ export function cycleOf(name: string, afterOf: (name: string) => readonly string
   return undefined;
 }
 
-/** Returns the services that may be part of a cycle: each waits for another of them, and another of them waits for it. */
+/**
+ * Returns the services that may be part of a cycle: each waits for another of them, and another of them waits for it.
+ */
 function suspects(after: ReadonlyMap<string, readonly string[]>): Map<string, string[]> {
   let left = new Map([...after].map(([name, names]) => [name, names.filter((one) => after.has(one))]));
   for (;;) {
@@ -181,5 +219,12 @@ export function cycleConditions(context: PlanContext, name: string): ReportedCon
   const way = all.has(name) ? cycleOf(name, (one) => all.get(one) ?? []) : undefined;
   if (!way) return [];
   const path = `$.${dependencyFieldOf(context.snapshot.tables.services.get(name)?.record ?? {}, way[1])}`;
-  return [{ type: 'dependency_cycle', ...explain('dependency_cycle', { services: way }), key: context.key('service', name), path }];
+  return [
+    {
+      type: 'dependency_cycle',
+      ...explain('dependency_cycle', { services: way }),
+      key: context.key('service', name),
+      path,
+    },
+  ];
 }

@@ -1,6 +1,8 @@
-// Ends instances, always in the same way: the instance drains, its agent stops it and reports `gone`, then its records are deleted.
-// Guarantees: nothing ends in doubt. An instance is deleted if its agent reports `gone`, if no agent has it, or if its node is failed and
-// the store confirms that the node's agent is still absent. An instance with a broken assignment stays.
+// Ends instances, always in the same way: the instance drains, its agent stops it and reports `gone`, then its records
+// are deleted.
+// Guarantees: nothing ends in doubt. An instance is deleted if its agent reports `gone`, if no agent has it, or if its
+// node is failed and the store confirms that the node's agent is still absent. An instance with a broken assignment
+// stays.
 import { drainSecondsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment } from '#model/core/generated.ts';
@@ -38,24 +40,41 @@ export function drainAssignment(
   return replace(entry, { ...entry.record, desired: 'draining', drain_deadline: deadline, drain_s: drainS });
 }
 
-/** Deletes the records of ended instances, and passes on an operator's change of `desired`. Instances that `isKept` accepts stay. */
-export function deleteEnded(context: PlanContext, { instances }: ServiceParts, isKept: (view: InstanceView) => boolean): void {
+/**
+ * Deletes the records of ended instances, and passes on an operator's change of `desired`. Instances that `isKept`
+ * accepts stay.
+ */
+export function deleteEnded(
+  context: PlanContext,
+  { instances }: ServiceParts,
+  isKept: (view: InstanceView) => boolean,
+): void {
   for (const view of instances) {
     const { assignment, gone, node, isEnding } = view;
     if (view.staysAsIs || !(gone || isEnding) || isKept(view)) continue;
     if (gone) deleteInstance(context, view, 'it has stopped');
     else if (node.health === 'failed') deleteInstance(context, view, `it was draining, and node ${node.id} is failed`);
-    else if (neverHadAgent(node)) deleteInstance(context, view, `it was draining, and node ${node.id} never had an agent`);
+    else if (neverHadAgent(node))
+      deleteInstance(context, view, `it was draining, and node ${node.id} never had an agent`);
     // No agent runs it, so none will report it as gone.
     else if (!assignment && node.health === 'alive')
       planAction(context, 'instance_delete', view.entry.key, 'it was draining, and no agent runs it', deletionOf(view));
     else if (assignment?.record.desired === 'running')
-      planAction(context, 'instance_drain', view.entry.key, 'its desired state was set by hand', [drainAssignment(context, assignment)]);
+      planAction(context, 'instance_drain', view.entry.key, 'its desired state was set by hand', [
+        drainAssignment(context, assignment),
+      ]);
   }
 }
 
 function deleteInstance(context: PlanContext, view: InstanceView, reason: string): void {
-  planAction(context, 'instance_delete', view.entry.key, reason, deletionOf(view), view.gone ? [] : agentAbsentGuard(context, view.node));
+  planAction(
+    context,
+    'instance_delete',
+    view.entry.key,
+    reason,
+    deletionOf(view),
+    view.gone ? [] : agentAbsentGuard(context, view.node),
+  );
 }
 
 /** Returns the writes that delete an instance with its assignment. */

@@ -10,7 +10,9 @@ import { accessBeyond } from '#plan/grants/host-access.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 
 const withRun = (service: Service, run: Run): Service => ({ ...service, run: { ...service.run, ...run } });
-const mounts = (...sources: string[]): Run => ({ volumes: sources.map((source) => ({ source, target: source, local: false })) });
+const mounts = (...sources: string[]): Run => ({
+  volumes: sources.map((source) => ({ source, target: source, local: false })),
+});
 const web = withRun(serviceOf('web', { replicas: 2, update: { deadline_s: 60 } }), mounts('/a'));
 
 type Edit = (service: Service) => Service;
@@ -28,7 +30,10 @@ const editsWith = (word: string): Record<string, Edit> => ({
   restart: (service) => ({ ...service, restart: (service.restart ?? 0) + 1 }),
   pause: (service) => ({ ...service, update: { ...service.update, paused: !service.update?.paused } }),
   replicas: (service) => ({ ...service, replicas: service.replicas === 2 ? 3 : 2 }),
-  placement: (service) => ({ ...service, placement: service.placement?.constraints ? {} : { constraints: ['zone==a'] } }),
+  placement: (service) => ({
+    ...service,
+    placement: service.placement?.constraints ? {} : { constraints: ['zone==a'] },
+  }),
   file: () => web,
 });
 const edits = { operator: editsWith('good'), deployer: editsWith('evil') };
@@ -41,7 +46,9 @@ class World {
 
   constructor() {
     let asked = 0;
-    this.cluster.registry = (image) => ({ digest: `${image.split(':')[0]}@sha256:${String(++asked).padStart(64, '0')}` });
+    this.cluster.registry = (image) => ({
+      digest: `${image.split(':')[0]}@sha256:${String(++asked).padStart(64, '0')}`,
+    });
     for (const id of ['a', 'b']) this.cluster.addNode(id, { labels: { zone: 'a' } });
   }
 
@@ -77,7 +84,12 @@ class World {
     const verdict = grantVerdict(change);
     if (verdict === 'ask' && isEvil(change.after)) return;
     const assignments = cluster.assignments('web');
-    const inUse = { assignments, fromRevision: cluster.status('web')?.rollout?.from_revision, runs: [], isIncomplete: false };
+    const inUse = {
+      assignments,
+      fromRevision: cluster.status('web')?.rollout?.from_revision,
+      runs: [],
+      isIncomplete: false,
+    };
     const next = verdict === 'keep' ? grant : grantAfter(change, inUse);
     if (next) cluster.put('grant', next, 'web');
     else cluster.delete(cluster.key('grant', 'web'));
@@ -86,7 +98,8 @@ class World {
     for (const workload of assignments.map((one) => workloadOfAssignment(one, nothingReserved)))
       if (!runGap(grant, workload)) assert.equal(runGap(next, workload), undefined, 'a running instance stays covered');
     assert.equal(runGap(next, requestedWorkload(change.after, change)), undefined, 'the new record is covered');
-    if (verdict !== 'ask') assert.deepEqual(accessBeyond(allAccess(grant), allAccess(next)), [], 'there is no new access');
+    if (verdict !== 'ask')
+      assert.deepEqual(accessBeyond(allAccess(grant), allAccess(next)), [], 'there is no new access');
   }
 
   deploy(service: Service): void {
@@ -116,7 +129,10 @@ class World {
     for (const workload of this.#unconfirmed.map((service) => workloadOfService(service, nothingReserved)))
       if (workload.access.length > 0) assert.ok(runGap(this.grant, workload), "a deployer's record is covered");
     for (const assignment of this.cluster.assignments('web'))
-      assert.ok(workloadOfAssignment(assignment, nothingReserved).access.length === 0 || !isEvil(assignment), JSON.stringify(assignment));
+      assert.ok(
+        workloadOfAssignment(assignment, nothingReserved).access.length === 0 || !isEvil(assignment),
+        JSON.stringify(assignment),
+      );
   }
 }
 
@@ -173,7 +189,9 @@ test('the previous revision stays covered while it has no instance', () => {
   const [{ revision } = assert.fail()] = world.cluster.assignments('web');
   world.deploy({ ...web, replicas: 0 });
   world.cluster.settle();
-  world.operate(world.changeTo({ ...withRun(web, { image: 'app:2' }), update: { paused: true }, pre_stop: { path: '/stop' } }));
+  world.operate(
+    world.changeTo({ ...withRun(web, { image: 'app:2' }), update: { paused: true }, pre_stop: { path: '/stop' } }),
+  );
   world.run(4);
   assert.deepEqual(
     world.cluster.assignments('web').map((one) => one.revision),
@@ -188,19 +206,38 @@ test("the image stays pinned until it changes, or until an operator's restart", 
     world.operate(world.changeTo(edits.operator[edit]?.(world.service) ?? web));
     world.cluster.settle();
     images.push(world.grant?.image);
-    assert.deepEqual([...new Set(world.cluster.assignments('web').map((one) => one.image_digest))], [world.grant?.image]);
+    assert.deepEqual(
+      [...new Set(world.cluster.assignments('web').map((one) => one.image_digest))],
+      [world.grant?.image],
+    );
   }
   assert.deepEqual([images[1], new Set(images).size], [images[0], 3]);
 });
 
 test('the revisions of active runs of a job stay covered, and no other', () => {
   const world = granted();
-  const job: Service = { name: 'web', kind: 'job', ports: {}, protocol: 'tcp', run: { image: 'app@sha256:1', ...mounts('/a') } };
+  const job: Service = {
+    name: 'web',
+    kind: 'job',
+    ports: {},
+    protocol: 'tcp',
+    run: { image: 'app@sha256:1', ...mounts('/a') },
+  };
   const { access, spec = '' } = workloadOfService(job, nothingReserved);
   const revisions = [{ service: 'web', revision: 'r', created_at: '', spec: { ...job, run: job.run ?? {} } }];
-  const change = world.changeTo(withRun(job, mounts()), { before: job, revisions, grant: { service: 'web', access, spec_sha256: spec } });
+  const change = world.changeTo(withRun(job, mounts()), {
+    before: job,
+    revisions,
+    grant: { service: 'web', access, spec_sha256: spec },
+  });
   const inUse = { assignments: [], fromRevision: 'r', isIncomplete: false };
-  assert.equal(runGap(grantAfter(change, { ...inUse, runs: [{ revision: 'r' }] }), workloadOfService(job, nothingReserved)), undefined);
+  assert.equal(
+    runGap(grantAfter(change, { ...inUse, runs: [{ revision: 'r' }] }), workloadOfService(job, nothingReserved)),
+    undefined,
+  );
   assert.equal(grantAfter(change, { ...inUse, runs: [] }), undefined);
-  assert.equal(runGap(grantAfter(change, { ...inUse, runs: [], isIncomplete: true }), workloadOfService(job, nothingReserved)), undefined);
+  assert.equal(
+    runGap(grantAfter(change, { ...inUse, runs: [], isIncomplete: true }), workloadOfService(job, nothingReserved)),
+    undefined,
+  );
 });

@@ -1,6 +1,6 @@
 // Decides what a change of a service does to its grant. Pure.
-// Guarantees: an instance that the grant covers stays covered by the next grant. Without a confirmation, the next grant covers no access
-// that the service did not have, and nothing that a deployer wrote without a grant.
+// Guarantees: an instance that the grant covers stays covered by the next grant. Without a confirmation, the next grant
+// covers no access that the service did not have, and nothing that a deployer wrote without a grant.
 import { canonicalJson } from '#model/core/digest.ts';
 import type { Assignment, Grant, JobRun, Service, ServiceRevision } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -23,7 +23,15 @@ import {
 } from '#plan/grants/grants.ts';
 import { accessBeyond, hostAccessOf, routeAccessOf } from '#plan/grants/host-access.ts';
 import type { GrantTerms } from '#plan/grants/request.ts';
-import { isName, isReserved, nameAccessOf, nothingReserved, type Reserved, reservedBy, sharedAccessOf } from '#plan/grants/reserved.ts';
+import {
+  isName,
+  isReserved,
+  nameAccessOf,
+  nothingReserved,
+  type Reserved,
+  reservedBy,
+  sharedAccessOf,
+} from '#plan/grants/reserved.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
 
 /** The records of one service that show what it requests. */
@@ -33,7 +41,10 @@ export interface Requested {
   registered: readonly Registered[];
 }
 
-/** Returns the workload that a service requests: its revision, with the image if recorded; without `run`, its registered ports. */
+/**
+ * Returns the workload that a service requests: its revision, with the image if recorded; without `run`, its registered
+ * ports.
+ */
 export function requestedWorkload(service: Service, { registered, reserved, revisions }: Requested): Workload {
   if (!service.run) {
     // A node that has not joined yet will most likely have the default `app_addr`.
@@ -56,17 +67,26 @@ function withImage(workload: Workload, image: string | undefined): Workload {
   return image === undefined ? workload : { ...workload, image };
 }
 
-/** Returns what is reserved once an operator has granted these services too. `laterRevisions`: as in `ServiceChange`. */
-export function reservedAfter(grants: readonly Grant[], services: readonly Service[], laterRevisions: boolean): Reserved {
+/**
+ * Returns what is reserved once an operator has granted these services too. `laterRevisions`: as in `ServiceChange`.
+ */
+export function reservedAfter(
+  grants: readonly Grant[],
+  services: readonly Service[],
+  laterRevisions: boolean,
+): Reserved {
   const kept = grants.map((grant) =>
-    services.some(({ name }) => name === grant.service) ? { ...grant, access: grant.access.filter((one) => !isName(one)) } : grant,
+    services.some(({ name }) => name === grant.service)
+      ? { ...grant, access: grant.access.filter((one) => !isName(one)) }
+      : grant,
   );
   const withServices = (reserved: Reserved): Reserved => {
     const next = services.flatMap((service) => {
       const { name, run = {} } = service;
       const own = [...hostAccessOf(run), ...routeAccessOf(service), ...nameAccessOf(service, reserved)];
       const grant = grants.find((one) => one.service === name);
-      const isLater = laterRevisions || (grant?.later_revisions === true && accessBeyond(grant.access, own).length === 0);
+      const isLater =
+        laterRevisions || (grant?.later_revisions === true && accessBeyond(grant.access, own).length === 0);
       return isLater ? [] : [{ service: name, access: [...own, ...sharedAccessOf(run), `namespaces:${name}`] }];
     });
     return reservedBy([...kept, ...next]);
@@ -76,8 +96,8 @@ export function reservedAfter(grants: readonly Grant[], services: readonly Servi
 }
 
 /**
- * Returns the grants as they count for an operator's change of these services. One for later revisions loses the volumes and namespaces
- * that only the change reserves: the operator allowed them when no app trusted them.
+ * Returns the grants as they count for an operator's change of these services. One for later revisions loses the
+ * volumes and namespaces that only the change reserves: the operator allowed them when no app trusted them.
  */
 export function grantsDuring(grants: readonly Grant[], services: readonly Service[], laterRevisions: boolean): Grant[] {
   const current = grants.map(({ previous: _previous, ...grant }) => grant);
@@ -121,22 +141,33 @@ export function grantVerdict(change: ServiceChange): GrantVerdict {
     const isKnown = isOwn || (runGap(grant, requested) === undefined && isWithinPlacement(grant, after));
     return isKnown && accessBeyond(had, requested.access).length === 0 ? 'renew' : 'ask';
   }
-  const isNarrower = accessBeyond(requested.access, had).length > 0 || !sameJson(placementOf(before), placementOf(after));
+  const isNarrower =
+    accessBeyond(requested.access, had).length > 0 || !sameJson(placementOf(before), placementOf(after));
   const pinsAgain = grant.image !== undefined && before.restart !== after.restart;
   return isNarrower || pinsAgain ? 'renew' : 'keep';
 }
 
-/** Returns whether the operator's own file is consent enough: in a cluster for development, for a process without any other access. */
+/**
+ * Returns whether the operator's own file is consent enough: in a cluster for development, for a process without any
+ * other access.
+ */
 export function isConsentImplied(change: ServiceChange, environment: ClusterMeta['environment'] | undefined): boolean {
   const { access } = requestedWorkload(change.after, change);
-  return environment === 'dev' && access.join() === 'process' && !change.laterRevisions && change.othersSecrets.length === 0;
+  return (
+    environment === 'dev' && access.join() === 'process' && !change.laterRevisions && change.othersSecrets.length === 0
+  );
 }
 
-/** Checks whether the grant covered the previous record. A confined one does not count: a deployer may have replaced the granted one. */
+/**
+ * Checks whether the grant covered the previous record. A confined one does not count: a deployer may have replaced the
+ * granted one.
+ */
 function wasCovered(change: ServiceChange): boolean {
   const { before, grant } = change;
   const workload = before?.run && requestedWorkload(before, change);
-  return workload !== undefined && workload.access.length > 0 && requestGap(grant, before as Service, workload) === undefined;
+  return (
+    workload !== undefined && workload.access.length > 0 && requestGap(grant, before as Service, workload) === undefined
+  );
 }
 
 function placementOf({ placement: { constraints = [], roles = [] } = {}, run }: Service): Pick<Grant, 'placement'> {
@@ -167,14 +198,18 @@ export interface InUse {
   isIncomplete: boolean;
 }
 
-/** Returns the grant, without its author, after a change whose verdict is not `keep`; undefined if the service no longer needs one. */
+/**
+ * Returns the grant, without its author, after a change whose verdict is not `keep`; undefined if the service no longer
+ * needs one.
+ */
 export function grantAfter(change: ServiceChange, inUse: InUse): Grant | undefined {
   const terms = termsAfter(change);
   const image = terms.spec_sha256 === undefined ? undefined : keptImage(change);
   const next: Grant = { ...terms, ...(image !== undefined && { image }) };
   // Without an image, the terms cover every image only until the controller adds one.
   const staysCovered = (one: Workload): boolean =>
-    runGap(next, one) === undefined && (one.image === undefined || next.later_revisions === true || image !== undefined);
+    runGap(next, one) === undefined &&
+    (one.image === undefined || next.later_revisions === true || image !== undefined);
   const entries = coveredWorkloads(change, inUse)
     .filter((one) => !staysCovered(one))
     .map(({ spec = withoutSpec, unreserved: _unreserved, ...one }) => ({ ...one, spec_sha256: spec }));
@@ -187,7 +222,9 @@ export function grantAfter(change: ServiceChange, inUse: InUse): Grant | undefin
 /** Returns the grant's image if the change keeps it. Without it, the controller pins the registry's answer again. */
 function keptImage(change: ServiceChange): string | undefined {
   const { after, before, grant } = change;
-  const isSameImage = (['image', 'pinned_image'] as const).every((field) => before?.run?.[field] === after.run?.[field]);
+  const isSameImage = (['image', 'pinned_image'] as const).every(
+    (field) => before?.run?.[field] === after.run?.[field],
+  );
   const isSame = isSameImage && before?.restart === after.restart;
   const { image: recorded = grant?.image } = requestedWorkload(after, change);
   return isSame && recorded === grant?.image && wasCovered(change) ? grant?.image : undefined;
@@ -195,10 +232,15 @@ function keptImage(change: ServiceChange): string | undefined {
 
 function allTermsOf(grant: Grant | undefined): NonNullable<Grant['previous']> {
   const { access = [], image, previous = [], spec_sha256: spec } = grant ?? {};
-  return spec === undefined ? previous : [{ access, spec_sha256: spec, ...(image !== undefined && { image }) }, ...previous];
+  return spec === undefined
+    ? previous
+    : [{ access, spec_sha256: spec, ...(image !== undefined && { image }) }, ...previous];
 }
 
-/** Returns the workloads in use that the present grant covers, and the same with the hooks and probes of the changed record. */
+/**
+ * Returns the workloads in use that the present grant covers, and the same with the hooks and probes of the changed
+ * record.
+ */
 function coveredWorkloads(change: ServiceChange, { assignments, fromRevision, runs }: InUse): Workload[] {
   const { after, before, grant, reserved, revisions } = change;
   const isCovered = (one: Workload): boolean => one.access.length > 0 && runGap(grant, one) === undefined;
@@ -206,17 +248,20 @@ function coveredWorkloads(change: ServiceChange, { assignments, fromRevision, ru
   const running = assignments.flatMap((assignment) => {
     const workload = workloadOfAssignment(assignment, reserved);
     if (!isCovered(workload)) return [];
-    const updatedFrom = (service: Service): Workload => workloadOfAssignment(withInPlaceChanges(service, assignment), reserved);
+    const updatedFrom = (service: Service): Workload =>
+      workloadOfAssignment(withInPlaceChanges(service, assignment), reserved);
     // Unless the operator confirms them, the hooks of the stored record must have been covered for this instance too.
     const follows = isConfirmed || (before !== undefined && isCovered(updatedFrom(before)));
     return follows ? [workload, updatedFrom(after)] : [workload];
   });
   if (!before) return running;
-  const ids = before.kind === 'job' ? runs.map(({ revision }) => revision) : [requestedRevision(before, revisions), fromRevision];
+  const ids =
+    before.kind === 'job' ? runs.map(({ revision }) => revision) : [requestedRevision(before, revisions), fromRevision];
   const startable = revisions
     .filter(({ revision }) => ids.includes(revision))
     .flatMap((revision) => {
-      const withRecord = (service: Service): Workload => withImage(workloadOfService(service, reserved, revision.spec), imageOf(revision));
+      const withRecord = (service: Service): Workload =>
+        withImage(workloadOfService(service, reserved, revision.spec), imageOf(revision));
       return isCovered(withRecord(before)) ? [withRecord(before), withRecord(after)] : [];
     });
   return [...running, ...startable];

@@ -8,14 +8,23 @@ import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-clust
 import { nothingReserved } from '#plan/grants/reserved.ts';
 
 const socket = 'write:/var/run/docker.sock';
-const run: Run = { image: 'app:1', volumes: [{ source: '/var/run/docker.sock', target: '/docker.sock', local: false }] };
+const run: Run = {
+  image: 'app:1',
+  volumes: [{ source: '/var/run/docker.sock', target: '/docker.sock', local: false }],
+};
 const web = serviceOf('web', { run, placement: { constraints: ['zone==a'] } });
 const job: Service = { name: 'task', kind: 'job', ports: {}, protocol: 'tcp', run };
 const digest = (digit: string): string => `app@sha256:${digit.repeat(64)}`;
 
 function grantOf(service: Service, more: Partial<Grant> = {}): Grant {
   const { access, spec = '' } = workloadOfService(service, nothingReserved);
-  return { service: service.name, access, spec_sha256: spec, placement: { constraints: service.placement?.constraints ?? [] }, ...more };
+  return {
+    service: service.name,
+    access,
+    spec_sha256: spec,
+    placement: { constraints: service.placement?.constraints ?? [] },
+    ...more,
+  };
 }
 
 function clusterWith(service: Service, grant?: Grant): ModelCluster {
@@ -45,7 +54,10 @@ describe('a service with host access', () => {
   it('is placed only once it has a grant, and stops when the grant is deleted', () => {
     const cluster = clusterWith(web);
     assert.deepEqual([cluster.instances('web'), lacksOf(cluster)], [[], ['grant']]);
-    assert.equal(cluster.status('web')?.blocked[0]?.details?.['spec_sha256'], workloadOfService(web, nothingReserved).spec);
+    assert.equal(
+      cluster.status('web')?.blocked[0]?.details?.['spec_sha256'],
+      workloadOfService(web, nothingReserved).spec,
+    );
     cluster.put('grant', grantOf(web));
     cluster.settle();
     assert.deepEqual([cluster.status('web')?.ready, lacksOf(cluster)], [1, []]);
@@ -109,15 +121,24 @@ describe('a service with host access', () => {
     const { access, spec_sha256 = '' } = grantOf(web);
     cluster.put('grant', grantOf(next, { previous: [{ access, spec_sha256, image: digest('1') }] }));
     cluster.put('service', next);
-    cluster.settle(200, () => assert.ok(cluster.instances('web').some((one) => one.state === 'ready' && one.desired === 'running')));
+    cluster.settle(200, () =>
+      assert.ok(cluster.instances('web').some((one) => one.state === 'ready' && one.desired === 'running')),
+    );
     change(cluster, web);
-    assert.deepEqual([cluster.assignments('web').map((one) => one.run?.image), lacksOf(cluster)], [['app:2'], ['spec']]);
+    assert.deepEqual(
+      [cluster.assignments('web').map((one) => one.run?.image), lacksOf(cluster)],
+      [['app:2'], ['spec']],
+    );
   });
 
   it('gets neither the hook nor the placement of a confined revision whose rollout a deployer pauses', () => {
     const cluster = clusterWith(web, grantOf(web));
     const before = cluster.assignments('web');
-    const confined = serviceOf('web', { replicas: 2, update: { paused: true }, placement: { constraints: ['zone==a'] } });
+    const confined = serviceOf('web', {
+      replicas: 2,
+      update: { paused: true },
+      placement: { constraints: ['zone==a'] },
+    });
     change(cluster, { ...confined, pre_stop: { path: '/containers/create' } });
     assert.deepEqual([cluster.assignments('web'), lacksOf(cluster)], [before, ['rollout_paused', 'revision']]);
     change(cluster, { ...confined, placement: { constraints: ['zone==b'] } });
@@ -143,7 +164,12 @@ describe('a service with host access', () => {
   });
 
   const variants: Service[] = [
-    { ...web, health: { command: ['true'] }, pre_stop: { path: '/stop' }, extra_ports: [{ port: 9 }, { port: 8, host_port: 8 }] },
+    {
+      ...web,
+      health: { command: ['true'] },
+      pre_stop: { path: '/stop' },
+      extra_ports: [{ port: 9 }, { port: 8, host_port: 8 }],
+    },
     { ...web, mesh_mode: 'none', protocol: 'grpc', ports: { grpc: 50, http: 51 } },
     { ...web, ports: {}, protocol: 'tcp' },
     { ...web, run: { driver: 'process', command: ['app'], user: 'www-data' }, extra_ports: [{ port: 9 }] },
@@ -161,7 +187,12 @@ describe('a service with host access', () => {
 describe('a job with host access', () => {
   const start = (cluster: ModelCluster, more: Partial<JobRun> = {}): void => {
     cluster.endsWith = () => undefined;
-    cluster.put('job-run', { service: 'task', run_id: 'r', trigger: 'operator', created_at: '2026-01-01T00:00:00Z', ...more }, 'task', 'r');
+    cluster.put(
+      'job-run',
+      { service: 'task', run_id: 'r', trigger: 'operator', created_at: '2026-01-01T00:00:00Z', ...more },
+      'task',
+      'r',
+    );
     cluster.settle();
   };
 
@@ -173,7 +204,10 @@ describe('a job with host access', () => {
     cluster.settle();
     assert.equal(cluster.instances('task')[0]?.state, 'ready');
     revoke(cluster, 'task');
-    assert.deepEqual([cluster.instances('task'), cluster.tables.jobRuns.get('task')?.get('r')?.record.state], [[], 'failed']);
+    assert.deepEqual(
+      [cluster.instances('task'), cluster.tables.jobRuns.get('task')?.get('r')?.record.state],
+      [[], 'failed'],
+    );
   });
 
   it('runs the image that its tag had when it was granted', () => {
@@ -211,12 +245,30 @@ describe('an instance that is registered at a loopback address', () => {
   const grant: Grant = { service: 'db', access: ['loopback:5432'] };
   const register = (service: Service, more: Partial<ServiceInstance> = {}): ModelCluster => {
     const cluster = clusterWith(service);
-    cluster.put('instance', { service: 'db', instance_id: 'db-1', node_id: 'a', ip: '10.0.0.1', port: 5432, state: 'ready', ...more });
+    cluster.put('instance', {
+      service: 'db',
+      instance_id: 'db-1',
+      node_id: 'a',
+      ip: '10.0.0.1',
+      port: 5432,
+      state: 'ready',
+      ...more,
+    });
     cluster.settle();
     return cluster;
   };
-  const stateOf = (cluster: ModelCluster): unknown[] => [cluster.instances('db')[0]?.state, cluster.assignments('db').length];
-  const written = { service: 'db', instance_id: 'db-1', node_id: 'a', ip: '10.0.0.1', port: 5432, state: 'starting' } as const;
+  const stateOf = (cluster: ModelCluster): unknown[] => [
+    cluster.instances('db')[0]?.state,
+    cluster.assignments('db').length,
+  ];
+  const written = {
+    service: 'db',
+    instance_id: 'db-1',
+    node_id: 'a',
+    ip: '10.0.0.1',
+    port: 5432,
+    state: 'starting',
+  } as const;
   const direct: Service = { ...db, mesh_mode: 'none' };
   const reached = (cluster: ModelCluster): unknown[] => cluster.assignments('db').map(({ app }) => app?.addr);
 
@@ -302,7 +354,8 @@ describe('an instance that is registered at a loopback address', () => {
   });
 
   it('listens at the fixed port of an upstream only while its service asks for it, and a grant covers it', () => {
-    const binds = (cluster: ModelCluster): unknown[] => cluster.assignments('db').map(({ mesh }) => mesh.upstreams?.[0]?.bind === 3306);
+    const binds = (cluster: ModelCluster): unknown[] =>
+      cluster.assignments('db').map(({ mesh }) => mesh.upstreams?.[0]?.bind === 3306);
     const fixed = { ...db, upstreams: [{ service: 'other', bind: 3306 }] };
     const cluster = register(db);
     cluster.put('grant', { service: 'db', access: ['loopback:3306'] });
@@ -343,7 +396,10 @@ describe('an instance that is registered at a loopback address', () => {
     const cluster = register(db, { ip: '127.0.0.1', mesh_port: 25_001 });
     cluster.put('grant', grant);
     cluster.settle();
-    assert.deepEqual([cluster.instances('db')[0]?.mesh_port, cluster.assignments('db')[0]?.mesh], [undefined, { mode: 'none' }]);
+    assert.deepEqual(
+      [cluster.instances('db')[0]?.mesh_port, cluster.assignments('db')[0]?.mesh],
+      [undefined, { mode: 'none' }],
+    );
   });
 
   it('is not covered by the grant of an app', () => {
@@ -367,7 +423,8 @@ describe('an instance that is registered at a loopback address', () => {
         const cluster = register({ ...db, mesh_mode: 'none' }, { node_id: node, ip: '127.0.0.1' });
         cluster.put('grant', grant);
         cluster.settle();
-        const registered = (): ServiceInstance | undefined => cluster.instances('db').find(({ instance_id: id }) => id === 'db-1');
+        const registered = (): ServiceInstance | undefined =>
+          cluster.instances('db').find(({ instance_id: id }) => id === 'db-1');
         const before = registered();
         assert.equal(before?.state, 'ready');
         change(cluster, { ...db, mesh_mode: 'none', run, extra_ports: [{ port: 2375, host_port: 2375 }] });

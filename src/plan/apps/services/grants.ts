@@ -1,6 +1,6 @@
 // Keeps the instances of a service within its grant (ADR 13).
-// Guarantees: no instance with host access is placed without a grant that covers it, and one that loses its grant ends. An invalid grant
-// neither starts nor ends anything.
+// Guarantees: no instance with host access is placed without a grant that covers it, and one that loses its grant ends.
+// An invalid grant neither starts nor ends anything.
 import { drainSecondsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Grant, Service } from '#model/core/generated.ts';
@@ -30,7 +30,10 @@ import { secretWait } from './secrets.ts';
 import { clusterVolumesOf } from '#plan/grants/reserved.ts';
 import { buildWait } from '#plan/apps/rollouts/builds.ts';
 
-/** Returns why a workload waits for its grant; undefined if it need not. `gapIn` gets undefined if the service has no grant. */
+/**
+ * Returns why a workload waits for its grant; undefined if it need not. `gapIn` gets undefined if the service has no
+ * grant.
+ */
 export function grantWait(
   context: PlanContext,
   service: string,
@@ -45,7 +48,10 @@ export function grantWait(
   return gap && explainReason(grantMissing(service, workload, gap));
 }
 
-/** Returns why the revision that a service requests must not start; undefined if it may. Adds the image to a grant that has none yet. */
+/**
+ * Returns why the revision that a service requests must not start; undefined if it may. Adds the image to a grant that
+ * has none yet.
+ */
 export function admitRequest(context: PlanContext, { record: service }: Entry<Service>): Explained | undefined {
   const requested = workloadOfService(service, context.reserved);
   const wait = grantWait(context, service.name, requested, (grant) => requestGap(grant, service, requested));
@@ -62,12 +68,17 @@ export function admitRequest(context: PlanContext, { record: service }: Entry<Se
   if (!found) return undefined;
   const image = found.image_digest ?? tag;
   if (grant.record.image === undefined && isTagged(tag) && context.snapshot.memory.images)
-    planAction(context, 'grant_pin', grant.key, `its service runs ${image}`, [replace(grant, { ...grant.record, image })]);
+    planAction(context, 'grant_pin', grant.key, `its service runs ${image}`, [
+      replace(grant, { ...grant.record, image }),
+    ]);
   const workload = { ...requested, image };
   return grantWait(context, service.name, workload, (granted) => requestGap(granted, service, workload));
 }
 
-/** Returns why no instance of this revision may start, or undefined. It may be a previous revision, with the service's current settings. */
+/**
+ * Returns why no instance of this revision may start, or undefined. It may be a previous revision, with the service's
+ * current settings.
+ */
 export function startWait(context: PlanContext, from: InstanceSpec): Explained | undefined {
   const { imageDigest, service, spec } = from;
   const image = imageDigest ?? spec.run.image;
@@ -84,14 +95,19 @@ export function startWait(context: PlanContext, from: InstanceSpec): Explained |
   return wait ?? secretWait(context, user) ?? writerWait(context, sources) ?? buildWait(context, from);
 }
 
-/** Returns why a start waits for an instance that lost a volume to a grant: that may take an hour to stop, and write to it until then. */
+/**
+ * Returns why a start waits for an instance that lost a volume to a grant: that may take an hour to stop, and write to
+ * it until then.
+ */
 function writerWait(context: PlanContext, sources: readonly string[]): Explained | undefined {
   const reserved = sources.filter((one) => context.reserved.volumes.includes(one));
   if (reserved.length === 0) return undefined;
   for (const assignments of context.snapshot.tables.assignments.values())
     for (const { record } of assignments.values()) {
       // Among the processes of another container, it has the files of that one too.
-      const joined = record.run?.join?.pid ? context.snapshot.tables.assignments.get(record.run.join.service) : undefined;
+      const joined = record.run?.join?.pid
+        ? context.snapshot.tables.assignments.get(record.run.join.service)
+        : undefined;
       const runs = [record, ...[...(joined?.values() ?? [])].map((one) => one.record)].map(({ run = {} }) => run);
       const volume = runs.flatMap(clusterVolumesOf).find((one) => reserved.includes(one));
       if (volume !== undefined && context.nodes.get(record.node_id).health === 'alive' && isUngranted(context, record))
@@ -102,7 +118,10 @@ function writerWait(context: PlanContext, sources: readonly string[]): Explained
 
 /** Checks whether the grant of its service is known not to cover an assignment. */
 export function isUngranted(context: PlanContext, assignment: Assignment): boolean {
-  return grantWait(context, assignment.service, workloadOfAssignment(assignment, context.reserved))?.reason === 'grant_missing';
+  return (
+    grantWait(context, assignment.service, workloadOfAssignment(assignment, context.reserved))?.reason ===
+    'grant_missing'
+  );
 }
 
 /** A deployer chooses `drain_s`, and could keep a revoked instance running with it. */
@@ -124,7 +143,9 @@ export function endUngranted(context: PlanContext, name: string): boolean {
     if (mayEnd(view) && !isDeleted && !(view.record.job && view.failedWithNode))
       endInstance(context, view, reason, Math.min(drainS, longestDrainS));
     else if (view.isEnding && !view.gone && drainS > longestDrainS)
-      planAction(context, 'instance_drain', view.entry.key, reason, [drainAssignment(context, assignment, longestDrainS)]);
+      planAction(context, 'instance_drain', view.entry.key, reason, [
+        drainAssignment(context, assignment, longestDrainS),
+      ]);
   }
   return context.actions.length > before;
 }

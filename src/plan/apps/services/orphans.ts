@@ -1,6 +1,7 @@
-// Handles assignments without an instance record: an operator deleted the record, and the agent may still run the instance.
-// Guarantees: no running instance is forgotten. Its record is restored, so that the instance serves or drains; its assignment is deleted
-// only if nothing can run for it.
+// Handles assignments without an instance record: an operator deleted the record, and the agent may still run the
+// instance.
+// Guarantees: no running instance is forgotten. Its record is restored, so that the instance serves or drains; its
+// assignment is deleted only if nothing can run for it.
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
@@ -12,7 +13,10 @@ import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { withLocalPorts } from './assignments.ts';
 import { drainAssignment } from './ending.ts';
 
-/** Decides on an orphaned assignment. delete: nothing runs for it. restore: an agent has its instance. stay: its node is in doubt. */
+/**
+ * Decides on an orphaned assignment. delete: nothing runs for it. restore: an agent has its instance. stay: its node is
+ * in doubt.
+ */
 export function decideOrphan(context: PlanContext, { record }: Entry<Assignment>): 'delete' | 'restore' | 'stay' {
   const node = context.nodes.get(record.node_id);
   if (isInDoubt(node)) return 'stay';
@@ -39,11 +43,21 @@ export function deleteOrphan(context: PlanContext, orphan: Entry<Assignment>): v
   const node = context.nodes.get(orphan.record.node_id);
   const isAbsent = node.health === 'failed' || node.health === 'new';
   const reason = isAbsent ? `its instance is deleted, and node ${node.id} has no agent` : 'its instance is deleted';
-  planAction(context, 'assignment_delete', orphan.key, reason, [remove(orphan)], isAbsent ? agentAbsentGuard(context, node) : []);
+  planAction(
+    context,
+    'assignment_delete',
+    orphan.key,
+    reason,
+    [remove(orphan)],
+    isAbsent ? agentAbsentGuard(context, node) : [],
+  );
 }
 
 /** Returns the deleted record as this controller last saw it, or else rebuilt from the assignment. */
-function deletedRecord(context: PlanContext, { record }: Entry<Assignment>): { key: string; instance: ServiceInstance } {
+function deletedRecord(
+  context: PlanContext,
+  { record }: Entry<Assignment>,
+): { key: string; instance: ServiceInstance } {
   const { memory, nowMs } = context.snapshot;
   const key = context.key('instance', record.service, record.instance_id);
   const known = memory.recall.instances.get(key);
@@ -97,7 +111,10 @@ function restoreRunning(context: PlanContext, orphan: Entry<Assignment>): void {
     'instance_restore',
     key,
     'its record was deleted by hand; it serves until its successor is ready',
-    [{ key, record: instance, expect: 0 }, ...(isMarked ? [] : [replace(orphan, { ...orphan.record, restored_at: restoredAt })])],
+    [
+      { key, record: instance, expect: 0 },
+      ...(isMarked ? [] : [replace(orphan, { ...orphan.record, restored_at: restoredAt })]),
+    ],
     isMarked ? [{ key: orphan.key, modRevision: orphan.modRevision }] : [],
   );
 }

@@ -68,10 +68,16 @@ test('a new controller leaves the assignments of a lost run spec alone, and repa
   cluster.settle();
   const invalid = [...cluster.tables.invalid.keys()];
   assert.deepEqual([invalid.length, cluster.instances('web')], [3, before]);
-  assert.match(cluster.status('web')?.conditions[0]?.message ?? '', /names the run spec .*, which is missing; delete the assignment/);
+  assert.match(
+    cluster.status('web')?.conditions[0]?.message ?? '',
+    /names the run spec .*, which is missing; delete the assignment/,
+  );
   cluster.delete(invalid[0] ?? '');
   cluster.settle();
-  assert.deepEqual([cluster.tables.invalid.size, holders(cluster, 'first'), cluster.instances('web')], [0, keys, before]);
+  assert.deepEqual(
+    [cluster.tables.invalid.size, holders(cluster, 'first'), cluster.instances('web')],
+    [0, keys, before],
+  );
 });
 
 test('the run spec of an invalid assignment stays', () => {

@@ -1,6 +1,7 @@
-// Stores the `run` of assignments once for each node. The other parts of the planner write whole assignments, and know nothing of it.
-// Guarantees: an assignment names a run spec only if that exists when the assignment is written. A run spec stays while an assignment
-// names it, or may name it.
+// Stores the `run` of assignments once for each node. The other parts of the planner write whole assignments, and know
+// nothing of it.
+// Guarantees: an assignment names a run spec only if that exists when the assignment is written. A run spec stays while
+// an assignment names it, or may name it.
 import { specIdOf } from '#model/apps/revision.ts';
 import type { RunSpec } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
@@ -9,24 +10,34 @@ import { planAction } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 
-/** Makes planned assignments name run specs, restores lost specs, and deletes unused ones. Call it after all other parts. */
+/**
+ * Makes planned assignments name run specs, restores lost specs, and deletes unused ones. Call it after all other
+ * parts.
+ */
 export function planRunSpecs(context: PlanContext): void {
   const named = new Set<string>();
   const { clusterId, specs } = context.snapshot.tables;
-  for (const action of context.actions) action.writes = action.writes.map((write) => withSpecId(context, action, write, named));
+  for (const action of context.actions)
+    action.writes = action.writes.map((write) => withSpecId(context, action, write, named));
   for (const key of [...specs.unsettled.keys()].sort()) {
     const { consumers, known, stored } = specs.get(key) ?? {};
     const expect = modRevisionOf(stored);
     if (named.has(key)) continue;
     if (consumers?.size === 0) {
       const { node_id: node, service = '' } = parseKey(clusterId, key)?.ids ?? {};
-      const isInDoubt = context.invalid.partsOf.get(service)?.some(({ ids, kind }) => kind === 'assignment' && ids['node_id'] === node);
+      const isInDoubt = context.invalid.partsOf
+        .get(service)
+        ?.some(({ ids, kind }) => kind === 'assignment' && ids['node_id'] === node);
       if (!isInDoubt) planAction(context, 'spec_delete', key, 'no assignment names it', [{ key, expect }]);
-    } else if (known?.ok) planAction(context, 'spec_write', key, 'assignments name it', [{ key, record: known.entry.record, expect }]);
+    } else if (known?.ok)
+      planAction(context, 'spec_write', key, 'assignments name it', [{ key, record: known.entry.record, expect }]);
   }
 }
 
-/** Adds the id of its run spec to the write of an assignment, and to the action what the id needs. Any other write stays as it is. */
+/**
+ * Adds the id of its run spec to the write of an assignment, and to the action what the id needs. Any other write stays
+ * as it is.
+ */
 function withSpecId(context: PlanContext, action: ClusterAction, write: RecordWrite, named: Set<string>): RecordWrite {
   const { specs } = context.snapshot.tables;
   const assignment = write.record && 'managed' in write.record ? write.record : undefined;

@@ -33,11 +33,17 @@ function change(cluster: ModelCluster, service: Service): ModelCluster {
 }
 
 function runJob(cluster: ModelCluster, id: string): void {
-  cluster.put('job-run', { service: 'web', run_id: id, trigger: 'operator', created_at: '2026-01-01T00:00:00Z' }, 'web', id);
+  cluster.put(
+    'job-run',
+    { service: 'web', run_id: id, trigger: 'operator', created_at: '2026-01-01T00:00:00Z' },
+    'web',
+    id,
+  );
   cluster.settle();
 }
 
-const versionsOf = (cluster: ModelCluster, name = 'web') => cluster.assignments(name).map(({ run }) => run?.secrets?.[0]?.version);
+const versionsOf = (cluster: ModelCluster, name = 'web') =>
+  cluster.assignments(name).map(({ run }) => run?.secrets?.[0]?.version);
 const idsOf = (cluster: ModelCluster) => cluster.instances('web').map(({ instance_id: id }) => id);
 const reasonsOf = (cluster: ModelCluster, name = 'web') => cluster.status(name)?.blocked.map(({ reason }) => reason);
 
@@ -59,7 +65,11 @@ test('a missing secret or version blocks new instances, and stops none', () => {
       assert.deepEqual([cluster.assignments('web'), reasonsOf(cluster)], [before, ['secret_missing']]);
       cluster.pass(3600);
       cluster.settle();
-      assert.deepEqual([cluster.assignments('web'), reasonsOf(cluster)], [before, ['secret_missing']], 'after the deadline');
+      assert.deepEqual(
+        [cluster.assignments('web'), reasonsOf(cluster)],
+        [before, ['secret_missing']],
+        'after the deadline',
+      );
     }
 });
 
@@ -85,7 +95,10 @@ test('a service gets only the secrets of its own stack, even after it has change
   putSecret(cluster, 'a-b', v3);
   cluster.settle();
   change(cluster, of('a-b', v3));
-  assert.deepEqual([cluster.assignments('a-b-web').map(({ stack }) => stack), versionsOf(cluster, 'a-b-web')], [['a-b'], [v3]]);
+  assert.deepEqual(
+    [cluster.assignments('a-b-web').map(({ stack }) => stack), versionsOf(cluster, 'a-b-web')],
+    [['a-b'], [v3]],
+  );
 });
 
 test('a run waits for its secret, and a new version reaches running and later tasks', () => {
@@ -127,6 +140,8 @@ test('an automatic rollback names the versions to which it returns', () => {
 test('the record of a revision follows a version that changes without a rollout', () => {
   const cluster = clusterWith(webOf({ version: v1, on_change: 'signal' }));
   change(cluster, webOf({ version: v2, on_change: 'signal' }));
-  const recorded = [...(cluster.tables.revisions.get('web')?.values() ?? [])].map(({ record }) => record.spec.run.secrets?.[0]?.version);
+  const recorded = [...(cluster.tables.revisions.get('web')?.values() ?? [])].map(
+    ({ record }) => record.spec.run.secrets?.[0]?.version,
+  );
   assert.deepEqual(recorded, [v2]);
 });

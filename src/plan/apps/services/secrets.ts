@@ -12,7 +12,10 @@ import { secretMissing } from '#plan/secrets/versions.ts';
 export function secretWait(context: PlanContext, user: Pick<Service, 'run' | 'stack'>): Explained | undefined {
   const { invalid, secrets } = context.snapshot.tables;
   for (const used of secretsOf(user)) {
-    const missing = secretMissing(used, secrets.get(secretKey(used))?.record.versions.map(({ version }) => version) ?? []);
+    const missing = secretMissing(
+      used,
+      secrets.get(secretKey(used))?.record.versions.map(({ version }) => version) ?? [],
+    );
     if (!missing) continue;
     const broken = invalid.get(context.key('secret', used.scope, used.name));
     return explainReason(broken ? invalidReason(broken) : missing);

@@ -1,5 +1,6 @@
 // Updates the assignments of running instances in place if their service changes without a new revision.
-// Guarantees: an assignment that is up to date is not evaluated again until it, its service or its node's address changes.
+// Guarantees: an assignment that is up to date is not evaluated again until it, its service or its node's address
+// changes.
 import { portsTaken } from '#plan/placement/ports.ts';
 import { hasEveryPort } from '#model/network/ports.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
@@ -77,26 +78,45 @@ function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView
   if (!next || sameJson(next, record)) {
     const writes = portsWrite(view, record);
     // An operator may have written the record without its local ports.
-    if (writes.length > 0) planAction(context, 'instance_ports', view.entry.key, 'its assignment has these ports', writes);
+    if (writes.length > 0)
+      planAction(context, 'instance_ports', view.entry.key, 'its assignment has these ports', writes);
     // What the grant holds back is due when the grant changes.
     else if (next === desired)
-      current.set(assignment, { service: entry, instance: view.entry, ip: node.ip, appAddr: node.app_addr, digest, avoided });
+      current.set(assignment, {
+        service: entry,
+        instance: view.entry,
+        ip: node.ip,
+        appAddr: node.app_addr,
+        digest,
+        avoided,
+      });
     return;
   }
   // `recover` relies on the limit that a lost agent knows.
   if (view.node.health !== 'alive' && next.stop_after_s !== record.stop_after_s) return;
   const reason = `its service or its node changed: ${changed(record, next)}`;
-  planAction(context, 'assignment_write', assignment.key, reason, [replace(assignment, next), ...portsWrite(view, next)]);
+  planAction(context, 'assignment_write', assignment.key, reason, [
+    replace(assignment, next),
+    ...portsWrite(view, next),
+  ]);
 }
 
-/** Plans the versions of secrets that change without a rollout, if they exist and the grant covers them. Returns whether it does. */
+/**
+ * Plans the versions of secrets that change without a rollout, if they exist and the grant covers them. Returns whether
+ * it does.
+ */
 export function passVersions(context: PlanContext, service: Service, assignment: Entry<Assignment>): boolean {
   const next = withRequestedVersions(service, assignment.record);
   if (next === assignment.record || secretWait(context, next)) return false;
   // A grant covers the versions together with the hooks and the probe that were applied with them.
   const candidates = [next, withInPlaceChanges(service, assignment.record)];
-  const granted = candidates.find((one) => !grantWait(context, service.name, workloadOfAssignment(one, context.reserved)));
-  if (granted) planAction(context, 'assignment_write', assignment.key, 'a secret has another version', [replace(assignment, granted)]);
+  const granted = candidates.find(
+    (one) => !grantWait(context, service.name, workloadOfAssignment(one, context.reserved)),
+  );
+  if (granted)
+    planAction(context, 'assignment_write', assignment.key, 'a secret has another version', [
+      replace(assignment, granted),
+    ]);
   return granted !== undefined;
 }
 
@@ -117,8 +137,15 @@ export function replaceTakenControl(context: PlanContext, view: InstanceView): b
   return true;
 }
 
-/** Limits an update to the grant: an instance with host access keeps its probe, hooks and open ports unless the new ones are covered. */
-function withinGrant(context: PlanContext, desired: Assignment, { backup, health, mesh, pre_stop }: Assignment): Assignment {
+/**
+ * Limits an update to the grant: an instance with host access keeps its probe, hooks and open ports unless the new ones
+ * are covered.
+ */
+function withinGrant(
+  context: PlanContext,
+  desired: Assignment,
+  { backup, health, mesh, pre_stop }: Assignment,
+): Assignment {
   if (!grantWait(context, desired.service, workloadOfAssignment(desired, context.reserved))) return desired;
   const { backup: _commands, pre_stop: _hook, ...rest } = desired;
   const { every_port: _ports, ...sidecar } = desired.mesh;
@@ -151,7 +178,8 @@ function desiredAssignment(
   const plain = (service.upstreams ?? []).length === 0 && (record.mesh.upstreams ?? []).length === 0;
   const hasSameWay = (record.mesh.needs_sidecars ?? false) === needsSidecars(service);
   const meshed =
-    record.mesh.mode === 'none' || (plain && hasSameWay && record.mesh.control !== undefined && record.mesh.bind !== undefined);
+    record.mesh.mode === 'none' ||
+    (plain && hasSameWay && record.mesh.control !== undefined && record.mesh.bind !== undefined);
   const avoids = (context.snapshot.memory.avoidedPorts.get(view.node.machine)?.size ?? 0) > 0;
   const hasDigest = record.image_digest !== undefined || digest === undefined;
   const ending = record.managed ? endingOf(service) : {};

@@ -1,5 +1,5 @@
-// Services without a valid `run`: unmanaged ones, whose instances an operator registers; broken and ungranted ones, whose instances
-// stay as they are.
+// Services without a valid `run`: unmanaged ones, whose instances an operator registers; broken and ungranted ones,
+// whose instances stay as they are.
 // Guarantees: only the operator deletes an instance that no agent runs; a broken service ends no instance.
 import { drainSecondsOf, replicasOf } from '#model/apps/defaults.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
@@ -17,12 +17,20 @@ import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { sameJson } from '#model/core/json.ts';
 import { deleteEnded, endInstance } from './ending.ts';
-import { hasReason, type InstanceView, servicePartsOf, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
+import {
+  hasReason,
+  type InstanceView,
+  servicePartsOf,
+  type ServiceParts,
+} from '#plan/apps/instances/instance-views.ts';
 import { endOrphan, decideOrphan, restoreOrphan } from './orphans.ts';
 import { keepUpToDate } from './sync-assignments.ts';
 import { invalidCondition, invalidReason, type ServiceReport } from '#plan/core/cluster/status.ts';
 
-/** Plans a service without `run`: registers its instances with their agents, and ends those that PhotonCloud had started. */
+/**
+ * Plans a service without `run`: registers its instances with their agents, and ends those that PhotonCloud had
+ * started.
+ */
 export function planUnmanaged(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const service = entry.record;
   const parts = servicePartsOf(context, service.name, 0);
@@ -40,7 +48,8 @@ export function planUnmanaged(context: PlanContext, entry: Entry<Service>): Serv
       else if (view.node.health === 'alive') register(context, service, view, access);
       else resume(context, view);
       // Only `register` gives an assignment more access, so that the agent can check it.
-      if (!wait && view.assignment && sameJson(view.assignment.record.host_access ?? [], access)) refreshable.push(view);
+      if (!wait && view.assignment && sameJson(view.assignment.record.host_access ?? [], access))
+        refreshable.push(view);
     }
   }
   for (const wait of waits.values()) context.blocked.push({ key: entry.key, ...wait });
@@ -64,8 +73,8 @@ function whyCallsAreRefused({ isEnding, record }: InstanceView): Explained[] {
 }
 
 /**
- * Ends calls to the registered instances whose present ports have no grant, whatever a deployer has made of their service. Returns whether
- * it planned anything.
+ * Ends calls to the registered instances whose present ports have no grant, whatever a deployer has made of their
+ * service. Returns whether it planned anything.
  */
 export function withdrawUngranted(context: PlanContext, name: string): boolean {
   const instances = context.snapshot.tables.instances.get(name)?.values() ?? [];
@@ -86,21 +95,32 @@ export function withdrawUngranted(context: PlanContext, name: string): boolean {
   return context.actions.length > before;
 }
 
-/** Returns why a registered instance must not have the ports that it has now. Those that only its service names do not count yet. */
+/**
+ * Returns why a registered instance must not have the ports that it has now. Those that only its service names do not
+ * count yet.
+ */
 function presentWait(context: PlanContext, { assignment, node, record }: InstanceView): Explained | undefined {
   const service = context.snapshot.tables.services.get(record.service)?.record;
   const extra = (record.extra_ports ?? []).map(({ app_port: port }) => port);
   const access = new Set(loopbackAccessOf(record.ip, record.port, extra));
   if (assignment) for (const one of workloadOfAssignment(assignment.record, context.reserved).access) access.add(one);
   else if (service && !service.run)
-    for (const one of registeredAccessOf({ ...service, extra_ports: [], upstreams: [] }, { instance: record, node: node.entry?.record }))
+    for (const one of registeredAccessOf(
+      { ...service, extra_ports: [], upstreams: [] },
+      { instance: record, node: node.entry?.record },
+    ))
       access.add(one);
   return grantWait(context, record.service, { access: [...access].sort() });
 }
 
 /** Undoes `withdrawUngranted` for an instance whose state no agent reports. */
 function resume(context: PlanContext, view: InstanceView): void {
-  if (!hasReason(view.record, 'grant_missing') || (view.node.entry && !neverHadAgent(view.node)) || presentWait(context, view)) return;
+  if (
+    !hasReason(view.record, 'grant_missing') ||
+    (view.node.entry && !neverHadAgent(view.node)) ||
+    presentWait(context, view)
+  )
+    return;
   const { reason: _text, reason_code: _code, reason_details: _details, ...rest } = view.record;
   planAction(context, 'instance_grant', view.entry.key, 'its loopback ports are granted', [
     replace(view.entry, { ...rest, state: 'ready' }),
@@ -171,7 +191,10 @@ export function planBroken(context: PlanContext, name: string, broken: InvalidRe
   return { ...report, conditions: [invalidCondition(broken)] };
 }
 
-/** Plans a service that requests more than its grant or its size limit allows: nothing of that is applied, and its status reports why. */
+/**
+ * Plans a service that requests more than its grant or its size limit allows: nothing of that is applied, and its
+ * status reports why.
+ */
 export function planUngranted(context: PlanContext, { key, record }: Entry<Service>, wait: Explained): ServiceReport {
   context.blocked.push({ key, ...wait });
   return { ...planFrozen(context, record.name, () => false), desired: replicasOf(record), updated: 0, blocked: [wait] };

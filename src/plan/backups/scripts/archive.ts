@@ -1,9 +1,13 @@
-// Archives a running PostgreSQL, and replays that archive (ADR 34). The scripts run as the owner of its files, after the login of a dump.
-// Guarantees: the spool has all WAL since a base backup, or is discarded. It and the WAL that the server keeps for it take a limited share of the disk.
-// A replay fails unless it reaches its time.
+// Archives a running PostgreSQL, and replays that archive (ADR 34). The scripts run as the owner of its files, after
+// the login of a dump.
+// Guarantees: the spool has all WAL since a base backup, or is discarded. It and the WAL that the server keeps for it
+// take a limited share of the disk. A replay fails unless it reaches its time.
 import { postgres } from './postgres.ts';
 
-/** Below the data directory, so that it moves with the data, and ends with it. pg_basebackup and pg_rewind skip a name with this prefix. */
+/**
+ * Below the data directory, so that it moves with the data, and ends with it. pg_basebackup and pg_rewind skip a name
+ * with this prefix.
+ */
 export const spoolPath = ['pg_wal', 'pgsql_tmp.archive'];
 
 /** Patroni must ignore this replication slot. */
@@ -12,8 +16,10 @@ export const archiveSlot = 'photoncloud_archive';
 /** In the directory of a base backup. */
 const baseDirectory = 'photoncloud-base';
 
-// The limit is a power of two less one, so that it seldom changes, and differs from one of a user. It holds without a controller.
-// The limit for slots would also invalidate those of a user, and a user's own may be too high: `wal_keep_size` then replaces our slot.
+// The limit is a power of two less one, so that it seldom changes, and differs from one of a user. It holds without a
+// controller.
+// The limit for slots would also invalidate those of a user, and a user's own may be too high: `wal_keep_size` then
+// replaces our slot.
 const beside = `export PGAPPNAME=${archiveSlot} PGOPTIONS="$PGOPTIONS -c lc_messages=C"
 data=$(sql -c 'SHOW data_directory')
 spool=$data/${spoolPath.join('/')} slot="FROM pg_replication_slots WHERE slot_name = '${archiveSlot}'"
@@ -39,8 +45,8 @@ free_mb=\${disk% *} spare_mb=\${disk#* } limit=63
 while [ $((limit * 20 + 10)) -le "$free_mb" ]; do limit=$((limit * 2 + 1)); done`;
 
 /**
- * Writes a base backup into `$dump`, and prints `segment NAME`. Without `$after`, it begins a new spool for the order `$order`: the empty
- * `.partial` file makes pg_receivewal start at that segment.
+ * Writes a base backup into `$dump`, and prints `segment NAME`. Without `$after`, it begins a new spool for the order
+ * `$order`: the empty `.partial` file makes pg_receivewal start at that segment.
  */
 const base = String.raw`${beside}
 [ "$(sql -c 'SELECT count(*) FROM pg_tablespace')" = 2 ] || { echo 'the server has a tablespace of its own' >&2; exit 1; }
@@ -60,12 +66,13 @@ fi
 echo "segment $segment"`;
 
 /**
- * Fetches the new WAL into the spool, and deletes that before `$segment`. Prints `until MILLISECONDS`, and `large` if a base backup should
- * follow. If the spool is not that of the order `$after`, or cannot continue, it discards it and prints no time; `gap WHY` if WAL was lost.
+ * Fetches the new WAL into the spool, and deletes that before `$segment`. Prints `until MILLISECONDS`, and `large` if a
+ * base backup should follow. If the spool is not that of the order `$after`, or cannot continue, it discards it and
+ * prints no time; `gap WHY` if WAL was lost.
  *
- * A replay reaches a time only if a later commit follows, so a primary commits one. It waits for a synchronous standby, and so fails on a
- * primary that was replaced. pg_receivewal gets neither the slot nor `--synchronous`: it would then count as such a standby. It refuses a
- * `.partial` file whose padding was interrupted.
+ * A replay reaches a time only if a later commit follows, so a primary commits one. It waits for a synchronous standby,
+ * and so fails on a primary that was replaced. pg_receivewal gets neither the slot nor `--synchronous`: it would then
+ * count as such a standby. It refuses a `.partial` file whose padding was interrupted.
  */
 const wal = String.raw`${beside}
 end() { discard; [ -z "$1" ] || echo "gap $1"; exit 0; }
@@ -107,11 +114,12 @@ echo "until $until"`;
 const loadedName = 'photoncloud_restore';
 
 /**
- * Replays the WAL in `$dump` on the base backup in `$volume`, up to `$at`, and leaves a stopped server with the present password of its
- * administrator. With `$database`, it also dumps that one for `replace`.
+ * Replays the WAL in `$dump` on the base backup in `$volume`, up to `$at`, and leaves a stopped server with the present
+ * password of its administrator. With `$database`, it also dumps that one for `replace`.
  *
- * The newest writes are in the `.partial` file. Without `hot_standby`, the server is ready only after it has reached the time. The parameters
- * that Patroni has written stay, except those that tie the server to other members or to a path.
+ * The newest writes are in the `.partial` file. Without `hot_standby`, the server is ready only after it has reached
+ * the time. The parameters that Patroni has written stay, except those that tie the server to other members or to a
+ * path.
  */
 const replay = String.raw`mkdir -p "$PGDATA"; chmod 700 "$PGDATA"; cd "$PGDATA"
 mv "$volume/${baseDirectory}"/* .; rm -r "$volume/${baseDirectory}"
@@ -144,8 +152,8 @@ fi
 kill -INT $server; wait $server`;
 
 /**
- * Loads the dump of `replay` into the running server, and exchanges it for `$database`, which becomes `$kept`. The rename blocks new
- * sessions, and waits for the end of the others, so an interruption leaves no database closed.
+ * Loads the dump of `replay` into the running server, and exchanges it for `$database`, which becomes `$kept`. The
+ * rename blocks new sessions, and waits for the end of the others, so an interruption leaves no database closed.
  */
 const replace = String.raw`oid_of() { sql -c "SELECT oid FROM pg_database WHERE datname = '$1'"; }
 is_done=$(oid_of "$kept"); [ -z "$is_done" ] || exit 0

@@ -10,7 +10,8 @@ export const mongo: Scripts = {
     (umask 077; printf "password: '%s'\\n" "$(value MONGO_INITDB_ROOT_PASSWORD | sed "s/'/''/g")" >/dev/shm/login)
     mongodump "$address" --archive="$dump/dump" --config=/dev/shm/login --username="$user" --authenticationDatabase=admin`,
   // The dump has the users. A server with the app's options may wait for its replica set, or for a login.
-  prepare: 'unset MONGO_INITDB_ROOT_USERNAME MONGO_INITDB_ROOT_USERNAME_FILE MONGO_INITDB_ROOT_PASSWORD MONGO_INITDB_ROOT_PASSWORD_FILE',
+  prepare:
+    'unset MONGO_INITDB_ROOT_USERNAME MONGO_INITDB_ROOT_USERNAME_FILE MONGO_INITDB_ROOT_PASSWORD MONGO_INITDB_ROOT_PASSWORD_FILE',
   server: 'docker-entrypoint.sh mongod --dbpath "$directory" --port "$port"',
   ready: 'mongodump "$address" --db=none --archive',
   load: 'mongorestore "$address" --archive="$dump/dump" --stopOnError',

@@ -1,6 +1,7 @@
-// Dumps and loads MariaDB and MySQL: the accounts in `users.sql`, and line N of `databases` in `N.grants.sql`, `N.tables.sql`,
-// `N.programs.sql` and `N.views.sql`. The tables of all databases are from one transaction.
-// Guarantees: a load gives no text of a user to the administrator's client as a script. A database whose tables fail is left out.
+// Dumps and loads MariaDB and MySQL: the accounts in `users.sql`, and line N of `databases` in `N.grants.sql`,
+// `N.tables.sql`, `N.programs.sql` and `N.views.sql`. The tables of all databases are from one transaction.
+// Guarantees: a load gives no text of a user to the administrator's client as a script. A database whose tables fail is
+// left out.
 import type { Scripts } from './scripts.ts';
 
 // With a random password for root, only the app's user is known.
@@ -14,7 +15,8 @@ to() { program=$1; shift; MYSQL_PWD=$MYSQL_PWD $program --host=127.0.0.1 --port=
 sql() { to $client --binary-mode --comments --batch --skip-column-names --default-character-set=binary "$@"; }`;
 
 /**
- * Writes one file for each database, without the final definitions of the views. A name with a line break could forge a beginning.
+ * Writes one file for each database, without the final definitions of the views. A name with a line break could forge a
+ * beginning.
  * Each line arrives in pieces, followed by an empty one: mawk takes quadratic time to read a long line.
  */
 const divide = String.raw`!inside && /^CREATE DATABASE \/\*!32312 / { close(file); file = (++count) ".tables.sql"; printf "%s", header >file; uses = 0 }
@@ -26,12 +28,16 @@ END { if (count != expected) { print "the dump has " count + 0 " of " expected "
 
 const quoted = (column: string): string => `char(96), replace(${column}, char(96), repeat(char(96), 2)), char(96)`;
 
-/** Returns SQL that compares a column with the current database. The first comparison limits the search, but may ignore case. */
+/**
+ * Returns SQL that compares a column with the current database. The first comparison limits the search, but may ignore
+ * case.
+ */
 const isCurrent = (column: string): string => `${column} = database() AND hex(${column}) = hex(database())`;
 
 /**
- * Prints the statements that let a loader use the sequences of other databases in its defaults. A placeholder serves until the sequence's
- * own database is loaded. Text between quotes does not count: an app could name any sequence there.
+ * Prints the statements that let a loader use the sequences of other databases in its defaults. A placeholder serves
+ * until the sequence's own database is loaded. Text between quotes does not count: an app could name any sequence
+ * there.
  */
 const listGrants = `SELECT DISTINCT concat('EXECUTE IMMEDIATE 0x', hex(concat('CREATE DATABASE IF NOT EXISTS ', home)),
   '; EXECUTE IMMEDIATE 0x', hex(concat('CREATE SEQUENCE IF NOT EXISTS ', home, '.', name)),
@@ -51,10 +57,12 @@ const listDefinitions = `SELECT concat('SELECT ''', type, '''$end SHOW CREATE ',
 ) objects ORDER BY step, place, type`;
 
 /**
- * Turns the rows of SHOW CREATE into statements. Only the administrator may name their definers, but the client can take a part of a body
- * for a statement of its own, for example in a comment. A prepared statement is always a single one. If the server cannot prepare a
- * definition, a random delimiter keeps the client from dividing it; with binary text, the client knows that command only in lower case.
- * A program takes its default character set from the database, which may have had another one when the program was created.
+ * Turns the rows of SHOW CREATE into statements. Only the administrator may name their definers, but the client can
+ * take a part of a body for a statement of its own, for example in a comment. A prepared statement is always a single
+ * one. If the server cannot prepare a definition, a random delimiter keeps the client from dividing it; with binary
+ * text, the client knows that command only in lower case.
+ * A program takes its default character set from the database, which may have had another one when the program was
+ * created.
  */
 const writeDefinitions = String.raw`function unescape(text,    parts, count, at) {
   count = split(text, parts, /\\\\/); text = ""
@@ -77,8 +85,9 @@ NF == 1 { type = $1; next }
   print "SET sql_mode = ''; SET NAMES binary; SET @definition = '" text "';\n" settings "EXECUTE IMMEDIATE @definition;" >file
 }`;
 
-// With skip-name-resolve, MariaDB ignores an account with a host name, and cannot show it (errors 1133 and 1141). The dump must not grant
-// it a role, which would create it without a password. LOCK TABLES in a load would keep a table from using its sequence.
+// With skip-name-resolve, MariaDB ignores an account with a host name, and cannot show it (errors 1133 and 1141). The
+// dump must not grant it a role, which would create it without a password. LOCK TABLES in a load would keep a table
+// from using its sequence.
 const dump = String.raw`work=$(mktemp -d); cd "$dump"; end=@$(cut -c 1-2,25- /proc/sys/kernel/random/uuid)
 cat >"$work/divide" <<'END'
 ${divide}
@@ -124,12 +133,13 @@ for name; do
   LC_ALL=C awk -F '\t' -v number=$number -v collation="$collation" -v prepares="$prepares" -v end="$end" -f "$work/definitions" "$work/rows"
 done`;
 
-// The accounts are loaded twice: definers must exist before their programs, and tables before the privileges on them. Only root@localhost
-// may grant PROXY (error 1698), and MariaDB keeps privileges on dropped objects (1054, 1146, 1305). The accounts may change the password of
-// root, so an administrator of our own continues. Each database has a loader with access to nothing else; in a GRANT, an underscore matches
-// any character. MariaDB's image keeps the password of its health check in a file. A database that is left out is dropped again after
-// each later one, which may have created a placeholder in it. Only accounts that are dumped as tables need FLUSH PRIVILEGES, which would
-// hide an account with a host name from the second load. MySQL has a binary log by default, and then refuses most functions.
+// The accounts are loaded twice: definers must exist before their programs, and tables before the privileges on them.
+// Only root@localhost may grant PROXY (error 1698), and MariaDB keeps privileges on dropped objects (1054, 1146, 1305).
+// The accounts may change the password of root, so an administrator of our own continues. Each database has a loader
+// with access to nothing else; in a GRANT, an underscore matches any character. MariaDB's image keeps the password of
+// its health check in a file. A database that is left out is dropped again after each later one, which may have created
+// a placeholder in it. Only accounts that are dumped as tables need FLUSH PRIVILEGES, which would hide an account with
+// a host name from the second load. MySQL has a binary log by default, and then refuses most functions.
 const load = String.raw`work=$(mktemp -d); cd "$work"; password=$(cat /proc/sys/kernel/random/uuid) quote=$(printf '\140')
 check=$(sed -n 's/^password=//p' "$(sql -e 'SELECT @@datadir')/.my-healthcheck.cnf" 2>/dev/null || true)
 wildcards='[_%\\]'; [ "$(sql -e 'SELECT @@partial_revokes' 2>/dev/null)" != 1 ] || wildcards='a^'

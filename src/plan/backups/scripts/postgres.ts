@@ -1,5 +1,6 @@
 // Dumps and loads PostgreSQL: the roles in `globals.sql`, and each database in `OID.dump`, an archive of pg_dump.
-// Guarantees: the superuser runs an app's code only if a superuser's object uses it. A database that fails accepts only superusers.
+// Guarantees: the superuser runs an app's code only if a superuser's object uses it. A database that fails accepts only
+// superusers.
 import type { Scripts } from './scripts.ts';
 
 // The owner of a database can set its defaults, which would also apply to our sessions.
@@ -10,7 +11,8 @@ export PGOPTIONS='-c role=none -c search_path=pg_catalog -c default_transaction_
 PGOPTIONS="$PGOPTIONS -c local_preload_libraries="
 sql() { psql --no-psqlrc --no-password --quiet --no-align --tuples-only --set ON_ERROR_STOP=1 --set VERBOSITY=terse "$@"; }`;
 
-// An interrupted DROP DATABASE leaves the limit -2. restic finds more unchanged blocks in an archive that is not compressed.
+// An interrupted DROP DATABASE leaves the limit -2. restic finds more unchanged blocks in an archive that is not
+// compressed.
 // A new server can't create the tablespaces, whose directories are missing or have the previous files.
 const dump = `cd "$dump"
 closed=$(sql -c "SELECT datname FROM pg_database WHERE NOT datallowconn AND datname <> 'template0'")
@@ -22,8 +24,9 @@ done <databases
 pg_dumpall --no-password --roles-only --file=globals.sql`;
 
 /**
- * Divides the statements of `globals.sql`: the superuser's own attributes go to `superuser`, and all others to `globals`, except those in
- * the file `existing`. A line between quotes starts no statement: a role can have any text in its settings. The dump doubles each quote.
+ * Divides the statements of `globals.sql`: the superuser's own attributes go to `superuser`, and all others to
+ * `globals`, except those in the file `existing`. A line between quotes starts no statement: a role can have any text
+ * in its settings. The dump doubles each quote.
  */
 const divideGlobals = `FILENAME == "existing" { existing[$0]; next }
 function isOwn(verb, rest) { return index($0, verb user rest) == 1 || index($0, verb "\\"" user "\\"" rest) == 1 }
@@ -41,12 +44,16 @@ function isOwn(verb, rest) { return index($0, verb user rest) == 1 || index($0, 
 const inert =
   'SCHEMA|EXTENSION|PROCEDURAL|CAST|TRANSFORM|ACCESS|OPERATOR|TEXT|COLLATION|CONVERSION|FOREIGN DATA|SERVER|USER|BLOBS?|LARGE|PUBLICATION';
 
-/** Entries that need all others. PostgreSQL itself refreshes a materialized view as its owner. 826 is the catalog pg_default_acl. */
+/**
+ * Entries that need all others. PostgreSQL itself refreshes a materialized view as its owner. 826 is the catalog
+ * pg_default_acl.
+ */
 const deferred = '826 |[0-9]+ [0-9]+ (COMMENT|SECURITY|SUBSCRIPTION) |0 [0-9]+ MATERIALIZED VIEW DATA ';
 
 /**
- * Divides the table of contents, whose lines end with an owner, into lists. Prints `LIST ROLE KIND` for each: the role is an oid, 0 for
- * the superuser, or 1 for a role without privileges. `isInert` explains the kinds. The privileges on the objects of a list are in `LIST.acl`.
+ * Divides the table of contents, whose lines end with an owner, into lists. Prints `LIST ROLE KIND` for each: the role
+ * is an oid, 0 for the superuser, or 1 for a role without privileges. `isInert` explains the kinds. The privileges on
+ * the objects of a list are in `LIST.acl`.
  *
  * A trigger has the owner of its table, but another user may have written its condition.
  * Event triggers come last, so that the load fires none.
@@ -74,7 +81,10 @@ $4 == "ACL" && count { print >(list ".acl"); next }
   print >list
 }`;
 
-/** Lists the kinds of apps' code that a definition could run. It reads the catalog, because such code can create more during the load. */
+/**
+ * Lists the kinds of apps' code that a definition could run. It reads the catalog, because such code can create more
+ * during the load.
+ */
 const findHazards = `WITH apps AS (SELECT oid FROM pg_roles WHERE NOT rolsuper)
 SELECT 'domain' FROM pg_type WHERE typtype = 'd' AND typowner IN (TABLE apps)
 UNION SELECT 'function' FROM pg_proc p JOIN pg_language l ON l.oid = prolang
@@ -82,8 +92,10 @@ UNION SELECT 'function' FROM pg_proc p JOIN pg_language l ON l.oid = prolang
 UNION SELECT 'key' FROM pg_partitioned_table JOIN pg_class c ON c.oid = partrelid WHERE partexprs IS NOT NULL AND relowner IN (TABLE apps)`;
 
 /**
- * Succeeds if a list runs no code of an app. The superuser then creates its entries, which their owner may lack the rights to do.
- * - `parsed`: PostgreSQL checks the domains in a literal of an array, row or range. For a trigger, it also simplifies the partition key.
+ * Succeeds if a list runs no code of an app. The superuser then creates its entries, which their owner may lack the
+ * rights to do.
+ * - `parsed`: PostgreSQL checks the domains in a literal of an array, row or range. For a trigger, it also simplifies
+ *   the partition key.
  * - `folded`: it also calls immutable functions whose arguments are constant.
  * - `evaluated`: it may run any expression.
  */
@@ -98,8 +110,9 @@ const isInert = String.raw`is_inert() {
 }`;
 
 /**
- * Selects the schemas in which only the lack of USAGE keeps the role from data or from a privileged function. With USAGE, its code could
- * store a view on them, which outlasts the load. A relocatable extension does not rely on its schema for protection.
+ * Selects the schemas in which only the lack of USAGE keeps the role from data or from a privileged function. With
+ * USAGE, its code could store a view on them, which outlasts the load. A relocatable extension does not rely on its
+ * schema for protection.
  */
 const guardedSchemas = `SELECT namespace FROM (
     SELECT p.tableoid, p.oid, pronamespace, proowner FROM pg_proc p JOIN pg_language l ON l.oid = prolang
@@ -112,10 +125,12 @@ const guardedSchemas = `SELECT namespace FROM (
     AND (class, id) NOT IN (SELECT classid, objid FROM pg_depend JOIN pg_extension e ON e.oid = refobjid WHERE deptype = 'e' AND extrelocatable)`;
 
 /**
- * Creates the login for a list, and lends its role what it lacks to create the entries, for example if the superuser has created them.
- * Writes the statements that undo this to the file `undo`; the login owns objects only if a function has reset the role.
- * The role could write its own copy of a function in a trusted language that runs with the caller's rights, so EXECUTE on it is harmless.
- * pg_depend is no guide: an app can make its objects depend on anything. The role pg_database_owner can have no members.
+ * Creates the login for a list, and lends its role what it lacks to create the entries, for example if the superuser
+ * has created them. Writes the statements that undo this to the file `undo`; the login owns objects only if a function
+ * has reset the role.
+ * The role could write its own copy of a function in a trusted language that runs with the caller's rights, so EXECUTE
+ * on it is harmless. pg_depend is no guide: an app can make its objects depend on anything. The role pg_database_owner
+ * can have no members.
  */
 const lend = String.raw`\set list ${'`cat list`'}
 CREATE ROLE :"loader" LOGIN PASSWORD :'password';
@@ -145,9 +160,10 @@ SELECT format('GRANT %s TO %I', privilege, :'role') FROM lent
   UNION ALL SELECT format('ALTER DATABASE %I CONNECTION LIMIT -1', datname) FROM pg_database
     WHERE datname = current_database() AND datconnlimit = 0 \gexec`;
 
-// Functions of a user run during a load, for example in a CHECK, and could undo a SET ROLE of the superuser. So each list has a login.
-// The image may have created roles. The superuser keeps its present password until the end.
-// TimescaleDB must not act on its tables during a load. A database is complete without statistics, which autovacuum collects later.
+// Functions of a user run during a load, for example in a CHECK, and could undo a SET ROLE of the superuser. So each
+// list has a login. The image may have created roles. The superuser keeps its present password until the end.
+// TimescaleDB must not act on its tables during a load. A database is complete without statistics, which autovacuum
+// collects later.
 const load = String.raw`work=$(mktemp -d); cd "$work"; password=$(cat /proc/sys/kernel/random/uuid)
 sql -o existing -c "SELECT format('CREATE ROLE %I;', rolname) FROM pg_roles"
 cat >divide <<'END'

@@ -1,6 +1,7 @@
 /**
- * The shell scripts for one kind of database server. They run in its image, under `sh -e`. Each has the variables `dump` (the directory of
- * the dump) and `port` (from the server's options, or empty), and the function `value NAME`, which also reads `NAME_FILE`.
+ * The shell scripts for one kind of database server. They run in its image, under `sh -e`. Each has the variables
+ * `dump` (the directory of the dump) and `port` (from the server's options, or empty), and the function `value NAME`,
+ * which also reads `NAME_FILE`.
  */
 export interface Scripts {
   /** The default, and the options of the server that change it. */

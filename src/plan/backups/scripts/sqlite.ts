@@ -29,7 +29,8 @@ copy=${sqlitePath}$1; ! cmp -s "$copy" "$1" || exit 0
 if [ "$(stat -c %h "$1")" != 1 ]; then own=$(mktemp -p "\${1%/*}"); cp -a --attributes-only "$1" "$own"; mv -T "$own" "$1"; fi
 touch -r "$1" "$copy"; cp --preserve=timestamps "$copy" "$1"`;
 
-// A row that violates a CHECK is no damage. The app's SQLite may compute the expression of an index differently; quick_check skips that.
+// A row that violates a CHECK is no damage. The app's SQLite may compute the expression of an index differently;
+// quick_check skips that.
 const check = `${refuseOddSideFiles}
 ask() { ${client} "$1" "PRAGMA ignore_check_constraints = ON; $2" 2>&1 || true; }
 result=$(ask "$1" 'PRAGMA integrity_check(1)'); [ "$result" != ok ] || exit 0
@@ -46,5 +47,8 @@ const uncheckable = [
   /^it has a computed index$|^its journal is no regular file$|unable to open database/,
 ];
 
-/** Checks whether an error of `check` leaves open if there is damage: the node's SQLite may be missing, or lack a feature of the app's. */
+/**
+ * Checks whether an error of `check` leaves open if there is damage: the node's SQLite may be missing, or lack a
+ * feature of the app's.
+ */
 export const isUncheckable = (error: string): boolean => uncheckable.some((pattern) => pattern.test(error));

@@ -10,7 +10,9 @@ import type { InvalidIndex } from './invalid-records.ts';
 import type { NodeView, NodeViews } from './node-view.ts';
 import type { ClusterSnapshot } from './snapshot.ts';
 
-/** Shared by all parts of the cluster planner, which add their actions to it. `PlanContext` adds what placement needs. */
+/**
+ * Shared by all parts of the cluster planner, which add their actions to it. `PlanContext` adds what placement needs.
+ */
 export interface CoreContext {
   snapshot: ClusterSnapshot;
   timings: Timings;

@@ -37,7 +37,15 @@ export function indexInvalid(invalid: ReadonlyMap<string, InvalidRecord>): Inval
   return { meta, nodes, liveness, services, targets, ingress, partsOf };
 }
 
-const parts: ReadonlySet<string> = new Set(['instance', 'assignment', 'service-status', 'revision', 'job-run', 'volume', 'move']);
+const parts: ReadonlySet<string> = new Set([
+  'instance',
+  'assignment',
+  'service-status',
+  'revision',
+  'job-run',
+  'volume',
+  'move',
+]);
 
 function append(map: Map<string, InvalidRecord[]>, name: string, broken: InvalidRecord): void {
   const row = map.get(name);

@@ -1,5 +1,5 @@
-// Keeps the last valid state of missing or broken instance records with an assignment, and of broken assignments. It helps the controller,
-// but is never required: a new controller starts without it.
+// Keeps the last valid state of missing or broken instance records with an assignment, and of broken assignments. It
+// helps the controller, but is never required: a new controller starts without it.
 // Guarantees: keeps nothing for a key with a valid record, nor for an instance whose assignment is deleted.
 // The caller must: report every change of an instance or an assignment, one by one, in order.
 import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
@@ -14,7 +14,11 @@ export class LastKnownRecords implements LastKnown {
   /** Runs `change`, which updates the tables for a key, and keeps the valid record that it removes. */
   around(tables: ClusterTables, key: string, change: () => void): void {
     const parsed = parseKey(tables.clusterId, key);
-    const [service, id, node] = [parsed?.ids['service'] ?? '', parsed?.ids['instance_id'] ?? '', parsed?.ids['node_id'] ?? ''];
+    const [service, id, node] = [
+      parsed?.ids['service'] ?? '',
+      parsed?.ids['instance_id'] ?? '',
+      parsed?.ids['node_id'] ?? '',
+    ];
     if (parsed?.kind === 'instance') {
       const stood = (): ServiceInstance | undefined => tables.instances.get(service)?.get(id)?.record;
       const before = stood() ?? this.instances.get(key);

@@ -4,7 +4,8 @@ import type { Entry } from '#model/store/entry.ts';
 
 /**
  * alive: its agent holds its lease. new: no agent was ever seen. doubt: absent, but nothing is decided yet.
- * lost: its instances are marked, and the grace period runs. failed: its instances are replaced. unknown: its record is broken.
+ * lost: its instances are marked, and the grace period runs. failed: its instances are replaced. unknown: its record is
+ * broken.
  */
 export type NodeHealth = 'alive' | 'new' | 'doubt' | 'lost' | 'failed' | 'unknown';
 

@@ -1,6 +1,6 @@
 // Leaves out the parts of a report that are too large. Pure.
-// Guarantees: no report makes the record of a node or an instance large. The controller writes these records again with each small change,
-// and all sidecars read the instances.
+// Guarantees: no report makes the record of a node or an instance large. The controller writes these records again with
+// each small change, and all sidecars read the instances.
 import type { InstanceReport, NodeReport, OrderReport } from '#model/core/generated.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import { observedPart } from '#plan/core/observed-instance.ts';
@@ -20,7 +20,10 @@ const mostBytes = {
 
 const sizeOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value));
 
-/** Leaves out the oversized parts of a node's report, and keeps the smallest conditions. The agent still enforces an omitted policy. */
+/**
+ * Leaves out the oversized parts of a node's report, and keeps the smallest conditions. The agent still enforces an
+ * omitted policy.
+ */
 export function boundedNodeReport({
   capacity,
   conditions,
@@ -31,7 +34,9 @@ export function boundedNodeReport({
   ...rest
 }: NodeReport): NodeReport {
   let left = mostBytes.conditions;
-  const bySize = (conditions ?? []).map((condition) => ({ condition, bytes: sizeOf(condition) })).sort((a, b) => a.bytes - b.bytes);
+  const bySize = (conditions ?? [])
+    .map((condition) => ({ condition, bytes: sizeOf(condition) }))
+    .sort((a, b) => a.bytes - b.bytes);
   const kept = new Set(bySize.flatMap(({ condition, bytes }) => ((left -= bytes) >= 0 ? [condition] : [])));
   return {
     ...rest,
@@ -44,7 +49,10 @@ export function boundedNodeReport({
   };
 }
 
-/** Returns the report without its oversized parts, and without unknown fields, which can take twenty times their size in memory. */
+/**
+ * Returns the report without its oversized parts, and without unknown fields, which can take twenty times their size in
+ * memory.
+ */
 export function boundedInstanceReport(report: InstanceReport): InstanceReport {
   const { copies, reason_details: details, ...rest } = observedPart(report);
   return {

@@ -1,5 +1,6 @@
 // The run specs of all nodes, and the assignments that name them.
-// Guarantees: the order in which both arrive does not matter. An assignment keeps its `run` if its run spec is deleted or damaged later.
+// Guarantees: the order in which both arrive does not matter. An assignment keeps its `run` if its run spec is deleted
+// or damaged later.
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { specKeyOf, withRunSpec } from '#model/apps/run-specs.ts';
 

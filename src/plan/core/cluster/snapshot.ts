@@ -1,7 +1,7 @@
-// The input of the cluster planner: the records of a cluster, sorted into tables, and what the controller knows only from watching the
-// store.
-// Guarantees: putParsed and removeKey change one record, at a cost that does not depend on the size of the cluster. An unchanged entry
-// stays the same object, so that results may be cached by it.
+// The input of the cluster planner: the records of a cluster, sorted into tables, and what the controller knows only
+// from watching the store.
+// Guarantees: putParsed and removeKey change one record, at a cost that does not depend on the size of the cluster. An
+// unchanged entry stays the same object, so that results may be cached by it.
 // The caller must: parse each record once per change (parseEntry), and never change an entry or a table during a plan.
 import type { PruneResult } from '#model/backups/backups.ts';
 import { expressionProblems } from '#model/placement/expressions.ts';
@@ -151,7 +151,9 @@ export interface Schedule {
 
 /** Evaluates schedules with calendars and time zones; comes with the snapshot. */
 export interface Schedules {
-  /** Returns the first time of the schedule after `afterMs`; undefined if there is none, or if the schedule is invalid. */
+  /**
+   * Returns the first time of the schedule after `afterMs`; undefined if there is none, or if the schedule is invalid.
+   */
   nextRun(schedule: Schedule, afterMs: number): number | undefined;
   /** Returns why a schedule is invalid, with the path of the problem. */
   problem(schedule: Schedule): { path: string; message: string } | undefined;
@@ -177,7 +179,9 @@ export interface ClusterMemory {
   readonly recall: LastKnown;
   /** What registries answered, by the keys of `ClusterPlan.images`. Absent if this program asks none. */
   readonly images?: ReadonlyMap<string, ImageAnswer>;
-  /** Node of `ClusterPlan.probes` → for how long its machine has not responded. A machine that is not listed is unknown. */
+  /**
+   * Node of `ClusterPlan.probes` → for how long its machine has not responded. A machine that is not listed is unknown.
+   */
   readonly silentForMs?: ReadonlyMap<string, number | 'answers'>;
   /** The results of `ClusterPlan.prunes`. */
   readonly pruned?: ReadonlyMap<string, PruneResult>;
@@ -202,7 +206,10 @@ export interface ClusterSnapshot {
   schedules: Schedules;
   tables: ClusterTables;
   memory: ClusterMemory;
-  /** The tables have only what a role for stacks sees: other services, and their use of the nodes, are unknown. Never for a controller. */
+  /**
+   * The tables have only what a role for stacks sees: other services, and their use of the nodes, are unknown. Never
+   * for a controller.
+   */
   isPartial?: boolean;
 }
 
@@ -280,12 +287,16 @@ export function noteReadiness(
   monotonicMs: number,
 ): void {
   // An app may crash and be ready again between two reports.
-  const hasRestarted = tables.instances.get(record.service)?.get(record.instance_id)?.record.restarts !== record.restarts;
+  const hasRestarted =
+    tables.instances.get(record.service)?.get(record.instance_id)?.record.restarts !== record.restarts;
   if (record.state !== 'ready') readySinceMs.delete(key);
   else if (hasRestarted || !readySinceMs.has(key)) readySinceMs.set(key, monotonicMs);
 }
 
-/** Puts a record into its table, in place of the previous one under its key. Ignores kinds that the planner does not read. */
+/**
+ * Puts a record into its table, in place of the previous one under its key. Ignores kinds that the planner does not
+ * read.
+ */
 export function putParsed(tables: ClusterTables, given: ParsedEntry): void {
   const { kind, ids } = given.ok ? given : given.invalid;
   const { key } = given.ok ? given.entry : given.invalid;
@@ -302,18 +313,26 @@ export function putParsed(tables: ClusterTables, given: ParsedEntry): void {
   }
 }
 
-/** Marks a service as invalid if one of its expressions is. `parseEntry` does not check them, as agents and sidecars use it too. */
+/**
+ * Marks a service as invalid if one of its expressions is. `parseEntry` does not check them, as agents and sidecars use
+ * it too.
+ */
 function withExpressionsChecked(parsed: ParsedEntry): ParsedEntry {
   if (!parsed.ok || parsed.kind !== 'service') return parsed;
   const { createRevision, key, modRevision, record } = parsed.entry;
   const problems = expressionProblems(record);
   return problems.length === 0
     ? parsed
-    : { ok: false, invalid: { key, kind: 'service', ids: parsed.ids, modRevision, createRevision, problems, service: record } };
+    : {
+        ok: false,
+        invalid: { key, kind: 'service', ids: parsed.ids, modRevision, createRevision, problems, service: record },
+      };
 }
 
 /** The names of the tables that have this type. */
-type TableName<Table> = { [Name in keyof ClusterTables]: ClusterTables[Name] extends Table ? Name : never }[keyof ClusterTables];
+type TableName<Table> = {
+  [Name in keyof ClusterTables]: ClusterTables[Name] extends Table ? Name : never;
+}[keyof ClusterTables];
 
 /** Where the kinds are kept whose key has no id. */
 const singleTables: { [K in Kind]?: TableName<Entry<RecordByKind[K]> | undefined> } = {
@@ -363,7 +382,12 @@ const nestedTables: { [K in Kind]?: TableName<Map<string, Map<string, Entry<Reco
 };
 
 /** Sets the entry under a key in the table of its kind; `undefined` removes it. */
-function setRecord(tables: ClusterTables, key: string, { kind, ids }: ParsedKey, entry: Entry<AnyRecord> | undefined): void {
+function setRecord(
+  tables: ClusterTables,
+  key: string,
+  { kind, ids }: ParsedKey,
+  entry: Entry<AnyRecord> | undefined,
+): void {
   touch(tables, kind, ids);
   const [single, flat, nested] = [singleTables[kind], flatTables[kind], nestedTables[kind]];
   const path = Object.values(ids);
@@ -394,15 +418,24 @@ function putReport(tables: ClusterTables, parsed: ParsedEntry): void {
   tables.reports.set(nodeId, reports);
   if (kind === 'node-report')
     reports.node =
-      parsed.ok && parsed.kind === 'node-report' ? { ...parsed.entry, record: boundedNodeReport(parsed.entry.record) } : undefined;
+      parsed.ok && parsed.kind === 'node-report'
+        ? { ...parsed.entry, record: boundedNodeReport(parsed.entry.record) }
+        : undefined;
   else if (kind === 'job-output')
-    reports.outputs.set(key, { key, service, runId, modRevision, text: parsed.ok && parsed.kind === kind ? parsed.entry.record.text : '' });
+    reports.outputs.set(key, {
+      key,
+      service,
+      runId,
+      modRevision,
+      text: parsed.ok && parsed.kind === kind ? parsed.entry.record.text : '',
+    });
   else if (kind === 'order-report') {
     const status = parsed.ok && parsed.kind === 'order-report' ? boundedOrderStatus(parsed.entry.record) : undefined;
     reports.orders.set(key, { orderId: ids['order_id'] ?? '', modRevision, status });
   } else if (kind !== 'instance-report') reports.others.set(key, modRevision);
   else {
-    const record = parsed.ok && parsed.kind === 'instance-report' ? boundedInstanceReport(parsed.entry.record) : undefined;
+    const record =
+      parsed.ok && parsed.kind === 'instance-report' ? boundedInstanceReport(parsed.entry.record) : undefined;
     reports.instances.set(key, { service, instanceId, modRevision, record });
   }
 }
@@ -442,8 +475,14 @@ function touch(tables: ClusterTables, kind: Kind, ids: Readonly<Record<string, s
   if (service !== undefined) tables.touched.set(service, ++tables.changes);
 }
 
-/** Counts a change of an instance's listening ports; most changes are none. The next full pass releases the ports of a deleted one. */
-function notePorts(tables: ClusterTables, { instance_id: id, listening_ports: ports, service }: t.ServiceInstance): void {
+/**
+ * Counts a change of an instance's listening ports; most changes are none. The next full pass releases the ports of a
+ * deleted one.
+ */
+function notePorts(
+  tables: ClusterTables,
+  { instance_id: id, listening_ports: ports, service }: t.ServiceInstance,
+): void {
   if (ports?.length !== tables.instances.get(service)?.get(id)?.record.listening_ports?.length) tables.nameChanges++;
 }
 

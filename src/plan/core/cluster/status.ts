@@ -36,14 +36,18 @@ export interface ServiceReport {
 /** A part of a service that waits, as in its status. */
 export type BlockedSlot = ServiceReport['blocked'][number];
 
-/** Plans the write of a service's status if it has changed. `observed`: the mod_revision of the service that it describes. */
+/**
+ * Plans the write of a service's status if it has changed. `observed`: the mod_revision of the service that it
+ * describes.
+ */
 export function reportStatus(context: CoreContext, name: string, observed: number, report: ServiceReport): void {
   const key = context.key('service-status', name);
   const before = context.snapshot.tables.statuses.get(name);
   const since = timestamp(context.snapshot.nowMs);
   const hosts = report.hosts ?? before?.record.hosts;
   const lastNodes = report.lastNodes ?? before?.record.last_nodes;
-  const base = report.baseRevision ?? (report.revision === before?.record.revision ? before?.record.base_revision : undefined);
+  const base =
+    report.baseRevision ?? (report.revision === before?.record.revision ? before?.record.base_revision : undefined);
   const status: ServiceStatus = {
     ...unknownFieldsOf(before),
     observed_mod_revision: observed,
@@ -72,10 +76,15 @@ export function reportStatus(context: CoreContext, name: string, observed: numbe
   planAction(context, 'status_write', key, before ? 'it changed' : 'it is new', [{ key, record: status, expect }]);
 }
 
-/** Characters of the details of blocked entries: a record may have 1.5 MB, and every watcher receives each change of it. */
+/**
+ * Characters of the details of blocked entries: a record may have 1.5 MB, and every watcher receives each change of it.
+ */
 const mostDetails = 250_000;
 
-/** Cuts the blocked slots to the size of a record. Once their details are too long, the following ones keep only their message. */
+/**
+ * Cuts the blocked slots to the size of a record. Once their details are too long, the following ones keep only their
+ * message.
+ */
 function withinRecord(blocked: ServiceReport['blocked']): ServiceReport['blocked'] {
   let length = 0;
   return blocked.slice(0, 200).map((entry) => {
@@ -129,7 +138,10 @@ export function keepSince(before: readonly Condition[], now: readonly ReportedCo
   return now.map((condition) => {
     const same = before.find(
       (other) =>
-        other.type === condition.type && other.reason === condition.reason && other.key === condition.key && other.path === condition.path,
+        other.type === condition.type &&
+        other.reason === condition.reason &&
+        other.key === condition.key &&
+        other.path === condition.path,
     );
     return { ...condition, message: short(condition.message), since: same?.since ?? condition.since ?? since };
   });
@@ -148,7 +160,11 @@ export function invalidCondition(broken: InvalidRecord): ReportedCondition {
 
 /** Returns the reason for an invalid record, with its first problem. */
 export function invalidReason({ key, problems: [problem] }: InvalidRecord): Reason {
-  return reasonOf('invalid_record', { key, path: problem?.path, problem: problem?.message ?? 'does not match its key' });
+  return reasonOf('invalid_record', {
+    key,
+    path: problem?.path,
+    problem: problem?.message ?? 'does not match its key',
+  });
 }
 
 /** Returns one condition for each field that the record's schema does not have. */
@@ -161,7 +177,10 @@ export function unknownFieldConditions(entry: Entry<unknown>): ReportedCondition
   }));
 }
 
-/** Returns the conditions that do not depend on the service's own record: broken parts, broken nodes, no virtual address, mass loss. */
+/**
+ * Returns the conditions that do not depend on the service's own record: broken parts, broken nodes, no virtual
+ * address, mass loss.
+ */
 export function sharedConditions(context: CoreContext, name: string): ReportedCondition[] {
   const { invalid } = context;
   const conditions: ReportedCondition[] = [];

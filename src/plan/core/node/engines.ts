@@ -24,7 +24,11 @@ export function knownUnits({ engines }: Seen, driver: DriverName | undefined): r
 }
 
 /** Returns the reason `engine_lost` if a unit's engine does not respond and the kernel has no process of the unit. */
-export function whyLost({ alive, engines, packetFilter }: NodeSnapshot, driver: DriverName, id: string | undefined): Reason | undefined {
+export function whyLost(
+  { alive, engines, packetFilter }: NodeSnapshot,
+  driver: DriverName,
+  id: string | undefined,
+): Reason | undefined {
   const engine = engines[driver];
   // An engine without a bridge here may run its units on another machine.
   const isHere = packetFilter?.lastNetworks?.some(({ bridge }) => bridge !== undefined);

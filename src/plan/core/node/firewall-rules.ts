@@ -1,4 +1,5 @@
-// The rules of a node's firewall, as data. The planner decides on these, and the agent renders them for nftables when it writes them.
+// The rules of a node's firewall, as data. The planner decides on these, and the agent renders them for nftables when
+// it writes them.
 // The planner sorts each list whose order means nothing, so that equal rules are equal as JSON.
 
 /** A TCP port at an address of this machine. */
@@ -7,11 +8,14 @@ export interface Port {
   port: number;
 }
 
-/** Who may connect to a port, and who may accept connections there. Root, the agent and the sidecars are the trusted users. */
+/**
+ * Who may connect to a port, and who may accept connections there. Root, the agent and the sidecars are the trusted
+ * users.
+ */
 export interface PortRule extends Port {
   /**
-   * At the port of a sidecar, only trusted users may accept. At that of an app with `callerUid`, that user may too. The rule for an app
-   * covers all addresses: some apps listen on all, although `HOST` names one.
+   * At the port of a sidecar, only trusted users may accept. At that of an app with `callerUid`, that user may too. The
+   * rule for an app covers all addresses: some apps listen on all, although `HOST` names one.
    */
   listener: 'app' | 'sidecar';
   /** Only this user may accept, not even root. */
@@ -19,7 +23,10 @@ export interface PortRule extends Port {
   /** Only trusted users and `callerUid` may connect. */
   isPrivate: boolean;
   callerUid?: number | undefined;
-  /** So may all users of the machine outside of `processUids`: the agent does not know the user of an app that it has not started. */
+  /**
+   * So may all users of the machine outside of `processUids`: the agent does not know the user of an app that it has
+   * not started.
+   */
   isCallerUnknown?: boolean;
 }
 
@@ -74,7 +81,10 @@ export interface HostService {
   caller?: NamedCaller | undefined;
 }
 
-/** An extra port at the virtual address of a service. The sidecar sees only an address, so each such port leads `to` its own. */
+/**
+ * An extra port at the virtual address of a service. The sidecar sees only an address, so each such port leads `to` its
+ * own.
+ */
 export interface ExtraPort extends Port {
   to: string;
   isUdp?: boolean;

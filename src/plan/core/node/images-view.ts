@@ -8,7 +8,9 @@ export interface StoredImage {
   sizeBytes: number;
   /** A person has pushed it to this node. `names` then has only the agent's own tag. */
   isPushed?: true;
-  /** What needs it now, running or not: containers of this cluster only, or also others, or images that are built on it. */
+  /**
+   * What needs it now, running or not: containers of this cluster only, or also others, or images that are built on it.
+   */
   usedBy: 'none' | 'cluster' | 'others';
 }
 
@@ -23,7 +25,10 @@ export interface PulledImage {
   stacks?: readonly string[];
 }
 
-/** Returns the key of an image in `NodeSnapshot.images`. It has the stack: one stack's use of an image allows nothing to another. */
+/**
+ * Returns the key of an image in `NodeSnapshot.images`. It has the stack: one stack's use of an image allows nothing to
+ * another.
+ */
 export function imageKey(image: string, stack: string | undefined): string {
   return stack === undefined ? image : `${image} ${stack}`;
 }

@@ -25,7 +25,10 @@ export interface KeepalivedView {
   command: readonly string[] | undefined;
   /** The IPv4 addresses of the interfaces that lead to other machines, such as `10.0.0.1/24`. */
   networks: readonly { device: string; cidr: string; isEthernet: boolean }[];
-  /** Peers that the ingress record had a moment ago. Their keepalived would take the address if it received no more advertisements. */
+  /**
+   * Peers that the ingress record had a moment ago. Their keepalived would take the address if it received no more
+   * advertisements.
+   */
   leftPeers: readonly string[];
   /** Controllers refuse the node's certificate, so the other nodes may have dropped it. */
   isRefused: boolean;

@@ -12,8 +12,8 @@ export interface LocalInstance {
   name: string;
   assignment: Assignment;
   /**
-   * `assigned`: the store has its record; `broken`: the record is unreadable, and its last valid version is used; `leaving`: the record is
-   * gone.
+   * `assigned`: the store has its record; `broken`: the record is unreadable, and its last valid version is used;
+   * `leaving`: the record is gone.
    */
   origin: 'assigned' | 'broken' | 'leaving';
   /** The value is undefined if there is no unit, as for every instance that the agent does not run. */
@@ -23,7 +23,10 @@ export interface LocalInstance {
   outage: Outage;
   /** Set if its app has not run since the machine has booted. */
   isResting?: true;
-  /** Why it may not start. A registered app that is refused has no `app` in its assignment, so that nothing connects to it. */
+  /**
+   * Why it may not start. A registered app that is refused has no `app` in its assignment, so that nothing connects to
+   * it.
+   */
   refusal?: Reason;
   /** Only with `run.join`, while its engine answers. */
   joining?: Joining;
@@ -97,8 +100,9 @@ export function serves(work: LocalInstance): boolean {
 }
 
 /**
- * Returns how long an instance may drain. An app without a port has no connections to wait for; of a unit without `app`, this is unknown. A
- * missing record needs a minimum drain: if the whole store was emptied, the agent may notice that only later.
+ * Returns how long an instance may drain. An app without a port has no connections to wait for; of a unit without
+ * `app`, this is unknown. A missing record needs a minimum drain: if the whole store was emptied, the agent may notice
+ * that only later.
  */
 export function drainMs({ assignment, memory, origin }: LocalInstance): number {
   const drainS = listens(assignment) || memory.listening || !assignment.app ? drainSecondsOf(assignment) : 0;

@@ -4,9 +4,14 @@ import type { Cgroup, FirewallRules, UidRange } from '#plan/core/node/firewall-r
 
 /** The firewall as the agent read it from the kernel. */
 export interface FilterView {
-  /** The agent's table in the kernel. `changed`: it is not as this agent wrote it, or another run of the agent wrote it. */
+  /**
+   * The agent's table in the kernel. `changed`: it is not as this agent wrote it, or another run of the agent wrote it.
+   */
   table: 'absent' | 'changed' | 'current';
-  /** The last rules that this run of the agent wrote, and the virtual addresses that it made local. Absent: the rules are unknown. */
+  /**
+   * The last rules that this run of the agent wrote, and the virtual addresses that it made local. Absent: the rules
+   * are unknown.
+   */
   written?: { rules: FirewallRules; range?: string };
   /** Whether the virtual addresses belong to this machine. */
   isLocal: boolean;
@@ -14,7 +19,10 @@ export interface FilterView {
   conflict?: string;
   /** Bridges that lead to other machines. */
   uplinkBridges?: readonly string[];
-  /** `closed`: Docker's chain lacks the rule for calls between its bridges. Absent if no engine has rules, and with `cannotForward`. */
+  /**
+   * `closed`: Docker's chain lacks the rule for calls between its bridges. Absent if no engine has rules, and with
+   * `cannotForward`.
+   */
   forwarding?: 'closed' | 'open';
   /** This machine cannot forward such calls, or cannot list them. */
   cannotForward?: boolean;
@@ -66,7 +74,10 @@ export interface PacketFilterSnapshot {
   exactAddresses?: readonly string[];
   /** Absent: none. */
   fixedAddresses?: readonly FixedAddress[];
-  /** For calls that stay in the kernel: the allowed callers, and the instances. `isListed`: the store has listed these. Absent: unknown. */
+  /**
+   * For calls that stay in the kernel: the allowed callers, and the instances. `isListed`: the store has listed these.
+   * Absent: unknown.
+   */
   local?: { callers: ByTarget; services: ReadonlyMap<string, CalledService>; isListed: boolean } | undefined;
   /** The nodes, also this one, to whose containers test packets do not get through. Absent: none. */
   blockedNodes?: readonly string[];
@@ -80,7 +91,10 @@ export interface PacketFilterSnapshot {
   isNodeDeleted: boolean;
   /** The machine's hosts file, and whether the names of services belong there. */
   hosts: { text: string; hasNames: boolean };
-  /** The file that containers have as /etc/resolv.conf, and the text of the machine's own. Undefined: missing or unreadable. */
+  /**
+   * The file that containers have as /etc/resolv.conf, and the text of the machine's own. Undefined: missing or
+   * unreadable.
+   */
   resolvConf: { path: string; text: string | undefined; machine: string | undefined };
 }
 

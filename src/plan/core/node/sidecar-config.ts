@@ -31,7 +31,13 @@ export interface SidecarStore {
 
 /** Has the keys of the TOML file, which `mesh-agent/config/config-schema.ts` describes. */
 export interface SidecarConfig {
-  service: { name: string; protocol?: Service['protocol']; control_addr?: string; forward_dns?: false; control_allow?: string[] };
+  service: {
+    name: string;
+    protocol?: Service['protocol'];
+    control_addr?: string;
+    forward_dns?: false;
+    control_allow?: string[];
+  };
   instance?: SidecarInstance[];
   upstream?: (CalledPort & { bind: string })[];
   stream?: (Stream & { addresses: string[] })[];
@@ -65,9 +71,13 @@ export function parseSavedConfig(json: string): SavedSidecarConfig | undefined {
   }
 }
 
-/** Returns the addresses at which the sidecar accepts the calls of its app: the control port, and those of `upstreams`. */
+/**
+ * Returns the addresses at which the sidecar accepts the calls of its app: the control port, and those of `upstreams`.
+ */
 export function localAddressesIn(config: SidecarConfig | undefined): string[] {
-  return [config?.service.control_addr, ...(config?.upstream ?? []).map(({ bind }) => bind)].filter((one) => one !== undefined);
+  return [config?.service.control_addr, ...(config?.upstream ?? []).map(({ bind }) => bind)].filter(
+    (one) => one !== undefined,
+  );
 }
 
 /** Returns the entry of an instance in what the agent last wrote. */
@@ -75,7 +85,10 @@ export function instanceIn(file: SidecarFile | undefined, id: string): SidecarIn
   return file?.config?.instance?.find((one) => one.id === id);
 }
 
-/** Returns the configuration that a service's sidecar has loaded; undefined if that is not known to be the one that the agent last wrote. */
+/**
+ * Returns the configuration that a service's sidecar has loaded; undefined if that is not known to be the one that the
+ * agent last wrote.
+ */
 export function loadedConfigOf(
   { files, served }: { files: ReadonlyMap<string, SidecarFile>; served: ReadonlyMap<string, { configDigest: string }> },
   service: string,

@@ -28,8 +28,9 @@ import type { MarkState } from '#model/volumes/orders.ts';
 export type Observed<T> = { known: true; value: T } | { known: false; reason: string; advice?: string };
 
 /**
- * How far the agent trusts the store. `trusted`: it has a live, complete mirror of its own cluster. `frozen`: the store is unreachable or
- * not trusted, and the agent keeps the last trusted assignments. `waiting`: the agent has no state yet, or tries the store after a boot.
+ * How far the agent trusts the store. `trusted`: it has a live, complete mirror of its own cluster. `frozen`: the store
+ * is unreachable or not trusted, and the agent keeps the last trusted assignments. `waiting`: the agent has no state
+ * yet, or tries the store after a boot.
  */
 export type TrustLevel = 'trusted' | 'frozen' | 'waiting';
 
@@ -327,8 +328,8 @@ export interface NodeSnapshot {
   /** Why the store is not trusted, as text. */
   distrustReason: string | undefined;
   /**
-   * `forMs`: time since the last trusted store; `triedForMs`: the part of it in this run of the agent. Both are 0 while the store is
-   * trusted.
+   * `forMs`: time since the last trusted store; `triedForMs`: the part of it in this run of the agent. Both are 0 while
+   * the store is trusted.
    */
   storeOutage: { forMs: number; triedForMs: number };
   /** Set until the agent has trusted the store in this boot. */
@@ -340,7 +341,10 @@ export interface NodeSnapshot {
   dependencies?: ReadonlyMap<string, readonly DependencyView[]>;
   /** What the agent's configuration allows. */
   policy: NodePolicy;
-  /** Ports of the cluster's programs on this machine, with their names. No app gets them, also while these programs are stopped. */
+  /**
+   * Ports of the cluster's programs on this machine, with their names. No app gets them, also while these programs are
+   * stopped.
+   */
   ownPorts?: Pick<ReadonlyMap<number, string>, 'get' | 'has'>;
   /** Those of `newPortsOf` at which another program listens. Checked only if the agent uses the firewall. */
   portsInUse?: readonly NewPort[];
@@ -359,7 +363,10 @@ export interface NodeSnapshot {
   untouched: ReadonlySet<string>;
   /** The units of each driver; undefined if it is disabled. */
   engines: Readonly<Partial<Record<DriverName, Observed<readonly Unit[]> | undefined>>>;
-  /** For engines that do not respond: the ids of the units that have a process on this machine, if the kernel shows that. */
+  /**
+   * For engines that do not respond: the ids of the units that have a process on this machine, if the kernel shows
+   * that.
+   */
   alive?: Readonly<Partial<Record<DriverName, ReadonlySet<string>>>>;
   networks: Observed<readonly UnitNetwork[]>;
   /** DNS server and virtual addresses of services; absent while names do not work on this node. */
@@ -367,8 +374,8 @@ export interface NodeSnapshot {
   /** Absent if the agent must leave the firewall alone. */
   packetFilter?: PacketFilterSnapshot;
   /**
-   * User of each service's processes, for records that name none; a service without one can't start processes. Absent: they run as the
-   * agent's user.
+   * User of each service's processes, for records that name none; a service without one can't start processes. Absent:
+   * they run as the agent's user.
    */
   processUsers?: ReadonlyMap<string, string>;
   /** Images that this agent has pulled or found, each as `imageKey`. */
@@ -529,8 +536,15 @@ export interface CaddyWrite {
   acmeRoots?: string;
 }
 
-/** Returns the rules that this run of the agent has written last; undefined if they are unknown. Another program may have changed them since. */
-export function writtenRulesOf({ packetFilter }: { packetFilter?: PacketFilterSnapshot | undefined }): FirewallRules | undefined {
+/**
+ * Returns the rules that this run of the agent has written last; undefined if they are unknown. Another program may
+ * have changed them since.
+ */
+export function writtenRulesOf({
+  packetFilter,
+}: {
+  packetFilter?: PacketFilterSnapshot | undefined;
+}): FirewallRules | undefined {
   return packetFilter?.view.known ? packetFilter.view.value.written?.rules : undefined;
 }
 
@@ -549,7 +563,9 @@ export function meshKey(service: string): string {
   return `mesh/${service}`;
 }
 
-/** A single exit of a sidecar or Caddy is only a restart. After this many in a row, the node reports that it is down. */
+/**
+ * A single exit of a sidecar or Caddy is only a restart. After this many in a row, the node reports that it is down.
+ */
 export const downAfterExits = 3;
 
 /** Returns the name of the sidecar process that serves a service. */

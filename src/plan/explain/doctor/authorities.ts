@@ -15,7 +15,9 @@ export function checkDirectory({ authorities }: StoreFacts, directory: Known<Dir
   const { generations, path, secrets, uid } = directory.value;
   const troubles = [...generations].map(([caId, problem]) => {
     if (!isKnown(problem)) return notChecked({ ...problem, unknown: `${path}/${caId}: ${problem.unknown}` });
-    return problem.value === undefined ? undefined : troubleOf(reasonOf('ca_broken', { path: `${path}/${caId}`, problem: problem.value }));
+    return problem.value === undefined
+      ? undefined
+      : troubleOf(reasonOf('ca_broken', { path: `${path}/${caId}`, problem: problem.value }));
   });
   const signs = troublesOf(authorities, (record) => {
     const signing = record && signingCa(record)?.ca_id;
@@ -24,7 +26,12 @@ export function checkDirectory({ authorities }: StoreFacts, directory: Known<Dir
   });
   return [
     ...checkKeyFiles('ca_key_files', secrets, uid, 'photoncloud-ctl cert rotate-ca'),
-    ...checkFindings('ca_directory', troubles, generations.size, 'keys, certificates and roots in the CA directory belong together'),
+    ...checkFindings(
+      'ca_directory',
+      troubles,
+      generations.size,
+      'keys, certificates and roots in the CA directory belong together',
+    ),
     ...checkFindings('ca_signing', signs, 1, 'the CA that signs for the cluster is in the CA directory'),
   ];
 }
@@ -36,10 +43,16 @@ const rotateBeforeMs = 2 * leafLifetimeMs;
 export function checkExpiry({ authorities }: StoreFacts, nowMs: number): Finding[] {
   const inUse = isKnown(authorities) ? unretired(authorities.value).length : 1;
   const troubles = troublesOf(authorities, (record) => expiryTroubles(record, nowMs));
-  return checkFindings('ca_expiry', troubles, inUse, `root and issuing CA are valid for at least ${span(rotateBeforeMs)}`);
+  return checkFindings(
+    'ca_expiry',
+    troubles,
+    inUse,
+    `root and issuing CA are valid for at least ${span(rotateBeforeMs)}`,
+  );
 }
 
-const unretired = (record: CertificateAuthorities | undefined) => (record?.authorities ?? []).filter(({ state }) => state !== 'retired');
+const unretired = (record: CertificateAuthorities | undefined) =>
+  (record?.authorities ?? []).filter(({ state }) => state !== 'retired');
 
 export function expiryTroubles(record: CertificateAuthorities | undefined, nowMs: number): Trouble[] {
   return unretired(record).flatMap((authority) => {

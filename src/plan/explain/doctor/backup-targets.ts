@@ -5,7 +5,10 @@ import type { StoreFacts } from './facts.ts';
 import { checkFindings, notChecked, troubleOf } from './finding.ts';
 import { type Finding, isKnown } from '#plan/core/finding.ts';
 
-/** Checks the targets, which a node may not read. Versioning is advice and no warning: the cluster cannot see whether it is on. */
+/**
+ * Checks the targets, which a node may not read. Versioning is advice and no warning: the cluster cannot see whether it
+ * is on.
+ */
 export function checkBackupTargets({ backupTargets: targets, controllers, isNode }: StoreFacts): Finding[] {
   if (!targets || isNode || !isKnown(controllers)) return [];
   if (!isKnown(targets)) return checkFindings('backup_targets', [notChecked(targets)], 0, '');

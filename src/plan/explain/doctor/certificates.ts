@@ -1,4 +1,5 @@
-// Checks every certificate in use, from this machine's files and the records of live nodes: its validity, revocation and issuer.
+// Checks every certificate in use, from this machine's files and the records of live nodes: its validity, revocation
+// and issuer.
 import type { CertificateAuthorities, RevokedCertificate } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { signingCa } from '#plan/certificates/ca-record.ts';
@@ -27,7 +28,9 @@ interface Held {
 export function checkCertificatesInUse({ nowMs, store }: DoctorFacts, agent: AgentFacts | undefined): Finding[] {
   const others = store.isNode ? { value: [] } : heldElsewhere(store, agent?.nodeId);
   const held = [...(agent ? heldHere(agent) : []), ...(isKnown(others) ? others.value : [])];
-  const elsewhere = isKnown(others) ? [] : [notChecked({ ...others, unknown: `certificates of other nodes: ${others.unknown}` })];
+  const elsewhere = isKnown(others)
+    ? []
+    : [notChecked({ ...others, unknown: `certificates of other nodes: ${others.unknown}` })];
   const revoked = troublesOf(store.revoked, (records) => revocationTroubles(held, records, nowMs));
   const issuers = troublesOf(store.authorities, (record) => issuerTroubles(held, record));
   const expiring = [...timeTroubles(held, nowMs), ...elsewhere];
@@ -55,7 +58,9 @@ function timeTroubles(held: readonly Held[], nowMs: number): Trouble[] {
   const [nodes, services] = [expired.filter(({ ofNode }) => ofNode), expired.filter(({ ofNode }) => !ofNode)];
   const late = held.filter((one) => nowMs < one.notAfter && nowMs > renewedBy(one));
   return [
-    ...nodes.map(({ who, nodeId }) => troubleOf(reasonOf('node_certificate_expired', { holder: who }), { node: nodeId })),
+    ...nodes.map(({ who, nodeId }) =>
+      troubleOf(reasonOf('node_certificate_expired', { holder: who }), { node: nodeId }),
+    ),
     ...(services.length > 0 ? [troubleOf(reasonOf('certificates_expired', holdersOf(services)))] : []),
     ...(late.length > 0 ? [troubleOf(reasonOf('renewal_late', holdersOf(late)))] : []),
   ];
@@ -88,11 +93,19 @@ function issuerTroubles(held: readonly Held[], record: CertificateAuthorities | 
 
 function heldHere(agent: AgentFacts): Held[] {
   const { nodeId } = agent;
-  return ownedCertificates(agent).map(({ who, holder, certificate }) => ({ ...certificate, who, nodeId, ofNode: holder.kind === 'node' }));
+  return ownedCertificates(agent).map(({ who, holder, certificate }) => ({
+    ...certificate,
+    who,
+    nodeId,
+    ofNode: holder.kind === 'node',
+  }));
 }
 
 /** Returns the certificates in use on live nodes. Other nodes renew nothing. */
-function heldElsewhere({ alive, assigned, issued, nodeCertificates }: HolderRecords, here: string | undefined): Known<Held[]> {
+function heldElsewhere(
+  { alive, assigned, issued, nodeCertificates }: HolderRecords,
+  here: string | undefined,
+): Known<Held[]> {
   if (!isKnown(alive)) return alive;
   if (!isKnown(assigned)) return assigned;
   if (!isKnown(issued)) return issued;
@@ -101,7 +114,12 @@ function heldElsewhere({ alive, assigned, issued, nodeCertificates }: HolderReco
   // The record of a removed service stays until the certificate expires.
   const isUsed = ({ previous, holder, node_id: nodeId = '' }: InventoryEntry): boolean => {
     const service = holder.startsWith('service/') ? holder.slice('service/'.length) : undefined;
-    return !previous && nodeId !== here && alive.value.has(nodeId) && (service === undefined || assigned.value.has(`${nodeId}/${service}`));
+    return (
+      !previous &&
+      nodeId !== here &&
+      alive.value.has(nodeId) &&
+      (service === undefined || assigned.value.has(`${nodeId}/${service}`))
+    );
   };
   return { value: certificateInventory(records, 0).filter(isUsed).map(heldOf) };
 }

@@ -38,7 +38,13 @@ export function checkClock({ nowMs, store }: DoctorFacts): Finding[] {
     ? nodes.value.flatMap(({ node_id: id, conditions = [] }) =>
         conditions
           .filter(({ type }) => type === 'clock_off')
-          .map(({ message }): Trouble => ({ result: 'warn', message: `node/${id}: ${message}`, advice: adviceOn('clock_off') })),
+          .map(
+            ({ message }): Trouble => ({
+              result: 'warn',
+              message: `node/${id}: ${message}`,
+              advice: adviceOn('clock_off'),
+            }),
+          ),
       )
     : [];
   // A node has no other heartbeats to compare with.

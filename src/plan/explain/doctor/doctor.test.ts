@@ -45,7 +45,12 @@ function own(digit: string, change: Partial<OwnCertificate> = {}): { value: OwnC
   };
 }
 
-function issued(service: string, nodeId: string, digit: string, change: Partial<IssuedCertificate> = {}): IssuedCertificate {
+function issued(
+  service: string,
+  nodeId: string,
+  digit: string,
+  change: Partial<IssuedCertificate> = {},
+): IssuedCertificate {
   return {
     subject: `spiffe://photoncloud/demo/service/${service}`,
     node_id: nodeId,
@@ -60,12 +65,22 @@ function issued(service: string, nodeId: string, digit: string, change: Partial<
 
 function bound(nodeId: string, digit: string) {
   const times = { expires_at: at(80), last_rotated_at: at(-10) };
-  return { subject: `spiffe://photoncloud/demo/node/${nodeId}`, ca_id: 'issuing', ...times, fingerprint_sha256: fingerprint(digit) };
+  return {
+    subject: `spiffe://photoncloud/demo/node/${nodeId}`,
+    ca_id: 'issuing',
+    ...times,
+    fingerprint_sha256: fingerprint(digit),
+  };
 }
 
 function well(): Facts {
   const node = (id: string): Node => ({ node_id: id, ip: '10.0.0.1', last_heartbeat: timestamp(nowMs - 12_000) });
-  const file = (path: string, directory: boolean): FileFacts => ({ path, directory, mode: directory ? 0o700 : 0o600, uid: 0 });
+  const file = (path: string, directory: boolean): FileFacts => ({
+    path,
+    directory,
+    mode: directory ? 0o700 : 0o600,
+    uid: 0,
+  });
   const ca = { not_after: at(3000), since: at(-10), fingerprint_sha256: fingerprint('f') };
   return {
     nowMs,
@@ -111,10 +126,26 @@ function well(): Facts {
       revoked: { value: [] },
       nodes: { value: [node('node-1'), node('node-2'), node('node-3')] },
       controllers: {
-        value: [{ controller_id: 'c-1', api: [], master_key_ids: [], endpoints: [], node_addresses: [], ca_ids: [], version: '1' }],
+        value: [
+          {
+            controller_id: 'c-1',
+            api: [],
+            master_key_ids: [],
+            endpoints: [],
+            node_addresses: [],
+            ca_ids: [],
+            version: '1',
+          },
+        ],
       },
       alive: { value: new Set(['node-1', 'node-2']) },
-      issued: { value: [issued('web', 'node-1', 'b'), issued('web', 'node-2', 'c'), issued('web', 'node-3', 'd', { expires_at: at(-1) })] },
+      issued: {
+        value: [
+          issued('web', 'node-1', 'b'),
+          issued('web', 'node-2', 'c'),
+          issued('web', 'node-3', 'd', { expires_at: at(-1) }),
+        ],
+      },
       nodeCertificates: { value: [bound('node-1', 'a'), bound('node-2', 'e')] },
       assigned: { value: new Set(['node-1/web', 'node-2/web']) },
       access: { value: { isOn: true, isFull: false, version: '3.6.14', peerUrls: ['http://a:2380'] } },
@@ -132,7 +163,10 @@ function found(change: Change): Finding[] {
 }
 
 const set = <T>(fact: Known<T>, value: T | { unknown: string; next: string }): void =>
-  void Object.assign(fact, typeof value === 'object' && value !== null && 'unknown' in value ? { value: undefined, ...value } : { value });
+  void Object.assign(
+    fact,
+    typeof value === 'object' && value !== null && 'unknown' in value ? { value: undefined, ...value } : { value },
+  );
 
 describe('doctor', () => {
   test("with the rights of a node, one warning replaces the checks that need more, and the node's own problems stay", () => {
@@ -221,306 +255,368 @@ describe('doctor', () => {
   const revoked =
     (digit: string, days: number): Change =>
     ({ store }) => {
-      const record = { fingerprint_sha256: fingerprint(digit), subject: 'spiffe://x', reason: 'lost', revoked_at: at(days), until: at(80) };
+      const record = {
+        fingerprint_sha256: fingerprint(digit),
+        subject: 'spiffe://x',
+        reason: 'lost',
+        revoked_at: at(days),
+        until: at(80),
+      };
       Object.assign(store.revoked, { value: [record] });
     };
 
-  const cases: [name: string, change: Change, ...expected: [check: string, result: 'warn' | 'fail', message: RegExp, advice: RegExp][]][] =
+  const cases: [
+    name: string,
+    change: Change,
+    ...expected: [check: string, result: 'warn' | 'fail', message: RegExp, advice: RegExp][],
+  ][] = [
     [
+      'a key that other users can read',
+      file({ mode: 0o640 }),
+      ['key_files', 'fail', /key\.pem: other users can use this key \(mode 0640\)/, /^chmod 600 /],
+    ],
+    ['a key that the sidecars read', file({ mode: 0o640, isForSidecars: true })],
+    ['a key of another user', file({ uid: 1000 }), ['key_files', 'fail', /its owner is user 1000, not 0/, /^chown 0 /]],
+    [
+      'a directory that other users can write',
+      file({ mode: 0o775 }, 0),
+      ['key_files', 'fail', /add files there \(mode 0775\)/, /^chmod go-w /],
+    ],
+    [
+      "keys that this user can't see",
+      ({ agent }) => void (agent.value.secrets = denied),
+      ['key_files', 'warn', /^not checked/, /as root/],
+    ],
+    [
+      'a certificate with an unknown issuer',
+      holder({ refusal: 'the issuer is unknown' }),
+      ['certificate', 'fail', /service\/web: .*the issuer is unknown/, /why node\/node-1/],
+    ],
+    [
+      "another certificate's key",
+      holder({ keyFits: false }, 0),
       [
-        'a key that other users can read',
-        file({ mode: 0o640 }),
-        ['key_files', 'fail', /key\.pem: other users can use this key \(mode 0640\)/, /^chmod 600 /],
+        'certificate',
+        'fail',
+        /node\/node-1: .* not the key of its certificate/,
+        /token create --node node-1 --replace/,
       ],
-      ['a key that the sidecars read', file({ mode: 0o640, isForSidecars: true })],
-      ['a key of another user', file({ uid: 1000 }), ['key_files', 'fail', /its owner is user 1000, not 0/, /^chown 0 /]],
+    ],
+    [
+      'no certificate',
+      ({ agent }) => void (agent.value.holders = [{ kind: 'node', name: 'node-1', certificate: { value: undefined } }]),
+      ['certificate', 'fail', /node\/node-1 has no complete certificate/, /token create/],
+    ],
+    [
+      'a bundle without the root',
+      ({ agent }) => void (agent.value.roots = { value: ['old'] }),
+      ['trust_bundle', 'fail', /lacks the root root/, /rotation/],
+      ['trust_bundle', 'warn', /still has the root old/, /rotation/],
+    ],
+    [
+      'a service that is not assigned here',
+      ({ store }) => set(store.assigned, new Set(['node-2/web'])),
+      ['assignment', 'warn', /service\/web has .* no assignment here/, /^nothing if its last instance/],
+    ],
+    [
+      'a certificate that is not on record',
+      holder({ fingerprint: fingerprint('9') }),
+      ['certificate_record', 'fail', /does not know its certificate 9999/, /cert revoke --fingerprint 9999/],
+    ],
+    [
+      'a certificate with a newer successor',
+      ({ store }) => {
+        const record = (store.issued as { value: IssuedCertificate[] }).value[0] as IssuedCertificate;
+        Object.assign(record, {
+          fingerprint_sha256: fingerprint('8'),
+          previous: [{ fingerprint_sha256: fingerprint('b'), expires_at: at(80) }],
+        });
+      },
+      ['certificate_record', 'warn', /service\/web: a newer certificate was issued/, /why node\/node-1/],
+    ],
+    [
+      'an expired certificate of the node',
+      holder({ notAfter: nowMs - 1 }, 0),
+      ['expiry', 'fail', /node\/node-1: its certificate expired/, /token create --node node-1/],
+    ],
+    [
+      'an expired certificate of a service',
+      holder({ notAfter: nowMs - 1 }),
+      ['expiry', 'fail', /have expired for service\/web$/, /reaches a controller/],
+    ],
+    [
+      'a certificate that was not renewed in time',
+      holder({ notBefore: nowMs - 70 * dayMs, notAfter: nowMs + 20 * dayMs }),
+      ['expiry', 'warn', /not renewed in time for service\/web$/, /reaches a controller/],
+    ],
+    ['a certificate during its renewal', holder({ notBefore: nowMs - 61 * dayMs, notAfter: nowMs + 29 * dayMs })],
+    [
+      'an expired certificate on another living node',
+      ({ store }) =>
+        set(store.issued, [issued('web', 'node-1', 'b'), issued('web', 'node-2', 'c', { expires_at: at(-1) })]),
+      ['expiry', 'fail', /have expired for service\/web on node-2$/, /./],
+    ],
+    ['a revoked certificate', revoked('b', -1), ['revoked', 'fail', /still in use: service\/web$/, /why node\/node-1/]],
+    [
+      'a certificate that will soon be revoked',
+      revoked('c', 1),
+      ['revoked', 'warn', /^revoked soon: service\/web on node-2/, /a controller runs/],
+    ],
+    ['a revoked certificate that no living node uses', revoked('d', -1)],
+    [
+      'a certificate of the previous CA',
+      holder({ caId: 'old-issuing' }),
+      ['issuer', 'warn', /by the CA old-issuing, .*: service\/web$/, /rotate-ca --status/],
+    ],
+    [
+      'a CA directory without the signing CA',
+      ({ authorities }) => void (authorities.value.generations = new Map()),
+      ['ca_signing', 'fail', /lacks the CA issuing/, /copy the directory issuing/],
+    ],
+    [
+      'a broken CA generation and an unreadable one',
+      ({ authorities }) =>
+        void (authorities.value.generations = new Map<string, Known<string | undefined>>([
+          ['issuing', { value: 'is not the key' }],
+          ['next', denied],
+        ])),
+      ['ca_directory', 'fail', /\/etc\/ca\/issuing: is not the key/, /another controller/],
+      ['ca_directory', 'warn', /not checked: \/etc\/ca\/next/, /root/],
+    ],
+    [
+      'a root that expires soon and an expired issuing CA',
+      ({ store }) => {
+        const [root, issuing] = (store.authorities as { value: { authorities: { not_after: string }[] } }).value
+          .authorities;
+        Object.assign(root ?? {}, { not_after: at(100) });
+        Object.assign(issuing ?? {}, { not_after: at(-1) });
+      },
+      ['ca_expiry', 'warn', /the root root expires in 100 days/, /cert rotate-ca/],
+      ['ca_expiry', 'fail', /the issuing CA issuing has expired/, /cert rotate-ca/],
+    ],
+    ['a clock that is behind', heartbeats(-200), ['clock', 'warn', /about 3 minutes behind/, /NTP/]],
+    ['a clock that is far ahead', heartbeats(3600), ['clock', 'fail', /about 54 minutes ahead of/, /NTP/]],
+    ['one node whose clock is ahead', heartbeats(-7200, 'node-2')],
+    ['one node whose clock is behind', heartbeats(7200, 'node-2')],
+    [
+      'no live node to compare the clock with',
+      ({ store }) => set(store.alive, new Set<string>()),
+      ['clock', 'warn', /^not checked: no live node/, /NTP/],
+    ],
+    [
+      'a node whose clock is wrong according to a controller',
+      ({ store }) => {
+        const condition = { type: 'clock_off', reason: 'ahead', message: 'its clock is 120 s ahead', since: at(-1) };
+        Object.assign((store.nodes as { value: Node[] }).value[2] ?? {}, { conditions: [condition] });
+      },
+      ['clock', 'warn', /node\/node-3: its clock is 120 s ahead/, /NTP/],
+    ],
+    [
+      'containers from a time without names',
+      ({ store }) => {
+        const condition = { type: 'names_missing', ...explain('names_missing', { services: ['web'] }), since: at(-1) };
+        Object.assign((store.nodes as { value: Node[] }).value[0] ?? {}, { conditions: [condition] });
+      },
+      ['names', 'warn', /containers of web can't call services by name/, /rollout restart SERVICE/],
+    ],
+    [
+      'an engine whose bridges the agent does not find',
+      machine({
+        trial: { value: { ...packets, hasBridge: false, app: { byRoot: true, byUser: true, byService: true } } },
+      }),
       [
-        'a directory that other users can write',
-        file({ mode: 0o775 }, 0),
-        ['key_files', 'fail', /add files there \(mode 0775\)/, /^chmod go-w /],
+        'isolation',
+        'fail',
+        /another user of this machine and a container of another service reached .*Podman/,
+        /use Docker/,
       ],
+    ],
+    [
+      'a container that not even root reaches',
+      machine({ trial: { value: { ...packets, app: { ...packets.app, byRoot: false } } } }),
+      ['isolation', 'fail', /did not reach the port/, /ufw allow out to 10\.210/],
+    ],
+    [
+      'a firewall that accepts only DNS from containers',
+      machine({ trial: { value: { ...packets, names: { resolves: true, calls: false } } } }),
+      ['names', 'fail', /did not reach the sidecar/, /ufw allow in on br-\+ from 10\.210/],
+    ],
+    [
+      'an agent that cannot load its rules',
+      (facts) => {
+        machine({ trial: { value: { ...packets, names: { resolves: false, calls: false } } } })(facts);
+        const condition = {
+          type: 'isolation_off',
+          ...explain('filter_failed', { problem: 'nft failed' }),
+          since: at(-1),
+        };
+        Object.assign((facts.store.nodes as { value: Node[] }).value[0] ?? {}, { conditions: [condition] });
+      },
+      ['packet_filter', 'fail', /nft failed/, /^fix that cause/],
+      ['names', 'fail', /got no response .*nft failed/, /^fix that cause/],
+    ],
+    [
+      'an nft that fails, and no report of the agent',
+      machine({
+        isolation: { unknown: 'nft failed', next: 'repair nft' },
+        trial: { value: { ...packets, names: { resolves: false, calls: false } } },
+      }),
+      ['packet_filter', 'warn', /nft failed/, /^repair nft/],
+      ['names', 'fail', /got no response .*nft failed/, /^repair nft/],
+    ],
+    [
+      'data_dir in memory',
+      machine({ volatile: { value: true } }),
+      ['data_dir', 'warn', /data_dir is in memory/, /on a disk/],
+    ],
+    [
+      'a kernel that resets waiting connections',
+      machine({ migrates: { value: false } }),
+      ['waiting_connections', 'warn', /tcp_migrate_req is 0/, /sysctl -w/],
+    ],
+    ['a kernel without the setting for waiting connections', machine({ migrates: { value: undefined } })],
+    [
+      'dockerd without live-restore',
+      machine({ dockerd: { value: { version: '28.0', runc: '1.3.3', liveRestore: false, missingLimits: [] } } }),
+      ['live_restore', 'warn', /every container here restarts/, /daemon\.json/],
+    ],
+    [
+      'a Docker that ignores limits',
+      machine({
+        dockerd: { value: { version: '28.0', runc: '1.3.3', liveRestore: true, missingLimits: ['memory', 'CPU'] } },
+      }),
+      ['limits', 'warn', /can't enforce these limits of containers: memory, CPU$/, /boot options/],
+    ],
+    [
+      'an older Docker',
+      machine({
+        dockerd: { value: { version: '20.10.24+dfsg1', runc: '1.3.3', liveRestore: true, missingLimits: [] } },
+        isolation: { value: undefined },
+      }),
+      ['loopback_ports', 'warn', /Docker 20\.10\.24.* layer-2/, /iptables/],
+    ],
+    [
+      'an older Docker behind the firewall',
+      machine({
+        dockerd: { value: { version: '20.10.24+dfsg1', runc: '1.3.3', liveRestore: true, missingLimits: [] } },
+      }),
+    ],
+    [
+      'rules that another program removed',
+      machine({ isolation: { value: 'missing' } }),
+      ['packet_filter', 'warn', /the machine's users.*not in nftables/, /nftables/],
+    ],
+    [
+      'the runc of Debian 12',
+      machine({ dockerd: { value: { version: '28.0', runc: '1.1.5+ds1', liveRestore: true, missingLimits: [] } } }),
+      ['runc', 'warn', /runc 1\.1\.5\+ds1 .*CVE-2025-31133/, /update runc/],
+    ],
+    [
+      'crun, of which no version counts as fixed',
+      machine({ dockerd: { value: { version: '28.0', runc: 'crun 1.8.1', liveRestore: true, missingLimits: [] } } }),
+      ['runc', 'warn', /^crun 1\.8\.1 /, /runtime = "runc" .* Podman's containers\.conf/],
+    ],
+    [
+      'rules that are off',
+      machine({ isolation: { value: 'off' } }),
+      ['packet_filter', 'warn', /mesh\.packet_filter is false/, /nftables/],
+    ],
+    ['no dockerd, and no systemd', machine({ dockerd: { value: undefined }, unit: { value: undefined } })],
+    [
+      'a systemd unit that stops the apps with the agent',
+      machine({ unit: { value: { name: 'a.service', killMode: 'control-group' } } }),
+      ['kill_mode', 'warn', /a\.service has KillMode=control-group/, /systemctl edit a\.service/],
+    ],
+    [
+      'a store that a controller does not trust',
+      ({ store }) => {
+        const distrust = explain('older_state', { epoch: 3 });
+        set(store.controllers, [
+          {
+            controller_id: 'c-1',
+            api: [],
+            master_key_ids: [],
+            endpoints: [],
+            node_addresses: [],
+            ca_ids: [],
+            version: '1',
+            distrust,
+          },
+        ]);
+      },
+      ['store_trust', 'fail', /restored from an older state/, /raise epoch above 3: photoncloud-ctl edit cluster/],
+    ],
+    [
+      'a full store',
+      ({ store }) => set(store.access, { isOn: true, isFull: true, version: '3.5.36', peerUrls: [] }),
+      ['store_space', 'fail', /^photoncloud-chainfire is out of space/, /store compact.*store defrag/],
+    ],
+    [
+      'a store that deployers have filled',
+      ({ store }) =>
+        set(store.access, { isOn: true, isFull: false, isAlmostFull: true, version: '3.5.0', peerUrls: [] }),
+      ['store_space', 'fail', /almost full and accepts no writes of deployers/, /store compact/],
+    ],
+    [
+      'a node that uses most of its share',
+      ({ store }) => {
+        const crowded = [
+          { clusterId: 'demo', nodeId: 'node-2', part: 'states', bytes: 786_432, limit: 1_048_576 },
+        ] as const;
+        set(store.access, { isOn: true, isFull: false, crowded, version: '3.5.0', peerUrls: [] });
+      },
       [
-        "keys that this user can't see",
-        ({ agent }) => void (agent.value.secrets = denied),
-        ['key_files', 'warn', /^not checked/, /as root/],
+        'store_space',
+        'warn',
+        /^node node-2 uses 768 KiB of the 1 MiB .* states/,
+        /node delete node-2 .*store compact.*--quota/,
       ],
-      [
-        'a certificate with an unknown issuer',
-        holder({ refusal: 'the issuer is unknown' }),
-        ['certificate', 'fail', /service\/web: .*the issuer is unknown/, /why node\/node-1/],
-      ],
-      [
-        "another certificate's key",
-        holder({ keyFits: false }, 0),
-        ['certificate', 'fail', /node\/node-1: .* not the key of its certificate/, /token create --node node-1 --replace/],
-      ],
-      [
-        'no certificate',
-        ({ agent }) => void (agent.value.holders = [{ kind: 'node', name: 'node-1', certificate: { value: undefined } }]),
-        ['certificate', 'fail', /node\/node-1 has no complete certificate/, /token create/],
-      ],
-      [
-        'a bundle without the root',
-        ({ agent }) => void (agent.value.roots = { value: ['old'] }),
-        ['trust_bundle', 'fail', /lacks the root root/, /rotation/],
-        ['trust_bundle', 'warn', /still has the root old/, /rotation/],
-      ],
-      [
-        'a service that is not assigned here',
-        ({ store }) => set(store.assigned, new Set(['node-2/web'])),
-        ['assignment', 'warn', /service\/web has .* no assignment here/, /^nothing if its last instance/],
-      ],
-      [
-        'a certificate that is not on record',
-        holder({ fingerprint: fingerprint('9') }),
-        ['certificate_record', 'fail', /does not know its certificate 9999/, /cert revoke --fingerprint 9999/],
-      ],
-      [
-        'a certificate with a newer successor',
-        ({ store }) => {
-          const record = (store.issued as { value: IssuedCertificate[] }).value[0] as IssuedCertificate;
-          Object.assign(record, {
-            fingerprint_sha256: fingerprint('8'),
-            previous: [{ fingerprint_sha256: fingerprint('b'), expires_at: at(80) }],
-          });
-        },
-        ['certificate_record', 'warn', /service\/web: a newer certificate was issued/, /why node\/node-1/],
-      ],
-      [
-        'an expired certificate of the node',
-        holder({ notAfter: nowMs - 1 }, 0),
-        ['expiry', 'fail', /node\/node-1: its certificate expired/, /token create --node node-1/],
-      ],
-      [
-        'an expired certificate of a service',
-        holder({ notAfter: nowMs - 1 }),
-        ['expiry', 'fail', /have expired for service\/web$/, /reaches a controller/],
-      ],
-      [
-        'a certificate that was not renewed in time',
-        holder({ notBefore: nowMs - 70 * dayMs, notAfter: nowMs + 20 * dayMs }),
-        ['expiry', 'warn', /not renewed in time for service\/web$/, /reaches a controller/],
-      ],
-      ['a certificate during its renewal', holder({ notBefore: nowMs - 61 * dayMs, notAfter: nowMs + 29 * dayMs })],
-      [
-        'an expired certificate on another living node',
-        ({ store }) => set(store.issued, [issued('web', 'node-1', 'b'), issued('web', 'node-2', 'c', { expires_at: at(-1) })]),
-        ['expiry', 'fail', /have expired for service\/web on node-2$/, /./],
-      ],
-      ['a revoked certificate', revoked('b', -1), ['revoked', 'fail', /still in use: service\/web$/, /why node\/node-1/]],
-      [
-        'a certificate that will soon be revoked',
-        revoked('c', 1),
-        ['revoked', 'warn', /^revoked soon: service\/web on node-2/, /a controller runs/],
-      ],
-      ['a revoked certificate that no living node uses', revoked('d', -1)],
-      [
-        'a certificate of the previous CA',
-        holder({ caId: 'old-issuing' }),
-        ['issuer', 'warn', /by the CA old-issuing, .*: service\/web$/, /rotate-ca --status/],
-      ],
-      [
-        'a CA directory without the signing CA',
-        ({ authorities }) => void (authorities.value.generations = new Map()),
-        ['ca_signing', 'fail', /lacks the CA issuing/, /copy the directory issuing/],
-      ],
-      [
-        'a broken CA generation and an unreadable one',
-        ({ authorities }) =>
-          void (authorities.value.generations = new Map<string, Known<string | undefined>>([
-            ['issuing', { value: 'is not the key' }],
-            ['next', denied],
-          ])),
-        ['ca_directory', 'fail', /\/etc\/ca\/issuing: is not the key/, /another controller/],
-        ['ca_directory', 'warn', /not checked: \/etc\/ca\/next/, /root/],
-      ],
-      [
-        'a root that expires soon and an expired issuing CA',
-        ({ store }) => {
-          const [root, issuing] = (store.authorities as { value: { authorities: { not_after: string }[] } }).value.authorities;
-          Object.assign(root ?? {}, { not_after: at(100) });
-          Object.assign(issuing ?? {}, { not_after: at(-1) });
-        },
-        ['ca_expiry', 'warn', /the root root expires in 100 days/, /cert rotate-ca/],
-        ['ca_expiry', 'fail', /the issuing CA issuing has expired/, /cert rotate-ca/],
-      ],
-      ['a clock that is behind', heartbeats(-200), ['clock', 'warn', /about 3 minutes behind/, /NTP/]],
-      ['a clock that is far ahead', heartbeats(3600), ['clock', 'fail', /about 54 minutes ahead of/, /NTP/]],
-      ['one node whose clock is ahead', heartbeats(-7200, 'node-2')],
-      ['one node whose clock is behind', heartbeats(7200, 'node-2')],
-      [
-        'no live node to compare the clock with',
-        ({ store }) => set(store.alive, new Set<string>()),
-        ['clock', 'warn', /^not checked: no live node/, /NTP/],
-      ],
-      [
-        'a node whose clock is wrong according to a controller',
-        ({ store }) => {
-          const condition = { type: 'clock_off', reason: 'ahead', message: 'its clock is 120 s ahead', since: at(-1) };
-          Object.assign((store.nodes as { value: Node[] }).value[2] ?? {}, { conditions: [condition] });
-        },
-        ['clock', 'warn', /node\/node-3: its clock is 120 s ahead/, /NTP/],
-      ],
-      [
-        'containers from a time without names',
-        ({ store }) => {
-          const condition = { type: 'names_missing', ...explain('names_missing', { services: ['web'] }), since: at(-1) };
-          Object.assign((store.nodes as { value: Node[] }).value[0] ?? {}, { conditions: [condition] });
-        },
-        ['names', 'warn', /containers of web can't call services by name/, /rollout restart SERVICE/],
-      ],
-      [
-        'an engine whose bridges the agent does not find',
-        machine({ trial: { value: { ...packets, hasBridge: false, app: { byRoot: true, byUser: true, byService: true } } } }),
-        ['isolation', 'fail', /another user of this machine and a container of another service reached .*Podman/, /use Docker/],
-      ],
-      [
-        'a container that not even root reaches',
-        machine({ trial: { value: { ...packets, app: { ...packets.app, byRoot: false } } } }),
-        ['isolation', 'fail', /did not reach the port/, /ufw allow out to 10\.210/],
-      ],
-      [
-        'a firewall that accepts only DNS from containers',
-        machine({ trial: { value: { ...packets, names: { resolves: true, calls: false } } } }),
-        ['names', 'fail', /did not reach the sidecar/, /ufw allow in on br-\+ from 10\.210/],
-      ],
-      [
-        'an agent that cannot load its rules',
-        (facts) => {
-          machine({ trial: { value: { ...packets, names: { resolves: false, calls: false } } } })(facts);
-          const condition = { type: 'isolation_off', ...explain('filter_failed', { problem: 'nft failed' }), since: at(-1) };
-          Object.assign((facts.store.nodes as { value: Node[] }).value[0] ?? {}, { conditions: [condition] });
-        },
-        ['packet_filter', 'fail', /nft failed/, /^fix that cause/],
-        ['names', 'fail', /got no response .*nft failed/, /^fix that cause/],
-      ],
-      [
-        'an nft that fails, and no report of the agent',
-        machine({
-          isolation: { unknown: 'nft failed', next: 'repair nft' },
-          trial: { value: { ...packets, names: { resolves: false, calls: false } } },
+    ],
+    [
+      'a store without access control',
+      ({ store }) => set(store.access, { isOn: false, isFull: false, version: '3.5.36', peerUrls: [] }),
+      ['store_access', 'warn', /no access control/, /store secure/],
+    ],
+    [
+      'a store that serves only its own user',
+      ({ store }) => {
+        set(store.access, { isOn: false, isFull: false, version: '3.5.36', peerUrls: [] });
+        Object.assign(store, { isOwn: true });
+      },
+    ],
+    [
+      'an etcd whose access control can be bypassed',
+      ({ store }) =>
+        set(store.access, {
+          isOn: true,
+          isFull: false,
+          version: '3.6.10',
+          peerUrls: ['http://a:2380', 'http://b:2380'],
         }),
-        ['packet_filter', 'warn', /nft failed/, /^repair nft/],
-        ['names', 'fail', /got no response .*nft failed/, /^repair nft/],
-      ],
-      ['data_dir in memory', machine({ volatile: { value: true } }), ['data_dir', 'warn', /data_dir is in memory/, /on a disk/]],
-      [
-        'a kernel that resets waiting connections',
-        machine({ migrates: { value: false } }),
-        ['waiting_connections', 'warn', /tcp_migrate_req is 0/, /sysctl -w/],
-      ],
-      ['a kernel without the setting for waiting connections', machine({ migrates: { value: undefined } })],
-      [
-        'dockerd without live-restore',
-        machine({ dockerd: { value: { version: '28.0', runc: '1.3.3', liveRestore: false, missingLimits: [] } } }),
-        ['live_restore', 'warn', /every container here restarts/, /daemon\.json/],
-      ],
-      [
-        'a Docker that ignores limits',
-        machine({ dockerd: { value: { version: '28.0', runc: '1.3.3', liveRestore: true, missingLimits: ['memory', 'CPU'] } } }),
-        ['limits', 'warn', /can't enforce these limits of containers: memory, CPU$/, /boot options/],
-      ],
-      [
-        'an older Docker',
-        machine({
-          dockerd: { value: { version: '20.10.24+dfsg1', runc: '1.3.3', liveRestore: true, missingLimits: [] } },
-          isolation: { value: undefined },
+      ['previous_values', 'warn', /returns the previous value/, /Upgrade etcd/],
+      ['open_watches', 'warn', /./, /Upgrade etcd/],
+      ['open_peers', 'warn', /in plaintext/, /./],
+    ],
+    [
+      'a flawed etcd on another member than the one that has answered',
+      ({ store }) =>
+        void Object.assign(store, { voters: { value: [{ hosts: ['b'], isHealthy: true, version: '3.6.13' }] } }),
+      ['open_watches', 'warn', /./, /Upgrade etcd 3\.6\.13/],
+    ],
+    [
+      'a single point of failure',
+      (facts) =>
+        void Object.assign(facts, {
+          singlePoints: { value: [{ part: 'store', message: 'one member', advice: 'add two' }] },
         }),
-        ['loopback_ports', 'warn', /Docker 20\.10\.24.* layer-2/, /iptables/],
-      ],
-      [
-        'an older Docker behind the firewall',
-        machine({ dockerd: { value: { version: '20.10.24+dfsg1', runc: '1.3.3', liveRestore: true, missingLimits: [] } } }),
-      ],
-      [
-        'rules that another program removed',
-        machine({ isolation: { value: 'missing' } }),
-        ['packet_filter', 'warn', /the machine's users.*not in nftables/, /nftables/],
-      ],
-      [
-        'the runc of Debian 12',
-        machine({ dockerd: { value: { version: '28.0', runc: '1.1.5+ds1', liveRestore: true, missingLimits: [] } } }),
-        ['runc', 'warn', /runc 1\.1\.5\+ds1 .*CVE-2025-31133/, /update runc/],
-      ],
-      [
-        'crun, of which no version counts as fixed',
-        machine({ dockerd: { value: { version: '28.0', runc: 'crun 1.8.1', liveRestore: true, missingLimits: [] } } }),
-        ['runc', 'warn', /^crun 1\.8\.1 /, /runtime = "runc" .* Podman's containers\.conf/],
-      ],
-      [
-        'rules that are off',
-        machine({ isolation: { value: 'off' } }),
-        ['packet_filter', 'warn', /mesh\.packet_filter is false/, /nftables/],
-      ],
-      ['no dockerd, and no systemd', machine({ dockerd: { value: undefined }, unit: { value: undefined } })],
-      [
-        'a systemd unit that stops the apps with the agent',
-        machine({ unit: { value: { name: 'a.service', killMode: 'control-group' } } }),
-        ['kill_mode', 'warn', /a\.service has KillMode=control-group/, /systemctl edit a\.service/],
-      ],
-      [
-        'a store that a controller does not trust',
-        ({ store }) => {
-          const distrust = explain('older_state', { epoch: 3 });
-          set(store.controllers, [
-            { controller_id: 'c-1', api: [], master_key_ids: [], endpoints: [], node_addresses: [], ca_ids: [], version: '1', distrust },
-          ]);
-        },
-        ['store_trust', 'fail', /restored from an older state/, /raise epoch above 3: photoncloud-ctl edit cluster/],
-      ],
-      [
-        'a full store',
-        ({ store }) => set(store.access, { isOn: true, isFull: true, version: '3.5.36', peerUrls: [] }),
-        ['store_space', 'fail', /^photoncloud-chainfire is out of space/, /store compact.*store defrag/],
-      ],
-      [
-        'a store that deployers have filled',
-        ({ store }) => set(store.access, { isOn: true, isFull: false, isAlmostFull: true, version: '3.5.0', peerUrls: [] }),
-        ['store_space', 'fail', /almost full and accepts no writes of deployers/, /store compact/],
-      ],
-      [
-        'a node that uses most of its share',
-        ({ store }) => {
-          const crowded = [{ clusterId: 'demo', nodeId: 'node-2', part: 'states', bytes: 786_432, limit: 1_048_576 }] as const;
-          set(store.access, { isOn: true, isFull: false, crowded, version: '3.5.0', peerUrls: [] });
-        },
-        ['store_space', 'warn', /^node node-2 uses 768 KiB of the 1 MiB .* states/, /node delete node-2 .*store compact.*--quota/],
-      ],
-      [
-        'a store without access control',
-        ({ store }) => set(store.access, { isOn: false, isFull: false, version: '3.5.36', peerUrls: [] }),
-        ['store_access', 'warn', /no access control/, /store secure/],
-      ],
-      [
-        'a store that serves only its own user',
-        ({ store }) => {
-          set(store.access, { isOn: false, isFull: false, version: '3.5.36', peerUrls: [] });
-          Object.assign(store, { isOwn: true });
-        },
-      ],
-      [
-        'an etcd whose access control can be bypassed',
-        ({ store }) => set(store.access, { isOn: true, isFull: false, version: '3.6.10', peerUrls: ['http://a:2380', 'http://b:2380'] }),
-        ['previous_values', 'warn', /returns the previous value/, /Upgrade etcd/],
-        ['open_watches', 'warn', /./, /Upgrade etcd/],
-        ['open_peers', 'warn', /in plaintext/, /./],
-      ],
-      [
-        'a flawed etcd on another member than the one that has answered',
-        ({ store }) => void Object.assign(store, { voters: { value: [{ hosts: ['b'], isHealthy: true, version: '3.6.13' }] } }),
-        ['open_watches', 'warn', /./, /Upgrade etcd 3\.6\.13/],
-      ],
-      [
-        'a single point of failure',
-        (facts) => void Object.assign(facts, { singlePoints: { value: [{ part: 'store', message: 'one member', advice: 'add two' }] } }),
-        ['availability', 'warn', /^one member$/, /^add two$/],
-      ],
-      [
-        'a broken record',
-        ({ store }) => void Object.assign(store, { broken: ['photoncloud/x'] }),
-        ['records', 'warn', /photoncloud\/x: .* was skipped/, /^fix the record/],
-      ],
-    ];
+      ['availability', 'warn', /^one member$/, /^add two$/],
+    ],
+    [
+      'a broken record',
+      ({ store }) => void Object.assign(store, { broken: ['photoncloud/x'] }),
+      ['records', 'warn', /photoncloud\/x: .* was skipped/, /^fix the record/],
+    ],
+  ];
   for (const [name, change, ...expected] of cases) {
     test(name, () => {
       const findings = found(change);
@@ -539,13 +635,20 @@ describe('doctor', () => {
   test('without a store no check that needs it passes', () => {
     const facts = well();
     const known = Object.keys(facts.store).filter((key) => key !== 'broken');
-    const store = { ...Object.fromEntries(known.map((key) => [key, denied])), broken: [] } as unknown as DoctorFacts['store'];
+    const store = {
+      ...Object.fromEntries(known.map((key) => [key, denied])),
+      broken: [],
+    } as unknown as DoctorFacts['store'];
     const findings = diagnose({ ...facts, store }, ['cert']);
     const passed = findings.filter(({ result }) => result === 'pass').map(({ check }) => check);
     assert.deepEqual(passed, ['key_files', 'certificate', 'ca_key_files', 'ca_directory']);
     for (const { check, result, message, advice } of findings)
       if (result !== 'pass')
-        assert.deepEqual([result, message.startsWith('not checked: '), advice], ['warn', true, 'run it as root'], check);
+        assert.deepEqual(
+          [result, message.startsWith('not checked: '), advice],
+          ['warn', true, 'run it as root'],
+          check,
+        );
   });
 
   test('without an agent doctor reports the checks of the store, and that it did not check this machine', () => {

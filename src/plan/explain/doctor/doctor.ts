@@ -1,5 +1,6 @@
 // Diagnoses certificates, store access and this machine. Pure: the caller gathers the facts.
-// Guarantees: every check of a topic has a finding if there is anything to check; what could not be checked never passes.
+// Guarantees: every check of a topic has a finding if there is anything to check; what could not be checked never
+// passes.
 import { checkDirectory, checkExpiry } from './authorities.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { checkBackupTargets } from './backup-targets.ts';
@@ -24,7 +25,10 @@ const usualTopics = ['cert', 'store', 'machine'] as const;
 export const topics = [...usualTopics, 'availability', 'ingress', 'network', 'os'] as const;
 export type Topic = (typeof topics)[number];
 
-/** Returns the topics of a plain `doctor`. With one member of the store, the operator has not asked for high availability. */
+/**
+ * Returns the topics of a plain `doctor`. With one member of the store, the operator has not asked for high
+ * availability.
+ */
 export const defaultTopics = (voters: Known<readonly unknown[]> | undefined): readonly Topic[] =>
   voters && isKnown(voters) && voters.value.length > 1 ? [...usualTopics, 'availability'] : usualTopics;
 
@@ -54,10 +58,20 @@ export function diagnose(facts: DoctorFacts, asked: readonly Topic[]): Finding[]
   const { agent, store } = facts;
   const broken = store.broken.map((key) => troubleOf(reasonOf('record_skipped', { key })));
   return [
-    ...checkFindings('agent', usualTopics.some((topic) => asked.includes(topic)) ? troublesOf(agent, () => []) : [], 0, ''),
+    ...checkFindings(
+      'agent',
+      usualTopics.some((topic) => asked.includes(topic)) ? troublesOf(agent, () => []) : [],
+      0,
+      '',
+    ),
     ...checkFindings('records', broken, 0, ''),
     ...asked.flatMap((topic) => checksByTopic[topic](facts)),
-    ...checkFindings('cluster', store.isNode && asked.some((topic) => topic !== 'machine') ? [notChecked(beyondNode)] : [], 0, ''),
+    ...checkFindings(
+      'cluster',
+      store.isNode && asked.some((topic) => topic !== 'machine') ? [notChecked(beyondNode)] : [],
+      0,
+      '',
+    ),
   ];
 }
 
@@ -77,7 +91,12 @@ function checkCertificates(facts: DoctorFacts): Finding[] {
   return [
     ...(agent
       ? [
-          ...checkKeyFiles('key_files', agent.secrets, agent.uid, `photoncloud-ctl cert renew service/NAME, or node/${agent.nodeId}`),
+          ...checkKeyFiles(
+            'key_files',
+            agent.secrets,
+            agent.uid,
+            `photoncloud-ctl cert renew service/NAME, or node/${agent.nodeId}`,
+          ),
           ...checkHolders(store, agent),
         ]
       : []),

@@ -168,7 +168,8 @@ export interface MachineFacts {
   /** Whether data_dir is in memory. */
   volatile: Known<boolean>;
   /**
-   * Whether waiting connections survive the end of their listener (net.ipv4.tcp_migrate_req); undefined if the kernel has no such setting.
+   * Whether waiting connections survive the end of their listener (net.ipv4.tcp_migrate_req); undefined if the kernel
+   * has no such setting.
    */
   migrates: Known<boolean | undefined>;
   /** Undefined if the agent does not use it. */

@@ -8,7 +8,12 @@ import { type Finding, isKnown, type Known, type Trouble, type Unknown } from '#
 /** Returns a problem with the sentence and advice of its reason. A critical reason makes `doctor` fail. */
 export function troubleOf(reason: Reason, about?: Partial<About>): Trouble {
   const result = severityOf(reason.code) === 'critical' ? 'fail' : 'warn';
-  return { result, message: sentenceOf(reason), advice: adviceOn(reason.code, about, { ...reason.details }), cause: reason };
+  return {
+    result,
+    message: sentenceOf(reason),
+    advice: adviceOn(reason.code, about, { ...reason.details }),
+    cause: reason,
+  };
 }
 
 /** Returns a problem that makes `doctor` fail, although its reason is usually a warning. */
@@ -21,10 +26,19 @@ export function notChecked({ isOutage, next, unknown }: Unknown): Trouble {
   return { result: isOutage ? 'fail' : 'warn', message: `not checked: ${unknown}`, advice: next };
 }
 
-/** Returns the findings of a check: its distinct problems, or else one line that it passed. Empty if there was nothing to check. */
-export function checkFindings(check: string, troubles: readonly (Trouble | undefined)[], count: number, well: string): Finding[] {
+/**
+ * Returns the findings of a check: its distinct problems, or else one line that it passed. Empty if there was nothing
+ * to check.
+ */
+export function checkFindings(
+  check: string,
+  troubles: readonly (Trouble | undefined)[],
+  count: number,
+  well: string,
+): Finding[] {
   const found = new Map(troubles.flatMap((one) => (one === undefined ? [] : [[one.message, one]])));
-  if (found.size > 0) return [...found.values()].map(({ result, message, advice }) => ({ check, result, message, advice }));
+  if (found.size > 0)
+    return [...found.values()].map(({ result, message, advice }) => ({ check, result, message, advice }));
   return count === 0 ? [] : [{ check, result: 'pass', message: well }];
 }
 

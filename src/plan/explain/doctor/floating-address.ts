@@ -9,14 +9,22 @@ import { isUnrouted, type RouteAnswer } from './ingress.ts';
 
 const check = 'floating_address';
 
-/** Returns no finding if the cluster has no floating address. The check of the routes reports records that are unknown. */
-export function checkFloatingAddress({ floatingAnswer: answer, nowMs, store: { alive, meta, nodes } }: DoctorFacts): Finding[] {
+/**
+ * Returns no finding if the cluster has no floating address. The check of the routes reports records that are unknown.
+ */
+export function checkFloatingAddress({
+  floatingAnswer: answer,
+  nowMs,
+  store: { alive, meta, nodes },
+}: DoctorFacts): Finding[] {
   if (!isKnown(meta) || !isKnown(nodes) || !isKnown(alive)) return [];
   const state = floatingStateOf(meta.value, nodes.value, alive.value, nowMs);
   if (!state) return [];
   const { address } = state;
   const problem = floatingProblemOf(state, nodes.value, alive.value);
-  const waiting = nodes.value.filter(({ floating, node_id: id }) => floating?.state === 'waiting' && alive.value.has(id));
+  const waiting = nodes.value.filter(
+    ({ floating, node_id: id }) => floating?.state === 'waiting' && alive.value.has(id),
+  );
   const troubles = [
     problem ? troubleOf(problem) : answerTrouble(address, answer),
     ...waiting.map(({ node_id: node }) => troubleOf(reasonOf('floating_waiting', { address, node }), { node })),
@@ -25,7 +33,8 @@ export function checkFloatingAddress({ floatingAnswer: answer, nowMs, store: { a
 }
 
 function answerTrouble(address: string, answer: RouteAnswer | undefined) {
-  if (!answer) return notChecked({ unknown: `no request was sent to ${address}`, next: 'run photoncloud-ctl doctor ingress' });
+  if (!answer)
+    return notChecked({ unknown: `no request was sent to ${address}`, next: 'run photoncloud-ctl doctor ingress' });
   if (isUnrouted(answer)) return undefined;
   const problem = 'problem' in answer ? answer.problem : `another program answered ${answer.status}`;
   return troubleOf(reasonOf('floating_unreachable', { address, problem }));

@@ -1,6 +1,6 @@
 // Checks each route on each ingress node with a request.
-// Guarantees: a node passes only if its Caddy answered for every route. Requests go only to the address in the node's record, whatever the
-// node reports.
+// Guarantees: a node passes only if its Caddy answered for every route. Requests go only to the address in the node's
+// record, whatever the node reports.
 import { isUnspecified, normalizedIp } from '#model/core/address.ts';
 import type { IngressTable, Node } from '#model/core/generated.ts';
 import { installPorts } from '#model/install/installation.ts';
@@ -19,7 +19,9 @@ export interface RouteRequest {
 }
 
 /** The head of the response, or why there is none. `code`: why Caddy or a sidecar answered instead of the app. */
-export type RouteAnswer = { status: number; code?: string | undefined; location?: string | undefined } | { problem: string };
+export type RouteAnswer =
+  | { status: number; code?: string | undefined; location?: string | undefined }
+  | { problem: string };
 
 /** What one ingress node answered. */
 export interface IngressFacts {
@@ -38,7 +40,9 @@ export const unroutedHost = '_doctor';
 export function ingressPortsOf({ caddy, ip }: Node): { plain: number | undefined; secure: number | undefined } {
   const ports = (caddy?.listen ?? []).flatMap((address) => {
     const [, host = '', port] = /^\[?(.*?)\]?:([0-9]{1,5})$/.exec(address) ?? [];
-    return port !== undefined && (host === '' || isUnspecified(host) || normalizedIp(host) === normalizedIp(ip)) ? [Number(port)] : [];
+    return port !== undefined && (host === '' || isUnspecified(host) || normalizedIp(host) === normalizedIp(ip))
+      ? [Number(port)]
+      : [];
   });
   const secure = ports.find((port) => port === installPorts.secureRoutes);
   return { plain: ports.find((port) => secure === undefined || port === installPorts.routes), secure };
@@ -50,17 +54,30 @@ export const sampleHostOf = (host: string): string => host.replace('*', 'photonc
 /** Checks whether a response is the one that our Caddy gives to a request without a route. */
 export const isUnrouted = (answer: RouteAnswer): boolean => 'status' in answer && answer.code === noRoute;
 
-/** Checks the routes of ingress nodes. Returns one finding for each node whose routes all work, else one for each problem. */
+/**
+ * Checks the routes of ingress nodes. Returns one finding for each node whose routes all work, else one for each
+ * problem.
+ */
 export function checkIngress(facts: Known<readonly IngressFacts[]>): Finding[] {
   if (!isKnown(facts)) return checkFindings('routes', [notChecked(facts)], 0, '');
   const serving = facts.value.filter(({ table }) => table.routes.length > 0);
   if (serving.length === 0)
-    return checkFindings('routes', [notChecked({ unknown: 'no ingress node has a route', next: 'add one, or the role ingress' })], 0, '');
+    return checkFindings(
+      'routes',
+      [notChecked({ unknown: 'no ingress node has a route', next: 'add one, or the role ingress' })],
+      0,
+      '',
+    );
   return serving.flatMap((one) => {
     const count = one.answers.length;
     const guarded = one.answers.filter((answer) => 'status' in answer && [401, 403].includes(answer.status)).length;
     const note = guarded === 0 ? '' : `; ${guarded} with 401 or 403`;
-    return checkFindings('routes', nodeTroubles(one), count, `node ${one.node.node_id} answered for ${count} of ${count} routes${note}`);
+    return checkFindings(
+      'routes',
+      nodeTroubles(one),
+      count,
+      `node ${one.node.node_id} answered for ${count} of ${count} routes${note}`,
+    );
   });
 }
 
@@ -69,18 +86,29 @@ function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts):
   if (unrouted && !isUnrouted(unrouted)) {
     const problem = 'problem' in unrouted ? unrouted.problem : `another program answered ${unrouted.status}`;
     return [
-      troubleOf(reasonOf('ingress_unreachable', { node, address: `${ip}, port ${ingressPortsOf(record).plain}`, problem }), { node }),
+      troubleOf(
+        reasonOf('ingress_unreachable', { node, address: `${ip}, port ${ingressPortsOf(record).plain}`, problem }),
+        { node },
+      ),
     ];
   }
   const isBehind = applied !== table.revision || !caddy;
   const behind = isBehind ? fail(reasonOf('ingress_behind', { node }), { node }) : undefined;
   if (answers.length === 0)
-    return [behind ?? notChecked({ unknown: `the Caddy of node ${node} does not listen at ${ip}`, next: 'fetch its routes with curl' })];
+    return [
+      behind ??
+        notChecked({
+          unknown: `the Caddy of node ${node} does not listen at ${ip}`,
+          next: 'fetch its routes with curl',
+        }),
+    ];
   const lacksProtocol = table.proxies?.proxy_protocol && !caddy?.features.includes('proxy_protocol');
   const old = lacksProtocol ? fail(reasonOf('caddy_too_old')) : undefined;
   const failed = table.routes.map(({ host, path, service }, at) => {
     const problem = problemOf(answers[at]);
-    return problem === undefined ? undefined : troubleOf(reasonOf('route_failed', { node, host, path, service, problem }), { node });
+    return problem === undefined
+      ? undefined
+      : troubleOf(reasonOf('route_failed', { node, host, path, service, problem }), { node });
   });
   return [behind, old && { ...old, message: `node ${node}: ${old.message}` }, ...failed];
 }

@@ -1,20 +1,36 @@
-// Checks files with keys and the directories above them: only their owner may read or replace them, and only the sidecars may read theirs.
+// Checks files with keys and the directories above them: only their owner may read or replace them, and only the
+// sidecars may read theirs.
 import { reasonOf } from '#model/explain/reasons.ts';
 import type { FileFacts } from './facts.ts';
 import { checkFindings, troubleOf, troublesOf } from './finding.ts';
 import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
 
-/** Checks that only their owner can read or replace key files. `uid`: the expected owner. `renew`: the command that replaces a key. */
-export function checkKeyFiles(check: string, secrets: Known<readonly FileFacts[]>, uid: number, renew: string): Finding[] {
+/**
+ * Checks that only their owner can read or replace key files. `uid`: the expected owner. `renew`: the command that
+ * replaces a key.
+ */
+export function checkKeyFiles(
+  check: string,
+  secrets: Known<readonly FileFacts[]>,
+  uid: number,
+  renew: string,
+): Finding[] {
   const troubles = troublesOf(secrets, (files) => files.map((file) => exposureOf(file, uid, renew)));
   const count = isKnown(secrets) ? secrets.value.length : 0;
   return checkFindings(check, troubles, count, 'only their owner can read or replace keys');
 }
 
-function exposureOf({ path, directory, isForSidecars, mode, uid: owner }: FileFacts, uid: number, renew: string): Trouble | undefined {
+function exposureOf(
+  { path, directory, isForSidecars, mode, uid: owner }: FileFacts,
+  uid: number,
+  renew: string,
+): Trouble | undefined {
   const text = (mode & 0o777).toString(8).padStart(4, '0');
   // A directory that root owns is safe, but the expected user can't use a key that root owns.
   if (owner !== uid && !(directory && owner === 0)) return troubleOf(reasonOf('file_owner', { path, owner, uid }));
-  if (directory) return (mode & 0o022) === 0 ? undefined : troubleOf(reasonOf('directory_writable', { path, mode: text }));
-  return (mode & (isForSidecars ? 0o037 : 0o077)) === 0 ? undefined : troubleOf(reasonOf('key_readable', { path, mode: text, renew }));
+  if (directory)
+    return (mode & 0o022) === 0 ? undefined : troubleOf(reasonOf('directory_writable', { path, mode: text }));
+  return (mode & (isForSidecars ? 0o037 : 0o077)) === 0
+    ? undefined
+    : troubleOf(reasonOf('key_readable', { path, mode: text, renew }));
 }

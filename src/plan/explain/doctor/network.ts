@@ -8,7 +8,11 @@ import { checkFindings, notChecked, troubleOf, troublesOf } from './finding.ts';
 import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
 
 /** Checks the network of this machine's containers, including the name problems that its agent reports. */
-export function checkNetwork({ isolation, trial }: MachineFacts, nodes: Known<readonly Node[]>, nodeId: string): Finding[] {
+export function checkNetwork(
+  { isolation, trial }: MachineFacts,
+  nodes: Known<readonly Node[]>,
+  nodeId: string,
+): Finding[] {
   const untried = trial
     ? troublesOf(trial, (one) => [
         'refusal' in one ? troubleOf(reasonOf('no_network', { problem: one.refusal, advice: one.advice })) : undefined,
@@ -20,12 +24,21 @@ export function checkNetwork({ isolation, trial }: MachineFacts, nodes: Known<re
   const reportedAs = (...types: string[]): Trouble[] =>
     conditions
       .filter(({ type }) => types.includes(type))
-      .map(({ message, reason, type }) => ({ result: reason === 'filter_failed' ? 'fail' : 'warn', message, advice: adviceOn(type) }));
+      .map(({ message, reason, type }) => ({
+        result: reason === 'filter_failed' ? 'fail' : 'warn',
+        message,
+        advice: adviceOn(type),
+      }));
   // The agent knows why its rules are missing, and when they are outdated.
   const rules = reportedAs('isolation_off')[0] ?? rulesTrouble(isolation);
   const cause = packets?.hasBridge === false ? troubleOf(reasonOf('bridge_unknown')) : rules;
   return [
-    ...checkFindings('packet_filter', [rules], isKnown(isolation) && !isolation.value ? 0 : 1, "the agent's rules are in nftables"),
+    ...checkFindings(
+      'packet_filter',
+      [rules],
+      isKnown(isolation) && !isolation.value ? 0 : 1,
+      "the agent's rules are in nftables",
+    ),
     ...checkFindings('containers', untried, 0, ''),
     ...checkFindings(
       'isolation',
@@ -60,13 +73,17 @@ function withCause(cause: Trouble | undefined, trouble: Trouble): Trouble {
 
 function isolationTrouble(packets: Packets, cause: Trouble | undefined): Trouble | undefined {
   const { byRoot, byService, byUser } = packets.app;
-  const callers = [...(byUser ? ['another user of this machine'] : []), ...(byService ? ['a container of another service'] : [])];
+  const callers = [
+    ...(byUser ? ['another user of this machine'] : []),
+    ...(byService ? ['a container of another service'] : []),
+  ];
   if (callers.length > 0) return withCause(cause, troubleOf(reasonOf('app_exposed', { callers })));
   return byRoot ? undefined : withCause(cause, troubleOf(reasonOf('app_unreachable', { pool: packets.pool })));
 }
 
 function namesTrouble({ names, pool }: Packets, cause: Trouble | undefined): Trouble | undefined {
-  if (!names) return notChecked({ unknown: 'no sidecar runs yet', next: 'run the command again when a service runs here' });
+  if (!names)
+    return notChecked({ unknown: 'no sidecar runs yet', next: 'run the command again when a service runs here' });
   if (names.resolves && names.calls) return undefined;
   return withCause(cause, troubleOf(reasonOf(names.resolves ? 'calls_blocked' : 'dns_blocked', { pool })));
 }

@@ -46,7 +46,12 @@ test('a path without an answer, a port or an echo never passes, and an answer ab
 
 test('answers of a hostile node are refused', () => {
   assert.deepEqual(parsePathFacts({ ...open('b') }), open('b'));
-  for (const more of [{ mtu: 'toString' }, { mtu: null }, { ports: [null] }, { ports: [{ port: '\u001b', state: 'open' }] }])
+  for (const more of [
+    { mtu: 'toString' },
+    { mtu: null },
+    { ports: [null] },
+    { ports: [{ port: '\u001b', state: 'open' }] },
+  ])
     assert.equal(parsePathFacts({ ...open('b'), ...more }), undefined);
   for (const more of [{ kernel: '\u001b[2J' }, { is_flagged: 'no' }, { newer_kernel: 7 }])
     assert.equal(parseOsFacts({ kernel: '6.1', is_flagged: false, ...more }), undefined);

@@ -17,7 +17,9 @@ export interface OwnedCertificate {
 export function ownedCertificates({ holders }: AgentFacts): OwnedCertificate[] {
   return holders.flatMap((holder) => {
     const { certificate } = holder;
-    return isKnown(certificate) && certificate.value ? [{ who: whoIs(holder), holder, certificate: certificate.value }] : [];
+    return isKnown(certificate) && certificate.value
+      ? [{ who: whoIs(holder), holder, certificate: certificate.value }]
+      : [];
   });
 }
 
@@ -42,8 +44,18 @@ export function checkHolders(store: StoreFacts, agent: AgentFacts): Finding[] {
       'each certificate has a chain to the trust bundle, only its own URI name, and its own key',
     ),
     ...checkFindings('trust_bundle', untrusted, 1, 'the trust bundle has exactly the roots that the cluster trusts'),
-    ...checkFindings('assignment', unassigned, ofServices.length, 'services with a certificate here are assigned to this node'),
-    ...checkFindings('certificate_record', outdated, recorded.length, 'each certificate is the latest one in the store'),
+    ...checkFindings(
+      'assignment',
+      unassigned,
+      ofServices.length,
+      'services with a certificate here are assigned to this node',
+    ),
+    ...checkFindings(
+      'certificate_record',
+      outdated,
+      recorded.length,
+      'each certificate is the latest one in the store',
+    ),
   ];
 }
 
@@ -74,7 +86,11 @@ function bundleTroubles({ authorities }: StoreFacts, roots: readonly string[]): 
   ];
 }
 
-function recordTrouble(store: StoreFacts, agent: AgentFacts, { who, holder, certificate }: OwnedCertificate): Trouble | undefined {
+function recordTrouble(
+  store: StoreFacts,
+  agent: AgentFacts,
+  { who, holder, certificate }: OwnedCertificate,
+): Trouble | undefined {
   const record = recordOf(store, agent, holder);
   if (!isKnown(record)) return notChecked(record);
   const { fingerprint } = certificate;
@@ -90,6 +106,9 @@ function recordOf(
   { kind, name }: HolderFacts,
 ): Known<CertificateBinding | IssuedCertificate | undefined> {
   const isOwn = ({ subject }: { subject: string }): boolean => subject.endsWith(`/${kind}/${name}`);
-  if (kind === 'node') return isKnown(nodeCertificates) ? { value: nodeCertificates.value.find(isOwn) } : nodeCertificates;
-  return isKnown(issued) ? { value: issued.value.find((record) => record.node_id === nodeId && isOwn(record)) } : issued;
+  if (kind === 'node')
+    return isKnown(nodeCertificates) ? { value: nodeCertificates.value.find(isOwn) } : nodeCertificates;
+  return isKnown(issued)
+    ? { value: issued.value.find((record) => record.node_id === nodeId && isOwn(record)) }
+    : issued;
 }

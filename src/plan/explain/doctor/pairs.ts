@@ -1,5 +1,6 @@
 // Checks the paths between nodes: connections in each direction, and the MTU.
-// Guarantees: a pair passes only after packets have shown it. Beyond 32 nodes, only a sample of the pairs is tried, and a finding says so.
+// Guarantees: a pair passes only after packets have shown it. Beyond 32 nodes, only a sample of the pairs is tried, and
+// a finding says so.
 import { reasonOf } from '#model/explain/reasons.ts';
 import { checkFindings, notChecked, troubleOf } from './finding.ts';
 import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
@@ -34,18 +35,28 @@ export interface PathFacts {
 export function parsePathFacts({ mtu, node_id, ports }: Record<string, unknown>): PathFacts | undefined {
   const isKey = (table: object, key: unknown): boolean => typeof key === 'string' && Object.hasOwn(table, key);
   const sizes: Partial<PathMtu> = Object(mtu);
-  const hasMtu = isKey(mtuGaps, mtu) || ([sizes.interface, sizes.path].every(Number.isSafeInteger) && typeof sizes.is_silent === 'boolean');
+  const hasMtu =
+    isKey(mtuGaps, mtu) ||
+    ([sizes.interface, sizes.path].every(Number.isSafeInteger) && typeof sizes.is_silent === 'boolean');
   const hasPorts =
-    Array.isArray(ports) && ports.length <= 2 && ports.every((one) => Number.isSafeInteger(one?.port) && isKey(portStates, one?.state));
+    Array.isArray(ports) &&
+    ports.length <= 2 &&
+    ports.every((one) => Number.isSafeInteger(one?.port) && isKey(portStates, one?.state));
   return typeof node_id === 'string' && hasMtu && hasPorts ? ({ node_id, ports, mtu } as PathFacts) : undefined;
 }
 
-/** Chooses the peers that each node tests: all others, or some at even distances in the list, so that every node is also a target. */
+/**
+ * Chooses the peers that each node tests: all others, or some at even distances in the list, so that every node is also
+ * a target.
+ */
 export function choosePeers(nodes: readonly string[]): Map<string, string[]> {
   const others = nodes.length - 1;
   const each = Math.min(others, Math.max(2, Math.floor(mostPairs / nodes.length)));
   const peersOf = (at: number): string[] =>
-    Array.from({ length: each }, (_, step) => nodes[(at + 1 + Math.floor((step * others) / each)) % nodes.length] ?? '');
+    Array.from(
+      { length: each },
+      (_, step) => nodes[(at + 1 + Math.floor((step * others) / each)) % nodes.length] ?? '',
+    );
   return new Map(nodes.map((node, at) => [node, peersOf(at)]));
 }
 
@@ -65,7 +76,9 @@ export function checkPairs(nodes: PairFacts): Finding[] {
       const path = paths.value.find(({ node_id: id }) => id === to);
       if (path) tried.push({ ...path, from });
       if (!path?.ports.length)
-        gaps.push(notChecked({ unknown: `${from} has tried no port of ${to}`, next: `photoncloud-ctl why node/${to}` }));
+        gaps.push(
+          notChecked({ unknown: `${from} has tried no port of ${to}`, next: `photoncloud-ctl why node/${to}` }),
+        );
     }
   }
   if (all === 0) gaps.push(notChecked({ unknown: 'there are fewer than two nodes', next: 'nothing' }));
@@ -95,7 +108,10 @@ export function checkPairs(nodes: PairFacts): Finding[] {
   ];
 }
 
-/** Returns the MTU problem between two nodes, if any. An echo has the same size on its way back, so both directions give one finding. */
+/**
+ * Returns the MTU problem between two nodes, if any. An echo has the same size on its way back, so both directions give
+ * one finding.
+ */
 function mtuTrouble({ from, mtu, node_id: to }: PathFacts & { from: string }): Trouble | undefined {
   if (typeof mtu === 'string') {
     const { next, unknown } = mtuGaps[mtu];

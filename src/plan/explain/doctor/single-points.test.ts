@@ -79,8 +79,19 @@ test('a controller without the master key is no second one', () => {
 });
 
 test('a host name is listed while only one node has its certificate', () => {
-  const row = (host: string, id: string, state: 'valid' | 'pending') => ({ host, node_id: id, state, tls: 'acme' as const, problems: [] });
-  const rows = [row('old', 'a', 'valid'), row('old', 'b', 'valid'), row('new', 'a', 'valid'), row('new', 'b', 'pending')];
+  const row = (host: string, id: string, state: 'valid' | 'pending') => ({
+    host,
+    node_id: id,
+    state,
+    tls: 'acme' as const,
+    problems: [],
+  });
+  const rows = [
+    row('old', 'a', 'valid'),
+    row('old', 'b', 'valid'),
+    row('new', 'a', 'valid'),
+    row('new', 'b', 'pending'),
+  ];
   const [point, ...others] = singlePointsOf(redundant().snapshot(), { value: three }, rows);
   assert.deepEqual([point?.message, others], ['these host names have a certificate on one machine only: new (a)', []]);
 });
@@ -88,13 +99,22 @@ test('a host name is listed while only one node has its certificate', () => {
 test('a published port is listed, even with a load balancer for routes, unless only its machine reaches it', () => {
   const cluster = redundant();
   for (const [name, address] of Object.entries({ open: '0.0.0.0', local: '127.0.0.1' }))
-    cluster.put('service', serviceOf(name, { run: { image: 'app:1', publish: [{ address, host_port: 8080, port: 8080 }] } }));
+    cluster.put(
+      'service',
+      serviceOf(name, { run: { image: 'app:1', publish: [{ address, host_port: 8080, port: 8080 }] } }),
+    );
   assert.ok(pointsOf(cluster).includes('address: these services publish ports at the address of their machine: open'));
 });
 
 test('an ingress node counts only while it is alive and its Caddy works', () => {
-  const faulty = (type: string, reason = type) => ({ conditions: [{ type, reason, message: 'm', since: '2026-01-01T00:00:00Z' }] });
-  const faults = [faulty('caddy_unreachable'), faulty('sidecar_down', 'crashed'), faulty('sidecar_problem', 'port_taken')];
+  const faulty = (type: string, reason = type) => ({
+    conditions: [{ type, reason, message: 'm', since: '2026-01-01T00:00:00Z' }],
+  });
+  const faults = [
+    faulty('caddy_unreachable'),
+    faulty('sidecar_down', 'crashed'),
+    faulty('sidecar_problem', 'port_taken'),
+  ];
   for (const fields of [{ roles: [] }, ...faults]) {
     const cluster = redundant();
     changeNode(cluster, 'b', fields);
@@ -135,14 +155,19 @@ test('a floating address counts once two machines can hold it', () => {
   assert.deepEqual(pointsOf(cluster), [`address: only a can hold the floating address ${address}`]);
   changeNode(cluster, 'b', { floating: { address, state: 'standby', since } });
   assert.deepEqual(pointsOf(cluster), []);
-  changeNode(cluster, 'b', { conditions: [{ type: 'floating_command_failed', reason: 'floating_command_failed', message: 'm', since }] });
+  changeNode(cluster, 'b', {
+    conditions: [{ type: 'floating_command_failed', reason: 'floating_command_failed', message: 'm', since }],
+  });
   assert.deepEqual(pointsOf(cluster), [`address: only a can hold the floating address ${address}`]);
 });
 
 test('a floating address without a holder is listed, also without ingress nodes', () => {
   const [cluster, address] = [redundant(), '10.0.0.100'];
   changeMeta(cluster, { floating_address: address });
-  for (const fields of [{ floating: { address, state: 'moving', since: '2026-12-01T00:00:00Z' } } as const, { roles: [] }]) {
+  for (const fields of [
+    { floating: { address, state: 'moving', since: '2026-12-01T00:00:00Z' } } as const,
+    { roles: [] },
+  ]) {
     for (const id of ['a', 'b']) changeNode(cluster, id, fields);
     assert.match(pointsOf(cluster).join(), /address: no node reports that it holds/);
   }
@@ -179,9 +204,18 @@ test('what could not be read is listed as not checked', () => {
   const cluster = redundant();
   const messagesOf = (...input: Parameters<typeof singlePointsOf>): string =>
     singlePointsOf(...input).reduce((all, one) => all + one.message, '');
-  assert.equal(messagesOf(cluster.snapshot(), { unknown: 'no response', next: 'retry' }, []), 'not checked: no response');
-  assert.match(messagesOf({ ...cluster.snapshot(), isPartial: true }, { value: three }, []), /^not checked: your roles/);
-  assert.match(messagesOf({ ...cluster.snapshot(), storeFull: true }, { value: three }, []), /^not checked: the store is full/);
+  assert.equal(
+    messagesOf(cluster.snapshot(), { unknown: 'no response', next: 'retry' }, []),
+    'not checked: no response',
+  );
+  assert.match(
+    messagesOf({ ...cluster.snapshot(), isPartial: true }, { value: three }, []),
+    /^not checked: your roles/,
+  );
+  assert.match(
+    messagesOf({ ...cluster.snapshot(), storeFull: true }, { value: three }, []),
+    /^not checked: the store is full/,
+  );
   cluster.putText(cluster.key('service', 'web'), '{');
   assert.match(pointsOf(cluster).join(), /^records: not checked: .*services\/web is invalid$/);
 });
@@ -189,7 +223,10 @@ test('what could not be read is listed as not checked', () => {
 test('replicated data is listed unless a ready majority remains without any one machine', () => {
   const cluster = redundant();
   const run = { image: 'db:1', volumes: [{ source: 'data', target: '/data', per_slot: true, replicated: true }] };
-  cluster.put('service', serviceOf('db', { replicas: 3, placement: { max_per_node: 1 }, subsets: [{ name: 'primary', path: '/' }], run }));
+  cluster.put(
+    'service',
+    serviceOf('db', { replicas: 3, placement: { max_per_node: 1 }, subsets: [{ name: 'primary', path: '/' }], run }),
+  );
   cluster.settle();
   assert.deepEqual(pointsOf(cluster), ['data: db would have no majority of its members; ready: 1 of 3']);
   cluster.put('instance', { ...(cluster.instances('db')[0] ?? assert.fail()), subset: 'primary' });

@@ -31,16 +31,25 @@ const beyondStacks = {
   unknown: 'your roles hide the machines and other stacks',
   next: 'an operator runs photoncloud-ctl doctor availability',
 };
-const outdated = { unknown: 'the store is full, so no node can report its state', next: 'photoncloud-ctl doctor store' };
+const outdated = {
+  unknown: 'the store is full, so no node can report its state',
+  next: 'photoncloud-ctl doctor store',
+};
 
 /** Returns the single points of failure, from the control plane to the data. `voters`: the members of the store. */
 export function singlePointsOf(
-  { isPartial, nowMs, storeFull, tables }: Pick<ClusterSnapshot, 'isPartial' | 'nowMs' | 'tables'> & { storeFull?: boolean },
+  {
+    isPartial,
+    nowMs,
+    storeFull,
+    tables,
+  }: Pick<ClusterSnapshot, 'isPartial' | 'nowMs' | 'tables'> & { storeFull?: boolean },
   voters: Known<readonly Voter[]>,
   certificates: readonly HostCertificate[],
 ): SinglePoint[] {
   const services = [...tables.services.values()].map(({ record }) => record);
-  const groupOf = (one: Service) => (replicatedVolumeOf(one.run) ? 'replicated' : nodesWithData(tables, one).length > 0 ? 'bound' : 'free');
+  const groupOf = (one: Service) =>
+    replicatedVolumeOf(one.run) ? 'replicated' : nodesWithData(tables, one).length > 0 ? 'bound' : 'free';
   const { bound = [], free = [], replicated = [] } = Object.groupBy(services, groupOf);
   const ofMachines = isPartial
     ? [unchecked('records', beyondStacks)]
@@ -86,14 +95,21 @@ function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
 function controllerPoints({ controllers, masterKeys }: ClusterTables): SinglePoint[] {
   const key = masterKeys?.record.current;
   const all = [...controllers.values()].map(({ record }) => record);
-  const acting = all.filter(({ distrust, master_key_ids: keys }) => !distrust && (key === undefined || keys.includes(key)));
+  const acting = all.filter(
+    ({ distrust, master_key_ids: keys }) => !distrust && (key === undefined || keys.includes(key)),
+  );
   // A controller without an API replaces no other.
   const able = acting.some(({ api }) => api.length > 0) ? acting.filter(({ api }) => api.length > 0) : acting;
   // Machines may have the same host name.
-  const machines = new Set(able.map(({ api, name = '' }) => [name.split(':')[0], ...api.map((url) => URL.parse(url)?.hostname)].join()));
+  const machines = new Set(
+    able.map(({ api, name = '' }) => [name.split(':')[0], ...api.map((url) => URL.parse(url)?.hostname)].join()),
+  );
   if (machines.size > 1) return [];
   const message = machines.size === 0 ? 'no controller works' : 'only one machine has a working controller';
-  const advice = acting.length < all.length ? 'photoncloud-ctl doctor store' : `start those of the other members, or run ${addMembers}`;
+  const advice =
+    acting.length < all.length
+      ? 'photoncloud-ctl doctor store'
+      : `start those of the other members, or run ${addMembers}`;
   return [{ part: 'controllers', message, advice }];
 }
 
@@ -104,10 +120,16 @@ export function servesRoutes({ liveness }: Pick<ClusterTables, 'liveness'>, node
 }
 
 const isIngress = ({ roles = [] }: Node): boolean => roles.includes(ingressRole);
-const ingressNodesOf = ({ nodes }: ClusterTables): Node[] => [...nodes.values()].map(({ record }) => record).filter(isIngress);
-const isSpread = (tables: ClusterTables, nodes: readonly string[]): boolean => new Set(nodes.map((id) => machineOf(tables, id))).size > 1;
+const ingressNodesOf = ({ nodes }: ClusterTables): Node[] =>
+  [...nodes.values()].map(({ record }) => record).filter(isIngress);
+const isSpread = (tables: ClusterTables, nodes: readonly string[]): boolean =>
+  new Set(nodes.map((id) => machineOf(tables, id))).size > 1;
 
-function ingressPoints(tables: ClusterTables, services: readonly Service[], certificates: readonly HostCertificate[]): SinglePoint[] {
+function ingressPoints(
+  tables: ClusterTables,
+  services: readonly Service[],
+  certificates: readonly HostCertificate[],
+): SinglePoint[] {
   const nodes = ingressNodesOf(tables);
   const serving = nodes.filter((node) => servesRoutes(tables, node)).map(({ node_id: id }) => id);
   const broken = nodes.find(({ node_id: id }) => !serving.includes(id));
@@ -115,7 +137,9 @@ function ingressPoints(tables: ClusterTables, services: readonly Service[], cert
     ? `photoncloud-ctl why node/${broken.node_id}`
     : 'give more nodes the role ingress: docs/guides/add-machines.md#make-a-node-an-ingress-node';
   const point = (ids: readonly string[], what: string): SinglePoint[] =>
-    isSpread(tables, ids) ? [] : [{ part: 'ingress', message: `${ids[0] ? `only ${ids[0]}` : 'no node'} serves ${what}`, advice }];
+    isSpread(tables, ids)
+      ? []
+      : [{ part: 'ingress', message: `${ids[0] ? `only ${ids[0]}` : 'no node'} serves ${what}`, advice }];
   const host = tables.meta?.record.dashboard_host;
   const withDashboard = serving.filter((id) => tables.ingress.get(id)?.record.dashboard);
   return [
@@ -126,13 +150,22 @@ function ingressPoints(tables: ClusterTables, services: readonly Service[], cert
 }
 
 /** Each ingress node orders its own certificates. */
-function certificatePoints(tables: ClusterTables, certificates: readonly HostCertificate[], serving: readonly string[]): SinglePoint[] {
+function certificatePoints(
+  tables: ClusterTables,
+  certificates: readonly HostCertificate[],
+  serving: readonly string[],
+): SinglePoint[] {
   const valid = certificates.filter(({ node_id: id, state }) => state === 'valid' && serving.includes(id));
   const alone = [...Map.groupBy(valid, ({ host }) => host)].flatMap(([host, own]) => {
     const nodes = own.map(({ node_id: id }) => id);
     return isSpread(tables, nodes) ? [] : named(host, nodes);
   });
-  return listing('ingress', 'these host names have a certificate on one machine only', alone, 'photoncloud-ctl tls list');
+  return listing(
+    'ingress',
+    'these host names have a certificate on one machine only',
+    alone,
+    'photoncloud-ctl tls list',
+  );
 }
 
 function addressPoints(tables: ClusterTables, nowMs: number): SinglePoint[] {
@@ -141,7 +174,8 @@ function addressPoints(tables: ClusterTables, nowMs: number): SinglePoint[] {
   if (!state) {
     if (!nodes.some(isIngress) || meta?.ingress?.trusted_proxies.length) return [];
     const message = 'no address moves between the ingress nodes: the clients of a lost one fail';
-    const advice = 'set floating_address (docs/guides/floating-address.md), or name a load balancer in ingress.trusted_proxies';
+    const advice =
+      'set floating_address (docs/guides/floating-address.md), or name a load balancer in ingress.trusted_proxies';
     return [{ part: 'address', message, advice }];
   }
   const problem = floatingProblemOf(state, nodes, tables.liveness);
@@ -151,7 +185,8 @@ function addressPoints(tables: ClusterTables, nowMs: number): SinglePoint[] {
   return isSpread(tables, ids) ? [] : [{ part: 'address', message, advice: 'photoncloud-ctl doctor ingress' }];
 }
 
-const named = (service: string, nodes: readonly string[]): string => `${service} (${[...new Set(nodes)].sort().join(', ') || 'not ready'})`;
+const named = (service: string, nodes: readonly string[]): string =>
+  `${service} (${[...new Set(nodes)].sort().join(', ') || 'not ready'})`;
 
 function listing(part: SinglePoint['part'], what: string, names: readonly string[], advice: string): SinglePoint[] {
   return names.length === 0 ? [] : [{ part, message: `${what}: ${names.toSorted().join(', ')}`, advice }];
@@ -169,7 +204,9 @@ function portPoints(services: readonly Service[]): SinglePoint[] {
 function adviceOnAbsent({ instances, liveness, volumes }: ClusterTables, service: Service): string | undefined {
   const records = [...(instances.get(service.name)?.values() ?? []), ...(volumes.get(service.name)?.values() ?? [])];
   const absent = new Set(records.flatMap(({ record: { node_id: id } }) => (liveness.has(id) ? [] : id)));
-  return absent.size > 0 && (isGlobal(service) || replicasOf(service) > 1) ? `bring back ${[...absent].sort().join(' and ')}` : undefined;
+  return absent.size > 0 && (isGlobal(service) || replicasOf(service) > 1)
+    ? `bring back ${[...absent].sort().join(' and ')}`
+    : undefined;
 }
 
 function replicaPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
@@ -177,7 +214,8 @@ function replicaPoints(tables: ClusterTables, services: readonly Service[]): Sin
   const alone = services.flatMap((service) => {
     if (service.kind === 'job' || (!isGlobal(service) && replicasOf(service) === 0)) return [];
     const instances = [...(tables.instances.get(service.name)?.values() ?? [])];
-    const hasEnded = instances.every(({ record }) => record.state === 'completed') && (instances.length > 0 || !service.run);
+    const hasEnded =
+      instances.every(({ record }) => record.state === 'completed') && (instances.length > 0 || !service.run);
     const nodes = readyInstancesOf(tables, service.name).map(({ node_id: id }) => id);
     return hasEnded || isSpread(tables, nodes)
       ? []
@@ -197,7 +235,9 @@ function replicaPoints(tables: ClusterTables, services: readonly Service[]): Sin
 function nodesWithData({ volumes }: ClusterTables, service: Service): string[] {
   const { mode, name, replicas = 1, run } = service;
   if (!mayWrite(run) && shareableVolumes(run).length === 0) return [];
-  const inUse = [...(volumes.get(name)?.values() ?? [])].filter(({ record }) => mode === 'global' || Number(record.slot) < replicas);
+  const inUse = [...(volumes.get(name)?.values() ?? [])].filter(
+    ({ record }) => mode === 'global' || Number(record.slot) < replicas,
+  );
   return inUse.flatMap(({ record }) => (record.sources.every(isMachineFile) ? [] : record.node_id));
 }
 
@@ -217,16 +257,29 @@ function memberPoints(tables: ClusterTables, services: readonly Service[]): Sing
     const { conditions = [] } = tables.statuses.get(name)?.record ?? {};
     const risks = conditions
       .filter(({ type }) => type === 'two_primaries' || type === 'health_warning')
-      .map(({ message }): SinglePoint => ({ part: 'data', message: `${name}: ${message}`, advice: `photoncloud-ctl why ${name}` }));
+      .map(
+        ({ message }): SinglePoint => ({
+          part: 'data',
+          message: `${name}: ${message}`,
+          advice: `photoncloud-ctl why ${name}`,
+        }),
+      );
     if (fewest > replicas / 2) return risks;
     const message = `${name} would have no majority of its members; ready: ${machines.length} of ${replicas}`;
     const first = adviceOnAbsent(tables, service) ?? 'each member must be ready, on a machine of its own';
-    return [{ part: 'data', message, advice: `${first}. For the state of the members: photoncloud-ctl why ${name}` }, ...risks];
+    return [
+      { part: 'data', message, advice: `${first}. For the state of the members: photoncloud-ctl why ${name}` },
+      ...risks,
+    ];
   });
 }
 
 /** Other invalid records only add points, as they count as not working. */
 function recordPoints({ invalid }: ClusterTables): SinglePoint[] {
-  const broken = [...invalid.values()].find(({ kind }) => kind === 'service' || kind === 'volume' || kind === 'cluster');
-  return broken ? [unchecked('records', { unknown: `${broken.key} is invalid`, next: 'photoncloud-ctl problems' })] : [];
+  const broken = [...invalid.values()].find(
+    ({ kind }) => kind === 'service' || kind === 'volume' || kind === 'cluster',
+  );
+  return broken
+    ? [unchecked('records', { unknown: `${broken.key} is invalid`, next: 'photoncloud-ctl problems' })]
+    : [];
 }

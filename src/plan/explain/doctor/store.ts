@@ -27,8 +27,8 @@ export function checkBackups({ controllers }: Pick<StoreFacts, 'controllers'>, n
 }
 
 /**
- * Checks that controllers have the master key; skipped on a node, which may not read the record. A sealed cluster is only a warning: it is
- * the expected state after a restart or a restore.
+ * Checks that controllers have the master key; skipped on a node, which may not read the record. A sealed cluster is
+ * only a warning: it is the expected state after a restart or a restore.
  */
 export function checkMasterKey({ controllers, isNode, masterKeys }: StoreFacts): Finding[] {
   if (!masterKeys || isNode || !isKnown(controllers)) return [];
@@ -48,7 +48,11 @@ function checkTrust({ controllers, format }: StoreFacts): Finding[] {
   const troubles = troublesOf(controllers, (all) =>
     all.map(
       ({ distrust: refusal }) =>
-        refusal && { result: 'fail' as const, message: refusal.message, advice: adviceOn(refusal.reason, {}, refusal.details) },
+        refusal && {
+          result: 'fail' as const,
+          message: refusal.message,
+          advice: adviceOn(refusal.reason, {}, refusal.details),
+        },
     ),
   );
   return checkFindings('store_trust', troubles, troubles.length, 'the controllers trust the store');
@@ -65,22 +69,42 @@ function checkUse({ access, nodes, people, isOwn, isNode, voters }: StoreFacts):
   ];
 }
 
-/** Checks that the store has space and accepts writes. A client that may not read the nodes learns that from other checks. */
+/**
+ * Checks that the store has space and accepts writes. A client that may not read the nodes learns that from other
+ * checks.
+ */
 function checkSpace(access: StoreAccessFacts, nodes: StoreFacts['nodes']): Finding[] {
   const suspensions = (isKnown(nodes) ? nodes.value : []).map((record) => {
     const [node, condition] = [record.node_id, suspensionOf(record)];
-    return condition && { result: 'fail' as const, message: `node ${node}: ${condition.message}`, advice: adviceOn('suspended', { node }) };
+    return (
+      condition && {
+        result: 'fail' as const,
+        message: `node ${node}: ${condition.message}`,
+        advice: adviceOn('suspended', { node }),
+      }
+    );
   });
-  return checkFindings('store_space', [...suspensions, ...spaceTroubles(access)], 1, `${nameOfStore(access)} accepts writes`);
+  return checkFindings(
+    'store_space',
+    [...suspensions, ...spaceTroubles(access)],
+    1,
+    `${nameOfStore(access)} accepts writes`,
+  );
 }
 
 export function spaceTroubles(access: StoreAccessFacts): Trouble[] {
   const { isFull, isAlmostFull, crowded = [] } = access;
   const name = nameOfStore(access);
   return [
-    isFull ? troubleOf(reasonOf('store_full', { problem: `${name} is out of space and accepts no writes` })) : undefined,
-    isAlmostFull ? troubleOf(reasonOf('store_full', { problem: `${name} is almost full and accepts no writes of deployers` })) : undefined,
-    ...crowded.map(({ nodeId: node, part, bytes, limit }) => troubleOf(reasonOf('share_crowded', { node, part, bytes, limit }), { node })),
+    isFull
+      ? troubleOf(reasonOf('store_full', { problem: `${name} is out of space and accepts no writes` }))
+      : undefined,
+    isAlmostFull
+      ? troubleOf(reasonOf('store_full', { problem: `${name} is almost full and accepts no writes of deployers` }))
+      : undefined,
+    ...crowded.map(({ nodeId: node, part, bytes, limit }) =>
+      troubleOf(reasonOf('share_crowded', { node, part, bytes, limit }), { node }),
+    ),
   ].filter((one) => one !== undefined);
 }
 
@@ -98,11 +122,20 @@ function checkPeople(people: StoreFacts['people']): Finding[] {
 
 /** `versions`: of the other members too, as a client can choose the one with a flaw. */
 function checkAccess(name: string, access: StoreAccessFacts, isOwn: boolean, versions: readonly string[]): Finding[] {
-  if (!access.isOn && isOwn) return checkFindings('store_access', [], 1, `${name} accepts only root and its own user on this machine`);
+  if (!access.isOn && isOwn)
+    return checkFindings('store_access', [], 1, `${name} accepts only root and its own user on this machine`);
   if (!access.isOn) return checkFindings('store_access', [troubleOf(reasonOf('store_open', { store: name }))], 1, '');
   const all = [access.version, ...versions].flatMap((version) => storeLimits({ ...access, version }));
   const limits = [...new Map(all.map((limit) => [limit.id, limit])).values()].flatMap(({ id, message, next = '' }) =>
-    checkFindings(id, [unavoidable.has(id) ? undefined : { result: 'warn', message, advice: next }], 1, `known limit: ${message}`),
+    checkFindings(
+      id,
+      [unavoidable.has(id) ? undefined : { result: 'warn', message, advice: next }],
+      1,
+      `known limit: ${message}`,
+    ),
   );
-  return [...checkFindings('store_access', [], 1, `${name} authenticates clients and restricts each to its own keys`), ...limits];
+  return [
+    ...checkFindings('store_access', [], 1, `${name} authenticates clients and restricts each to its own keys`),
+    ...limits,
+  ];
 }

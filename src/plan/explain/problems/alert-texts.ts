@@ -1,5 +1,6 @@
 // Formats an alert for each kind of receiver.
-// Guarantees: pure. Text from nodes and apps reaches no header, starts no line and is no markup; each message has a bounded length.
+// Guarantees: pure. Text from nodes and apps reaches no header, starts no line and is no markup; each message has a
+// bounded length.
 import { count } from '#model/core/count.ts';
 import type { AlertChannel, AlertState } from '#model/core/generated.ts';
 
@@ -26,7 +27,9 @@ const longestBytes = 3800;
 
 export function alertText(alert: Alert): string {
   const entries = [
-    ...alert.firing.map((one) => `${one.severity} ${one.subject}, since ${one.since}: ${one.message}\n  do: ${one.advice}\n`),
+    ...alert.firing.map(
+      (one) => `${one.severity} ${one.subject}, since ${one.since}: ${one.message}\n  do: ${one.advice}\n`,
+    ),
     ...alert.resolved.map(({ reason, subject }) => `resolved ${subject}: ${reason}\n`),
   ];
   let bytes = 0;
@@ -47,7 +50,10 @@ export function webhookRequest(
   if (format === 'json') return { headers, body: JSON.stringify({ cluster, title, ...alert }) };
   if (format === 'ntfy') {
     const priority = alert.firing[0]?.severity === 'critical' ? 'high' : 'default';
-    return { headers: { ...headers, 'content-type': 'text/plain; charset=utf-8', title, priority }, body: alertText(alert) };
+    return {
+      headers: { ...headers, 'content-type': 'text/plain; charset=utf-8', title, priority },
+      body: alertText(alert),
+    };
   }
   // Servers that imitate Slack ignore `mrkdwn`, and notify at a bare @channel.
   const escaped = alertText(alert).replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');

@@ -13,7 +13,13 @@ const problem = (subject: string, severity: ClusterProblem['severity']): Cluster
 });
 
 test('thousands of failing services hold back no alert about the cluster, and none about a problem that becomes critical', () => {
-  const channel = { name: 'ops', format: 'json', host: 'hooks.example', delay_s: 0, url_version: '0'.repeat(16) } as const;
+  const channel = {
+    name: 'ops',
+    format: 'json',
+    host: 'hooks.example',
+    delay_s: 0,
+    url_version: '0'.repeat(16),
+  } as const;
   const services = Array.from({ length: 2100 }, (_, at) => problem(`service/s${at}`, 'warning'));
   const start = { state: { name: 'ops', open: [] }, memory: { startMs: 0, seen: new Map() } };
   const input: AlertInput = { ...start, channel, problems: services, nowMs: 0, monotonicMs: 0, id: 'a' };
@@ -27,10 +33,19 @@ test('thousands of failing services hold back no alert about the cluster, and no
 });
 
 test('a crash that repeats within the delay gets an alert that dates from the first one, and a later crash starts the delay again', () => {
-  const channel = { name: 'ops', format: 'json', host: 'hooks.example', delay_s: 60, url_version: '0'.repeat(16) } as const;
+  const channel = {
+    name: 'ops',
+    format: 'json',
+    host: 'hooks.example',
+    delay_s: 60,
+    url_version: '0'.repeat(16),
+  } as const;
   /** Each crash is a problem for ten seconds. */
   const alertAfter = (...crashes: number[]) => {
-    let last: Pick<AlertInput, 'memory' | 'state'> = { state: { name: 'ops', open: [] }, memory: { startMs: 0, seen: new Map() } };
+    let last: Pick<AlertInput, 'memory' | 'state'> = {
+      state: { name: 'ops', open: [] },
+      memory: { startMs: 0, seen: new Map() },
+    };
     for (let ms = 0; ms < 200_000; ms += 5000) {
       const current = crashes.filter((at) => at <= ms && ms < at + 10_000);
       const problems = current.map((at) => ({ ...problem('service/web', 'critical'), since: timestamp(at) }));

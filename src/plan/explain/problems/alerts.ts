@@ -1,6 +1,7 @@
 // Decides when a channel gets an alert, and about which problems.
-// Guarantees: pure. A problem gets one alert, another if it becomes critical, and one when it is over. Alerts are at least the channel's
-// delay apart. The size of the state is bounded. One node takes only a few of its places, and services never all.
+// Guarantees: pure. A problem gets one alert, another if it becomes critical, and one when it is over. Alerts are at
+// least the channel's delay apart. The size of the state is bounded. One node takes only a few of its places, and
+// services never all.
 import type { AlertChannel, AlertState } from '#model/core/generated.ts';
 import type { ReasonCode } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
@@ -10,7 +11,10 @@ import { type ClusterProblem, recordOfSubject } from './problem.ts';
 export type Alert = NonNullable<AlertState['pending']>;
 type Firing = Alert['firing'][number];
 
-/** What the leader has observed for one channel, by its monotonic clock. A new leader starts again, so the delays do too. */
+/**
+ * What the leader has observed for one channel, by its monotonic clock. A new leader starts again, so the delays do
+ * too.
+ */
 export interface AlertMemory {
   startMs: number;
   /** When it created its last alert. */
@@ -50,12 +54,17 @@ const lasting: ReadonlySet<string> = new Set<ReasonCode>([
   'invalid_record',
 ]);
 
-/** Returns the key of a problem's incident. Several reasons share one, because a crashing app has another reason at each step. */
+/**
+ * Returns the key of a problem's incident. Several reasons share one, because a crashing app has another reason at each
+ * step.
+ */
 export function incidentKeyOf({ reason, subject }: ClusterProblem): string {
   if (subject.startsWith('service/') && !lasting.has(reason)) return recordOfSubject(subject);
   if (subject.startsWith('node/') && absences.has(reason)) return `${subject} lost`;
   // A node can write any number of invalid reports.
-  return reason === 'invalid_record' && !/^(service|node)\//.test(subject) ? reason : `${recordOfSubject(subject)} ${reason}`;
+  return reason === 'invalid_record' && !/^(service|node)\//.test(subject)
+    ? reason
+    : `${recordOfSubject(subject)} ${reason}`;
 }
 
 /** Groups problems into incidents, and returns the most severe problem of each. */
@@ -82,12 +91,17 @@ function incidentsOf({ channel, nowMs, problems }: AlertInput): Map<string, Firi
   return found;
 }
 
-/** Plans a channel's next alert, and returns the new memory and state. The state is the same object unless it has a new pending alert. */
+/**
+ * Plans a channel's next alert, and returns the new memory and state. The state is the same object unless it has a new
+ * pending alert.
+ */
 export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state'> {
   const { channel, id, monotonicMs: now, nowMs, state } = input;
   const delayMs = 1000 * channel.delay_s;
   const incidents = incidentsOf(input);
-  const seen = new Map([...input.memory.seen].filter(([key, { lastMs }]) => incidents.has(key) || now - lastMs < delayMs));
+  const seen = new Map(
+    [...input.memory.seen].filter(([key, { lastMs }]) => incidents.has(key) || now - lastMs < delayMs),
+  );
   for (const [key, { severity }] of incidents) {
     const { firstMs = now, criticalMs = now } = seen.get(key) ?? {};
     seen.set(key, { firstMs, lastMs: now, criticalMs: severity === 'critical' ? criticalMs : undefined });
@@ -129,7 +143,12 @@ export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state
 }
 
 /** Returns the alert to send now: a requested test, which lists nothing, or else the pending alert. */
-export function nextAlert({ test_id: id }: AlertChannel, state: AlertState, isRetryDue: boolean, nowMs: number): Alert | undefined {
+export function nextAlert(
+  { test_id: id }: AlertChannel,
+  state: AlertState,
+  isRetryDue: boolean,
+  nowMs: number,
+): Alert | undefined {
   if (id === undefined || id === state.test_id) return isRetryDue ? state.pending : undefined;
   return testAlert(id, nowMs);
 }
@@ -140,8 +159,8 @@ export function testAlert(id: string, nowMs: number): Alert {
 }
 
 /**
- * Returns an alert without its texts, as a fallback after many failed attempts. A deployer or a node can choose words that a spam filter
- * refuses, and the pending alert holds back all later ones.
+ * Returns an alert without its texts, as a fallback after many failed attempts. A deployer or a node can choose words
+ * that a spam filter refuses, and the pending alert holds back all later ones.
  */
 export function withoutTexts(alert: Alert, failures: number): Alert | undefined {
   if (failures < 6 || alert.firing.length === 0) return undefined;
@@ -161,7 +180,9 @@ export function afterAttempt(
     ...state,
     ...(isTest && { test_id: id }),
     ...(pending && (isTest || problem !== undefined) && { pending }),
-    ...(problem !== undefined && { failure: { since: failure?.since ?? timestamp(nowMs), problem: plainText(problem, most.text) } }),
+    ...(problem !== undefined && {
+      failure: { since: failure?.since ?? timestamp(nowMs), problem: plainText(problem, most.text) },
+    }),
   };
 }
 

@@ -18,11 +18,20 @@ import { type ClusterProblem, type ProblemFacts, clusterProblemOf } from './prob
 
 function ofTroubles(subject: string, troubles: readonly Trouble[]): ClusterProblem[] {
   return troubles.flatMap(({ advice, cause, result }) =>
-    cause ? { ...clusterProblemOf(subject, explainReason(cause)), severity: result === 'fail' ? 'critical' : 'warning', advice } : [],
+    cause
+      ? {
+          ...clusterProblemOf(subject, explainReason(cause)),
+          severity: result === 'fail' ? 'critical' : 'warning',
+          advice,
+        }
+      : [],
   );
 }
 
-/** Finds the store's problems: lack of space, and why it is not trusted, according to controllers and the previous meta record. */
+/**
+ * Finds the store's problems: lack of space, and why it is not trusted, according to controllers and the previous meta
+ * record.
+ */
 export function storeProblems({ access, all, previousMeta }: ProblemFacts): ClusterProblem[] {
   const [meta] = validRecordsOf(all, 'cluster');
   const reported: ExplainedReason[] = validRecordsOf(all, 'controller').flatMap(({ distrust }) => distrust ?? []);
@@ -30,7 +39,9 @@ export function storeProblems({ access, all, previousMeta }: ProblemFacts): Clus
   const trust = trustStore(parseStoreMemory({ epoch: 0, revision: 0, ...previousMeta }), view);
   if (!trust.trusted) reported.push(explainReason(trust.refusal));
   // Critical even if only a newer controller knows the reason.
-  const frozen = new Map(reported.map((one) => [one.reason, { ...clusterProblemOf('store', one), severity: 'critical' as const }]));
+  const frozen = new Map(
+    reported.map((one) => [one.reason, { ...clusterProblemOf('store', one), severity: 'critical' as const }]),
+  );
   return [...ofTroubles('store', access ? spaceTroubles(access) : []), ...frozen.values()];
 }
 
@@ -48,18 +59,27 @@ export function controllerProblems(facts: ProblemFacts): ClusterProblem[] {
 }
 
 /**
- * Finds a cluster whose only targets are directories: its backups seem complete, but their key would be lost with the controllers.
- * Without a target, `unsavedProblems` reports the data. A remote target gets the backup within a minute, or that fails as `backup_failed`.
+ * Finds a cluster whose only targets are directories: its backups seem complete, but their key would be lost with the
+ * controllers. Without a target, `unsavedProblems` reports the data. A remote target gets the backup within a minute,
+ * or that fails as `backup_failed`.
  */
 export function uncopiedProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   const [controllers, targets] = [validRecordsOf(all, 'controller'), validRecordsOf(all, 'backup-target')];
-  if (targets.length === 0 || targets.some(isRemote) || !isOnlyLocal(controllers) || backupProblems(controllers, nowMs).length > 0)
+  if (
+    targets.length === 0 ||
+    targets.some(isRemote) ||
+    !isOnlyLocal(controllers) ||
+    backupProblems(controllers, nowMs).length > 0
+  )
     return [];
   // A notice sends no alert: the operator may copy the files in another way.
   return [{ ...clusterProblemOf('cluster', explain('backup_not_copied')), severity: 'notice' }];
 }
 
-/** Returns the nodes with a store member but no controller. Empty if no member has a controller: then the store is the operator's own. */
+/**
+ * Returns the nodes with a store member but no controller. Empty if no member has a controller: then the store is the
+ * operator's own.
+ */
 function withoutController({ access, all }: ProblemFacts): string[] {
   const hostOf = (url: string): string | undefined => /^https?:\/\/\[?([^/]*?)\]?(?::\d+)?$/.exec(url)?.[1];
   const served = new Set(validRecordsOf(all, 'controller').flatMap(({ api }) => api.map(hostOf)));
@@ -67,18 +87,25 @@ function withoutController({ access, all }: ProblemFacts): string[] {
   if (members.isDisjointFrom(served)) return [];
   // A machine that is off has a problem of its own.
   const silent = silentNodes(all);
-  return validRecordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (members.has(ip) && !served.has(ip) && !silent.has(id) ? id : []));
+  return validRecordsOf(all, 'node').flatMap(({ ip, node_id: id }) =>
+    members.has(ip) && !served.has(ip) && !silent.has(id) ? id : [],
+  );
 }
 
 /** Finds the problems of the CA, and of the certificates of live nodes and their services. */
 export function certificateProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   const records = {
     alive: { value: new Set(byId(all, 'liveness').keys()) },
-    assigned: { value: new Set(validRecordsOf(all, 'assignment').map(({ node_id: node, service }) => `${node}/${service}`)) },
+    assigned: {
+      value: new Set(validRecordsOf(all, 'assignment').map(({ node_id: node, service }) => `${node}/${service}`)),
+    },
     issued: { value: validRecordsOf(all, 'issued-certificate') },
     nodeCertificates: { value: validRecordsOf(all, 'node-certificate') },
   };
-  return ofTroubles('cluster', [...expiryTroubles(validRecordsOf(all, 'ca')[0], nowMs), ...renewalTroubles(records, nowMs)]);
+  return ofTroubles('cluster', [
+    ...expiryTroubles(validRecordsOf(all, 'ca')[0], nowMs),
+    ...renewalTroubles(records, nowMs),
+  ]);
 }
 
 /** The operator needs this long to get a certificate that nothing renews. */
@@ -93,7 +120,11 @@ export function hostProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
     const isDue = tls === 'secret' && state === 'valid' && (parseTimestamp(at) ?? 0) - nowMs < replaceBeforeMs;
     const stack = stacks.get(host);
     return [...problems, ...(isDue ? [explain('https_expires', { host, expires_at: at })] : [])].map((one) => ({
-      ...clusterProblemOf(one.reason === 'host_elsewhere' || one.reason === 'https_expires' ? 'cluster' : `node/${node}`, one, { node }),
+      ...clusterProblemOf(
+        one.reason === 'host_elsewhere' || one.reason === 'https_expires' ? 'cluster' : `node/${node}`,
+        one,
+        { node },
+      ),
       ...(stack !== undefined && { stack }),
     }));
   });

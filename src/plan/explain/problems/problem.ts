@@ -43,7 +43,11 @@ export interface ProblemFacts {
 }
 
 /** Builds a problem from a reason, with that reason's advice and usual severity. */
-export function clusterProblemOf(subject: string, explained: ExplainedReason, about: Partial<About> = {}): ClusterProblem {
+export function clusterProblemOf(
+  subject: string,
+  explained: ExplainedReason,
+  about: Partial<About> = {},
+): ClusterProblem {
   const { details, message, reason, since } = explained;
   return {
     subject,

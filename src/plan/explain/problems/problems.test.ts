@@ -9,7 +9,16 @@ import { findProblems } from './problems.ts';
 
 function problemsOf({ nowMs, store }: ModelCluster, more: Partial<ProblemFacts> = {}): ClusterProblem[] {
   const all = [...store].flatMap(([key, kv]) => parseEntry(clusterId, { ...kv, key, lease: '1' }) ?? []);
-  return findProblems({ all, nowMs, leader: 'c', strays: [], waiting: 0, previousMeta: undefined, access: undefined, ...more });
+  return findProblems({
+    all,
+    nowMs,
+    leader: 'c',
+    strays: [],
+    waiting: 0,
+    previousMeta: undefined,
+    access: undefined,
+    ...more,
+  });
 }
 
 const lines = (cluster: ModelCluster, more?: Partial<ProblemFacts>): string[] =>
@@ -44,11 +53,21 @@ test('a first start behind a dependency and a rolling update are no problem at a
 test('an instance that waits for its first probe is a problem only after the deadline', () => {
   const cluster = running();
   const [first = assert.fail()] = cluster.instances('shop-web');
-  cluster.put('instance', { ...first, state: 'starting', ...reasonFields(reasonOf('probe_failed', { problem: 'refused' })) });
+  cluster.put('instance', {
+    ...first,
+    state: 'starting',
+    ...reasonFields(reasonOf('probe_failed', { problem: 'refused' })),
+  });
   assert.deepEqual(lines(cluster), []);
   cluster.pass(600);
   assert.partialDeepStrictEqual(problemsOf(cluster), [
-    { subject: 'service/shop-web', stack: 'shop', severity: 'warning', reason: 'probe_failed', since: first.registered_at },
+    {
+      subject: 'service/shop-web',
+      stack: 'shop',
+      severity: 'warning',
+      reason: 'probe_failed',
+      since: first.registered_at,
+    },
   ]);
 });
 
@@ -70,8 +89,12 @@ test('a node without its agent is a problem before and after it counts as failed
   assert.deepEqual(lines(cluster), ['critical node/node-6 node_failed']);
   for (const at of [3, 4, 5]) cluster.die(`node-${at}`);
   rounds(cluster);
-  const losses = (more?: Partial<ProblemFacts>): string[] => lines(cluster, more).filter((line) => line.endsWith('mass_loss'));
-  assert.deepEqual([losses(), losses({ stacks: ['shop'] })], [['critical cluster mass_loss'], ['warning service/shop-web mass_loss']]);
+  const losses = (more?: Partial<ProblemFacts>): string[] =>
+    lines(cluster, more).filter((line) => line.endsWith('mass_loss'));
+  assert.deepEqual(
+    [losses(), losses({ stacks: ['shop'] })],
+    [['critical cluster mass_loss'], ['warning service/shop-web mass_loss']],
+  );
 });
 
 test('a full disk is critical, and a condition with the wrong details hides nothing', () => {
@@ -90,7 +113,12 @@ test('a failed run is a problem until a later one succeeds', () => {
   cluster.put('service', serviceOf('task', { kind: 'job', ports: {}, protocol: 'tcp' }));
   const run = (id: string, state: 'failed' | 'running' | 'succeeded'): string[] => {
     cluster.pass(5);
-    cluster.put('job-run', { service: 'task', run_id: id, trigger: 'operator', created_at: timestamp(cluster.nowMs), state }, 'task', id);
+    cluster.put(
+      'job-run',
+      { service: 'task', run_id: id, trigger: 'operator', created_at: timestamp(cluster.nowMs), state },
+      'task',
+      id,
+    );
     return lines(cluster);
   };
   const failed = ['warning service/task run_failed'];
@@ -113,14 +141,18 @@ test('an almost full store, a failed backup and a member of the store without it
   cluster.put('controller', controller, 'c');
   const access = { isOn: true, isFull: false, version: '3.6.0', peerUrls: [`https://${second}:2380`] };
   assert.deepEqual(lines(cluster, { access }), ['warning cluster backup_failed']);
-  assert.deepEqual(lines(cluster, { access: { ...access, isAlmostFull: true, peerUrls: [...access.peerUrls, `https://${first}:2380`] } }), [
-    'critical store store_full',
-    'warning cluster controller_missing',
-    'warning cluster backup_failed',
-  ]);
+  assert.deepEqual(
+    lines(cluster, {
+      access: { ...access, isAlmostFull: true, peerUrls: [...access.peerUrls, `https://${first}:2380`] },
+    }),
+    ['critical store store_full', 'warning cluster controller_missing', 'warning cluster backup_failed'],
+  );
   cluster.die('node-2');
   const both = { ...access, peerUrls: [...access.peerUrls, `https://${first}:2380`] };
-  assert.deepEqual(lines(cluster, { access: both }), ['critical node/node-2 node_doubt', 'warning cluster backup_failed']);
+  assert.deepEqual(lines(cluster, { access: both }), [
+    'critical node/node-2 node_doubt',
+    'warning cluster backup_failed',
+  ]);
 });
 
 test('a host name of the dashboard that no node serves is a problem', () => {
@@ -165,17 +197,33 @@ test('if only max_per_node blocks a slot, the advice is to add a node', () => {
 test('a backup of the cluster that stays on its machine is a notice, if all targets are directories', () => {
   const cluster = running();
   const at = timestamp(cluster.nowMs);
-  const controller = { controller_id: 'c', api: [], ca_ids: [], master_key_ids: [], endpoints: [], node_addresses: [], version: '0.1.0' };
+  const controller = {
+    controller_id: 'c',
+    api: [],
+    ca_ids: [],
+    master_key_ids: [],
+    endpoints: [],
+    node_addresses: [],
+    version: '0.1.0',
+  };
   const found = (backup: object): string[] => {
     cluster.put('controller', { ...controller, backup }, 'c');
     return lines(cluster);
   };
   assert.deepEqual(found({ at }), []);
-  cluster.put('backup-target', { name: 'near', storage: { type: 'directory', location: '/srv/backups' }, created_at: at }, 'near');
+  cluster.put(
+    'backup-target',
+    { name: 'near', storage: { type: 'directory', location: '/srv/backups' }, created_at: at },
+    'near',
+  );
   assert.deepEqual(found({ at }), ['notice cluster backup_not_copied']);
   assert.deepEqual(found({ at, copied: {} }), []);
   assert.deepEqual(found({ at, failed: 'copy' }), ['warning cluster backup_failed']);
-  cluster.put('backup-target', { name: 'far', storage: { type: 's3', location: 'https://s3.example.com/b' }, created_at: at }, 'far');
+  cluster.put(
+    'backup-target',
+    { name: 'far', storage: { type: 's3', location: 'https://s3.example.com/b' }, created_at: at },
+    'far',
+  );
   assert.deepEqual(found({ at }), []);
 });
 

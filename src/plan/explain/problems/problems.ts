@@ -1,5 +1,7 @@
-// Lists what is wrong now: for `problems`, `status`, the dashboard and alerts. A new kind of problem is one more entry of `checks`.
-// Guarantees: pure; linear in the number of records; each problem once, the most severe first. A normal rollout is no problem.
+// Lists what is wrong now: for `problems`, `status`, the dashboard and alerts. A new kind of problem is one more entry
+// of `checks`.
+// Guarantees: pure; linear in the number of records; each problem once, the most severe first. A normal rollout is no
+// problem.
 import { explain, explainReason } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { describeProblem } from '#model/core/problem.ts';
@@ -81,7 +83,8 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
     const isDown = status !== undefined && status.desired > 0 && status.ready + (status.completed ?? 0) === 0;
     // Other replicas have other data.
     const lacksData = reason === 'copy_missing' || reason === 'data_on_deleted_node';
-    const severity = !status || problem.severity === 'notice' ? problem.severity : isDown || lacksData ? 'critical' : 'warning';
+    const severity =
+      !status || problem.severity === 'notice' ? problem.severity : isDown || lacksData ? 'critical' : 'warning';
     const service = services.get(name);
     const advice = service
       ? adviceAfterLoss({ meta, service, stack: stackRecords.get(stack ?? ''), data }, reason, problem.advice)

@@ -32,13 +32,18 @@ import { takeoverFailure } from '#plan/stacks/takeover-steps.ts';
 import { rebootFailure } from '#plan/reboots/advance.ts';
 
 /**
- * Returns a function that turns a condition into problems. It skips invalid records, which have their own problem, and reports mass loss as
- * one problem of the cluster.
+ * Returns a function that turns a condition into problems. It skips invalid records, which have their own problem, and
+ * reports mass loss as one problem of the cluster.
  */
-function conditionReader({ all, stacks }: ProblemFacts): (subject: string, one: Condition, about: Partial<About>) => ClusterProblem[] {
+function conditionReader({
+  all,
+  stacks,
+}: ProblemFacts): (subject: string, one: Condition, about: Partial<About>) => ClusterProblem[] {
   const broken = new Set(all.flatMap((one) => (one.ok ? [] : [one.invalid.key])));
   return (subject, { type, key = '', ...rest }, about) =>
-    broken.has(key) ? [] : [clusterProblemOf(type === 'mass_loss' && !stacks ? 'cluster' : subject, { ...rest, reason: type }, about)];
+    broken.has(key)
+      ? []
+      : [clusterProblemOf(type === 'mass_loss' && !stacks ? 'cluster' : subject, { ...rest, reason: type }, about)];
 }
 
 /** Finds lost nodes, and the conditions of all nodes. */
@@ -59,7 +64,9 @@ export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
       ...conditions
         .filter((one) => one !== lost)
         .flatMap((one) =>
-          ofCondition(subject, one, about).map((found) => (closing.has(one) ? { ...found, severity: 'critical' as const } : found)),
+          ofCondition(subject, one, about).map((found) =>
+            closing.has(one) ? { ...found, severity: 'critical' as const } : found,
+          ),
         ),
     ];
   });
@@ -69,12 +76,18 @@ export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
 export function rebootProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   return validRecordsOf(all, 'reboot').flatMap((run) => {
     const failure = rebootFailure(run, nowMs);
-    return failure ? clusterProblemOf(`node/${String(failure.details?.['node'])}`, { ...failure, since: run.since }) : [];
+    return failure
+      ? clusterProblemOf(`node/${String(failure.details?.['node'])}`, { ...failure, since: run.since })
+      : [];
   });
 }
 
 /** What a normal rollout waits for. */
-const rolloutWaits: ReadonlySet<string> = new Set<ReasonCode>(['waiting_for_dependency', 'waiting_for_drain', 'ungranted_writer']);
+const rolloutWaits: ReadonlySet<string> = new Set<ReasonCode>([
+  'waiting_for_dependency',
+  'waiting_for_drain',
+  'ungranted_writer',
+]);
 
 const leftShownMs = 86_400_000;
 
@@ -89,14 +102,23 @@ export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
     for (const one of leftNodesOf(status))
       if (facts.nowMs - (parseTimestamp(one.since) ?? 0) < leftShownMs)
         found.push(clusterProblemOf(`${subject} slot ${one.slot}`, one, about));
-    const isBuilding = [...conditions.map(({ type }) => type), ...blocked.map(({ reason }) => reason)].includes('image_building');
+    const isBuilding = [...conditions.map(({ type }) => type), ...blocked.map(({ reason }) => reason)].includes(
+      'image_building',
+    );
     for (const one of blocked.filter(({ reason }) => !isBuilding || reason !== 'member_waits'))
       if (one.reason !== 'image_pending' && (rollout?.state !== 'progressing' || !rolloutWaits.has(one.reason)))
         found.push(clusterProblemOf(one.slot === undefined ? subject : `${subject} slot ${one.slot}`, one, about));
     if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return found;
     if (failedUpdateOf(status)) return found;
-    const failure = { reason: `rollout_${rollout.state}`, message: rollout.message ?? rollout.revision, since: rollout.deadline };
-    return [...found, clusterProblemOf(subject, failure, { ...about, ...aboutRollback(services.get(service)?.stack, status) })];
+    const failure = {
+      reason: `rollout_${rollout.state}`,
+      message: rollout.message ?? rollout.revision,
+      since: rollout.deadline,
+    };
+    return [
+      ...found,
+      clusterProblemOf(subject, failure, { ...about, ...aboutRollback(services.get(service)?.stack, status) }),
+    ];
   });
 }
 
@@ -116,24 +138,50 @@ export function memberProblems({ all }: ProblemFacts): ClusterProblem[] {
     ].filter(({ slot }) => !ready.some((one) => one.slot === slot));
     const found: ClusterProblem[] = [];
     if (absent.length > 0 && ready.length > 0 && ready.length - 1 <= members / 2)
-      found.push(clusterProblemOf(`service/${service}`, explain('no_spare_member', { ready: ready.length, members }), { service }));
+      found.push(
+        clusterProblemOf(`service/${service}`, explain('no_spare_member', { ready: ready.length, members }), {
+          service,
+        }),
+      );
     const backup = backups.get(`${service}/0`);
     if (backup?.due_at !== undefined && absent.some(({ slot }) => slot === 0))
-      found.push(clusterProblemOf(`backup/${service}/0`, explain('dump_member_absent', { service, node: backup.node_id })));
+      found.push(
+        clusterProblemOf(`backup/${service}/0`, explain('dump_member_absent', { service, node: backup.node_id })),
+      );
     return found.map((one) => ({ ...one, ...(stack !== undefined && { stack }) }));
   });
 }
 
 /** Steps of each start. With the detail `problem`, the step has failed. */
-const startSteps: ReadonlySet<string> = new Set<ReasonCode>(['certificate_pending', 'network_pending', 'secret_pending']);
+const startSteps: ReadonlySet<string> = new Set<ReasonCode>([
+  'certificate_pending',
+  'network_pending',
+  'secret_pending',
+]);
 /** Each start waits for these, whatever their details say. */
-const startWaits: ReadonlySet<string> = new Set<ReasonCode>(['join_waits', 'probe_failed', 'sidecar_pending', 'waiting']);
+const startWaits: ReadonlySet<string> = new Set<ReasonCode>([
+  'join_waits',
+  'probe_failed',
+  'sidecar_pending',
+  'waiting',
+]);
 
-/** Checks whether an instance is just starting, and not stuck. It may take until a rollout's deadline; a task has that of its run. */
+/**
+ * Checks whether an instance is just starting, and not stuck. It may take until a rollout's deadline; a task has that
+ * of its run.
+ */
 function startsNormally(record: ServiceInstance, service: Service | undefined, nowMs: number): boolean {
-  const { reason, reason_code: code = '', reason_details: details, registered_at: registeredAt = '', slot, state } = record;
+  const {
+    reason,
+    reason_code: code = '',
+    reason_details: details,
+    registered_at: registeredAt = '',
+    slot,
+    state,
+  } = record;
   if (reason === undefined && (slot === undefined || state !== 'starting')) return true;
-  const isWaiting = reason === undefined || startWaits.has(code) || (startSteps.has(code) && details?.['problem'] === undefined);
+  const isWaiting =
+    reason === undefined || startWaits.has(code) || (startSteps.has(code) && details?.['problem'] === undefined);
   if (state !== 'starting' || !isWaiting) return false;
   if (!service || record.job || desiredOf(record) !== 'running') return true;
   return nowMs - (parseTimestamp(registeredAt) ?? nowMs) < 1000 * updateSettingsOf(service).deadline_s;
@@ -155,10 +203,18 @@ export function instanceProblems({ all, nowMs }: ProblemFacts): ClusterProblem[]
     const { service, node_id: node, instance_id: id, state } = first;
     const explained = first.reason === undefined ? explain('starting') : reasonIn(first, state);
     const failures = new Set([explained.reason, 'crashed', 'unhealthy']);
-    const times = (events.get(`instance/${id}`) ?? []).flatMap(({ first_at: at, reason }) => (failures.has(reason) ? at : []));
+    const times = (events.get(`instance/${id}`) ?? []).flatMap(({ first_at: at, reason }) =>
+      failures.has(reason) ? at : [],
+    );
     const since = times.sort().at(-1) ?? (state === 'starting' ? first.registered_at : first.ended_at);
     const message = `${id}${others.length === 0 ? '' : ` and ${others.length} more`}: ${explained.message}`;
-    const about = { service, node, instance: `${service}/${id}`, edit: editCommand('service', service), output: outputPlace(first) };
+    const about = {
+      service,
+      node,
+      instance: `${service}/${id}`,
+      edit: editCommand('service', service),
+      output: outputPlace(first),
+    };
     const rollback = aboutRollback(services.get(service)?.stack, statuses.get(service));
     return clusterProblemOf(`service/${service}`, { ...explained, message, since }, { ...about, ...rollback });
   });
@@ -200,7 +256,8 @@ export function followingProblems({ all }: ProblemFacts): ClusterProblem[] {
     const status = statuses.get(stack);
     const { notes_version: notes, retry, since } = status?.attempt ?? {};
     return (source?.git ? followingObstacles(stack, source.git, status) : []).map((one) => {
-      const hasNotes = notes !== undefined && one.reason !== 'following_paused' && [since, retry?.since].includes(one.since);
+      const hasNotes =
+        notes !== undefined && one.reason !== 'following_paused' && [since, retry?.since].includes(one.since);
       const hint = hasNotes ? `; a deployer sees the details with: photoncloud-ctl stack status ${stack}` : '';
       return { ...clusterProblemOf(`stack/${stack}`, { ...one, message: one.message + hint }), stack };
     });
@@ -210,7 +267,10 @@ export function followingProblems({ all }: ProblemFacts): ClusterProblem[] {
 /** Finds the moves of data that have failed. */
 export function moveProblems({ all }: ProblemFacts): ClusterProblem[] {
   return failedMoves(validRecordsOf(all, 'move')).map((move) =>
-    clusterProblemOf(`service/${move.service} slot ${move.slot}`, { ...explainMove({ orders: new Map() }, move), since: move.ended_at }),
+    clusterProblemOf(`service/${move.service} slot ${move.slot}`, {
+      ...explainMove({ orders: new Map() }, move),
+      since: move.ended_at,
+    }),
   );
 }
 
@@ -222,8 +282,12 @@ export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   });
   const archives = validRecordsOf(all, 'archive');
   return [
-    ...validRecordsOf(all, 'backup').flatMap((backup) => backupFindings(backup, nowMs).map((one) => about('backup', backup, one))),
-    ...archives.flatMap((archive) => archiveFindings(archive, archives, nowMs).map((one) => about('archive', archive, one))),
+    ...validRecordsOf(all, 'backup').flatMap((backup) =>
+      backupFindings(backup, nowMs).map((one) => about('backup', backup, one)),
+    ),
+    ...archives.flatMap((archive) =>
+      archiveFindings(archive, archives, nowMs).map((one) => about('archive', archive, one)),
+    ),
   ];
 }
 
@@ -243,7 +307,10 @@ export function unsavedProblems({ all, stacks }: ProblemFacts): ClusterProblem[]
     ...(names.length > 0 ? [clusterProblemOf('cluster', explain('no_backup_target', { services: text }))] : []),
     ...own.flatMap(([name, reasons]) => {
       const stack = services.get(name)?.stack;
-      return reasons.map((one) => ({ ...clusterProblemOf(`backup/${name}`, one), ...(stack !== undefined && { stack }) }));
+      return reasons.map((one) => ({
+        ...clusterProblemOf(`backup/${name}`, one),
+        ...(stack !== undefined && { stack }),
+      }));
     }),
   ];
 }

@@ -10,7 +10,9 @@ import { type VersionInUse, versionsIn } from '#plan/install/upgrade/versions.ts
 import { byId, entryKindOf, validRecordsOf } from '#plan/core/entries.ts';
 import { oldestFormat } from '#model/store/format.ts';
 
-/** An overview of the cluster. A value is null if its record is missing or invalid; the counts include invalid records. */
+/**
+ * An overview of the cluster. A value is null if its record is missing or invalid; the counts include invalid records.
+ */
 export interface ClusterStatus {
   /** The state of the cluster's own record. `unsupported`: this version does not support the format that it names. */
   meta: 'valid' | 'invalid' | 'missing' | 'unsupported';
@@ -26,9 +28,15 @@ export interface ClusterStatus {
   floating: FloatingState | null;
   /** Of the store. */
   revision: number;
-  counts: Record<'nodes' | 'nodes_active' | 'agents_alive' | 'services' | 'instances' | 'instances_ready' | 'invalid_records', number>;
+  counts: Record<
+    'nodes' | 'nodes_active' | 'agents_alive' | 'services' | 'instances' | 'instances_ready' | 'invalid_records',
+    number
+  >;
   nodes: ({ node_id: string; valid: boolean; alive: boolean } & Required<Pick<Node, 'state' | 'intent'>>)[];
-  services: ({ name: string; valid: boolean; managed: boolean } & Record<'desired' | 'ready' | 'updated', number | null>)[];
+  services: ({ name: string; valid: boolean; managed: boolean } & Record<
+    'desired' | 'ready' | 'updated',
+    number | null
+  >)[];
   findings: ClusterProblem[];
 }
 
@@ -40,9 +48,16 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
   for (const [name, service] of services) if (service && isInternalJob(service)) services.delete(name);
   const liveness = byId(all, 'liveness');
   const silent = silentNodes(all);
-  const marked = validRecordsOf(all, 'instance').filter(({ state, desired }) => state === 'ready' && (desired ?? 'running') === 'running');
-  const { known = [], unknown = [] } = Object.groupBy(marked, ({ node_id: id }) => (silent.has(id) ? 'unknown' : 'known'));
-  const [knownOf, unsure] = [Map.groupBy(known, ({ service }) => service), new Set(unknown.map(({ service }) => service))];
+  const marked = validRecordsOf(all, 'instance').filter(
+    ({ state, desired }) => state === 'ready' && (desired ?? 'running') === 'running',
+  );
+  const { known = [], unknown = [] } = Object.groupBy(marked, ({ node_id: id }) =>
+    silent.has(id) ? 'unknown' : 'known',
+  );
+  const [knownOf, unsure] = [
+    Map.groupBy(known, ({ service }) => service),
+    new Set(unknown.map(({ service }) => service)),
+  ];
   const misfit = formatRefusal(formatOf(all.find((one) => entryKindOf(one) === 'cluster')));
   return {
     meta: misfit ? 'unsupported' : meta ? 'valid' : byId(all, 'cluster').size > 0 ? 'invalid' : 'missing',
@@ -72,7 +87,8 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
     })),
     services: [...services].map(([name, service]) => {
       const { desired = null, ready: recorded = null, updated = null } = statuses.get(name) ?? {};
-      const ready = recorded !== null && unsure.has(name) ? Math.min(recorded, knownOf.get(name)?.length ?? 0) : recorded;
+      const ready =
+        recorded !== null && unsure.has(name) ? Math.min(recorded, knownOf.get(name)?.length ?? 0) : recorded;
       return { name, valid: service !== undefined, managed: service?.run !== undefined, desired, ready, updated };
     }),
     findings: findProblems(facts),

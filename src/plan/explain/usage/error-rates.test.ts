@@ -3,7 +3,8 @@ import { test } from 'node:test';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { callsByRevision, describeCalls, parseCallCount } from './error-rates.ts';
 
-const instance = (instance_id: string, node_id: string, revision: string) => ({ instance_id, node_id, revision }) as ServiceInstance;
+const instance = (instance_id: string, node_id: string, revision: string) =>
+  ({ instance_id, node_id, revision }) as ServiceInstance;
 const counted = (instance_id: string, calls: number, failed: number) => ({ instance_id, calls, failed });
 
 test('a node speaks only for its own instances, and cannot hide the errors of another one; silence is not zero', () => {

@@ -1,5 +1,7 @@
-// Decides which calls count as errors, and calculates the error rates of canaries and old instances from the counts of sidecars. Pure.
-// Guarantees: a node's figures count only for its own instances, and can't hide the rate of another instance. Unknown is not zero.
+// Decides which calls count as errors, and calculates the error rates of canaries and old instances from the counts of
+// sidecars. Pure.
+// Guarantees: a node's figures count only for its own instances, and can't hide the rate of another instance. Unknown
+// is not zero.
 import { count } from '#model/core/count.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 
@@ -16,10 +18,16 @@ export interface InstanceCalls extends CallCount {
   instance_id: string;
 }
 
-/** The statuses of gRPC that mean a fault of the server: unknown, deadline exceeded, unimplemented, internal, unavailable, data loss. */
+/**
+ * The statuses of gRPC that mean a fault of the server: unknown, deadline exceeded, unimplemented, internal,
+ * unavailable, data loss.
+ */
 export const grpcFaults: ReadonlySet<string | undefined> = new Set(['2', '4', '12', '13', '14', '15']);
 
-/** Checks whether the app has failed a request. A caller that leaves, or that asks for something wrong, is no fault of the app. */
+/**
+ * Checks whether the app has failed a request. A caller that leaves, or that asks for something wrong, is no fault of
+ * the app.
+ */
 export function countsAsError(
   call:
     | { end: 'answered'; status: number; isGrpcFault?: boolean }
@@ -37,7 +45,10 @@ export function parseCallCount({ calls, failed }: Readonly<Record<string, unknow
 }
 
 export function sumOfCalls(all: readonly CallCount[]): CallCount {
-  return { calls: all.reduce((sum, { calls }) => sum + calls, 0), failed: all.reduce((sum, { failed }) => sum + failed, 0) };
+  return {
+    calls: all.reduce((sum, { calls }) => sum + calls, 0),
+    failed: all.reduce((sum, { failed }) => sum + failed, 0),
+  };
 }
 
 /** The calls of the instances of one revision. */
@@ -87,11 +98,23 @@ function percent(rate: number): string {
 }
 
 /** Formats the calls of a revision as one line for users. */
-export function describeCalls({ calls, error_rate: rate, failed, instances, is_canary, revision, unknown, worst }: RevisionCalls): string {
-  const figures = rate === undefined ? 'no calls counted' : `${percent(rate)} errors, ${failed} of ${count(calls, 'call')}`;
+export function describeCalls({
+  calls,
+  error_rate: rate,
+  failed,
+  instances,
+  is_canary,
+  revision,
+  unknown,
+  worst,
+}: RevisionCalls): string {
+  const figures =
+    rate === undefined ? 'no calls counted' : `${percent(rate)} errors, ${failed} of ${count(calls, 'call')}`;
   return [
     `${is_canary ? 'canary' : 'old'} ${revision}, ${count(instances, 'instance')}: ${unknown === instances ? 'no figures' : `${figures} in the last ${callWindowMs / 60_000}m`}`,
-    ...(worst && instances > 1 ? [`most at ${worst.instance_id} on ${worst.node_id}: ${percent(worst.error_rate)}`] : []),
+    ...(worst && instances > 1
+      ? [`most at ${worst.instance_id} on ${worst.node_id}: ${percent(worst.error_rate)}`]
+      : []),
     ...(unknown > 0 && unknown < instances ? [`no figures of ${count(unknown, 'instance')}`] : []),
   ].join('; ');
 }

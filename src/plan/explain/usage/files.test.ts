@@ -1,6 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { processesOfSession, groupFiles, networkUsageOf, usageOfFamily, usageOfGroup, usageOfMachine, usageOfStats } from './files.ts';
+import {
+  processesOfSession,
+  groupFiles,
+  networkUsageOf,
+  usageOfFamily,
+  usageOfGroup,
+  usageOfMachine,
+  usageOfStats,
+} from './files.ts';
 
 const id = '3f0c'.repeat(16);
 
@@ -28,8 +36,14 @@ test('memory of a version 2 group is without the cache that can be dropped', () 
   const usage = usageOfGroup([
     ['cpu.stat', 'usage_usec 1500000\nuser_usec 1000000\nsystem_usec 500000\n'],
     ['memory.current', '100000\n'],
-    ['memory.stat', 'anon 40000\nfile 50000\nshmem 10000\ninactive_file 15000\nactive_file 25000\nslab_reclaimable 1000\n'],
-    ['io.stat', '8:0 rbytes=100 wbytes=20 rios=3 wios=4 dbytes=0 dios=0\n259:1 rbytes=5 wbytes=7 rios=1 wios=1 dbytes=0 dios=0\n'],
+    [
+      'memory.stat',
+      'anon 40000\nfile 50000\nshmem 10000\ninactive_file 15000\nactive_file 25000\nslab_reclaimable 1000\n',
+    ],
+    [
+      'io.stat',
+      '8:0 rbytes=100 wbytes=20 rios=3 wios=4 dbytes=0 dios=0\n259:1 rbytes=5 wbytes=7 rios=1 wios=1 dbytes=0 dios=0\n',
+    ],
   ]);
   assert.deepEqual(usage, { cpuS: 1.5, memoryBytes: 59_000, readBytes: 105, writtenBytes: 27 });
 });
@@ -39,7 +53,10 @@ test('a version 1 group counts the groups below it', () => {
     ['cpuacct.usage', '2500000000\n'],
     ['memory.usage_in_bytes', '100000\n'],
     ['memory.stat', 'inactive_file 1\nactive_file 2\ntotal_inactive_file 30000\ntotal_active_file 20000\n'],
-    ['blkio.throttle.io_service_bytes_recursive', '8:0 Read 4096\n8:0 Write 512\n8:0 Sync 4608\n8:0 Total 4608\nTotal 4608\n'],
+    [
+      'blkio.throttle.io_service_bytes_recursive',
+      '8:0 Read 4096\n8:0 Write 512\n8:0 Sync 4608\n8:0 Total 4608\nTotal 4608\n',
+    ],
   ]);
   assert.deepEqual(usage, { cpuS: 2.5, memoryBytes: 50_000, readBytes: 4096, writtenBytes: 512 });
 });
@@ -77,7 +94,14 @@ test("Docker's answer gives the same values as the files", () => {
     },
     networks: { eth0: { rx_bytes: 7, tx_bytes: 8 }, eth1: { rx_bytes: 1, tx_bytes: 1 } },
   });
-  assert.deepEqual(usage, { cpuS: 1.5, memoryBytes: 60_000, readBytes: 100, writtenBytes: 20, receivedBytes: 8, sentBytes: 9 });
+  assert.deepEqual(usage, {
+    cpuS: 1.5,
+    memoryBytes: 60_000,
+    readBytes: 100,
+    writtenBytes: 20,
+    receivedBytes: 8,
+    sentBytes: 9,
+  });
   assert.deepEqual(usageOfStats({ blkio_stats: { io_service_bytes_recursive: null }, memory_stats: {} }), {});
 });
 
@@ -95,7 +119,14 @@ test('traffic on loopback does not count', () => {
 
 test('a process tree has the children of all its processes, and orphans of its session', () => {
   const process = (pid: number, parent: number, session: number) => ({ pid, parent, session });
-  const all = [process(1, 0, 1), process(10, 1, 10), process(11, 10, 10), process(12, 11, 12), process(13, 1, 10), process(20, 1, 20)];
+  const all = [
+    process(1, 0, 1),
+    process(10, 1, 10),
+    process(11, 10, 10),
+    process(12, 11, 12),
+    process(13, 1, 10),
+    process(20, 1, 20),
+  ];
   assert.deepEqual(
     processesOfSession(all, 10)
       .map(({ pid }) => pid)
@@ -134,5 +165,8 @@ test('a machine counts the traffic of its hardware once', () => {
     4_642_954_227,
     'the interface of a system container',
   );
-  assert.deepEqual(usageOfMachine({ stat: undefined, meminfo: '', net: '', diskstats: '', disks: [], virtual: [] }), {});
+  assert.deepEqual(
+    usageOfMachine({ stat: undefined, meminfo: '', net: '', diskstats: '', disks: [], virtual: [] }),
+    {},
+  );
 });

@@ -16,8 +16,8 @@ const files: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * Returns the counter files of the cgroup with this name, below /sys/fs/cgroup. `text`: /proc/PID/cgroup of a process in it, or in a group
- * below it. None if the process is not in such a group.
+ * Returns the counter files of the cgroup with this name, below /sys/fs/cgroup. `text`: /proc/PID/cgroup of a process
+ * in it, or in a group below it. None if the process is not in such a group.
  */
 export function groupFiles(text: Text, name: string): string[] {
   return (text ?? '').split('\n').flatMap((line) => {
@@ -25,25 +25,38 @@ export function groupFiles(text: Text, name: string): string[] {
     const parts = path.split('/');
     const depth = parts.findIndex((part) => part.includes(name)) + 1;
     const found = depth === 0 ? [] : controllers.split(',').flatMap((one) => files[one] ?? []);
-    return found.map((file) => [...(controllers === '' ? [] : [controllers]), ...parts.slice(0, depth), file].join('/'));
+    return found.map((file) =>
+      [...(controllers === '' ? [] : [controllers]), ...parts.slice(0, depth), file].join('/'),
+    );
   });
 }
 
-/** Reads a cgroup's counters from its files (`found`). A hybrid system has files of cgroup v1, and paths of both versions. */
+/**
+ * Reads a cgroup's counters from its files (`found`). A hybrid system has files of cgroup v1, and paths of both
+ * versions.
+ */
 export function usageOfGroup(found: readonly (readonly [path: string, text: Text])[]): Usage {
   const readable = found.filter(([, text]) => text !== undefined);
-  const texts: Record<string, Text> = Object.fromEntries(readable.map(([path, text]) => [path.slice(path.lastIndexOf('/') + 1), text]));
+  const texts: Record<string, Text> = Object.fromEntries(
+    readable.map(([path, text]) => [path.slice(path.lastIndexOf('/') + 1), text]),
+  );
   const memory = integer(texts['memory.current'] ?? texts['memory.usage_in_bytes']);
   const disk = texts['io.stat'] ?? texts['blkio.throttle.io_service_bytes_recursive'];
   return known({
-    cpuS: texts['cpu.stat'] === undefined ? integer(texts['cpuacct.usage']) / 1e9 : field(texts['cpu.stat'], 'usage_usec') / 1e6,
+    cpuS:
+      texts['cpu.stat'] === undefined
+        ? integer(texts['cpuacct.usage']) / 1e9
+        : field(texts['cpu.stat'], 'usage_usec') / 1e6,
     memoryBytes: Math.max(0, memory - cacheOf(texts['memory.stat'])),
     readBytes: sumOf(disk, /(?: read |\brbytes=)(\d+)/gi),
     writtenBytes: sumOf(disk, /(?: write |\bwbytes=)(\d+)/gi),
   });
 }
 
-/** Returns the bytes of reclaimable cache in `memory.stat`. In cgroup v1, only the fields with `total_` include child groups. */
+/**
+ * Returns the bytes of reclaimable cache in `memory.stat`. In cgroup v1, only the fields with `total_` include child
+ * groups.
+ */
 function cacheOf(stat: Text): number {
   const [inactive, active, slab] = ['inactive_file', 'active_file', 'slab_reclaimable'].map((name) => {
     const total = field(stat, `total_${name}`);
@@ -61,8 +74,14 @@ export interface EngineStats {
 }
 
 /** Returns the counters of a container, from Docker's `stats`. */
-export function usageOfStats({ blkio_stats: disk, cpu_stats: cpu, memory_stats: memory, networks }: EngineStats): Usage {
-  const lines = (rows: readonly (readonly unknown[])[] | undefined): Text => rows?.map((row) => row.join(' ')).join('\n');
+export function usageOfStats({
+  blkio_stats: disk,
+  cpu_stats: cpu,
+  memory_stats: memory,
+  networks,
+}: EngineStats): Usage {
+  const lines = (rows: readonly (readonly unknown[])[] | undefined): Text =>
+    rows?.map((row) => row.join(' ')).join('\n');
   const traffic = Object.values(networks ?? {});
   return {
     ...usageOfGroup([
@@ -80,8 +99,13 @@ export function usageOfStats({ blkio_stats: disk, cpu_stats: cpu, memory_stats: 
 
 /** Returns the bytes that a network namespace received and sent. `text`: /proc/PID/net/dev of a process in it. */
 export function networkUsageOf(text: Text, isCounted = (name: string): boolean => name !== 'lo'): Usage {
-  const rows = [...(text ?? '').matchAll(/^ *(\S+): *(\d+)(?: +\d+){7} +(\d+)/gm)].filter(([, name = '']) => isCounted(name));
-  return known({ receivedBytes: total(rows.map((row) => Number(row[2]))), sentBytes: total(rows.map((row) => Number(row[3]))) });
+  const rows = [...(text ?? '').matchAll(/^ *(\S+): *(\d+)(?: +\d+){7} +(\d+)/gm)].filter(([, name = '']) =>
+    isCounted(name),
+  );
+  return known({
+    receivedBytes: total(rows.map((row) => Number(row[2]))),
+    sentBytes: total(rows.map((row) => Number(row[3]))),
+  });
 }
 
 interface Relative {
@@ -99,8 +123,8 @@ export function processesOfSession<P extends Relative>(all: readonly P[], sessio
 }
 
 /**
- * Sums up the usage of related processes. `cpuS` and `io` (/proc/PID/io) include children that have ended. `status`: /proc/PID/status.
- * Memory that processes share is counted once: most likely all of them share the same.
+ * Sums up the usage of related processes. `cpuS` and `io` (/proc/PID/io) include children that have ended. `status`:
+ * /proc/PID/status. Memory that processes share is counted once: most likely all of them share the same.
  */
 export function usageOfFamily(family: readonly { cpuS: number; status: Text; io: Text }[]): Usage {
   const memory = (name: string): number[] => family.map(({ status }) => (field(status, name) || 0) * 1024);
@@ -121,7 +145,10 @@ export interface MachineFiles {
   diskstats: Text;
   /** Names of disks, without partitions. */
   disks: readonly string[];
-  /** Names of disks and network interfaces without hardware. Their traffic is also that of others, and would count twice. */
+  /**
+   * Names of disks and network interfaces without hardware. Their traffic is also that of others, and would count
+   * twice.
+   */
   virtual: readonly string[];
 }
 
@@ -159,7 +186,9 @@ function field(text: Text, name: string): number {
 }
 
 function sumOf(text: Text, pattern: RegExp): number {
-  return text === undefined ? Number.NaN : [...text.matchAll(pattern)].reduce((sum, [, value]) => sum + Number(value), 0);
+  return text === undefined
+    ? Number.NaN
+    : [...text.matchAll(pattern)].reduce((sum, [, value]) => sum + Number(value), 0);
 }
 
 /** Sums up values; NaN if there is no value, or an unknown one. */

@@ -42,7 +42,11 @@ test('a minute without a measurement is a gap, and one without requests has none
   );
   assert.deepEqual(
     points.map(({ at: _at, ...figures }) => figures),
-    [{ memory_bytes: 5, requests: 6, errors: 1, requests_per_s: 0.1 }, {}, { requests: 0, errors: 0, requests_per_s: 0 }],
+    [
+      { memory_bytes: 5, requests: 6, errors: 1, requests_per_s: 0.1 },
+      {},
+      { requests: 0, errors: 0, requests_per_s: 0 },
+    ],
   );
   assert.deepEqual(merge(minuteMs, nodeWith(minuteMs, { minutes: 1, memory_bytes: 5 })).rows, [
     { stack: 'shop', service: 'web', memory_bytes: 5 },
@@ -50,7 +54,8 @@ test('a minute without a measurement is a gap, and one without requests has none
 });
 
 test('replicas are added, a service that moves counts once, and an hour that has just begun is not diluted', () => {
-  const memoryOf = (...nodes: Sums[]) => merge(hourMs, ...nodes.map((sums) => nodeWith(hourMs, sums))).points[0]?.memory_bytes;
+  const memoryOf = (...nodes: Sums[]) =>
+    merge(hourMs, ...nodes.map((sums) => nodeWith(hourMs, sums))).points[0]?.memory_bytes;
   assert.equal(memoryOf({ minutes: 60, memory_bytes: 600 }, { minutes: 60, memory_bytes: 600 }), 20);
   assert.equal(memoryOf({ minutes: 20, memory_bytes: 200 }, { minutes: 60, memory_bytes: 400 }), 10);
   assert.equal(memoryOf({ minutes: 2, memory_bytes: 20 }), 10);
@@ -58,7 +63,11 @@ test('replicas are added, a service that moves counts once, and an hour that has
 
 test('while the node that counts the requests is down, they are unknown, even if another node measures', () => {
   const [idle, busy] = [{ minutes: 1 }, { minutes: 1, requests: 6 }];
-  const { points } = merge(3 * minuteMs, nodeWith(minuteMs, busy, undefined, idle), nodeWith(minuteMs, idle, idle, undefined));
+  const { points } = merge(
+    3 * minuteMs,
+    nodeWith(minuteMs, busy, undefined, idle),
+    nodeWith(minuteMs, idle, idle, undefined),
+  );
   assert.deepEqual(
     points.map((one) => one.requests),
     [6, undefined, 0],
@@ -79,21 +88,41 @@ test('an average is of the time in which the service ran, on one node, on two at
   assert.deepEqual(memoryOf([ran(60), ran(20), idle], [idle, ran(40), ran(60)]), [10, 10]);
 });
 
-/** An instance of `web` that has used half a processor, 100 bytes of memory, and 10 bytes a second of the network for this time. */
+/**
+ * An instance of `web` that has used half a processor, 100 bytes of memory, and 10 bytes a second of the network for
+ * this time.
+ */
 function runOf(instanceId: string, ageS: number, usage?: Usage): InstanceReading {
-  const reading = continueReading(undefined, instanceId, usage ?? { cpuS: ageS / 2, memoryBytes: 100, sentBytes: 10 * ageS });
+  const reading = continueReading(
+    undefined,
+    instanceId,
+    usage ?? { cpuS: ageS / 2, memoryBytes: 100, sentBytes: 10 * ageS },
+  );
   return { service: 'web', instanceId, resources: {}, ageMs: ageS * 1000, ...reading };
 }
 
-/** Returns the CPU, memory and network usage of `web`, from the instances that ran at the ends of consecutive minutes. */
+/**
+ * Returns the CPU, memory and network usage of `web`, from the instances that ran at the ends of consecutive minutes.
+ */
 function averagesOf(...minutes: InstanceReading[][]) {
   const node = continueReading(undefined, 'node', {});
   const samples = minutes.map(
-    (runs, at): Sample => ({ atMs: at * minuteMs, node, disks: [], instances: new Map(runs.map((one) => [one.instanceId, one])) }),
+    (runs, at): Sample => ({
+      atMs: at * minuteMs,
+      node,
+      disks: [],
+      instances: new Map(runs.map((one) => [one.instanceId, one])),
+    }),
   );
   const steps = samples.slice(1).map((after, at) => {
     const load = loadOfMinute(samples[at] ?? after, after);
-    const [, service] = seriesOfMinute({ load, requests: [], restarted: [], routes: new Map(), stacks: new Map([['web', 'shop']]) });
+    const [, service] = seriesOfMinute({
+      load,
+      requests: [],
+      restarted: [],
+      routes: new Map(),
+      stacks: new Map([['web', 'shop']]),
+    });
     return { minutes: 1, running_minutes: 0, ...service?.sums };
   });
   const [row] = merge(steps.length * minuteMs, nodeWith(minuteMs, ...steps)).rows;
@@ -112,14 +141,24 @@ test('the busy start of a replica counts only for its seconds, and a shared netw
 });
 
 test('a failed measurement, and the first one of an old instance, lower no average', () => {
-  const minutes = [[], [runOf('a', 600)], [runOf('a', 660)], [runOf('a', 720, {})], [runOf('a', 780)], [runOf('a', 840)]];
+  const minutes = [
+    [],
+    [runOf('a', 600)],
+    [runOf('a', 660)],
+    [runOf('a', 720, {})],
+    [runOf('a', 780)],
+    [runOf('a', 840)],
+  ];
   assert.deepEqual(averagesOf(...minutes), [500, 100, 10]);
 });
 
 test('percentiles come from the requests of all nodes, not from their percentiles', () => {
   const [row] = merge(minuteMs, nodeWith(minuteMs, requestsOf(980, 3)), nodeWith(minuteMs, requestsOf(20, 700))).rows;
   assert.deepEqual([row?.latency_p50_ms, row?.latency_p95_ms, row?.latency_p99_ms], [2.8, 3.9, 720]);
-  assert.deepEqual([latencyOf({}, 0.5), latencyOf(requestsOf(1, 1e9), 1), latencyOf(requestsOf(1, 0), 1)], [undefined, 33_000, 1]);
+  assert.deepEqual(
+    [latencyOf({}, 0.5), latencyOf(requestsOf(1, 1e9), 1), latencyOf(requestsOf(1, 0), 1)],
+    [undefined, 33_000, 1],
+  );
 });
 
 test('a longer range has longer steps', () => {
@@ -153,14 +192,26 @@ test("only the node's table names a route, and a sidecar can report nothing but 
     { ...web, service: 'other', route: 'pc-1', sums },
   ];
   assert.deepEqual(
-    seriesOfMinute({ requests, routes, restarted: [], stacks: new Map() }).map((one) => [one.service, one.route, one.sums.requests]),
+    seriesOfMinute({ requests, routes, restarted: [], stacks: new Map() }).map((one) => [
+      one.service,
+      one.route,
+      one.sums.requests,
+    ]),
     [
       ['web', 'shop.example/', 1],
       ['web', '', 2],
       ['other', '', 1],
     ],
   );
-  assert.deepEqual(parseRequests({ ...web, sums: { requests: 1, errors: 1e15, minutes: 5, memory_bytes: 1 } })?.sums, sums);
+  assert.deepEqual(
+    parseRequests({ ...web, sums: { requests: 1, errors: 1e15, minutes: 5, memory_bytes: 1 } })?.sums,
+    sums,
+  );
   assert.equal(parseRequests({ ...web, service: '', sums }), undefined);
-  assert.deepEqual([undefined, 'no_endpoint', 'access_denied', 'overloaded'].map(countsForService), [true, true, false, false]);
+  assert.deepEqual([undefined, 'no_endpoint', 'access_denied', 'overloaded'].map(countsForService), [
+    true,
+    true,
+    false,
+    false,
+  ]);
 });

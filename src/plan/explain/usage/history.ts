@@ -1,6 +1,7 @@
-// The history of usage, restarts and requests: what an agent records each minute, and how the responses of nodes are merged. Pure.
-// Guarantees: a time without a measurement has no value, never zero. All that is recorded is a sum, so that it can be added over nodes and
-// over time; averages and percentiles are computed last.
+// The history of usage, restarts and requests: what an agent records each minute, and how the responses of nodes are
+// merged. Pure.
+// Guarantees: a time without a measurement has no value, never zero. All that is recorded is a sum, so that it can be
+// added over nodes and over time; averages and percentiles are computed last.
 import { dayMs, timestamp } from '#model/core/time.ts';
 import { type CountedRequests, latencyOf, requestNames, type Series } from './requests.ts';
 import {
@@ -20,14 +21,19 @@ export const minuteMs = 60_000;
 export const hourMs = 3_600_000;
 const historyMs = 30 * dayMs;
 
-/** Each minute is added to one step of each resolution. The finest first; each step is a multiple of the previous one. */
+/**
+ * Each minute is added to one step of each resolution. The finest first; each step is a multiple of the previous one.
+ */
 export const resolutions = [
   { stepMs: minuteMs, keptMs: 2 * dayMs },
   { stepMs: 10 * minuteMs, keptMs: 7 * dayMs },
   { stepMs: hourMs, keptMs: historyMs },
 ] as const;
 
-/** Their sum has one measurement for each of a node's `minutes`, or of the `running_minutes` of a service on that node, which can be a fraction. */
+/**
+ * Their sum has one measurement for each of a node's `minutes`, or of the `running_minutes` of a service on that node,
+ * which can be a fraction.
+ */
 export const gaugeNames = [...loadNames, 'disk_used_bytes'] as const;
 export const countNames = ['restarts', ...requestNames] as const;
 export const sumNames = ['minutes', 'running_minutes', ...gaugeNames, ...countNames] as const;
@@ -50,7 +56,10 @@ export interface HistoryQuery extends Partial<Series> {
 /** The response of a node. Its step is longer than the requested one if it no longer has that resolution. */
 export interface NodeHistory {
   stepMs: number;
-  /** The node's `minutes` in each step. If the query has a stack or asks for the node, also the sum of the selected series. */
+  /**
+   * The node's `minutes` in each step. If the query has a stack or asks for the node, also the sum of the selected
+   * series.
+   */
   points: { atMs: number; sums: Sums }[];
   /** The sums of the whole range. */
   series: SeriesSums[];
@@ -67,10 +76,14 @@ export function stepFor(rangeMs: number): number {
   return resolutions.find(({ stepMs }) => rangeMs / stepMs <= mostPoints / 2)?.stepMs ?? hourMs;
 }
 
-/** Returns the query for the recorded part of a range, which ends before the current minute; undefined if the range is too old. */
+/**
+ * Returns the query for the recorded part of a range, which ends before the current minute; undefined if the range is
+ * too old.
+ */
 export function queryFor(firstMs: number, lastMs: number, nowMs: number): HistoryQuery | undefined {
   if (lastMs <= nowMs - historyMs) return undefined;
-  const within = (ms: number): number => Math.round(Math.min(Math.max(ms, nowMs - historyMs, 0), floorTo(nowMs, minuteMs)));
+  const within = (ms: number): number =>
+    Math.round(Math.min(Math.max(ms, nowMs - historyMs, 0), floorTo(nowMs, minuteMs)));
   const [sinceMs, untilMs] = [within(firstMs), within(lastMs)];
   return { sinceMs, untilMs, stepMs: stepFor(untilMs - sinceMs) };
 }
@@ -98,7 +111,11 @@ type MinuteLoad = Load & Pick<NodeLoad, 'disks'> & { runs: readonly RunLoad[] };
 /** Returns the usage between the samples at the start and the end of a minute; undefined if they are the same. */
 export function loadOfMinute(before: Sample, after: Sample): MinuteLoad | undefined {
   if (after.atMs <= before.atMs) return undefined;
-  return { ...amountsIn(nodeLoadBetween(before, after, {}), loadNames), disks: after.disks, runs: runsBetween(before, after) };
+  return {
+    ...amountsIn(nodeLoadBetween(before, after, {}), loadNames),
+    disks: after.disks,
+    runs: runsBetween(before, after),
+  };
 }
 
 /** What an agent has observed in one minute. */
@@ -114,10 +131,14 @@ export interface Minute {
   routes: ReadonlyMap<string, { host: string; path: string; service: string }>;
 }
 
-/** Returns what to record of a minute. Only the node's own table can name a route: other requests count for the service alone. */
+/**
+ * Returns what to record of a minute. Only the node's own table can name a route: other requests count for the service
+ * alone.
+ */
 export function seriesOfMinute({ load, requests, restarted, routes, stacks }: Minute): SeriesSums[] {
   const totals = new Map<string, SeriesSums>();
-  const add = (service: string, sums: Sums): void => addSeries(totals, { stack: stacks.get(service) ?? '', service, route: '', sums });
+  const add = (service: string, sums: Sums): void =>
+    addSeries(totals, { stack: stacks.get(service) ?? '', service, route: '', sums });
   if (load) add('', { ...load, minutes: 1 });
   for (const disk of load?.disks ?? []) add('', { disk_used_bytes: disk.used_bytes });
   // A service that has left since the measurement has no known stack.
@@ -127,12 +148,16 @@ export function seriesOfMinute({ load, requests, restarted, routes, stacks }: Mi
     const minutes = Math.max(...runs.map(({ share }) => share));
     add(service, { running_minutes: minutes, restarts: 0 });
     // A new replica has probably replaced one whose memory was not measured.
-    for (const one of runs) add(service, { ...scaled(one, rateNames, one.share), ...scaled(one, ['memory_bytes'], minutes) });
+    for (const one of runs)
+      add(service, { ...scaled(one, rateNames, one.share), ...scaled(one, ['memory_bytes'], minutes) });
   }
   for (const one of restarted) addSeries(totals, { ...one, sums: { restarts: 1 } });
   for (const one of requests) {
     const route = routes.get(one.route);
-    addSeries(totals, { ...one, route: route?.service === one.service ? (route.host + route.path).slice(0, longestRoute) : '' });
+    addSeries(totals, {
+      ...one,
+      route: route?.service === one.service ? (route.host + route.path).slice(0, longestRoute) : '',
+    });
   }
   return [...totals.values()];
 }
@@ -144,7 +169,9 @@ function scaled(load: Load, names: readonly (keyof Load)[], factor: number): Loa
 type Fields = Readonly<Record<string, unknown>>;
 
 function sumsIn(value: unknown, names: readonly (keyof Sums)[], most: number): Sums {
-  return Object.fromEntries(Object.entries(amountsIn(value, names)).filter(([, amount]) => amount !== undefined && amount <= most));
+  return Object.fromEntries(
+    Object.entries(amountsIn(value, names)).filter(([, amount]) => amount !== undefined && amount <= most),
+  );
 }
 
 function seriesIn(fields: Fields, sums: Sums): SeriesSums | undefined {
@@ -172,7 +199,9 @@ export function parseHistory([head, ...lines]: readonly Fields[]): NodeHistory |
   const sumsOf = (line: Fields): Sums => sumsIn(line['sums'], sumNames, 1e20);
   return {
     stepMs,
-    points: lines.flatMap((line) => (typeof line['at_ms'] === 'number' ? [{ atMs: line['at_ms'], sums: sumsOf(line) }] : [])),
+    points: lines.flatMap((line) =>
+      typeof line['at_ms'] === 'number' ? [{ atMs: line['at_ms'], sums: sumsOf(line) }] : [],
+    ),
     series: lines.flatMap((line) => seriesIn(line, sumsOf(line)) ?? []),
   };
 }
@@ -193,7 +222,10 @@ export interface Figures extends Load {
   latency_p99_ms?: number;
 }
 
-/** `minutes`: the time in which any node has measured. It limits `running_minutes`, in which replicas on several nodes count twice. */
+/**
+ * `minutes`: the time in which any node has measured. It limits `running_minutes`, in which replicas on several nodes
+ * count twice.
+ */
 function figuresOf(sums: Sums, minutes: number): Figures {
   const { errors = 0, requests, restarts } = sums;
   const figures: Figures = restarts === undefined ? {} : { restarts };
@@ -205,7 +237,9 @@ function figuresOf(sums: Sums, minutes: number): Figures {
   if (minutes < 1) return figures;
   const runningMinutes = Math.max(shortestRunMs / minuteMs, Math.min(sums.running_minutes ?? minutes, minutes));
   for (const name of gaugeNames) if (sums[name] !== undefined) figures[name] = Math.round(sums[name] / runningMinutes);
-  return requests === undefined ? figures : { ...figures, requests_per_s: Number((requests / minutes / 60).toPrecision(3)) };
+  return requests === undefined
+    ? figures
+    : { ...figures, requests_per_s: Number((requests / minutes / 60).toPrecision(3)) };
 }
 
 export type HistorySubject = 'services' | 'routes' | 'nodes';
@@ -220,7 +254,10 @@ export interface PastRow extends Figures {
 
 /** `points`: one for each step, at its start. `rows`: the busiest first. */
 export interface MergedHistory {
-  /** The range of the figures: the requested one, widened to whole steps, without the current minute and what is older than 30 days. */
+  /**
+   * The range of the figures: the requested one, widened to whole steps, without the current minute and what is older
+   * than 30 days.
+   */
   since: string;
   until: string;
   step_s: number;
@@ -228,7 +265,9 @@ export interface MergedHistory {
   rows: PastRow[];
 }
 
-/** Merges the responses to a query, by node. All must have the step of the query: a longer step covers a wider range. */
+/**
+ * Merges the responses to a query, by node. All must have the step of the query: a longer step covers a wider range.
+ */
 export function mergeHistories(
   subject: HistorySubject,
   query: HistoryQuery,
@@ -248,7 +287,12 @@ export function mergeHistories(
     const minutes = Math.min(Math.max(0, ...ofNodes.map((one) => one.minutes ?? 0)), stepMs / minuteMs);
     // A node that counts requests and has not measured may have missed some.
     const isCounted = callers.includes(true) && ofNodes.every((one, at) => !callers[at] || one.minutes);
-    steps.push({ atMs, endMs: atMs + stepMs, minutes, sums: ofNodes.reduce(addSums, isCounted ? { requests: 0 } : {}) });
+    steps.push({
+      atMs,
+      endMs: atMs + stepMs,
+      minutes,
+      sums: ofNodes.reduce(addSums, isCounted ? { requests: 0 } : {}),
+    });
   }
   const points = steps.map(({ atMs, minutes, sums }) => ({ at: timestamp(atMs), ...figuresOf(sums, minutes) }));
   const busiest = (a: Figures, b: Figures): number =>
@@ -265,19 +309,28 @@ interface Step {
   sums: Sums;
 }
 
-const totalOf = (some: readonly { sums: Sums }[]): Sums => some.reduce<Sums>((total, { sums }) => addSums(total, sums), {});
+const totalOf = (some: readonly { sums: Sums }[]): Sums =>
+  some.reduce<Sums>((total, { sums }) => addSums(total, sums), {});
 
 function rowsOf(subject: HistorySubject, answers: ReadonlyMap<string, NodeHistory>, steps: readonly Step[]): PastRow[] {
   if (subject === 'nodes')
-    return [...answers].map(([id, { series }]) => ({ node_id: id, ...figuresOf(totalOf(series), totalOf(series).minutes ?? 0) }));
+    return [...answers].map(([id, { series }]) => ({
+      node_id: id,
+      ...figuresOf(totalOf(series), totalOf(series).minutes ?? 0),
+    }));
   const isOfRoutes = subject === 'routes';
-  const series = [...answers.values()].flatMap((one) => one.series).filter(({ route, service }) => (isOfRoutes ? route : service) !== '');
+  const series = [...answers.values()]
+    .flatMap((one) => one.series)
+    .filter(({ route, service }) => (isOfRoutes ? route : service) !== '');
   const groups = Map.groupBy(series, ({ route, service, stack }) => `${stack} ${service} ${isOfRoutes ? route : ''}`);
   return [...groups.values()].map((some) => {
     const [{ route, service, stack }] = some as [SeriesSums];
     const firstMs = some.reduce((ms, one) => Math.min(ms, one.first_ms ?? 0), Infinity);
     const lastMs = some.reduce((ms, one) => Math.max(ms, one.last_ms ?? Infinity), 0);
-    const minutes = steps.reduce((sum, one) => (one.endMs > firstMs && one.atMs <= lastMs ? sum + one.minutes : sum), 0);
+    const minutes = steps.reduce(
+      (sum, one) => (one.endMs > firstMs && one.atMs <= lastMs ? sum + one.minutes : sum),
+      0,
+    );
     return { ...(stack && { stack }), service, ...(isOfRoutes && { route }), ...figuresOf(totalOf(some), minutes) };
   });
 }

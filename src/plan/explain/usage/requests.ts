@@ -1,4 +1,5 @@
-// How sidecars count requests for the history: as a histogram, whose counts can be added over nodes and over time. Pure.
+// How sidecars count requests for the history: as a histogram, whose counts can be added over nodes and over time.
+// Pure.
 
 /** Bucket N has the responses that began within 2^N ms; the last one has all slower ones too. */
 const latencyNames = Array.from({ length: 16 }, (_, at) => `latency_${at}` as const);
@@ -17,10 +18,21 @@ export interface CountedRequests extends Series {
   sums: RequestSums;
 }
 
-/** Failures that say something about the called service. A caller can cause the others by itself, also without access. */
-const faultsOfService: ReadonlySet<string> = new Set(['app_unreachable', 'connect_failed', 'no_endpoint', 'timeout', 'upstream_failed']);
+/**
+ * Failures that say something about the called service. A caller can cause the others by itself, also without access.
+ */
+const faultsOfService: ReadonlySet<string> = new Set([
+  'app_unreachable',
+  'connect_failed',
+  'no_endpoint',
+  'timeout',
+  'upstream_failed',
+]);
 
-/** Checks whether a request of an app counts for the called service. `code`: why the mesh has responded instead of the service. */
+/**
+ * Checks whether a request of an app counts for the called service. `code`: why the mesh has responded instead of the
+ * service.
+ */
 export function countsForService(code: string | undefined): boolean {
   return code === undefined || faultsOfService.has(code);
 }
@@ -34,7 +46,9 @@ export function countRequest(sums: RequestSums, isError: boolean, headMs: number
   sums[name] = (sums[name] ?? 0) + 1;
 }
 
-/** Estimates the milliseconds within which a share of the responses began, such as 0.95; undefined without responses. */
+/**
+ * Estimates the milliseconds within which a share of the responses began, such as 0.95; undefined without responses.
+ */
 export function latencyOf(sums: RequestSums, share: number): number | undefined {
   const counts = latencyNames.map((name) => sums[name] ?? 0);
   let rank = share * counts.reduce((sum, count) => sum + count, 0);

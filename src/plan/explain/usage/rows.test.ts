@@ -7,7 +7,11 @@ function instance(id: string, load: Partial<InstanceLoad>): InstanceLoad {
   return { service: id.split('-')[0] ?? '', instance_id: id, resources: {}, ...load };
 }
 
-function node(nodeId: string, instances: InstanceLoad[], load: Partial<NodeLoad> = {}): { nodeId: string; load: NodeLoad } {
+function node(
+  nodeId: string,
+  instances: InstanceLoad[],
+  load: Partial<NodeLoad> = {},
+): { nodeId: string; load: NodeLoad } {
   return { nodeId, load: { resources: {}, disks: [], ...load, instances } };
 }
 
@@ -15,7 +19,10 @@ const limit = { resources: { memory_bytes: 1000 } };
 
 test('a service has the sums of its instances, and the limit that one of them is nearest to', () => {
   const rows = usageRowsOf('services', [
-    node('a', [instance('web-0', { cpu_millicores: 10, memory_bytes: 100, ...limit }), instance('db-0', { cpu_millicores: 300 })]),
+    node('a', [
+      instance('web-0', { cpu_millicores: 10, memory_bytes: 100, ...limit }),
+      instance('db-0', { cpu_millicores: 300 }),
+    ]),
     node('b', [instance('web-1', { cpu_millicores: 20, memory_bytes: 950, ...limit })]),
   ]);
   assert.deepEqual(rows, [
@@ -33,7 +40,11 @@ test('a service has the sums of its instances, and the limit that one of them is
 
 test('a sum with an unknown value is unknown, and comes last', () => {
   const rows = usageRowsOf('services', [
-    node('a', [instance('new-0', { cpu_millicores: 900, ...limit }), instance('new-1', {}), instance('idle-0', { cpu_millicores: 0 })]),
+    node('a', [
+      instance('new-0', { cpu_millicores: 900, ...limit }),
+      instance('new-1', {}),
+      instance('idle-0', { cpu_millicores: 0 }),
+    ]),
   ]);
   assert.deepEqual(rows, [
     { service: 'idle', instances: 1, cpu_millicores: 0, resources: {}, shares: {} },

@@ -14,7 +14,9 @@ export interface Row extends Load {
   node_id?: string;
   /** Number of instances. */
   instances?: number;
-  /** Limits of an instance, or the capacity of a node; of a service, the limits of its instance that is nearest to them. */
+  /**
+   * Limits of an instance, or the capacity of a node; of a service, the limits of its instance that is nearest to them.
+   */
   resources: Resources;
   /** How much of `resources` is used; 1 is all. */
   shares: Partial<Record<keyof Resources, number>>;
@@ -38,13 +40,20 @@ const rowsBy: Record<Subject, (nodes: readonly { nodeId: string; load: NodeLoad 
       disks: load.disks,
     })),
   instances: (nodes) =>
-    nodes.flatMap(({ nodeId, load }) => load.instances.map((one) => ({ node_id: nodeId, ...one, ...nearestLimits([one]) }))),
+    nodes.flatMap(({ nodeId, load }) =>
+      load.instances.map((one) => ({ node_id: nodeId, ...one, ...nearestLimits([one]) })),
+    ),
   services: (nodes) => {
     const all = Map.groupBy(
       nodes.flatMap(({ load }) => load.instances),
       ({ service }) => service,
     );
-    return [...all].map(([service, some]) => ({ service, instances: some.length, ...sumOfLoads(some), ...nearestLimits(some) }));
+    return [...all].map(([service, some]) => ({
+      service,
+      instances: some.length,
+      ...sumOfLoads(some),
+      ...nearestLimits(some),
+    }));
   },
 };
 

@@ -15,18 +15,25 @@ const reading = (usage: Usage, run = 'first'): Reading => continueReading(undefi
 
 function loadsOf(before: Sample, after: Sample): Record<string, object> {
   const { instances } = nodeLoadBetween(before, after, {});
-  return Object.fromEntries(instances.map(({ instance_id: id, resources: _, service: _service, ...load }) => [id, load]));
+  return Object.fromEntries(
+    instances.map(({ instance_id: id, resources: _, service: _service, ...load }) => [id, load]),
+  );
 }
 
 test('a rate is the average between two readings', () => {
   const before = sample(1000, { a: reading({ cpuS: 10, receivedBytes: 100, memoryBytes: 7 }) });
   const after = sample(3000, { a: reading({ cpuS: 11, receivedBytes: 500, memoryBytes: 8 }) });
-  assert.deepEqual(loadsOf(before, after), { a: { cpu_millicores: 500, network_received_bytes_per_s: 200, memory_bytes: 8 } });
+  assert.deepEqual(loadsOf(before, after), {
+    a: { cpu_millicores: 500, network_received_bytes_per_s: 200, memory_bytes: 8 },
+  });
 });
 
 test('the rates of a new or restarted instance are unknown, not zero, and a removed instance has none', () => {
   const before = sample(0, { restarted: reading({ cpuS: 1 }), gone: reading({ cpuS: 1 }) });
-  const after = sample(2000, { restarted: reading({ cpuS: 2 }, 'second'), new: reading({ cpuS: 100, memoryBytes: 5 }) });
+  const after = sample(2000, {
+    restarted: reading({ cpuS: 2 }, 'second'),
+    new: reading({ cpuS: 100, memoryBytes: 5 }),
+  });
   assert.deepEqual(loadsOf(before, after), { restarted: {}, new: { memory_bytes: 5 } });
 });
 
@@ -47,7 +54,11 @@ test('the counters of a run never fall, and begin again with the next run', () =
 });
 
 test('of the answer of an agent, only values of the right type count', () => {
-  const load = { cpu_millicores: 5, resources: { memory_bytes: 9 }, disks: [{ path: '/', used_bytes: 1, free_bytes: 2 }] };
+  const load = {
+    cpu_millicores: 5,
+    resources: { memory_bytes: 9 },
+    disks: [{ path: '/', used_bytes: 1, free_bytes: 2 }],
+  };
   const instance = { service: 'web', instance_id: 'web-0', resources: {}, memory_bytes: 3 };
   assert.deepEqual(parseNodeLoad({ ...load, instances: [instance] }), { ...load, instances: [instance] });
   const wrong = [

@@ -39,7 +39,10 @@ export interface Sample {
   instances: ReadonlyMap<string, InstanceReading>;
 }
 
-/** Adds a new reading to a run's counters, which never fall. Those of a process do if a child exits and its parent does not wait for it. */
+/**
+ * Adds a new reading to a run's counters, which never fall. Those of a process do if a child exits and its parent does
+ * not wait for it.
+ */
 export function continueReading(before: Reading | undefined, run: string, read: Usage): Reading {
   const usage = { ...read };
   if (before?.run !== run) return { run, read, usage };
@@ -118,8 +121,8 @@ export interface RunLoad extends Load {
 }
 
 /**
- * Returns the usage of each instance of the later sample; for a run that began after the earlier one, since its start. Leaves out an
- * instance that could not be measured, so that it lowers no average.
+ * Returns the usage of each instance of the later sample; for a run that began after the earlier one, since its start.
+ * Leaves out an instance that could not be measured, so that it lowers no average.
  */
 export function runsBetween(before: Sample, after: Sample): RunLoad[] {
   const elapsedMs = after.atMs - before.atMs;
@@ -140,7 +143,10 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const isName = (value: unknown): value is string => typeof value === 'string' && /^[a-z0-9-]{1,63}$/.test(value);
 
-/** Parses the load from an agent, which may have sent anything: drops values of a wrong type, and names that no record can have. */
+/**
+ * Parses the load from an agent, which may have sent anything: drops values of a wrong type, and names that no record
+ * can have.
+ */
 export function parseNodeLoad(answer: Fields): NodeLoad {
   return {
     ...amountsIn(answer, loadNames),
@@ -148,12 +154,16 @@ export function parseNodeLoad(answer: Fields): NodeLoad {
     disks: listIn(answer['disks']).flatMap((one) => {
       const { used_bytes, free_bytes } = amountsIn(one, ['used_bytes', 'free_bytes']);
       const { path } = one;
-      return typeof path === 'string' && used_bytes !== undefined && free_bytes !== undefined ? [{ path, used_bytes, free_bytes }] : [];
+      return typeof path === 'string' && used_bytes !== undefined && free_bytes !== undefined
+        ? [{ path, used_bytes, free_bytes }]
+        : [];
     }),
     instances: listIn(answer['instances']).flatMap((one) => {
       const { instance_id, service } = one;
       if (!isName(instance_id) || !isName(service)) return [];
-      return [{ service, instance_id, resources: amountsIn(one['resources'], resourceNames), ...amountsIn(one, loadNames) }];
+      return [
+        { service, instance_id, resources: amountsIn(one['resources'], resourceNames), ...amountsIn(one, loadNames) },
+      ];
     }),
   };
 }

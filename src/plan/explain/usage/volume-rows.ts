@@ -10,7 +10,9 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 
 /** One volume on one node. */
-export interface VolumeRow extends BackupAges, Partial<Pick<NodeVolume, 'mark' | 'measured_at' | 'pool' | 'size_bytes'>> {
+export interface VolumeRow
+  extends BackupAges,
+    Partial<Pick<NodeVolume, 'mark' | 'measured_at' | 'pool' | 'size_bytes'>> {
   /** Its name, or the path of a directory of the machine. */
   volume: string;
   node_id: string;
@@ -60,7 +62,9 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
       if (report.is_own || report.mark || rows.has(`${node} ${source}`)) Object.assign(rowOf(source, node), report);
   const ofImages = [...rows.values()].filter(({ volume }) => volumePrefixOf(volume) !== undefined);
   for (const assignment of recordsIn(tables.assignments))
-    for (const row of ofImages.filter(({ node_id: node, volume }) => node === assignment.node_id && isImageVolume(volume, assignment))) {
+    for (const row of ofImages.filter(
+      ({ node_id: node, volume }) => node === assignment.node_id && isImageVolume(volume, assignment),
+    )) {
       row.in_use = true;
       place(assignment.service, row.volume, row.node_id);
     }
@@ -72,7 +76,8 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
     for (const source of new Set([record.run, runBefore(tables, name)].flatMap(volumesOf))) {
       const nodes = places.get(`${name} ${source}`);
       // A service that has never run there may start beside the data.
-      for (const row of rows.values()) if (withoutSlot(row.volume) === source && (nodes?.has(row.node_id) ?? true)) row.services.push(name);
+      for (const row of rows.values())
+        if (withoutSlot(row.volume) === source && (nodes?.has(row.node_id) ?? true)) row.services.push(name);
     }
   const backupsBySlot = new Map(recordsIn(tables.backups).map((one) => [`${one.service}/${one.slot}`, one]));
   for (const row of rows.values()) {
@@ -102,7 +107,9 @@ export function isLeftBehind({ mark }: VolumeRow): boolean {
 
 /** Returns the copies of a service's data that moves and restores have replaced. */
 export function previousCopiesOf(rows: readonly VolumeRow[], service: string): VolumeRow[] {
-  const own = new Set(rows.flatMap((row) => (row.data_of.some((slot) => slot.startsWith(`${service}/`)) ? row.volume : [])));
+  const own = new Set(
+    rows.flatMap((row) => (row.data_of.some((slot) => slot.startsWith(`${service}/`)) ? row.volume : [])),
+  );
   return rows.filter((row) => isLeftBehind(row) && own.has(row.volume.replace(outdatedSuffix, '')));
 }
 

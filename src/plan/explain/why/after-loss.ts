@@ -25,7 +25,10 @@ const ofData = new Set<string>([
 ] satisfies ReasonCode[]);
 const mostNamed = 4;
 
-/** Returns the advice for a reason: first a copy that the restored records do not know, then a lost image, else the usual advice. */
+/**
+ * Returns the advice for a reason: first a copy that the restored records do not know, then a lost image, else the
+ * usual advice.
+ */
 export function adviceAfterLoss(facts: LossFacts, reason: string, usual: string): string {
   const { data, meta, service, stack } = facts;
   const isLost = ofImage.has(reason) && stack !== undefined && hasLostImage(service, data().liveNodes);

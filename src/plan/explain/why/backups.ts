@@ -23,10 +23,12 @@ export function explainBackups(why: Why, name: string): void {
   const unsaved = unsavedData(recordsOf(tables.services), volumes, tables).get(name) ?? [];
   answer.actual.push(...unsaved.map(({ message }) => message));
   const archives = archivesOf(tables, name);
-  for (const window of windowsOf(archives, tables)) answer.actual.push(`it can be restored to any time ${describeWindow(window)}`);
+  for (const window of windowsOf(archives, tables))
+    answer.actual.push(`it can be restored to any time ${describeWindow(window)}`);
   for (const archive of archives)
     for (const one of archiveFindings(archive, archives, nowMs)) why.block(`archive of ${name}/${archive.slot}`, one);
-  const ageOf = (at: string | undefined): string => (at === undefined ? 'none' : `${age(nowMs - (parseTimestamp(at) ?? nowMs))} old`);
+  const ageOf = (at: string | undefined): string =>
+    at === undefined ? 'none' : `${age(nowMs - (parseTimestamp(at) ?? nowMs))} old`;
   for (const [index, record] of records.entries()) {
     const { obstacle, running } = record;
     const slot = `${name}/${record.slot}`;
@@ -35,13 +37,26 @@ export function explainBackups(why: Why, name: string): void {
       findings.push(explain('data_backup_waits', { slot, problem: obstacle }));
     for (const one of findings) why.block(`backups of ${slot}`, one);
     if (index >= mostSlots) continue;
-    const { backup_at: last, backup_content: content, readable_backup_at: readable, verified_backup_at: verified } = agesOf([record]);
+    const {
+      backup_at: last,
+      backup_content: content,
+      readable_backup_at: readable,
+      verified_backup_at: verified,
+    } = agesOf([record]);
     const checked = `last ${readable === verified ? 'verified' : 'readable'} one: ${ageOf(readable)}`;
-    const now = running ? `; a ${running.task === 'backup' ? 'backup' : 'verification'} runs since ${running.started_at}` : '';
-    answer.actual.push(`last backup of ${slot}: ${ageOf(last)}; ${checked}${now}${content === 'files' ? `; ${changingFilesAdvice}` : ''}`);
+    const now = running
+      ? `; a ${running.task === 'backup' ? 'backup' : 'verification'} runs since ${running.started_at}`
+      : '';
+    answer.actual.push(
+      `last backup of ${slot}: ${ageOf(last)}; ${checked}${now}${content === 'files' ? `; ${changingFilesAdvice}` : ''}`,
+    );
     for (const task of running ? [] : (['backup', 'verify'] as const)) {
       const atMs = nextAttemptMs(record, task) ?? 0;
-      if (atMs > nowMs) why.follow(`the controller ${task === 'backup' ? 'backs up' : 'verifies the backup of'} ${slot}`, timestamp(atMs));
+      if (atMs > nowMs)
+        why.follow(
+          `the controller ${task === 'backup' ? 'backs up' : 'verifies the backup of'} ${slot}`,
+          timestamp(atMs),
+        );
     }
   }
 }

@@ -19,7 +19,11 @@ test('an image that may not change its user lacks the same capabilities, whateve
     '(1)Operation not permitted: AH02156: setgid: unable to set group id to Group 33',
     "Error: EPERM: operation not permitted, chown '/data'",
   ])
-    assert.equal(capabilityRemedy(run, printed), 'add run.sandbox.cap_add [SETUID, SETGID, CHOWN]: this image changes its user', printed);
+    assert.equal(
+      capabilityRemedy(run, printed),
+      'add run.sandbox.cap_add [SETUID, SETGID, CHOWN]: this image changes its user',
+      printed,
+    );
 });
 
 test('an image that prepares a directory of another user gets one advice after the other', () => {
@@ -42,12 +46,19 @@ test('no capability is advised if it would not help', () => {
   assert.ok(capabilityRemedy({ ...run, user: '0:0' }, printed));
   for (const other of [undefined, { ...run, user: '1000' }, { driver: 'process' as const, command: ['/app'] }])
     assert.equal(capabilityRemedy(other, printed), undefined);
-  for (const other of ['no such table', 'mount: Operation not permitted', 'chown worked | ping: Operation not permitted'])
+  for (const other of [
+    'no such table',
+    'mount: Operation not permitted',
+    'chown worked | ping: Operation not permitted',
+  ])
     assert.equal(capabilityRemedy(run, other), undefined, other);
 });
 
 test('an image with the default capabilities gets no advice, unless its service drops them', () => {
   const printed = "chown: changing ownership of '/data': Operation not permitted";
   assert.equal(capabilityRemedy({ image: 'app:1' }, printed), undefined);
-  assert.match(capabilityRemedy({ image: 'app:1', sandbox: { cap_drop: ['CHOWN', 'SETGID'] } }, printed) ?? '', /\[SETGID, CHOWN\]/);
+  assert.match(
+    capabilityRemedy({ image: 'app:1', sandbox: { cap_drop: ['CHOWN', 'SETGID'] } }, printed) ?? '',
+    /\[SETGID, CHOWN\]/,
+  );
 });

@@ -1,5 +1,6 @@
 // Finds the capabilities that a container lacks, from its output after the kernel refused a call.
-// Guarantees: names only capabilities that the container lacks; names none for a process, or for an app that does not start as root.
+// Guarantees: names only capabilities that the container lacks; names none for a process, or for an app that does not
+// start as root.
 import type { Run } from '#model/core/generated.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { capabilitiesOf } from '#model/apps/run.ts';
@@ -22,14 +23,20 @@ const refusals: readonly Refusal[] = [
   },
   { says: notPermitted, doing: /chmod|changing permissions/i, takes: ['FOWNER'] },
 ];
-/** A volume of another owner causes the same output. It counts only if the app may change its user, and therefore starts as root. */
+/**
+ * A volume of another owner causes the same output. It counts only if the app may change its user, and therefore starts
+ * as root.
+ */
 const closed: Refusal = {
   says: /permission denied/i,
   doing: /\b(find|chown|chmod|mkdir|install|cp|mv|ln|touch):/,
   takes: ['DAC_OVERRIDE'],
 };
 
-/** Suggests the capabilities that an app lacks, from its last output (lines joined by ` | `); undefined if it had another failure. */
+/**
+ * Suggests the capabilities that an app lacks, from its last output (lines joined by ` | `); undefined if it had
+ * another failure.
+ */
 export function capabilityRemedy(run: Run | undefined, output: string): string | undefined {
   if (!run || !abilitiesOf(run).isContainer || !rootUser.test(run.user ?? '')) return undefined;
   const has = capabilitiesOf(run);
@@ -38,6 +45,8 @@ export function capabilityRemedy(run: Run | undefined, output: string): string |
   const met = known.filter(({ says, doing }) => lines.some((line) => says.test(line) && doing.test(line)));
   const missing = met.flatMap(({ takes }) => takes).filter((name) => !has.includes(name));
   if (missing.length === 0) return undefined;
-  const does = missing.some((name) => toChangeUser.includes(name)) ? 'changes its user' : 'changes files of other users';
+  const does = missing.some((name) => toChangeUser.includes(name))
+    ? 'changes its user'
+    : 'changes files of other users';
   return `add run.sandbox.cap_add [${missing.join(', ')}]: this image ${does}`;
 }

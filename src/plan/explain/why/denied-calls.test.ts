@@ -12,7 +12,14 @@ const reportOf = (node: string) => nextReport(node, undefined, [{ ...call, denie
 
 function findings({ access = '', node = 'node-1', atMs = nowMs, network = '' }): string[] {
   const meta = { cluster_id: 'demo', environment: 'prod', created_at: '2026-01-01T00:00:00Z', mesh_access: 'deny' };
-  const instance = { instance_id: 'db-0', service: 'db', node_id: 'node-1', ip: '10.0.0.1', port: 5432, state: 'ready' };
+  const instance = {
+    instance_id: 'db-0',
+    service: 'db',
+    node_id: 'node-1',
+    ip: '10.0.0.1',
+    port: 5432,
+    state: 'ready',
+  };
   const policy = { policy_id: 'p', environment: 'prod', source_service: 'web', target_service: 'db', access };
   const records: [string, object][] = [
     [keyOf('demo', 'cluster'), meta],
@@ -30,9 +37,19 @@ function findings({ access = '', node = 'node-1', atMs = nowMs, network = '' }):
 
 function findingsOf(records: [string, object][], atMs = nowMs): string[] {
   const all = records.flatMap(
-    ([key, record]) => parseEntry('demo', { key, value: JSON.stringify(record), modRevision: 1, createRevision: 1, lease: '0' }) ?? [],
+    ([key, record]) =>
+      parseEntry('demo', { key, value: JSON.stringify(record), modRevision: 1, createRevision: 1, lease: '0' }) ?? [],
   );
-  const facts = { all, nowMs: atMs, leader: 'c', revision: 1, strays: [], waiting: 0, previousMeta: undefined, access: undefined };
+  const facts = {
+    all,
+    nowMs: atMs,
+    leader: 'c',
+    revision: 1,
+    strays: [],
+    waiting: 0,
+    previousMeta: undefined,
+    access: undefined,
+  };
   return summarizeCluster(facts).findings.map(({ message, subject }) => `${subject}: ${message}`);
 }
 
@@ -49,16 +66,35 @@ test('a node reports no refused calls of a service that it does not run', () => 
 test('a refused call is reported at once, also of a known caller, and gets no suggested policy', () => {
   const allowed = nextReport('node-1', undefined, [call], nowMs);
   assert.equal(nextReport('node-1', allowed, [{ ...call, denied: true }], nowMs)?.calls.length, 2);
-  const facts = { nowMs, policies: [], reports: [reportOf('node-1')], services: new Set(['web', 'db']), places: new Map() };
+  const facts = {
+    nowMs,
+    policies: [],
+    reports: [reportOf('node-1')],
+    services: new Set(['web', 'db']),
+    places: new Map(),
+  };
   assert.deepEqual(suggestPolicies({ ...facts, environment: 'prod', networksOf: () => [] }).policies, []);
 });
 
 test("a refused call to a container's address is reported with its cause", () => {
-  const causeOf = (cluster: object, db: object = {}, node = 'node-1', conditions: object[] = []): string | undefined => {
+  const causeOf = (
+    cluster: object,
+    db: object = {},
+    node = 'node-1',
+    conditions: object[] = [],
+  ): string | undefined => {
     const meta = { cluster_id: 'demo', environment: 'prod', created_at: '2026-01-01T00:00:00Z', ...cluster };
     const instance = (service: string, id: string, address: string): [string, object] => [
       keyOf('demo', 'instance', service, `${service}-0`),
-      { instance_id: `${service}-0`, service, node_id: id, ip: '10.0.0.1', port: 5432, state: 'ready', container_address: address },
+      {
+        instance_id: `${service}-0`,
+        service,
+        node_id: id,
+        ip: '10.0.0.1',
+        port: 5432,
+        state: 'ready',
+        container_address: address,
+      },
     ];
     const report = nextReport(node, undefined, [], nowMs, [{ source: 'web', address: '10.213.0.2' }]) ?? assert.fail();
     assert.equal(nextReport(node, report, [], nowMs)?.node_id, node, 'its end is reported');
@@ -76,7 +112,10 @@ test("a refused call to a container's address is reported with its cause", () =>
   assert.match(causeOf({ network: 'wireguard' }) ?? '', /no direct path/);
   const inUse = { type: 'range_in_use', reason: 'range_in_use', message: 'it overlaps', since: '2026-12-01T00:00:00Z' };
   assert.match(causeOf({ network: 'wireguard' }, {}, 'node-1', [inUse]) ?? '', /a condition of one of the two nodes/);
-  assert.match(causeOf({ network: 'wireguard' }, {}, 'node-1', [{ ...inUse, details: { nodes: ['node-3'] } }]) ?? '', /no direct path/);
+  assert.match(
+    causeOf({ network: 'wireguard' }, {}, 'node-1', [{ ...inUse, details: { nodes: ['node-3'] } }]) ?? '',
+    /no direct path/,
+  );
   assert.match(causeOf({}, { mtls_required: true }) ?? '', /must pass the sidecars/);
   assert.match(causeOf({ mesh_access: 'deny' }) ?? '', /no policy allows them/);
   assert.equal(causeOf({}, {}, 'node-3'), undefined);

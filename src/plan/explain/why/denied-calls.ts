@@ -1,6 +1,7 @@
-// Finds recent calls that failed because no policy allows them, or because a container's address cannot be called. A TCP caller sees only
-// a reset.
-// Guarantees: pure. A denied call counts only while no policy decides about it. A report counts only if its node runs one of the services.
+// Finds recent calls that failed because no policy allows them, or because a container's address cannot be called. A
+// TCP caller sees only a reset.
+// Guarantees: pure. A denied call counts only while no policy decides about it. A report counts only if its node runs
+// one of the services.
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
@@ -25,12 +26,18 @@ export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedC
   const [meta] = validRecordsOf(all, 'cluster');
   if (!meta) return [];
   const networksOf = networkLookup(networksInAddresses(validRecordsOf(all, 'service-address')));
-  const query = { environment: meta.environment, meshAccess: meshAccessOf(meta), networksOf, policies: validRecordsOf(all, 'policy') };
+  const query = {
+    environment: meta.environment,
+    meshAccess: meshAccessOf(meta),
+    networksOf,
+    policies: validRecordsOf(all, 'policy'),
+  };
   const [services, nodes, instances] = [byId(all, 'service'), byId(all, 'node'), validRecordsOf(all, 'instance')];
   const places = new Set(instances.map(({ node_id: node, service }) => `${node}/${service}`));
   const containers = new Map(instances.map((one) => [one.container_address, one]));
   const found = new Map<string, DeniedCall>();
-  const add = (source: string, target: string, reason: Explained) => found.set(`${source} ${target}`, { source, target, reason });
+  const add = (source: string, target: string, reason: Explained) =>
+    found.set(`${source} ${target}`, { source, target, reason });
   /** Adds the call if no policy decides about it, and returns whether it is denied. */
   const addIfDenied = (source: string, target: string, node: string): boolean => {
     const { allowed, rule } = decideAccess({ ...query, target }, source);
@@ -41,20 +48,27 @@ export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedC
     for (const { denied, last_seen: last, source, target } of calls) {
       // While the calls continue, the node renews their time within `silentMs`.
       const isRecent = nowMs - (parseTimestamp(last) ?? 0) <= silentMs;
-      if (denied && isRecent && services.has(source) && places.has(`${node}/${target}`)) addIfDenied(source, target, node);
+      if (denied && isRecent && services.has(source) && places.has(`${node}/${target}`))
+        addIfDenied(source, target, node);
     }
     for (const { address, source } of refused) {
       const { node_id: other = '', service: target = '' } = containers.get(address) ?? {};
       const called = services.get(target);
       if (!called || !places.has(`${node}/${source}`) || addIfDenied(source, target, node)) continue;
       const isProxied =
-        needsSidecars(called) || !mayCallLocally({ ...query, target }, source) || nodes.get(node)?.policy?.local_calls === false;
+        needsSidecars(called) ||
+        !mayCallLocally({ ...query, target }, source) ||
+        nodes.get(node)?.policy?.local_calls === false;
       const [from, to] = [nodes.get(node), nodes.get(other)];
-      const inMesh = from && to && obstacleOnNodes({ node: from, service: source }, { node: to, service: target }) ? 'node' : 'no_path';
+      const inMesh =
+        from && to && obstacleOnNodes({ node: from, service: source }, { node: to, service: target })
+          ? 'node'
+          : 'no_path';
       const cause: UnroutedCause = isProxied ? 'sidecars' : anyMeshOf(meta) === undefined ? 'no_network' : inMesh;
       // The report may be older than the connection.
       if (cause === 'no_path' && from && to && areConnected(from, to)) continue;
-      if (isProxied || other !== node) add(source, target, explain('call_unrouted', { source, target, address, cause }));
+      if (isProxied || other !== node)
+        add(source, target, explain('call_unrouted', { source, target, address, cause }));
     }
   }
   return [...found.values()];

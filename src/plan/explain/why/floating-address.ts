@@ -15,7 +15,8 @@ export function explainFloating(why: Why, node?: Node): void {
   if (problem) why.block('the cluster', explainReason(problem));
   if (!node?.floating || !liveness.has(node.node_id)) return;
   const { floating, node_id: id } = node;
-  if (floating.state === 'outside') why.answer.actual.push('it has no interface in that subnet, and no floating.command');
+  if (floating.state === 'outside')
+    why.answer.actual.push('it has no interface in that subnet, and no floating.command');
   if (floating.state === 'waiting')
     why.block(`node ${id}`, explain('floating_waiting', { address: state.address, node: id }), {
       since: floating.since,

@@ -21,7 +21,8 @@ type Seen = TlsReport['hosts'][number];
 export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): HostCertificate[] {
   const [reports, liveness, tables] = [byId(all, 'tls-report'), byId(all, 'liveness'), byId(all, 'ingress')];
   const own = new Set(validRecordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (tables.has(id) ? [ip] : [])));
-  for (const { address, endpoint } of validRecordsOf(all, 'peer')) if (endpoint !== undefined && own.has(address)) own.add(endpoint);
+  for (const { address, endpoint } of validRecordsOf(all, 'peer'))
+    if (endpoint !== undefined && own.has(address)) own.add(endpoint);
   const rows = [...tables].flatMap(([node, table]) => {
     const report = reports.get(node);
     const seen = new Map(report?.hosts.map((one) => [one.host, one]));
@@ -35,13 +36,21 @@ export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): Ho
         ...(one.issuer && { issuer: one.issuer }),
       };
       if (!liveness.has(node)) return { ...row, state: 'unknown', problems: [] };
-      return report?.is_http_only ? { ...row, state: 'http_only', problems: [] } : { ...row, ...stateOf(one, tls, own, nowMs) };
+      return report?.is_http_only
+        ? { ...row, state: 'http_only', problems: [] }
+        : { ...row, ...stateOf(one, tls, own, nowMs) };
     });
   });
   // The name may lead to a load balancer, or to a public address of another node.
-  const reached = new Set(rows.flatMap(({ host, state, problems }) => (state === 'valid' && problems.length === 0 ? [host] : [])));
+  const reached = new Set(
+    rows.flatMap(({ host, state, problems }) => (state === 'valid' && problems.length === 0 ? [host] : [])),
+  );
   return rows
-    .map((row) => (reached.has(row.host) ? { ...row, problems: row.problems.filter(({ reason }) => reason !== 'host_elsewhere') } : row))
+    .map((row) =>
+      reached.has(row.host)
+        ? { ...row, problems: row.problems.filter(({ reason }) => reason !== 'host_elsewhere') }
+        : row,
+    )
     .sort((a, b) => (`${a.host} ${a.node_id}` < `${b.host} ${b.node_id}` ? -1 : 1));
 }
 
@@ -53,10 +62,14 @@ function stateOf(
 ): Pick<HostCertificate, 'problems' | 'state'> {
   const { addresses, expires_at: expiresAt, host, problem } = seen;
   const problems: Explained[] = [];
-  if (addresses && !addresses.some((address) => own.has(address))) problems.push(explain('host_elsewhere', { host, addresses }));
-  if (problem !== undefined) problems.push(explain(tls === 'acme' ? 'https_failed' : 'https_unusable', { host, problem }));
+  if (addresses && !addresses.some((address) => own.has(address)))
+    problems.push(explain('host_elsewhere', { host, addresses }));
+  if (problem !== undefined)
+    problems.push(explain(tls === 'acme' ? 'https_failed' : 'https_unusable', { host, problem }));
   if (expiresAt === undefined)
-    return problem === undefined ? { state: 'pending', problems: [explain('https_pending', { host })] } : { state: 'failed', problems };
+    return problem === undefined
+      ? { state: 'pending', problems: [explain('https_pending', { host })] }
+      : { state: 'failed', problems };
   if ((parseTimestamp(expiresAt) ?? 0) > nowMs) return { state: 'valid', problems };
   return { state: 'expired', problems: [explain('https_expired', { host, expired_at: expiresAt }), ...problems] };
 }

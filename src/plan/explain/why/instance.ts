@@ -38,12 +38,29 @@ export function explainInstance(why: Why, service: string, id: string): boolean 
   if (record) {
     answer.desired.push(describeDesired(why, record, assignment));
     answer.actual.push(instanceLine(why, record));
-    if (record.restarts !== undefined) answer.actual.push(`restarted ${record.restarts} ${record.restarts === 1 ? 'time' : 'times'}`);
-  } else answer.actual.push(broken.length > 0 ? 'unknown: its record is invalid' : 'its record is missing, its assignment exists');
+    if (record.restarts !== undefined)
+      answer.actual.push(`restarted ${record.restarts} ${record.restarts === 1 ? 'time' : 'times'}`);
+  } else
+    answer.actual.push(
+      broken.length > 0 ? 'unknown: its record is invalid' : 'its record is missing, its assignment exists',
+    );
   for (const one of broken)
-    blockBroken(why, `${one.kind} ${id}`, one, editCommand(one.kind, ...Object.values(one.ids)), 'the instance does not change');
+    blockBroken(
+      why,
+      `${one.kind} ${id}`,
+      one,
+      editCommand(one.kind, ...Object.values(one.ids)),
+      'the instance does not change',
+    );
   const brokenService = context.invalid.services.get(service);
-  if (brokenService) blockBroken(why, `service ${service}`, brokenService, editCommand('service', service), 'its instances do not change');
+  if (brokenService)
+    blockBroken(
+      why,
+      `service ${service}`,
+      brokenService,
+      editCommand('service', service),
+      'its instances do not change',
+    );
   if (record) {
     blockInstance(why, record);
     followInstance(why, record);
@@ -62,7 +79,9 @@ function describeDesired(why: Why, record: ServiceInstance, assignment: Assignme
   if (desired !== 'running') return desired === 'draining' ? 'drained, then removed' : 'stopped at once';
   const slot = record.slot === undefined ? '' : ` in slot ${record.slot}`;
   const revision = record.revision === undefined ? '' : ` of revision ${record.revision}`;
-  const outdated = isOutdated(why, record) ? `; the desired revision is ${why.tables.statuses.get(record.service)?.record.revision}` : '';
+  const outdated = isOutdated(why, record)
+    ? `; the desired revision is ${why.tables.statuses.get(record.service)?.record.revision}`
+    : '';
   const managed = assignment?.managed === false ? ', started outside PhotonCloud' : '';
   return `running on ${record.node_id}${slot}${revision}${managed}${outdated}`;
 }
@@ -127,7 +146,9 @@ export function blockInstance(why: Why, record: ServiceInstance): void {
       what,
       { ...explained, message },
       {
-        since: ended?.first_at ?? lastEvent(why.events, 'instance', record.instance_id, explained.reason, 'unhealthy')?.first_at,
+        since:
+          ended?.first_at ??
+          lastEvent(why.events, 'instance', record.instance_id, explained.reason, 'unhealthy')?.first_at,
         retryAt: followAttempt(why, record, explained.reason, crash),
         advice: ended && remedyFor(why, record, ended),
         about: aboutInstance(why, record),
@@ -157,21 +178,37 @@ export function absentAgentReason({ context: { nodes } }: Why, node: string): Ex
 }
 
 /** These reasons only say that the instance waits for its node. */
-const preparing: ReadonlySet<string | undefined> = new Set([undefined, 'certificate_pending', 'network_pending', 'sidecar_pending']);
+const preparing: ReadonlySet<string | undefined> = new Set([
+  undefined,
+  'certificate_pending',
+  'network_pending',
+  'sidecar_pending',
+]);
 
-/** Adds a fault that closes the node of an instance that is not ready. Returns whether the instance's own reason adds nothing. */
+/**
+ * Adds a fault that closes the node of an instance that is not ready. Returns whether the instance's own reason adds
+ * nothing.
+ */
 function blockFault(why: Why, record: ServiceInstance): boolean {
   const { instance_id: id, node_id: node, reason_code: code, service, state } = record;
   const { run } = assignmentOfInstance(why, service, id) ?? {};
-  const fault = run && faultsOf(why.context.nodes.get(node).entry?.record ?? {}, driverOfRun(run)).find(({ closes }) => closes);
+  const fault =
+    run && faultsOf(why.context.nodes.get(node).entry?.record ?? {}, driverOfRun(run)).find(({ closes }) => closes);
   if (!fault || state === 'ready' || code === fault.condition.type || code === 'engine_lost') return false;
   const { details, message, since, type } = fault.condition;
-  why.block(id, { reason: type, details, message: `${node} ${fault.text}: ${message}`, since }, { about: aboutInstance(why, record) });
+  why.block(
+    id,
+    { reason: type, details, message: `${node} ${fault.text}: ${message}`, since },
+    { about: aboutInstance(why, record) },
+  );
   return preparing.has(code);
 }
 
 /** Returns the latest event of a crash or failed start. */
-export function lastCrash({ events }: Why, { instance_id: id }: Pick<ServiceInstance, 'instance_id'>): Event | undefined {
+export function lastCrash(
+  { events }: Why,
+  { instance_id: id }: Pick<ServiceInstance, 'instance_id'>,
+): Event | undefined {
   return lastEvent(events, 'instance', id, 'crashed', 'out_of_memory', 'start_failed');
 }
 
@@ -198,7 +235,11 @@ function blockCrashed(why: Why, record: ServiceInstance): boolean {
       : `it ended ${timesText(crash.count)}, last ${Math.round((why.snapshot.nowMs - endedMs) / 1000)} s ago, and is ${state} now`;
   why.block(
     id,
-    { reason: crash.reason === 'crashed' ? 'exited' : crash.reason, message: `${crash.message}; ${times}`, since: crash.first_at },
+    {
+      reason: crash.reason === 'crashed' ? 'exited' : crash.reason,
+      message: `${crash.message}; ${times}`,
+      since: crash.first_at,
+    },
     { advice: remedyFor(why, record, crash), about: aboutInstance(why, record) },
   );
   if (state === 'ready') why.follow(`${id} counts as stable, unless it exits again`, timestamp(stableMs));
@@ -206,7 +247,10 @@ function blockCrashed(why: Why, record: ServiceInstance): boolean {
   return true;
 }
 
-/** Says how often an app has crashed. An agent writes a repeated event up to minutes later, but the number of restarts at once. */
+/**
+ * Says how often an app has crashed. An agent writes a repeated event up to minutes later, but the number of restarts
+ * at once.
+ */
 function crashesText({ restarts = 0 }: ServiceInstance, { count }: Event): string {
   return restarts >= count ? `the agent has restarted it ${timesText(restarts)}` : `it ended ${timesText(count)}`;
 }
@@ -219,7 +263,15 @@ function timesText(count: number): string {
 function aboutInstance(why: Why, record: ServiceInstance): Omit<About, 'run'> {
   const { instance_id: id, node_id: node, service } = record;
   const [edit, release] = [editCommand('service', service), releaseCommandOf(why, record)];
-  return { node, service, instance: `${service}/${id}`, edit, release, output: outputPlace(record), replace: replaceAdvice(why, service) };
+  return {
+    node,
+    service,
+    instance: `${service}/${id}`,
+    edit,
+    release,
+    output: outputPlace(record),
+    replace: replaceAdvice(why, service),
+  };
 }
 
 /** Explains an instance whose node's record is deleted, so that the controller does not wait for its agent. */
@@ -228,7 +280,8 @@ function blockDeleted(why: Why, record: ServiceInstance): void {
   why.block(id, explain('node_deleted', { node }));
   const fate = outlookText(why, record, 2000 * timingsOf(why.tables.meta?.record).lease_s);
   if (fate !== undefined) why.follow(fate, why.soon);
-  else if (why.tables.liveness.has(node)) why.follow(`${id} is replaced or removed`, `when the agent of ${node} has stopped too`);
+  else if (why.tables.liveness.has(node))
+    why.follow(`${id} is replaced or removed`, `when the agent of ${node} has stopped too`);
 }
 
 function blockNode(why: Why, record: ServiceInstance): void {
@@ -237,13 +290,21 @@ function blockNode(why: Why, record: ServiceInstance): void {
   const lost = (node.entry?.record.conditions ?? []).find(({ type }) => type === 'node_lost');
   const text = `its node ${node.id} ${whyNotPlaceable(node)}`;
   if (node.health === 'lost') {
-    why.block(record.instance_id, { reason: 'node_lost', message: text }, { since: lost?.since, retryAt: failsAt(why, record.node_id) });
+    why.block(
+      record.instance_id,
+      { reason: 'node_lost', message: text },
+      { since: lost?.since, retryAt: failsAt(why, record.node_id) },
+    );
     return;
   }
   // Its service may wait longer than the cluster does.
   const blocked = tables.statuses.get(record.service)?.record.blocked ?? [];
   const held = blocked.find(({ reason, slot }) => reason === 'node_lost' && slot === record.slot)?.retry_at;
-  why.block(record.instance_id, { reason: 'node_failed', message: text }, { since: lost?.since, retryAt: held, about: { node: node.id } });
+  why.block(
+    record.instance_id,
+    { reason: 'node_failed', message: text },
+    { since: lost?.since, retryAt: held, about: { node: node.id } },
+  );
   const heldMs = held === undefined ? undefined : parseTimestamp(held);
   if (held === undefined || heldMs === undefined) return;
   const then = outlookText(why, record, Math.max(0, heldMs - why.snapshot.nowMs) + 1000);

@@ -2,7 +2,15 @@
 import type { Move } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { describeStep, isOpen, type RebalanceStep } from '#plan/volumes/rebalance-step.ts';
-import { explainMove, failedMoves, hasEnded, isBeforeSwitch, movesOf, slotName, usesOldCopy } from '#plan/volumes/move-record.ts';
+import {
+  explainMove,
+  failedMoves,
+  hasEnded,
+  isBeforeSwitch,
+  movesOf,
+  slotName,
+  usesOldCopy,
+} from '#plan/volumes/move-record.ts';
 import type { Why } from './parts.ts';
 
 /** Adds the moves that are under way, and those that have failed. */
@@ -13,8 +21,10 @@ export function explainMoves(why: Why, isMeant: (move: Move) => boolean): void {
     const slots = (move.slots ?? [move]).map(slotName).join(', ');
     answer.actual.push(explainMove(tables, move).message);
     if (usesOldCopy(move) || move.copy_as !== undefined) continue;
-    if (move.stopped_at === undefined) why.follow(`the controller stops ${slots} for the last pass`, 'when the difference is small');
-    if (isBeforeSwitch(move)) why.follow(`the controller starts ${slots} on node ${move.to}`, 'when the copies are equal');
+    if (move.stopped_at === undefined)
+      why.follow(`the controller stops ${slots} for the last pass`, 'when the difference is small');
+    if (isBeforeSwitch(move))
+      why.follow(`the controller starts ${slots} on node ${move.to}`, 'when the copies are equal');
   }
   for (const move of failedMoves(moves).filter(isMeant))
     why.block(`slot ${move.slot}`, { ...explainMove(tables, move), since: move.ended_at });

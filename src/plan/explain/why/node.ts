@@ -30,9 +30,11 @@ export function explainNode(why: Why, id: string): boolean {
   const here = instancesOn(why, id);
   answer.desired.push(broken ? 'unknown: its record is invalid' : describeDesired(view));
   answer.actual.push(stateLine(view, here.length));
-  if (entry?.record.container_engine !== undefined) answer.actual.push(`${entry.record.container_engine} runs its containers`);
+  if (entry?.record.container_engine !== undefined)
+    answer.actual.push(`${entry.record.container_engine} runs its containers`);
   const peer = tables.peers.get(entry?.record.ip ?? '')?.record;
-  if (peer?.endpoint !== undefined) answer.actual.push(`at ${peer.address} in the WireGuard mesh, and at ${peer.endpoint} outside it`);
+  if (peer?.endpoint !== undefined)
+    answer.actual.push(`at ${peer.address} in the WireGuard mesh, and at ${peer.endpoint} outside it`);
   if (broken) blockBroken(why, `node ${id}`, broken, editCommand('node', id), 'nothing on the node changes');
   if (context.invalid.liveness.has(id))
     why.block(
@@ -45,7 +47,11 @@ export function explainNode(why: Why, id: string): boolean {
   blockHealth(why, view);
   for (const { type, details, message, since } of entry?.record.conditions ?? []) {
     if (type === 'node_lost' || type === 'draining' || type === 'mass_loss') continue;
-    why.block(`node ${id}`, { reason: type, details, message, since }, { about: { node: id, edit: editCommand('node', id) } });
+    why.block(
+      `node ${id}`,
+      { reason: type, details, message, since },
+      { about: { node: id, edit: editCommand('node', id) } },
+    );
   }
   if (entry?.record.floating) explainFloating(why, entry.record);
   explainMoves(why, ({ from, to }) => from === id || to === id);
@@ -57,10 +63,15 @@ export function explainNode(why: Why, id: string): boolean {
     why.block(`node ${id}`, explain(phase === 'ordered' ? 'reboot_ordered' : before), { since, about: { node: id } });
   }
   explainRollingReboot(why, id);
-  if (view.intent === 'cordoned') why.block('new instances', explain('cordoned', { node: id }), { about: { node: id } });
+  if (view.intent === 'cordoned')
+    why.block('new instances', explain('cordoned', { node: id }), { about: { node: id } });
   if (view.intent === 'draining') blockDrain(why, view);
   else if (view.health === 'alive') for (const { record } of here) blockInstance(why, record);
-  followPlan(why, (key) => key.endsWith(`nodes/${id}`) || key.includes(`/assignments/${id}/`) || here.some(({ key: own }) => own === key));
+  followPlan(
+    why,
+    (key) =>
+      key.endsWith(`nodes/${id}`) || key.includes(`/assignments/${id}/`) || here.some(({ key: own }) => own === key),
+  );
   const at = failsAt(why, id);
   if (at !== undefined && here.length === 0) why.follow(`node ${id} counts as failed unless its agent returns`, at);
   for (const { record } of here) followInstance(why, record);
@@ -83,11 +94,18 @@ function instancesOn({ tables }: Why, id: string) {
 
 function describeDesired({ intent }: NodeView): string {
   if (intent === 'draining') return 'drained: its instances are replaced elsewhere';
-  return intent === 'cordoned' ? 'cordoned: it keeps its instances and takes no new ones' : 'active: it takes new instances';
+  return intent === 'cordoned'
+    ? 'cordoned: it keeps its instances and takes no new ones'
+    : 'active: it takes new instances';
 }
 
 function stateLine(view: NodeView, instances: number): string {
-  const alive = view.health === 'alive' ? 'its agent is alive' : view.health === 'failed' ? 'its agent is missing' : whyNotPlaceable(view);
+  const alive =
+    view.health === 'alive'
+      ? 'its agent is alive'
+      : view.health === 'failed'
+        ? 'its agent is missing'
+        : whyNotPlaceable(view);
   return `${view.state}; ${alive}; ${instances} ${instances === 1 ? 'instance' : 'instances'} on it`;
 }
 
@@ -99,10 +117,17 @@ function blockHealth(why: Why, view: NodeView): void {
   const node = view.id;
   const about = { node };
   const isInMesh = why.tables.peers.has(view.entry?.record.ip ?? '');
-  const advised = (code: string) => ({ about, advice: isInMesh ? `${checkMeshPath}. Otherwise, ${adviceOn(code, about)}` : undefined });
+  const advised = (code: string) => ({
+    about,
+    advice: isInMesh ? `${checkMeshPath}. Otherwise, ${adviceOn(code, about)}` : undefined,
+  });
   if (view.health === 'new') why.block(what, explain('no_agent', { node }), advised('no_agent'));
   else if (view.health === 'lost')
-    why.block(what, explain('node_lost', { node }), { since: since('node_lost'), retryAt: failsAt(why, node), ...advised('node_lost') });
+    why.block(what, explain('node_lost', { node }), {
+      since: since('node_lost'),
+      retryAt: failsAt(why, node),
+      ...advised('node_lost'),
+    });
   else if (view.health === 'failed')
     why.block(what, explain('node_failed', { node }), { since: since('node_lost'), ...advised('node_failed') });
   else if (view.health === 'doubt')

@@ -93,7 +93,9 @@ export interface Why extends WhyInput {
   context: PlanContext;
   tables: ClusterTables;
   answer: Omit<Explanation, 'kind' | 'id'>;
-  /** Adds an obstacle. Its advice comes from the catalog unless `advice` is given, and names the subjects in `about`. */
+  /**
+   * Adds an obstacle. Its advice comes from the catalog unless `advice` is given, and names the subjects in `about`.
+   */
   block(subject: string, reason: ExplainedReason, more?: ObstacleOverrides): void;
   follow(action: string, when: string): void;
   /** The plan after this time, if nothing happens until then. */
@@ -134,7 +136,12 @@ export function eventTimeMs(event: Event): number | undefined {
 }
 
 /** Returns the latest event of a subject with one of the codes. */
-export function lastEvent(events: readonly Entry<Event>[], kind: EventKind, id: string, ...reasons: string[]): Event | undefined {
+export function lastEvent(
+  events: readonly Entry<Event>[],
+  kind: EventKind,
+  id: string,
+  ...reasons: string[]
+): Event | undefined {
   let last: Event | undefined;
   for (const { record } of events) {
     if (record.kind !== kind || record.id !== id || !reasons.includes(record.reason)) continue;
@@ -151,7 +158,9 @@ export function recordsOf<R>(table: ReadonlyMap<string, Entry<R>> | undefined): 
 /** Returns the status of a service that these actions write. */
 export function plannedStatus({ context }: Why, { actions }: ClusterPlan, service: string): ServiceStatus | undefined {
   const key = context.key('service-status', service);
-  return actions.find((action) => action.kind === 'status_write' && action.key === key)?.writes[0]?.record as ServiceStatus | undefined;
+  return actions.find((action) => action.kind === 'status_write' && action.key === key)?.writes[0]?.record as
+    | ServiceStatus
+    | undefined;
 }
 
 /** Returns the assignment of an instance, on any node. */
@@ -172,18 +181,25 @@ export function isBound(why: Why, { instance_id: id, pinned, service }: ServiceI
 
 /** Returns the command that lets an instance leave its node, together with the services that share its data. */
 export function releaseCommandOf(why: Why, instance: ServiceInstance): string {
-  const ties = instance.pinned ? [] : tiesOf(why.context, assignmentOfInstance(why, instance.service, instance.instance_id));
+  const ties = instance.pinned
+    ? []
+    : tiesOf(why.context, assignmentOfInstance(why, instance.service, instance.instance_id));
   return ties.length > 0 ? releaseVolumeCommand(...ties) : releaseCommand(instance);
 }
 
-/** Returns the advice on replacing a faulty revision. It names `rollout undo` only if there is a revision to roll back to. */
+/**
+ * Returns the advice on replacing a faulty revision. It names `rollout undo` only if there is a revision to roll back
+ * to.
+ */
 export function replaceAdvice({ tables }: Why, name: string): string {
   const service = tables.services.get(name)?.record;
   const update = failedUpdateOf(tables.statuses.get(name)?.record);
   if (update) return adviceOn(update.type, {}, update.details);
   const revisions = recordedRevisions(tables, name);
   const previous =
-    service?.run && serviceKindOf(service) === 'service' && previousRevision(service, revisions, tables.statuses.get(name)?.record);
+    service?.run &&
+    serviceKindOf(service) === 'service' &&
+    previousRevision(service, revisions, tables.statuses.get(name)?.record);
   if (previous && service.stack !== undefined)
     return `${rollbackAdvice(service.stack)}. For this service alone: photoncloud-ctl rollout undo ${name}`;
   return `apply a fixed revision${previous ? `, or run photoncloud-ctl rollout undo ${name}` : ''}`;
@@ -193,7 +209,9 @@ function awaited(context: Why['context'], service: Service): string[] {
   return (dependencyWait(context, service)?.details?.['services'] ?? []) as string[];
 }
 
-/** Describes what a service waits for, as `when db is ready`; undefined if nothing, or if the service depends on itself. */
+/**
+ * Describes what a service waits for, as `when db is ready`; undefined if nothing, or if the service depends on itself.
+ */
 export function whenDependenciesAre({ context, tables }: Why, service: Service): string | undefined {
   if (cycleConditions(context, service.name).length > 0) return undefined;
   const texts = awaited(context, service).map((name) => {
@@ -216,7 +234,9 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
   if (last?.state === 'failed') return failedRunAdvice(last);
   const look = adviceOn('waiting_for_dependency', {}, { services: [first] });
   const instances = recordsOf(tables.instances.get(first));
-  const stuck = instances.find((one) => desiredOf(one) === 'running' && one.state !== 'ready' && one.reason !== undefined);
+  const stuck = instances.find(
+    (one) => desiredOf(one) === 'running' && one.state !== 'ready' && one.reason !== undefined,
+  );
   const cause = stuck && reasonIn(stuck, stuck.state ?? 'pending');
   return cause ? `fix ${first} first (${cause.reason}: ${cause.message}): photoncloud-ctl why service/${first}` : look;
 }
@@ -224,7 +244,10 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
 /** Returns the reason for an unreadable record. `effect`: its consequence. */
 export function invalidRecordReason({ problems: [problem] }: InvalidRecord, effect?: string): ExplainedReason {
   const place = problem ? `${problem.path} ${problem.message}` : 'it does not match its key';
-  return { reason: 'invalid_record', message: `its record is invalid: ${place}${effect === undefined ? '' : `; ${effect}`}` };
+  return {
+    reason: 'invalid_record',
+    message: `its record is invalid: ${place}${effect === undefined ? '' : `; ${effect}`}`,
+  };
 }
 
 /** Adds an unreadable record as an obstacle. `effect`: its consequence. `edit`: the command that repairs it. */
@@ -235,10 +258,13 @@ export function blockBroken(why: Why, subject: string, broken: InvalidRecord, ed
 /** Returns since when a record is invalid: from the conditions of affected services, else from its latest event. */
 function brokenSince({ events, tables }: Why, { key }: InvalidRecord): string | undefined {
   for (const { record } of tables.statuses.values()) {
-    const reported = record.conditions.find((condition) => condition.type === 'invalid_record' && condition.key === key);
+    const reported = record.conditions.find(
+      (condition) => condition.type === 'invalid_record' && condition.key === key,
+    );
     if (reported) return reported.since;
   }
-  return events.find(({ record }) => record.reason === 'invalid_record' && record.details?.['key'] === key)?.record.last_at;
+  return events.find(({ record }) => record.reason === 'invalid_record' && record.details?.['key'] === key)?.record
+    .last_at;
 }
 
 /** Formats a time in ms since 1970 as RFC 3339. */

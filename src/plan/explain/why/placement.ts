@@ -29,37 +29,61 @@ export function blockWaiting(why: Why, what: string, blocked: ServiceStatus['blo
   const run = activeRun(why, name);
   const none = reason === 'no_node' && service ? whyNoNode(why, service, slot) : undefined;
   const advice = reason === 'waiting_for_dependency' && service ? dependencyAdvice(why, service) : none?.advice;
-  const about = { service: name, edit: editCommand('service', name), ...instance, ...(run && { run: `${name}/${run.run_id}` }) };
+  const about = {
+    service: name,
+    edit: editCommand('service', name),
+    ...instance,
+    ...(run && { run: `${name}/${run.run_id}` }),
+  };
   const revert = revertAdvice(why, name, blocked);
   why.block(
     what,
     { ...blocked, message: `${withBackupAge(why, blocked)}${none?.text ?? ''}` },
-    { advice: revert === undefined ? advice : `${advice ?? adviceOn(reason, about, blocked.details)}; or ${revert}`, about },
+    {
+      advice: revert === undefined ? advice : `${advice ?? adviceOn(reason, about, blocked.details)}; or ${revert}`,
+      about,
+    },
   );
 }
 
 /** Returns the advice for data on a lost node: how to revert to the copy that a move has left behind. */
-function revertAdvice({ context, tables }: Why, service: string, { reason, slot }: ServiceStatus['blocked'][number]): string | undefined {
-  if (slot === undefined || !['local_volume', 'no_node', 'data_on_failed_node', 'data_on_deleted_node'].includes(reason)) return undefined;
+function revertAdvice(
+  { context, tables }: Why,
+  service: string,
+  { reason, slot }: ServiceStatus['blocked'][number],
+): string | undefined {
+  if (
+    slot === undefined ||
+    !['local_volume', 'no_node', 'data_on_failed_node', 'data_on_deleted_node'].includes(reason)
+  )
+    return undefined;
   const home = tables.volumes.get(service)?.get(String(slot))?.record.node_id;
   if (home === undefined || tables.liveness.has(home)) return undefined;
-  const commands = nodesWithOldCopy(context, { service, slot }).map((node) => revertCommand(`${service}/${slot}`, node));
+  const commands = nodesWithOldCopy(context, { service, slot }).map((node) =>
+    revertCommand(`${service}/${slot}`, node),
+  );
   if (commands.length === 0) return undefined;
   return `make sure that the machine of ${home} is off, and revert to an outdated copy, without the later writes: ${commands.slice(0, mostNodes).join('; or ')}`;
 }
 
-/** Adds the backup's age to a blocked entry's message. A status has only the backup's time: an age would change in each plan. */
+/**
+ * Adds the backup's age to a blocked entry's message. A status has only the backup's time: an age would change in each
+ * plan.
+ */
 function withBackupAge({ snapshot }: Why, { details, message, reason }: ServiceStatus['blocked'][number]): string {
   const at = details?.['backup_at'];
   if (reason === 'local_volume') return `${message}, and has no backup`;
   const known = readReason(reason, details);
   if (known?.code !== 'data_on_failed_node' || typeof at !== 'string') return message;
-  return explain(known.code, { ...known.details, backup_at: `${at}, ${age(snapshot.nowMs - (parseTimestamp(at) ?? 0))} ago` }).message;
+  return explain(known.code, {
+    ...known.details,
+    backup_at: `${at}, ${age(snapshot.nowMs - (parseTimestamp(at) ?? 0))} ago`,
+  }).message;
 }
 
 /**
- * Describes what each node lacks, as ` (node-2 is cordoned; …)`, unless the slot is bound to one node. If no node fits, also what would
- * make one fit.
+ * Describes what each node lacks, as ` (node-2 is cordoned; …)`, unless the slot is bound to one node. If no node fits,
+ * also what would make one fit.
  */
 export function whyNoNode(
   why: Why,
@@ -76,7 +100,8 @@ export function whyNoNode(
     isTied: tie !== undefined,
     claims: why.context.disks,
     affinities: why.context.affinitiesOf(service),
-    architectures: why.tables.revisions.get(service.name)?.get(requestedIn(why.tables, service))?.record.image_architectures,
+    architectures: why.tables.revisions.get(service.name)?.get(requestedIn(why.tables, service))?.record
+      .image_architectures,
     senders: sendersFor(why.tables, service.name, spec.run.image),
   });
   const search: NodeSearch = { fleet, request, leave: tie?.leave };
@@ -103,7 +128,8 @@ function tieOf(why: Why, service: Service, slot: number): { node: string; leave:
   const subject = { service: service.name, slot, run: service.run };
   const home = joinedHomeOf(why.context, subject, dataHomeOf(why.context, subject));
   if (!home || !('node' in home) || home.isOptional) return undefined;
-  if ('joins' in home) return { node: home.node, leave: `move ${home.joins} to another node: ${editCommand('service', home.joins)}` };
+  if ('joins' in home)
+    return { node: home.node, leave: `move ${home.joins} to another node: ${editCommand('service', home.joins)}` };
   const { node, volume } = home;
   const shared = why.context.sharedVolumes().dataAt(subject, node);
   // Other services still use the data there.
@@ -113,18 +139,22 @@ function tieOf(why: Why, service: Service, slot: number): { node: string; leave:
 }
 
 /**
- * Adds what prevents a service from starting an instance: a dependency, or else that no node fits. Returns whether there is an obstacle.
+ * Adds what prevents a service from starting an instance: a dependency, or else that no node fits. Returns whether
+ * there is an obstacle.
  */
 export function blockStart(why: Why, what: string, service: Service): boolean {
   const wait = dependencyWait(why.context, service);
   const none = wait === undefined ? whyNoNode(why, service) : undefined;
   if (wait !== undefined) why.block(what, wait, { advice: dependencyAdvice(why, service) });
-  else if (none?.fits === false) why.block(what, { reason: 'no_node', message: `no node fits${none.text}` }, { advice: none.advice });
+  else if (none?.fits === false)
+    why.block(what, { reason: 'no_node', message: `no node fits${none.text}` }, { advice: none.advice });
   return wait !== undefined || none?.fits === false;
 }
 
 /** Returns the instance of a slot if only the operator may move it. */
 function boundIn(why: Why, service: string, slot: number): ServiceInstance | undefined {
   const records = recordsOf(why.tables.instances.get(service));
-  return records.find((one) => one.slot === slot && one.job === undefined && isBound(why, one) && why.tables.nodes.has(one.node_id));
+  return records.find(
+    (one) => one.slot === slot && one.job === undefined && isBound(why, one) && why.tables.nodes.has(one.node_id),
+  );
 }

@@ -1,4 +1,5 @@
-// Predicts what happens to an instance without the operator: its agent retries or stops it; its node returns or counts as failed.
+// Predicts what happens to an instance without the operator: its agent retries or stops it; its node returns or counts
+// as failed.
 // Guarantees: a time is given only if it is known; otherwise the condition, or the latest possible time.
 import { desiredOf, healthOf } from '#model/apps/defaults.ts';
 import { resolveRun } from '#model/apps/run.ts';
@@ -23,14 +24,19 @@ const failures: readonly ErrorCode[] = [
   'copy_missing',
 ];
 
-/** Adds the agent's next step for an instance that is not ready. Returns the time of a restart if the event of the crash contains it. */
+/**
+ * Adds the agent's next step for an instance that is not ready. Returns the time of a restart if the event of the crash
+ * contains it.
+ */
 export function followAttempt(
   why: Why,
   { instance_id: id, service }: ServiceInstance,
   code: string,
   crash: Event | undefined,
 ): string | undefined {
-  const leaves = why.plan.actions.some(({ key, kind }) => kind === 'instance_drain' && key === why.context.key('instance', service, id));
+  const leaves = why.plan.actions.some(
+    ({ key, kind }) => kind === 'instance_drain' && key === why.context.key('instance', service, id),
+  );
   const failure = failures.find((one) => one === code);
   const spec = why.tables.services.get(service)?.record;
   if (leaves) return undefined;
@@ -41,7 +47,8 @@ export function followAttempt(
       return at;
     }
     why.follow(`the agent restarts ${id}; the pause grows with each crash`, within(crashBackoff));
-  } else if (failure) why.follow(`the agent retries ${id}; the pause grows with each failure`, within(backoffFor(failure)));
+  } else if (failure)
+    why.follow(`the agent retries ${id}; the pause grows with each failure`, within(backoffFor(failure)));
   else if (code === 'probe_failed' && spec)
     why.follow(`the agent probes ${id} again; it is ready after a success`, `every ${healthOf(spec).interval_s} s`);
   return undefined;
@@ -51,7 +58,10 @@ function within({ capMs }: BackoffRule): string {
   return `within ${capMs / 1000} s`;
 }
 
-/** Returns when a node without its agent counts as failed: a time, or a description if the leader does not count it as lost yet. */
+/**
+ * Returns when a node without its agent counts as failed: a time, or a description if the leader does not count it as
+ * lost yet.
+ */
 export function failsAt(why: Why, nodeId: string): string | undefined {
   const { changesAtMs, health } = why.context.nodes.get(nodeId);
   const { monotonicMs, nowMs } = why.snapshot;
@@ -73,14 +83,25 @@ function followNode(why: Why, record: ServiceInstance): void {
   const { changesAtMs = 0, health } = why.context.nodes.get(record.node_id);
   const graceMs = 1000 * timingsOf(why.tables.meta?.record).node_grace_s;
   const then = outlookText(why, record, (health === 'lost' ? 0 : graceMs) + changesAtMs - why.snapshot.monotonicMs);
-  why.follow(`node ${record.node_id} counts as failed unless its agent returns${then === undefined ? '' : `; ${then}`}`, at);
+  why.follow(
+    `node ${record.node_id} counts as failed unless its agent returns${then === undefined ? '' : `; ${then}`}`,
+    at,
+  );
 }
 
 /** Describes what the planner does with an instance in `inMs` if its node stays lost. */
-export function outlookText(why: Why, { instance_id: id, service, slot }: ServiceInstance, inMs: number): string | undefined {
+export function outlookText(
+  why: Why,
+  { instance_id: id, service, slot }: ServiceInstance,
+  inMs: number,
+): string | undefined {
   const plan = why.planIn(inMs);
   const isOwn = (record: AnyRecord | undefined): boolean =>
-    record !== undefined && 'instance_id' in record && 'state' in record && record.service === service && record.slot === slot;
+    record !== undefined &&
+    'instance_id' in record &&
+    'state' in record &&
+    record.service === service &&
+    record.slot === slot;
   if (plan.actions.some(({ kind, writes }) => kind === 'instance_create' && writes.some(({ record }) => isOwn(record))))
     return `${id} is replaced on another node`;
   const own = why.context.key('instance', service, id);

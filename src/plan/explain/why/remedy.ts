@@ -1,10 +1,18 @@
-// Finds what the operator can change so that an instance fits on a node: tries each node without the filter that refuses it.
+// Finds what the operator can change so that an instance fits on a node: tries each node without the filter that
+// refuses it.
 // Guarantees: the named change alone makes a node fit; if no single change does, the advice says so.
 import type { NodeUse } from '#plan/placement/node-usage.ts';
 import { portUser } from '#plan/placement/explain.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
-import { filters, missingPort, type PlacementFilter, nodePolicyRefusal, type Search, unmetAffinity } from '#plan/placement/filters.ts';
+import {
+  filters,
+  missingPort,
+  type PlacementFilter,
+  nodePolicyRefusal,
+  type Search,
+  unmetAffinity,
+} from '#plan/placement/filters.ts';
 import type { PlacementRequest } from '#plan/placement/request.ts';
 import { Placer } from '#plan/placement/placer.ts';
 import { hostPortsOf } from '#model/network/ports.ts';
@@ -43,7 +51,11 @@ const order: readonly PlacementFilter[] = [
 ];
 
 /** Returns the advice that makes the instance fit. `refusals`: the filter that refuses each node, by its id. */
-export function remedyOf(why: Why, search: NodeSearch, refusals: ReadonlyMap<string, PlacementFilter | undefined>): string {
+export function remedyOf(
+  why: Why,
+  search: NodeSearch,
+  refusals: ReadonlyMap<string, PlacementFilter | undefined>,
+): string {
   const large: NodeUse[] = [];
   for (const filter of order) {
     const refused = new Set([...refusals].filter(([, by]) => by === filter).map(([id]) => id));
@@ -123,9 +135,13 @@ function adviceOnAffinity(nodes: readonly NodeUse[], { request }: NodeSearch): s
 function adviceOnPools(nodes: readonly NodeUse[], { request: { claims, disks } }: NodeSearch): string {
   const lacks = nodes.map(({ node }) => ({ id: node.node_id, ...claims.lackOn(node, disks) }));
   const { code, id, pool } =
-    lacks.find((one) => one.code === 'pool_unmounted') ?? lacks.find((one) => one.code === 'pool_full') ?? lacks[0] ?? {};
+    lacks.find((one) => one.code === 'pool_unmounted') ??
+    lacks.find((one) => one.code === 'pool_full') ??
+    lacks[0] ??
+    {};
   if (code === 'pool_unmounted') return `mount the disk of the pool ${pool} on ${id}`;
-  if (code === 'pool_full') return `free space in the pool ${pool} of ${id}, add a node, or lower size_bytes of the volume`;
+  if (code === 'pool_full')
+    return `free space in the pool ${pool} of ${id}, add a node, or lower size_bytes of the volume`;
   return `add ${pool} to [pools] in node-agent.toml of ${id}, or correct the pool of the volume`;
 }
 

@@ -9,7 +9,14 @@ import { blockStart, whyNoNode } from './placement.ts';
 import type { Blocked } from '#plan/core/plan.ts';
 import { dependencyAdvice, followPlan, invalidRecordReason, timeText, whenDependenciesAre, type Why } from './parts.ts';
 
-const withOwnAdvice = ['grant_missing', 'secret_missing', 'quota_exceeded', 'quota_needs_resources', 'quota_in_use', 'size_exceeded'];
+const withOwnAdvice = [
+  'grant_missing',
+  'secret_missing',
+  'quota_exceeded',
+  'quota_needs_resources',
+  'quota_in_use',
+  'size_exceeded',
+];
 
 /** Adds the run to the answer; false if it has no record. */
 export function explainRun(why: Why, service: string, id: string): boolean {
@@ -19,7 +26,9 @@ export function explainRun(why: Why, service: string, id: string): boolean {
   const key = context.key('job-run', service, id);
   const tasks = run.tasks?.length;
   answer.desired.push(
-    run.desired === 'stopped' ? 'stopped' : `run to completion${tasks === undefined ? '' : `: ${tasks} ${tasks === 1 ? 'task' : 'tasks'}`}`,
+    run.desired === 'stopped'
+      ? 'stopped'
+      : `run to completion${tasks === undefined ? '' : `: ${tasks} ${tasks === 1 ? 'task' : 'tasks'}`}`,
   );
   answer.actual.push(runLine(run));
   for (const task of run.tasks ?? []) {
@@ -31,10 +40,12 @@ export function explainRun(why: Why, service: string, id: string): boolean {
     );
   }
   const broken = context.invalid.services.get(service);
-  if (broken) why.block(`service ${service}`, invalidRecordReason(broken), { about: { edit: editCommand('service', service) } });
+  if (broken)
+    why.block(`service ${service}`, invalidRecordReason(broken), { about: { edit: editCommand('service', service) } });
   blockRun(why, run);
   for (const task of run.tasks ?? []) {
-    const record = task.instance_id === undefined ? undefined : tables.instances.get(service)?.get(task.instance_id)?.record;
+    const record =
+      task.instance_id === undefined ? undefined : tables.instances.get(service)?.get(task.instance_id)?.record;
     if (!record || task.state !== 'running') continue;
     blockInstance(why, record);
     followInstance(why, record);
@@ -49,7 +60,11 @@ export function explainRun(why: Why, service: string, id: string): boolean {
 }
 
 /** Adds what the run waits for, according to the plan. */
-function blockPlanned(why: Why, { deadline, run_id: id, service }: JobRun, { details, message, reason, retryAt }: Blocked): void {
+function blockPlanned(
+  why: Why,
+  { deadline, run_id: id, service }: JobRun,
+  { details, message, reason, retryAt }: Blocked,
+): void {
   const when = timeText(retryAt);
   if (reason === 'job_timer') {
     // followRun adds the deadline.
@@ -61,12 +76,17 @@ function blockPlanned(why: Why, { deadline, run_id: id, service }: JobRun, { det
   const explained = { reason, details, message: `${message}${none?.text ?? ''}` };
   const task = details?.['task'];
   const what = typeof task === 'number' ? `task ${task}` : `run ${id}`;
-  const advice = none?.advice ?? (task === undefined && !withOwnAdvice.includes(reason) && job ? dependencyAdvice(why, job) : undefined);
+  const advice =
+    none?.advice ??
+    (task === undefined && !withOwnAdvice.includes(reason) && job ? dependencyAdvice(why, job) : undefined);
   why.block(what, explained, { retryAt: when, advice });
   if (when !== undefined) why.follow(`the controller retries it: ${explained.message}`, when);
 }
 
-/** Adds a failed run: where to read its output or, if it never started, what would prevent the next run from starting too. */
+/**
+ * Adds a failed run: where to read its output or, if it never started, what would prevent the next run from starting
+ * too.
+ */
 export function blockRun(why: Why, run: JobRun): void {
   const { ended_at: since, run_id: id, service, state } = run;
   if (state !== 'failed') return;
@@ -75,7 +95,9 @@ export function blockRun(why: Why, run: JobRun): void {
   const isHeld = never && job !== undefined && blockStart(why, `run ${id}`, job);
   why.block(`run ${id}`, runFailure(run), {
     since,
-    advice: never ? `${isHeld ? 'fix that; then ' : ''}run it again: photoncloud-ctl job run ${service}` : moduleAdvice(job, run),
+    advice: never
+      ? `${isHeld ? 'fix that; then ' : ''}run it again: photoncloud-ctl job run ${service}`
+      : moduleAdvice(job, run),
     about: { run: `${service}/${id}`, service },
   });
 }
@@ -94,7 +116,10 @@ export function runFailure(run: JobRun): Explained {
 }
 
 /** Adds to the answer when a run starts, and its deadline. */
-export function followRun(why: Why, { deadline, ended_at: endedAt, ending, revision, run_id: id, service }: JobRun): void {
+export function followRun(
+  why: Why,
+  { deadline, ended_at: endedAt, ending, revision, run_id: id, service }: JobRun,
+): void {
   if (endedAt !== undefined || ending !== undefined || why.leader === undefined) return;
   const job = why.tables.services.get(service)?.record;
   const there = job && revision === undefined ? whenDependenciesAre(why, job) : undefined;

@@ -49,8 +49,8 @@ const mostInstances = 8;
 const mostRuns = 3;
 
 /**
- * Returns a service's recorded status if the leading controller has seen the last change: the controller knows more than the records show.
- * Otherwise the status that the controller is about to write.
+ * Returns a service's recorded status if the leading controller has seen the last change: the controller knows more
+ * than the records show. Otherwise the status that the controller is about to write.
  */
 function statusNow(why: Why, name: string): ServiceStatus | undefined {
   const recorded = why.tables.statuses.get(name)?.record;
@@ -73,7 +73,11 @@ export function explainService(why: Why, name: string): boolean {
   else if (entry) answer.actual.push('waiting for a controller');
   if (entry && status?.rollout?.canary) answer.has_canaries = true;
   const runs = runsOf(why, name);
-  answer.actual.push(...instanceLines(why, instances), ...siteLines(why, instances), ...runs.slice(0, mostRuns).map(runLine));
+  answer.actual.push(
+    ...instanceLines(why, instances),
+    ...siteLines(why, instances),
+    ...runs.slice(0, mostRuns).map(runLine),
+  );
   if (entry) answer.actual.push(...limitLines(why, entry.record, instances), ...boundLines(entry.record, status));
   if (broken) blockBroken(why, `service ${name}`, broken, editCommand('service', name), 'its instances do not change');
   const observed = tables.statuses.get(name)?.record.observed_mod_revision ?? 0;
@@ -86,7 +90,8 @@ export function explainService(why: Why, name: string): boolean {
   blockBarred(why, name, instances);
   blockCertificates(why, ({ host }) => entry?.record.routes?.some((route) => route.host === host) ?? false);
   if (entry) explainRoutes(why, entry.record, status);
-  for (const call of why.denied ?? []) if (call.source === name || call.target === name) why.block(`calls of ${call.source}`, call.reason);
+  for (const call of why.denied ?? [])
+    if (call.source === name || call.target === name) why.block(`calls of ${call.source}`, call.reason);
   if (runs[0]) blockRun(why, runs[0]);
   if (entry) blockModule(why, entry.record);
   for (const record of instances) blockInstance(why, record);
@@ -103,7 +108,9 @@ function blockModule(why: Why, service: Service): void {
     why.block(`service ${service.name}`, { reason: 'no_node', message }, { advice: enableDriver });
 }
 
-/** Adds where TCP and UDP routes listen and `.local` names are announced, and what keeps a node from serving any route. */
+/**
+ * Adds where TCP and UDP routes listen and `.local` names are announced, and what keeps a node from serving any route.
+ */
 function explainRoutes(why: Why, service: Service, status: ServiceStatus | undefined): void {
   const { liveness, nodes } = why.tables;
   const all = recordsOf(nodes);
@@ -123,7 +130,8 @@ function explainRoutes(why: Why, service: Service, status: ServiceStatus | undef
 function blockIngress(why: Why, name: string, node: Node): void {
   const table = why.tables.ingress.get(node.node_id)?.record;
   if (!table?.routes.some(({ service }) => service === name)) return;
-  const ofCaddy = node.conditions?.filter(({ reason }) => routeProblems.has(reason) || reason === 'caddy_too_old') ?? [];
+  const ofCaddy =
+    node.conditions?.filter(({ reason }) => routeProblems.has(reason) || reason === 'caddy_too_old') ?? [];
   for (const fault of [ofCaddy, accountsFault(name, node, table) ?? []].flat())
     why.block(`routes of ${name} on ${node.node_id}`, fault, { about: { node: node.node_id } });
 }
@@ -138,7 +146,8 @@ function blockBarred(why: Why, name: string, instances: readonly ServiceInstance
 }
 
 function instancesOf({ tables }: Why, name: string): ServiceInstance[] {
-  const rank = (record: ServiceInstance): number => (record.state === 'ready' && (record.desired ?? 'running') === 'running' ? 1 : 0);
+  const rank = (record: ServiceInstance): number =>
+    record.state === 'ready' && (record.desired ?? 'running') === 'running' ? 1 : 0;
   return recordsOf(tables.instances.get(name)).sort(
     (a, b) => rank(a) - rank(b) || (a.slot ?? 0) - (b.slot ?? 0) || (a.instance_id < b.instance_id ? -1 : 1),
   );
@@ -156,7 +165,9 @@ function describeDesired(service: Service | undefined, broken: boolean): string[
     return [`a job: ${what}, driver ${run.driver}, ${when}`];
   }
   const replicas = replicasOf(service);
-  const number = isGlobal(service) ? 'on each matching node, 1 instance' : `${replicas} ${replicas === 1 ? 'instance' : 'instances'}`;
+  const number = isGlobal(service)
+    ? 'on each matching node, 1 instance'
+    : `${replicas} ${replicas === 1 ? 'instance' : 'instances'}`;
   const lines = [`${number} of ${what}, driver ${run.driver}`];
   if (service.stopped) lines.push('stopped until stack start');
   if (updateSettingsOf(service).paused) lines.push('rollouts paused');
@@ -180,9 +191,12 @@ function statusLines(status: ServiceStatus, service: Service | undefined): strin
   const { rollout } = status;
   if (!rollout || isJob) return lines;
   const from = rollout.from_revision === undefined ? '' : ` from ${rollout.from_revision}`;
-  const deadline = rollout.state === 'progressing' && rollout.deadline !== undefined ? `; fails at ${rollout.deadline}` : '';
+  const deadline =
+    rollout.state === 'progressing' && rollout.deadline !== undefined ? `; fails at ${rollout.deadline}` : '';
   if (rollout.state !== 'complete')
-    lines.push(`rollout${from} to ${rollout.revision} is ${rolloutState(rollout.state)}, started ${rollout.since}${deadline}`);
+    lines.push(
+      `rollout${from} to ${rollout.revision} is ${rolloutState(rollout.state)}, started ${rollout.since}${deadline}`,
+    );
   if (rollout.canary) lines.push(`canaries: ${status.updated} of ${rollout.canary.instances} ready`);
   return lines;
 }
@@ -199,13 +213,18 @@ function siteLines({ tables }: Why, instances: readonly ServiceInstance[]): stri
   const sites = sitesOf(tables);
   const ready = instances.filter((one) => one.state === 'ready' && desiredOf(one) === 'running' && !one.has_no_port);
   const own = new Set(ready.flatMap(({ node_id: id }) => sites.get(id) ?? []));
-  return own.size === 0 ? [] : [`callers prefer their own site; sites with a ready instance: ${[...own].sort().join(', ')}`];
+  return own.size === 0
+    ? []
+    : [`callers prefer their own site; sites with a ready instance: ${[...own].sort().join(', ')}`];
 }
 
 function boundLines({ run }: Service, status: ServiceStatus | undefined): string[] {
   const nodes = [...new Set((status?.last_nodes ?? []).flatMap(({ bound, node_id: id }) => (bound ? id : [])))];
   const use = run?.join ? undefined : machineUseOf(run);
-  const bound = nodes.length === 0 || use === undefined ? [] : [`bound to ${listed(nodes)} until a drain or a loss, because it ${use}`];
+  const bound =
+    nodes.length === 0 || use === undefined
+      ? []
+      : [`bound to ${listed(nodes)} until a drain or a loss, because it ${use}`];
   return [
     ...bound,
     ...leftNodesOf(status)
@@ -219,7 +238,9 @@ function limitLines({ tables }: Why, service: Service, instances: readonly Servi
     const condition = tables.nodes.get(node)?.record.conditions?.find(({ type }) => type === 'limits_off');
     const reason = condition && readReason(condition.type, condition.details);
     const limits = reason?.code === 'limits_off' ? ignoredLimits(service, reason.details.limits) : [];
-    return limits.length === 0 ? [] : [`${node} can't enforce its limits for ${limits.join(', ')}: see photoncloud-ctl why node/${node}`];
+    return limits.length === 0
+      ? []
+      : [`${node} can't enforce its limits for ${limits.join(', ')}: see photoncloud-ctl why node/${node}`];
   });
 }
 
@@ -235,7 +256,8 @@ function blockRollout(why: Why, name: string, { blocked, rollout }: ServiceStatu
   const own = instancesOf(why, name).filter((record) => record.revision === revision);
   const isHeld =
     own.every(({ state }) => state === 'ready' || state === 'completed') &&
-    (blocked.some(({ reason }) => startReasons.has(reason)) || (from !== undefined && blockPrevious(why, name, revision)));
+    (blocked.some(({ reason }) => startReasons.has(reason)) ||
+      (from !== undefined && blockPrevious(why, name, revision)));
   const again =
     from === undefined
       ? 'fix that: the controller then starts the missing instances'
@@ -263,7 +285,10 @@ const startReasons: ReadonlySet<string> = new Set([
   'size_exceeded',
 ]);
 
-/** Adds what prevents a revision from starting after the service returned to the previous one. Returns whether there is an obstacle. */
+/**
+ * Adds what prevents a revision from starting after the service returned to the previous one. Returns whether there is
+ * an obstacle.
+ */
 function blockPrevious(why: Why, name: string, revision: string): boolean {
   const service = why.tables.services.get(name)?.record;
   if (!service || placedInstanceIds(why, name, revision).length > 0) return false;
@@ -272,7 +297,9 @@ function blockPrevious(why: Why, name: string, revision: string): boolean {
   return blockStart(why, `revision ${revision}`, { ...service, placement });
 }
 
-/** Returns the ids of a revision's instances from the events, because the instances of a failed revision may be deleted. */
+/**
+ * Returns the ids of a revision's instances from the events, because the instances of a failed revision may be deleted.
+ */
 function placedInstanceIds({ events }: Why, name: string, revision: string): string[] {
   return events.flatMap(({ record: { details, id, reason, service } }) =>
     service === name && reason === 'placed' && details?.['revision'] === revision ? [id] : [],
@@ -287,7 +314,8 @@ function lastCrashOf(why: Why, name: string, revision: string): Event | undefine
 function blockStatus(why: Why, name: string, status: ServiceStatus): void {
   const isOnAbsentNode = (slot: number | undefined): boolean =>
     instancesOf(why, name).some(
-      ({ node_id: node, slot: own }) => own === slot && (isAbsent(why.context.nodes.get(node)) || !why.tables.nodes.has(node)),
+      ({ node_id: node, slot: own }) =>
+        own === slot && (isAbsent(why.context.nodes.get(node)) || !why.tables.nodes.has(node)),
     );
   for (const one of status.blocked) {
     const { slot, reason } = one;
@@ -297,7 +325,9 @@ function blockStatus(why: Why, name: string, status: ServiceStatus): void {
     blockWaiting(why, what, one, name);
   }
   if (!failedUpdateOf(status)) blockRollout(why, name, status);
-  const lost = why.context.nodes.known.find(({ health, livenessRevision }) => health === 'doubt' && livenessRevision === 0);
+  const lost = why.context.nodes.known.find(
+    ({ health, livenessRevision }) => health === 'doubt' && livenessRevision === 0,
+  );
   for (const { type, details, message, since, key } of status.conditions) {
     if (type === 'invalid_record' && key === why.context.key('service', name)) continue;
     const parsed = key === undefined ? undefined : parseKey(why.tables.clusterId, key);
@@ -341,7 +371,8 @@ function followService(
   }
   const own = context.key('service', name);
   const { followed } = tables.revisions.get(name)?.get(status?.revision ?? '')?.record ?? {};
-  const rollback = !followed?.has_data && (followed?.from !== undefined || (service && updateSettingsOf(service).auto_rollback));
+  const rollback =
+    !followed?.has_data && (followed?.from !== undefined || (service && updateSettingsOf(service).auto_rollback));
   for (const { key, reason, message, retryAt } of plan.blocked) {
     const when = timeText(retryAt);
     if (when === undefined) continue;
@@ -353,8 +384,14 @@ function followService(
       why.block(shortKey(why, key), { reason, message }, { retryAt: when });
       why.follow(`${shortKey(why, key)} counts as available, and the rollout continues`, when);
     } else if (key === own && reason === 'schedule')
-      why.follow(service?.update?.follow ? 'the controller asks the registry whether the tag has moved' : nextRunText(why, service), when);
-    else if (key === own && reason === 'run_under_way') why.follow('the due run is missed unless the current run has ended by then', when);
+      why.follow(
+        service?.update?.follow
+          ? 'the controller asks the registry whether the tag has moved'
+          : nextRunText(why, service),
+        when,
+      );
+    else if (key === own && reason === 'run_under_way')
+      why.follow('the due run is missed unless the current run has ended by then', when);
   }
   const fresh = instances.filter((record) => record.revision === status?.revision && desiredOf(record) === 'running');
   const waits =
@@ -362,7 +399,8 @@ function followService(
     fresh.length < status.desired &&
     fresh.some(({ state }) => state !== 'ready' && state !== 'completed');
   if (status?.rollout?.canary) why.follow('the rollout replaces the old instances', 'after rollout promote');
-  else if (waits) why.follow('the rollout continues with the next instance', `when those of revision ${status.revision} are ready`);
+  else if (waits)
+    why.follow('the rollout continues with the next instance', `when those of revision ${status.revision} are ready`);
 }
 
 function nextRunText(why: Why, service: Service | undefined): string {
@@ -385,5 +423,8 @@ function explainDatabaseChange(why: Why, name: string): void {
   if (failure) why.block(`service ${name}`, { ...failure, since: change.since });
   if (text !== undefined) why.answer.actual.push(text);
   if (change.outcome === undefined)
-    why.follow(`the controller continues the ${change.upgrade ? 'upgrade' : change.restore ? 'restore' : 'rotation'}`, 'now');
+    why.follow(
+      `the controller continues the ${change.upgrade ? 'upgrade' : change.restore ? 'restore' : 'rotation'}`,
+      'now',
+    );
 }

@@ -23,10 +23,14 @@ export interface StreamStates {
 }
 
 /**
- * Returns which TCP and UDP routes of a service are served, refused or missing. `nodes`: those with a live agent. `conditions`: of the
- * service's status.
+ * Returns which TCP and UDP routes of a service are served, refused or missing. `nodes`: those with a live agent.
+ * `conditions`: of the service's status.
  */
-export function streamStates(service: Service, nodes: readonly Node[], conditions: readonly Condition[] = []): StreamStates {
+export function streamStates(
+  service: Service,
+  nodes: readonly Node[],
+  conditions: readonly Condition[] = [],
+): StreamStates {
   const states: StreamStates = { served: [], refused: [], missing: [] };
   const ingress = nodes.filter(({ roles }) => roles?.includes(ingressRole));
   for (const { stream } of streamsOf(service)) {
@@ -34,9 +38,11 @@ export function streamStates(service: Service, nodes: readonly Node[], condition
     states.refused.push(...refused);
     if (ingress.length === 0) states.missing.push({ reason: explain('no_ingress', placeOfStream(stream)) });
     for (const { conditions: own = [], ip, node_id: node, streams } of ingress) {
-      if (streams?.[streamName(stream)] === service.name) states.served.push(`${hostPort(ip, stream.listen)}/${stream.protocol}`);
+      if (streams?.[streamName(stream)] === service.name)
+        states.served.push(`${hostPort(ip, stream.listen)}/${stream.protocol}`);
       else if (refused.length === 0) {
-        const reason = own.find((one) => isAbout(one, stream)) ?? explain('routes_pending', { node, ...placeOfStream(stream) });
+        const reason =
+          own.find((one) => isAbout(one, stream)) ?? explain('routes_pending', { node, ...placeOfStream(stream) });
         states.missing.push({ node, reason });
       }
     }

@@ -32,7 +32,10 @@ function ask(
     record,
     unknown: [],
   }));
-  const memory = memoryOfRecords(cluster.tables, entries, noLeader ? undefined : term, { nowMs: cluster.nowMs, monotonicMs: 77_000 });
+  const memory = memoryOfRecords(cluster.tables, entries, noLeader ? undefined : term, {
+    nowMs: cluster.nowMs,
+    monotonicMs: 77_000,
+  });
   const snapshot = { ...cluster.snapshot(), monotonicMs: 77_000, memory };
   const answer = explain(
     { snapshot, plan: planCluster(snapshot), events: entries, leader: noLeader ? undefined : 'controller-1' },
@@ -52,7 +55,11 @@ function obstacle(answer: Explanation, reason: string): Obstacle {
 }
 
 /** The reason of an instance, as its agent writes it. */
-function because(code: string, text: string, details?: ReasonDetails): Pick<ServiceInstance, 'reason' | 'reason_code' | 'reason_details'> {
+function because(
+  code: string,
+  text: string,
+  details?: ReasonDetails,
+): Pick<ServiceInstance, 'reason' | 'reason_code' | 'reason_details'> {
   return { reason: `${code}: ${text}`, reason_code: code, reason_details: { problem: text, ...details } };
 }
 
@@ -73,7 +80,8 @@ function event(cluster: ModelCluster, change: Partial<Event>): Event {
 
 function three(): ModelCluster {
   const cluster = new ModelCluster();
-  for (const id of ['node-1', 'node-2', 'node-3']) cluster.addNode(id, { capacity: { cpu_millicores: 4000, memory_bytes: 4 * 1024 ** 3 } });
+  for (const id of ['node-1', 'node-2', 'node-3'])
+    cluster.addNode(id, { capacity: { cpu_millicores: 4000, memory_bytes: 4 * 1024 ** 3 } });
   return cluster;
 }
 
@@ -107,11 +115,22 @@ test('an unknown record has no explanation', () => {
 
 test('if no node fits, the answer counts what nodes lack and names each node', () => {
   const cluster = three();
-  cluster.put('node', { ...cluster.tables.nodes.get('node-1')?.record, node_id: 'node-1', ip: '10.0.0.1', intent: 'cordoned' });
-  cluster.put('service', serviceOf('web', { resources: { cpu_millicores: 5000 }, placement: { constraints: ['zone!=x'] } }));
+  cluster.put('node', {
+    ...cluster.tables.nodes.get('node-1')?.record,
+    node_id: 'node-1',
+    ip: '10.0.0.1',
+    intent: 'cordoned',
+  });
+  cluster.put(
+    'service',
+    serviceOf('web', { resources: { cpu_millicores: 5000 }, placement: { constraints: ['zone!=x'] } }),
+  );
   cluster.settle();
   const found = obstacle(ask(cluster, 'service', ['web']), 'no_node');
-  assert.match(found.message, /none of 3 nodes fits: 1 does not take new instances, 2 do not have 5 CPUs free \(at most 4\)/);
+  assert.match(
+    found.message,
+    /none of 3 nodes fits: 1 does not take new instances, 2 do not have 5 CPUs free \(at most 4\)/,
+  );
   assert.match(found.message, /node-1 is cordoned/);
   assert.match(found.message, /node-2 has too little room: 4 of 4 CPUs free, 5 desired/);
   assert.ok(found.since);
@@ -137,7 +156,10 @@ test('a node that does not fit is explained by its role, labels, driver, ports o
     /policy of node-1 refuses port 80 \(policy/,
   );
   assert.match(asked({ replicas: 2, placement: { max_per_node: 1 } }), /has 1 of it already; max_per_node is 1/);
-  assert.match(asked({ replicas: 2, run: { image: 'app:1', host_port: 8080 } }), /port 8080 on node-1 is used by web-0-\w+\)/);
+  assert.match(
+    asked({ replicas: 2, run: { image: 'app:1', host_port: 8080 } }),
+    /port 8080 on node-1 is used by web-0-\w+\)/,
+  );
 });
 
 test('a service that waits for the node with its data names the node and how to continue', () => {
@@ -168,7 +190,10 @@ test('no node fits because a local port is in use: what uses it, and what to do'
   cluster.settle();
   const found = obstacle(ask(cluster, 'service', ['worker']), 'no_node');
   assert.match(found.message, /\(port 6379 on m2 is used by an upstream of web\)$/);
-  assert.match(found.advice, /^move service web off m2, where an upstream of web uses port 6379; add a node, or change the bind of/);
+  assert.match(
+    found.advice,
+    /^move service web off m2, where an upstream of web uses port 6379; add a node, or change the bind of/,
+  );
 });
 
 test('ports that foreign processes use block placement until a given time', () => {
@@ -187,7 +212,10 @@ test('ports that foreign processes use block placement until a given time', () =
     answer.next.map(({ action, when }) => [action.split(':')[0], when]),
     [
       ['the controller retries slot 0', blocked?.retry_at],
-      [`the rollout fails unless revision ${cluster.status('web')?.revision} is ready by then`, cluster.status('web')?.rollout?.deadline],
+      [
+        `the rollout fails unless revision ${cluster.status('web')?.revision} is ready by then`,
+        cluster.status('web')?.rollout?.deadline,
+      ],
     ],
     'the records alone would have it placed now; the controller knows better',
   );
@@ -237,10 +265,15 @@ test('a port in use blocks a fixed host_port; other instances are replaced', () 
     cluster.settle();
     const [instance] = cluster.instances('web');
     assert.ok(instance);
-    cluster.put('instance', { ...instance, ...because('port_taken', `port ${instance.port} is in use`, { port: instance.port }) });
+    cluster.put('instance', {
+      ...instance,
+      ...because('port_taken', `port ${instance.port} is in use`, { port: instance.port }),
+    });
     const answer = ask(cluster, 'service', ['web']);
     assert.match(obstacle(answer, 'port_taken').advice, /free the port/);
-    const replaced = answer.next.some(({ action, when }) => when === 'now' && /another process uses its port/.test(action));
+    const replaced = answer.next.some(
+      ({ action, when }) => when === 'now' && /another process uses its port/.test(action),
+    );
     assert.equal(replaced, !fixed, JSON.stringify(answer.next));
   }
 });
@@ -248,7 +281,12 @@ test('a port in use blocks a fixed host_port; other instances are replaced', () 
 test('if every node is closed, the advice opens one', () => {
   const cluster = three();
   for (const id of ['node-1', 'node-2', 'node-3'])
-    cluster.put('node', { ...cluster.node(id), node_id: id, ip: '10.0.0.1', intent: id === 'node-1' ? 'draining' : 'cordoned' });
+    cluster.put('node', {
+      ...cluster.node(id),
+      node_id: id,
+      ip: '10.0.0.1',
+      intent: id === 'node-1' ? 'draining' : 'cordoned',
+    });
   cluster.put('service', serviceOf('web'));
   cluster.settle();
   assert.match(obstacle(ask(cluster, 'service', ['web']), 'no_node').advice, /photoncloud-ctl node uncordon node-2/);
@@ -296,7 +334,10 @@ test('following the advice makes a node fit', () => {
   );
   const nothing = (): void => undefined;
   assert.match(advised({ resources: { memory_bytes: 8 * 1024 ** 3 } }, nothing), /^add a larger node/);
-  assert.match(advised({ replicas: 4, resources: { memory_bytes: 2 * 1024 ** 3 } }, nothing), /^free capacity on node-1/);
+  assert.match(
+    advised({ replicas: 4, resources: { memory_bytes: 2 * 1024 ** 3 } }, nothing),
+    /^free capacity on node-1/,
+  );
   assert.match(
     advised({ ...zone, resources: { cpu_millicores: 8000 } }, (cluster) => set(cluster, 'node-3', 'cordoned')),
     /every node lacks more than one thing$/,
@@ -350,7 +391,10 @@ test('a running rollout shows its deadline, a failed one the next step', () => {
   const cluster = serving(2, { mesh_mode: 'none' });
   const previous = cluster.instances('web')[0]?.revision;
   cluster.becomesReady = ({ revision }) => revision === previous;
-  cluster.put('service', serviceOf('web', { replicas: 2, mesh_mode: 'none', run: { image: 'app:2' }, update: { deadline_s: 60 } }));
+  cluster.put(
+    'service',
+    serviceOf('web', { replicas: 2, mesh_mode: 'none', run: { image: 'app:2' }, update: { deadline_s: 60 } }),
+  );
   cluster.settle();
   const under = ask(cluster, 'service', ['web']);
   const deadline = cluster.status('web')?.rollout?.deadline;
@@ -367,12 +411,20 @@ test('a running rollout shows its deadline, a failed one the next step', () => {
   // Its instances and their logs may be deleted by now.
   const at = timestamp(cluster.nowMs);
   const event = { kind: 'instance' as const, id: 'web-0-gone', service: 'web', count: 1, first_at: at, last_at: at };
-  const placed = { ...event, reason: 'placed', details: { revision: cluster.status('web')?.rollout?.revision ?? '' }, message: 'placed' };
+  const placed = {
+    ...event,
+    reason: 'placed',
+    details: { revision: cluster.status('web')?.rollout?.revision ?? '' },
+    message: 'placed',
+  };
   const crashed = { ...event, reason: 'crashed', message: 'exited with code 2; last output: no such table' };
   const reported = ask(cluster, 'service', ['web'], {
     events: [placed, crashed, { ...crashed, id: 'web-0-other', message: 'with code 9' }],
   });
-  assert.match(obstacle(reported, 'rollout_failed').message, /web-0-gone: exited with code 2; last output: no such table$/);
+  assert.match(
+    obstacle(reported, 'rollout_failed').message,
+    /web-0-gone: exited with code 2; last output: no such table$/,
+  );
 });
 
 test('a rollout that could not start anything shows the obstacle first', () => {
@@ -455,13 +507,19 @@ test('a lost node shows when it counts as failed, and what follows', () => {
     );
     assert.match(steps[0]?.action ?? '', new RegExp(`${lost.instance_id} is replaced on another node`));
   }
-  assert.equal(cluster.status('web')?.blocked.find(({ reason }) => reason === 'node_lost')?.retry_at !== undefined, true);
+  assert.equal(
+    cluster.status('web')?.blocked.find(({ reason }) => reason === 'node_lost')?.retry_at !== undefined,
+    true,
+  );
 });
 
 test('an instance on a lost node has one forecast, that of the planner', () => {
   for (const [more, fate] of [
     [{ run: { image: 'app:1', volumes: [{ source: 'data', target: '/data' }] } }, /stays there with its volume$/],
-    [{ disconnect: { replace_after_s: 600 } }, /is replaced once the node has been lost for 600 s .*, if another node fits/],
+    [
+      { disconnect: { replace_after_s: 600 } },
+      /is replaced once the node has been lost for 600 s .*, if another node fits/,
+    ],
     [{ placement: { constraints: ['zone==c'] } }, /is replaced once another node fits; none does now$/],
     [{}, /is replaced on another node$/],
   ] as const) {
@@ -475,7 +533,10 @@ test('an instance on a lost node has one forecast, that of the planner', () => {
     const status = cluster.status('web');
     assert.ok(status);
     // The controller's clocks differ from this one.
-    const blocked = status.blocked.map((one) => ({ ...one, retry_at: timestamp(Date.parse(one.retry_at ?? '') + 3000) }));
+    const blocked = status.blocked.map((one) => ({
+      ...one,
+      retry_at: timestamp(Date.parse(one.retry_at ?? '') + 3000),
+    }));
     cluster.put('service-status', { ...status, blocked }, 'web');
     const { next } = ask(cluster, 'service', ['web']);
     assert.equal(next.length, 1, JSON.stringify(next));
@@ -583,12 +644,20 @@ test('an invalid record shows the faulty field and changes nothing', () => {
   obstacle(ask(cluster, 'instance', ['web', instance.instance_id]), 'invalid_record');
   cluster.putText(cluster.key('node', instance.node_id), '{');
   const nodeKey = cluster.key('node', instance.node_id);
-  const broken = event(cluster, { kind: 'node', id: instance.node_id, reason: 'invalid_record', details: { key: nodeKey } });
+  const broken = event(cluster, {
+    kind: 'node',
+    id: instance.node_id,
+    reason: 'invalid_record',
+    details: { key: nodeKey },
+  });
   const node = obstacle(ask(cluster, 'node', [instance.node_id], { events: [broken] }), 'invalid_record');
   assert.match(node.advice, /photoncloud-ctl edit node/);
   assert.equal(node.since, broken.last_at);
   cluster.putText(cluster.key('instance', 'web', instance.instance_id), '{');
-  assert.match(obstacle(ask(cluster, 'instance', ['web', instance.instance_id]), 'invalid_record').message, /does not change/);
+  assert.match(
+    obstacle(ask(cluster, 'instance', ['web', instance.instance_id]), 'invalid_record').message,
+    /does not change/,
+  );
 });
 
 test('mass loss is reported for nodes, services and instances', () => {
@@ -685,7 +754,9 @@ test('a crash loop is reported while the app runs, until it is stable', () => {
       assert.match(answer.blocked[0]?.advice ?? '', /memory_bytes/);
     }
     cluster.pass(600);
-    assert.ok(!ask(cluster, 'service', ['web'], { events: [killed] }).blocked.some((one) => one.reason === 'out_of_memory'));
+    assert.ok(
+      !ask(cluster, 'service', ['web'], { events: [killed] }).blocked.some((one) => one.reason === 'out_of_memory'),
+    );
   }
 });
 
@@ -702,7 +773,11 @@ test('advised commands name their record', () => {
   };
   drain(cluster, node);
   const remove = /photoncloud-ctl volume release web\/0/;
-  for (const answer of [ask(cluster, 'service', ['web']), ask(cluster, 'node', [node]), ask(cluster, 'instance', ['web', id])])
+  for (const answer of [
+    ask(cluster, 'service', ['web']),
+    ask(cluster, 'node', [node]),
+    ask(cluster, 'instance', ['web', id]),
+  ])
     assert.match(obstacle(answer, 'bound').advice, remove);
   cluster.delete(cluster.key('volume', 'web', '0'));
   cluster.settle();
@@ -712,7 +787,10 @@ test('advised commands name their record', () => {
   working.settle();
   const [task] = working.instances('backup');
   drain(working, task?.node_id ?? '');
-  assert.match(ask(working, 'node', [task?.node_id ?? '']).blocked[0]?.advice ?? '', /photoncloud-ctl job stop backup\/r1/);
+  assert.match(
+    ask(working, 'node', [task?.node_id ?? '']).blocked[0]?.advice ?? '',
+    /photoncloud-ctl job stop backup\/r1/,
+  );
 });
 
 /** One instance of `web` that does not run, with this reason. */
@@ -771,7 +849,10 @@ test('an image that may not change its user gets the missing capabilities, even 
   const rollout = { revision, state: 'failed' as const, since: timestamp(cluster.nowMs) };
   cluster.put('service-status', { ...status, rollout }, 'web');
   const placed = event(cluster, { id, service: 'web', reason: 'placed', details: { revision } });
-  assert.equal(obstacle(ask(cluster, 'service', ['web'], { events: [placed, crashed] }), 'rollout_failed').advice, remedy);
+  assert.equal(
+    obstacle(ask(cluster, 'service', ['web'], { events: [placed, crashed] }), 'rollout_failed').advice,
+    remedy,
+  );
 });
 
 test('a draining instance shows the deadline of its connections', () => {
@@ -785,7 +866,10 @@ test('a draining instance shows the deadline of its connections', () => {
   for (const answer of [ask(cluster, 'service', ['web']), ask(cluster, 'instance', ['web', instance.instance_id])]) {
     const [step, ...more] = answer.next;
     assert.deepEqual([step?.when, more], [deadline, []]);
-    assert.match(step?.action ?? '', /connections of web-\S+ have ended.*POST \/bye.*stops it within 7 s and removes it/);
+    assert.match(
+      step?.action ?? '',
+      /connections of web-\S+ have ended.*POST \/bye.*stops it within 7 s and removes it/,
+    );
   }
 });
 
@@ -819,7 +903,10 @@ test('a missing certificate shows why controllers refuse it', () => {
     'c-1',
   );
   const known = obstacle(ask(cluster, 'service', ['web'], { events: [failed] }), 'certificate_pending');
-  assert.match(known.advice, new RegExp(`^check that ${node} reaches a controller that signs: https://d:8443; see .* why node/${node}$`));
+  assert.match(
+    known.advice,
+    new RegExp(`^check that ${node} reaches a controller that signs: https://d:8443; see .* why node/${node}$`),
+  );
 });
 
 test('without a leader the forecast waits for one', () => {
@@ -827,7 +914,10 @@ test('without a leader the forecast waits for one', () => {
   cluster.put('service', serviceOf('web'));
   const last = event(cluster, { kind: 'node', id: 'node-1', by: 'controller/a' });
   const answer = ask(cluster, 'service', ['web'], { noLeader: true, events: [last] });
-  assert.match(obstacle(answer, 'no_leader').message, new RegExp(`the last event of a controller was at ${last.last_at}`));
+  assert.match(
+    obstacle(answer, 'no_leader').message,
+    new RegExp(`the last event of a controller was at ${last.last_at}`),
+  );
   assert.deepEqual(answer.next, [{ action: 'its pending changes begin', when: 'when a controller leads' }]);
   assert.deepEqual(answer.actual, ['waiting for a controller'], 'no rollout is invented');
   assert.ok(!answer.blocked.some(({ reason }) => reason === 'not_seen'), 'that follows from it');
@@ -849,10 +939,16 @@ test('a node without an agent comes with the command to join', () => {
   const cluster = new ModelCluster();
   cluster.put('node', { node_id: 'node-1', ip: '10.0.0.1' });
   cluster.settle();
-  assert.match(obstacle(ask(cluster, 'node', ['node-1']), 'no_agent').advice, /node token create --node node-1,.*photoncloud-agent/);
+  assert.match(
+    obstacle(ask(cluster, 'node', ['node-1']), 'no_agent').advice,
+    /node token create --node node-1,.*photoncloud-agent/,
+  );
   const lost = { type: 'identity_lost', reason: 'identity_lost', message: 'revoked', since: '2026-12-01T00:00:00Z' };
   cluster.put('node', { node_id: 'node-1', ip: '10.0.0.1', conditions: [lost] });
-  assert.match(obstacle(ask(cluster, 'node', ['node-1']), 'identity_lost').advice, /node token create --node node-1 --replace/);
+  assert.match(
+    obstacle(ask(cluster, 'node', ['node-1']), 'identity_lost').advice,
+    /node token create --node node-1 --replace/,
+  );
 });
 
 test('a revoked certificate blocks the calls of its service', () => {
@@ -861,7 +957,12 @@ test('a revoked certificate blocks the calls of its service', () => {
   const node = cluster.snapshot().tables.nodes.get(instance?.record.node_id ?? '')?.record;
   assert.ok(node);
   const reported = { details: { service: 'web', problem: 'stolen' }, message: 'revoked' };
-  const barred = { type: 'certificate_revoked', reason: 'certificate_revoked', ...reported, since: '2026-12-01T00:00:00Z' };
+  const barred = {
+    type: 'certificate_revoked',
+    reason: 'certificate_revoked',
+    ...reported,
+    since: '2026-12-01T00:00:00Z',
+  };
   cluster.put('node', { ...node, conditions: [barred] });
   assert.match(obstacle(ask(cluster, 'service', ['web']), 'certificate_revoked').advice, /cert renew service/);
 });
@@ -869,7 +970,13 @@ test('a revoked certificate blocks the calls of its service', () => {
 function job(more: Parameters<typeof serviceOf>[1] = {}, run: object = {}): ModelCluster {
   const cluster = three();
   cluster.put('service', serviceOf('backup', { kind: 'job', ports: {}, protocol: 'tcp', ...more }));
-  const record = { service: 'backup', run_id: 'r1', trigger: 'operator' as const, created_at: timestamp(cluster.nowMs), ...run };
+  const record = {
+    service: 'backup',
+    run_id: 'r1',
+    trigger: 'operator' as const,
+    created_at: timestamp(cluster.nowMs),
+    ...run,
+  };
   cluster.put('job-run', record, 'backup', 'r1');
   return cluster;
 }
@@ -893,7 +1000,10 @@ test('a run of a job shows its tasks, obstacles and deadline', () => {
 test('a run without a node and a failed run are explained', () => {
   const cluster = job({ placement: { roles: ['gpu'] } });
   cluster.settle();
-  assert.match(obstacle(ask(cluster, 'service', ['backup']), 'no_node').message, /3 do not have the role gpu.*node-1 lacks the role gpu/);
+  assert.match(
+    obstacle(ask(cluster, 'service', ['backup']), 'no_node').message,
+    /3 do not have the role gpu.*node-1 lacks the role gpu/,
+  );
   obstacle(ask(cluster, 'job-run', ['backup', 'r1']), 'no_node');
   const failed = job(
     {},
@@ -912,7 +1022,8 @@ test('a run without a node and a failed run are explained', () => {
 test('a module without a node that has its driver, and a module that could not start, are explained', () => {
   const run = { driver: 'wasi' as const, command: ['/opt/a.wasm'], digest: `sha256:${'0'.repeat(64)}` };
   const waiting = job({ run });
-  for (const { record } of waiting.tables.nodes.values()) waiting.put('node', { ...record, drivers: ['docker', 'process'] });
+  for (const { record } of waiting.tables.nodes.values())
+    waiting.put('node', { ...record, drivers: ['docker', 'process'] });
   waiting.settle();
   const found = obstacle(ask(waiting, 'service', ['backup']), 'no_node');
   assert.match(`${found.message} ${found.advice}`, /node-1 does not run the driver wasi.*enabled = true/);
@@ -924,7 +1035,10 @@ test('a module without a node that has its driver, and a module that could not s
   const tasks = [{ index: 0, state: 'failed', node_id: 'node-2', attempts: 1, exit_code: 125 }];
   const adviceFor = (more: Parameters<typeof job>[0]): string =>
     obstacle(ask(job(more, { state: 'failed', tasks }), 'job-run', ['backup', 'r1']), 'run_failed').advice;
-  assert.match(adviceFor({ run }), /\/opt\/a.wasm is missing on node-2, its digest is not run.digest.*job logs backup\/r1/);
+  assert.match(
+    adviceFor({ run }),
+    /\/opt\/a.wasm is missing on node-2, its digest is not run.digest.*job logs backup\/r1/,
+  );
   assert.doesNotMatch(adviceFor({}), /digest/);
 });
 
@@ -975,14 +1089,23 @@ test('a job shows its failed run, its running run and the next one', () => {
   const next = (): string[] => ask(cluster, 'service', ['backup']).next.map(({ when }) => when);
   const due = cluster.status('backup')?.next_run_at;
   assert.deepEqual(next(), [deadline, due]);
-  assert.match(ask(cluster, 'service', ['backup']).next[1]?.action ?? '', /starts when r1 ends; it is missed if that takes 60 s longer/);
+  assert.match(
+    ask(cluster, 'service', ['backup']).next[1]?.action ?? '',
+    /starts when r1 ends; it is missed if that takes 60 s longer/,
+  );
   cluster.pass((Date.parse(due ?? '') - cluster.nowMs) / 1000 + 5);
   cluster.settle();
   assert.match(obstacle(ask(cluster, 'service', ['backup']), 'run_under_way').advice, /job stop backup\/r1$/);
   assert.deepEqual(next(), [deadline, timestamp(Date.parse(due ?? '') + 60_001)]);
-  const failed = job({}, { state: 'failed', ended_at: timestamp(cluster.nowMs), tasks: [{ index: 0, state: 'failed', attempts: 1 }] });
+  const failed = job(
+    {},
+    { state: 'failed', ended_at: timestamp(cluster.nowMs), tasks: [{ index: 0, state: 'failed', attempts: 1 }] },
+  );
   failed.settle();
-  assert.match(obstacle(ask(failed, 'service', ['backup']), 'run_failed').advice, /photoncloud-ctl job logs backup\/r1/);
+  assert.match(
+    obstacle(ask(failed, 'service', ['backup']), 'run_failed').advice,
+    /photoncloud-ctl job logs backup\/r1/,
+  );
 });
 
 test('a reason of a newer program keeps its code and text, and has general advice', () => {
@@ -1002,7 +1125,12 @@ test('if a full disk prevents a certificate, the answer names the disk, not the 
   cluster.put('service', serviceOf('web'));
   cluster.settle();
   const node = cluster.node(cluster.instances('web')[0]?.node_id ?? '') ?? assert.fail();
-  const full = { type: 'disk_full', reason: 'disk_full', message: '/data/key.pem: no space left', since: timestamp(cluster.nowMs) };
+  const full = {
+    type: 'disk_full',
+    reason: 'disk_full',
+    message: '/data/key.pem: no space left',
+    since: timestamp(cluster.nowMs),
+  };
   cluster.put('node', { ...node, conditions: [full] });
   const { blocked } = ask(cluster, 'service', ['web']);
   const found = blocked.find(({ reason }) => reason === 'disk_full');
@@ -1051,5 +1179,8 @@ test('a service whose volumes have data on different nodes learns how to bring t
   cluster.put('service', using('backup', 'html', 'rows'));
   cluster.settle();
   const found = obstacle(ask(cluster, 'service', ['backup']), 'data_apart');
-  assert.match(found.advice, /^give one of its volumes another name: photoncloud-ctl edit service backup; or bring the data to one node/);
+  assert.match(
+    found.advice,
+    /^give one of its volumes another name: photoncloud-ctl edit service backup; or bring the data to one node/,
+  );
 });

@@ -1,5 +1,6 @@
-// Explains a record: its desired and actual state, what blocks it and since when, what follows and when, and what happened. The answers
-// come from the plan of the same snapshot, statuses, reasons that agents reported, and recent events.
+// Explains a record: its desired and actual state, what blocks it and since when, what follows and when, and what
+// happened. The answers come from the plan of the same snapshot, statuses, reasons that agents reported, and recent
+// events.
 // Guarantees: pure; decides nothing; every obstacle has advice for the operator.
 // The caller must: pass the plan of the same snapshot.
 import { adviceAfterLoss } from './after-loss.ts';
@@ -68,7 +69,10 @@ export function explain(input: WhyInput, subject: WhySubject): Explanation | und
   }
   if (answer.next.length === 0) {
     answer.next.push({
-      action: answer.blocked.length === 0 ? 'nothing to do, as it matches the desired state' : 'nothing happens without the operator',
+      action:
+        answer.blocked.length === 0
+          ? 'nothing to do, as it matches the desired state'
+          : 'nothing happens without the operator',
       when: 'now',
     });
   }
@@ -89,7 +93,9 @@ function begin(input: WhyInput): Why {
   const corrected = (name: string | undefined, reason: string, advice: string): string => {
     const service = tables.services.get(name ?? '')?.record;
     const [meta, stack] = [tables.meta?.record, tables.stacks.get(service?.stack ?? '')?.record];
-    return service ? adviceAfterLoss({ meta, service, stack, data: () => dataFactsOf(tables) }, reason, advice) : advice;
+    return service
+      ? adviceAfterLoss({ meta, service, stack, data: () => dataFactsOf(tables) }, reason, advice)
+      : advice;
   };
   return {
     ...input,
@@ -103,7 +109,8 @@ function begin(input: WhyInput): Why {
       { reason, details, message, ...reported },
       { since = reported.since, retryAt = reported.retry_at, advice, about } = {},
     ) => {
-      if (answer.blocked.some((one) => one.subject === subject && one.reason === reason && one.message === message)) return;
+      if (answer.blocked.some((one) => one.subject === subject && one.reason === reason && one.message === message))
+        return;
       answer.blocked.push({
         subject,
         reason,
@@ -131,17 +138,23 @@ function explainCluster(why: Why): void {
   for (const { record } of tables.controllers.values()) if (record.distrust) why.block('the store', record.distrust);
   if (leader === undefined) {
     const last = Math.max(
-      ...why.events.filter(({ record }) => record.by?.startsWith('controller/')).map(({ record }) => eventTimeMs(record) ?? 0),
+      ...why.events
+        .filter(({ record }) => record.by?.startsWith('controller/'))
+        .map(({ record }) => eventTimeMs(record) ?? 0),
     );
     why.block('the cluster', explainCode('no_leader', last > 0 ? { last: timestamp(last) } : {}));
   }
   if (brokenMeta && !misfit) blockBroken(why, 'the cluster', brokenMeta, editCommand('cluster'));
 }
 
-/** Adds the cluster or a policy to the answer, with the invalid records whose events it has; false if it does not exist. */
+/**
+ * Adds the cluster or a policy to the answer, with the invalid records whose events it has; false if it does not exist.
+ */
 function explainSettings(why: Why, kind: 'cluster' | 'policy', id: string): boolean {
   const { answer, leader, plan, tables } = why;
-  const broken = [...tables.invalid.values()].filter(({ key }) => sameJson(eventSubjectOf(tables.clusterId, key), { kind, id }));
+  const broken = [...tables.invalid.values()].filter(({ key }) =>
+    sameJson(eventSubjectOf(tables.clusterId, key), { kind, id }),
+  );
   for (const one of broken.filter((other) => other.kind !== 'cluster'))
     blockBroken(why, shortKey(why, one.key), one, editCommand(one.kind, ...Object.values(one.ids)));
   if (kind === 'policy') {
@@ -149,33 +162,40 @@ function explainSettings(why: Why, kind: 'cluster' | 'policy', id: string): bool
     if (source !== undefined) answer.desired.push(`a policy for calls from ${source} to ${target}`);
     return source !== undefined || broken.length > 0;
   }
-  answer.desired.push('a leading controller, and a store that takes writes. For services and nodes: photoncloud-ctl status');
+  answer.desired.push(
+    'a leading controller, and a store that takes writes. For services and nodes: photoncloud-ctl status',
+  );
   answer.actual.push(`${leader ?? 'no controller'} leads`);
   explainFloating(why);
   if (plan.massLoss) why.block('the cluster', explainCode('mass_loss', { nodes: plan.lostCount }));
   return id === tables.clusterId && (tables.meta !== undefined || broken.length > 0);
 }
 
-/** Adds a sealed or lost master key to the answer. Even a service without secrets can wait for it, such as for a registry login. */
+/**
+ * Adds a sealed or lost master key to the answer. Even a service without secrets can wait for it, such as for a
+ * registry login.
+ */
 function explainMasterKey(why: Why, name: string): void {
   const { controllers, masterKeys, services } = why.tables;
   if (why.answer.blocked.length === 0 && secretsOf(services.get(name)?.record ?? {}).length === 0) return;
   for (const problem of keyProblems(masterKeys?.record, recordsOf(controllers)))
-    if (problem.code === 'sealed' || problem.code === 'master_key_lost') why.block('the cluster', explainReason(problem));
+    if (problem.code === 'sealed' || problem.code === 'master_key_lost')
+      why.block('the cluster', explainReason(problem));
 }
 
 function historyOf(events: readonly Entry<Event>[], subject: WhySubject): Event[] {
   const id = eventId(subject.kind, subject.ids);
   const about = events.filter(
-    ({ record }) => (record.kind === subject.kind && record.id === id) || (subject.kind === 'service' && record.service === id),
+    ({ record }) =>
+      (record.kind === subject.kind && record.id === id) || (subject.kind === 'service' && record.service === id),
   );
   about.sort((a, b) => (eventTimeMs(a.record) ?? 0) - (eventTimeMs(b.record) ?? 0) || a.modRevision - b.modRevision);
   return about.slice(-mostHistory).map(({ record }) => record);
 }
 
 /**
- * Reconstructs the memory of the leading controller from records and events: since when nodes are lost and instances ready, and which ports
- * are in use. `term`: create_revision of the leader key, undefined if no controller leads.
+ * Reconstructs the memory of the leading controller from records and events: since when nodes are lost and instances
+ * ready, and which ports are in use. `term`: create_revision of the leader key, undefined if no controller leads.
  */
 export function memoryOfRecords(
   tables: ClusterTables,
@@ -200,7 +220,9 @@ export function memoryOfRecords(
     avoid(id, routePortsTaken(record));
   }
   const readyAt = new Map(
-    events.filter(({ record }) => record.reason === 'ready').map(({ record }) => [`${record.service}/${record.id}`, record.last_at]),
+    events
+      .filter(({ record }) => record.reason === 'ready')
+      .map(({ record }) => [`${record.service}/${record.id}`, record.last_at]),
   );
   const readySinceMs = new Map<string, number>();
   for (const [service, row] of tables.instances) {
@@ -214,10 +236,18 @@ export function memoryOfRecords(
   // A new leader does not count nodes as lost yet.
   const waitMs = 2000 * timingsOf(tables.meta?.record).lease_s;
   const noted = term === undefined ? [] : lossesNoted(tables, events, term).map((text) => at(text) - waitMs);
-  return { ...emptyMemory(), leaderSinceMs: Math.min(monotonicMs, ...noted), absentSinceMs, readySinceMs, avoidedPorts };
+  return {
+    ...emptyMemory(),
+    leaderSinceMs: Math.min(monotonicMs, ...noted),
+    absentSinceMs,
+    readySinceMs,
+    avoidedPorts,
+  };
 }
 
-/** Returns the times when the leading controller marked nodes as lost, from the nodes and from the statuses of services. */
+/**
+ * Returns the times when the leading controller marked nodes as lost, from the nodes and from the statuses of services.
+ */
 function lossesNoted(tables: ClusterTables, events: readonly Entry<Event>[], term: number): string[] {
   const times: string[] = [];
   for (const [id, { modRevision, record }] of tables.nodes) {
@@ -228,6 +258,7 @@ function lossesNoted(tables: ClusterTables, events: readonly Entry<Event>[], ter
     times.push((parseTimestamp(lostAt) ?? 0) > (parseTimestamp(lost.since) ?? 0) ? lostAt : lost.since);
   }
   for (const { modRevision, record } of tables.statuses.values())
-    if (modRevision > term) times.push(...record.blocked.filter(({ reason }) => reason === 'node_lost').map(({ since }) => since));
+    if (modRevision > term)
+      times.push(...record.blocked.filter(({ reason }) => reason === 'node_lost').map(({ since }) => since));
   return times;
 }

@@ -14,7 +14,15 @@ function serving() {
     const endpoints = members.map((member) => `https://${ipOf(member)}:2379`);
     cluster.put(
       'controller',
-      { controller_id: id, api: [`https://${ipOf(id)}:7443`], master_key_ids: [], node_addresses: [], ca_ids: [], endpoints, version: '1' },
+      {
+        controller_id: id,
+        api: [`https://${ipOf(id)}:7443`],
+        master_key_ids: [],
+        node_addresses: [],
+        ca_ids: [],
+        endpoints,
+        version: '1',
+      },
       id,
     );
   };
@@ -48,7 +56,10 @@ test('the route stays while a controller is stopped, and ends when its machine h
 
 test("no service gets the dashboard's host name, or a wildcard that matches it", () => {
   const { cluster, tableOf } = serving();
-  cluster.put('service', serviceOf('web', { routes: [{ host, path: '/login' }, { host: '*.shop.com' }, { host: 'www.shop.com' }] }));
+  cluster.put(
+    'service',
+    serviceOf('web', { routes: [{ host, path: '/login' }, { host: '*.shop.com' }, { host: 'www.shop.com' }] }),
+  );
   for (const id of ['n1', 'n3'])
     assert.deepEqual(
       tableOf(id)?.routes.map((route) => route.host),

@@ -1,6 +1,7 @@
 // Decides which ingress nodes serve the dashboard's host name (ADR 19). Pure.
-// Guarantees: only a node whose verified address is that of a controller serves it, or gets its challenges. A node can't state that: it
-// writes no record of a controller, and gets an address only after a connection has shown it there.
+// Guarantees: only a node whose verified address is that of a controller serves it, or gets its challenges. A node
+// can't state that: it writes no record of a controller, and gets an address only after a connection has shown it
+// there.
 import { normalizedIp } from '#model/core/address.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -24,10 +25,15 @@ export function verifiedIpOf({ nodes }: ClusterTables, id: string): string | und
   return node && node.joined_from === undefined ? normalizedIp(node.ip) : undefined;
 }
 
-/** Returns the port of the controller at an address. The `published` one stays through a restart, until the machine has left the store too. */
+/**
+ * Returns the port of the controller at an address. The `published` one stays through a restart, until the machine has
+ * left the store too.
+ */
 export function controllerPortOf(tables: ClusterTables, ip: string, published: number | undefined): number | undefined {
   const controllers = [...tables.controllers.values()].map(({ record }) => record);
-  const ports = controllers.flatMap(({ api }) => api.map(ipAndPortOf)).flatMap((api) => (api.ip === ip ? [api.port] : []));
+  const ports = controllers
+    .flatMap(({ api }) => api.map(ipAndPortOf))
+    .flatMap((api) => (api.ip === ip ? [api.port] : []));
   if (ports.length > 0) return Math.min(...ports);
   const isMember = controllers.some(({ endpoints }) => endpoints.some((url) => ipAndPortOf(url).ip === ip));
   return controllers.length === 0 || isMember ? published : undefined;

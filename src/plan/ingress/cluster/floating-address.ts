@@ -9,8 +9,14 @@ import { controllerPortOf, verifiedIpOf } from './dashboard.ts';
 
 type Floating = NonNullable<IngressTable['floating']>;
 
-/** Returns the part `floating` of the table of each of the ingress `nodes`; while the cluster's record is unreadable, the published one. */
-export function settleFloatingAddress(tables: ClusterTables, nodes: readonly NodeView[]): ReadonlyMap<string, Floating | undefined> {
+/**
+ * Returns the part `floating` of the table of each of the ingress `nodes`; while the cluster's record is unreadable,
+ * the published one.
+ */
+export function settleFloatingAddress(
+  tables: ClusterTables,
+  nodes: readonly NodeView[],
+): ReadonlyMap<string, Floating | undefined> {
   const publishedOn = (id: string): Floating | undefined => tables.ingress.get(id)?.record.floating;
   if (!tables.meta) return new Map(nodes.map(({ id }) => [id, publishedOn(id)]));
   const address = floatingAddressOf(tables.meta.record);
@@ -18,10 +24,15 @@ export function settleFloatingAddress(tables: ClusterTables, nodes: readonly Nod
   if (address === undefined || ownerOfAddress(address, records) !== undefined) return new Map();
   const isClaimed = nodes.some(({ entry, id }) => {
     const [published, reported] = [publishedOn(id), entry?.record.floating];
-    return (published?.address === address && published.is_claimed) || (reported?.address === address && reported.state === 'holding');
+    return (
+      (published?.address === address && published.is_claimed) ||
+      (reported?.address === address && reported.state === 'holding')
+    );
   });
   // The keepalived of a node with an unreadable record still runs, and would take the address if its peers fell silent.
-  const unreadable = [...tables.ingress.keys()].flatMap((id) => (tables.nodes.has(id) ? [] : (publishedOn(id)?.ip ?? [])));
+  const unreadable = [...tables.ingress.keys()].flatMap((id) =>
+    tables.nodes.has(id) ? [] : (publishedOn(id)?.ip ?? []),
+  );
   const all = [...new Set([...nodes.flatMap(({ id }) => verifiedIpOf(tables, id) ?? []), ...unreadable])].sort();
   return new Map(
     nodes.map(({ id, intent }) => {

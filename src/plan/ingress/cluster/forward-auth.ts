@@ -1,6 +1,6 @@
 // Decides whether ingress nodes ask the service in `forward_auth` of a route. Pure.
-// Guarantees: a route reaches only a service that its own service may call. While a policy or the cluster's record is invalid, the
-// published routes decide.
+// Guarantees: a route reaches only a service that its own service may call. While a policy or the cluster's record is
+// invalid, the published routes decide.
 import { calledName, type CalledPort } from '#model/core/address.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import type { ForwardAuth } from '#model/ingress/route-options.ts';
@@ -22,7 +22,9 @@ export function authRefusal(tables: ClusterTables, source: string, auth: Forward
   const meta = tables.meta?.record;
   const broken = [...tables.invalid.values()].find(({ kind }) => kind === 'policy');
   if (!meta || broken) {
-    const isPublished = publishedAuth(tables).some((one) => one.source === source && calledName(one.auth) === calledName(auth));
+    const isPublished = publishedAuth(tables).some(
+      (one) => one.source === source && calledName(one.auth) === calledName(auth),
+    );
     return isPublished ? undefined : refusal(`${broken?.key ?? 'the record of the cluster'} is invalid`);
   }
   if (source === target) return undefined;
@@ -32,9 +34,16 @@ export function authRefusal(tables: ClusterTables, source: string, auth: Forward
   return allowed ? undefined : refusal(`${describeAccess(rule)} denies it`);
 }
 
-/** Returns the networks of a service. A new one has no address yet, and an invalid one keeps the networks of its address. */
+/**
+ * Returns the networks of a service. A new one has no address yet, and an invalid one keeps the networks of its
+ * address.
+ */
 function networksOf({ addresses, services }: ClusterTables, name: string): readonly string[] {
   const service = services.get(name)?.record;
   if (service) return joinedNetworksOf(service);
-  return networksInAddresses([...addresses.values()].map(({ record }) => record).filter((one) => one.service === name)).get(name) ?? [];
+  return (
+    networksInAddresses([...addresses.values()].map(({ record }) => record).filter((one) => one.service === name)).get(
+      name,
+    ) ?? []
+  );
 }

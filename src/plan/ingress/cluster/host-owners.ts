@@ -1,6 +1,6 @@
 // Decides which stack has a host name. Pure. The services without a stack count as one stack.
-// Guarantees: a name stays with its stack while the status of one of its services lists it, whatever the age of other services. A wildcard
-// and the names that it matches never belong to different stacks.
+// Guarantees: a name stays with its stack while the status of one of its services lists it, whatever the age of other
+// services. A wildcard and the names that it matches never belong to different stacks.
 import type { Entry } from '#model/store/entry.ts';
 import type { Service, ServiceStatus } from '#model/core/generated.ts';
 import { wildcardOf } from '#model/ingress/routes.ts';
@@ -24,7 +24,9 @@ export function settleHosts(
   /** For each wildcard, one owner from each stack that has a name below it. */
   const below = new Map<string, HostOwner[]>();
   const rivalOf = (host: string, stack?: string): HostOwner | undefined =>
-    [owners.get(host), owners.get(wildcardOf(host)), ...(below.get(host) ?? [])].find((owner) => owner && owner.stack !== stack);
+    [owners.get(host), owners.get(wildcardOf(host)), ...(below.get(host) ?? [])].find(
+      (owner) => owner && owner.stack !== stack,
+    );
   const take = (owner: HostOwner): void => {
     const { host, stack } = owner;
     if (owners.has(host) || rivalOf(host, stack)) return;
@@ -35,13 +37,16 @@ export function settleHosts(
   const routed = services.filter(({ record }) => record.routes);
   const records = new Map(routed.map(({ record }) => [record.name, record]));
   const holding = [...statuses].filter(([, { record }]) => record.hosts);
-  for (const [service, { record }] of holding.sort(([, a], [, b]) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1))) {
+  for (const [service, { record }] of holding.sort(
+    ([, a], [, b]) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1),
+  )) {
     // A service that joins a stack brings its names.
     const stack = (records.get(service) ?? record.hosts)?.stack;
     for (const host of record.hosts?.names ?? []) take({ host, service, stack });
   }
   // Of new claims, the earlier write wins: an old service can get a route at any time.
   for (const { record } of routed.sort((a, b) => a.modRevision - b.modRevision || (a.key < b.key ? -1 : 1)))
-    for (const { host } of record.routes ?? []) if (host !== undefined) take({ host, service: record.name, stack: record.stack });
+    for (const { host } of record.routes ?? [])
+      if (host !== undefined) take({ host, service: record.name, stack: record.stack });
   return rivalOf;
 }

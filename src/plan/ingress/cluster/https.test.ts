@@ -22,7 +22,10 @@ test('by default only the names that the ACME server can certify have HTTPS', ()
   const hosts = ['shop.com', '*.shop.com', 'shop.internal', '10.0.0.1', 'intranet', 'localhost'];
   const cluster = serving(...hosts.map((host) => ({ host })), { host: 'plain.com', tls: 'off' });
   assert.deepEqual(hostsOf(cluster), ['shop.com acme']);
-  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), acme: { directory: 'https://ca.internal/dir' } });
+  cluster.put('cluster', {
+    ...(cluster.tables.meta?.record ?? assert.fail()),
+    acme: { directory: 'https://ca.internal/dir' },
+  });
   assert.deepEqual(hostsOf(cluster), ['intranet acme', 'shop.com acme', 'shop.internal acme']);
 });
 

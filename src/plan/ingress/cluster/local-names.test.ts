@@ -29,7 +29,12 @@ test('one node of each site announces, and keeps the task until it is drained, l
   assert.deepEqual(announcers(cluster), ['n1']);
   cluster.live('n2');
   assert.deepEqual(announcers(cluster), ['n1']);
-  const down = { type: 'caddy_unreachable', reason: 'caddy_unreachable', message: 'down', since: '2026-12-01T00:00:00Z' };
+  const down = {
+    type: 'caddy_unreachable',
+    reason: 'caddy_unreachable',
+    message: 'down',
+    since: '2026-12-01T00:00:00Z',
+  };
   assert.deepEqual(announcers(cluster, 'n1', { conditions: [down] }), ['n2']);
   assert.deepEqual(announcers(cluster, 'n2', { labels: { site: 'home' } }), ['n1', 'n2']);
 });
@@ -43,7 +48,10 @@ function namesWith(cluster: ModelCluster, service: string, hosts: string[]): unk
 test('only a node itself announces its name', () => {
   const cluster = serving();
   cluster.addNode('n3', { hostname: 'store.example' });
-  assert.deepEqual(namesWith(cluster, 'thief', ['n0.local', 'n2.local', 'n3.local', 'store.local']), [['shop.local'], ['n2.local']]);
+  assert.deepEqual(namesWith(cluster, 'thief', ['n0.local', 'n2.local', 'n3.local', 'store.local']), [
+    ['shop.local'],
+    ['n2.local'],
+  ]);
 });
 
 test('neither further names nor one that DNS cannot carry displace an announced name', () => {

@@ -1,6 +1,6 @@
 // Decides which ingress node announces which `.local` names.
-// Guarantees: one node for each site and subnet. It keeps the task while it is fit, and while no other node is. A report of a node counts
-// only at its own site. No node announces the name of another node.
+// Guarantees: one node for each site and subnet. It keeps the task while it is fit, and while no other node is. A
+// report of a node counts only at its own site. No node announces the name of another node.
 import { isLocalName, localNamesOf } from '#model/ingress/local-names.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
@@ -20,7 +20,10 @@ function rankOf(node: NodeView, announces: boolean): number {
   return faults.reduce((rank, fault) => rank * 2 + Number(fault), 0);
 }
 
-/** Returns the names that each of the ingress `nodes` announces. Takes the names from lost ones, whose tables get no other changes. */
+/**
+ * Returns the names that each of the ingress `nodes` announces. Takes the names from lost ones, whose tables get no
+ * other changes.
+ */
 export function settleLocalNames(
   context: PlanContext,
   nodes: readonly NodeView[],
@@ -36,14 +39,19 @@ export function settleLocalNames(
     .sort();
   if (hosts.length + published.size === 0) return new Map();
   const unreadable = [...context.invalid.nodes.keys()].map((id) => ({ node_id: id }));
-  const ofMachines = new Set([...context.nodes.known.flatMap(({ entry }) => entry?.record ?? []), ...unreadable].flatMap(localNamesOf));
+  const ofMachines = new Set(
+    [...context.nodes.known.flatMap(({ entry }) => entry?.record ?? []), ...unreadable].flatMap(localNamesOf),
+  );
   const rank = (node: NodeView): number =>
     rankOf(
       node,
       publishedOn(node.id).some((host) => !ofMachines.has(host)),
     );
   const connected = nodes.filter(({ entry }) => entry?.record.local_names?.lan);
-  const networks = Map.groupBy(connected, ({ entry }) => `${entry?.record.local_names?.lan?.subnet} ${siteOf(entry?.record) ?? ''}`);
+  const networks = Map.groupBy(
+    connected,
+    ({ entry }) => `${entry?.record.local_names?.lan?.subnet} ${siteOf(entry?.record) ?? ''}`,
+  );
   const chosen = new Set([...networks.values()].flatMap((all) => all.sort((a, b) => rank(a) - rank(b))[0]?.id ?? []));
   for (const { id } of nodes.filter(({ health }) => health !== 'alive')) {
     const table = ingress.get(id);

@@ -9,13 +9,21 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import type { Claim } from './claim.ts';
 
-/** Returns the current version of a secret, or `published` while its record is invalid; undefined if the secret does not exist. */
+/**
+ * Returns the current version of a secret, or `published` while its record is invalid; undefined if the secret does not
+ * exist.
+ */
 export function currentVersion(context: PlanContext, id: SecretId, published: string | undefined): string | undefined {
   const { invalid, secrets } = context.snapshot.tables;
-  return invalid.has(context.key('secret', id.scope, id.name)) ? published : secrets.get(secretKey(id))?.record.versions[0]?.version;
+  return invalid.has(context.key('secret', id.scope, id.name))
+    ? published
+    : secrets.get(secretKey(id))?.record.versions[0]?.version;
 }
 
-/** Returns the secret versions for the services with a published route, if any. Adds a condition to `problems` for each missing secret. */
+/**
+ * Returns the secret versions for the services with a published route, if any. Adds a condition to `problems` for each
+ * missing secret.
+ */
 export function settleSecrets(
   context: PlanContext,
   claims: readonly Claim[],
@@ -23,23 +31,33 @@ export function settleSecrets(
   problems: Map<string, ReportedCondition[]>,
 ): IngressTable['secrets'] {
   const { ingress, services } = context.snapshot.tables;
-  const published = new Map([...ingress.values()].flatMap(({ record }) => record.secrets ?? []).map((one) => [secretKey(one), one]));
+  const published = new Map(
+    [...ingress.values()].flatMap(({ record }) => record.secrets ?? []).map((one) => [secretKey(one), one]),
+  );
   const settled = new Map<string, SecretVersionId>();
   const keptOf = publishedSecretsOf(hosts);
   for (const [name, own] of Map.groupBy(claims, ({ service }) => service)) {
     const service = own[0]?.isKept ? undefined : services.get(name)?.record;
-    for (const id of service ? routeSecretsOf(service) : own.flatMap((claim) => keptOf({ ...claim, ...claim.options }))) {
+    for (const id of service
+      ? routeSecretsOf(service)
+      : own.flatMap((claim) => keptOf({ ...claim, ...claim.options }))) {
       const version = currentVersion(context, id, published.get(secretKey(id))?.version);
       const missing = version === undefined && service && secretMissing({ ...id, version }, [], service);
       if (version !== undefined) settled.set(secretKey(id), { ...id, version });
-      if (missing) problems.set(name, [...(problems.get(name) ?? []), { type: 'secret_missing', ...explainReason(missing) }]);
+      if (missing)
+        problems.set(name, [...(problems.get(name) ?? []), { type: 'secret_missing', ...explainReason(missing) }]);
     }
   }
   return settled.size === 0 ? undefined : [...settled.values()].sort((a, b) => (secretKey(a) < secretKey(b) ? -1 : 1));
 }
 
-/** Returns the version of the proxy key for a node that serves the dashboard. While there is no key, a request for any version creates it. */
+/**
+ * Returns the version of the proxy key for a node that serves the dashboard. While there is no key, a request for any
+ * version creates it.
+ */
 export function proxyKeyVersion(context: PlanContext, nodeId: string): SecretVersionId {
-  const published = context.snapshot.tables.ingress.get(nodeId)?.record.secrets?.find((one) => secretKey(one) === secretKey(proxyKey));
+  const published = context.snapshot.tables.ingress
+    .get(nodeId)
+    ?.record.secrets?.find((one) => secretKey(one) === secretKey(proxyKey));
   return { ...proxyKey, version: currentVersion(context, proxyKey, published?.version) ?? '0'.repeat(16) };
 }

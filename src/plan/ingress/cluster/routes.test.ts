@@ -22,8 +22,10 @@ function deploy(cluster: ModelCluster, name: string, routes: NonNullable<Service
 }
 
 const routesOf = (cluster: ModelCluster) => cluster.tables.ingress.get('a')?.record.routes ?? [];
-const served = (cluster: ModelCluster): string[] => routesOf(cluster).map(({ host, path, service }) => `${host}${path} ${service}`);
-const reasonsOf = (cluster: ModelCluster, service: string) => cluster.status(service)?.conditions.map(({ reason }) => reason);
+const served = (cluster: ModelCluster): string[] =>
+  routesOf(cluster).map(({ host, path, service }) => `${host}${path} ${service}`);
+const reasonsOf = (cluster: ModelCluster, service: string) =>
+  cluster.status(service)?.conditions.map(({ reason }) => reason);
 
 for (const [owned, claimed] of [
   ['shop.example', { host: 'shop.example' }],
@@ -42,7 +44,10 @@ for (const [owned, claimed] of [
       assert.deepEqual(served(cluster), [`a.b.example/ ${rival}`, `${owned}/ shop-web`]);
       assert.deepEqual(reasonsOf(cluster, rival), ['host_taken']);
       deploy(cluster, 'shop-web', []);
-      assert.deepEqual([routesOf(cluster).map(({ service }) => service), reasonsOf(cluster, rival)], [[rival, rival], []]);
+      assert.deepEqual(
+        [routesOf(cluster).map(({ service }) => service), reasonsOf(cluster, rival)],
+        [[rival, rival], []],
+      );
     });
 
 test('a stack keeps its host name without an ingress node, with an invalid record, and when another service takes the route', () => {
@@ -83,9 +88,18 @@ test('forward_auth gets a port only while the service may call its target, and i
   };
   assert.equal(admitsIngress(), undefined);
   const called = () => cluster.assignments('ingress')[0]?.mesh.upstreams?.map(({ service }) => service);
-  assert.deepEqual([routesOf(cluster)[0]?.auth_addr, called(), reasonsOf(cluster, 'web')], [undefined, ['web'], ['auth_refused']]);
+  assert.deepEqual(
+    [routesOf(cluster)[0]?.auth_addr, called(), reasonsOf(cluster, 'web')],
+    [undefined, ['web'], ['auth_refused']],
+  );
 
-  const policy: MTLSPolicy = { policy_id: 'p', environment: 'test', source_service: 'web', target_service: 'login', access: 'allow' };
+  const policy: MTLSPolicy = {
+    policy_id: 'p',
+    environment: 'test',
+    source_service: 'web',
+    target_service: 'login',
+    access: 'allow',
+  };
   cluster.put('policy', policy, 'p');
   cluster.settle();
   assert.deepEqual([called(), reasonsOf(cluster, 'web')], [['login', 'web'], []]);
@@ -103,7 +117,10 @@ test('forward_auth gets a port only while the service may call its target, and i
   cluster.put('policy', { ...policy, access: 'deny' }, 'p');
   cluster.put('cluster', meta);
   cluster.settle();
-  assert.deepEqual([routesOf(cluster)[0]?.auth_addr, cluster.tables.ingress.get('a')?.record.proxies], [undefined, undefined]);
+  assert.deepEqual(
+    [routesOf(cluster)[0]?.auth_addr, cluster.tables.ingress.get('a')?.record.proxies],
+    [undefined, undefined],
+  );
   assert.equal(admitsIngress(), undefined);
 });
 
@@ -131,7 +148,11 @@ test('routes that are too large for the table cost only their own stack, even if
   const cluster = withIngress();
   const deployLarge = (stack: string, count: number): void => {
     for (let at = 10; at < 10 + count; at++) {
-      const routes = ['/a', '/b'].map((path) => ({ host: `${stack}${at}.example`, path, unavailable_page: 'a'.repeat(16_000) }));
+      const routes = ['/a', '/b'].map((path) => ({
+        host: `${stack}${at}.example`,
+        path,
+        unavailable_page: 'a'.repeat(16_000),
+      }));
       cluster.put('service', serviceOf(`${stack}-${at}`, { stack, routes, replicas: 0 }));
     }
   };
@@ -141,7 +162,8 @@ test('routes that are too large for the table cost only their own stack, even if
   cluster.settle();
   deploy(cluster, 'shop-web', [{ host: 'shop.example' }]);
   assert.ok(JSON.stringify(cluster.tables.ingress.get('a')?.record).length < maxRecordBytes);
-  const countOf = (stack: string): number => routesOf(cluster).filter(({ service }) => service.startsWith(stack)).length;
+  const countOf = (stack: string): number =>
+    routesOf(cluster).filter(({ service }) => service.startsWith(stack)).length;
   assert.deepEqual([countOf('evil'), countOf('blog'), countOf('shop')], [2 * 7, 2 * 25, 1]);
   assert.deepEqual([reasonsOf(cluster, 'evil-10'), reasonsOf(cluster, 'evil-29')], [[], ['routes_too_large']]);
 });
@@ -153,7 +175,10 @@ const largeRoutes = (host: string, count: number): NonNullable<Service['routes']
 function almostFull(): ModelCluster {
   const cluster = withIngress();
   for (let at = 0; at < 33; at++)
-    cluster.put('service', serviceOf(`blog-${at}`, { stack: 'blog', routes: largeRoutes(`blog${at}.example`, 3), replicas: 0 }));
+    cluster.put(
+      'service',
+      serviceOf(`blog-${at}`, { stack: 'blog', routes: largeRoutes(`blog${at}.example`, 3), replicas: 0 }),
+    );
   return cluster;
 }
 
@@ -175,7 +200,10 @@ test('a service whose routes grow beyond the limit keeps those that it had, with
   deploy(cluster, 'shop-web', [{ host, basic_auth: 'other' }, ...largeRoutes(host, 3)]);
   deploy(cluster, 'wiki-web', largeRoutes('wiki.example', 2));
   assert.deepEqual(cluster.tables.ingress.get('a')?.record, table);
-  assert.deepEqual([reasonsOf(cluster, 'shop-web'), reasonsOf(cluster, 'wiki-web')], [['routes_too_large'], ['routes_too_large']]);
+  assert.deepEqual(
+    [reasonsOf(cluster, 'shop-web'), reasonsOf(cluster, 'wiki-web')],
+    [['routes_too_large'], ['routes_too_large']],
+  );
   const stored = [...cluster.store].map(([key, value]) => ({ key, ...value, lease: '0' }));
   const ordered = userKinds.flatMap((kind) => stored.filter(({ key }) => key.startsWith(prefixOf(clusterId, kind))));
   for (const name of ['users', 'certificate'])
@@ -190,7 +218,11 @@ test('a service whose routes grow beyond the limit keeps those that it had, with
 
 test('a service whose routes grow beyond the limit keeps no host that it has released, and no path that another service gets', () => {
   const cluster = almostFull();
-  deploy(cluster, 'shop-web', [{ host: 'shop.example' }, { host: 'shop.example', path: '/api' }, { host: 'old.example' }]);
+  deploy(cluster, 'shop-web', [
+    { host: 'shop.example' },
+    { host: 'shop.example', path: '/api' },
+    { host: 'old.example' },
+  ]);
   deploy(cluster, 'shop-web', largeRoutes('shop.example', 3));
   deploy(cluster, 'shop-api', [{ host: 'shop.example', path: '/api' }]);
   assert.deepEqual(
@@ -219,7 +251,10 @@ function hasSpaceForSmallStack(cluster: ModelCluster): boolean {
 test('a large stack takes no space of small ones by adding services while its others keep their routes', () => {
   const cluster = almostFull();
   const put = (at: number, count: number) =>
-    cluster.put('service', serviceOf(`blog-${at}`, { stack: 'blog', routes: largeRoutes(`blog${at}.example`, count), replicas: 0 }));
+    cluster.put(
+      'service',
+      serviceOf(`blog-${at}`, { stack: 'blog', routes: largeRoutes(`blog${at}.example`, count), replicas: 0 }),
+    );
   cluster.settle();
   for (let at = 0; at < 33; at++) put(at, 4);
   for (let at = 33; at < 61; at++) {

@@ -1,8 +1,9 @@
 // Routes: which service has which host and path, and what each ingress node serves.
-// Guarantees: a host name belongs to one stack. If two of its services claim the same path, the older one keeps it and the other one gets a
-// condition. The most specific route comes first.
+// Guarantees: a host name belongs to one stack. If two of its services claim the same path, the older one keeps it and
+// the other one gets a condition. The most specific route comes first.
 // A route and its local port are published in one transaction, and the port stays until no published table uses it. A
-// broken service keeps its published routes: an unreadable table is not replaced while it may have routes of an unreadable service.
+// broken service keeps its published routes: an unreadable table is not replaced while it may have routes of an
+// unreadable service.
 import { type CalledPort, calledName, parseCalledName } from '#model/core/address.ts';
 import { compareTexts } from '#model/core/compare.ts';
 import { appAddrOf } from '#model/nodes/defaults.ts';
@@ -71,16 +72,33 @@ export function planIngress(context: PlanContext): IngressPlan {
   for (const node of nodes) {
     if (!node.entry || node.health !== 'alive') continue;
     const dashboard = dashboards.get(node.id);
-    const https = httpsOf(context, node.id, dashboard ? [...hosts, { host: dashboard.host, tls: 'acme' }] : hosts, serving);
+    const https = httpsOf(
+      context,
+      node.id,
+      dashboard ? [...hosts, { host: dashboard.host, tls: 'acme' }] : hosts,
+      serving,
+    );
     const secrets = dashboard ? [...(ofRoutes ?? []), proxyKeyVersion(context, node.id)] : ofRoutes;
-    const served = { announces: localNames.get(node.id), claims, dashboard, floating: floating.get(node.id), https, secrets, streamsOf };
-    for (const called of publish(context, node, node.entry.record, served, unreported)) routed.add(parseCalledName(called).service);
+    const served = {
+      announces: localNames.get(node.id),
+      claims,
+      dashboard,
+      floating: floating.get(node.id),
+      https,
+      secrets,
+      streamsOf,
+    };
+    for (const called of publish(context, node, node.entry.record, served, unreported))
+      routed.add(parseCalledName(called).service);
   }
   withdraw(context, new Set(serving));
   return { conflicts, hostsOf, isRouted: (service) => routed.has(service) };
 }
 
-/** Gives each path to the oldest service of the host's stack that claims it. `published`: claims of services with unreadable records. */
+/**
+ * Gives each path to the oldest service of the host's stack that claims it. `published`: claims of services with
+ * unreadable records.
+ */
 export function settleRoutes(
   services: readonly Entry<Service>[],
   statuses: Statuses,
@@ -140,7 +158,10 @@ function explainConflict({ claim: { host, path, service }, holder, owner }: Rout
 }
 
 /** Decides which service gets each host and path, in the order of the table. */
-function settleClaims(context: PlanContext, reported: Map<string, ReportedCondition[]>): ReturnType<typeof settleRoutes> {
+function settleClaims(
+  context: PlanContext,
+  reported: Map<string, ReportedCondition[]>,
+): ReturnType<typeof settleRoutes> {
   const { tables } = context.snapshot;
   const settled = settleRoutes([...tables.services.values()], tables.statuses, publishedOfBroken(context));
   const report = (service: string, condition: ReportedCondition): void =>
@@ -151,7 +172,8 @@ function settleClaims(context: PlanContext, reported: Map<string, ReportedCondit
   }
   const dashboard = dashboardHostOf(tables);
   // On the other nodes, a wildcard would get the dashboard's requests with their sessions.
-  const isReserved = ({ host }: Claim): boolean => dashboard !== undefined && [dashboard, wildcardOf(dashboard)].includes(host);
+  const isReserved = ({ host }: Claim): boolean =>
+    dashboard !== undefined && [dashboard, wildcardOf(dashboard)].includes(host);
   for (const { host, service } of settled.claims.filter(isReserved)) {
     const explained = explain('host_reserved', { host, service, dashboard: dashboard ?? '' });
     report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
@@ -235,8 +257,8 @@ interface Served {
 }
 
 /**
- * Updates the table and the mesh-only assignment of an ingress node in one transaction. Returns the services, with their extra ports, that
- * the node may still route to.
+ * Updates the table and the mesh-only assignment of an ingress node in one transaction. Returns the services, with
+ * their extra ports, that the node may still route to.
  */
 function publish(
   context: PlanContext,
@@ -252,7 +274,8 @@ function publish(
   const assignmentKey = context.key('assignment', node.id, reservedService, id);
   const before = tables.assignments.get(reservedService)?.get(assignmentKey);
   const leading = new Set((table?.record.routes ?? []).map(calledName));
-  for (const { auth_addr: asked, forward_auth: auth } of table?.record.routes ?? []) if (auth && asked) leading.add(calledName(auth));
+  for (const { auth_addr: asked, forward_auth: auth } of table?.record.routes ?? [])
+    if (auth && asked) leading.add(calledName(auth));
   if (context.invalid.ingress.has(node.id)) {
     // The agent still serves the last table that it could read.
     for (const called of before?.record.mesh.upstreams ?? []) leading.add(calledName(called));
@@ -262,14 +285,21 @@ function publish(
       return leading;
     }
   }
-  if (isBehind(context, node)) for (const called of before?.record.mesh.upstreams ?? []) leading.add(calledName(called));
+  if (isBehind(context, node))
+    for (const called of before?.record.mesh.upstreams ?? []) leading.add(calledName(called));
   const called = [
-    ...new Set([...claims.map(calledName), ...claims.flatMap(({ auth }) => (auth ? [calledName(auth)] : [])), ...leading]),
+    ...new Set([
+      ...claims.map(calledName),
+      ...claims.flatMap(({ auth }) => (auth ? [calledName(auth)] : [])),
+      ...leading,
+    ]),
   ].sort();
   const streams = streamsOf(node.id, before?.record);
   // The assignment stays, even without routes: its deletion would release ports on which the sidecar still listens.
   const assignment =
-    called.length + streams.length === 0 && !before ? undefined : withStreams(meshOnly(context, node, id, called, before), streams);
+    called.length + streams.length === 0 && !before
+      ? undefined
+      : withStreams(meshOnly(context, node, id, called, before), streams);
   const addr = appAddrOf(record);
   const binds = new Map(assignment?.mesh.upstreams?.map((upstream) => [calledName(upstream), upstream.bind]));
   const addressOf = (target: CalledPort | undefined): string | undefined => {
@@ -281,10 +311,14 @@ function publish(
     return upstream === undefined ? [] : [routeOf(tables.clusterId, claim, upstream, addressOf(claim.auth))];
   });
   const proxies = tables.meta ? tables.meta.record.ingress : table?.record.proxies;
-  if (routes.length < claims.length) context.blocked.push({ key: tableKey, ...explain('no_free_port', { node: node.id }) });
+  if (routes.length < claims.length)
+    context.blocked.push({ key: tableKey, ...explain('no_free_port', { node: node.id }) });
   const writes: RecordWrite[] = [];
   const derived = { ...parts, proxies, routes };
-  if (!table || Object.entries(derived).some(([name, value]) => !sameJson(table.record[name as keyof typeof derived], value))) {
+  if (
+    !table ||
+    Object.entries(derived).some(([name, value]) => !sameJson(table.record[name as keyof typeof derived], value))
+  ) {
     const { announces, dashboard, floating, https, secrets } = parts;
     const next: IngressTable = {
       ...Object.fromEntries(Object.entries(table?.record ?? {}).filter(([name]) => !(name in derived))),
@@ -302,7 +336,11 @@ function publish(
     writes.push({ key: tableKey, record: next, expect: table?.modRevision ?? modRevisionOf(context, tableKey) });
   }
   if (assignment && !sameJson(assignment, before?.record))
-    writes.push({ key: assignmentKey, record: assignment, expect: before?.modRevision ?? modRevisionOf(context, assignmentKey) });
+    writes.push({
+      key: assignmentKey,
+      record: assignment,
+      expect: before?.modRevision ?? modRevisionOf(context, assignmentKey),
+    });
   if (writes.length > 0) planAction(context, 'ingress_write', tableKey, 'its routes changed', writes);
   return leading;
 }
@@ -355,7 +393,10 @@ function routeOf(clusterId: string, claim: Claim, upstream: string, auth: string
   };
 }
 
-/** Deletes the tables and mesh-only assignments of nodes that no longer serve routes, except for nodes with unreadable records. */
+/**
+ * Deletes the tables and mesh-only assignments of nodes that no longer serve routes, except for nodes with unreadable
+ * records.
+ */
 function withdraw(context: PlanContext, serving: ReadonlySet<string>): void {
   const { tables } = context.snapshot;
   const idle = new Map<string, RecordWrite[]>();
@@ -367,6 +408,12 @@ function withdraw(context: PlanContext, serving: ReadonlySet<string>): void {
   for (const entry of tables.assignments.get(reservedService)?.values() ?? []) add(entry.record.node_id, remove(entry));
   for (const nodeId of [...idle.keys()].sort()) {
     const writes: ClusterAction['writes'] = (idle.get(nodeId) ?? []).sort((a, b) => compareTexts(a.key, b.key));
-    planAction(context, 'ingress_delete', context.key('ingress', nodeId), `node ${nodeId} does not serve routes any more`, writes);
+    planAction(
+      context,
+      'ingress_delete',
+      context.key('ingress', nodeId),
+      `node ${nodeId} does not serve routes any more`,
+      writes,
+    );
   }
 }

@@ -1,6 +1,7 @@
 // Shares the space of an ingress table, which is one record with the routes of all stacks. Pure.
-// Guarantees: the routes that remain fit into the store, and no stack takes the routes that another one already has. A service gets all
-// its routes or keeps the published ones: without a protected route, its requests would take a shorter one.
+// Guarantees: the routes that remain fit into the store, and no stack takes the routes that another one already has. A
+// service gets all its routes or keeps the published ones: without a protected route, its requests would take a shorter
+// one.
 import type { Service } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -12,12 +13,18 @@ const mostBytes = 1280 * 1024;
 const largeStackLimitBytes = 1024 * 1024;
 const smallStackBytes = 16 * 1024;
 
-/** Estimates a route's bytes in the store. The table and the assignment repeat the names, and add an id, a stack, a port and addresses. */
+/**
+ * Estimates a route's bytes in the store. The table and the assignment repeat the names, and add an id, a stack, a port
+ * and addresses.
+ */
 function routeBytes({ host, options, path, service }: Claim): number {
   return Buffer.byteLength(JSON.stringify([options, path])) + 2 * (host.length + service.length) + 256;
 }
 
-/** Estimates the bytes of a service's secrets in the table: each is listed with its scope and version, and again for its host. */
+/**
+ * Estimates the bytes of a service's secrets in the table: each is listed with its scope and version, and again for its
+ * host.
+ */
 function secretBytes({ routes = [], stack = '' }: Partial<Service> = {}): number {
   const names = routes.flatMap((route) => [route.tls_secret ?? [], route.basic_auth ?? []].flat());
   return names.reduce((sum, name) => sum + 2 * (name.length + stack.length + 48), 0);
@@ -25,8 +32,14 @@ function secretBytes({ routes = [], stack = '' }: Partial<Service> = {}): number
 
 const totalBytes = (routes: readonly Claim[]): number => routes.reduce((sum, route) => sum + routeBytes(route), 0);
 
-/** Returns the routes that fit, and why the other services do not. New and grown routes are refused first, beginning with the largest stack. */
-export function fitIntoTable({ ingress, services }: ClusterTables, claims: Claim[]): { claims: Claim[]; refused: Map<string, Explained> } {
+/**
+ * Returns the routes that fit, and why the other services do not. New and grown routes are refused first, beginning
+ * with the largest stack.
+ */
+export function fitIntoTable(
+  { ingress, services }: ClusterTables,
+  claims: Claim[],
+): { claims: Claim[]; refused: Map<string, Explained> } {
   const sizes = [...Map.groupBy(claims, ({ service }) => service)].map(([service, own]) => ({
     service,
     own,

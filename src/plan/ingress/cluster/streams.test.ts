@@ -26,13 +26,16 @@ function routesAfter(cluster: ModelCluster, services: Service[] = [], node = 'a'
   return streams.map((one) => `${streamName(one)} ${one.service}`);
 }
 
-const conditions = (cluster: ModelCluster, name: string): string[] => cluster.status(name)?.conditions.map(({ message }) => message) ?? [];
+const conditions = (cluster: ModelCluster, name: string): string[] =>
+  cluster.status(name)?.conditions.map(({ message }) => message) ?? [];
 
 test('a port stays with the service that first had it, also against an older one and while its record is invalid', () => {
   const cluster = clusterOf('a');
   assert.deepEqual(routesAfter(cluster, [db('old', []), db('new', [5432])]), ['5432/tcp new']);
   assert.deepEqual(routesAfter(cluster, [db('old', [5432, 6000])]), ['5432/tcp new', '6000/tcp old']);
-  assert.deepEqual(conditions(cluster, 'old'), ['services new and old both have a route for :5432/tcp, which leads to new']);
+  assert.deepEqual(conditions(cluster, 'old'), [
+    'services new and old both have a route for :5432/tcp, which leads to new',
+  ]);
   cluster.putText(cluster.key('service', 'new'), '{');
   assert.deepEqual(routesAfter(cluster), ['5432/tcp new', '6000/tcp old']);
   assert.deepEqual(routesAfter(cluster, [db('new', [])]), ['5432/tcp old', '6000/tcp old']);
@@ -56,10 +59,16 @@ test('a route and an instance do not take the port of each other, and each learn
     serviceOf(name, { run: { image: 'app:1', publish: [{ port, host_port: port }] } });
   routesAfter(cluster, [publishing('first', 7000)]);
   assert.deepEqual(routesAfter(cluster, [db('db', [7000, 7001]), publishing('second', 7001)]), ['7001/tcp db']);
-  assert.match(conditions(cluster, 'db').join(), /^the route of db at :7000\/tcp is closed on a: the port is in use by first-0/);
+  assert.match(
+    conditions(cluster, 'db').join(),
+    /^the route of db at :7000\/tcp is closed on a: the port is in use by first-0/,
+  );
   assert.deepEqual(cluster.instances('second'), []);
   const context = createContext(cluster.snapshot());
-  assert.equal(portUser(context, context.fleet().use('a') ?? assert.fail(), { addr: '0.0.0.0', port: 7001 })?.text, 'a route of db');
+  assert.equal(
+    portUser(context, context.fleet().use('a') ?? assert.fail(), { addr: '0.0.0.0', port: 7001 })?.text,
+    'a route of db',
+  );
   cluster.delete(cluster.key('service', 'first'));
   assert.deepEqual(routesAfter(cluster), ['7000/tcp db', '7001/tcp db']);
 });
@@ -99,12 +108,20 @@ test('a route beyond the limit of the cluster is refused, and the others stay', 
 
 test('a route has a host or a port, only the fields of its kind, and leads to a port of its protocol', () => {
   const refusedAt = (routes: object[], more: object = {}): string[] => {
-    const service = { ...db('shop-db', []), extra_ports: [{ port: 80, protocol: 'http' }, { port: 81 }], routes, ...more };
+    const service = {
+      ...db('shop-db', []),
+      extra_ports: [{ port: 80, protocol: 'http' }, { port: 81 }],
+      routes,
+      ...more,
+    };
     const checked = validateRecord('service', service, { unknownFields: 'refuse' });
     return checked.ok ? [] : checked.problems.map(({ path }) => path.replace('$.routes', ''));
   };
   const dns = { stack: 'shop', udp_ports: [53] };
-  assert.deepEqual(refusedAt([{ listen: 1 }, { listen: 2, port: 81 }, { listen: 3, port: 5432 }, { host: 'a', port: 80 }]), []);
+  assert.deepEqual(
+    refusedAt([{ listen: 1 }, { listen: 2, port: 81 }, { listen: 3, port: 5432 }, { host: 'a', port: 80 }]),
+    [],
+  );
   assert.deepEqual(
     refusedAt(
       [

@@ -1,6 +1,7 @@
 // TCP and UDP routes: which service has which port, and which of them an ingress node gets.
-// Guarantees: a port stays with its service until that drops the route, also while its record is invalid; a free port goes to the oldest
-// service. No route gets a port that an instance has on the machine, or one that needs a grant which does not cover its instances.
+// Guarantees: a port stays with its service until that drops the route, also while its record is invalid; a free port
+// goes to the oldest service. No route gets a port that an instance has on the machine, or one that needs a grant which
+// does not cover its instances.
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Service, StreamRoute } from '#model/core/generated.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
@@ -42,7 +43,12 @@ export function settleStreams(
     const { stream } = claim;
     const holder = granted.get(streamName(stream))?.stream.service;
     if (holder !== undefined)
-      return [{ ...claim, conflict: explain('route_conflict', { ...placeOfStream(stream), service: stream.service, holder }) }];
+      return [
+        {
+          ...claim,
+          conflict: explain('route_conflict', { ...placeOfStream(stream), service: stream.service, holder }),
+        },
+      ];
     granted.set(streamName(stream), claim);
     return [];
   });
@@ -52,23 +58,36 @@ export function settleStreams(
 /** The routes of an ingress node, in a stable order. `before`: its present assignment. */
 export type StreamsOfNode = (node: string, before: Assignment | undefined) => StreamRoute[];
 
-/** Decides which TCP and UDP routes ingress nodes get. Adds a condition to each service that does not get one of its routes. */
+/**
+ * Decides which TCP and UDP routes ingress nodes get. Adds a condition to each service that does not get one of its
+ * routes.
+ */
 export function planStreams(context: PlanContext, reported: Reported): StreamsOfNode {
   const published = lastPublished(context);
   const frozen = [...published.values()].filter(({ service }) => context.invalid.services.has(service));
   const claims = [
-    ...frozen.map(({ generation: _generation, ...stream }) => ({ stream, key: context.key('service', stream.service), at: 0 })),
+    ...frozen.map(({ generation: _generation, ...stream }) => ({
+      stream,
+      key: context.key('service', stream.service),
+      at: 0,
+    })),
     ...streamClaims(context.snapshot.tables.services.values()),
   ].filter(({ stream }) => {
     if (isGranted(context, stream, published.get(streamName(stream)))) return true;
-    reportClosed(reported, stream, { cause: 'grant', problem: 'it needs a grant that covers each instance of the service' });
+    reportClosed(reported, stream, {
+      cause: 'grant',
+      problem: 'it needs a grant that covers each instance of the service',
+    });
     return false;
   });
   const { conflicts, granted } = settleStreams(claims, (name) => published.get(name)?.service);
   for (const { at, conflict, key, stream } of conflicts)
     report(reported, stream, { type: 'route_conflict', ...conflict, key, path: `$.routes[${at}]` });
   for (const { stream } of granted.splice(mostStreams))
-    reportClosed(reported, stream, { cause: 'limit', problem: `the cluster has ${mostStreams} TCP and UDP routes already` });
+    reportClosed(reported, stream, {
+      cause: 'limit',
+      problem: `the cluster has ${mostStreams} TCP and UDP routes already`,
+    });
   const routes = granted.map(({ stream }) => {
     const { generation = 0, service } = published.get(streamName(stream)) ?? {};
     return { ...stream, generation: service === stream.service ? generation : generation + 1 };
@@ -96,7 +115,10 @@ function lastPublished({ snapshot: { memory, tables } }: PlanContext): Map<strin
   return new Map(all.map((route) => [streamName(route), route]));
 }
 
-/** Checks whether a grant covers a route and each instance: a deployer could start a confined one, then return to the granted record. */
+/**
+ * Checks whether a grant covers a route and each instance: a deployer could start a confined one, then return to the
+ * granted record.
+ */
 function isGranted(context: PlanContext, stream: Stream, published: StreamRoute | undefined): boolean {
   const access = streamAccessOf(stream);
   if (access.length === 0) return true;
@@ -105,7 +127,10 @@ function isGranted(context: PlanContext, stream: Stream, published: StreamRoute 
   const grant = grants.get(stream.service)?.record;
   const isCovered = ({ record }: Entry<Assignment>): boolean =>
     record.desired !== 'running' || !runGap(grant, workloadWithRoute(record, context.reserved, access));
-  return accessBeyond(grant?.access ?? [], access).length === 0 && [...(assignments.get(stream.service)?.values() ?? [])].every(isCovered);
+  return (
+    accessBeyond(grant?.access ?? [], access).length === 0 &&
+    [...(assignments.get(stream.service)?.values() ?? [])].every(isCovered)
+  );
 }
 
 /** Takes a route's port on a node; returns false and reports it if an instance has the port on the node's machine. */
@@ -121,7 +146,11 @@ function takePort(context: PlanContext, node: string, route: StreamRoute, report
   return isFree;
 }
 
-function reportClosed(reported: Reported, stream: Stream, why: { cause: string; problem: string; node?: string }): void {
+function reportClosed(
+  reported: Reported,
+  stream: Stream,
+  why: { cause: string; problem: string; node?: string },
+): void {
   const { listen, protocol, service } = stream;
   report(reported, stream, { type: 'route_closed', ...explain('route_closed', { listen, protocol, service, ...why }) });
 }

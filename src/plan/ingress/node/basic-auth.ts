@@ -1,6 +1,6 @@
 // The accounts of routes with `basic_auth`, from their secrets. Pure.
-// Guarantees: Caddy loads all accounts that pass here, and none has a placeholder. No problem quotes the secret. Caddy keeps the accounts
-// that the agent has not fetched again since its own start.
+// Guarantees: Caddy loads all accounts that pass here, and none has a placeholder. No problem quotes the secret. Caddy
+// keeps the accounts that the agent has not fetched again since its own start.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import { isObject } from '#model/core/json.ts';
@@ -12,7 +12,9 @@ import type { CaddySnapshot } from '#plan/core/node/snapshot.ts';
 export type AccountSource = Partial<Pick<CaddySnapshot, 'running' | 'secrets'>>;
 type Check = { handler: object } | { problem: string };
 
-/** Each step of the cost doubles the time for a password, which all routes of the node share. 14 is Caddy's own default. */
+/**
+ * Each step of the cost doubles the time for a password, which all routes of the node share. 14 is Caddy's own default.
+ */
 export const accountLine = /^([A-Za-z0-9._@+-]{1,64}):(\$2[aby]\$(?:0[4-9]|1[0-4])\$[./A-Za-z0-9]{53})$/;
 const mostAccounts = 100;
 
@@ -21,7 +23,8 @@ function checkOf(id: string, text: string): Check {
   for (const [at, line] of text.split(/\r?\n/).entries()) {
     if (line === '' || line.startsWith('#')) continue;
     const [, username, password] = accountLine.exec(line) ?? [];
-    if (!username || !password) return { problem: `line ${at + 1} is not USER:HASH, with bcrypt and a cost of 14 at most` };
+    if (!username || !password)
+      return { problem: `line ${at + 1} is not USER:HASH, with bcrypt and a cost of 14 at most` };
     if (accounts.has(username)) return { problem: `line ${at + 1} repeats a user` };
     if (accounts.size === mostAccounts) return { problem: `it has more than ${mostAccounts} users` };
     accounts.set(username, { username, password });
@@ -39,8 +42,14 @@ function handlersIn(value: unknown, found = new Map<unknown, object>()): Map<unk
   return found;
 }
 
-/** Returns Caddy's handler that checks the passwords of a route, or why there is none; undefined for a route without `basic_auth`. */
-export function passwordChecks(table: IngressTable, { running, secrets }: AccountSource): (route: TableRoute) => Check | undefined {
+/**
+ * Returns Caddy's handler that checks the passwords of a route, or why there is none; undefined for a route without
+ * `basic_auth`.
+ */
+export function passwordChecks(
+  table: IngressTable,
+  { running, secrets }: AccountSource,
+): (route: TableRoute) => Check | undefined {
   let loaded: ReadonlyMap<unknown, object> | undefined;
   return ({ basic_auth: name, id: route, stack }) => {
     if (name === undefined) return undefined;
@@ -54,8 +63,8 @@ export function passwordChecks(table: IngressTable, { running, secrets }: Accoun
 }
 
 /**
- * Returns why the first route without usable accounts responds 503, with the ids of the others: only one reason, so that a deployer cannot
- * displace other conditions.
+ * Returns why the first route without usable accounts responds 503, with the ids of the others: only one reason, so
+ * that a deployer cannot displace other conditions.
  */
 export function accountsProblem(caddy: CaddySnapshot): Reason<'accounts_unusable'> | undefined {
   if (!caddy.table || !caddy.running.known) return undefined;
@@ -67,5 +76,11 @@ export function accountsProblem(caddy: CaddySnapshot): Reason<'accounts_unusable
   if (!first) return undefined;
   const { basic_auth: name = '', host, path, problem, stack } = first;
   const others = rest.length > 0 ? rest.map(({ id }) => id) : undefined;
-  return reasonOf('accounts_unusable', { host, path, secret: secretTitle({ scope: secretScopeOf(stack), name }), problem, others });
+  return reasonOf('accounts_unusable', {
+    host,
+    path,
+    secret: secretTitle({ scope: secretScopeOf(stack), name }),
+    problem,
+    others,
+  });
 }

@@ -5,7 +5,13 @@ import { accountsProblem } from './basic-auth.ts';
 import { desiredPems, desiredServer, planCaddy } from './caddy.ts';
 import type { CaddySnapshot, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { applied, nodeState } from '#plan/loops/node/testing/fixtures.ts';
-import { certificateProblem, internalVersion, planRouteSecrets, type RouteCertificate, unusableCertificates } from './route-secrets.ts';
+import {
+  certificateProblem,
+  internalVersion,
+  planRouteSecrets,
+  type RouteCertificate,
+  unusableCertificates,
+} from './route-secrets.ts';
 import { keptSecrets } from '#plan/apps/instances/secrets.ts';
 
 const hosts = ['shop.com', '*.shop.com', 'shop.internal', '10.0.0.1', 'intranet'];
@@ -13,14 +19,24 @@ const table: IngressTable = {
   revision: 3,
   listen: [],
   https: { hosts: [{ host: 'shop.com', tls: 'acme' }], peers: ['10.0.0.2', 'fd00::3'] },
-  routes: hosts.map((host) => ({ id: host, host, path: '/', service: 'web', upstream_addr: '127.0.0.1:1', created_revision: 1 })),
+  routes: hosts.map((host) => ({
+    id: host,
+    host,
+    path: '/',
+    service: 'web',
+    upstream_addr: '127.0.0.1:1',
+    created_revision: 1,
+  })),
 };
 const secure = [':80', ':443'];
 const files = { certificates: '/certificates', acmeRoots: '/roots.pem' };
 
 function serving(change: Partial<CaddySnapshot>): NodeSnapshot {
   const base = nodeState({});
-  const up = { process: { known: true, value: { state: 'running' } }, running: { known: true, value: { admin: {} } } } as const;
+  const up = {
+    process: { known: true, value: { state: 'running' } },
+    running: { known: true, value: { admin: {} } },
+  } as const;
   return { ...base, caddy: { ...base.caddy, ...up, table, files, ...change } };
 }
 
@@ -47,12 +63,19 @@ test('without port 443 Caddy orders nothing and redirects nothing, but passes ch
 test('the ACME server is written together with the routes, and again when its roots change', () => {
   const withRoots = (roots: string): IngressTable => ({
     ...table,
-    https: { hosts: table.https?.hosts ?? [], peers: [], acme: { directory: 'https://ca.internal/dir', roots_pem: roots } },
+    https: {
+      hosts: table.https?.hosts ?? [],
+      peers: [],
+      acme: { directory: 'https://ca.internal/dir', roots_pem: roots },
+    },
   });
   const first = serving({ listen: secure, table: withRoots('one') });
   const [write] = planCaddy(first).actions;
   assert.ok(write?.kind === 'put_routes');
-  assert.match(JSON.stringify(write.value), /"Location".*"ca":"https:\/\/ca\.internal\/dir".*"trusted_roots_pem_files":\["\/roots\.pem"\]/);
+  assert.match(
+    JSON.stringify(write.value),
+    /"Location".*"ca":"https:\/\/ca\.internal\/dir".*"trusted_roots_pem_files":\["\/roots\.pem"\]/,
+  );
   const done = applied(first, write);
   assert.deepEqual(planCaddy(done).actions, []);
   const [again] = planCaddy({ ...done, caddy: { ...done.caddy, table: withRoots('two') } }).actions;
@@ -61,7 +84,9 @@ test('the ACME server is written together with the routes, and again when its ro
 
 test('an external Caddy keeps its own settings for certificates', () => {
   const theirs = { apps: { tls: { automation: {} } } };
-  const [write] = planCaddy(serving({ mode: 'external', listen: secure, running: { known: true, value: theirs } })).actions;
+  const [write] = planCaddy(
+    serving({ mode: 'external', listen: secure, running: { known: true, value: theirs } }),
+  ).actions;
   assert.equal(write?.kind === 'put_routes' && write.path, 'apps/http/servers/photoncloud');
 });
 
@@ -80,7 +105,12 @@ const withSecret: IngressTable = {
   secrets: [{ ...wiki.secret, version: 'two' }],
 };
 const cached = (more: Partial<RouteCertificate> = {}) =>
-  new Map([['shop/tls:cert', JSON.stringify({ certificate: 'CERT', key: 'KEY', names: [wiki.host], isTrusted: false, ...more })]]);
+  new Map([
+    [
+      'shop/tls:cert',
+      JSON.stringify({ certificate: 'CERT', key: 'KEY', names: [wiki.host], isTrusted: false, ...more }),
+    ],
+  ]);
 const writeOf = (snapshot: NodeSnapshot) => planCaddy(snapshot).actions.find(({ kind }) => kind === 'put_routes');
 
 test('Caddy keeps a certificate that a restarted agent has not fetched again, until its route is gone', () => {
@@ -91,12 +121,17 @@ test('Caddy keeps a certificate that a restarted agent has not fetched again, un
     planCaddy(restarted).actions.map(({ kind }) => kind),
     ['fetch_route_secret'],
   );
-  assert.doesNotMatch(JSON.stringify(writeOf({ ...restarted, caddy: { ...restarted.caddy, table } }) ?? assert.fail()), /KEY/);
+  assert.doesNotMatch(
+    JSON.stringify(writeOf({ ...restarted, caddy: { ...restarted.caddy, table } }) ?? assert.fail()),
+    /KEY/,
+  );
 });
 
 test('a host gets a 503 instead of the redirect until the write that loads its certificate, unless Caddy is external', () => {
   const answersOf = (change: Partial<CaddySnapshot>) =>
-    JSON.stringify(writeOf(serving({ listen: secure, table: withSecret, behindSinceMs: -60_000, ...change }))).match(/503|308|KEY/g);
+    JSON.stringify(writeOf(serving({ listen: secure, table: withSecret, behindSinceMs: -60_000, ...change }))).match(
+      /503|308|KEY/g,
+    );
   assert.deepEqual(answersOf({}), ['503', '308']);
   assert.deepEqual(answersOf({ secrets: cached() }), ['308', 'KEY']);
   assert.doesNotMatch(JSON.stringify(desiredServer(withSecret, { listen: secure }, [])), /503/);
@@ -104,16 +139,26 @@ test('a host gets a 503 instead of the redirect until the write that loads its c
 
 test('a certificate that also names a host with tls acme is loaded only if clients trust it', () => {
   for (const isTrusted of [true, false]) {
-    const snapshot = serving({ listen: secure, table: withSecret, secrets: cached({ names: [wiki.host, 'shop.com'], isTrusted }) });
+    const snapshot = serving({
+      listen: secure,
+      table: withSecret,
+      secrets: cached({ names: [wiki.host, 'shop.com'], isTrusted }),
+    });
     assert.equal(JSON.stringify(writeOf(snapshot)).includes('KEY'), isTrusted);
     assert.equal(certificateProblem(snapshot, wiki) === undefined, isTrusted);
   }
 });
 
 test('an internal certificate is replaced a month before its expiry, and after a change of the CA', () => {
-  const base = serving({ table: { ...table, https: { hosts: [{ host: 'intranet', tls: 'internal' }], peers: [], internal_ca: 'new' } } });
+  const base = serving({
+    table: { ...table, https: { hosts: [{ host: 'intranet', tls: 'internal' }], peers: [], internal_ca: 'new' } },
+  });
   const issues = (days: number, ca: string): number => {
-    const id = { scope: '_cluster', name: 'tls:intranet', version: internalVersion(base.nowMs + days * 86_400_000, ca) };
+    const id = {
+      scope: '_cluster',
+      name: 'tls:intranet',
+      version: internalVersion(base.nowMs + days * 86_400_000, ca),
+    };
     const snapshot = { ...base, secrets: { ...base.secrets, cached: [id] } };
     assert.deepEqual(keptSecrets(snapshot, []), [id]);
     return planRouteSecrets(snapshot).length;
@@ -124,20 +169,36 @@ test('an internal certificate is replaced a month before its expiry, and after a
 test('a challenge for the dashboard reaches only control-plane machines, and without roots Caddy passes no request on', () => {
   const hosts = ['shop.com', 'cloud.com'].map((host) => ({ host, tls: 'acme' as const }));
   const dashboard = { host: 'cloud.com', ip: '192.0.2.1', port: 7443, peers: ['192.0.2.2'] };
-  const served = { revision: 1, listen: [], routes: [], dashboard, https: { hosts, peers: ['192.0.2.2', '192.0.2.3'] } };
-  const { routes } = desiredServer(served, { listen: [':80', ':443'], files, running: { known: true, value: undefined } }, []);
+  const served = {
+    revision: 1,
+    listen: [],
+    routes: [],
+    dashboard,
+    https: { hosts, peers: ['192.0.2.2', '192.0.2.3'] },
+  };
+  const { routes } = desiredServer(
+    served,
+    { listen: [':80', ':443'], files, running: { known: true, value: undefined } },
+    [],
+  );
   const dialed = (host: string) =>
-    routes.flatMap((route) => (JSON.stringify(route).includes(host) && JSON.stringify(route).match(/192[\d.:]+/g)) || []);
+    routes.flatMap(
+      (route) => (JSON.stringify(route).includes(host) && JSON.stringify(route).match(/192[\d.:]+/g)) || [],
+    );
   assert.deepEqual(dialed('shop.com'), ['192.0.2.2:80', '192.0.2.3:80']);
   assert.deepEqual(dialed('cloud.com'), ['192.0.2.2:80']);
 });
 
-const unusableOf = (snapshot: NodeSnapshot) => unusableCertificates(snapshot, withSecret, desiredPems(withSecret, snapshot.caddy));
+const unusableOf = (snapshot: NodeSnapshot) =>
+  unusableCertificates(snapshot, withSecret, desiredPems(withSecret, snapshot.caddy));
 
 test('a host is reported until it has a certificate with its name', () => {
-  const unusableWith = (secrets: Map<string, string>) => unusableOf(serving({ listen: secure, table: withSecret, secrets }));
+  const unusableWith = (secrets: Map<string, string>) =>
+    unusableOf(serving({ listen: secure, table: withSecret, secrets }));
   assert.deepEqual(unusableWith(new Map()), [{ host: wiki.host, problem: 'it has not arrived yet' }]);
-  assert.deepEqual(unusableWith(cached({ names: ['other.com'] })), [{ host: wiki.host, problem: 'secret/shop/cert is for other names' }]);
+  assert.deepEqual(unusableWith(cached({ names: ['other.com'] })), [
+    { host: wiki.host, problem: 'secret/shop/cert is for other names' },
+  ]);
   assert.deepEqual(unusableWith(cached()), []);
 });
 
@@ -153,7 +214,9 @@ test('a host is not reported while its previous certificate serves: after a fail
 });
 
 test('the first route without usable accounts does not hide the others', () => {
-  const routes = table.routes.slice(0, 3).map((route, at) => ({ ...route, stack: 'shop', basic_auth: at === 1 ? 'good' : 'bad' }));
+  const routes = table.routes
+    .slice(0, 3)
+    .map((route, at) => ({ ...route, stack: 'shop', basic_auth: at === 1 ? 'good' : 'bad' }));
   const secrets = new Map([
     ['shop/bad', 'sesame'],
     ['shop/good', `anna:$2b$04$${'a'.repeat(53)}`],

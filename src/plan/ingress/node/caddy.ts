@@ -1,8 +1,8 @@
 // Computes Caddy's routes from the node's ingress record, and the next write to Caddy. Pure.
-// Guarantees: in an external Caddy, only the server `photoncloud` is written. Its last route answers all other requests with 404. Each plan
-// has at most one write, and none if Caddy is unreachable or already has the desired routes. Routes to a new port wait until the sidecar
-// listens there, but 10 s at most. A managed Caddy gets its routes and the configured ACME server in one write, so no other CA learns the
-// host names.
+// Guarantees: in an external Caddy, only the server `photoncloud` is written. Its last route answers all other requests
+// with 404. Each plan has at most one write, and none if Caddy is unreachable or already has the desired routes. Routes
+// to a new port wait until the sidecar listens there, but 10 s at most. A managed Caddy gets its routes and the
+// configured ACME server in one write, so no other CA learns the host names.
 import { explain } from '#model/explain/reasons.ts';
 import type { Steps } from '#plan/core/node/local-instance.ts';
 import type { IngressTable } from '#model/core/generated.ts';
@@ -12,7 +12,13 @@ import { proxySettings, routeHandlers } from './route-handlers.ts';
 import { reservedService } from '#model/network/rules.ts';
 import { dashboardRoutes } from './dashboard.ts';
 import { desiredTls, httpsServer } from './https.ts';
-import { type CaddySnapshot, type CaddyServer, type CaddyWrite, meshProcessOf, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import {
+  type CaddySnapshot,
+  type CaddyServer,
+  type CaddyWrite,
+  meshProcessOf,
+  type NodeSnapshot,
+} from '#plan/core/node/snapshot.ts';
 import { type LoadedPem, loadedPems, planRouteSecrets } from './route-secrets.ts';
 import { loadedConfigOf, localAddressesIn } from '#plan/core/node/sidecar-config.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -26,7 +32,14 @@ const sidecarPatienceMs = 10_000;
 
 const catchAll = {
   '@id': 'photoncloud-catch-all',
-  handle: [{ handler: 'static_response', status_code: 404, headers: { [routeErrorHeader]: [noRoute] }, body: 'no such route\n' }],
+  handle: [
+    {
+      handler: 'static_response',
+      status_code: 404,
+      headers: { [routeErrorHeader]: [noRoute] },
+      body: 'no such route\n',
+    },
+  ],
 };
 
 /** Returns Caddy's path matcher for a path prefix: `/a` matches `/a` and `/a/b`, but not `/ab`. */
@@ -36,8 +49,8 @@ function pathMatcher(path: string): { path: string[] } | object {
 }
 
 /**
- * Returns Caddy's desired server, with HTTPS if it listens on port 443. `taken`: addresses where another process listens instead of the
- * sidecar; requests to their routes get a 503 response.
+ * Returns Caddy's desired server, with HTTPS if it listens on port 443. `taken`: addresses where another process
+ * listens instead of the sidecar; requests to their routes get a 503 response.
  */
 export function desiredServer(table: IngressTable, caddy: Serving, taken: readonly string[]): CaddyServer {
   const listen = caddyAddressesOf(table, caddy);
@@ -88,12 +101,18 @@ function missingWrite({ caddy, mesh }: Routed, table: IngressTable, running: unk
   const differs = (path: string, value: unknown): boolean => !sameJson(at(running, path), value);
   if (caddy.mode === 'managed' && differs('apps/tls', tls)) {
     const acmeRoots = table.https?.acme?.roots_pem;
-    return { path: 'apps', value: { http: { servers: { photoncloud: server } }, ...(tls && { tls }) }, ...(acmeRoots && { acmeRoots }) };
+    return {
+      path: 'apps',
+      value: { http: { servers: { photoncloud: server } }, ...(tls && { tls }) },
+      ...(acmeRoots && { acmeRoots }),
+    };
   }
   return differs(caddyServerPath, server) ? { path: caddyServerPath, value: server } : undefined;
 }
 
-/** Returns the revision of the ingress record that Caddy runs; undefined if Caddy is unreachable or runs other routes. */
+/**
+ * Returns the revision of the ingress record that Caddy runs; undefined if Caddy is unreachable or runs other routes.
+ */
 export function appliedRevision({ caddy, mesh }: Routed): number | undefined {
   const { table, running, mode } = caddy;
   if (mode === 'off' || !table || !running.known) return undefined;
@@ -108,10 +127,14 @@ export function routesDueInMs({ caddy, monotonicMs }: NodeSnapshot): number | un
 
 /** Checks whether a route leads to a port that the sidecar has not opened yet. A stopped sidecar is not waited for. */
 function isAheadOfSidecar({ assignments, mesh }: NodeSnapshot, table: IngressTable, running: unknown): boolean {
-  const process = mesh.processes.known ? mesh.processes.value.get(meshProcessOf(mesh.isolation, reservedService)) : undefined;
+  const process = mesh.processes.known
+    ? mesh.processes.value.get(meshProcessOf(mesh.isolation, reservedService))
+    : undefined;
   if (process?.state !== 'running' || !assignments.some(({ service }) => service === reservedService)) return false;
   const open = new Set([...dialledIn(running), ...localAddressesIn(loadedConfigOf(mesh, reservedService))]);
-  return table.routes.some(({ auth_addr: auth, upstream_addr: to }) => !open.has(to) || (auth !== undefined && !open.has(auth)));
+  return table.routes.some(
+    ({ auth_addr: auth, upstream_addr: to }) => !open.has(to) || (auth !== undefined && !open.has(auth)),
+  );
 }
 
 /** Returns the addresses of all upstreams in a part of Caddy's configuration. */
@@ -168,7 +191,12 @@ function processRuns(snapshot: NodeSnapshot, steps: Steps): boolean {
     steps.blocked.push({ key, ...explain('crashed', details), retryAt: snapshot.nowMs + remainingMs });
   } else {
     const restart = process.value.state === 'exited';
-    steps.actions.push({ kind: 'start_caddy', key, restart, reason: restart ? 'it exited' : 'this node serves routes' });
+    steps.actions.push({
+      kind: 'start_caddy',
+      key,
+      restart,
+      reason: restart ? 'it exited' : 'this node serves routes',
+    });
   }
   return false;
 }

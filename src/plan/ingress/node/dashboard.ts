@@ -1,6 +1,7 @@
 // The route of Caddy that leads to the controller on this machine. Pure.
-// Guarantees: it passes on only HTTPS, and only to a server whose certificate of the cluster has the machine's address. No other route gets
-// a request for its host. Caddy keeps its key while the agent has not fetched it again since its own start.
+// Guarantees: it passes on only HTTPS, and only to a server whose certificate of the cluster has the machine's address.
+// No other route gets a request for its host. Caddy keeps its key while the agent has not fetched it again since its
+// own start.
 import type { IngressTable } from '#model/core/generated.ts';
 import { isObject } from '#model/core/json.ts';
 import { proxyKey, secretKey } from '#model/secrets/secrets.ts';
@@ -28,7 +29,9 @@ export function dashboardRoutes(
 ): object[] {
   if (!dashboard) return [];
   const { host, ip, port } = dashboard;
-  const roots = [...rootsPem.matchAll(/BEGIN CERTIFICATE-+([^-]+)/g)].map(([, base64 = '']) => base64.replaceAll(/\s/g, ''));
+  const roots = [...rootsPem.matchAll(/BEGIN CERTIFICATE-+([^-]+)/g)].map(([, base64 = '']) =>
+    base64.replaceAll(/\s/g, ''),
+  );
   const key = secrets?.get(secretKey(proxyKey)) ?? keysIn(running?.known && running.value)[0];
   const proxy = {
     handler: 'reverse_proxy',
@@ -36,7 +39,9 @@ export function dashboardRoutes(
     transport: { protocol: 'http', tls: { root_ca_pool: roots, server_name: ip } },
     headers: {
       // The controller takes its origin from Host, and refuses the paths of machines if a request has X-Forwarded-Host.
-      request: { set: { Host: [host], 'X-Forwarded-Host': [host], ...(key !== undefined && { [proxyKeyHeader]: [key] }) } },
+      request: {
+        set: { Host: [host], 'X-Forwarded-Host': [host], ...(key !== undefined && { [proxyKeyHeader]: [key] }) },
+      },
       // Not sent by the controller: at the name of a machine, it would also hold for the ports of apps.
       response: { set: { 'Strict-Transport-Security': ['max-age=31536000'] } },
     },

@@ -1,6 +1,6 @@
 // The parts of Caddy's configuration that serve HTTPS (ADR 19). Pure.
-// Guarantees: neither a first nor a renewed ACME certificate changes the configuration, as a reload would cancel the other orders. A
-// challenge is passed on once, only for a host with `tls: acme`, and never reaches an app.
+// Guarantees: neither a first nor a renewed ACME certificate changes the configuration, as a reload would cancel the
+// other orders. A challenge is passed on once, only for a host with `tls: acme`, and never reaches an app.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import { installPorts } from '#model/install/installation.ts';
@@ -27,7 +27,10 @@ const passedOn = 'Photoncloud-Challenge';
 const unknownChallenge = { handler: 'static_response', status_code: 404, body: 'no such challenge\n' };
 const nextHandler = [{ handle: [{ handler: 'vars' }] }];
 
-/** Answers with the peer's response if it knows the challenge. After any other response or an error, the next handler runs. */
+/**
+ * Answers with the peer's response if it knows the challenge. After any other response or an error, the next handler
+ * runs.
+ */
 function askPeer(ip: string): object {
   const proxy = {
     handler: 'reverse_proxy',
@@ -43,17 +46,26 @@ function askPeer(ip: string): object {
   return { handler: 'subroute', routes: [{ handle: [proxy] }], errors: { routes: nextHandler } };
 }
 
-/** Returns the routes that pass ACME challenges on to peers. Caddy responds to the challenges of its own orders before any route. */
+/**
+ * Returns the routes that pass ACME challenges on to peers. Caddy responds to the challenges of its own orders before
+ * any route.
+ */
 function challengeRoutes(table: IngressTable): object[] {
   const refusal = { match: [{ header: { [passedOn]: [] } }], handle: [unknownChallenge], terminal: true };
   const passing = (host: string[], peers: readonly string[]): object[] => {
     const match = { protocol: 'http', method: ['GET'], host, path: ['/.well-known/acme-challenge/*'] };
-    return host.length === 0 ? [] : [{ match: [match], handle: [...peers.map(askPeer), unknownChallenge], terminal: true }];
+    return host.length === 0
+      ? []
+      : [{ match: [match], handle: [...peers.map(askPeer), unknownChallenge], terminal: true }];
   };
   const { dashboard, https } = table;
   const ofServices = orderedHosts(table).filter((host) => host !== dashboard?.host);
   // A peer that answers a challenge gets a certificate for its host.
-  return [refusal, ...passing(ofServices, https?.peers ?? []), ...(dashboard ? passing([dashboard.host], dashboard.peers) : [])];
+  return [
+    refusal,
+    ...passing(ofServices, https?.peers ?? []),
+    ...(dashboard ? passing([dashboard.host], dashboard.peers) : []),
+  ];
 }
 
 export const toHttps = {
@@ -62,28 +74,45 @@ export const toHttps = {
   headers: { Location: ['https://{http.request.host}{http.request.uri}'] },
 };
 
-/** Matches the requests for these hosts. A wildcard would match hosts with routes of their own too; `not` has further exceptions. */
+/**
+ * Matches the requests for these hosts. A wildcard would match hosts with routes of their own too; `not` has further
+ * exceptions.
+ */
 function hostMatcher({ routes }: IngressTable, host: string[], not: object[] = []): object {
-  const exact = new Set(host.some(isWildcard) ? routes.map((route) => route.host).filter((one) => !isWildcard(one)) : []);
+  const exact = new Set(
+    host.some(isWildcard) ? routes.map((route) => route.host).filter((one) => !isWildcard(one)) : [],
+  );
   const others = [...exact.difference(new Set(host))];
   const except = [...(others.length > 0 ? [{ host: others }] : []), ...not];
   return { host, ...(except.length > 0 && { not: except }) };
 }
 
-/** Returns a 503 route for `tls: internal` or `secret` hosts without a certificate: they allow no plaintext, and a redirect would fail. */
+/**
+ * Returns a 503 route for `tls: internal` or `secret` hosts without a certificate: they allow no plaintext, and a
+ * redirect would fail.
+ */
 function pendingRoutes(table: IngressTable, { files }: Serving, pems: readonly LoadedPem[]): object[] {
   const tags = new Set(pems.flatMap((pem) => pem.tags));
   // An external Caddy may have certificates of its own.
-  const host = files ? loadedHosts(table).flatMap((one) => (tags.has(secretKey(certificateId(one))) ? [] : [one.host])) : [];
-  return host.length === 0 ? [] : [{ match: [hostMatcher(table, host)], handle: [answer(503, 'this host has no certificate yet')] }];
+  const host = files
+    ? loadedHosts(table).flatMap((one) => (tags.has(secretKey(certificateId(one))) ? [] : [one.host]))
+    : [];
+  return host.length === 0
+    ? []
+    : [{ match: [hostMatcher(table, host)], handle: [answer(503, 'this host has no certificate yet')] }];
 }
 
-/** Replaces Caddy's own redirects, which would come after the catch-all route and would not wait for the first certificate. */
+/**
+ * Replaces Caddy's own redirects, which would come after the catch-all route and would not wait for the first
+ * certificate.
+ */
 function redirectRoutes(table: IngressTable, caddy: Serving, pems: readonly LoadedPem[]): object[] {
   const host = (table.https?.hosts ?? []).map((one) => one.host);
   if (host.length === 0) return [];
   const [{ files }, ordered] = [caddy, orderedHosts(table)];
-  const stored = files && { file: { root: files.certificates, try_files: ['/*/{http.request.host}/{http.request.host}.crt'] } };
+  const stored = files && {
+    file: { root: files.certificates, try_files: ['/*/{http.request.host}/{http.request.host}.crt'] },
+  };
   const isReady = stored && ordered.length > 0 && { match: [{ not: [{ host: ordered }] }, stored] };
   // A load balancer that ends TLS would get the same redirect forever.
   const match = { protocol: 'http', ...hostMatcher(table, host, proxiedHttps(table)) };
@@ -91,16 +120,26 @@ function redirectRoutes(table: IngressTable, caddy: Serving, pems: readonly Load
   return [{ match: [match], handle: [{ handler: 'subroute', routes }] }];
 }
 
-/** Returns TLS policies that give each host its own certificate, even if another one names it. Without any, port 443 would speak HTTP. */
+/**
+ * Returns TLS policies that give each host its own certificate, even if another one names it. Without any, port 443
+ * would speak HTTP.
+ */
 function connectionPolicies(table: IngressTable, { files }: Serving): object[] {
   const loaded = files ? loadedHosts(table) : [];
-  const { exact = [], wildcards = [] } = Object.groupBy(loaded, ({ host }) => (isWildcard(host) ? 'wildcards' : 'exact'));
+  const { exact = [], wildcards = [] } = Object.groupBy(loaded, ({ host }) =>
+    isWildcard(host) ? 'wildcards' : 'exact',
+  );
   const policyOf = (one: (typeof loaded)[number]) => ({
     match: { sni: [one.host] },
     certificate_selection: { any_tag: [secretKey(certificateId(one))] },
   });
   const ordered = wildcards.length > 0 ? orderedHosts(table) : [];
-  return [...exact.map(policyOf), ...(ordered.length > 0 ? [{ match: { sni: ordered } }] : []), ...wildcards.map(policyOf), {}];
+  return [
+    ...exact.map(policyOf),
+    ...(ordered.length > 0 ? [{ match: { sni: ordered } }] : []),
+    ...wildcards.map(policyOf),
+    {},
+  ];
 }
 
 /** Returns the fields of Caddy's server that depend on HTTPS. Its `routes` come before those of services. */
@@ -110,7 +149,8 @@ export function httpsServer(
   listen: readonly string[],
   pems: readonly LoadedPem[],
 ): Omit<CaddyServer, 'listen'> {
-  if (!secureAddress(listen)) return { automatic_https: { disable: true }, routes: table.https ? challengeRoutes(table) : [] };
+  if (!secureAddress(listen))
+    return { automatic_https: { disable: true }, routes: table.https ? challengeRoutes(table) : [] };
   const others = new Set(table.routes.map(({ host }) => host)).difference(new Set(orderedHosts(table)));
   return {
     automatic_https: { disable_redirects: true, ignore_loaded_certificates: true, skip: [...others].sort() },
@@ -122,7 +162,12 @@ export function httpsServer(
 }
 
 /** Returns the app `tls` of a managed Caddy; undefined if it needs none. */
-export function desiredTls(table: IngressTable, caddy: Serving, listen: readonly string[], pems: readonly LoadedPem[]): object | undefined {
+export function desiredTls(
+  table: IngressTable,
+  caddy: Serving,
+  listen: readonly string[],
+  pems: readonly LoadedPem[],
+): object | undefined {
   const { files } = caddy;
   if (!files || !secureAddress(listen) || !table.https) return undefined;
   const { directory: ca, email, roots_pem: roots } = table.https?.acme ?? {};
@@ -131,7 +176,10 @@ export function desiredTls(table: IngressTable, caddy: Serving, listen: readonly
     ...(ca && { ca }),
     ...(email && { email }),
     // The id makes Caddy read the file again after a change.
-    ...(roots && { '@id': `photoncloud-roots-${sha256Hex(roots).slice(0, 16)}`, trusted_roots_pem_files: [files.acmeRoots] }),
+    ...(roots && {
+      '@id': `photoncloud-roots-${sha256Hex(roots).slice(0, 16)}`,
+      trusted_roots_pem_files: [files.acmeRoots],
+    }),
     // Only HTTP challenges can be passed on.
     challenges: { 'tls-alpn': { disabled: true } },
   };

@@ -19,7 +19,12 @@ function stateOf(
   listen = [':80', ':443'],
 ): NodeSnapshot {
   const { caddy } = nodeState();
-  const table = { revision: 1, listen, routes: [], floating: { address, ip: '10.0.0.1', peers: ['10.0.0.2', '10.9.0.3'], ...change } };
+  const table = {
+    revision: 1,
+    listen,
+    routes: [],
+    floating: { address, ip: '10.0.0.1', peers: ['10.0.0.2', '10.9.0.3'], ...change },
+  };
   const keepalived: View = {
     process: caddy.process,
     command: undefined,
@@ -57,7 +62,8 @@ test('a drain and other peers reload it, and only another address or a refused n
   const loaded = { ...running, loaded: first.config };
   assert.equal(actionOf(stateOf(loaded, { is_claimed: true })), undefined);
   assert.equal(actionOf(stateOf({ ...loaded, leftPeers: ['10.9.0.3'] }, { peers: ['10.0.0.2'] })), undefined);
-  for (const change of [{ is_draining: true }, { peers: [] }]) assert.equal(actionOf(stateOf(loaded, change))?.kind, 'reload_keepalived');
+  for (const change of [{ is_draining: true }, { peers: [] }])
+    assert.equal(actionOf(stateOf(loaded, change))?.kind, 'reload_keepalived');
   assert.equal(actionOf(stateOf(loaded, { address: '10.0.0.101' }))?.kind, 'stop_keepalived');
   assert.equal(actionOf(stateOf({ ...loaded, isRefused: true }))?.kind, 'stop_keepalived');
   const { caddy, ...rest } = stateOf(loaded);
@@ -68,7 +74,10 @@ test('a drain and other peers reload it, and only another address or a refused n
 test('without a command, a node takes only the address of a host of its subnet', () => {
   for (const other of ['10.0.1.100', '10.0.0.0', '10.0.0.255', 'shop.example']) {
     const snapshot = stateOf({}, { address: other });
-    assert.deepEqual([actionOf(snapshot), reported(snapshot), keepalivedProblem(snapshot)], [undefined, 'outside', undefined]);
+    assert.deepEqual(
+      [actionOf(snapshot), reported(snapshot), keepalivedProblem(snapshot)],
+      [undefined, 'outside', undefined],
+    );
     const start = { checksAddress: false, config: { held: { device: 'lo' } } };
     assert.partialDeepStrictEqual(actionOf(stateOf({ command: ['move'] }, { address: other })), start);
   }

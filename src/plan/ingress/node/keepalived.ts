@@ -1,6 +1,6 @@
 // Decides how this node runs keepalived for the floating address, and what it reports about that (ADR 35). Pure.
-// Guarantees: needs only the last known ingress record, so nothing changes while the store is unreachable. A change of peers or of a
-// drain reloads keepalived, and only another address or interface restarts it.
+// Guarantees: needs only the last known ingress record, so nothing changes while the store is unreachable. A change of
+// peers or of a drain reloads keepalived, and only another address or interface restarts it.
 import { numberOfAddress } from '#model/core/address.ts';
 import type { NodeReport } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -24,8 +24,15 @@ const marker = { address: '127.0.0.112', device: 'lo' };
 const keepPeersMs = 60_000;
 
 /** Returns the peers that must get advertisements, each with the time when the ingress record last had it. */
-export function recentPeers(before: ReadonlyMap<string, number>, peers: readonly string[], nowMs: number): Map<string, number> {
-  return new Map([...[...before].filter(([, atMs]) => nowMs - atMs < keepPeersMs), ...peers.map((peer) => [peer, nowMs] as const)]);
+export function recentPeers(
+  before: ReadonlyMap<string, number>,
+  peers: readonly string[],
+  nowMs: number,
+): Map<string, number> {
+  return new Map([
+    ...[...before].filter(([, atMs]) => nowMs - atMs < keepPeersMs),
+    ...peers.map((peer) => [peer, nowMs] as const),
+  ]);
 }
 
 /** Checks whether an address can be that of a host in a network such as `10.0.0.1/24`. */
@@ -54,12 +61,17 @@ function desiredOf({ caddy, keepalived }: NodeSnapshot): Desired | undefined {
   if (lan && networks.some(({ cidr }) => cidr.startsWith(`${address}/`) && cidr !== `${address}/32`))
     return { problem: 'it is one of the own addresses of this machine' };
   const caddyPort = plainPortOf(caddyAddressesOf(table, caddy));
-  if (caddyPort === undefined) return { problem: 'caddy.listen has no port for plain HTTP at all addresses, such as :80' };
+  if (caddyPort === undefined)
+    return { problem: 'caddy.listen has no port for plain HTTP at all addresses, such as :80' };
   const device = networks.find(({ cidr }) => cidr.startsWith(`${ip}/`))?.device;
-  if (device === undefined) return { problem: `VRRP needs the node's address, ${ip}, as an IPv4 address of a connected interface` };
+  if (device === undefined)
+    return { problem: `VRRP needs the node's address, ${ip}, as an IPv4 address of a connected interface` };
   const peers = [...new Set([...table.floating.peers, ...leftPeers])]
     .filter((peer) => peer !== ip && !peer.includes(':'))
-    .map((peer) => ({ address: peer, isNeighbour: lan !== undefined && [ip, peer].every((one) => isHostIn(one, lan.cidr)) }));
+    .map((peer) => ({
+      address: peer,
+      isNeighbour: lan !== undefined && [ip, peer].every((one) => isHostIn(one, lan.cidr)),
+    }));
   const held = lan ? { address, device: lan.device } : marker;
   return {
     config: {
@@ -86,12 +98,17 @@ export function planKeepalived(snapshot: NodeSnapshot): Steps {
   const { failures, retryAtMs = 0, state } = keepalived.process.value;
   const desired = desiredOf(snapshot);
   if (!desired || !('config' in desired))
-    return state === 'absent' ? only() : only({ kind: 'stop_keepalived', key, reason: 'this node may hold no floating address' });
+    return state === 'absent'
+      ? only()
+      : only({ kind: 'stop_keepalived', key, reason: 'this node may hold no floating address' });
   const { config } = desired;
   if (state === 'running') {
     const { address, held } = config;
-    if (!sameJson(keepalived.started, { address, held })) return only({ kind: 'stop_keepalived', key, reason: 'its address has changed' });
-    return sameJson(keepalived.loaded, config) ? only() : only({ kind: 'reload_keepalived', key, config, reason: 'its peers may differ' });
+    if (!sameJson(keepalived.started, { address, held }))
+      return only({ kind: 'stop_keepalived', key, reason: 'its address has changed' });
+    return sameJson(keepalived.loaded, config)
+      ? only()
+      : only({ kind: 'reload_keepalived', key, config, reason: 'its peers may differ' });
   }
   const remainingMs = retryAtMs - snapshot.monotonicMs;
   if (remainingMs > 0) {
@@ -117,8 +134,11 @@ export function keepalivedProblem(
     return wait.code === 'conflict'
       ? reasonOf('floating_in_use', { address })
       : reasonOf('floating_failed', { address, problem: wait.message });
-  if (failures >= downAfterExits) return reasonOf('floating_failed', { address, problem: 'keepalived exits repeatedly' });
-  return keepalived.failure === undefined ? undefined : reasonOf('floating_command_failed', { address, output: keepalived.failure });
+  if (failures >= downAfterExits)
+    return reasonOf('floating_failed', { address, problem: 'keepalived exits repeatedly' });
+  return keepalived.failure === undefined
+    ? undefined
+    : reasonOf('floating_command_failed', { address, output: keepalived.failure });
 }
 
 /** Returns the part `floating` of the node's report. While the processes are unknown, it stays. */
@@ -133,5 +153,7 @@ export function floatingReport(snapshot: NodeSnapshot, before: NodeReport['float
   const isStandby = isCurrent && process.value.state === 'running' && isFit;
   const other = isStandby ? 'standby' : 'outside' in desired ? 'outside' : 'waiting';
   const state = isHeld ? (command && !isMoved ? 'moving' : 'holding') : other;
-  return before?.address === address && before.state === state ? before : { address, state, since: timestamp(snapshot.nowMs) };
+  return before?.address === address && before.state === state
+    ? before
+    : { address, state, since: timestamp(snapshot.nowMs) };
 }

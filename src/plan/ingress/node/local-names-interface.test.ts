@@ -12,6 +12,10 @@ const others: MachineInterface[] = [
 test('names are announced on no tunnel, bridge of containers or public interface, and only where Caddy listens', () => {
   const all = [...others, { ...card, name: 'eth1', cidrs: ['192.168.1.5/24'] }];
   assert.equal(chooseLan(others, '10.9.0.1', [':80']), undefined);
-  assert.deepEqual(chooseLan(all, '10.9.0.1', [':80']), { name: 'eth1', address: '192.168.1.5', subnet: '192.168.1.0/24' });
+  assert.deepEqual(chooseLan(all, '10.9.0.1', [':80']), {
+    name: 'eth1',
+    address: '192.168.1.5',
+    subnet: '192.168.1.0/24',
+  });
   assert.equal(chooseLan(all, '10.9.0.1', ['10.9.0.1:80']), undefined);
 });

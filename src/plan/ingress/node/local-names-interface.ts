@@ -30,14 +30,28 @@ function subnetOf(address: string, cidr: string): string {
 
 export const isInSubnet = (address: string, subnet: string): boolean => subnetOf(address, subnet) === subnet;
 
-/** Chooses a private interface: preferably that with the node's address, then that of the default route. `listen`: Caddy's addresses. */
-export function chooseLan(all: readonly MachineInterface[], nodeIp: string | undefined, listen: readonly string[]): Lan | undefined {
+/**
+ * Chooses a private interface: preferably that with the node's address, then that of the default route. `listen`:
+ * Caddy's addresses.
+ */
+export function chooseLan(
+  all: readonly MachineInterface[],
+  nodeIp: string | undefined,
+  listen: readonly string[],
+): Lan | undefined {
   const isPrivate = (cidr: string): boolean => privateRanges.some((range) => isInSubnet(addressOf(cidr), range));
-  const isServed = (address: string): boolean => listen.some((one) => ['', '0.0.0.0', '[::]', address].includes(one.replace(/:\d+$/, '')));
-  const rank = (one: MachineInterface): number => (one.cidrs.some((cidr) => addressOf(cidr) === nodeIp) ? 0 : one.hasDefaultRoute ? 1 : 2);
+  const isServed = (address: string): boolean =>
+    listen.some((one) => ['', '0.0.0.0', '[::]', address].includes(one.replace(/:\d+$/, '')));
+  const rank = (one: MachineInterface): number =>
+    one.cidrs.some((cidr) => addressOf(cidr) === nodeIp) ? 0 : one.hasDefaultRoute ? 1 : 2;
   return all
-    .filter(({ cidrs, hasCard, hasDefaultRoute, isEthernet }) => isEthernet && (hasCard || hasDefaultRoute) && cidrs.every(isPrivate))
+    .filter(
+      ({ cidrs, hasCard, hasDefaultRoute, isEthernet }) =>
+        isEthernet && (hasCard || hasDefaultRoute) && cidrs.every(isPrivate),
+    )
     .sort((a, b) => rank(a) - rank(b))
-    .flatMap(({ cidrs: [cidr], name }) => (cidr ? [{ name, address: addressOf(cidr), subnet: subnetOf(addressOf(cidr), cidr) }] : []))
+    .flatMap(({ cidrs: [cidr], name }) =>
+      cidr ? [{ name, address: addressOf(cidr), subnet: subnetOf(addressOf(cidr), cidr) }] : [],
+    )
     .find(({ address }) => isServed(address));
 }

@@ -1,6 +1,7 @@
 // Maps the options of routes to Caddy's handlers, for Caddy 2.6 and newer. Pure.
-// Guarantees: Caddy expands no placeholder in a text of a deployer, an app or a client. An app gets only paths below the prefix of its route,
-// and none that it may understand as that of a protected route. A route whose checks cannot run answers 503.
+// Guarantees: Caddy expands no placeholder in a text of a deployer, an app or a client. An app gets only paths below
+// the prefix of its route, and none that it may understand as that of a protected route. A route whose checks cannot
+// run answers 503.
 import type { CaddyFeature, IngressTable } from '#model/core/generated.ts';
 import {
   protectedBelow,
@@ -24,13 +25,22 @@ interface Door {
 }
 
 function doorOf(table: IngressTable, { features = [] }: Caddy): Door {
-  return { table, trusted: table.proxies?.trusted_proxies.map(asNetwork), has: (feature) => features.includes(feature) };
+  return {
+    table,
+    trusted: table.proxies?.trusted_proxies.map(asNetwork),
+    has: (feature) => features.includes(feature),
+  };
 }
 
-const asNetwork = (range: string): string => (range.includes('/') ? range : `${range}/${range.includes(':') ? 128 : 32}`);
+const asNetwork = (range: string): string =>
+  range.includes('/') ? range : `${range}/${range.includes(':') ? 128 : 32}`;
 
-/** Escapes a text for a field with placeholders. Caddy 2.6 removes escapes only from a text with `{`, so an empty placeholder leads. */
-const literal = (text: string): string => (/[{}]/.test(text) ? `{http.vars.none}${text.replace(/[{}]/g, '\\$&')}` : text);
+/**
+ * Escapes a text for a field with placeholders. Caddy 2.6 removes escapes only from a text with `{`, so an empty
+ * placeholder leads.
+ */
+const literal = (text: string): string =>
+  /[{}]/.test(text) ? `{http.vars.none}${text.replace(/[{}]/g, '\\$&')}` : text;
 
 export const answer = (status: number, sentence: string): object => ({
   handler: 'static_response',
@@ -48,18 +58,30 @@ export function proxySettings(table: IngressTable, caddy: Caddy): Partial<CaddyS
   const wrappers = [{ wrapper: 'proxy_protocol', allow: trusted, timeout: '5s' }, { wrapper: 'tls' }];
   return {
     // Without the strict mode, Caddy believes the first address in X-Forwarded-For, which the client can send.
-    ...(has('trusted_proxies_strict') && { trusted_proxies: { source: 'static', ranges: trusted }, trusted_proxies_strict: 1 }),
+    ...(has('trusted_proxies_strict') && {
+      trusted_proxies: { source: 'static', ranges: trusted },
+      trusted_proxies_strict: 1,
+    }),
     ...(table.proxies?.proxy_protocol && has('proxy_protocol') && { listener_wrappers: wrappers }),
   };
 }
 
 /** Returns the matcher sets for requests that a trusted proxy received over HTTPS. */
 export function proxiedHttps({ proxies }: IngressTable): object[] {
-  return proxies ? [{ remote_ip: { ranges: proxies.trusted_proxies }, header: { 'X-Forwarded-Proto': ['https'] } }] : [];
+  return proxies
+    ? [{ remote_ip: { ranges: proxies.trusted_proxies }, header: { 'X-Forwarded-Proto': ['https'] } }]
+    : [];
 }
 
-/** Returns the handlers of each route of the table. `taken`: addresses where another process listens instead of the sidecar. */
-export function routeHandlers(table: IngressTable, caddy: Caddy, taken: readonly string[]): (route: TableRoute) => object[] {
+/**
+ * Returns the handlers of each route of the table. `taken`: addresses where another process listens instead of the
+ * sidecar.
+ */
+export function routeHandlers(
+  table: IngressTable,
+  caddy: Caddy,
+  taken: readonly string[],
+): (route: TableRoute) => object[] {
   const door = doorOf(table, caddy);
   const checkFor = passwordChecks(table, caddy);
   const byService = Map.groupBy(table.routes, ({ service }) => service);
@@ -69,7 +91,8 @@ export function routeHandlers(table: IngressTable, caddy: Caddy, taken: readonly
     const first = [...guards, ...responseHeaders(route, door), ...(allow ? addressGuard(allow, door) : [])];
     if ([route.upstream_addr, authAddr].some((address) => address !== undefined && taken.includes(address)))
       return [...first, answer(503, 'the port of this route is in use by another process')];
-    if (auth && authAddr === undefined) return [...first, answer(503, 'this route cannot ask its service for authentication')];
+    if (auth && authAddr === undefined)
+      return [...first, answer(503, 'this route cannot ask its service for authentication')];
     const passwords = checkFor(route);
     if (passwords && 'problem' in passwords) return [...first, answer(503, 'this route cannot check passwords')];
     const prefix = route.strip_prefix ? path.replace(/\/$/, '') : '';
@@ -86,13 +109,19 @@ export function routeHandlers(table: IngressTable, caddy: Caddy, taken: readonly
 
 const slash = String.raw`(/|\\|%(25)*(2f|5c))`;
 const dot = String.raw`[\x00-\x20]*(\.|%(25)*2e)`;
-/** A segment that some server reads as `..`: also `..;`, with backslashes, or encoded twice. For a path that was decoded once. */
+/**
+ * A segment that some server reads as `..`: also `..;`, with backslashes, or encoded twice. For a path that was decoded
+ * once.
+ */
 const parentSegment = `${slash}${dot}${dot}([^a-z0-9]|$)`;
 /** What some server reads as the end of a segment. */
 const separator = `(${slash}(${dot})?|;[^/]*)`;
 const quoted = (path: string): string => path.replace(/[.+]/g, '\\$&');
 
-/** Returns the path guards of a route, for each host of the `inner` routes: a wildcard also gets requests that match no route there. */
+/**
+ * Returns the path guards of a route, for each host of the `inner` routes: a wildcard also gets requests that match no
+ * route there.
+ */
 function pathGuards({ host, path }: TableRoute, inner: readonly TableRoute[]): object[] {
   const pathsAt = (name: string): string[] => inner.flatMap((other) => (other.host === name ? [other.path] : []));
   const others = [...new Set(inner.map((other) => other.host))].filter((name) => name !== host);
@@ -104,15 +133,18 @@ function pathGuards({ host, path }: TableRoute, inner: readonly TableRoute[]): o
 }
 
 /**
- * Refuses requests that an app may understand as outside of the prefix, or as below one of the `inner` ones. Caddy matches the decoded and
- * cleaned path, but sends the original one: `/admin/../public` matches `/public`.
+ * Refuses requests that an app may understand as outside of the prefix, or as below one of the `inner` ones. Caddy
+ * matches the decoded and cleaned path, but sends the original one: `/admin/../public` matches `/public`.
  */
 function pathGuard(path: string, inner: readonly string[], verdict: string): object[] {
   if (path === '/' && inner.length === 0) return [];
   const spellings = inner.map((other) => quoted(other.replace(/\/$/, '')).replaceAll('/', `${separator}+`));
   const mappings = [
     { input_regexp: `(?is)^[^ ]* .*${parentSegment}`, outputs: ['outside'] },
-    ...spellings.map((spelling) => ({ input_regexp: String.raw`(?is) ${spelling}(${separator}|[\x00-\x20]|$)`, outputs: ['outside'] })),
+    ...spellings.map((spelling) => ({
+      input_regexp: String.raw`(?is) ${spelling}(${separator}|[\x00-\x20]|$)`,
+      outputs: ['outside'],
+    })),
     { input_regexp: `(?i)^${quoted(path)}${path.endsWith('/') ? '' : '[/? ]'}`, outputs: ['inside'] },
   ];
   return [
@@ -126,23 +158,36 @@ function addressGuard(ranges: string[], { has, trusted }: Door): object[] {
   const refusal = answer(403, 'this address may not use the route');
   if (!trusted) return [when([{ not: [{ remote_ip: { ranges } }] }], refusal)];
   if (has('trusted_proxies_strict')) return [when([{ not: [{ client_ip: { ranges } }] }], refusal)];
-  // An older Caddy compares the first address in the header, so only the one that the proxy added stays. If that is another proxy, the
-  // client is unknown.
+  // An older Caddy compares the first address in the header, so only the one that the proxy added stays. If that is
+  // another proxy, the client is unknown.
   const name = 'X-Forwarded-For';
   const proxied = { remote_ip: { ranges: trusted }, header: { [name]: [] } };
-  const onlyLast = { set: { [name]: [`{http.request.header.${name}}`] }, replace: { [name]: [{ search_regexp: '^.*, *' }] } };
+  const onlyLast = {
+    set: { [name]: [`{http.request.header.${name}}`] },
+    replace: { [name]: [{ search_regexp: '^.*, *' }] },
+  };
   const forwarded = (among: string[]): object => ({ remote_ip: { ranges: among, forwarded: true } });
   return [
     when([{ not: [proxied, { remote_ip: { ranges } }] }], refusal),
-    when([proxied], { handler: 'headers', request: onlyLast }, when([{ not: [forwarded(ranges)] }, forwarded(trusted)], refusal)),
+    when(
+      [proxied],
+      { handler: 'headers', request: onlyLast },
+      when([{ not: [forwarded(ranges)] }, forwarded(trusted)], refusal),
+    ),
   ];
 }
 
-/** Returns the handlers that limit the size of a request's body. If the stated length is too large, the app does not see the request. */
+/**
+ * Returns the handlers that limit the size of a request's body. If the stated length is too large, the app does not see
+ * the request.
+ */
 function bodyLimit(bytes: number): object[] {
   const length = '{http.request.header.Content-Length}';
   return [
-    when([{ expression: `${length} != "" && int(${length}) > ${bytes}` }], answer(413, `the body has more than ${bytes} bytes`)),
+    when(
+      [{ expression: `${length} != "" && int(${length}) > ${bytes}` }],
+      answer(413, `the body has more than ${bytes} bytes`),
+    ),
     { handler: 'request_body', max_size: bytes },
   ];
 }
@@ -164,7 +209,10 @@ function responseHeaders({ hsts, response_headers: headers }: RouteOptions, { ta
   const own = headers ? [setting(headers)] : [];
   if (!hsts) return own;
   const value = `max-age=${hsts.max_age_s}${hsts.include_subdomains ? '; includeSubDomains' : ''}${hsts.preload ? '; preload' : ''}`;
-  return [...own, when([{ protocol: 'https' }, ...proxiedHttps(table)], setting({ 'Strict-Transport-Security': value }))];
+  return [
+    ...own,
+    when([{ protocol: 'https' }, ...proxiedHttps(table)], setting({ 'Strict-Transport-Security': value })),
+  ];
 }
 
 function redirection({ keep_path: keepsPath = true, permanent, to }: NonNullable<RouteOptions['redirect']>): object {
@@ -192,7 +240,10 @@ function forwardAuth(
     ];
   });
   // Some apps read `_` as `-`, and a header that Connection names would not reach the app.
-  const forged = { delete: [...names, '*_*'], replace: { Connection: [{ search_regexp: '(?i)^.*?(upgrade|$).*$', replace: '$1' }] } };
+  const forged = {
+    delete: [...names, '*_*'],
+    replace: { Connection: [{ search_regexp: '(?i)^.*?(upgrade|$).*$', replace: '$1' }] },
+  };
   const asked = { 'X-Forwarded-Method': ['{http.request.method}'], 'X-Forwarded-Uri': ['{http.request.uri}'] };
   const question = {
     ...proxyTo(address, door),
@@ -208,7 +259,10 @@ function forwardAuth(
 /** The sidecar's codes for a service without a usable instance. */
 const noInstance = ['no_endpoint', 'connect_failed', 'app_unreachable'];
 
-/** Returns the setting that keeps websockets open: each change of any route replaces a proxy's handler, which would close them. */
+/**
+ * Returns the setting that keeps websockets open: each change of any route replaces a proxy's handler, which would
+ * close them.
+ */
 export const streamSettings = (hasDelay: boolean): object => (hasDelay ? { stream_close_delay: '3650d' } : {});
 
 function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
@@ -226,7 +280,9 @@ function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
     headers: { request: headerOperations(headers) },
     ...streamSettings(door.has('stream_close_delay')),
     ...(page !== undefined && {
-      handle_response: [{ match: { headers: { [routeErrorHeader]: noInstance } }, routes: [{ handle: [pageOf(page)] }] }],
+      handle_response: [
+        { match: { headers: { [routeErrorHeader]: noInstance } }, routes: [{ handle: [pageOf(page)] }] },
+      ],
     }),
   };
 }

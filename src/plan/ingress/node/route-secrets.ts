@@ -1,6 +1,6 @@
 // The secrets and certificates that the routes of this node need from a controller (ADR 19). Pure.
-// Guarantees: the previous version stays in use until its successor has arrived and has passed its check. A certificate that clients do not
-// trust never replaces the one of a host with `tls: acme`.
+// Guarantees: the previous version stays in use until its successor has arrived and has passed its check. A certificate
+// that clients do not trust never replaces the one of a host with `tls: acme`.
 import type { IngressTable } from '#model/core/generated.ts';
 import { clusterScope, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
 import type { CaddySnapshot, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
@@ -58,7 +58,12 @@ function needsOf({ caddy: { mode, table }, nowMs }: Cached): Need[] {
     const user = hosts.find((one) => one.secret && secretKey(one.secret) === secretKey(secret));
     if (user && mode !== 'managed') return [];
     const id = user ? certificateId(user) : { scope: secret.scope, name: secret.name };
-    const action: NodeAction = { ...about(id), kind: 'fetch_route_secret', secret, ...(user && { rootsPem: acme?.roots_pem ?? '' }) };
+    const action: NodeAction = {
+      ...about(id),
+      kind: 'fetch_route_secret',
+      secret,
+      ...(user && { rootsPem: acme?.roots_pem ?? '' }),
+    };
     return [{ id, action, isCurrent: (version) => version === secret.version }];
   });
   const issued = hosts.flatMap((one): Need[] => {
@@ -69,7 +74,17 @@ function needsOf({ caddy: { mode, table }, nowMs }: Cached): Need[] {
       return notAfterMs - nowMs > renewBeforeMs && version === internalVersion(notAfterMs, ca);
     };
     return [
-      { id, isCurrent, action: { ...about(id), kind: 'issue_route_certificate', host: one.host, ca, validUntilMs: nowMs + renewBeforeMs } },
+      {
+        id,
+        isCurrent,
+        action: {
+          ...about(id),
+          kind: 'issue_route_certificate',
+          host: one.host,
+          ca,
+          validUntilMs: nowMs + renewBeforeMs,
+        },
+      },
     ];
   });
   return [...fetched, ...issued];
@@ -92,15 +107,23 @@ export function usedRouteSecrets(snapshot: Cached): SecretVersionId[] {
 
 /** Fetches the missing versions, and renews internal certificates. */
 export function planRouteSecrets(snapshot: NodeSnapshot): NodeAction[] {
-  return withCached(snapshot).flatMap((need) => (need.cached && need.isCurrent(need.cached.version) ? [] : [need.action]));
+  return withCached(snapshot).flatMap((need) =>
+    need.cached && need.isCurrent(need.cached.version) ? [] : [need.action],
+  );
 }
 
-/** Returns a host with `tls: acme` that this untrusted certificate names too. Caddy would serve it there, as it chooses by name. */
+/**
+ * Returns a host with `tls: acme` that this untrusted certificate names too. Caddy would serve it there, as it chooses
+ * by name.
+ */
 function displacedBy({ isTrusted, names }: RouteCertificate, { https }: IngressTable): string | undefined {
   return isTrusted ? undefined : https?.hosts.find(({ host, tls }) => tls === 'acme' && names.includes(host))?.host;
 }
 
-function cachedCertificate({ secrets }: Pick<CaddySnapshot, 'secrets'>, host: SecuredHost): RouteCertificate | undefined {
+function cachedCertificate(
+  { secrets }: Pick<CaddySnapshot, 'secrets'>,
+  host: SecuredHost,
+): RouteCertificate | undefined {
   const text = secrets?.get(secretKey(certificateId(host)));
   return text === undefined ? undefined : (JSON.parse(text) as RouteCertificate);
 }
@@ -110,8 +133,15 @@ export interface LoadedPem extends Pick<RouteCertificate, 'certificate' | 'key'>
   tags: string[];
 }
 
-/** Returns the certificates to load into Caddy. It keeps one of `running` that the agent has not fetched again since its own start. */
-export function loadedPems(table: IngressTable, caddy: Pick<CaddySnapshot, 'secrets'>, running: readonly LoadedPem[]): LoadedPem[] {
+/**
+ * Returns the certificates to load into Caddy. It keeps one of `running` that the agent has not fetched again since its
+ * own start.
+ */
+export function loadedPems(
+  table: IngressTable,
+  caddy: Pick<CaddySnapshot, 'secrets'>,
+  running: readonly LoadedPem[],
+): LoadedPem[] {
   // Caddy 2.6 ignores the tags of a second entry with the same certificate.
   const pems = new Map<string, LoadedPem>();
   for (const host of loadedHosts(table)) {
@@ -145,8 +175,8 @@ export function certificateProblem({ caddy, waits }: NodeSnapshot, host: Secured
 const mostUnusable = 64;
 
 /**
- * Returns the hosts that lack an own or internal certificate with their name. `pems`: what Caddy loads. A failed renewal does not count:
- * the previous certificate still serves, and a deployment could not repair it.
+ * Returns the hosts that lack an own or internal certificate with their name. `pems`: what Caddy loads. A failed
+ * renewal does not count: the previous certificate still serves, and a deployment could not repair it.
  */
 export function unusableCertificates(
   snapshot: NodeSnapshot,
@@ -164,5 +194,8 @@ export function unusableCertificates(
   return loadedHosts(table)
     .filter((one) => !isUsable(one))
     .slice(0, mostUnusable)
-    .map((one) => ({ host: one.host, problem: shortProblem(certificateProblem(snapshot, one)) ?? 'it has not arrived yet' }));
+    .map((one) => ({
+      host: one.host,
+      problem: shortProblem(certificateProblem(snapshot, one)) ?? 'it has not arrived yet',
+    }));
 }

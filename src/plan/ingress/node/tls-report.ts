@@ -20,15 +20,27 @@ export function issuerName(lines = ''): string {
 export function orderResults(log: string): Map<string, string | undefined> {
   const results = new Map<string, string | undefined>();
   for (const line of log.split('\n')) {
-    const { error, identifier, msg, problem, problem_type: debianType } = line.includes('"identifier"') ? fieldsOf(line) : {};
+    const {
+      error,
+      identifier,
+      msg,
+      problem,
+      problem_type: debianType,
+    } = line.includes('"identifier"') ? fieldsOf(line) : {};
     if (typeof identifier !== 'string') continue;
     const fail = (reason: string): void => void results.set(identifier, shortProblem(reason));
-    if (msg === 'certificate obtained successfully' || msg === 'certificate renewed successfully') results.set(identifier, undefined);
+    if (msg === 'certificate obtained successfully' || msg === 'certificate renewed successfully')
+      results.set(identifier, undefined);
     // Debian's build has other fields.
     const { detail = error, type = debianType } = isObject(problem) ? problem : {};
     if (msg === 'challenge failed') fail(`${String(type)} - ${String(detail)}`);
     // A reload cancels an order, and starts it again.
-    if (msg !== 'could not get certificate from issuer' || typeof error !== 'string' || error.includes('context canceled')) continue;
+    if (
+      msg !== 'could not get certificate from issuer' ||
+      typeof error !== 'string' ||
+      error.includes('context canceled')
+    )
+      continue;
     // After a failed challenge, Caddy only says that it has no other type of challenge.
     if (!error.includes('no solvers available') || results.get(identifier) === undefined) fail(error);
   }

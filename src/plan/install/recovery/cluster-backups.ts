@@ -33,12 +33,41 @@ export interface Backup {
 }
 
 const digestOf = ({ caIds, certificates, content, keyIds, nodeIds, recipient }: BackupBasis): string =>
-  sha256Hex([recipient, ...[caIds, keyIds, nodeIds, certificates, content].map((ids) => ids.toSorted().join())].join(' ')).slice(0, 8);
+  sha256Hex(
+    [recipient, ...[caIds, keyIds, nodeIds, certificates, content].map((ids) => ids.toSorted().join())].join(' '),
+  ).slice(0, 8);
 
-/** Returns texts that change with the records from which a restore starts the services and finds their data, but not with their status. */
+/**
+ * Returns texts that change with the records from which a restore starts the services and finds their data, but not
+ * with their status.
+ */
 export function restoredContent(tables: ClusterTables): string[] {
-  const { backups, backupTargets, grants, meta, nodes, peers, policies, quotas, ranges, revisions, secrets, services, volumes } = tables;
-  const whole = [backupTargets, grants, policies, quotas, secrets, services, tables.stacks, ...revisions.values(), ...volumes.values()];
+  const {
+    backups,
+    backupTargets,
+    grants,
+    meta,
+    nodes,
+    peers,
+    policies,
+    quotas,
+    ranges,
+    revisions,
+    secrets,
+    services,
+    volumes,
+  } = tables;
+  const whole = [
+    backupTargets,
+    grants,
+    policies,
+    quotas,
+    secrets,
+    services,
+    tables.stacks,
+    ...revisions.values(),
+    ...volumes.values(),
+  ];
   const saved = [...backups.values()].flatMap((row) => [...row.values()]);
   return [
     String(meta?.modRevision),
@@ -50,10 +79,15 @@ export function restoredContent(tables: ClusterTables): string[] {
   ];
 }
 
-/** Returns the nodes, and the copies that slots have on them. A backup that has one which has ended since would misdirect a restore. */
+/**
+ * Returns the nodes, and the copies that slots have on them. A backup that has one which has ended since would
+ * misdirect a restore.
+ */
 export function dataPlaces({ nodes, volumes }: ClusterTables): Set<string> {
   const places = entriesOf(volumes).flatMap(({ key, record }) =>
-    ['', ...[...copiesOf(record).values()].filter(isIdentified)].map((id) => `${key} ${record.node_id} ${id.replace(databaseSuffix, '')}`),
+    ['', ...[...copiesOf(record).values()].filter(isIdentified)].map(
+      (id) => `${key} ${record.node_id} ${id.replace(databaseSuffix, '')}`,
+    ),
   );
   return new Set([...nodes.keys(), ...places]);
 }
@@ -64,12 +98,22 @@ export interface ClusterTarget {
   version: string;
 }
 
-/** Returns the target of the controller's settings, else the oldest one that is no directory: that would be lost with the machine. */
-export function clusterTargetOf({ backupTargets, secrets }: ClusterTables, configured?: string): ClusterTarget | undefined {
+/**
+ * Returns the target of the controller's settings, else the oldest one that is no directory: that would be lost with
+ * the machine.
+ */
+export function clusterTargetOf(
+  { backupTargets, secrets }: ClusterTables,
+  configured?: string,
+): ClusterTarget | undefined {
   const remote = [...backupTargets.values()].map(({ record }) => record).filter(isRemote);
-  const name = configured ?? remote.sort((a, b) => (`${a.created_at} ${a.name}` < `${b.created_at} ${b.name}` ? -1 : 1))[0]?.name;
+  const name =
+    configured ?? remote.sort((a, b) => (`${a.created_at} ${a.name}` < `${b.created_at} ${b.name}` ? -1 : 1))[0]?.name;
   if (name === undefined) return undefined;
-  return { name, version: `${backupTargets.get(name)?.modRevision} ${secrets.get(secretKey(targetSecret(name)))?.modRevision}` };
+  return {
+    name,
+    version: `${backupTargets.get(name)?.modRevision} ${secrets.get(secretKey(targetSecret(name)))?.modRevision}`,
+  };
 }
 
 /** Returns the file name of a backup. `basis` is given only for a controller's own backup. */
@@ -77,7 +121,10 @@ export function backupName(clusterId: string, nowMs: number, basis?: BackupBasis
   return `${clusterId}-${timestamp(nowMs).slice(0, 19).replaceAll(':', '')}Z${basis ? `-${digestOf(basis)}` : ''}.age`;
 }
 
-/** Returns the controller's own backups among these files, newest first. Skips those from the future, which would delay the next. */
+/**
+ * Returns the controller's own backups among these files, newest first. Skips those from the future, which would delay
+ * the next.
+ */
 export function backupsIn(names: readonly string[], clusterId: string, nowMs: number): Backup[] {
   const pattern = new RegExp(String.raw`^${clusterId}-([\d-]{10}T\d\d)(\d\d)(\d\d)Z-[0-9a-f]{8}\.age$`);
   const found = names.flatMap((name) => {
@@ -93,7 +140,10 @@ export function isBackupDue([newest]: readonly Backup[], basis: BackupBasis, now
   return !newest || nowMs - newest.atMs >= dayMs || !newest.name.endsWith(`-${digestOf(basis)}.age`);
 }
 
-/** Returns the backups to delete: all but the last of each of the last `keep` days that have one, so a busy day removes no older day. */
+/**
+ * Returns the backups to delete: all but the last of each of the last `keep` days that have one, so a busy day removes
+ * no older day.
+ */
 export function surplusBackups(backups: readonly Backup[], keep: number): Backup[] {
   const days = Map.groupBy(backups, ({ atMs }) => Math.floor(atMs / dayMs));
   return [...days.values()].flatMap((ofDay, at) => ofDay.slice(at < keep ? 1 : 0));
@@ -110,7 +160,9 @@ export function backupProblems(controllers: readonly Controller[], nowMs: number
   const problems = controllers.flatMap(({ backup, controller_id: id, name: controller = id }): Reason[] => {
     if (backup?.failed) return [reasonOf('backup_failed', { controller, step: backup.failed })];
     const at = backup?.at;
-    return at !== undefined && nowMs - (parseTimestamp(at) ?? 0) > oldMs ? [reasonOf('backup_old', { controller, at })] : [];
+    return at !== undefined && nowMs - (parseTimestamp(at) ?? 0) > oldMs
+      ? [reasonOf('backup_old', { controller, at })]
+      : [];
   });
   const recipients = new Set(controllers.flatMap(({ backup }) => backup?.recipient ?? []));
   return recipients.size > 1 ? [...problems, reasonOf('recovery_keys_differ')] : problems;

@@ -19,18 +19,26 @@ export function restoreSteps(tables: ClusterTables, states: readonly NodeState[]
   const { confirmed, node_id: lostId = '' } = tables.meta?.record.restore ?? {};
   const lost = tables.nodes.get(lostId)?.record;
   const apis = [...tables.controllers.values()].flatMap(({ record }) => record.api);
-  const isReplaced = states.some(({ node_id: id }) => id === lostId) || apis.some((api) => api.includes(`//${lost?.ip}:`));
+  const isReplaced =
+    states.some(({ node_id: id }) => id === lostId) || apis.some((api) => api.includes(`//${lost?.ip}:`));
   const others = [...tables.nodes.values()].flatMap(({ record }) => (record === lost ? [] : record));
-  const unbuilt = [...tables.services.values()].map(({ record }) => record).filter((service) => hasLostImage(service, others));
+  const unbuilt = [...tables.services.values()]
+    .map(({ record }) => record)
+    .filter((service) => hasLostImage(service, others));
   const stacks = [...new Set(unbuilt.flatMap(({ stack }) => tables.stacks.get(stack ?? '')?.record ?? []))];
   const slots = slotsToRestore(tables, lostId, states);
   // A node that was not checked may have newer data. A frozen cluster builds nothing, and a restore needs the image.
-  const isEarly = isReplaced && !confirmed && others.every(({ node_id: id }) => states.some((state) => state.node_id === id));
+  const isEarly =
+    isReplaced && !confirmed && others.every(({ node_id: id }) => states.some((state) => state.node_id === id));
   const early = slots.filter(({ service }) => isEarly && !unbuilt.some(({ name }) => name === service));
   const restores = (list: typeof slots, flag = ''): string[] =>
-    list.map((slot) => `${restoreCommand(slotName(slot))} ${isReplaced ? `--to ${lostId}` : '--machine-is-off'}${flag}`);
+    list.map(
+      (slot) => `${restoreCommand(slotName(slot))} ${isReplaced ? `--to ${lostId}` : '--machine-is-off'}${flag}`,
+    );
   const assignments = entriesOf(tables.assignments).map(({ record }) => record);
-  const unknown = states.flatMap((state) => unknownWorkloads({ assignments }, state).map((id) => id.replace(/\/.*/, '')));
+  const unknown = states.flatMap((state) =>
+    unknownWorkloads({ assignments }, state).map((id) => id.replace(/\/.*/, '')),
+  );
   const restoreText = `If the disk of node/${lostId} is lost, restore the last backups of its volumes. Later writes are lost`;
   const steps: RestoreStep[] = [
     {
@@ -52,20 +60,31 @@ export function restoreSteps(tables: ClusterTables, states: readonly NodeState[]
       commands: stacks.map(rebuildCommand),
     },
     { text: restoreText, commands: restores(slots.filter((slot) => !early.includes(slot))) },
-    { text: 'Remove the lost node', commands: lost && !isReplaced ? [`photoncloud-ctl node delete ${lostId} --force`] : [] },
+    {
+      text: 'Remove the lost node',
+      commands: lost && !isReplaced ? [`photoncloud-ctl node delete ${lostId} --force`] : [],
+    },
   ];
   return steps.filter(({ commands }) => commands.length > 0);
 }
 
 /** Returns the slots with backups on the lost node, except those that run somewhere, or whose restore is requested. */
-function slotsToRestore(tables: ClusterTables, lostId: string, states: readonly NodeState[]): { service: string; slot: number }[] {
+function slotsToRestore(
+  tables: ClusterTables,
+  lostId: string,
+  states: readonly NodeState[],
+): { service: string; slot: number }[] {
   const since = tables.meta?.record.restore?.restored_at ?? '';
   const moves = movesOf(tables).flatMap(({ record }) =>
-    record.restore && record.created_at >= since && record.phase !== 'failed' && record.phase !== 'cancelled' ? record : [],
+    record.restore && record.created_at >= since && record.phase !== 'failed' && record.phase !== 'cancelled'
+      ? record
+      : [],
   );
   const known = new Set(entriesOf(tables.assignments).map(({ record }) => record.instance_id));
   // An instance that the backup knows on another node is another replica.
-  const running = states.flatMap(({ node_id: id, workloads }) => workloads.filter((one) => id === lostId || !known.has(one.instance_id)));
+  const running = states.flatMap(({ node_id: id, workloads }) =>
+    workloads.filter((one) => id === lostId || !known.has(one.instance_id)),
+  );
   return groupsOn(tables, lostId)
     .filter(({ slots }) => !slots.some((slot) => running.some(({ service }) => service === slot.service)))
     .flatMap(({ records }) => records.map(({ record }) => ({ service: record.service, slot: Number(record.slot) })))

@@ -46,12 +46,23 @@ class LostCluster extends RestoringCluster {
 
   lack(paths: string[], more: Partial<Restore> = {}): void {
     const at = timestamp(this.nowMs);
-    const restore = { backup_at: at, restored_at: at, confirmed: true, missing: { node_id: this.successor, paths }, ...more };
+    const restore = {
+      backup_at: at,
+      restored_at: at,
+      confirmed: true,
+      missing: { node_id: this.successor, paths },
+      ...more,
+    };
     this.put('cluster', { ...(this.tables.meta?.record ?? assert.fail()), restore });
   }
 
   changeBackup(service: string, more: Partial<Backup>): void {
-    this.put('backup', { ...(this.tables.backups.get(service)?.get('0')?.record ?? assert.fail()), ...more }, service, '0');
+    this.put(
+      'backup',
+      { ...(this.tables.backups.get(service)?.get('0')?.record ?? assert.fail()), ...more },
+      service,
+      '0',
+    );
   }
 
   putGranted(service: Service): void {
@@ -76,7 +87,9 @@ class LostCluster extends RestoringCluster {
   }
 
   missing(): string[] {
-    return missingData(createContext(this.snapshot()), this.successor).map(({ name, problem }) => `${name}: ${problem}`);
+    return missingData(createContext(this.snapshot()), this.successor).map(
+      ({ name, problem }) => `${name}: ${problem}`,
+    );
   }
 }
 
@@ -87,7 +100,11 @@ for (const [successor, which] of [
   ['n0', 'a machine in the place of a lost one'],
 ] as const) {
   test(`on ${which}, services wait for their data, and then all run without a mass loss`, () => {
-    const cluster = new LostCluster(successor, [withData('db', pinned), withData('cron', {}, ['data', 'own']), serviceOf('web')]);
+    const cluster = new LostCluster(successor, [
+      withData('db', pinned),
+      withData('cron', {}, ['data', 'own']),
+      serviceOf('web'),
+    ]);
     const places = (): string[] => ['db', 'cron', 'web'].map((name) => cluster.placesOf(name).join());
     cluster.lose();
     assert.deepEqual(places(), ['', '', successor]);
@@ -121,7 +138,10 @@ for (const [successor, which] of [
 
   test(`on ${which}, excluded volumes and those of jobs start empty, with a warning`, () => {
     const backup = { exclude: ['tmp', 'cache'] };
-    const cluster = new LostCluster(successor, [withData('db', { backup }, ['data', 'tmp']), withData('web', { backup }, ['cache'])]);
+    const cluster = new LostCluster(successor, [
+      withData('db', { backup }, ['data', 'tmp']),
+      withData('web', { backup }, ['cache']),
+    ]);
     cluster.delete(cluster.tables.backups.get('web')?.get('0')?.key ?? '');
     cluster.put('service', withData('report', { kind: 'job' }, ['out']));
     cluster.lose();
@@ -166,7 +186,10 @@ for (const [successor, which] of [
     cluster.lose();
     cluster.run();
     assert.deepEqual(places(), ['', '', successor]);
-    assert.match(cluster.missing().join('\n'), /^films: \/srv\/films is in no backup.*\ndb: \/srv\/media is in no backup.*$/);
+    assert.match(
+      cluster.missing().join('\n'),
+      /^films: \/srv\/films is in no backup.*\ndb: \/srv\/media is in no backup.*$/,
+    );
     cluster.lack([]);
     assert.deepEqual([cluster.run(), places(), cluster.missing()], [0, [successor, successor, successor], []]);
   });
@@ -188,7 +211,10 @@ test('a drill starts no backup, even on request, and does not continue a prune',
     cluster.put('backup-request', { service: 'asked', request_id: 'a', task: 'backup', created_at: now }, 'asked', 'a');
     const context = createContext({ ...cluster.snapshot(), nowMs: Date.parse(now) });
     planBackups(context);
-    return [context.actions.some(({ writes }) => writes.some(({ key }) => key.includes('/orders/'))), context.prunes.size];
+    return [
+      context.actions.some(({ writes }) => writes.some(({ key }) => key.includes('/orders/'))),
+      context.prunes.size,
+    ];
   });
   assert.deepEqual(planned, [
     [true, 1],
@@ -198,10 +224,16 @@ test('a drill starts no backup, even on request, and does not continue a prune',
 
 test('the recorded backup is ordered, and a newer one or a substitute is named', () => {
   const at = '2099-01-01T00:00:00Z';
-  const [recorded, other] = [{ id: '4bba301e', at, content: 'files' } as const, { id: 'ffffffff', at, content: 'files' } as const];
+  const [recorded, other] = [
+    { id: '4bba301e', at, content: 'files' } as const,
+    { id: 'ffffffff', at, content: 'files' } as const,
+  ];
   for (const [found, expected] of [
     [{ snapshot: recorded }, /^$/],
-    [{ snapshot: recorded, snapshots: Array.of(other) }, /^db\/0: the target has newer, unconfirmed backups: ffffffff of 2099/],
+    [
+      { snapshot: recorded, snapshots: Array.of(other) },
+      /^db\/0: the target has newer, unconfirmed backups: ffffffff of 2099/,
+    ],
     [{ snapshot: other }, /the unconfirmed ffffffff .* is restored$/],
   ] as const) {
     const cluster = new LostCluster('new', [withData('db')]);
@@ -212,7 +244,12 @@ test('the recorded backup is ordered, and a newer one or a substitute is named',
     cluster.run();
     const order = cluster.orders()[0] ?? assert.fail();
     assert.deepEqual([order.snapshot, order.at], [recorded.id, cluster.moves()[0]?.created_at]);
-    cluster.put('volume-order', { ...order, status: { step: 'prepare', state: 'done', ...found } }, order.node_id, order.order_id);
+    cluster.put(
+      'volume-order',
+      { ...order, status: { step: 'prepare', state: 'done', ...found } },
+      order.node_id,
+      order.order_id,
+    );
     cluster.settle();
     assert.match(restoreWarnings(cluster.tables).join(), expected);
   }
@@ -229,7 +266,9 @@ test('a shared volume is restored from the slot that backs it up', () => {
     if (isOff) cluster.delete(cluster.tables.backups.get('b')?.get('0')?.key ?? '');
     cluster.lose();
     cluster.run();
-    const parts = cluster.moves().flatMap(({ restore }) => restore?.parts.map(({ service, sources }) => `${service}:${sources.join()}`));
+    const parts = cluster
+      .moves()
+      .flatMap(({ restore }) => restore?.parts.map(({ service, sources }) => `${service}:${sources.join()}`));
     assert.deepEqual([parts, cluster.missing()], [['a:own', isOff ? 'c:up,tmp' : 'b:up'], []]);
   }
 });
@@ -279,7 +318,11 @@ test('a later run continues only a restore that has not ended, and deletes no no
   const why = (days: number, more: Partial<Rerun> = {}): string => {
     const nowMs = cluster.nowMs + days * 86_400_000;
     const rerun = { backupAt: timestamp(nowMs), mode: 'loss', isLossRecorded: true, ...more } as const;
-    return /ended|drill|older/.exec(whyNotContinued(createContext({ ...cluster.snapshot(), nowMs }), 'new', rerun) ?? '')?.[0] ?? '';
+    return (
+      /ended|drill|older/.exec(
+        whyNotContinued(createContext({ ...cluster.snapshot(), nowMs }), 'new', rerun) ?? '',
+      )?.[0] ?? ''
+    );
   };
   cluster.lose();
   assert.deepEqual([why(90), why(0, { isLossRecorded: false }), why(0, { mode: 'drill' })], ['', 'ended', 'drill']);
@@ -289,7 +332,10 @@ test('a later run continues only a restore that has not ended, and deletes no no
   cluster.settle();
   cluster.die('later');
   cluster.wait(600);
-  assert.deepEqual([cluster.tables.nodes.get('later')?.record.state, emptyLostNodes(cluster.tables).includes('later')], ['failed', false]);
+  assert.deepEqual(
+    [cluster.tables.nodes.get('later')?.record.state, emptyLostNodes(cluster.tables).includes('later')],
+    ['failed', false],
+  );
   cluster.lack([], { confirmed: false });
   assert.deepEqual([why(0, { mode: 'drill' }), why(90)], ['', 'older']);
   cluster.lack([], { is_drill: true });
@@ -308,7 +354,10 @@ test('a database that is newer than the backup of its server is named until its 
   const main = withData('main', { metadata: { [marker]: 'server' } }, ['data'], 'postgres:17');
   const cluster = new LostCluster('new', [main]);
   const ran = (name: string, id: string): void => {
-    const [job, at] = [databaseJobOf(serverOf(main) ?? assert.fail(), { server: 'main', name }), timestamp(cluster.nowMs)];
+    const [job, at] = [
+      databaseJobOf(serverOf(main) ?? assert.fail(), { server: 'main', name }),
+      timestamp(cluster.nowMs),
+    ];
     cluster.put('service', job);
     cluster.put(
       'job-run',
@@ -325,7 +374,12 @@ test('a database that is newer than the backup of its server is named until its 
   cluster.lose();
   cluster.run();
   for (const move of cluster.moves())
-    cluster.put('move', { ...move, restore: { ...(move.restore ?? assert.fail()), snapshot } }, move.service, move.move_id);
+    cluster.put(
+      'move',
+      { ...move, restore: { ...(move.restore ?? assert.fail()), snapshot } },
+      move.service,
+      move.move_id,
+    );
   assert.match(cluster.missing().join('\n'), /^database app_young: it was created.*$/);
   cluster.pass(1);
   ran('young', 'c');
@@ -358,7 +412,10 @@ test('the backup of the cluster goes to the oldest target that is no directory, 
 test('a directory of a stack below /tmp is restored', () => {
   const cluster = new LostCluster('new', [withData('db')]);
   const [source, volume] = ['/tmp/shop/pgdata', cluster.tables.volumes.get('db')?.get('0')?.record ?? assert.fail()];
-  cluster.put('service', serviceOf('db', { run: { image: 'app:1', volumes: [{ source, target: '/v', origin: 'shop:./pgdata' }] } }));
+  cluster.put(
+    'service',
+    serviceOf('db', { run: { image: 'app:1', volumes: [{ source, target: '/v', origin: 'shop:./pgdata' }] } }),
+  );
   cluster.grant('db', `write:${source}`);
   cluster.wait(600);
   cluster.put('volume', { ...volume, sources: [source] }, 'db', '0');
@@ -370,8 +427,16 @@ test('a directory of a stack below /tmp is restored', () => {
 
 test('a writable volume on a network file system is named as not backed up', () => {
   const cluster = new LostCluster('new', []);
-  const volumes = ['nas', 'films'].map((source) => ({ source, target: `/${source}`, local: false, read_only: source === 'films' }));
+  const volumes = ['nas', 'films'].map((source) => ({
+    source,
+    target: `/${source}`,
+    local: false,
+    read_only: source === 'films',
+  }));
   cluster.put('service', serviceOf('db', { run: { image: 'app:1', volumes } }));
   cluster.lose();
-  assert.match(restoreWarnings(cluster.tables).join('\n'), /^db: the volume nas is not backed up, .* file server still has$/);
+  assert.match(
+    restoreWarnings(cluster.tables).join('\n'),
+    /^db: the volume nas is not backed up, .* file server still has$/,
+  );
 });

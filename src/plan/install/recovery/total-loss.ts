@@ -1,5 +1,6 @@
 // Decides how a restored cluster continues on one new machine after all previous ones are lost. Pure.
-// Guarantees: no slot starts before its data is restored, and no app beside a missing bind mount. Each step can be repeated.
+// Guarantees: no slot starts before its data is restored, and no app beside a missing bind mount. Each step can be
+// repeated.
 import { nodeIdLabel, parseConstraint } from '#model/placement/constraints.ts';
 import { isGlobal } from '#model/apps/defaults.ts';
 import { isMachineFile, shareableVolumes } from '#model/volumes/mounts.ts';
@@ -25,7 +26,14 @@ import { withoutCopies } from '#plan/volumes/copies.ts';
 import type { SlotId } from '#plan/volumes/holds.ts';
 import type { Obstacle } from '#plan/moves/group.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
-import { backupOf, groupOfRestore, isUnsaved, isUnsavedPath, mayStartEmpty, requestRestore } from '#plan/moves/restore-request.ts';
+import {
+  backupOf,
+  groupOfRestore,
+  isUnsaved,
+  isUnsavedPath,
+  mayStartEmpty,
+  requestRestore,
+} from '#plan/moves/restore-request.ts';
 import { isReplicated, lacksOnlyNodes, replicaCopiesOf } from '#plan/volumes/replicated.ts';
 
 /** The machine that has restored the cluster. */
@@ -36,18 +44,23 @@ export interface Successor {
 
 const slotOf = ({ service, slot }: Volume): SlotId => ({ service, slot: Number(slot) });
 
-/** Returns the writes that record the loss. `lost` has the successor's node too, unless its machine still has its data. */
+/**
+ * Returns the writes that record the loss. `lost` has the successor's node too, unless its machine still has its data.
+ */
 export function lossWrites(tables: ClusterTables, lost: ReadonlySet<string>, successor: Successor): RecordWrite[] {
   const onLost = ({ record }: { record: { node_id: string } }): boolean => lost.has(record.node_id);
   // Members clone slot 0, or a copy that is not lost.
   const isSpareCopy = ({ service, slot }: Volume): boolean =>
-    isReplicated(tables, service) && (slot !== '0' || ![...(tables.volumes.get(service)?.values() ?? [])].every(onLost));
+    isReplicated(tables, service) &&
+    (slot !== '0' || ![...(tables.volumes.get(service)?.values() ?? [])].every(onLost));
   // An instance that a user has written stays.
   const placed = entriesOf(tables.assignments)
     .filter(onLost)
     .flatMap((entry) => {
       const instance = tables.instances.get(entry.record.service)?.get(entry.record.instance_id);
-      return entry.record.managed && !instance?.record.pinned ? [...(instance ? [remove(instance)] : []), remove(entry)] : [];
+      return entry.record.managed && !instance?.record.pinned
+        ? [...(instance ? [remove(instance)] : []), remove(entry)]
+        : [];
     });
   return [
     ...placed,
@@ -67,15 +80,17 @@ export function lossWrites(tables: ClusterTables, lost: ReadonlySet<string>, suc
     ...[...tables.statuses.values()].map((entry) => replace(entry, { ...entry.record, observed_mod_revision: 0 })),
     ...entriesOf(tables.volumes)
       .filter(onLost)
-      .flatMap((entry) => (isSpareCopy(entry.record) ? remove(entry) : volumeWrite(tables, entry, successor.nodeId)) ?? []),
+      .flatMap(
+        (entry) => (isSpareCopy(entry.record) ? remove(entry) : volumeWrite(tables, entry, successor.nodeId)) ?? [],
+      ),
     ...pinWrites(tables, lost, successor.nodeId),
     ...nodeWrites(tables, lost, successor),
   ];
 }
 
 /**
- * Returns the write for a volume record after a total loss, if it needs one: data on a failed node keeps its slot waiting by itself. A slot
- * with nothing to restore waits only for its bind mounts.
+ * Returns the write for a volume record after a total loss, if it needs one: data on a failed node keeps its slot
+ * waiting by itself. A slot with nothing to restore waits only for its bind mounts.
  */
 function volumeWrite(tables: ClusterTables, entry: Entry<Volume>, nodeId: string): RecordWrite | undefined {
   const { node_id: home, service, sources } = entry.record;
@@ -92,24 +107,34 @@ function volumeWrite(tables: ClusterTables, entry: Entry<Volume>, nodeId: string
   )
     return remove(entry);
   // Replicas on several machines must not meet in one directory.
-  if (isBare && (home === nodeId || tables.volumes.get(service)?.size === 1)) return replace(entry, { ...record, node_id: nodeId });
+  if (isBare && (home === nodeId || tables.volumes.get(service)?.size === 1))
+    return replace(entry, { ...record, node_id: nodeId });
   return home === nodeId ? replace(entry, { ...record, is_lost: true }) : undefined;
 }
 
 /**
- * Returns the writes that mark lost nodes as failed, and give the successor its ingress role. A failed node is part of no mass loss, and no
- * new slot waits for the volumes of a node without a heartbeat.
+ * Returns the writes that mark lost nodes as failed, and give the successor its ingress role. A failed node is part of
+ * no mass loss, and no new slot waits for the volumes of a node without a heartbeat.
  */
-function nodeWrites({ nodes }: ClusterTables, lost: ReadonlySet<string>, { isIngress, nodeId }: Successor): RecordWrite[] {
+function nodeWrites(
+  { nodes }: ClusterTables,
+  lost: ReadonlySet<string>,
+  { isIngress, nodeId }: Successor,
+): RecordWrite[] {
   return [...nodes.values()].flatMap((entry) => {
     const { last_heartbeat: _heartbeat, unrecorded_volumes: _unrecorded, volumes: _volumes, ...rest } = entry.record;
     const { node_id: id, roles = [] } = rest;
     if (id !== nodeId) return lost.has(id) ? replace(entry, { ...rest, state: 'failed' }) : [];
-    return isIngress && !roles.includes('ingress') ? replace(entry, { ...entry.record, roles: [...roles, 'ingress'] }) : [];
+    return isIngress && !roles.includes('ingress')
+      ? replace(entry, { ...entry.record, roles: [...roles, 'ingress'] })
+      : [];
   });
 }
 
-/** Returns the writes that move a service with volumes from lost nodes to this node: its constraint, and the same one in its grant. */
+/**
+ * Returns the writes that move a service with volumes from lost nodes to this node: its constraint, and the same one in
+ * its grant.
+ */
 function pinWrites({ grants, services }: ClusterTables, lost: ReadonlySet<string>, nodeId: string): RecordWrite[] {
   const moved = (text: string): string => {
     const one = parseConstraint(text);
@@ -119,15 +144,23 @@ function pinWrites({ grants, services }: ClusterTables, lost: ReadonlySet<string
   const write = (entry: Entry<Grant | Service> | undefined): RecordWrite[] => {
     const { constraints: before = [], ...rest } = entry?.record.placement ?? {};
     const constraints = [...new Set(before.map(moved))];
-    return entry && !sameJson(before, constraints) ? [replace(entry, { ...entry.record, placement: { ...rest, constraints } })] : [];
+    return entry && !sameJson(before, constraints)
+      ? [replace(entry, { ...entry.record, placement: { ...rest, constraints } })]
+      : [];
   };
-  return [...services].flatMap(([name, entry]) => (entry.record.run?.volumes?.length ? [grants.get(name), entry].flatMap(write) : []));
+  return [...services].flatMap(([name, entry]) =>
+    entry.record.run?.volumes?.length ? [grants.get(name), entry].flatMap(write) : [],
+  );
 }
 
 /** Returns the bind mounts that no restore creates, and for which an agent would create an empty directory. */
 export function unsavedPaths(tables: ClusterTables): string[] {
-  const sources = [...tables.services.values()].flatMap(({ record }) => (record.run?.volumes ?? []).map(({ source }) => source));
-  return [...new Set(sources)].filter((one) => isUnsavedPath(tables, one) && !isMachineFile(one) && !harmlessFiles.includes(one)).sort();
+  const sources = [...tables.services.values()].flatMap(({ record }) =>
+    (record.run?.volumes ?? []).map(({ source }) => source),
+  );
+  return [...new Set(sources)]
+    .filter((one) => isUnsavedPath(tables, one) && !isMachineFile(one) && !harmlessFiles.includes(one))
+    .sort();
 }
 
 /** Returns the record of a restored cluster in which apps wait for exactly these bind mounts. */
@@ -137,13 +170,19 @@ export function withMissingPaths(meta: ClusterMeta, nodeId: string, paths: strin
   return { ...meta, restore: { ...restore, ...(paths.length > 0 && { missing: { node_id: nodeId, paths } }) } };
 }
 
-/** Returns whether `lossWrites` has failed a node. One that has failed since has a heartbeat, and no operator has said that it is off. */
+/**
+ * Returns whether `lossWrites` has failed a node. One that has failed since has a heartbeat, and no operator has said
+ * that it is off.
+ */
 function isFailed({ liveness, nodes }: ClusterTables, id: string): boolean {
   const node = nodes.get(id)?.record;
   return (!node || (node.state === 'failed' && node.last_heartbeat === undefined)) && !liveness.has(id);
 }
 
-/** Returns the lost volumes, those with most backups first: of slots that share a volume, perhaps only one has its backups. */
+/**
+ * Returns the lost volumes, those with most backups first: of slots that share a volume, perhaps only one has its
+ * backups.
+ */
 function lostVolumes(tables: ClusterTables): Volume[] {
   const saved = (record: Volume): number => backupOf(tables, slotOf(record))?.snapshots.length ?? 0;
   return entriesOf(tables.volumes)
@@ -157,8 +196,14 @@ function requestFor(context: PlanContext, volume: Volume, nodeId: string, others
   const service = tables.services.get(volume.service)?.record;
   if (!service) return { problem: 'its service is deleted or invalid', advice: 'apply the service' };
   // Only this machine was checked for these paths.
-  const to = volume.sources.some((source) => isUnsavedPath(tables, source) && !isMachineFile(source)) ? nodeId : undefined;
-  return requestRestore(context, { ...slotOf(volume), to, trigger: 'operator', is_source_off: true, needs_all: true }, others);
+  const to = volume.sources.some((source) => isUnsavedPath(tables, source) && !isMachineFile(source))
+    ? nodeId
+    : undefined;
+  return requestRestore(
+    context,
+    { ...slotOf(volume), to, trigger: 'operator', is_source_off: true, needs_all: true },
+    others,
+  );
 }
 
 /** Returns the restores of all lost data that can start now, and those that an earlier run has started. */
@@ -190,12 +235,21 @@ export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
     const accept = `fix that; or take an earlier or incomplete backup: ${restoreCommand(name)} [ID] --machine-is-off`;
     const { advice, problem } = 'advice' in next ? next : { problem: failure, advice: accept };
     const services = groupOfRestore(tables, slot, volume.node_id).slots.map(({ service }) => service);
-    return { name, services, problem, advice: `${advice}; or do without all volumes of ${name}: ${releaseVolumeCommand(name)}` };
+    return {
+      name,
+      services,
+      problem,
+      advice: `${advice}; or do without all volumes of ${name}: ${releaseVolumeCommand(name)}`,
+    };
   });
   const node = tables.nodes.get(nodeId)?.record;
-  const here = [...tables.services.values()].map(({ record }) => record).filter(({ placement = {} }) => node && allows(placement, node));
+  const here = [...tables.services.values()]
+    .map(({ record }) => record)
+    .filter(({ placement = {} }) => node && allows(placement, node));
   const ofPaths = (tables.meta?.record.restore?.missing?.paths ?? []).flatMap((path) => {
-    const services = here.filter(({ run }) => run?.volumes?.some(({ source }) => source === path)).map(({ name }) => name);
+    const services = here
+      .filter(({ run }) => run?.volumes?.some(({ source }) => source === path))
+      .map(({ name }) => name);
     const problem = sentenceOf(reasonOf('path_not_restored', { node: nodeId, path }));
     return services.length > 0
       ? {
@@ -209,14 +263,21 @@ export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
   return [...ofVolumes, ...ofPaths, ...newerDatabases(tables)];
 }
 
-/** Returns the managed databases whose job last ran after the restored backup of their server: their apps may be unable to log in. */
+/**
+ * Returns the managed databases whose job last ran after the restored backup of their server: their apps may be unable
+ * to log in.
+ */
 function newerDatabases(tables: ClusterTables): Shortfall[] {
   const services = [...tables.services.values()].map(({ record }) => record);
   return services.filter(serverOf).flatMap((server) => {
-    const move = movesOf(tables).findLast(({ record }) => record.restore?.snapshot && record.service === server.name)?.record;
+    const move = movesOf(tables).findLast(
+      ({ record }) => record.restore?.snapshot && record.service === server.name,
+    )?.record;
     const [savedAt = '', restoredAt = ''] = [move?.restore?.snapshot?.at, move?.created_at];
     return databasesOn(server, services).flatMap((database) => {
-      const ends = [...(tables.jobRuns.get(jobNameOf(database))?.values() ?? [])].map(({ record }) => record.ended_at ?? '');
+      const ends = [...(tables.jobRuns.get(jobNameOf(database))?.values() ?? [])].map(
+        ({ record }) => record.ended_at ?? '',
+      );
       if (!ends.some((at) => at > savedAt) || ends.some((at) => at > restoredAt)) return [];
       return {
         name: `database ${sqlNameOf(database)}`,
@@ -228,7 +289,10 @@ function newerDatabases(tables: ClusterTables): Shortfall[] {
   });
 }
 
-/** Returns what the operator must know of data that no service waits for: what no backup has restored, and unconfirmed backups. */
+/**
+ * Returns what the operator must know of data that no service waits for: what no backup has restored, and unconfirmed
+ * backups.
+ */
 export function restoreWarnings(tables: ClusterTables): string[] {
   const awaited = new Set(lostVolumes(tables).flatMap(({ sources }) => sources));
   const empty = [...tables.services.values()].flatMap(({ record }) => {
@@ -238,7 +302,9 @@ export function restoreWarnings(tables: ClusterTables): string[] {
     return [...new Set([...shareableVolumes(record.run), ...dataOf(record, tables), ...remote])]
       .filter((source) => !source.startsWith('/') && !awaited.has(source) && isUnsaved(tables, source))
       .map((source) => {
-        const result = remote.includes(source) ? 'has only the files that its file server still has' : 'starts empty on a new machine';
+        const result = remote.includes(source)
+          ? 'has only the files that its file server still has'
+          : 'starts empty on a new machine';
         return `${record.name}: the volume ${source} is not backed up, and ${result}`;
       });
   });
@@ -246,7 +312,9 @@ export function restoreWarnings(tables: ClusterTables): string[] {
     .filter((path) => !tables.meta?.record.restore?.missing?.paths.includes(path))
     .map((path) => `${path} is not backed up: apps get the files that their machine has there, if any`);
   const since = tables.meta?.record.restore?.restored_at ?? '';
-  const parts = movesOf(tables).flatMap(({ record }) => (record.created_at >= since && record.switched_at && record.restore?.parts) || []);
+  const parts = movesOf(tables).flatMap(
+    ({ record }) => (record.created_at >= since && record.switched_at && record.restore?.parts) || [],
+  );
   const last = new Map(parts.map((part) => [slotName(part), part.warning]));
   const alone = [...tables.services.values()].flatMap(({ record }) => {
     const [copy, other] = replicaCopiesOf(tables, record).map((entry) => entry.record);
@@ -255,10 +323,17 @@ export function restoreWarnings(tables: ClusterTables): string[] {
   });
   const short = [...tables.statuses]
     .filter(([name, { record }]) => isReplicated(tables, name) && lacksOnlyNodes(record))
-    .map(([name, { record }]) => `${name} has ${record.ready} of ${record.desired} members. For the others: photoncloud-ctl node add`);
+    .map(
+      ([name, { record }]) =>
+        `${name} has ${record.ready} of ${record.desired} members. For the others: photoncloud-ctl node add`,
+    );
   const archived = [...new Set(parts.map(({ service }) => service))]
     .filter((name) => windowsOf(archivesOf(tables, name), tables).length > 0)
-    .filter((name) => !movesOf(tables).findLast(({ record }) => record.service === name && record.switched_at)?.record.restore?.archive)
+    .filter(
+      (name) =>
+        !movesOf(tables).findLast(({ record }) => record.service === name && record.switched_at)?.record.restore
+          ?.archive,
+    )
     .map(
       (name) =>
         `${name} has the data of its last dump. For later writes, see photoncloud-ctl db list, and run db restore ${name} --at TIME`,
@@ -283,14 +358,20 @@ export interface Rerun {
 }
 
 /** Returns why a run is no continuation of the restore that has created the store. */
-export function whyNotContinued(context: PlanContext, nodeId: string, { backupAt, isLossRecorded, mode }: Rerun): string | undefined {
+export function whyNotContinued(
+  context: PlanContext,
+  nodeId: string,
+  { backupAt, isLossRecorded, mode }: Rerun,
+): string | undefined {
   const { nowMs, tables } = context.snapshot;
   const { restore } = tables.meta?.record ?? {};
   if (!restore) return 'its restore has ended';
   const isOld = (at: string, atMs = 0): boolean => atMs - (parseTimestamp(at) ?? 0) > dayMs;
   if (restore.is_drill && mode === 'loss') return 'it is that of a drill';
   if (!restore.confirmed)
-    return isOld(restore.backup_at, parseTimestamp(backupAt)) ? `it is from the older backup of ${restore.backup_at}` : undefined;
+    return isOld(restore.backup_at, parseTimestamp(backupAt))
+      ? `it is from the older backup of ${restore.backup_at}`
+      : undefined;
   if (!restore.is_drill && mode === 'drill') return 'its cluster is no drill';
   const isLate = isOld(restore.restored_at, nowMs);
   const isOver = isLossRecorded ? isLate && missingData(context, nodeId).length === 0 : isLate || mode !== undefined;

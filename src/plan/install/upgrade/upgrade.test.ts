@@ -12,7 +12,12 @@ import {
   type Switch,
 } from './upgrade.ts';
 
-const release = (version: string, format = 3): ReleaseInfo => ({ id: `${version}-abc`, version, format, arch: 'amd64' });
+const release = (version: string, format = 3): ReleaseInfo => ({
+  id: `${version}-abc`,
+  version,
+  format,
+  arch: 'amd64',
+});
 const [oldest, old, next] = [release('0.8.0'), release('0.9.0'), release('0.10.0', 4)];
 
 function machine(id: string, current: ReleaseInfo, previous?: ReleaseInfo, ...facts: string[]): Installed {
@@ -25,7 +30,8 @@ const cluster = (current: ReleaseInfo, previous?: ReleaseInfo): Installed[] => [
   machine('b', current, previous, 'photoncloud-controller', 'photoncloud-agent'),
   machine('c', current, previous, 'photoncloud-chainfire', 'photoncloud-agent'),
 ];
-const steps = (switches: Switch<Installed>[]): string => switches.map(({ machine, to }) => `${machine.nodeId}:${to.version}`).join(' ');
+const steps = (switches: Switch<Installed>[]): string =>
+  switches.map(({ machine, to }) => `${machine.nodeId}:${to.version}`).join(' ');
 
 test('an upgrade begins with the store and ends with the agents; the way back is the reverse', () => {
   assert.equal(steps(planUpgrade(cluster(old), [next], 3)), 'c:0.10.0 b:0.10.0 a:0.10.0');
@@ -47,7 +53,10 @@ test('a rollback takes no machine further back or forward, however often it runs
 });
 
 test('a release must have the format of the cluster, or the next one', () => {
-  assert.throws(() => planUpgrade(cluster(next), [release('0.11.0', 5)], 3), /has format 5, but the cluster has format 3/);
+  assert.throws(
+    () => planUpgrade(cluster(next), [release('0.11.0', 5)], 3),
+    /has format 5, but the cluster has format 3/,
+  );
   assert.throws(() => planUpgrade(cluster(next), [old], 4), /has format 3, but the cluster has format 4/);
   assert.throws(() => planRollback(cluster(next, old), 4), /has format 3, but the cluster has format 4/);
 });
@@ -65,7 +74,13 @@ test('each architecture needs a package, and all must be of one release', () => 
 });
 
 test('a machine puts no text of its own into a script or onto the terminal', () => {
-  for (const lie of [{ id: '1; reboot' }, { id: '../x' }, { version: '1\u001b[2J' }, { arch: '\u001b' }, { format: '1' }]) {
+  for (const lie of [
+    { id: '1; reboot' },
+    { id: '../x' },
+    { version: '1\u001b[2J' },
+    { arch: '\u001b' },
+    { format: '1' },
+  ]) {
     const hostile = machine('a', { ...old, ...lie } as ReleaseInfo);
     assert.throws(() => planUpgrade([hostile], [next], 3), { code: 'unsupported' });
   }

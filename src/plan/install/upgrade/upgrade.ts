@@ -1,5 +1,7 @@
-// Decides which machines an upgrade or a rollback switches, and in which order, from what each machine says about itself.
-// Guarantees: refuses before the first machine changes. A machine that lies can stop an upgrade, but chooses no release for another one.
+// Decides which machines an upgrade or a rollback switches, and in which order, from what each machine says about
+// itself.
+// Guarantees: refuses before the first machine changes. A machine that lies can stop an upgrade, but chooses no release
+// for another one.
 import { PhotonError } from '#model/core/errors.ts';
 import { adviceOnOlderFormat, formatMisfit } from '#model/store/format.ts';
 import {
@@ -58,7 +60,9 @@ function releaseIn(text = ''): ReleaseInfo | undefined {
 export function compareVersions(one: string, other: string): number {
   const [[first = '', firstEnd], [second = '', secondEnd]] = [one.split(/[-~]/), other.split(/[-~]/)];
   const compare = (left: string, right: string): number => left.localeCompare(right, 'en', { numeric: true });
-  return compare(first, second) || Number(secondEnd !== undefined) - Number(firstEnd !== undefined) || compare(one, other);
+  return (
+    compare(first, second) || Number(secondEnd !== undefined) - Number(firstEnd !== undefined) || compare(one, other)
+  );
 }
 
 /** One machine gets one release. */
@@ -68,7 +72,10 @@ export interface Switch<M, R = ReleaseInfo> {
   to: R;
 }
 
-/** Sorts machines for an upgrade: stores first, then controllers, then the others. Throws `unsupported` if one has no release. */
+/**
+ * Sorts machines for an upgrade: stores first, then controllers, then the others. Throws `unsupported` if one has no
+ * release.
+ */
 function inOrder<M extends Installed>(machines: readonly M[]): { machine: M; from: ReleaseInfo }[] {
   return machines
     .toSorted((one, other) => one.rank - other.rank || (one.nodeId < other.nodeId ? -1 : 1))
@@ -85,12 +92,19 @@ function inOrder<M extends Installed>(machines: readonly M[]): { machine: M; fro
 export function checkFit({ format, version }: Pick<ReleaseInfo, 'format' | 'version'>, clusterFormat: number): void {
   const misfit = formatMisfit(clusterFormat, format);
   if (misfit === undefined) return;
-  throw new PhotonError('invalid_argument', `PhotonCloud ${version} has format ${format}, but the cluster has format ${clusterFormat}`, {
-    next: `Nothing was changed. ${misfit === 'too_old' ? 'Use a newer release: the format of a cluster never returns' : `To continue, ${adviceOnOlderFormat(clusterFormat)}`}`,
-  });
+  throw new PhotonError(
+    'invalid_argument',
+    `PhotonCloud ${version} has format ${format}, but the cluster has format ${clusterFormat}`,
+    {
+      next: `Nothing was changed. ${misfit === 'too_old' ? 'Use a newer release: the format of a cluster never returns' : `To continue, ${adviceOnOlderFormat(clusterFormat)}`}`,
+    },
+  );
 }
 
-/** Returns the machines to switch to the release, in reverse order if it is older than all. `releases`: one for each architecture. */
+/**
+ * Returns the machines to switch to the release, in reverse order if it is older than all. `releases`: one for each
+ * architecture.
+ */
 export function planUpgrade<M extends Installed, R extends ReleaseInfo>(
   machines: readonly M[],
   releases: readonly R[],
@@ -99,13 +113,17 @@ export function planUpgrade<M extends Installed, R extends ReleaseInfo>(
   const releaseFor = (arch: Architecture, nodeId: string): R => {
     const found = releases.find((release) => release.arch === arch);
     if (found) return found;
-    throw new PhotonError('invalid_argument', `node/${nodeId} needs a package for ${arch}`, { next: 'Name one for each architecture' });
+    throw new PhotonError('invalid_argument', `node/${nodeId} needs a package for ${arch}`, {
+      next: 'Name one for each architecture',
+    });
   };
   const switches = inOrder(machines)
     .map(({ from, machine }) => ({ machine, from, to: releaseFor(from.arch, machine.nodeId) }))
     .filter(({ from, machine, to }) => from.id !== to.id || machine.isOnTrial);
   for (const { to } of switches) checkFit(to, clusterFormat);
-  return switches.every(({ from, to }) => compareVersions(to.version, from.version) < 0) ? switches.reverse() : switches;
+  return switches.every(({ from, to }) => compareVersions(to.version, from.version) < 0)
+    ? switches.reverse()
+    : switches;
 }
 
 /** Checks that the packages are of one release. Throws `invalid_argument` otherwise. */
@@ -117,7 +135,10 @@ export function checkPackages(releases: readonly ReleaseInfo[]): void {
     });
 }
 
-/** Returns all machines that can export the store first, so that a lying one cannot prevent it. Throws `unsupported` if none can. */
+/**
+ * Returns all machines that can export the store first, so that a lying one cannot prevent it. Throws `unsupported` if
+ * none can.
+ */
 export function planExports<M extends Installed>(machines: readonly M[]): M[] {
   const able = machines.filter(({ canExport }) => canExport);
   if (able.length > 0) return able;
@@ -126,7 +147,10 @@ export function planExports<M extends Installed>(machines: readonly M[]): M[] {
   });
 }
 
-/** Plans a rollback. Only the machines with the newest version roll back, so that an interrupted rollback can be repeated. */
+/**
+ * Plans a rollback. Only the machines with the newest version roll back, so that an interrupted rollback can be
+ * repeated.
+ */
 export function planRollback<M extends Installed>(machines: readonly M[], clusterFormat: number): Switch<M>[] {
   const all = inOrder(machines).reverse();
   return all
@@ -134,9 +158,13 @@ export function planRollback<M extends Installed>(machines: readonly M[], cluste
     .map(({ from, machine }) => {
       const to = machine.previous;
       if (!to || compareVersions(to.version, from.version) >= 0)
-        throw new PhotonError('invalid_argument', `node/${machine.nodeId} runs ${from.version}, and keeps no older release`, {
-          next: 'Nothing was changed. To install one: photoncloud-ctl upgrade FILE',
-        });
+        throw new PhotonError(
+          'invalid_argument',
+          `node/${machine.nodeId} runs ${from.version}, and keeps no older release`,
+          {
+            next: 'Nothing was changed. To install one: photoncloud-ctl upgrade FILE',
+          },
+        );
       checkFit(to, clusterFormat);
       return { machine, from, to };
     });

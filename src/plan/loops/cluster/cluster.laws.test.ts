@@ -1,5 +1,5 @@
-// The laws of the cluster planner, for whole clusters with conflicts, broken records, failed nodes, manual changes in the store, and plans
-// that are applied only in part and in any order.
+// The laws of the cluster planner, for whole clusters with conflicts, broken records, failed nodes, manual changes in
+// the store, and plans that are applied only in part and in any order.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
@@ -43,7 +43,12 @@ const managedArb: fc.Arbitrary<Omit<Service, 'name'>> = fc
   .record({
     image: fc.constantFrom('app:1', 'app:2', 'broken:1'),
     hostPort: fc.constantFrom(undefined, undefined, 8080),
-    extraPorts: fc.constantFrom<NonNullable<Service['extra_ports']>[]>([], [], [{ port: 9443 }], [{ port: 9443, host_port: 9443 }]),
+    extraPorts: fc.constantFrom<NonNullable<Service['extra_ports']>[]>(
+      [],
+      [],
+      [{ port: 9443 }],
+      [{ port: 9443, host_port: 9443 }],
+    ),
     volume: fc.constantFrom(false, false, false, true),
     replicas: fc.integer({ min: 0, max: 5 }),
     update,
@@ -81,7 +86,10 @@ const managedArb: fc.Arbitrary<Omit<Service, 'name'>> = fc
     ...(of.host !== undefined && { routes: [{ host: of.host }] }),
     ...(of.after.length > 0 && { after: of.after }),
     ...(of.replaceAfterS !== undefined && {
-      disconnect: { replace_after_s: of.replaceAfterS, ...(of.stopAfterS !== undefined && { stop_after_s: of.stopAfterS }) },
+      disconnect: {
+        replace_after_s: of.replaceAfterS,
+        ...(of.stopAfterS !== undefined && { stop_after_s: of.stopAfterS }),
+      },
     }),
     ...(of.hook !== undefined && { pre_stop: { path: of.hook } }),
   }));
@@ -112,25 +120,51 @@ const stepArb: fc.Arbitrary<Step> = fc.oneof(
       service: fc.oneof({ weight: 6, arbitrary: managedArb }, { weight: 1, arbitrary: unmanagedArb }),
     }),
   },
-  { weight: 1, arbitrary: fc.record({ do: fc.constantFrom('delete_service' as const, 'break_service' as const), name }) },
+  {
+    weight: 1,
+    arbitrary: fc.record({ do: fc.constantFrom('delete_service' as const, 'break_service' as const), name }),
+  },
   {
     weight: 3,
     arbitrary: fc.record({
-      do: fc.constantFrom('die' as const, 'live' as const, 'live' as const, 'break_node' as const, 'drain' as const, 'sleep' as const),
+      do: fc.constantFrom(
+        'die' as const,
+        'live' as const,
+        'live' as const,
+        'break_node' as const,
+        'drain' as const,
+        'sleep' as const,
+      ),
       node,
     }),
   },
-  { weight: 1, arbitrary: fc.record({ do: fc.constant('hand_instance' as const), name, node, port: fc.constantFrom(7000, 20_003) }) },
+  {
+    weight: 1,
+    arbitrary: fc.record({
+      do: fc.constant('hand_instance' as const),
+      name,
+      node,
+      port: fc.constantFrom(7000, 20_003),
+    }),
+  },
   {
     weight: 2,
     arbitrary: fc.record({
-      do: fc.constantFrom('delete_instance' as const, 'break_instance' as const, 'break_assignment' as const, 'unhealthy' as const),
+      do: fc.constantFrom(
+        'delete_instance' as const,
+        'break_instance' as const,
+        'break_assignment' as const,
+        'unhealthy' as const,
+      ),
       name,
       pick,
     }),
   },
   { weight: 3, arbitrary: fc.record({ do: fc.constant('pass' as const), seconds: fc.constantFrom(1, 5, 31, 40) }) },
-  { weight: 10, arbitrary: fc.record({ do: fc.constant('act' as const), order: fc.nat(1000), skip: fc.constantFrom(0, 0, 2, 3) }) },
+  {
+    weight: 10,
+    arbitrary: fc.record({ do: fc.constant('act' as const), order: fc.nat(1000), skip: fc.constantFrom(0, 0, 2, 3) }),
+  },
   { weight: 2, arbitrary: fc.record({ do: fc.constant('mend' as const) }) },
   { weight: 6, arbitrary: fc.record({ do: fc.constant('agents' as const) }) },
 );
@@ -143,9 +177,12 @@ type History = { nodes: Partial<Node>[]; steps: Step[] };
 
 function begin(history: History): ModelCluster {
   const cluster = new ModelCluster();
-  for (const [at, more] of history.nodes.entries()) cluster.addNode(`n${at}`, { app_addr: `127.0.0.${at + 1}`, ...more });
+  for (const [at, more] of history.nodes.entries())
+    cluster.addNode(`n${at}`, { app_addr: `127.0.0.${at + 1}`, ...more });
   cluster.becomesReady = (instance) => {
-    const spec = cluster.assignments(instance.service).find((assignment) => assignment.instance_id === instance.instance_id);
+    const spec = cluster
+      .assignments(instance.service)
+      .find((assignment) => assignment.instance_id === instance.instance_id);
     return spec?.run?.image !== 'broken:1';
   };
   return cluster;
@@ -163,7 +200,8 @@ function take(cluster: ModelCluster, step: Step): void {
       cluster.delete(cluster.key('service', step.name));
       return;
     case 'break_service':
-      if (cluster.tables.services.has(step.name)) cluster.putText(cluster.key('service', step.name), '{"replicas": "many"}');
+      if (cluster.tables.services.has(step.name))
+        cluster.putText(cluster.key('service', step.name), '{"replicas": "many"}');
       return;
     case 'canary':
     case 'promote':
@@ -226,7 +264,8 @@ function breakAssignment(cluster: ModelCluster, key: string): void {
 }
 
 function mend(cluster: ModelCluster): void {
-  for (const [key, value] of wholes.get(cluster) ?? []) if (cluster.store.get(key)?.value === '{}') cluster.putText(key, value);
+  for (const [key, value] of wholes.get(cluster) ?? [])
+    if (cluster.store.get(key)?.value === '{}') cluster.putText(key, value);
   wholes.delete(cluster);
   assertPortsUnique(cluster);
 }
@@ -240,7 +279,8 @@ function takePicked(cluster: ModelCluster, what: string, service: string, at: nu
   else if (what === 'break_instance') cluster.putText(key, '[]');
   else if (what === 'break_assignment')
     breakAssignment(cluster, cluster.key('assignment', instance.node_id, service, instance.instance_id));
-  else if (instance.state === 'ready') cluster.put('instance', { ...instance, state: 'unhealthy', reason: 'probe_failed: refused' });
+  else if (instance.state === 'ready')
+    cluster.put('instance', { ...instance, state: 'unhealthy', reason: 'probe_failed: refused' });
 }
 
 function takeNode(cluster: ModelCluster, what: 'die' | 'live' | 'break_node' | 'drain' | 'sleep', id: string): void {
@@ -250,7 +290,8 @@ function takeNode(cluster: ModelCluster, what: 'die' | 'live' | 'break_node' | '
   if (what === 'die' && lives) cluster.die(id);
   else if (what === 'live' && !lives) cluster.live(id);
   else if (what === 'break_node') cluster.putText(cluster.key('node', id), '{"node_id": 7}');
-  else if (what === 'drain' && record) cluster.put('node', { ...record, intent: record.intent === 'draining' ? 'active' : 'draining' });
+  else if (what === 'drain' && record)
+    cluster.put('node', { ...record, intent: record.intent === 'draining' ? 'active' : 'draining' });
   else if (what === 'sleep' && !cluster.asleep.delete(id)) cluster.asleep.add(id);
 }
 
@@ -262,7 +303,9 @@ function actPartly(cluster: ModelCluster, order: number, skip: number): void {
     .map((action, at) => ({ action, rank: (Math.imul(at + 1, order + 7) ^ order) >>> 3 }))
     .sort((a, b) => a.rank - b.rank);
   // A node has failed once its grace has ended, even if the write that records this comes last.
-  const nodes = actions.flatMap(({ kind, writes }) => (kind === 'node_update' ? writes.map(({ record }) => record as Node) : []));
+  const nodes = actions.flatMap(({ kind, writes }) =>
+    kind === 'node_update' ? writes.map(({ record }) => record as Node) : [],
+  );
   const failing = new Set(nodes.flatMap(({ node_id: id, state }) => (state === 'failed' ? id : [])));
   for (const [at, { action }] of shuffled.entries()) {
     if (skip > 0 && at % skip === skip - 1) continue;
@@ -272,20 +315,31 @@ function actPartly(cluster: ModelCluster, order: number, skip: number): void {
 
 /** No instance starts before its dependencies are ready, or while its service still waits for a lost node. */
 function assertMayStart(cluster: ModelCluster, action: ClusterAction): void {
-  const [made] = action.writes.flatMap(({ record, key }) => (record && key === action.key ? [record as ServiceInstance] : []));
+  const [made] = action.writes.flatMap(({ record, key }) =>
+    record && key === action.key ? [record as ServiceInstance] : [],
+  );
   assert.ok(made);
   const service = cluster.tables.services.get(made.service)?.record;
   assert.ok(service);
   for (const name of service.after ?? []) {
-    const ready = cluster.instances(name).some((one) => one.state === 'ready' && (one.desired ?? 'running') === 'running');
-    assert.ok(ready && cluster.store.has(cluster.key('service', name)), `${action.key} is started before ${name} is ready`);
+    const ready = cluster
+      .instances(name)
+      .some((one) => one.state === 'ready' && (one.desired ?? 'running') === 'running');
+    assert.ok(
+      ready && cluster.store.has(cluster.key('service', name)),
+      `${action.key} is started before ${name} is ready`,
+    );
   }
   for (const other of cluster.instances(made.service)) {
     const node = cluster.node(other.node_id);
     const lost = isDead(cluster, other) ? node?.conditions?.find(({ type }) => type === 'node_lost')?.since : undefined;
-    const untilMs = (parseTimestamp(lost ?? '') ?? Number.NEGATIVE_INFINITY) + 1000 * (service.disconnect?.replace_after_s ?? 0);
+    const untilMs =
+      (parseTimestamp(lost ?? '') ?? Number.NEGATIVE_INFINITY) + 1000 * (service.disconnect?.replace_after_s ?? 0);
     const held = untilMs > cluster.nowMs && (other.desired ?? 'running') === 'running' && other.state !== 'gone';
-    assert.ok(!held || other.slot !== made.slot, `${action.key} is started while ${other.instance_id} is waited for: ${action.reason}`);
+    assert.ok(
+      !held || other.slot !== made.slot,
+      `${action.key} is started while ${other.instance_id} is waited for: ${action.reason}`,
+    );
   }
 }
 
@@ -296,16 +350,21 @@ interface Counts {
 }
 
 function isDead(cluster: ModelCluster, instance: ServiceInstance): boolean {
-  return !cluster.tables.liveness.has(instance.node_id) && (cluster.node(instance.node_id)?.state ?? 'failed') === 'failed';
+  return (
+    !cluster.tables.liveness.has(instance.node_id) && (cluster.node(instance.node_id)?.state ?? 'failed') === 'failed'
+  );
 }
 
 function countsOf(cluster: ModelCluster, service: string, failing: ReadonlySet<string>): Counts {
   const all = cluster.instances(service).filter(({ node_id: id }) => !failing.has(id));
   const existing = all.filter((instance) => instance.state !== 'gone' && !isDead(cluster, instance)).length;
   const ready = all.filter(
-    (instance) => instance.state === 'ready' && (instance.desired ?? 'running') === 'running' && !isDead(cluster, instance),
+    (instance) =>
+      instance.state === 'ready' && (instance.desired ?? 'running') === 'running' && !isDead(cluster, instance),
   ).length;
-  const draining = all.filter((one) => one.state !== 'gone' && !isDead(cluster, one) && (one.desired ?? 'running') !== 'running').length;
+  const draining = all.filter(
+    (one) => one.state !== 'gone' && !isDead(cluster, one) && (one.desired ?? 'running') !== 'running',
+  ).length;
   return { existing, draining, ready };
 }
 
@@ -329,7 +388,10 @@ function checked(cluster: ModelCluster, action: ClusterAction, failing: Readonly
     const replicas = replicasOf(entry.record);
     const counted = now.existing - (order === 'start-first' ? Math.min(replicas, now.draining) : 0);
     if (now.existing > was.existing && action.kind === 'instance_create')
-      assert.ok(counted <= replicas + surge + canary, `${service}: ${counted} count, ${replicas} + ${surge} + ${canary} may`);
+      assert.ok(
+        counted <= replicas + surge + canary,
+        `${service}: ${counted} count, ${replicas} + ${surge} + ${canary} may`,
+      );
     if (action.kind === 'instance_drain' && now.ready < was.ready)
       assert.ok(
         now.ready >= replicas - unavailable,
@@ -383,8 +445,10 @@ function assertPortsUnique(cluster: ModelCluster): void {
         if (host === undefined) take(machine, app, `${record.instance_id} extra app`);
         if (mesh !== undefined) take(machine, mesh, `${record.instance_id} extra mesh`);
       }
-      if (record.mesh.control !== undefined) take(machine, record.mesh.control, `${record.node_id}/${record.service} control`);
-      for (const { service, bind } of record.mesh.upstreams ?? []) take(machine, bind, `${record.node_id}/${record.service} to ${service}`);
+      if (record.mesh.control !== undefined)
+        take(machine, record.mesh.control, `${record.node_id}/${record.service} control`);
+      for (const { service, bind } of record.mesh.upstreams ?? [])
+        take(machine, bind, `${record.node_id}/${record.service} to ${service}`);
     }
   }
 }
@@ -430,7 +494,9 @@ const knownNodesArb = stepArb.filter((step) => step.do !== 'break_node');
 const duringCanaryArb: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 12,
-    arbitrary: knownNodesArb.filter((step) => !['service', 'delete_service', 'break_service', 'hand_instance'].includes(step.do)),
+    arbitrary: knownNodesArb.filter(
+      (step) => !['service', 'delete_service', 'break_service', 'hand_instance'].includes(step.do),
+    ),
   },
   fc.record({
     do: fc.constant('canary' as const),
@@ -441,11 +507,20 @@ const duringCanaryArb: fc.Arbitrary<Step> = fc.oneof(
 );
 
 test('without a promotion, a new revision stays within its canaries and replaces no replica; with it, the limits still hold', () => {
-  const input = fc.record({ replicas: fc.integer({ min: 1, max: 4 }), steps: fc.array(duringCanaryArb, { minLength: 20, maxLength: 60 }) });
+  const input = fc.record({
+    replicas: fc.integer({ min: 1, max: 4 }),
+    steps: fc.array(duringCanaryArb, { minLength: 20, maxLength: 60 }),
+  });
   fc.assert(
     fc.property(input, fc.array(knownNodesArb, { minLength: 10 }), ({ replicas, steps }, later) => {
       const cluster = begin({ nodes: nodeIds.map(() => ({})), steps });
-      cluster.put('service', { name: 'web', ports: { http: 8080 }, protocol: 'http', run: { image: 'app:1' }, replicas });
+      cluster.put('service', {
+        name: 'web',
+        ports: { http: 8080 },
+        protocol: 'http',
+        run: { image: 'app:1' },
+        replicas,
+      });
       cluster.settle();
       const proven = cluster.status('web')?.revision;
       const running = () => cluster.instances('web').filter((one) => one.desired === 'running' && one.state !== 'gone');
@@ -453,14 +528,22 @@ test('without a promotion, a new revision stays within its canaries and replaces
       for (const step of steps) {
         take(cluster, step);
         for (const [revision, some] of Map.groupBy(running(), (one) => one.revision))
-          assert.ok(revision === proven || new Set(some.map(({ slot }) => slot)).size <= 2, `${revision} runs in more slots than canaries`);
-        assert.notEqual(cluster.status('web')?.rollout?.state === 'complete' && cluster.status('web')?.revision !== proven, true);
+          assert.ok(
+            revision === proven || new Set(some.map(({ slot }) => slot)).size <= 2,
+            `${revision} runs in more slots than canaries`,
+          );
+        assert.notEqual(
+          cluster.status('web')?.rollout?.state === 'complete' && cluster.status('web')?.revision !== proven,
+          true,
+        );
       }
       cluster.asleep.clear();
       cluster.settle(400);
       const isWaiting =
-        cluster.tables.invalid.size === 0 && cluster.status('web')?.blocked.every(({ reason }) => reason === 'canary_waiting');
-      if (isWaiting) assert.equal(new Set(running().flatMap((one) => (one.revision === proven ? [one.slot] : []))).size, replicas);
+        cluster.tables.invalid.size === 0 &&
+        cluster.status('web')?.blocked.every(({ reason }) => reason === 'canary_waiting');
+      if (isWaiting)
+        assert.equal(new Set(running().flatMap((one) => (one.revision === proven ? [one.slot] : []))).size, replicas);
       for (const step of [{ do: 'promote', name: 'web' } as const, ...later]) take(cluster, step);
     }),
     { numRuns: 100 },
@@ -497,7 +580,8 @@ test('without further changes every cluster reaches a stable state', () => {
         const all = cluster.instances(service).filter((instance) => (instance.desired ?? 'running') === 'running');
         const expected = replicasOf(entry.record);
         // A service may also return to a revision that never was ready.
-        const explained = (status?.blocked.length ?? 0) > 0 || ['failed', 'rolled_back'].includes(status?.rollout?.state ?? '');
+        const explained =
+          (status?.blocked.length ?? 0) > 0 || ['failed', 'rolled_back'].includes(status?.rollout?.state ?? '');
         assert.ok(all.length === expected || explained, `${service}: ${all.length} of ${expected}, and no word why`);
       }
     }),

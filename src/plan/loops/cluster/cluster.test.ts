@@ -28,10 +28,15 @@ test('a service gets its replicas, spread over the nodes, with ports and assignm
     [0, 1, 2],
   );
   assert.equal(new Set(instances.map((i) => i.node_id)).size, 3);
-  assert.ok(instances.every((i) => i.state === 'ready' && i.version === '7' && /^web-\d-[0-9a-f]{6}$/.test(i.instance_id)));
+  assert.ok(
+    instances.every((i) => i.state === 'ready' && i.version === '7' && /^web-\d-[0-9a-f]{6}$/.test(i.instance_id)),
+  );
   for (const assignment of cluster.assignments('web')) {
     assert.equal(assignment.app?.container_port, 8080);
-    assert.equal(assignment.mesh.bind?.port, instances.find((i) => i.instance_id === assignment.instance_id)?.mesh_port);
+    assert.equal(
+      assignment.mesh.bind?.port,
+      instances.find((i) => i.instance_id === assignment.instance_id)?.mesh_port,
+    );
     assert.equal(assignment.mesh.upstreams?.[0]?.service, 'db');
     assert.ok(assignment.mesh.control);
   }
@@ -45,19 +50,38 @@ test('a service gets its replicas, spread over the nodes, with ports and assignm
 
 test('a service that does not fit stays pending, and shows what the nodes lack and how many', () => {
   const cluster = threeNodes();
-  cluster.put('service', serviceOf('big', { resources: { cpu_millicores: 2000 }, placement: { constraints: ['zone!=c'] } }));
+  cluster.put(
+    'service',
+    serviceOf('big', { resources: { cpu_millicores: 2000 }, placement: { constraints: ['zone!=c'] } }),
+  );
   for (const id of ['a', 'b', 'c'])
-    cluster.put('node', { ...cluster.node(id), node_id: id, ip: cluster.node(id)?.ip ?? '', capacity: { cpu_millicores: 1000 } });
+    cluster.put('node', {
+      ...cluster.node(id),
+      node_id: id,
+      ip: cluster.node(id)?.ip ?? '',
+      capacity: { cpu_millicores: 1000 },
+    });
   cluster.settle();
   assert.deepEqual(cluster.instances('big'), []);
   const [blocked] = cluster.status('big')?.blocked ?? [];
   assert.equal(blocked?.reason, 'no_node');
   assert.equal(blocked.message, 'none of 3 nodes fits: 1 does not meet zone!=c, 2 do not have 2 CPUs free (at most 1)');
   for (const [id, gib] of Object.entries({ a: 1, b: 1.5 }))
-    cluster.put('node', { ...cluster.node(id), node_id: id, ip: cluster.node(id)?.ip ?? '', capacity: { memory_bytes: gib * 2 ** 30 } });
-  cluster.put('service', serviceOf('big', { resources: { memory_bytes: 2 ** 31 }, placement: { constraints: ['zone!=c'] } }));
+    cluster.put('node', {
+      ...cluster.node(id),
+      node_id: id,
+      ip: cluster.node(id)?.ip ?? '',
+      capacity: { memory_bytes: gib * 2 ** 30 },
+    });
+  cluster.put(
+    'service',
+    serviceOf('big', { resources: { memory_bytes: 2 ** 31 }, placement: { constraints: ['zone!=c'] } }),
+  );
   cluster.settle();
-  assert.match(cluster.status('big')?.blocked[0]?.message ?? '', /2 do not have 2 GiB of memory free \(at most 1\.5 GiB\)$/);
+  assert.match(
+    cluster.status('big')?.blocked[0]?.message ?? '',
+    /2 do not have 2 GiB of memory free \(at most 1\.5 GiB\)$/,
+  );
 });
 
 test('four replicas of a fixed host port on three nodes: three run, one is pending with the reason', () => {
@@ -128,7 +152,10 @@ test('health, drain and upstreams change without new instances', () => {
   cluster.put('service', serviceOf('web', { replicas: 2 }));
   cluster.settle();
   const before = cluster.instances('web');
-  cluster.put('service', serviceOf('web', { replicas: 2, drain_s: 7, health: { interval_s: 9 }, upstreams: [{ service: 'db' }] }));
+  cluster.put(
+    'service',
+    serviceOf('web', { replicas: 2, drain_s: 7, health: { interval_s: 9 }, upstreams: [{ service: 'db' }] }),
+  );
   cluster.settle();
   const after = cluster.instances('web');
   const lasting = ({ local_ports: _ports, ...rest }: ServiceInstance): object => rest;
@@ -156,7 +183,9 @@ test('while a rollout removes or adds the port of a service, its old instances k
     cluster.put('service', next);
     const seen = new Set<string | undefined>();
     const [old] = cluster.assignments('web');
-    cluster.settle(200, () => seen.add(cluster.assignments('web').find((one) => one.instance_id === old?.instance_id)?.health.type));
+    cluster.settle(200, () =>
+      seen.add(cluster.assignments('web').find((one) => one.instance_id === old?.instance_id)?.health.type),
+    );
     assert.deepEqual([...seen], [type, undefined]);
   }
 });
@@ -292,7 +321,11 @@ test('mass loss is reported everywhere, and no instance is marked or moved', () 
 });
 
 /** Four nodes with `web`, of which only the one with its last slot stays alive. */
-function afterMassLoss(fields: Parameters<typeof serviceOf>[1]): { cluster: ModelCluster; lost: string[]; last: () => unknown } {
+function afterMassLoss(fields: Parameters<typeof serviceOf>[1]): {
+  cluster: ModelCluster;
+  lost: string[];
+  last: () => unknown;
+} {
   const cluster = new ModelCluster();
   const nodes = ['n0', 'n1', 'n2', 'n3'];
   for (const id of nodes) cluster.addNode(id);
@@ -304,7 +337,11 @@ function afterMassLoss(fields: Parameters<typeof serviceOf>[1]): { cluster: Mode
   for (const id of lost) cluster.die(id);
   cluster.pass(120);
   cluster.settle();
-  return { cluster, lost, last: () => cluster.instances('web').find(({ instance_id: id }) => id === kept?.instance_id)?.desired };
+  return {
+    cluster,
+    lost,
+    last: () => cluster.instances('web').find(({ instance_id: id }) => id === kept?.instance_id)?.desired,
+  };
 }
 
 test('during a mass loss, no deployment stops the last instance that works, and it continues when the nodes return', () => {
@@ -341,7 +378,12 @@ test('a node with a full disk keeps its instances and gets no new ones', () => {
   cluster.put('service', serviceOf('web', { replicas: 3 }));
   cluster.settle();
   const existing = cluster.instances('web');
-  const full = { type: 'disk_full', reason: 'disk_full', message: 'no space left on device', since: '2026-01-01T00:00:00.000Z' };
+  const full = {
+    type: 'disk_full',
+    reason: 'disk_full',
+    message: 'no space left on device',
+    since: '2026-01-01T00:00:00.000Z',
+  };
   const conditions = [...(cluster.node('a')?.conditions ?? []), full];
   cluster.put('node', { ...cluster.node('a'), node_id: 'a', ip: '10.0.0.1', conditions });
   cluster.put('service', serviceOf('web', { replicas: 9 }));
@@ -363,7 +405,9 @@ test('a drain starts replacements first and empties the node; a state set by han
   cluster.put('service', serviceOf('web', { replicas: 3 }));
   cluster.settle();
   cluster.put('node', { ...cluster.node('a'), node_id: 'a', ip: '10.0.0.1', state: 'draining' });
-  cluster.settle(50, () => assert.ok(cluster.instances('web').filter((i) => i.state === 'ready' && i.desired === 'running').length >= 3));
+  cluster.settle(50, () =>
+    assert.ok(cluster.instances('web').filter((i) => i.state === 'ready' && i.desired === 'running').length >= 3),
+  );
   const node = cluster.node('a');
   assert.equal(node?.intent, 'draining');
   assert.equal(node.conditions?.find((c) => c.type === 'draining')?.reason, 'done');
@@ -421,7 +465,11 @@ test("if a node's record is broken, nothing on the node is marked, moved or dele
 test("if a node's record is broken, other nodes of the same machine do not get its ports", () => {
   const cluster = new ModelCluster();
   for (const [at, id] of ['a', 'b'].entries())
-    cluster.addNode(id, { machine_id: 'machine-a', app_addr: `127.0.0.${at + 1}`, roles: [id === 'a' ? 'old' : 'new'] });
+    cluster.addNode(id, {
+      machine_id: 'machine-a',
+      app_addr: `127.0.0.${at + 1}`,
+      roles: [id === 'a' ? 'old' : 'new'],
+    });
   cluster.put('service', serviceOf('web', { placement: { roles: ['old'] } }));
   cluster.settle();
   cluster.putText(cluster.key('node', 'a'), 'not JSON');
@@ -439,14 +487,24 @@ test("if a node's record is broken, other nodes of the same machine do not get i
 test('if a node without an agent has a broken record, no node gets its ports, except as fixed ports', () => {
   const cluster = new ModelCluster();
   for (const [at, id] of ['a', 'b'].entries())
-    cluster.addNode(id, { machine_id: 'machine-a', app_addr: `127.0.0.${at + 1}`, roles: [id === 'a' ? 'old' : 'new'] });
+    cluster.addNode(id, {
+      machine_id: 'machine-a',
+      app_addr: `127.0.0.${at + 1}`,
+      roles: [id === 'a' ? 'old' : 'new'],
+    });
   cluster.put('service', serviceOf('web', { placement: { roles: ['old'] } }));
-  cluster.put('service', serviceOf('fixed', { placement: { roles: ['old'] }, run: { image: 'app:1', host_port: 8443 } }));
+  cluster.put(
+    'service',
+    serviceOf('fixed', { placement: { roles: ['old'] }, run: { image: 'app:1', host_port: 8443 } }),
+  );
   cluster.settle();
   cluster.putText(cluster.key('node', 'a'), 'not JSON');
   cluster.die('a');
   cluster.put('service', serviceOf('other', { placement: { roles: ['new'] } }));
-  cluster.put('service', serviceOf('edge', { placement: { roles: ['new'] }, run: { image: 'app:1', host_port: 8443 } }));
+  cluster.put(
+    'service',
+    serviceOf('edge', { placement: { roles: ['new'] }, run: { image: 'app:1', host_port: 8443 } }),
+  );
   cluster.settle();
   assert.equal(cluster.assignments('edge')[0]?.app?.port, 8443);
   const ports = ['web', 'fixed', 'other', 'edge']
@@ -470,7 +528,14 @@ test('an instance with a broken record keeps its slot', () => {
 
 test('an instance written by hand for a managed service is pinned, and counts as a replica', () => {
   const cluster = threeNodes();
-  cluster.put('instance', { instance_id: 'mine', service: 'web', node_id: 'b', ip: '10.0.0.2', port: 7000, state: 'starting' });
+  cluster.put('instance', {
+    instance_id: 'mine',
+    service: 'web',
+    node_id: 'b',
+    ip: '10.0.0.2',
+    port: 7000,
+    state: 'starting',
+  });
   cluster.put('service', serviceOf('web', { replicas: 2 }));
   cluster.settle();
   const all = cluster.instances('web');
@@ -484,8 +549,22 @@ test('an instance of an unmanaged service gets a sidecar on a node with an agent
   const cluster = threeNodes();
   cluster.put('node', { node_id: 'bare', ip: '10.0.0.99' });
   cluster.put('service', { name: 'db', ports: { tcp: 5432 }, protocol: 'tcp' });
-  cluster.put('instance', { instance_id: 'db-a', service: 'db', node_id: 'a', ip: '10.0.0.1', port: 5432, state: 'starting' });
-  cluster.put('instance', { instance_id: 'db-x', service: 'db', node_id: 'bare', ip: '10.0.0.99', port: 5432, state: 'ready' });
+  cluster.put('instance', {
+    instance_id: 'db-a',
+    service: 'db',
+    node_id: 'a',
+    ip: '10.0.0.1',
+    port: 5432,
+    state: 'starting',
+  });
+  cluster.put('instance', {
+    instance_id: 'db-x',
+    service: 'db',
+    node_id: 'bare',
+    ip: '10.0.0.99',
+    port: 5432,
+    state: 'ready',
+  });
   cluster.settle();
   const [assignment] = cluster.assignments('db');
   assert.equal(cluster.assignments('db').length, 1);
@@ -581,7 +660,11 @@ test('if a foreign process uses a port, the controller avoids the port and repla
   assert.ok(first);
   cluster.becomesReady = (instance) => instance.port !== first.port || instance.node_id !== first.node_id;
   cluster.avoidedPorts.set(`machine-${first.node_id}`, new Map([[first.port, cluster.monotonicMs + 1e9]]));
-  cluster.put('instance', { ...first, state: 'unhealthy', ...reasonFields(reasonOf('port_taken', { port: first.port })) });
+  cluster.put('instance', {
+    ...first,
+    state: 'unhealthy',
+    ...reasonFields(reasonOf('port_taken', { port: first.port })),
+  });
   cluster.settle();
   const all = cluster.instances('web');
   assert.equal(all.length, 1);
@@ -596,7 +679,11 @@ test('if a foreign process uses the port of a route, the table and the sidecar g
   cluster.settle();
   const bind = (): number => cluster.assignments('ingress')[0]?.mesh.upstreams?.[0]?.bind ?? 0;
   const before = bind();
-  const reported = { type: 'sidecar_problem', ...explain('port_taken', { port: before }), since: '2026-01-01T00:00:00Z' };
+  const reported = {
+    type: 'sidecar_problem',
+    ...explain('port_taken', { port: before }),
+    since: '2026-01-01T00:00:00Z',
+  };
   const taken = routePortsTaken({ conditions: [reported, { ...reported, reason: 'sidecar_problem' }] });
   assert.deepEqual(taken, [before]);
   cluster.avoidedPorts.set('machine-a', new Map(taken.map((port) => [port, cluster.monotonicMs + 1e9])));
@@ -607,7 +694,8 @@ test('if a foreign process uses the port of a route, the table and the sidecar g
 
 test('a fixed port that a foreign process uses is tried on other nodes first, and there as a last resort', () => {
   const cluster = threeNodes();
-  const edge = (image: string, replicas: number): Service => serviceOf('edge', { replicas, run: { image, host_port: 8443 } });
+  const edge = (image: string, replicas: number): Service =>
+    serviceOf('edge', { replicas, run: { image, host_port: 8443 } });
   for (const id of ['a', 'b', 'c'])
     cluster.avoidedPorts.set(`machine-${id}`, new Map([[8443, cluster.monotonicMs + (id === 'b' ? 0 : 1e9)]]));
   cluster.put('service', edge('app:1', 1));
@@ -656,7 +744,11 @@ test('only a replacement may exceed max_per_node, so that a new revision or anot
   assert.ok(first);
   cluster.becomesReady = (instance) => instance.port !== first.port || instance.node_id !== first.node_id;
   cluster.avoidedPorts.set(`machine-${first.node_id}`, new Map([[first.port, cluster.monotonicMs + 1e9]]));
-  cluster.put('instance', { ...first, state: 'unhealthy', ...reasonFields(reasonOf('port_taken', { port: first.port })) });
+  cluster.put('instance', {
+    ...first,
+    state: 'unhealthy',
+    ...reasonFields(reasonOf('port_taken', { port: first.port })),
+  });
   cluster.settle();
   const all = cluster.instances('web');
   assert.deepEqual(
@@ -675,7 +767,11 @@ test('if a port is in use and no other node has room, the blocked instance ends 
   assert.ok(first);
   cluster.becomesReady = (instance) => instance.port !== first.port || instance.node_id !== first.node_id;
   cluster.avoidedPorts.set(`machine-${first.node_id}`, new Map([[first.port, cluster.monotonicMs + 1e9]]));
-  cluster.put('instance', { ...first, state: 'unhealthy', ...reasonFields(reasonOf('port_taken', { port: first.port })) });
+  cluster.put('instance', {
+    ...first,
+    state: 'unhealthy',
+    ...reasonFields(reasonOf('port_taken', { port: first.port })),
+  });
   cluster.settle();
   const all = cluster.instances('web');
   assert.deepEqual(
@@ -745,7 +841,10 @@ test('image digests of nodes are compared: a difference is a condition, and no o
   assert.equal(digest, undefined);
   cluster.put('service', serviceOf('web', { replicas: 3 }));
   cluster.settle();
-  assert.deepEqual(new Set(cluster.assignments('web').map((assignment) => assignment.image_digest)), new Set([undefined]));
+  assert.deepEqual(
+    new Set(cluster.assignments('web').map((assignment) => assignment.image_digest)),
+    new Set([undefined]),
+  );
   report(second, 'mirror/app@sha256:a');
   assert.deepEqual(cluster.status('web')?.conditions, [], 'the name of the repository does not matter');
 });

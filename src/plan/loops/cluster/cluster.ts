@@ -1,7 +1,7 @@
 // Plans everything that the controller does: turns the records of a cluster into the actions that change them.
-// Guarantees: pure; the order of the records does not matter; each action is safe on its own, even if others fail; nothing is deleted,
-// stopped or moved in doubt; unchanged records are not written. If the planner fails for a service, that service stays as it is, its status
-// reports the fault, and the other services are planned.
+// Guarantees: pure; the order of the records does not matter; each action is safe on its own, even if others fail;
+// nothing is deleted, stopped or moved in doubt; unchanged records are not written. If the planner fails for a service,
+// that service stays as it is, its status reports the fault, and the other services are planned.
 // The caller must: pass a snapshot of one revision, no older than the caller's own last write.
 import { dependenciesOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -28,7 +28,12 @@ import type { Plan } from '#plan/core/plan.ts';
 import type { PlanCache } from './plan-cache.ts';
 import { advanceRebalance } from '#plan/moves/rebalance/advance.ts';
 import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
-import { reportStatus, type ServiceReport, sharedConditions, unknownFieldConditions } from '#plan/core/cluster/status.ts';
+import {
+  reportStatus,
+  type ServiceReport,
+  sharedConditions,
+  unknownFieldConditions,
+} from '#plan/core/cluster/status.ts';
 import { decideRegistrations } from '#plan/apps/services/registrations.ts';
 import { planBroken, planUngranted, planUnmanaged, withdrawUngranted } from '#plan/apps/services/unmanaged.ts';
 import { planRemoved } from './deleted-services.ts';
@@ -54,17 +59,30 @@ export interface ClusterPlan extends Plan<ClusterAction> {
   quorumWithout?: PlanContext['quorumWithout'];
 }
 
-/** Plans one pass of the controller. `cache`: from previous plans of the same tables; it saves time and does not change the plan. */
+/**
+ * Plans one pass of the controller. `cache`: from previous plans of the same tables; it saves time and does not change
+ * the plan.
+ */
 export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): ClusterPlan {
   const context = createContext(snapshot, cache?.fleet);
   cache?.begin(context.nodes, snapshot, context.reserved);
   const { meta } = snapshot.tables;
   if (!meta && !context.invalid.meta) {
     const blocked = [{ key: context.key('cluster'), ...explain('no_meta') }];
-    return { actions: [], blocked, massLoss: false, lostCount: 0, images: context.images, probes: context.probes, prunes: context.prunes };
+    return {
+      actions: [],
+      blocked,
+      massLoss: false,
+      lostCount: 0,
+      images: context.images,
+      probes: context.probes,
+      prunes: context.prunes,
+    };
   }
   if (meta && meta.record.uid === undefined) {
-    planAction(context, 'cluster_uid', meta.key, 'its record has no uid', [replace(meta, { ...meta.record, uid: snapshot.newUid })]);
+    planAction(context, 'cluster_uid', meta.key, 'its record has no uid', [
+      replace(meta, { ...meta.record, uid: snapshot.newUid }),
+    ]);
   }
   planAuthorities(context);
   planMoves(context);
@@ -92,10 +110,22 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   planRunSpecs(context);
   context.actions.sort((a, b) => rank[a.kind] - rank[b.kind]);
   const { actions, blocked, images, nodes, probes, prunes, quorumWithout } = context;
-  return { actions, blocked, massLoss: nodes.massLoss, lostCount: nodes.lostCount, images, probes, prunes, quorumWithout };
+  return {
+    actions,
+    blocked,
+    massLoss: nodes.massLoss,
+    lostCount: nodes.lostCount,
+    images,
+    probes,
+    prunes,
+    quorumWithout,
+  };
 }
 
-const rank = Object.fromEntries(Object.keys(clusterActionKinds).map((kind, at) => [kind, at])) as Record<ClusterAction['kind'], number>;
+const rank = Object.fromEntries(Object.keys(clusterActionKinds).map((kind, at) => [kind, at])) as Record<
+  ClusterAction['kind'],
+  number
+>;
 
 function serviceNames(context: PlanContext): string[] {
   const { tables } = context.snapshot;
@@ -116,7 +146,8 @@ function serviceNames(context: PlanContext): string[] {
 }
 
 function planService(context: PlanContext, cache: PlanCache | undefined, ingress: IngressPlan, name: string): void {
-  const dependsOnOthers = ingress.conflicts.has(name) || context.unaddressed.has(name) || context.joinedWith(name).length > 0;
+  const dependsOnOthers =
+    ingress.conflicts.has(name) || context.unaddressed.has(name) || context.joinedWith(name).length > 0;
   const isDirected = hasHeldInstance(context, name) || context.rebalancing.has(name);
   if (!dependsOnOthers && !isDirected && cache?.isServiceSettled(context.snapshot.tables, name)) return;
   const { actions, blocked } = context;
@@ -125,7 +156,8 @@ function planService(context: PlanContext, cache: PlanCache | undefined, ingress
   if (endUngranted(context, name) || decideRegistrations(context, name) || withdrawUngranted(context, name)) return;
   const report = planOne(context, ingress, name);
   const hasFindings = report === undefined || report.blocked.length > 0 || report.conditions.length > 0;
-  if (!hasFindings && actions.length + blocked.length === before && isSimple(context, name)) cache?.noteService(context.snapshot, name);
+  if (!hasFindings && actions.length + blocked.length === before && isSimple(context, name))
+    cache?.noteService(context.snapshot, name);
 }
 
 function reportFault(context: PlanContext, name: string, thrown: unknown): void {
@@ -148,7 +180,13 @@ function reportFault(context: PlanContext, name: string, thrown: unknown): void 
 /** Checks whether a service's plan depends only on its own records and its nodes. */
 function isSimple(context: PlanContext, name: string): boolean {
   const service = context.snapshot.tables.services.get(name)?.record;
-  if (service?.run === undefined || service.kind === 'job' || dependenciesOf(service).length > 0 || hasRuns(context, name)) return false;
+  if (
+    service?.run === undefined ||
+    service.kind === 'job' ||
+    dependenciesOf(service).length > 0 ||
+    hasRuns(context, name)
+  )
+    return false;
   if (service.mode === 'global' || context.joinedWith(name).length > 0 || context.rebalancing.has(name)) return false;
   return ownAffinities(service).length === 0;
 }

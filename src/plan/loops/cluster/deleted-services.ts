@@ -8,8 +8,8 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { endRuns, forgetRuns, isHeldForRun } from '#plan/jobs/jobs.ts';
 
 /**
- * Deletes what is left of a deleted service: first its routes, then its instances, last its status and its revisions. Instances without
- * slot and assignment were registered by an operator, who must delete them.
+ * Deletes what is left of a deleted service: first its routes, then its instances, last its status and its revisions.
+ * Instances without slot and assignment were registered by an operator, who must delete them.
  */
 export function planRemoved(context: PlanContext, name: string, isRouted: boolean): void {
   const parts = servicePartsOf(context, name, 0);
@@ -23,7 +23,11 @@ export function planRemoved(context: PlanContext, name: string, isRouted: boolea
     if (ours) endInstance(context, view, 'its service is deleted');
   }
   for (const orphan of parts.orphans) endOrphan(context, orphan);
-  deleteEnded(context, parts, (view) => (!view.assignment && view.record.slot === undefined) || isHeldForRun(context, view));
+  deleteEnded(
+    context,
+    parts,
+    (view) => (!view.assignment && view.record.slot === undefined) || isHeldForRun(context, view),
+  );
   const left = parts.instances.filter((view) => view.assignment !== undefined || view.record.slot !== undefined);
   const runs = left.some((view) => !isHeldForRun(context, view)) || parts.orphans.length > 0;
   if (runs) endRuns(context, name);
@@ -33,5 +37,6 @@ export function planRemoved(context: PlanContext, name: string, isRouted: boolea
   const status = tables.statuses.get(name);
   if (status) planAction(context, 'status_delete', status.key, 'its service is deleted', [remove(status)]);
   const revisions = [...(tables.revisions.get(name)?.values() ?? [])].sort((a, b) => (a.key < b.key ? -1 : 1));
-  for (const entry of revisions) planAction(context, 'revision_delete', entry.key, 'its service is deleted', [remove(entry)]);
+  for (const entry of revisions)
+    planAction(context, 'revision_delete', entry.key, 'its service is deleted', [remove(entry)]);
 }

@@ -36,7 +36,11 @@ class EventLog {
     }
     for (const note of this.notes) {
       const at = '2026-12-01T00:00:00.000Z';
-      const checked = validateRecord('event', { ...note, count: 1, first_at: at, last_at: at }, { unknownFields: 'refuse' });
+      const checked = validateRecord(
+        'event',
+        { ...note, count: 1, first_at: at, last_at: at },
+        { unknownFields: 'refuse' },
+      );
       assert.ok(checked.ok, `${JSON.stringify(note)}: ${JSON.stringify(checked)}`);
     }
     return this.notes.map(({ kind, id, reason }) => `${kind}/${id.replace(/-[0-9a-f]{6}$/, '')} ${reason}`);
@@ -78,7 +82,8 @@ test('during a rollout each instance is replaced, and its events name the new re
   const reported = atRest(1);
   reported.cluster.put('service', serviceOf('web', { replicas: 1, run: { image: 'app:2' } }));
   const all = reported.settle();
-  for (const one of ['placed', 'draining', 'deleted']) assert.ok(all.includes(`instance/web-0 ${one}`), `${one}: ${all.join()}`);
+  for (const one of ['placed', 'draining', 'deleted'])
+    assert.ok(all.includes(`instance/web-0 ${one}`), `${one}: ${all.join()}`);
   assert.match(reported.find('placed').cause ?? '', /it replaces \S+: the service should run revision \w+/);
   assert.deepEqual(
     all.filter((one) => one.startsWith('service/web')),
@@ -104,7 +109,10 @@ test('a rollout reports when it is paused, resumed, failed or rolled back', () =
     reported.find('rollout_started');
     cluster.pass(61);
     reported.settle();
-    assert.match(reported.find(rollback ? 'rollout_rolled_back' : 'rollout_failed').cause ?? '', /was not ready within 60 s/);
+    assert.match(
+      reported.find(rollback ? 'rollout_rolled_back' : 'rollout_failed').cause ?? '',
+      /was not ready within 60 s/,
+    );
   }
 });
 
@@ -125,7 +133,10 @@ test('a node reports when it is lost, failed, restored, drained and active again
   const { cluster } = reported;
   cluster.die('node-2');
   const lost = reported.settle();
-  assert.ok(lost.includes('node/node-2 lost') && lost.some((one) => /^instance\/web-\d node_lost$/.test(one)), lost.join());
+  assert.ok(
+    lost.includes('node/node-2 lost') && lost.some((one) => /^instance\/web-\d node_lost$/.test(one)),
+    lost.join(),
+  );
   cluster.pass(31);
   const failed = reported.settle();
   assert.ok(failed.includes('node/node-2 failed'), failed.join());
@@ -181,7 +192,14 @@ test('a record that was deleted by hand is restored; one written by hand is adop
   cluster.delete(cluster.key('instance', 'web', instance.instance_id));
   assert.ok(reported.settle().includes('instance/web-0 restored'));
   cluster.put('service', serviceOf('web', { replicas: 2 }));
-  cluster.put('instance', { instance_id: 'by-hand', service: 'web', node_id: 'node-3', ip: '10.0.0.3', port: 9999, state: 'ready' });
+  cluster.put('instance', {
+    instance_id: 'by-hand',
+    service: 'web',
+    node_id: 'node-3',
+    ip: '10.0.0.3',
+    port: 9999,
+    state: 'ready',
+  });
   assert.ok(reported.settle().includes('instance/by-hand adopted'));
 });
 
@@ -193,7 +211,14 @@ test('the deletion of a service is reported', () => {
 
 test('a scheduled time without a run is reported once, with the reason', () => {
   const schedule = { cron: '600', start_within_s: 60 };
-  const job: Service = { name: 'report', kind: 'job', ports: {}, protocol: 'tcp', run: { image: 'report:1' }, schedule };
+  const job: Service = {
+    name: 'report',
+    kind: 'job',
+    ports: {},
+    protocol: 'tcp',
+    run: { image: 'report:1' },
+    schedule,
+  };
   const missed = (change: Partial<Service['schedule']>, ...passed: number[]): unknown[] => {
     const reported = new EventLog();
     const { cluster } = reported;

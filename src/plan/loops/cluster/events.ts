@@ -1,6 +1,7 @@
-// Events of a cluster: from each completed action of the controller, and from each new finding of a pass. `rows` has a row for every kind
-// of action; a row without events says why.
-// Guarantees: pure; the same action gives the same events; a subject has at most as many events as there are codes here.
+// Events of a cluster: from each completed action of the controller, and from each new finding of a pass. `rows` has a
+// row for every kind of action; a row without events says why.
+// Guarantees: pure; the same action gives the same events; a subject has at most as many events as there are codes
+// here.
 import type {
   CertificateAuthorities,
   DatabaseChange,
@@ -37,7 +38,9 @@ const rows: Record<ClusterActionKind, Row> = {
   report_copy: { none: 'the agent writes the events of its reports' },
   node_move: moveEvents,
   report_delete: { none: 'bookkeeping: the deletion of its subject has an event' },
-  cluster_uid: ({ tables, action }) => [{ kind: 'cluster', id: tables.clusterId, ...explain('uid_given'), cause: action.reason }],
+  cluster_uid: ({ tables, action }) => [
+    { kind: 'cluster', id: tables.clusterId, ...explain('uid_given'), cause: action.reason },
+  ],
   ca_step: { none: 'the change of the record has its own event, like a change by an operator' },
   node_update: nodeEvents,
   instances_lost: (done) => instanceNotes(done, ({ node_id: node }) => explain('node_lost', { node })),
@@ -91,12 +94,18 @@ const rows: Record<ClusterActionKind, Row> = {
     const table = action.writes.find(({ key }) => key === action.key)?.record as IngressTable | undefined;
     if (!table) return [];
     const { revision, routes } = table;
-    return subjectNotes(tables, action.key, explain('routes_published', { revision, routes: routes.length }), action.reason);
+    return subjectNotes(
+      tables,
+      action.key,
+      explain('routes_published', { revision, routes: routes.length }),
+      action.reason,
+    );
   },
   ingress_delete: ({ action, tables }) => subjectNotes(tables, action.key, explain('routes_withdrawn'), action.reason),
   revision_delete: { none: 'bookkeeping: nothing uses the revision' },
   volume_delete: ({ action, tables }) => subjectNotes(tables, action.key, explain('data_lost'), action.reason),
-  certificate_revoke: ({ action, tables }) => subjectNotes(tables, action.key, explain('certificate_revoked'), action.reason),
+  certificate_revoke: ({ action, tables }) =>
+    subjectNotes(tables, action.key, explain('certificate_revoked'), action.reason),
   certificate_delete: { none: 'bookkeeping: the certificate is no longer used' },
   range_write: { none: 'bookkeeping: in a WireGuard mesh, a node with containers outside a range has a condition' },
   peer_write: { none: 'bookkeeping: the record of the node has its key and its connections' },
@@ -162,7 +171,9 @@ function subjectNotes(tables: ClusterTables, key: string, explained: Explained, 
 type Tell = (record: Pick<ServiceInstance, 'node_id' | 'slot' | 'revision'>) => Explained;
 
 function instanceNotes({ action }: Done, tell: Tell): EventNote[] {
-  const found = action.writes.map(({ record }) => record).find((record): record is ServiceInstance => isInstance(record));
+  const found = action.writes
+    .map(({ record }) => record)
+    .find((record): record is ServiceInstance => isInstance(record));
   return found ? [noteOf(found, tell(found), action.reason)] : assignmentNotes(action, tell);
 }
 
@@ -198,7 +209,9 @@ const reportedOtherwise: ReadonlySet<string> = new Set(['node_lost', 'draining',
 function moveEvents({ action, tables }: Done): EventNote[] {
   const after = action.writes[0]?.record as Node | undefined;
   const from = after && tables.nodes.get(after.node_id)?.record.ip;
-  return from ? subjectNotes(tables, action.key, explain('address_changed', { from, to: after.ip }), action.reason) : [];
+  return from
+    ? subjectNotes(tables, action.key, explain('address_changed', { from, to: after.ip }), action.reason)
+    : [];
 }
 
 function nodeEvents({ action, tables }: Done): EventNote[] {
@@ -206,7 +219,8 @@ function nodeEvents({ action, tables }: Done): EventNote[] {
   if (!after) return [];
   const id = after.node_id;
   const before = tables.nodes.get(id)?.record;
-  const has = (node: Node | undefined, type: string) => (node?.conditions ?? []).find((condition) => condition.type === type);
+  const has = (node: Node | undefined, type: string) =>
+    (node?.conditions ?? []).find((condition) => condition.type === type);
   const [wasLost, isLost] = [has(before, 'node_lost'), has(after, 'node_lost')];
   const [wasDraining, isDraining] = [has(before, 'draining'), has(after, 'draining')];
   const notes: EventNote[] = [];
@@ -218,7 +232,12 @@ function nodeEvents({ action, tables }: Done): EventNote[] {
   if (isDraining && !wasDraining) add(explain('draining', { node: id }));
   if (isDraining?.reason === 'done' && wasDraining?.reason !== 'done') add(explain('drained'));
   notes.push(
-    ...conditionEvents({ kind: 'node', id }, before?.conditions ?? [], after.conditions ?? [], (type) => !reportedOtherwise.has(type)),
+    ...conditionEvents(
+      { kind: 'node', id },
+      before?.conditions ?? [],
+      after.conditions ?? [],
+      (type) => !reportedOtherwise.has(type),
+    ),
   );
   return notes;
 }
@@ -246,9 +265,14 @@ function statusEvents({ action, tables }: Done): EventNote[] {
   if (!before) notes.push({ ...subject, ...explain('created', { desired: after.desired }) });
   else if (before.desired !== after.desired && tables.services.get(id)?.record.run)
     notes.push({ ...subject, ...explain('scaled', { from: before.desired, to: after.desired }) });
-  notes.push(...rolloutEvents(tables, subject, before?.rollout, after.rollout), ...missedEvents(tables, id, before, after));
+  notes.push(
+    ...rolloutEvents(tables, subject, before?.rollout, after.rollout),
+    ...missedEvents(tables, id, before, after),
+  );
   const known = new Set(leftNodesOf(before).map(({ since }) => since));
-  const [left] = leftNodesOf(after).flatMap(({ since, slot: _slot, ...explained }) => (known.has(since) ? [] : explained));
+  const [left] = leftNodesOf(after).flatMap(({ since, slot: _slot, ...explained }) =>
+    known.has(since) ? [] : explained,
+  );
   if (left) notes.push({ ...subject, ...left });
   const reasons = (status: ServiceStatus | undefined): ReportedProblem[] =>
     (status?.blocked ?? []).map(({ reason, details, message, slot }) => ({
@@ -259,11 +283,26 @@ function statusEvents({ action, tables }: Done): EventNote[] {
     }));
   // The rollout reports its pause, and a move its own steps.
   const hasOwnEvents = (reason: string): boolean =>
-    ['rollout_paused', 'held_for_backup', 'held_for_move', 'held_for_restore', 'restore_failed', 'move_failed', 'move_cancelled'].includes(
-      reason,
-    );
-  notes.push(...conditionEvents(subject, reasons(before), reasons(after), (reason) => !hasOwnEvents(reason) && reason !== 'image_pending'));
-  notes.push(...conditionEvents(subject, before?.conditions ?? [], after.conditions, (type) => !reportedElsewhere.has(type)));
+    [
+      'rollout_paused',
+      'held_for_backup',
+      'held_for_move',
+      'held_for_restore',
+      'restore_failed',
+      'move_failed',
+      'move_cancelled',
+    ].includes(reason);
+  notes.push(
+    ...conditionEvents(
+      subject,
+      reasons(before),
+      reasons(after),
+      (reason) => !hasOwnEvents(reason) && reason !== 'image_pending',
+    ),
+  );
+  notes.push(
+    ...conditionEvents(subject, before?.conditions ?? [], after.conditions, (type) => !reportedElsewhere.has(type)),
+  );
   return notes;
 }
 
@@ -273,16 +312,19 @@ function rolloutEvents(
   before: ServiceStatus['rollout'],
   after: ServiceStatus['rollout'],
 ): EventNote[] {
-  if (!after || (before?.state === after.state && before.revision === after.revision && before.since === after.since)) return [];
+  if (!after || (before?.state === after.state && before.revision === after.revision && before.since === after.since))
+    return [];
   const { revision, from_revision: previous, state } = after;
   const details = { service: subject.id, revision, previous };
-  const restored = state === 'rolled_back' ? revisions.get(subject.id)?.get(previous ?? '')?.record.spec.run : undefined;
+  const restored =
+    state === 'rolled_back' ? revisions.get(subject.id)?.get(previous ?? '')?.record.spec.run : undefined;
   const secrets = describeVersions(restored, services.get(subject.id)?.record.run);
   const cause = after.message !== undefined && { cause: after.message };
   const same = before?.revision === revision && before.since === after.since;
   const notes: EventNote[] = [];
   // A rollout that ends within one pass needs a start event too.
-  if (!same && state !== 'progressing' && state !== 'paused') notes.push({ ...subject, ...explain('rollout_started', details) });
+  if (!same && state !== 'progressing' && state !== 'paused')
+    notes.push({ ...subject, ...explain('rollout_started', details) });
   // Its entry in `blocked` has an event.
   if (after.canary?.ready_at !== undefined) return notes;
   const resumed = same && before.state === 'paused' && state === 'progressing';
@@ -294,12 +336,20 @@ function rolloutEvents(
   return notes;
 }
 
-/** Returns the events of new revisions that run a tag without a known digest. The events of the rollout name the revisions. */
+/**
+ * Returns the events of new revisions that run a tag without a known digest. The events of the rollout name the
+ * revisions.
+ */
 function withoutDigest({ action, tables }: Done): EventNote[] {
   return action.writes.flatMap(({ expect, key, record }) => {
     if (expect !== 0 || !record || !('image_problem' in record) || record.image_problem === undefined) return [];
     const { image_problem: problem, spec } = record;
-    return subjectNotes(tables, key, explain('digest_unknown', { image: spec.run.image ?? '', problem }), action.reason);
+    return subjectNotes(
+      tables,
+      key,
+      explain('digest_unknown', { image: spec.run.image ?? '', problem }),
+      action.reason,
+    );
   });
 }
 
@@ -316,7 +366,9 @@ function dataMoveEvents({ action, tables }: Done): EventNote[] {
 /** Returns the events of the instances that the tasks of a run start. */
 function madeInstances({ action }: Done): EventNote[] {
   return action.writes.flatMap(({ record, expect }) =>
-    expect === 0 && isInstance(record) ? [noteOf(record, explain('placed', { node: record.node_id }), action.reason)] : [],
+    expect === 0 && isInstance(record)
+      ? [noteOf(record, explain('placed', { node: record.node_id }), action.reason)]
+      : [],
   );
 }
 
@@ -338,8 +390,14 @@ export function findingsOf(tables: ClusterTables, plan: { massLoss: boolean; los
   return { massLoss: plan.massLoss, lostCount: plan.lostCount, invalid, authorities: tables.authorities?.record };
 }
 
-/** Returns events of findings that the previous pass did not have. For the first pass of a leader, all findings are new. */
-export function eventsOfFindings(tables: ClusterTables, before: ClusterFindings | undefined, now: ClusterFindings): EventNote[] {
+/**
+ * Returns events of findings that the previous pass did not have. For the first pass of a leader, all findings are new.
+ */
+export function eventsOfFindings(
+  tables: ClusterTables,
+  before: ClusterFindings | undefined,
+  now: ClusterFindings,
+): EventNote[] {
   const notes: EventNote[] = [];
   const cluster = { kind: 'cluster' as const, id: tables.clusterId };
   if (now.massLoss && !before?.massLoss) notes.push({ ...cluster, ...explain('mass_loss', { nodes: now.lostCount }) });

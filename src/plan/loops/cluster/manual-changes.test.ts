@@ -1,5 +1,5 @@
-// Records that an operator deletes or breaks in the store: their instances serve until successors replace them, and their ports and data
-// are not given to other instances.
+// Records that an operator deletes or breaks in the store: their instances serve until successors replace them, and
+// their ports and data are not given to other instances.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
@@ -38,7 +38,8 @@ function forget(cluster: ModelCluster): void {
 
 /** Instances that serve, whatever their records say: their assignment is running, and they have been ready. */
 function serving(cluster: ModelCluster, service: string, everReady: ReadonlySet<string>): number {
-  return cluster.assignments(service).filter((one) => one.desired === 'running' && everReady.has(one.instance_id)).length;
+  return cluster.assignments(service).filter((one) => one.desired === 'running' && everReady.has(one.instance_id))
+    .length;
 }
 
 test('if all records of a service are deleted by hand, they are restored, then replaced one by one, successors first', () => {
@@ -51,7 +52,10 @@ test('if all records of a service are deleted by hand, they are restored, then r
   cluster.settle(200, () => {
     for (const { instance_id: id, state } of cluster.instances('web')) if (state === 'ready') everReady.add(id);
     assert.ok(serving(cluster, 'web', everReady) >= 3);
-    assert.ok(cluster.instances('web').filter(({ state }) => state !== 'gone').length <= 4, 'no more than the surge at once');
+    assert.ok(
+      cluster.instances('web').filter(({ state }) => state !== 'gone').length <= 4,
+      'no more than the surge at once',
+    );
   });
   const after = cluster.instances('web');
   assert.deepEqual(
@@ -117,7 +121,9 @@ test('if an instance with a volume is deleted by hand, its successor starts on t
   const cluster = withWeb({ replicas: 1, run: { image: 'db:1', volumes: [{ source: 'data', target: '/data' }] } });
   const home = cluster.instances('web')[0]?.node_id;
   deleteRecords(cluster);
-  cluster.settle(200, () => assert.ok(cluster.assignments('web').filter((one) => one.desired === 'running').length <= 1));
+  cluster.settle(200, () =>
+    assert.ok(cluster.assignments('web').filter((one) => one.desired === 'running').length <= 1),
+  );
   assert.equal(cluster.instances('web')[0]?.node_id, home);
 });
 
@@ -140,8 +146,14 @@ type Step =
 const steps: fc.Arbitrary<Step[]> = fc.array(
   fc.oneof(
     { weight: 3, arbitrary: fc.record({ do: fc.constant('delete' as const), mask: fc.nat(63) }) },
-    { weight: 1, arbitrary: fc.record({ do: fc.constant('image' as const), image: fc.constantFrom('app:1', 'app:2') }) },
-    { weight: 8, arbitrary: fc.record({ do: fc.constant('act' as const), order: fc.nat(1000), skip: fc.constantFrom(0, 0, 2, 3) }) },
+    {
+      weight: 1,
+      arbitrary: fc.record({ do: fc.constant('image' as const), image: fc.constantFrom('app:1', 'app:2') }),
+    },
+    {
+      weight: 8,
+      arbitrary: fc.record({ do: fc.constant('act' as const), order: fc.nat(1000), skip: fc.constantFrom(0, 0, 2, 3) }),
+    },
     { weight: 1, arbitrary: fc.record({ do: fc.constant('forget' as const) }) },
     { weight: 6, arbitrary: fc.record({ do: fc.constant('agents' as const) }) },
   ),
@@ -150,42 +162,48 @@ const steps: fc.Arbitrary<Step[]> = fc.array(
 
 test('after any manual deletion, also during a rollout, at most max_unavailable instances stop serving', () => {
   fc.assert(
-    fc.property(updates, fc.integer({ min: 1, max: 5 }), fc.boolean(), steps, (update, replicas, fixedPort, history) => {
-      const cluster = nodes('a', 'b', 'c', 'd', 'e');
-      const serviceWith = (image: string): Service =>
-        serviceOf('web', { replicas, update, run: { image, ...(fixedPort && { host_port: 8080 }) } });
-      cluster.put('service', serviceWith('app:1'));
-      cluster.settle();
-      const everReady = new Set<string>();
-      const check = (what: string): void => {
-        for (const { instance_id: id, state } of cluster.instances('web')) if (state === 'ready') everReady.add(id);
-        const service = cluster.tables.services.get('web')?.record ?? serviceWith('app:1');
-        const least = replicasOf(service) - updateSettingsOf(service).max_unavailable;
-        const count = serving(cluster, 'web', everReady);
-        assert.ok(count >= least, `${count} serve after ${what}; at least ${least} must`);
-      };
-      check('the beginning');
-      for (const step of history) {
-        if (step.do === 'delete') deleteRecords(cluster, 'web', (at) => (step.mask >> at) % 2 === 1);
-        else if (step.do === 'image') cluster.put('service', serviceWith(step.image));
-        else if (step.do === 'forget') forget(cluster);
-        else if (step.do === 'agents') {
-          cluster.runAgents();
-          cluster.pass(1);
-        } else {
-          const ranked = cluster
-            .plan()
-            .actions.map((action, at) => ({ action, rank: (Math.imul(at + 1, step.order + 7) ^ step.order) >>> 3 }));
-          for (const [at, { action }] of ranked.sort((a, b) => a.rank - b.rank).entries()) {
-            if (step.skip > 0 && at % step.skip === step.skip - 1) continue;
-            if (cluster.apply(action)) check(`${action.kind} ${action.reason}`);
+    fc.property(
+      updates,
+      fc.integer({ min: 1, max: 5 }),
+      fc.boolean(),
+      steps,
+      (update, replicas, fixedPort, history) => {
+        const cluster = nodes('a', 'b', 'c', 'd', 'e');
+        const serviceWith = (image: string): Service =>
+          serviceOf('web', { replicas, update, run: { image, ...(fixedPort && { host_port: 8080 }) } });
+        cluster.put('service', serviceWith('app:1'));
+        cluster.settle();
+        const everReady = new Set<string>();
+        const check = (what: string): void => {
+          for (const { instance_id: id, state } of cluster.instances('web')) if (state === 'ready') everReady.add(id);
+          const service = cluster.tables.services.get('web')?.record ?? serviceWith('app:1');
+          const least = replicasOf(service) - updateSettingsOf(service).max_unavailable;
+          const count = serving(cluster, 'web', everReady);
+          assert.ok(count >= least, `${count} serve after ${what}; at least ${least} must`);
+        };
+        check('the beginning');
+        for (const step of history) {
+          if (step.do === 'delete') deleteRecords(cluster, 'web', (at) => (step.mask >> at) % 2 === 1);
+          else if (step.do === 'image') cluster.put('service', serviceWith(step.image));
+          else if (step.do === 'forget') forget(cluster);
+          else if (step.do === 'agents') {
+            cluster.runAgents();
+            cluster.pass(1);
+          } else {
+            const ranked = cluster
+              .plan()
+              .actions.map((action, at) => ({ action, rank: (Math.imul(at + 1, step.order + 7) ^ step.order) >>> 3 }));
+            for (const [at, { action }] of ranked.sort((a, b) => a.rank - b.rank).entries()) {
+              if (step.skip > 0 && at % step.skip === step.skip - 1) continue;
+              if (cluster.apply(action)) check(`${action.kind} ${action.reason}`);
+            }
           }
         }
-      }
-      cluster.settle(400, (action) => check(`${action.kind} ${action.reason}`));
-      assert.equal(cluster.instances('web').filter(({ state }) => state === 'ready').length, replicas);
-      assert.ok(cluster.assignments('web').every((one) => one.restored_at === undefined));
-    }),
+        cluster.settle(400, (action) => check(`${action.kind} ${action.reason}`));
+        assert.equal(cluster.instances('web').filter(({ state }) => state === 'ready').length, replicas);
+        assert.ok(cluster.assignments('web').every((one) => one.restored_at === undefined));
+      },
+    ),
     { numRuns: 200 },
   );
 });
@@ -194,7 +212,12 @@ test('after any manual deletion, also during a rollout, at most max_unavailable 
 function portsOf(cluster: ModelCluster, service: string): number[] {
   return cluster
     .assignments(service)
-    .flatMap(({ app, mesh }) => [app?.port, mesh.bind?.port, mesh.control, ...(mesh.upstreams ?? []).map(({ bind }) => bind)])
+    .flatMap(({ app, mesh }) => [
+      app?.port,
+      mesh.bind?.port,
+      mesh.control,
+      ...(mesh.upstreams ?? []).map(({ bind }) => bind),
+    ])
     .filter((port) => port !== undefined);
 }
 
@@ -210,7 +233,12 @@ test('the ports of a broken assignment stay reserved, even after a controller re
     assert.equal(new Set(held).size, 5);
     cluster.putText(key, '{"mesh": "none"');
     if (restarted) forget(cluster);
-    cluster.put('node', { ...cluster.node('a'), node_id: 'a', ip: '10.0.0.1', port_range: { from: 20_000, to: 20_012 } });
+    cluster.put('node', {
+      ...cluster.node('a'),
+      node_id: 'a',
+      ip: '10.0.0.1',
+      port_range: { from: 20_000, to: 20_012 },
+    });
     cluster.put('service', serviceOf('other', { replicas: 3, upstreams: [{ service: 'db' }] }));
     cluster.settle();
     const others = portsOf(cluster, 'other');
@@ -255,7 +283,10 @@ test('if instance and assignment are both broken, a running controller keeps the
   cluster.put('service', serviceOf('big', { resources: { cpu_millicores: 800 } }));
   cluster.put('service', serviceOf('other'));
   cluster.settle();
-  assert.equal(cluster.status('big')?.blocked[0]?.message, 'none of 1 node fits: 1 does not have 0.8 CPUs free (at most 0.2)');
+  assert.equal(
+    cluster.status('big')?.blocked[0]?.message,
+    'none of 1 node fits: 1 does not have 0.8 CPUs free (at most 0.2)',
+  );
   assert.equal(portsOf(cluster, 'other').filter((port) => held.includes(port)).length, 0);
 });
 

@@ -1,5 +1,7 @@
-// Updates node records: the state, an intent that was set by hand, and the controller's conditions. Marks the instances of lost nodes.
-// Guarantees: changes only fields of the controller; an action that depends on a node's absence checks it again in its transaction.
+// Updates node records: the state, an intent that was set by hand, and the controller's conditions. Marks the instances
+// of lost nodes.
+// Guarantees: changes only fields of the controller; an action that depends on a node's absence checks it again in its
+// transaction.
 import type { Entry } from '#model/store/entry.ts';
 import type { Condition, Node, ServiceInstance } from '#model/core/generated.ts';
 import { awaitsDecision } from '#plan/apps/services/registrations.ts';
@@ -19,7 +21,12 @@ import { sameJson } from '#model/core/json.ts';
 import { dataOn } from '#plan/volumes/placement.ts';
 import { isAbsent, lostAtMs } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
-import { keepSince, massLossCondition, type ReportedCondition, unknownFieldConditions } from '#plan/core/cluster/status.ts';
+import {
+  keepSince,
+  massLossCondition,
+  type ReportedCondition,
+  unknownFieldConditions,
+} from '#plan/core/cluster/status.ts';
 import type { PlanCache } from './plan-cache.ts';
 
 /** Marks within this time belong to the same loss: a leader may have written the first one late. */
@@ -70,20 +77,31 @@ function planNodeRecord(context: PlanContext, node: NodeView, entry: Entry<Node>
   planAction(context, 'node_update', entry.key, whyUpdated(node, record, next), [replace(entry, next)], lost);
 }
 
-/** Returns a node's boot id once its agent has reported in this session: until then its instances have the states of the previous boot. */
+/**
+ * Returns a node's boot id once its agent has reported in this session: until then its instances have the states of the
+ * previous boot.
+ */
 function reportedBoot({ snapshot: { tables } }: PlanContext, id: string): string | undefined {
   const session = tables.liveness.get(id);
-  return session && (tables.reports.get(id)?.node?.modRevision ?? 0) > session.modRevision ? session.record.boot_id : undefined;
+  return session && (tables.reports.get(id)?.node?.modRevision ?? 0) > session.modRevision
+    ? session.record.boot_id
+    : undefined;
 }
 
 /**
- * Removes the mark of an earlier loss than the one that this leader saw: the node returned while there was no leader, or the clock was set.
- * The next leader would count from the wrong time.
+ * Removes the mark of an earlier loss than the one that this leader saw: the node returned while there was no leader,
+ * or the clock was set. The next leader would count from the wrong time.
  */
-function withoutEarlierLoss(context: PlanContext, node: NodeView, conditions: readonly Condition[]): readonly Condition[] {
+function withoutEarlierLoss(
+  context: PlanContext,
+  node: NodeView,
+  conditions: readonly Condition[],
+): readonly Condition[] {
   const seenMs = lostAtMs(node, context.snapshot);
   if (seenMs === undefined) return conditions;
-  return conditions.filter(({ type, since }) => type !== 'node_lost' || Math.abs((parseTimestamp(since) ?? 0) - seenMs) <= sameLossMs);
+  return conditions.filter(
+    ({ type, since }) => type !== 'node_lost' || Math.abs((parseTimestamp(since) ?? 0) - seenMs) <= sameLossMs,
+  );
 }
 
 function stateOf(node: NodeView, record: Node): Node['state'] {
@@ -94,7 +112,8 @@ function stateOf(node: NodeView, record: Node): Node['state'] {
 }
 
 function whyUpdated(node: NodeView, before: Node, after: Node): string {
-  if (before.reboot !== after.reboot) return after.reboot ? 'it has returned from its reboot' : 'its reboot was cancelled';
+  if (before.reboot !== after.reboot)
+    return after.reboot ? 'it has returned from its reboot' : 'its reboot was cancelled';
   if (before.state === after.state)
     return before.intent === after.intent ? 'its conditions changed' : 'its state was set to draining by hand';
   if (after.state === 'failed') return 'it has not responded for so long that it counts as failed';
@@ -121,13 +140,17 @@ function ownConditions(context: PlanContext, node: NodeView, entry: Entry<Node>,
     const isDone = left === 0 && !context.moves.underWay.some(({ from }) => from === node.id);
     const { tables } = context.snapshot;
     if (!isDone) conditions.push({ type: 'draining', ...explain('in_progress', { left }) });
-    else if (awaitsFloatingAddress(tables, entry.record)) conditions.push({ type: 'draining', ...explain('floating_not_moved') });
+    else if (awaitsFloatingAddress(tables, entry.record))
+      conditions.push({ type: 'draining', ...explain('floating_not_moved') });
     else conditions.push({ type: 'draining', ...explain('done', { volumes: dataOn(tables, node.id) }) });
   }
   return conditions;
 }
 
-/** Marks the instances of lost nodes `unhealthy`, so that callers prefer others. Draining and completed ones keep their state. */
+/**
+ * Marks the instances of lost nodes `unhealthy`, so that callers prefer others. Draining and completed ones keep their
+ * state.
+ */
 function markLost(context: PlanContext): void {
   for (const entry of onLostNodes(context)) {
     const { record } = entry;
@@ -137,7 +160,11 @@ function markLost(context: PlanContext): void {
     const assigned = context.snapshot.tables.assignments.get(record.service);
     const assignment = assigned?.get(context.key('assignment', record.node_id, record.service, record.instance_id));
     if (!assignment || awaitsDecision(record, assignment.record)) continue;
-    const next: ServiceInstance = { ...record, state: 'unhealthy', ...reasonFields(reasonOf('node_lost', { node: node.id })) };
+    const next: ServiceInstance = {
+      ...record,
+      state: 'unhealthy',
+      ...reasonFields(reasonOf('node_lost', { node: node.id })),
+    };
     planAction(
       context,
       'instances_lost',

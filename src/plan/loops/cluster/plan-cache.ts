@@ -1,8 +1,8 @@
-// Remembers settled nodes and services, so that a plan evaluates only what may have changed. The cost of one change does not depend on the
-// size of the cluster.
-// Guarantees: the plan is the same with and without the cache. A service is skipped only if its records and its nodes have not changed, and
-// if the last plan had nothing to do, to wait for or to report about it. With broken records, avoided ports or mass loss, nothing is
-// skipped.
+// Remembers settled nodes and services, so that a plan evaluates only what may have changed. The cost of one change
+// does not depend on the size of the cluster.
+// Guarantees: the plan is the same with and without the cache. A service is skipped only if its records and its nodes
+// have not changed, and if the last plan had nothing to do, to wait for or to report about it. With broken records,
+// avoided ports or mass loss, nothing is skipped.
 // The caller must: pass the same tables each time, and call `forget()` from time to time.
 import type { Entry } from '#model/store/entry.ts';
 import type { ClusterMeta, Node } from '#model/core/generated.ts';
@@ -82,15 +82,17 @@ export class PlanCache {
     return seen !== undefined && seen.touched === tables.touched.get(name);
   }
 
-  /** Records that the plan had nothing to do, to wait for or to report for a service, so that later plans can skip it. */
+  /**
+   * Records that the plan had nothing to do, to wait for or to report for a service, so that later plans can skip it.
+   */
   noteService({ tables }: ClusterSnapshot, name: string): void {
     const nodes = new Set<string>();
     for (const { record } of tables.instances.get(name)?.values() ?? []) nodes.add(record.node_id);
     for (const { record } of tables.assignments.get(name)?.values() ?? []) nodes.add(record.node_id);
     for (const id of nodes) {
       const { entry, intent } = this.#nodes.get(id) ?? {};
-      // The cache does not follow the health of a node without a record. An instance on a node with a fault may move when another node
-      // changes, and on a draining node its status depends on moves.
+      // The cache does not follow the health of a node without a record. An instance on a node with a fault may move
+      // when another node changes, and on a draining node its status depends on moves.
       if (!entry || isUnfit(entry.record) || intent === 'draining') return;
     }
     if (this.#usable) this.#services.set(name, { touched: tables.touched.get(name), nodes });

@@ -1,4 +1,5 @@
-// The planner's decisions as text: records, steps, and the resulting plans. `UPDATE=1` writes the files again; review their diff.
+// The planner's decisions as text: records, steps, and the resulting plans. `UPDATE=1` writes the files again; review
+// their diff.
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';

@@ -22,7 +22,11 @@ import { assignment, later, nodeState, running, unit } from '#plan/loops/node/te
 function valid(notes: EventNote[]): EventNote[] {
   for (const note of notes) {
     const at = '2026-12-01T00:00:00.000Z';
-    const checked = validateRecord('event', { ...note, count: 1, first_at: at, last_at: at }, { unknownFields: 'refuse' });
+    const checked = validateRecord(
+      'event',
+      { ...note, count: 1, first_at: at, last_at: at },
+      { unknownFields: 'refuse' },
+    );
     assert.ok(checked.ok, JSON.stringify(checked));
   }
   return notes;
@@ -62,17 +66,33 @@ test('an outcome is reported for its instance, or else for the node', () => {
   );
   assert.equal(valid(eventsOfOutcome('n', pull, { ok: true }))[0]?.reason, 'image_ready');
   const [issued] = valid(eventsOfOutcome('n', issue, { ok: true }));
-  assert.deepEqual([issued?.kind, issued?.id, issued?.service, issued?.reason], ['node', 'n', 'web', 'certificate_issued']);
+  assert.deepEqual(
+    [issued?.kind, issued?.id, issued?.service, issued?.reason],
+    ['node', 'n', 'web', 'certificate_issued'],
+  );
   assert.equal(valid(eventsOfOutcome('n', { ...issue, first: false }, { ok: true }))[0]?.reason, 'certificate_renewed');
-  assert.deepEqual(eventsOfOutcome('n', { kind: 'reload_sidecar', key: 'mesh/web', service: 'web', reason: 'x' }, { ok: true }), []);
+  assert.deepEqual(
+    eventsOfOutcome('n', { kind: 'reload_sidecar', key: 'mesh/web', service: 'web', reason: 'x' }, { ok: true }),
+    [],
+  );
   for (const restart of [true, false]) {
-    const [caddy] = valid(eventsOfOutcome('n', { kind: 'start_caddy', key: 'caddy', restart, reason: 'x' }, { ok: true }));
+    const [caddy] = valid(
+      eventsOfOutcome('n', { kind: 'start_caddy', key: 'caddy', restart, reason: 'x' }, { ok: true }),
+    );
     assert.equal(caddy?.reason, restart ? 'caddy_restarted' : 'caddy_started');
   }
   const [sidecar] = valid(
     eventsOfOutcome(
       'n',
-      { kind: 'start_sidecar', key: 'process/mesh-agent', process: 'mesh-agent', service: '', replaces: false, restart: true, reason: 'x' },
+      {
+        kind: 'start_sidecar',
+        key: 'process/mesh-agent',
+        process: 'mesh-agent',
+        service: '',
+        replaces: false,
+        restart: true,
+        reason: 'x',
+      },
       { ok: true },
     ),
   );
@@ -93,18 +113,29 @@ test('a failure is reported with its code, unless it may pass within seconds', (
     ['node certificate_failed'],
   );
   assert.deepEqual(
-    failed({ kind: 'prune_certificates', key: 'mesh/web', service: 'web', directories: [], reason: 'x' }, 'disk_full', 1),
+    failed(
+      { kind: 'prune_certificates', key: 'mesh/web', service: 'web', directories: [], reason: 'x' },
+      'disk_full',
+      1,
+    ),
     [],
   );
 });
 
 /** Events for the changes between two snapshots. */
-function reported(before: LastPass | undefined, snapshot: NodeSnapshot): { notes: string[]; lastPass: LastPass; all: EventNote[] } {
+function reported(
+  before: LastPass | undefined,
+  snapshot: NodeSnapshot,
+): { notes: string[]; lastPass: LastPass; all: EventNote[] } {
   const work = localInstancesOf(snapshot);
   const printed = '1\n2\n3\n\n4\r\n5\n\u001b[31mred\u001b[0m\n';
   const crashes = newCrashes(before, work).flatMap((one) => crashNote(one, snapshot, printed));
   const all = valid([...eventsOfPass(before, snapshot, work), ...crashes]);
-  return { all, notes: all.map(({ kind, id, reason }) => `${kind}/${id} ${reason}`), lastPass: lastPassOf(before, snapshot, work) };
+  return {
+    all,
+    notes: all.map(({ kind, id, reason }) => `${kind}/${id} ${reason}`),
+    lastPass: lastPassOf(before, snapshot, work),
+  };
 }
 
 test('an agent that starts reports once what it adopted', () => {
@@ -152,14 +183,17 @@ test('each crash is reported with the time of the next start', () => {
   });
   assert.deepEqual(reported(down.lastPass, snapshot).notes, [], 'seen again, it is the same crash');
   assert.deepEqual(reported(down.lastPass, crashed(9)).notes, ['instance/web-0 crashed']);
-  assert.deepEqual(reported(first.lastPass, crashed(7, { exitCode: 137, oomKills: 1 })).notes, ['instance/web-0 out_of_memory']);
+  assert.deepEqual(reported(first.lastPass, crashed(7, { exitCode: 137, oomKills: 1 })).notes, [
+    'instance/web-0 out_of_memory',
+  ]);
 });
 
 test('each child that is killed for its memory is reported once, and a later exit has its own code', () => {
   const one = assignment('web-0');
   const withDocker = (docker: NodeSnapshot['engines']['docker']): NodeSnapshot =>
     later({ ...running(one), engines: { docker, process: undefined } }, 0);
-  const seen = (change: object): NodeSnapshot => withDocker({ known: true, value: [unit('web-0', { startedAt: 5, ...change })] });
+  const seen = (change: object): NodeSnapshot =>
+    withDocker({ known: true, value: [unit('web-0', { startedAt: 5, ...change })] });
   const killed = ['instance/web-0 process_killed'];
   let { lastPass } = reported(undefined, seen({ oomKills: 1 }));
   for (const [snapshot, expected] of [
@@ -191,7 +225,11 @@ test('a failed pre_stop is reported once, a successful one is not', () => {
   assert.deepEqual(over.notes, ['instance/web-0 pre_stop_failed']);
   assert.deepEqual(over.all[0]?.details, { problem: 'POST /bye: it answered 500' });
   assert.deepEqual(reported(over.lastPass, calls(true)).notes, []);
-  assert.deepEqual(reported(undefined, calls(true)).notes, ['node/n agent_started'], 'the previous agent has reported it');
+  assert.deepEqual(
+    reported(undefined, calls(true)).notes,
+    ['node/n agent_started'],
+    'the previous agent has reported it',
+  );
 });
 
 test("each reported change of an instance's state is an event", () => {
@@ -210,11 +248,18 @@ test("each reported change of an instance's state is an event", () => {
     );
   assert.deepEqual(change(record('starting'), record('ready')), ['ready: ready']);
   assert.deepEqual(
-    change(record('ready'), record('unhealthy', reasonFields(reasonOf('probe_failed', { problem: 'GET / answered 500' })))),
+    change(
+      record('ready'),
+      record('unhealthy', reasonFields(reasonOf('probe_failed', { problem: 'GET / answered 500' }))),
+    ),
     ['unhealthy: GET / answered 500 [probe_failed]'],
   );
   assert.deepEqual(change(record('unhealthy', reasonFields(reasonOf('exited'))), record('ready')), ['ready: ready']);
-  assert.deepEqual(change(record('ready'), record('unhealthy', reasonFields(reasonOf('exited')))), [], 'the crash has its own event');
+  assert.deepEqual(
+    change(record('ready'), record('unhealthy', reasonFields(reasonOf('exited')))),
+    [],
+    'the crash has its own event',
+  );
   assert.deepEqual(change(record('draining'), record('gone')), ['gone: nothing of it is left on its node']);
   assert.deepEqual(change(record('ready'), record('draining')), [], 'the controller reports its own request');
   assert.deepEqual(change(record('ready'), record('ready')), []);
@@ -227,7 +272,10 @@ test('the agent reports when its own conditions begin and end, but not those of 
   const reasons = (...[before, after]: Pick<NodeReport, 'conditions'>[]): string[] =>
     valid(eventsOfNode('n', before ?? {}, after ?? {})).map(({ reason }) => reason);
   assert.deepEqual(reasons(node(), node('engine_unreachable', 'node_lost')), ['engine_unreachable']);
-  assert.deepEqual(reasons(node('engine_unreachable', 'draining'), node('disk_full')), ['disk_full', 'engine_unreachable_over']);
+  assert.deepEqual(reasons(node('engine_unreachable', 'draining'), node('disk_full')), [
+    'disk_full',
+    'engine_unreachable_over',
+  ]);
   assert.deepEqual(reasons(node('disk_full'), node('disk_full')), []);
   assert.equal(eventsOfNode('n', node('disk_full'), node())[0]?.message, 'resolved: disk_full is so');
 });

@@ -1,6 +1,7 @@
-// Creates the events of a node: from the results of the agent's actions, from changes between two snapshots, and from changed records.
-// Guarantees: pure. A failure that may pass within seconds creates no event. The number of events per subject is limited by the number of
-// codes.
+// Creates the events of a node: from the results of the agent's actions, from changes between two snapshots, and from
+// changed records.
+// Guarantees: pure. A failure that may pass within seconds creates no event. The number of events per subject is
+// limited by the number of codes.
 import type { ErrorFacts } from '#model/core/errors.ts';
 import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { NodeReport, ServiceInstance } from '#model/core/generated.ts';
@@ -24,7 +25,9 @@ import { agentConditions } from '#plan/apps/instances/report.ts';
 import { type NodeAction, type NodeActionKind, type NodeSnapshot, type TrustLevel } from '#plan/core/node/snapshot.ts';
 
 /** Result of an action. `failures`: how often it failed in a row, this time included. */
-export type NodeOutcome = { ok: true } | { ok: false; code: string; message: string; facts?: ErrorFacts; failures: number };
+export type NodeOutcome =
+  | { ok: true }
+  | { ok: false; code: string; message: string; facts?: ErrorFacts; failures: number };
 
 type OfKind<K extends NodeActionKind> = Extract<NodeAction, { kind: K }>;
 
@@ -52,7 +55,8 @@ const rows: { [K in NodeActionKind]: Row<OfKind<K>> } = {
   stop_unit: { done: ({ signal }) => explain('stopped', { signal }), failed: 'instance' },
   remove_unit: { done: 'the event of its record reports its deletion', failed: 'instance' },
   remove_image: {
-    done: ({ names: [image = ''], sizeBytes }) => explain('image_removed', { image, megabytes: Math.ceil(sizeBytes / 1_000_000) }),
+    done: ({ names: [image = ''], sizeBytes }) =>
+      explain('image_removed', { image, megabytes: Math.ceil(sizeBytes / 1_000_000) }),
     failed: { none: 'the agent tries again later; a full disk is a condition of the node' },
   },
   write_packet_filter: { done: inPlace, failed: { none: 'it is a condition of the node' } },
@@ -92,15 +96,24 @@ export function eventsOfOutcome(nodeId: string, action: NodeAction, outcome: Nod
   const row = rows[action.kind] as Row<NodeAction>;
   const service = 'service' in action ? action.service : undefined;
   const ofNode = { kind: 'node' as const, id: nodeId, ...(service !== undefined && service !== '' && { service }) };
-  const ofInstance = 'instance' in action ? { kind: 'instance' as const, id: action.instance, service: action.service } : ofNode;
+  const ofInstance =
+    'instance' in action ? { kind: 'instance' as const, id: action.instance, service: action.service } : ofNode;
   if (outcome.ok) {
     if (typeof row.done === 'string') return [];
     return [{ ...ofInstance, ...row.done(action), cause: action.reason }];
   }
   if (typeof row.failed !== 'string' || isTransientFailure(outcome)) return [];
   const failure =
-    action.kind === 'issue_certificate' ? reasonOf('certificate_failed', { problem: outcome.message }) : reasonOfFailure(outcome);
-  return [{ ...(row.failed === 'node' ? ofNode : ofInstance), ...explainReason(failure), cause: `${action.kind}: ${action.reason}` }];
+    action.kind === 'issue_certificate'
+      ? reasonOf('certificate_failed', { problem: outcome.message })
+      : reasonOfFailure(outcome);
+  return [
+    {
+      ...(row.failed === 'node' ? ofNode : ofInstance),
+      ...explainReason(failure),
+      cause: `${action.kind}: ${action.reason}`,
+    },
+  ];
 }
 
 // ---------------------------------------------------------------- changes between two snapshots
@@ -128,7 +141,10 @@ function killsOf({ unit }: LocalInstance): Kills | undefined {
   return unit.known ? { run: unit.value && runKey(unit.value), count: unit.value?.oomKills ?? 0 } : undefined;
 }
 
-/** Checks for a new out-of-memory kill that the app survived. If the kill ended the app, the event of the crash reports it. */
+/**
+ * Checks for a new out-of-memory kill that the app survived. If the kill ended the app, the event of the crash reports
+ * it.
+ */
 function hasNewKill(before: Kills | undefined, { unit }: LocalInstance): boolean {
   const found = unit.known ? unit.value : undefined;
   if (!before || !found || isOutOfMemory(found)) return false;
@@ -136,7 +152,11 @@ function hasNewKill(before: Kills | undefined, { unit }: LocalInstance): boolean
 }
 
 /** Returns the state of this pass that the next pass needs to find its events. */
-export function lastPassOf(before: LastPass | undefined, snapshot: NodeSnapshot, work: readonly LocalInstance[]): LastPass {
+export function lastPassOf(
+  before: LastPass | undefined,
+  snapshot: NodeSnapshot,
+  work: readonly LocalInstance[],
+): LastPass {
   const crashes = new Map<string, string>();
   for (const { name, memory } of work) if (memory.crash) crashes.set(name, memory.crash.unit);
   const called = new Map<string, string>();
@@ -151,7 +171,11 @@ export function lastPassOf(before: LastPass | undefined, snapshot: NodeSnapshot,
 }
 
 /** Returns the events for the changes since the previous snapshot. */
-export function eventsOfPass(before: LastPass | undefined, snapshot: NodeSnapshot, work: readonly LocalInstance[]): EventNote[] {
+export function eventsOfPass(
+  before: LastPass | undefined,
+  snapshot: NodeSnapshot,
+  work: readonly LocalInstance[],
+): EventNote[] {
   const node = { kind: 'node' as const, id: snapshot.nodeId };
   const notes: EventNote[] = [];
   if (snapshot.trustLevel === 'trusted' && !before?.followed) {
@@ -164,7 +188,10 @@ export function eventsOfPass(before: LastPass | undefined, snapshot: NodeSnapsho
   }
   for (const one of work) {
     if (hasNewKill(before?.kills.get(one.name), one))
-      notes.push({ ...subjectOf(one), ...explain('process_killed', { limit: one.assignment.resources?.memory_bytes }) });
+      notes.push({
+        ...subjectOf(one),
+        ...explain('process_killed', { limit: one.assignment.resources?.memory_bytes }),
+      });
     const problem = hookProblem(snapshot, one.name);
     // The previous agent has reported the calls that ended before this agent started.
     if (problem && before && before.called.get(one.name) !== snapshot.hooks.get(one.name)?.unit)
@@ -175,15 +202,24 @@ export function eventsOfPass(before: LastPass | undefined, snapshot: NodeSnapsho
 
 /** Returns the instances that crashed since the previous snapshot. */
 export function newCrashes(before: LastPass | undefined, work: readonly LocalInstance[]): LocalInstance[] {
-  return work.filter((one) => one.memory.crash && !isLeaving(one) && before?.crashes.get(one.name) !== one.memory.crash.unit);
+  return work.filter(
+    (one) => one.memory.crash && !isLeaving(one) && before?.crashes.get(one.name) !== one.memory.crash.unit,
+  );
 }
 
 function subjectOf({ assignment }: LocalInstance): Pick<EventNote, 'kind' | 'id' | 'service'> {
   return { kind: 'instance', id: assignment.instance_id, service: assignment.service };
 }
 
-/** Returns the event of a crash. It has the last lines of the app's output (`printed`), which is deleted with a replaced instance. */
-export function crashNote(work: LocalInstance, snapshot: Pick<NodeSnapshot, 'nowMs' | 'monotonicMs'>, printed: string): EventNote[] {
+/**
+ * Returns the event of a crash. It has the last lines of the app's output (`printed`), which is deleted with a replaced
+ * instance.
+ */
+export function crashNote(
+  work: LocalInstance,
+  snapshot: Pick<NodeSnapshot, 'nowMs' | 'monotonicMs'>,
+  printed: string,
+): EventNote[] {
   const { crash } = work.memory;
   if (!crash) return [];
   const { failures, reason } = crash;
@@ -209,7 +245,12 @@ export interface SavedBoot {
 }
 
 /** Returns the events of a reboot since the agent's previous run: one of the node, and one for each service on it. */
-export function rebootEvents(previous: SavedBoot | undefined, bootId: string, node: string, work: readonly LocalInstance[]): EventNote[] {
+export function rebootEvents(
+  previous: SavedBoot | undefined,
+  bootId: string,
+  node: string,
+  work: readonly LocalInstance[],
+): EventNote[] {
   if (!previous || previous.boot_id === bootId) return [];
   const how = previous.is_running ? 'unexpected' : undefined;
   const subjects = new Map(work.map((one) => [one.assignment.service, subjectOf(one)]));
@@ -225,7 +266,8 @@ export function rebootEvents(previous: SavedBoot | undefined, bootId: string, no
 export function eventsOfInstance(before: ServiceInstance, after: ServiceInstance): EventNote[] {
   if (before.state === after.state) return [];
   const subject = { kind: 'instance' as const, id: after.instance_id, service: after.service };
-  if (after.state === 'ready' || after.state === 'completed' || after.state === 'gone') return [{ ...subject, ...explain(after.state) }];
+  if (after.state === 'ready' || after.state === 'completed' || after.state === 'gone')
+    return [{ ...subject, ...explain(after.state) }];
   if (after.state !== 'unhealthy') return [];
   const reason = readReason(after.reason_code, after.reason_details);
   const code = after.reason_code;
@@ -242,7 +284,8 @@ type Reported = Pick<NodeReport, 'conditions' | 'floating'>;
 /** Returns the events of a node whose agent has reported something new. */
 export function eventsOfNode(nodeId: string, before: Reported, after: Reported): EventNote[] {
   const subject = { kind: 'node' as const, id: nodeId };
-  const taken = after.floating?.state === 'holding' && after.floating.since !== before.floating?.since ? after.floating : undefined;
+  const taken =
+    after.floating?.state === 'holding' && after.floating.since !== before.floating?.since ? after.floating : undefined;
   // A failed certificate request has its own event; see `eventsOfOutcome`.
   const ofConditions = conditionEvents(
     subject,
@@ -250,5 +293,7 @@ export function eventsOfNode(nodeId: string, before: Reported, after: Reported):
     after.conditions ?? [],
     (type) => own.has(type) && type !== 'certificate_failed',
   );
-  return taken ? [...ofConditions, { ...subject, ...explain('floating_taken', { address: taken.address }) }] : ofConditions;
+  return taken
+    ? [...ofConditions, { ...subject, ...explain('floating_taken', { address: taken.address }) }]
+    : ofConditions;
 }

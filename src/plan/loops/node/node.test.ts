@@ -44,7 +44,11 @@ describe('the next safe steps of an instance', () => {
   const table: [string, Partial<NodeSnapshot>, string[]][] = [
     ['no network yet', { assignments: assigned }, ['ensure_image']],
     ['no unit yet', { ...here, assignments: assigned }, ['ensure_image', 'create_unit', 'start_unit']],
-    ['the image is present', { ...here, assignments: assigned, images: new Set(['app:1']) }, ['create_unit', 'start_unit']],
+    [
+      'the image is present',
+      { ...here, assignments: assigned, images: new Set(['app:1']) },
+      ['create_unit', 'start_unit'],
+    ],
     ['created', { ...here, assignments: assigned, engines: docker(unit('a', { state: 'created' })) }, ['start_unit']],
     ['running', { ...here, assignments: assigned, engines: docker(unit('a')) }, []],
     ['exited', { ...here, assignments: assigned, engines: docker(unit('a', { state: 'exited' })) }, ['start_unit']],
@@ -54,13 +58,19 @@ describe('the next safe steps of an instance', () => {
         ...here,
         assignments: assigned,
         engines: docker(unit('a', { state: 'exited' })),
-        memory: memoryOf('a', { crash: { failures: 1, failedAt: 999_000, retryAt: 1_000_001, unit: 'x', reason: reasonOf('exited') } }),
+        memory: memoryOf('a', {
+          crash: { failures: 1, failedAt: 999_000, retryAt: 1_000_001, unit: 'x', reason: reasonOf('exited') },
+        }),
       },
       [],
     ],
     [
       'another revision',
-      { ...here, assignments: assigned, engines: docker(unit('a', { labels: { ...unit('a').labels, revision: 'f'.repeat(16) } })) },
+      {
+        ...here,
+        assignments: assigned,
+        engines: docker(unit('a', { labels: { ...unit('a').labels, revision: 'f'.repeat(16) } })),
+      },
       ['stop_unit', 'remove_unit'],
     ],
     [
@@ -68,7 +78,11 @@ describe('the next safe steps of an instance', () => {
       { ...here, assignments: assigned, engines: { docker: { known: false, reason: 'no' }, process: undefined } },
       [],
     ],
-    ['draining, just noticed', { ...here, assignments: leaving, engines: docker(unit('a')), memory: drainingFor(0) }, []],
+    [
+      'draining, just noticed',
+      { ...here, assignments: leaving, engines: docker(unit('a')), memory: drainingFor(0) },
+      [],
+    ],
     [
       'draining without a sidecar, before the deadline',
       { ...here, assignments: leaving, engines: docker(unit('a')), memory: drainingFor(19_999) },
@@ -89,12 +103,32 @@ describe('the next safe steps of an instance', () => {
       { ...here, assignments: meshed, engines: docker(unit('a')), memory: drainingFor(0, 0) },
       ['stop_unit', 'remove_unit'],
     ],
-    ['draining, in use', { ...here, assignments: meshed, engines: docker(unit('a')), memory: drainingFor(3000, 1) }, []],
-    ['draining, exited', { ...here, assignments: leaving, engines: docker(unit('a', { state: 'exited' })) }, ['remove_unit']],
+    [
+      'draining, in use',
+      { ...here, assignments: meshed, engines: docker(unit('a')), memory: drainingFor(3000, 1) },
+      [],
+    ],
+    [
+      'draining, exited',
+      { ...here, assignments: leaving, engines: docker(unit('a', { state: 'exited' })) },
+      ['remove_unit'],
+    ],
     ['draining, never created', { ...here, assignments: leaving }, []],
-    ['not assigned, just noticed', { ...here, engines: docker(unit('a', { state: 'exited' })), memory: drainingFor(0) }, []],
-    ['not assigned', { ...here, engines: docker(unit('a', { state: 'exited' })), memory: drainingFor(3000) }, ['remove_unit']],
-    ['its record is broken', { ...here, engines: docker(unit('a')), broken: new Set(['web/a']), memory: drainingFor(90_000) }, []],
+    [
+      'not assigned, just noticed',
+      { ...here, engines: docker(unit('a', { state: 'exited' })), memory: drainingFor(0) },
+      [],
+    ],
+    [
+      'not assigned',
+      { ...here, engines: docker(unit('a', { state: 'exited' })), memory: drainingFor(3000) },
+      ['remove_unit'],
+    ],
+    [
+      'its record is broken',
+      { ...here, engines: docker(unit('a')), broken: new Set(['web/a']), memory: drainingFor(90_000) },
+      [],
+    ],
     [
       'its record is broken and it crashed',
       { ...here, leaving: assigned, engines: docker(unit('a', { state: 'exited' })), broken: new Set(['web/a']) },
@@ -111,8 +145,16 @@ describe('the next safe steps of an instance', () => {
       { ...here, trustLevel: 'frozen', assignments: leaving, engines: docker(unit('a')), memory: drainingFor(90_000) },
       [],
     ],
-    ['frozen, not assigned', { ...here, trustLevel: 'frozen', engines: docker(unit('a')), memory: drainingFor(90_000) }, []],
-    ['waiting, crashed', { ...here, trustLevel: 'waiting', assignments: assigned, engines: docker(unit('a', { state: 'exited' })) }, []],
+    [
+      'frozen, not assigned',
+      { ...here, trustLevel: 'frozen', engines: docker(unit('a')), memory: drainingFor(90_000) },
+      [],
+    ],
+    [
+      'waiting, crashed',
+      { ...here, trustLevel: 'waiting', assignments: assigned, engines: docker(unit('a', { state: 'exited' })) },
+      [],
+    ],
     ['an action is running', { ...here, assignments: assigned, busy: new Set(['instance/web/a']) }, []],
     [
       'failed just now',
@@ -176,7 +218,11 @@ test('an app waits for its sidecar before its first start, but not before a rest
   assert.deepEqual(steps(state), ['ensure_image', 'create_unit']);
   assert.ok(reasons(state).includes('certificate_pending'));
   assert.deepEqual(steps({ ...state, engines: docker(unit('a', { state: 'exited' })) }), ['start_unit']);
-  assert.deepEqual(steps({ ...state, mesh: { ...state.mesh, enabled: false } }), ['ensure_image', 'create_unit', 'start_unit']);
+  assert.deepEqual(steps({ ...state, mesh: { ...state.mesh, enabled: false } }), [
+    'ensure_image',
+    'create_unit',
+    'start_unit',
+  ]);
 });
 
 test('the agent gets the certificate first, then writes the configuration, then starts the sidecar', () => {
@@ -192,7 +238,13 @@ test('the agent gets the certificate first, then writes the configuration, then 
     for (const action of planNode(state).actions) state = applied(state, action);
   }
   // Without a bridge on this machine, the app has a port of the machine: the second file lists it, after its start.
-  assert.deepEqual(seen, [['issue_certificate', 'start_sidecar'], ['write_mesh_config'], ['write_mesh_config'], [], []]);
+  assert.deepEqual(seen, [
+    ['issue_certificate', 'start_sidecar'],
+    ['write_mesh_config'],
+    ['write_mesh_config'],
+    [],
+    [],
+  ]);
 });
 
 test('a sidecar with another program or settings is replaced; if that fails, its restart is not delayed', () => {
@@ -206,7 +258,11 @@ test('a sidecar with another program or settings is replaced; if that fails, its
   assert.deepEqual(planned({ state: 'running' }), []);
   assert.deepEqual(planned({ state: 'running', isOutdated: true }), [[true, 'process/mesh-agent/replace']]);
   assert.deepEqual(planned({ state: 'running', isOutdated: true }, 'frozen'), [], 'the next one could know less');
-  assert.deepEqual(planned({ state: 'running', isLeaving: true }, 'frozen'), [[true, 'process/mesh-agent/replace']], 'it ends anyway');
+  assert.deepEqual(
+    planned({ state: 'running', isLeaving: true }, 'frozen'),
+    [[true, 'process/mesh-agent/replace']],
+    'it ends anyway',
+  );
   assert.deepEqual(planned({ state: 'exited', isOutdated: true }), [[false, 'process/mesh-agent']]);
 });
 
@@ -230,7 +286,10 @@ test('a due certificate is renewed while the previous one serves; then the previ
     planNode(state).actions.map((action) => action.kind),
     ['issue_certificate'],
   );
-  const failed = { ...state, waits: new Map([['mesh/web', { remainingMs: 9, code: 'api_unreachable', message: 'no', failures: 1 }]]) };
+  const failed = {
+    ...state,
+    waits: new Map([['mesh/web', { remainingMs: 9, code: 'api_unreachable', message: 'no', failures: 1 }]]),
+  };
   assert.deepEqual(planNode(failed).actions, []);
   const seen: string[] = [];
   for (let pass = 0; pass < 4; pass++) {
@@ -243,7 +302,8 @@ test('a due certificate is renewed while the previous one serves; then the previ
 });
 
 test('a certificate is requested only for an assignment in the store; a draining instance needs no first one', () => {
-  const asked = (snapshot: NodeSnapshot): boolean => planNode(snapshot).actions.some(({ kind }) => kind === 'issue_certificate');
+  const asked = (snapshot: NodeSnapshot): boolean =>
+    planNode(snapshot).actions.some(({ kind }) => kind === 'issue_certificate');
   const certificate = (state: 'renew' | 'expired') => ({
     certificates: new Map([['web', { fingerprint: 'f1', state, notAfter: 1, certFile: '/c', keyFile: '/k' }]]),
   });
@@ -272,7 +332,8 @@ test('the sidecar of a tcp service gets the end of a drain once, despite clock d
   };
   const written = (snapshot: NodeSnapshot): Extract<NodeAction, { kind: 'write_mesh_config' }> | undefined =>
     planNode(snapshot).actions.find((action) => action.kind === 'write_mesh_config');
-  const drainIn = (snapshot: NodeSnapshot) => written(snapshot)?.config.instance?.map((one) => [one.draining, one.drain_until]);
+  const drainIn = (snapshot: NodeSnapshot) =>
+    written(snapshot)?.config.instance?.map((one) => [one.draining, one.drain_until]);
   const until = (ms: number) => [[true, new Date(ms).toISOString()]];
 
   const begun = drain('tcp');
@@ -280,7 +341,8 @@ test('the sidecar of a tcp service gets the end of a drain once, despite clock d
   assert.ok(write);
   assert.deepEqual(drainIn(begun), until(begun.nowMs + 20_000));
   const reported = applied(begun, write);
-  for (const driftMs of [-50, 7, 3000]) assert.equal(written(later({ ...reported, nowMs: reported.nowMs + driftMs }, 1000)), undefined);
+  for (const driftMs of [-50, 7, 3000])
+    assert.equal(written(later({ ...reported, nowMs: reported.nowMs + driftMs }, 1000)), undefined);
   // The drain starts again, with a new end time.
   const restarted = later({ ...reported, memory: new Map() }, 5000);
   assert.deepEqual(drainIn(restarted), until(begun.nowMs + 25_000));
@@ -315,11 +377,19 @@ test('an app gets its environment, port and sandbox', () => {
 
 test('a container gets the fields of its service, and the sandbox of Docker unless it is strict', () => {
   const specOf = (run: Run, more = {}): UnitSpec | undefined => {
-    const state = nodeState({ assignments: [assignment('a', { run, ...more })], networks: { known: true, value: [network()] } });
+    const state = nodeState({
+      assignments: [assignment('a', { run, ...more })],
+      networks: { known: true, value: [network()] },
+    });
     const action = planNode(state).actions.find((one) => one.kind === 'create_unit');
     return action?.kind === 'create_unit' ? action.spec : undefined;
   };
-  const run: Run = { image: 'app:1', init: true, files: [{ path: '/a', content: 'b' }], sandbox: { cap_add: ['NET_RAW'] } };
+  const run: Run = {
+    image: 'app:1',
+    init: true,
+    files: [{ path: '/a', content: 'b' }],
+    sandbox: { cap_add: ['NET_RAW'] },
+  };
   const { container, sandbox } = specOf(run) ?? {};
   assert.deepEqual(container, { hostname: 'web-0', init: true, files: [{ path: '/a', content: 'b', mode: '0444' }] });
   assert.equal(specOf({ ...run, hostname: 'rabbit' })?.container?.hostname, 'rabbit');
@@ -329,8 +399,14 @@ test('a container gets the fields of its service, and the sandbox of Docker unle
   assert.deepEqual(sandbox, { capAdd: dockerCapabilities, noNewPrivileges: false, readOnlyRoot: false });
   const strict = specOf({ ...run, sandbox: { strict: true, cap_add: ['KILL'], no_new_privileges: false } })?.sandbox;
   assert.deepEqual(strict, { capAdd: ['KILL'], noNewPrivileges: true, pidsLimit: 512, readOnlyRoot: false });
-  assert.deepEqual(specOf({ ...run, sandbox: { cap_drop: ['ALL'], cap_add: ['KILL'] } })?.sandbox, { ...sandbox, capAdd: ['KILL'] });
-  assert.deepEqual(specOf({ ...run, sandbox: { cap_drop: ['AUDIT_WRITE'] } })?.sandbox.capAdd, dockerCapabilities.slice(1));
+  assert.deepEqual(specOf({ ...run, sandbox: { cap_drop: ['ALL'], cap_add: ['KILL'] } })?.sandbox, {
+    ...sandbox,
+    capAdd: ['KILL'],
+  });
+  assert.deepEqual(
+    specOf({ ...run, sandbox: { cap_drop: ['AUDIT_WRITE'] } })?.sandbox.capAdd,
+    dockerCapabilities.slice(1),
+  );
   assert.equal(specOf({ driver: 'process', command: ['/app'] })?.container, undefined);
   assert.equal(specOf({ ...run, env: { PORT: '4000' } })?.env['PORT'], '4000');
 });
@@ -345,13 +421,22 @@ test('an app without a port gets neither HOST nor PORT, no listener in its sidec
   }
   const created = done.find(({ kind }) => kind === 'create_unit');
   assert.ok(created?.kind === 'create_unit');
-  assert.deepEqual([created.spec.env['HOST'], created.spec.env['PORT'], created.spec.publish], [undefined, undefined, undefined]);
+  assert.deepEqual(
+    [created.spec.env['HOST'], created.spec.env['PORT'], created.spec.publish],
+    [undefined, undefined, undefined],
+  );
   assert.equal(state.mesh.files.get('web')?.config?.service.control_addr, '10.210.0.1:19000');
   assert.equal(state.mesh.files.get('web')?.config?.instance, undefined);
-  assert.deepEqual(steps(later({ ...state, assignments: [{ ...worker, desired: 'draining' }] }, 0)), ['stop_unit', 'remove_unit']);
+  assert.deepEqual(steps(later({ ...state, assignments: [{ ...worker, desired: 'draining' }] }, 0)), [
+    'stop_unit',
+    'remove_unit',
+  ]);
   // Without any record, the unit may have connections.
   const unrecorded = later({ ...state, assignments: [] }, 0);
-  assert.deepEqual([steps(later(unrecorded, 29_999)), steps(later(unrecorded, 30_000))], [[], ['stop_unit', 'remove_unit']]);
+  assert.deepEqual(
+    [steps(later(unrecorded, 29_999)), steps(later(unrecorded, 30_000))],
+    [[], ['stop_unit', 'remove_unit']],
+  );
 });
 
 test('a mesh-only assignment gets a configuration with upstreams, and no unit', () => {
@@ -359,17 +444,34 @@ test('a mesh-only assignment gets a configuration with upstreams, and no unit', 
     app: _app,
     run: _run,
     ...rest
-  } = assignment('ingress-n', { service: 'ingress', mesh: { mode: 'agent', upstreams: [{ service: 'web', bind: 20_005 }] } });
+  } = assignment('ingress-n', {
+    service: 'ingress',
+    mesh: { mode: 'agent', upstreams: [{ service: 'web', bind: 20_005 }] },
+  });
   let state = nodeState({ assignments: [rest] });
   for (const action of planNode(state).actions) state = applied(state, action);
   const [write] = planNode(state).actions;
   assert.ok(write?.kind === 'write_mesh_config');
-  assert.deepEqual([write.config.upstream, write.config.instance], [[{ service: 'web', bind: '127.0.0.11:20005' }], undefined]);
+  assert.deepEqual(
+    [write.config.upstream, write.config.instance],
+    [[{ service: 'web', bind: '127.0.0.11:20005' }], undefined],
+  );
 });
 
 test('routes keep the order of the table, the catch-all is last, and a prefix ends at a slash', () => {
-  const route = { id: 'r', host: 'a.example', path: '/v1', service: 'web', upstream_addr: '127.0.0.1:1', created_revision: 1 };
-  const server = desiredServer({ revision: 3, listen: [], routes: [route, { ...route, id: 's', path: '/' }] }, { listen: [':8080'] }, []);
+  const route = {
+    id: 'r',
+    host: 'a.example',
+    path: '/v1',
+    service: 'web',
+    upstream_addr: '127.0.0.1:1',
+    created_revision: 1,
+  };
+  const server = desiredServer(
+    { revision: 3, listen: [], routes: [route, { ...route, id: 's', path: '/' }] },
+    { listen: [':8080'] },
+    [],
+  );
   const text = JSON.stringify(server);
   assert.match(text, /"path":\["\/v1","\/v1\/\*"\]/);
   assert.equal(server.routes.length, 3);
@@ -381,7 +483,14 @@ test("if another process uses an app's control port, the app is recreated, unles
   const state = running(assignment('a'));
   const port = assignment('a').mesh.control ?? 0;
   const taken = (pendingSinceMs: number, control = port): NodeSnapshot => {
-    const view = { configDigest: '', instances: [], fingerprintSha256: '', trusts: [], problems: [], taken: [`10.210.0.1:${control}`] };
+    const view = {
+      configDigest: '',
+      instances: [],
+      fingerprintSha256: '',
+      trusts: [],
+      problems: [],
+      taken: [`10.210.0.1:${control}`],
+    };
     return { ...state, mesh: { ...state.mesh, served: new Map([['web', view]]), pendingSinceMs } };
   };
   const steps = (snapshot: NodeSnapshot): string[] =>
@@ -396,8 +505,17 @@ test("if another process uses an app's control port, the app is recreated, unles
 });
 
 test('a route whose port another process uses answers 503, and never reaches that process', () => {
-  const route = { id: 'r', host: 'a.example', path: '/', service: 'web', upstream_addr: '127.0.0.1:20005', created_revision: 1 };
-  const { routes } = desiredServer({ revision: 3, listen: [], routes: [route] }, { listen: [':8080'] }, ['127.0.0.1:20005']);
+  const route = {
+    id: 'r',
+    host: 'a.example',
+    path: '/',
+    service: 'web',
+    upstream_addr: '127.0.0.1:20005',
+    created_revision: 1,
+  };
+  const { routes } = desiredServer({ revision: 3, listen: [], routes: [route] }, { listen: [':8080'] }, [
+    '127.0.0.1:20005',
+  ]);
   assert.match(JSON.stringify(routes[0]), /a\.example.*"status_code":503/);
   assert.doesNotMatch(JSON.stringify(routes), /20005/);
 });
@@ -411,7 +529,8 @@ test('if a plan changes only with time, it has the time of the next evaluation',
   const again = (snapshot: NodeSnapshot): number | undefined => planAgainInMs(snapshot, localInstancesOf(snapshot));
   assert.equal(again(drainingAt(0)), 3000);
   assert.equal(again(drainingAt(5000)), 15_000);
-  const counts = (snapshot: NodeSnapshot) => localInstancesOf(snapshot).map((work) => countAgainInMs(work, snapshot.monotonicMs));
+  const counts = (snapshot: NodeSnapshot) =>
+    localInstancesOf(snapshot).map((work) => countAgainInMs(work, snapshot.monotonicMs));
   assert.deepEqual(
     [0, 5000, 20_000].flatMap((ms) => counts(drainingAt(ms))),
     [100, 500, undefined],
@@ -499,7 +618,9 @@ const arbitraryState = (trustLevel: fc.Arbitrary<TrustLevel>, known: fc.Arbitrar
         leaving: made.leaving.filter((one) => !names.has(byName(one))),
         broken: new Set(made.broken),
         engines: { docker: engine(docker, made.dockerKnown), process: engine(made.process, made.processKnown) },
-        networks: made.networksKnown ? { known: true, value: made.networks.map(network) } : { known: false, reason: 'no' },
+        networks: made.networksKnown
+          ? { known: true, value: made.networks.map(network) }
+          : { known: false, reason: 'no' },
         memory,
         mesh: {
           ...base.mesh,
@@ -515,7 +636,8 @@ const anyState = arbitraryState(fc.constantFrom<TrustLevel>('trusted', 'frozen',
 test('law: the same snapshot in any order gives the same plan', () => {
   const turned = <T>(list: readonly T[]): T[] => [...list].reverse();
   const turnedMap = <V>(map: ReadonlyMap<string, V>): Map<string, V> => new Map(turned([...map]));
-  const observed = (one: Observed<readonly Unit[]> | undefined) => (one?.known ? { known: true as const, value: turned(one.value) } : one);
+  const observed = (one: Observed<readonly Unit[]> | undefined) =>
+    one?.known ? { known: true as const, value: turned(one.value) } : one;
   fc.assert(
     fc.property(anyState, (state) => {
       const other: NodeSnapshot = {
@@ -551,11 +673,13 @@ test('law: nothing is deleted or stopped if it is unknown or broken, or if the s
     fc.property(anyState, (state) => {
       for (const action of planNode(state).actions) {
         const spoils = destructive.has(action.kind);
-        if (state.trustLevel !== 'trusted') assert.ok(!spoils && !making.has(action.kind), `${action.kind} while ${state.trustLevel}`);
+        if (state.trustLevel !== 'trusted')
+          assert.ok(!spoils && !making.has(action.kind), `${action.kind} while ${state.trustLevel}`);
         if (state.trustLevel === 'waiting') assert.fail(`${action.kind} while waiting`);
         if ('driver' in action) {
           assert.ok(state.engines[action.driver]?.known, `${action.kind} on an unknown engine`);
-          if (spoils) assert.ok(!state.broken.has(`${action.service}/${action.instance}`), `${action.kind} of a broken record`);
+          if (spoils)
+            assert.ok(!state.broken.has(`${action.service}/${action.instance}`), `${action.kind} of a broken record`);
         }
         if (action.kind === 'remove_network') assert.ok(state.engines.docker?.known && state.networks.known);
       }
@@ -569,7 +693,9 @@ test('law: a running instance that is assigned is never stopped', () => {
     fc.property(anyState, (state) => {
       for (const action of planNode(state).actions) {
         if (action.kind !== 'stop_unit') continue;
-        const assigned = state.assignments.find((one) => one.instance_id === action.instance && one.service === action.service);
+        const assigned = state.assignments.find(
+          (one) => one.instance_id === action.instance && one.service === action.service,
+        );
         const engineOf = state.engines[action.driver];
         const found = engineOf?.known ? engineOf.value.find((one) => one.id === action.unit) : undefined;
         const sameDriver = (assigned?.run?.driver ?? 'docker') === action.driver && assigned?.managed === true;
@@ -596,8 +722,13 @@ test('law: repeated plans become empty after a limited number of passes, with ex
         const assigned = start.assignments.filter(
           (one) => one.managed && one.desired === 'running' && (one.run?.driver ?? 'docker') === driver,
         );
-        const there = (found?.known ? found.value : []).filter((one) => !start.broken.has(`${one.labels.service}/${one.labels.instance}`));
-        assert.deepEqual(there.map((one) => `${one.labels.service}/${one.labels.instance}`).sort(), assigned.map(byName).sort());
+        const there = (found?.known ? found.value : []).filter(
+          (one) => !start.broken.has(`${one.labels.service}/${one.labels.instance}`),
+        );
+        assert.deepEqual(
+          there.map((one) => `${one.labels.service}/${one.labels.instance}`).sort(),
+          assigned.map(byName).sort(),
+        );
         assert.ok(there.every((one) => one.state === 'running'));
       }
     }),

@@ -1,6 +1,6 @@
 // The node planner: derives all actions of an agent from one snapshot. Pure.
-// Guarantees: the same snapshot gives the same plan, regardless of the order of its parts. Nothing unknown is deleted or stopped. After a
-// plan is applied, the next plan is empty. Actions in backoff, or whose key is busy, are left out.
+// Guarantees: the same snapshot gives the same plan, regardless of the order of its parts. Nothing unknown is deleted
+// or stopped. After a plan is applied, the next plan is empty. Actions in backoff, or whose key is busy, are left out.
 import { explainReason, reasonOfFailure } from '#model/explain/reasons.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import type { LocalInstance, Steps } from '#plan/core/node/local-instance.ts';
@@ -21,8 +21,14 @@ import { planPacketFilter } from '#plan/network/firewall/updates.ts';
 import { planResolvConf } from '#plan/network/names/resolv-conf.ts';
 import { planTrust } from '#plan/certificates/trust-bundle.ts';
 
-/** Plans all actions that the agent can take now, and lists what is blocked. `work`: `localInstancesOf(snapshot)`, if the caller has it. */
-export function planNode(snapshot: NodeSnapshot, work: readonly LocalInstance[] = localInstancesOf(snapshot)): NodePlan {
+/**
+ * Plans all actions that the agent can take now, and lists what is blocked. `work`: `localInstancesOf(snapshot)`, if
+ * the caller has it.
+ */
+export function planNode(
+  snapshot: NodeSnapshot,
+  work: readonly LocalInstance[] = localInstancesOf(snapshot),
+): NodePlan {
   const shutdown = snapshot.isShuttingDown ? planShutdown(snapshot, work) : undefined;
   const parts: Steps[] = [
     planTrust(snapshot),
@@ -51,7 +57,11 @@ export function planNode(snapshot: NodeSnapshot, work: readonly LocalInstance[] 
     if (!wait || wait.remainingMs <= 0) plan.actions.push(action);
     else if (!waiting.has(action.key)) {
       waiting.add(action.key);
-      plan.blocked.push({ key: action.key, ...explainReason(reasonOfFailure(wait)), retryAt: snapshot.nowMs + wait.remainingMs });
+      plan.blocked.push({
+        key: action.key,
+        ...explainReason(reasonOfFailure(wait)),
+        retryAt: snapshot.nowMs + wait.remainingMs,
+      });
     }
   }
   return plan;
@@ -60,13 +70,18 @@ export function planNode(snapshot: NodeSnapshot, work: readonly LocalInstance[] 
 /** Returns the milliseconds until the node needs another plan; undefined if time alone changes nothing. */
 export function planAgainInMs(snapshot: NodeSnapshot, work: readonly LocalInstance[]): number | undefined {
   const due = work
-    .flatMap((one) => [dueInMs(one, snapshot.monotonicMs), outageDueInMs(snapshot, one.assignment), settlesInMs(one, snapshot.nowMs)])
+    .flatMap((one) => [
+      dueInMs(one, snapshot.monotonicMs),
+      outageDueInMs(snapshot, one.assignment),
+      settlesInMs(one, snapshot.nowMs),
+    ])
     .concat(work.map((one) => mainPortDueInMs(one, snapshot.nowMs) || undefined))
     .concat(routesDueInMs(snapshot))
     .filter((ms) => ms !== undefined);
   for (const wait of snapshot.waits.values()) if (wait.remainingMs > 0) due.push(wait.remainingMs);
   const processes = snapshot.mesh.processes.known ? [...snapshot.mesh.processes.value.values()] : [];
-  for (const process of [snapshot.caddy.process, snapshot.keepalived?.process]) if (process?.known) processes.push(process.value);
+  for (const process of [snapshot.caddy.process, snapshot.keepalived?.process])
+    if (process?.known) processes.push(process.value);
   for (const { retryAtMs } of processes)
     if (retryAtMs !== undefined && retryAtMs > snapshot.monotonicMs) due.push(retryAtMs - snapshot.monotonicMs);
   for (const sinceMs of [snapshot.mesh.pendingSinceMs, snapshot.caddy.pendingSinceMs]) {
@@ -78,7 +93,8 @@ export function planAgainInMs(snapshot: NodeSnapshot, work: readonly LocalInstan
     due.push(...[leftMs, renewInMs].filter((ms) => ms > 0 && ms < soonMs));
   }
   if (snapshot.identity && identityProblem(snapshot.nodeId, snapshot.identity)) due.push(joinedAgainMs);
-  if (snapshot.isShuttingDown || (snapshot.isFromLastBoot && snapshot.trustLevel === 'waiting')) due.push(rebootAgainMs);
+  if (snapshot.isShuttingDown || (snapshot.isFromLastBoot && snapshot.trustLevel === 'waiting'))
+    due.push(rebootAgainMs);
   return due.length === 0 ? undefined : Math.min(...due);
 }
 
@@ -91,7 +107,10 @@ const rebootAgainMs = 1000;
 /** How often a node without a valid certificate checks for a new one. */
 const joinedAgainMs = 5000;
 
-/** Returns the pause before asking a new process again. It does not report when it is ready, so the agent asks often at first. */
+/**
+ * Returns the pause before asking a new process again. It does not report when it is ready, so the agent asks often at
+ * first.
+ */
 function askAgainInMs(waitedMs: number): number {
   return Math.min(5000, Math.max(50, waitedMs / 8));
 }

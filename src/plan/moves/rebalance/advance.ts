@@ -1,6 +1,8 @@
-// Carries out the steps of a rebalance: marks an instance for replacement as a drain does, or starts a move of data. Pure.
-// Guarantees: all progress is in the record. A service has one step under way, which begins only if all its instances are ready, no mass
-// loss holds, and the target still suits it. A step without data ends within twice the deadline of a rollout, and the drain of its instance.
+// Carries out the steps of a rebalance: marks an instance for replacement as a drain does, or starts a move of data.
+// Pure.
+// Guarantees: all progress is in the record. A service has one step under way, which begins only if all its instances
+// are ready, no mass loss holds, and the target still suits it. A step without data ends within twice the deadline of a
+// rollout, and the drain of its instance.
 import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { Rebalance } from '#model/core/generated.ts';
@@ -15,7 +17,16 @@ import { groupOfSlot } from '#plan/moves/group.ts';
 import { hasEnded, isBeforeSwitch, newMove } from '#plan/volumes/move-record.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import { explainStep, isOpen, type RebalanceStep, servicesOfStep } from '#plan/volumes/rebalance-step.ts';
-import { dataUnitOf, hasReplicas, type Settled, settledService, targetNodesOf, type Unit, slotUnitOf, whyStays } from './units.ts';
+import {
+  dataUnitOf,
+  hasReplicas,
+  type Settled,
+  settledService,
+  targetNodesOf,
+  type Unit,
+  slotUnitOf,
+  whyStays,
+} from './units.ts';
 
 /** One pass over the steps. */
 interface Pass {
@@ -23,7 +34,10 @@ interface Pass {
   rebalance: Rebalance;
   /** Of moves, in the transaction of the record. */
   writes: RecordWrite[];
-  /** Of the previous steps: the services of open ones and of failed ones, and the targets that do not count their instance yet. */
+  /**
+   * Of the previous steps: the services of open ones and of failed ones, and the targets that do not count their
+   * instance yet.
+   */
   busy: Set<string>;
   failed: Set<string>;
   awaited: Set<string>;
@@ -32,7 +46,10 @@ interface Pass {
 const cancelled = 'an operator cancelled the rebalance';
 const longestProblem = 300;
 
-/** Advances a rebalance, and fills `context.rebalancing`. Must run after `planMoves`, and before the services are planned. */
+/**
+ * Advances a rebalance, and fills `context.rebalancing`. Must run after `planMoves`, and before the services are
+ * planned.
+ */
 export function advanceRebalance(context: PlanContext): void {
   const entry = context.snapshot.tables.rebalance;
   if (!entry?.record.steps.some(isOpen)) return;
@@ -44,7 +61,8 @@ export function advanceRebalance(context: PlanContext): void {
     if (!isOpen(step)) return step;
     for (const name of servicesOfStep(step)) pass.busy.add(name);
     const instances = [...(context.snapshot.tables.instances.get(step.service)?.values() ?? [])];
-    if (!instances.some(({ record }) => record.slot === step.slot && record.node_id === step.to)) pass.awaited.add(step.to);
+    if (!instances.some(({ record }) => record.slot === step.slot && record.node_id === step.to))
+      pass.awaited.add(step.to);
     if (before.state === 'moving' && !step.data_of) context.rebalancing.set(step.service, step);
     const retryAt = step.move_id === undefined ? deadlineOf(context, step) : 0;
     context.blocked.push({ key, ...explainStep(step), ...(retryAt > context.snapshot.nowMs && { retryAt }) });
@@ -56,7 +74,8 @@ export function advanceRebalance(context: PlanContext): void {
 }
 
 function advance(pass: Pass, step: RebalanceStep): RebalanceStep {
-  if (step.state === 'moving') return step.move_id === undefined ? followInstance(pass, step) : followMove(pass, step, step.move_id);
+  if (step.state === 'moving')
+    return step.move_id === undefined ? followInstance(pass, step) : followMove(pass, step, step.move_id);
   const { awaited, busy, failed, rebalance } = pass;
   if (rebalance.cancelled) return enter(pass, step, 'skipped', cancelled);
   if (servicesOfStep(step).some((name) => failed.has(name)))
@@ -64,7 +83,12 @@ function advance(pass: Pass, step: RebalanceStep): RebalanceStep {
   return servicesOfStep(step).some((name) => busy.has(name)) || awaited.has(step.to) ? step : begin(pass, step);
 }
 
-function enter({ context }: Pass, step: RebalanceStep, state: NonNullable<RebalanceStep['state']>, problem?: string): RebalanceStep {
+function enter(
+  { context }: Pass,
+  step: RebalanceStep,
+  state: NonNullable<RebalanceStep['state']>,
+  problem?: string,
+): RebalanceStep {
   const { problem: _previous, ...rest } = step;
   const since = (state === step.state ? step.since : undefined) ?? timestamp(context.snapshot.nowMs);
   return { ...rest, state, since, ...(problem !== undefined && { problem: problem.slice(0, longestProblem) }) };
@@ -73,7 +97,9 @@ function enter({ context }: Pass, step: RebalanceStep, state: NonNullable<Rebala
 /** Returns when a step times out in its current state; 0 before its turn. */
 function deadlineOf({ snapshot }: PlanContext, { service, since = '' }: RebalanceStep): number {
   const sinceMs = parseTimestamp(since);
-  return sinceMs === undefined ? 0 : sinceMs + 1000 * updateSettingsOf(snapshot.tables.services.get(service)?.record ?? {}).deadline_s;
+  return sinceMs === undefined
+    ? 0
+    : sinceMs + 1000 * updateSettingsOf(snapshot.tables.services.get(service)?.record ?? {}).deadline_s;
 }
 
 // ---------------------------------------------------------------- before its start
@@ -84,7 +110,9 @@ function begin(pass: Pass, step: RebalanceStep): RebalanceStep {
   const names = new Set(servicesOfStep(step));
   const running = [...names].flatMap((name) => tables.services.get(name)?.record ?? []).filter(hasReplicas);
   const settled = new Map(running.map(({ name }) => [name, settledService(context, name)]));
-  const wait = context.nodes.massLoss ? 'many nodes are lost' : [...settled.values()].find((one) => typeof one === 'string');
+  const wait = context.nodes.massLoss
+    ? 'many nodes are lost'
+    : [...settled.values()].find((one) => typeof one === 'string');
   if (wait !== undefined) {
     const waiting = enter(pass, step, 'waiting', wait);
     return nowMs < deadlineOf(context, waiting) ? waiting : enter(pass, step, 'failed', wait);
@@ -98,7 +126,11 @@ function begin(pass: Pass, step: RebalanceStep): RebalanceStep {
 }
 
 /** Returns the unit that a step moves, or why it no longer can. */
-function unitFor({ context, rebalance }: Pass, step: RebalanceStep, find: (service: string) => Settled | string): Unit | string {
+function unitFor(
+  { context, rebalance }: Pass,
+  step: RebalanceStep,
+  find: (service: string) => Settled | string,
+): Unit | string {
   const elsewhere = `it is no longer on node ${step.from}`;
   if (step.data_of) {
     const group = groupOfSlot(context.snapshot.tables, step, step.from);
@@ -115,25 +147,40 @@ function start(pass: Pass, step: RebalanceStep, { group, members }: Unit): Rebal
   const { from, service, slot, to } = step;
   const moving = enter(pass, step, 'moving');
   if (!group) return { ...moving, instance_id: members[0]?.of.views.get(slot)?.id ?? '' };
-  const data = { slots: [...group.slots], volumes: [...group.volumes], ...(rebalance.move_options && { options: rebalance.move_options }) };
-  const move = newMove({ service, slot, from, to, trigger: 'operator', ...data }, context.snapshot.nonce, context.snapshot.nowMs);
+  const data = {
+    slots: [...group.slots],
+    volumes: [...group.volumes],
+    ...(rebalance.move_options && { options: rebalance.move_options }),
+  };
+  const move = newMove(
+    { service, slot, from, to, trigger: 'operator', ...data },
+    context.snapshot.nonce,
+    context.snapshot.nowMs,
+  );
   pass.writes.push({ key: context.key('move', service, move.move_id), record: move, expect: 0 });
   return { ...moving, move_id: move.move_id };
 }
 
 // ---------------------------------------------------------------- under way
 
-/** Advances a step by the state of its instance. If the step ends while that still runs, it stays, and its successor stops. */
+/**
+ * Advances a step by the state of its instance. If the step ends while that still runs, it stays, and its successor
+ * stops.
+ */
 function followInstance(pass: Pass, step: RebalanceStep): RebalanceStep {
   const { context } = pass;
   const service = context.snapshot.tables.services.get(step.service)?.record;
   if (!service || !hasReplicas(service)) return enter(pass, step, 'skipped', `${step.service} has no replicas`);
   const { instances } = servicePartsOf(context, step.service, 1000 * updateSettingsOf(service).min_ready_s);
   const previous = instances.find(({ id }) => id === step.instance_id);
-  const successor = instances.find((view) => view !== previous && view.record.slot === step.slot && !view.isEnding && view.available);
+  const successor = instances.find(
+    (view) => view !== previous && view.record.slot === step.slot && !view.isEnding && view.available,
+  );
   if (successor && (!previous || previous.failedWithNode)) {
     const { id } = successor.node;
-    return id === step.to ? enter(pass, step, 'done') : enter(pass, step, 'skipped', `its successor started on node ${id}`);
+    return id === step.to
+      ? enter(pass, step, 'done')
+      : enter(pass, step, 'skipped', `its successor started on node ${id}`);
   }
   const isLate = context.snapshot.nowMs >= deadlineOf(context, step);
   if (previous?.isEnding && successor) return isLate ? enter(pass, step, 'done') : step;
@@ -147,11 +194,17 @@ function followInstance(pass: Pass, step: RebalanceStep): RebalanceStep {
   return isSurplus ? enter(pass, step, 'skipped', 'its service was scaled down') : step;
 }
 
-function whyCalledOff({ context, rebalance }: Pass, { to }: RebalanceStep, { assignment }: InstanceView): string | undefined {
+function whyCalledOff(
+  { context, rebalance }: Pass,
+  { to }: RebalanceStep,
+  { assignment }: InstanceView,
+): string | undefined {
   if (rebalance.cancelled) return cancelled;
   if (tiesOf(context, assignment?.record).length > 0) return 'it has data now';
   const target = context.nodes.get(to);
-  return isPlaceable(target, driverOfRun(assignment?.record.run ?? {})) ? undefined : `node ${to} ${whyNotPlaceable(target)}`;
+  return isPlaceable(target, driverOfRun(assignment?.record.run ?? {}))
+    ? undefined
+    : `node ${to} ${whyNotPlaceable(target)}`;
 }
 
 function followMove(pass: Pass, step: RebalanceStep, id: string): RebalanceStep {
@@ -160,8 +213,10 @@ function followMove(pass: Pass, step: RebalanceStep, id: string): RebalanceStep 
   if (!entry) return enter(pass, step, 'failed', 'the record of its move is deleted or invalid');
   const { key, record: move } = entry;
   if (move.phase === 'done') return enter(pass, step, 'done');
-  if (hasEnded(move)) return enter(pass, step, move.phase === 'failed' ? 'failed' : 'skipped', move.problem ?? 'its move has ended');
-  const mayCancel = isBeforeSwitch(move) && move.desired !== 'cancelled' && !context.actions.some((action) => action.key === key);
+  if (hasEnded(move))
+    return enter(pass, step, move.phase === 'failed' ? 'failed' : 'skipped', move.problem ?? 'its move has ended');
+  const mayCancel =
+    isBeforeSwitch(move) && move.desired !== 'cancelled' && !context.actions.some((action) => action.key === key);
   if (rebalance.cancelled && mayCancel) writes.push(replace(entry, { ...move, desired: 'cancelled' }));
   return step;
 }

@@ -1,6 +1,7 @@
 // Chooses the steps of a rebalance. Pure.
-// Guarantees: each step takes a unit to a node that the placer prefers for one of its services, or to an equally good node that then has
-// fewer instances than the previous one had. No unit returns to a node, so the search ends. In their order, all steps have room.
+// Guarantees: each step takes a unit to a node that the placer prefers for one of its services, or to an equally good
+// node that then has fewer instances than the previous one had. No unit returns to a node, so the search ends. In their
+// order, all steps have room.
 import type { Move } from '#model/core/generated.ts';
 import { createContext, type PlanContext } from '#plan/placement/context.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
@@ -50,14 +51,17 @@ export function planRebalance(snapshot: ClusterSnapshot, request: RebalanceReque
   const { fixed, stays, units } = collectUnits(context, request);
   // Tasks end by themselves, so they are no reason to move a service.
   for (const row of snapshot.tables.assignments.values())
-    for (const { record } of row.values()) if (record.job && record.app) context.fleet().count(record.node_id, record.service, {}, -1);
+    for (const { record } of row.values())
+      if (record.job && record.app) context.fleet().count(record.node_id, record.service, {}, -1);
   const unpacked = units.filter((unit) => !isPacked(unit));
   for (let before = -1; before < search.steps.length; ) {
     before = search.steps.length;
     spread(search, units);
     if (before === search.steps.length) level(search, unpacked);
   }
-  const packed = units.filter(isPacked).map((unit) => ({ unit, problem: 'it requests resources, so placement fills one node first' }));
+  const packed = units
+    .filter(isPacked)
+    .map((unit) => ({ unit, problem: 'it requests resources, so placement fills one node first' }));
   for (const { problem, unit } of [...fixed, ...packed]) {
     const service = unit.members[0]?.request.service ?? '';
     if (!stays.has(service) && (betterNode(search, unit) ?? emptierNode(search, unit))) stays.set(service, problem);
@@ -66,14 +70,19 @@ export function planRebalance(snapshot: ClusterSnapshot, request: RebalanceReque
   return { steps: search.steps, stays: listed.sort((a, b) => (a.service < b.service ? -1 : 1)) };
 }
 
-/** Sorts slots into `units` that may move (those without data first) and `fixed` ones. `stays`: the services that are not settled. */
+/**
+ * Sorts slots into `units` that may move (those without data first) and `fixed` ones. `stays`: the services that are
+ * not settled.
+ */
 function collectUnits(context: PlanContext, { options, services, withData }: RebalanceRequest) {
   const { tables } = context.snapshot;
   const settled = new Map<string, Settled | string>();
-  const find = (name: string): Settled | string => settled.get(name) ?? settled.set(name, settledService(context, name)).get(name) ?? '';
+  const find = (name: string): Settled | string =>
+    settled.get(name) ?? settled.set(name, settledService(context, name)).get(name) ?? '';
   const groups = new Map<string, Group>();
   for (const { id } of withData ? context.nodes.known : [])
-    for (const group of groupsOn(tables, id)) for (const slot of group.slots) groups.set(`${id} ${slotName(slot)}`, group);
+    for (const group of groupsOn(tables, id))
+      for (const slot of group.slots) groups.set(`${id} ${slotName(slot)}`, group);
   const [units, dataUnits] = [[] as Unit[], new Map<Group, Unit>()];
   const [fixed, stays] = [[] as { unit: Unit; problem: string }[], new Map<string, string>()];
   const all = [...tables.services.values()].flatMap(({ record }) => (hasReplicas(record) ? record.name : []));
@@ -95,17 +104,24 @@ function collectUnits(context: PlanContext, { options, services, withData }: Reb
   return { units: [...units, ...dataUnits.values()], fixed, stays };
 }
 
-/** Checks whether a unit requests resources. The placer packs such instances onto nodes, so that large ones find room. */
+/**
+ * Checks whether a unit requests resources. The placer packs such instances onto nodes, so that large ones find room.
+ */
 function isPacked({ members }: Unit): boolean {
-  return members.some(({ request: { resources } }) => resources.cpu_millicores !== undefined || resources.memory_bytes !== undefined);
+  return members.some(
+    ({ request: { resources } }) => resources.cpu_millicores !== undefined || resources.memory_bytes !== undefined,
+  );
 }
 
-/** Moves units to nodes that suit their services better, first from the nodes with the most instances of the service. */
+/**
+ * Moves units to nodes that suit their services better, first from the nodes with the most instances of the service.
+ */
 function spread(search: Search, units: readonly Unit[]): void {
   const fleet = search.context.fleet();
   const byService = Map.groupBy(units, ({ group, members }) => (group ? group : members[0]?.request.service));
   for (const own of byService.values()) {
-    const crowd = ({ members, node }: Unit): number => fleet.use(node)?.byService.get(members[0]?.request.service ?? '') ?? 0;
+    const crowd = ({ members, node }: Unit): number =>
+      fleet.use(node)?.byService.get(members[0]?.request.service ?? '') ?? 0;
     const sources = (): Unit[] =>
       [...Map.groupBy(own, ({ node }) => node).values()]
         .flatMap((same) => same.find((unit) => !search.left.has(unit)) ?? same.slice(0, 1))
@@ -131,10 +147,15 @@ function betterNode(search: Search, unit: Unit): string | undefined {
 function emptierNode(search: Search, unit: Unit): string | undefined {
   const most = loadOf(search, unit) - unit.members.length;
   const isEmptier = (use: NodeUse): boolean => use.instances < most && isNew(search, unit, use);
-  return search.context.fleet().uses.some(isEmptier) ? targetNodesOf(search, unit, 'as-good').find(isEmptier)?.view.id : undefined;
+  return search.context.fleet().uses.some(isEmptier)
+    ? targetNodesOf(search, unit, 'as-good').find(isEmptier)?.view.id
+    : undefined;
 }
 
-/** Checks whether a unit may go to a node: never back to one that it left, as preferences may conflict, and with data only once. */
+/**
+ * Checks whether a unit may go to a node: never back to one that it left, as preferences may conflict, and with data
+ * only once.
+ */
 function isNew({ left }: Search, unit: Unit, { view }: NodeUse): boolean {
   return unit.group ? !left.has(unit) : !left.get(unit)?.includes(view.id);
 }
@@ -146,7 +167,8 @@ function move({ context, left, moves, placers, steps }: Search, unit: Unit, to: 
   if (to === undefined || !first || steps.length === mostSteps) return false;
   const step = { service: first.service, slot: first.slot, from, to };
   steps.push({ ...step, ...(group && { data_of: group.slots.map(slotName) }) });
-  if (group) moves.push(newMove({ ...step, trigger: 'operator', volumes: [...group.volumes] }, '', context.snapshot.nowMs));
+  if (group)
+    moves.push(newMove({ ...step, trigger: 'operator', volumes: [...group.volumes] }, '', context.snapshot.nowMs));
   placers.clear();
   for (const { of, request } of members) {
     context.fleet().count(from, request.service, request.resources, -1);

@@ -34,7 +34,9 @@ class Grown extends MovingCluster {
   }
 
   states(): string[] {
-    return this.tables.rebalance?.record.steps.map(({ problem, state }) => [state, problem].filter(Boolean).join(': ')) ?? [];
+    return (
+      this.tables.rebalance?.record.steps.map(({ problem, state }) => [state, problem].filter(Boolean).join(': ')) ?? []
+    );
   }
 
   nodesOf(service: string): string {
@@ -70,7 +72,10 @@ test('replicas spread to new nodes only on request, and only those of the named 
   assert.equal(cluster.nodesOf('web'), 'a a a a');
   cluster.start({ services: ['web'] });
   cluster.settle();
-  assert.deepEqual([cluster.nodesOf('web'), cluster.nodesOf('other'), cluster.states()], ['a a b b', 'a a', ['done', 'done']]);
+  assert.deepEqual(
+    [cluster.nodesOf('web'), cluster.nodesOf('other'), cluster.states()],
+    ['a a b b', 'a a', ['done', 'done']],
+  );
 });
 
 test('services with one replica even out the nodes, within their constraints', () => {
@@ -94,7 +99,9 @@ test('an instance stays, with the reason, if its move would fail calls or leave 
     [serviceWith('x', ['data']), /--with-data/],
   ];
   for (const [service, reason] of cases) {
-    const { stays, steps } = new Grown('a b', web, serviceOf('s-y', { stack: 's' }), service).preview({ services: [service.name] });
+    const { stays, steps } = new Grown('a b', web, serviceOf('s-y', { stack: 's' }), service).preview({
+      services: [service.name],
+    });
     assert.deepEqual(steps, []);
     assert.match(stays[0]?.problem ?? '', reason);
   }
@@ -102,7 +109,9 @@ test('an instance stays, with the reason, if its move would fail calls or leave 
 
 test("the preference of a stack's service holds no service outside that stack", () => {
   const cluster = new Grown('a b', web);
-  cluster.deploy(serviceOf('quiet', { stack: 'other', placement: { preferences: [{ constraint: 'not beside web', weight: 1 }] } }));
+  cluster.deploy(
+    serviceOf('quiet', { stack: 'other', placement: { preferences: [{ constraint: 'not beside web', weight: 1 }] } }),
+  );
   assert.ok(cluster.preview().steps.some(({ service, to }) => service === 'web' && to === 'b'));
 });
 
@@ -170,11 +179,16 @@ test('on request, data moves with all that shares it, also to a node with an out
   const cluster = new Grown('a b', serviceWith('db', ['data']), serviceWith('reader', ['data:ro']), ...others);
   cluster.change('b', { marked_volumes: ['data'] });
   assert.deepEqual(cluster.preview().steps, []);
-  assert.deepEqual(cluster.start({ withData: true }), [{ service: 'db', slot: 0, from: 'a', to: 'b', data_of: ['db/0', 'reader/0'] }]);
+  assert.deepEqual(cluster.start({ withData: true }), [
+    { service: 'db', slot: 0, from: 'a', to: 'b', data_of: ['db/0', 'reader/0'] },
+  ]);
   cluster.reach('copying');
   cluster.change('b', { marked_volumes: [] });
   cluster.settle();
-  assert.deepEqual([cluster.homeOf('db'), cluster.nodesOf('db'), cluster.nodesOf('reader'), cluster.states()], ['b', 'b', 'b', ['done']]);
+  assert.deepEqual(
+    [cluster.homeOf('db'), cluster.nodesOf('db'), cluster.nodesOf('reader'), cluster.states()],
+    ['b', 'b', 'b', ['done']],
+  );
 });
 
 test('a cancel also cancels a move of data', () => {
@@ -253,7 +267,9 @@ test('a rebalance does all its steps within the budgets, no slot returns to a no
       for (const [at, { cpu, zone }] of nodes.entries())
         cluster.addNode(`n${at}`, { api_port: 9102, labels: { zone }, capacity: { cpu_millicores: cpu } });
       cluster.settle();
-      const expected = new Map(services.flatMap(({ name }) => cluster.instances(name).map(({ slot }) => [`${name}/${slot}`, ['first']])));
+      const expected = new Map(
+        services.flatMap(({ name }) => cluster.instances(name).map(({ slot }) => [`${name}/${slot}`, ['first']])),
+      );
       const steps = cluster.start({ withData });
       for (const { service, slot, to } of steps) expected.get(`${service}/${slot}`)?.push(to);
       cluster.settle(500, () => {
@@ -261,7 +277,11 @@ test('a rebalance does all its steps within the budgets, no slot returns to a no
           const { name, replicas = 1, run } = service;
           const { max_surge: surge, order } = updateSettingsOf(service);
           const least =
-            run?.volumes && withData ? replicas - 1 : order === 'start-first' || run?.volumes ? replicas : Math.max(1, replicas - 1);
+            run?.volumes && withData
+              ? replicas - 1
+              : order === 'start-first' || run?.volumes
+                ? replicas
+                : Math.max(1, replicas - 1);
           assert.ok(cluster.serving(name) >= least, `${name} has ${cluster.serving(name)} serving instances`);
           assert.ok(cluster.instances(name).filter(({ state }) => state !== 'gone').length <= replicas + surge);
         }
@@ -276,7 +296,9 @@ test('a rebalance does all its steps within the budgets, no slot returns to a no
       }
       assert.deepEqual(cluster.preview({ withData }).steps, []);
       for (const { name, placement, resources, run } of services) {
-        const counts = [...cluster.tables.nodes.keys()].map((id) => cluster.instances(name).filter((one) => one.node_id === id).length);
+        const counts = [...cluster.tables.nodes.keys()].map(
+          (id) => cluster.instances(name).filter((one) => one.node_id === id).length,
+        );
         const isFree =
           !services.some((one) => one.placement?.preferences) &&
           Object.keys({ ...placement, ...resources }).length === 0 &&

@@ -1,6 +1,6 @@
 // What a rebalance may move, and which nodes suit it. A unit is one slot, or all slots that move with some data.
-// Guarantees: a unit without data moves while its service answers all calls. The placer alone decides whether a node fits, and whether it
-// suits a service better.
+// Guarantees: a unit without data moves while its service answers all calls. The placer alone decides whether a node
+// fits, and whether it suits a service better.
 import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { machineUseOf } from '#model/apps/machine-use.ts';
 import { claimedPortsOf } from '#model/network/ports.ts';
@@ -40,7 +40,12 @@ export interface Unit {
 
 /** Checks whether the controller chooses the nodes of a service's instances, and keeps them running. */
 export function hasReplicas(service: Service): boolean {
-  return service.run !== undefined && serviceKindOf(service) !== 'job' && service.mode !== 'global' && replicasOf(service) > 0;
+  return (
+    service.run !== undefined &&
+    serviceKindOf(service) !== 'job' &&
+    service.mode !== 'global' &&
+    replicasOf(service) > 0
+  );
 }
 
 /** Returns a service with its instances if it is settled, and else why it is not. */
@@ -52,11 +57,14 @@ export function settledService(context: PlanContext, name: string): Settled | st
   const { observed_mod_revision: seen = 0, rollout } = tables.statuses.get(name)?.record ?? {};
   if (seen < entry.modRevision || rollout?.state !== 'complete') return `the rollout of ${name} is not complete`;
   const { broken, instances, orphans } = servicePartsOf(context, name, 0);
-  const serving = instances.filter((view) => view.ready && !view.isEnding && !view.staysAsIs && view.node.health === 'alive');
+  const serving = instances.filter(
+    (view) => view.ready && !view.isEnding && !view.staysAsIs && view.node.health === 'alive',
+  );
   const views = new Map(serving.flatMap((view) => (view.record.slot === undefined ? [] : [[view.record.slot, view]])));
   if (views.size !== replicasOf(entry.record) || views.size !== instances.length + broken.length + orphans.length)
     return `not all instances of ${name} are ready`;
-  if ([...views.keys()].some((slot) => activeMoveOf(tables, { service: name, slot }))) return `data of ${name} is moving`;
+  if ([...views.keys()].some((slot) => activeMoveOf(tables, { service: name, slot })))
+    return `data of ${name} is moving`;
   return { service: entry.record, spec, views, nodes: new Map([...views].map(([slot, view]) => [slot, view.node.id])) };
 }
 
@@ -88,9 +96,11 @@ export function whyStays(context: PlanContext, of: Settled, view: InstanceView):
   if (fixed !== undefined) return fixed;
   if (tiesOf(context, view.assignment?.record).length > 0) return 'it has data, which moves only with --with-data';
   // The volumes of its image are unknown until its agent has reported a container.
-  const mayHaveData = view.record.container_id === undefined ? mayWrite(spec.run) : hasWritableVolumes(view.record, spec.run);
+  const mayHaveData =
+    view.record.container_id === undefined ? mayWrite(spec.run) : hasWritableVolumes(view.record, spec.run);
   const subject = { service: service.name, slot: view.record.slot ?? 0, run: spec.run };
-  if (mayHaveData || dataHomeOf(context, subject, { node: view.node.id, run: spec.run })) return 'its volumes may get data on its node';
+  if (mayHaveData || dataHomeOf(context, subject, { node: view.node.id, run: spec.run }))
+    return 'its volumes may get data on its node';
   if (context.joinedWith(service.name).length > 0) return 'it runs together with another service (run.join)';
   const { max_surge: surge, max_unavailable: spare, order } = updateSettingsOf(service);
   const isNeeded = of.views.size < 2 || spare < 1;
@@ -116,7 +126,9 @@ export function dataUnitOf(
     if (fixed !== undefined) return fixed;
     for (const { request } of slotUnitOf(context, of, slot).members) {
       // The others of the group arrive with it.
-      const affinities = request.affinities.filter((other) => !group.slots.some((one) => one.service === other.service));
+      const affinities = request.affinities.filter(
+        (other) => !group.slots.some((one) => one.service === other.service),
+      );
       members.push({ of, request: { ...request, affinities } });
     }
   }
@@ -132,7 +144,10 @@ export interface Survey {
   placers: Map<Settled, Placer>;
 }
 
-/** Returns the nodes that can take a unit and are worse for no service, best first. `better`: each must be better for a service of it. */
+/**
+ * Returns the nodes that can take a unit and are worse for no service, best first. `better`: each must be better for a
+ * service of it.
+ */
 export function targetNodesOf(survey: Survey, unit: Unit, degree: 'better' | 'as-good'): NodeUse[] {
   const { context } = survey;
   const found = alternativesOf(survey, unit, degree);
@@ -141,8 +156,16 @@ export function targetNodesOf(survey: Survey, unit: Unit, degree: 'better' | 'as
   return found.filter((use) => !harmsNeighbours(context, unit, use, 1));
 }
 
-/** Checks whether another service on a node loses an affinity or a preference if a unit arrives; with sign -1, if it leaves. */
-function harmsNeighbours({ snapshot }: PlanContext, { members }: Unit, { byService, node }: NodeUse, sign: 1 | -1): boolean {
+/**
+ * Checks whether another service on a node loses an affinity or a preference if a unit arrives; with sign -1, if it
+ * leaves.
+ */
+function harmsNeighbours(
+  { snapshot }: PlanContext,
+  { members }: Unit,
+  { byService, node }: NodeUse,
+  sign: 1 | -1,
+): boolean {
   const { services } = snapshot.tables;
   const moved = (name: string): number => members.filter(({ request }) => request.service === name).length;
   const after = { has: (name: string) => (byService.get(name) ?? 0) + sign * moved(name) > 0 };
@@ -150,7 +173,8 @@ function harmsNeighbours({ snapshot }: PlanContext, { members }: Unit, { byServi
     const { placement, stack } = services.get(name)?.record ?? {};
     if (!placement || moved(name) > 0) return false;
     // A stack's deployer has no say about the services of others.
-    if (stack !== undefined && !members.some(({ request }) => services.get(request.service)?.record.stack === stack)) return false;
+    if (stack !== undefined && !members.some(({ request }) => services.get(request.service)?.record.stack === stack))
+      return false;
     const isBroken = ownAffinities({ placement }).some((one) => isMet(one, byService) && !isMet(one, after));
     return isBroken || scoreOf(placement, node, after) < scoreOf(placement, node, byService);
   });
@@ -172,9 +196,14 @@ function alternativesOf({ context, moves, placers }: Survey, unit: Unit, degree:
     const placer = new Placer(unmarked, request, of.nodes);
     const leaving = members.filter((one) => one.of === of).length;
     const accepted = placer.alternativesTo(node, leaving, request, 'as-good');
-    return { accepted: new Set(accepted), found: degree === 'better' ? placer.alternativesTo(node, leaving, request, degree) : accepted };
+    return {
+      accepted: new Set(accepted),
+      found: degree === 'better' ? placer.alternativesTo(node, leaving, request, degree) : accepted,
+    };
   });
-  const found = [...new Set(searches.flatMap((one) => one.found))].filter((use) => searches.every(({ accepted }) => accepted.has(use)));
+  const found = [...new Set(searches.flatMap((one) => one.found))].filter((use) =>
+    searches.every(({ accepted }) => accepted.has(use)),
+  );
   const lackOn = found.length > 0 ? targetCheck(context, group, moves) : undefined;
   return found.filter(({ view }) => lackOn?.(view.id) === undefined);
 }

@@ -1,6 +1,7 @@
 // A model cluster whose apps write to their volumes, and whose agents do the orders of moves.
-// Guarantees: its agents report the copies that have left, but refuse no start and wait for no user. So the planner alone must keep the
-// laws, which each write checks: no acknowledged write is lost, and no two instances write to different copies of one volume.
+// Guarantees: its agents report the copies that have left, but refuse no start and wait for no user. So the planner
+// alone must keep the laws, which each write checks: no acknowledged write is lost, and no two instances write to
+// different copies of one volume.
 import assert from 'node:assert/strict';
 import { runOfSlot } from '#model/volumes/mounts.ts';
 import type { Move, Node, Service, VolumeOrder } from '#model/core/generated.ts';
@@ -10,7 +11,11 @@ import { movesOf, newMove } from '#plan/volumes/move-record.ts';
 
 /** Returns a service that mounts `volumes`: names, with `:ro` for readers. */
 export function serviceWith(name: string, volumes: readonly string[], more: Partial<Service> = {}): Service {
-  const mounts = volumes.map((text, at) => ({ source: text.replace(':ro', ''), target: `/${at}`, read_only: text.endsWith(':ro') }));
+  const mounts = volumes.map((text, at) => ({
+    source: text.replace(':ro', ''),
+    target: `/${at}`,
+    read_only: text.endsWith(':ro'),
+  }));
   return serviceOf(name, { ...more, run: { image: 'app:1', volumes: mounts, ...more.run } });
 }
 
@@ -26,7 +31,8 @@ export class MovingCluster extends ModelCluster {
   /** Creates the nodes. Only the first one takes instances, until `open` is called. */
   constructor(ids: readonly string[], node: Partial<Node> = {}) {
     super();
-    for (const [at, id] of ids.entries()) this.addNode(id, { api_port: 9102, ...node, ...(at > 0 && { intent: 'cordoned' }) });
+    for (const [at, id] of ids.entries())
+      this.addNode(id, { api_port: 9102, ...node, ...(at > 0 && { intent: 'cordoned' }) });
   }
 
   open(): void {
@@ -58,7 +64,9 @@ export class MovingCluster extends ModelCluster {
 
   request(service: string, to: string, more: Partial<Move> = {}): void {
     const from = this.homeOf(service, more.slot) ?? assert.fail();
-    this.putMove(newMove({ service, slot: 0, from, to, trigger: 'operator', ...more }, String(this.revision), this.nowMs));
+    this.putMove(
+      newMove({ service, slot: 0, from, to, trigger: 'operator', ...more }, String(this.revision), this.nowMs),
+    );
   }
 
   putMove(move: Move): void {
@@ -78,7 +86,8 @@ export class MovingCluster extends ModelCluster {
 
   override runAgents(): void {
     for (const order of this.orders())
-      if (this.tables.liveness.has(order.node_id) && !this.asleep.has(order.node_id) && !statusOfStep(order)) this.#follow(order);
+      if (this.tables.liveness.has(order.node_id) && !this.asleep.has(order.node_id) && !statusOfStep(order))
+        this.#follow(order);
     this.#write();
     super.runAgents();
     this.#write();
@@ -95,7 +104,8 @@ export class MovingCluster extends ModelCluster {
     const status = this.answer(order);
     if (!status || !step) return;
     if (status.state === 'done' && task === 'send' && (step === 'copy' || step === 'final'))
-      for (const { source } of volumes) this.#copies.set(`${peer?.node_id}/${source}`, new Set(this.#copy(node, source)));
+      for (const { source } of volumes)
+        this.#copies.set(`${peer?.node_id}/${source}`, new Set(this.#copy(node, source)));
     if (status.state === 'done') this.#keepCopies(order);
     this.put('volume-order', { ...order, status: { step, ...status } }, node, id);
   }
@@ -111,7 +121,10 @@ export class MovingCluster extends ModelCluster {
     this.change(node, { marked_volumes: isLeaving ? [...others, ...sources] : others });
   }
 
-  /** Simulates the writes of apps. An app writes from its start until its agent reports its exit, even while its node is lost. */
+  /**
+   * Simulates the writes of apps. An app writes from its start until its agent reports its exit, even while its node is
+   * lost.
+   */
   #write(): void {
     const writers = [...this.tables.assignments.keys()]
       .flatMap((name) => this.assignments(name))
@@ -122,7 +135,9 @@ export class MovingCluster extends ModelCluster {
         ),
       );
     for (const { copy, id, name, node } of writers) {
-      const twin = writers.find((other) => other.copy !== copy && (other.name === name || !other.copy.isDisjointFrom(copy)));
+      const twin = writers.find(
+        (other) => other.copy !== copy && (other.name === name || !other.copy.isDisjointFrom(copy)),
+      );
       assert.ok(!twin, `${id} and ${twin?.id} write to different copies of ${name}`);
       const acknowledged = this.#acknowledged.get(name) ?? new Set<number>();
       assert.ok(acknowledged.isSubsetOf(copy), `${id} on ${node} lacks acknowledged writes to ${name}`);

@@ -12,7 +12,10 @@ import { requestRestore, type RestoreRequest } from '#plan/moves/restore-request
 export const recovering = { recover: { max_age_s: 3600 }, disconnect: { stop_after_s: 60 } };
 
 export function withData(name: string, more: Partial<Service> = {}, sources = ['data'], image = 'app:1'): Service {
-  return serviceOf(name, { run: { image, volumes: sources.map((source) => ({ source, target: `/${source}` })) }, ...more });
+  return serviceOf(name, {
+    run: { image, volumes: sources.map((source) => ({ source, target: `/${source}` })) },
+    ...more,
+  });
 }
 
 export class RestoringCluster extends ModelCluster {
@@ -31,7 +34,15 @@ export class RestoringCluster extends ModelCluster {
     for (const { name: service } of services) {
       const { sources } = this.tables.volumes.get(service)?.get('0')?.record ?? {};
       const snapshots = [{ id: '4bba301e', target: 'far', at, readable_at: at }];
-      const record = { service, slot: '0', node_id: 'n0', repository: `test/_/${service}/0`, created_at: at, saved_at: at, snapshots };
+      const record = {
+        service,
+        slot: '0',
+        node_id: 'n0',
+        repository: `test/_/${service}/0`,
+        created_at: at,
+        saved_at: at,
+        snapshots,
+      };
       if (sources) this.put('backup', { ...record, sources }, service, '0');
     }
     this.settle();
@@ -41,7 +52,8 @@ export class RestoringCluster extends ModelCluster {
     super.runAgents();
     for (const order of this.orders()) {
       const { node_id: node, order_id: id, step } = order;
-      const state = this.tables.liveness.has(node) && !this.asleep.has(node) && !statusOfStep(order) ? this.ends(order) : undefined;
+      const state =
+        this.tables.liveness.has(node) && !this.asleep.has(node) && !statusOfStep(order) ? this.ends(order) : undefined;
       const problem = state === 'failed' && { problem: 'the repository is damaged' };
       if (state && step) this.put('volume-order', { ...order, status: { step, state, ...problem } }, node, id);
     }
@@ -58,7 +70,11 @@ export class RestoringCluster extends ModelCluster {
   /** Requests a restore of db/0, as an operator. */
   restore(more: Partial<RestoreRequest> = {}): Obstacle | undefined {
     const underWay = this.moves().filter((move) => !hasEnded(move));
-    const move = requestRestore(createContext(this.snapshot()), { service: 'db', slot: 0, trigger: 'operator', ...more }, underWay);
+    const move = requestRestore(
+      createContext(this.snapshot()),
+      { service: 'db', slot: 0, trigger: 'operator', ...more },
+      underWay,
+    );
     if ('advice' in move) return move;
     this.put('move', move, move.service, move.move_id);
     return undefined;

@@ -10,7 +10,13 @@ import { applied, assignment, later, network, nodeState, unit } from '#plan/loop
 import type { Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
 import { appEndpoint, containerAddresses } from './container-addresses.ts';
 
-const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/cert.pem', keyFile: '/key.pem' } as const;
+const certificate = {
+  fingerprint: 'f1',
+  state: 'good',
+  notAfter: 2e12,
+  certFile: '/cert.pem',
+  keyFile: '/key.pem',
+} as const;
 
 /** A node with a bridge and a certificate for `web`, as the agent sees it in its next pass. */
 function stateOf(assignments: Assignment[], units: Unit[] = [], change: Partial<NodeSnapshot> = {}): NodeSnapshot {
@@ -37,7 +43,13 @@ function specIn(actions: readonly NodeAction[]): UnitSpec {
 
 /** The state after the engine has refused an address. */
 function refused(state: NodeSnapshot, id: string, address: string): NodeSnapshot {
-  const wait = { remainingMs: 0, code: 'unit_broken', message: 'Address already in use', failures: 1, facts: { address } };
+  const wait = {
+    remainingMs: 0,
+    code: 'unit_broken',
+    message: 'Address already in use',
+    failures: 1,
+    facts: { address },
+  };
   return { ...state, waits: new Map([[instanceKey(`web/${id}`), wait]]) };
 }
 
@@ -56,7 +68,10 @@ test('a container gets a fixed address and no published port; the sidecar learns
 
 test('a container without a sidecar uses the DNS servers of the machine, because the sidecar answers only services that it knows', () => {
   const state = stateOf([{ ...assignment('a'), mesh: { mode: 'none' } }]);
-  assert.equal(specIn(planNode({ ...state, names: { dns: '10.211.0.1', range: '10.211.0.0/16' } }).actions).dns, undefined);
+  assert.equal(
+    specIn(planNode({ ...state, names: { dns: '10.211.0.1', range: '10.211.0.0/16' } }).actions).dns,
+    undefined,
+  );
 });
 
 test('a port is published for a fixed port, without a sidecar, and if this machine does not have the bridge', () => {
@@ -120,7 +135,11 @@ test('an address is free, stays over passes, and does not depend on the order of
       const known = chosen.filter((address) => address !== undefined);
       const all = [bridge.gateway, ...units.map(({ address }) => address), ...known];
       assert.equal(new Set(all).size, all.length);
-      assert.equal(known.length, Math.min(planned.length, (tiny ? 13 : 61) - units.length), 'an address is missing only if none is free');
+      assert.equal(
+        known.length,
+        Math.min(planned.length, (tiny ? 13 : 61) - units.length),
+        'an address is missing only if none is free',
+      );
       const next = later(state, 1000);
       assert.deepEqual(
         planned.map((id) => addressOf(next, id)),
@@ -140,7 +159,10 @@ test('an address is free, stays over passes, and does not depend on the order of
 });
 
 test('a restarted agent finds the addresses of its containers, also of stopped ones', () => {
-  const units = [unit('a', { state: 'exited', address: '10.210.0.9' }), unit('b', { state: 'created', address: '10.210.0.8' })];
+  const units = [
+    unit('a', { state: 'exited', address: '10.210.0.9' }),
+    unit('b', { state: 'created', address: '10.210.0.8' }),
+  ];
   const state = stateOf([assignment('a'), assignment('b')], units);
   assert.deepEqual([addressOf(state, 'a'), addressOf(state, 'b')], ['10.210.0.9', '10.210.0.8']);
 });
@@ -198,13 +220,21 @@ test('a task whose address is in use gets another container, as it never ran; ot
   const begunIn = (state: NodeSnapshot): string[] => begunAfter(['web/a'], localInstancesOf(state));
   const steps = (state: NodeSnapshot): string[] =>
     planNode(state).actions.flatMap(({ key, kind }) => (key === 'instance/web/a' ? [kind] : []));
-  const created = stateOf([task], [unit('a', { state: 'created', address: '10.210.0.9' })], { begun: new Set(['web/a']) });
+  const created = stateOf([task], [unit('a', { state: 'created', address: '10.210.0.9' })], {
+    begun: new Set(['web/a']),
+  });
   const failed = later(refused(created, 'a', '10.210.0.9'), 1000);
   assert.deepEqual([steps(failed), begunIn(failed)], [['remove_unit'], []]);
-  const removed = later({ ...planNode(failed).actions.reduce(applied, failed), waits: new Map(), begun: new Set() }, 1000);
+  const removed = later(
+    { ...planNode(failed).actions.reduce(applied, failed), waits: new Map(), begun: new Set() },
+    1000,
+  );
   assert.deepEqual(steps(removed), ['create_unit']);
   assert.notEqual(specIn(planNode(removed).actions).address, '10.210.0.9');
-  const ended = later(refused(stateOf([task], [unit('a', { state: 'exited', address: '10.210.0.9' })]), 'a', '10.210.0.9'), 1000);
+  const ended = later(
+    refused(stateOf([task], [unit('a', { state: 'exited', address: '10.210.0.9' })]), 'a', '10.210.0.9'),
+    1000,
+  );
   assert.deepEqual([steps(ended), begunIn(ended)], [[], ['web/a']]);
   const wait = { remainingMs: 0, code: 'unit_broken', message: 'network not found', failures: 9 };
   const broken = later({ ...created, waits: new Map([[instanceKey('web/a'), wait]]) }, 1000);
@@ -228,6 +258,9 @@ test('a new container never gets the address of one whose assignment is unreadab
 });
 
 test('instances that are not containers have no address', () => {
-  const state = stateOf([assignment('a', { run: { driver: 'process', command: ['/app'] } }), assignment('b', { managed: false })]);
+  const state = stateOf([
+    assignment('a', { run: { driver: 'process', command: ['/app'] } }),
+    assignment('b', { managed: false }),
+  ]);
   assert.equal(containerAddresses(state, localInstancesOf(state)).size, 0);
 });

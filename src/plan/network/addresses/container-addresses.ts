@@ -1,6 +1,6 @@
 // Chooses the address of each container on its service's bridge, and finds where this machine reaches an app. Pure.
-// Guarantees: an address is chosen before its container exists, and stays as long as the container. It is never that of the bridge or of
-// another container there, running or not. If the engine refuses it as in use, another one is chosen.
+// Guarantees: an address is chosen before its container exists, and stays as long as the container. It is never that of
+// the bridge or of another container there, running or not. If the engine refuses it as in use, another one is chosen.
 import { addressOfNumber, numberOfAddress } from '#model/core/address.ts';
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import { knownUnits, networkDriverOf } from '#plan/core/node/engines.ts';
@@ -15,7 +15,9 @@ import { instanceIn } from '#plan/core/node/sidecar-config.ts';
 
 type Seen = Pick<NodeSnapshot, 'engines' | 'networks' | 'waits'> & { mesh: Pick<NodeSnapshot['mesh'], 'files'> };
 
-/** Returns the addresses of this node's containers, by instance. Instances without a bridge on this machine have none. */
+/**
+ * Returns the addresses of this node's containers, by instance. Instances without a bridge on this machine have none.
+ */
 export function containerAddresses(snapshot: Seen, work: readonly LocalInstance[]): Map<string, string> {
   const containers = work.filter(({ assignment }) => appAbilitiesOf(assignment)?.hasOwnNetwork);
   const found = new Map<string, string>();
@@ -37,7 +39,8 @@ export function containerAddresses(snapshot: Seen, work: readonly LocalInstance[
     const { address } = one.memory;
     const network = containerNetworkOf(snapshot, one.assignment);
     const refused = refusedAddress(snapshot, one.name);
-    const stays = address !== undefined && address !== refused && !taken.has(address) && (!network || isHostOf(network, address));
+    const stays =
+      address !== undefined && address !== refused && !taken.has(address) && (!network || isHostOf(network, address));
     if (stays) take(one.name, address);
     else if (network?.bridge !== undefined && !isLeaving(one)) open.push({ name: one.name, network, refused });
   }
@@ -45,7 +48,10 @@ export function containerAddresses(snapshot: Seen, work: readonly LocalInstance[
   return found;
 }
 
-/** Returns the address in the sidecar's configuration: all that an agent knows if it started while the engine does not respond. */
+/**
+ * Returns the address in the sidecar's configuration: all that an agent knows if it started while the engine does not
+ * respond.
+ */
 function configuredAddress({ mesh }: Seen, { service, instance_id, app }: Assignment): string | undefined {
   if (!app) return undefined;
   const [address, port] = instanceIn(mesh.files.get(service), instance_id)?.app_addr.split(':') ?? [];
@@ -69,7 +75,9 @@ export function needsOtherAddress({ memory, unit }: Pick<LocalInstance, 'memory'
   return address !== undefined && memory.address !== undefined && memory.address !== address;
 }
 
-/** Returns the range of a bridge's addresses for containers; the first and the last address of a subnet are reserved. */
+/**
+ * Returns the range of a bridge's addresses for containers; the first and the last address of a subnet are reserved.
+ */
 function hostRangeOf({ subnet }: UnitNetwork): { first: number; count: number } {
   const { base, prefix } = parseSubnet(subnet) ?? { base: 0, prefix: 32 };
   return { first: base + 1, count: Math.max(0, addressCountOf(prefix) - 2) };
@@ -82,12 +90,20 @@ function isHostOf(network: UnitNetwork, address: string): boolean {
 }
 
 /**
- * Picks a free address; undefined if there is none. The search starts at an address that depends on the instance, so that a new container
- * rarely gets the address of the last one that was removed.
+ * Picks a free address; undefined if there is none. The search starts at an address that depends on the instance, so
+ * that a new container rarely gets the address of the last one that was removed.
  */
-function freeAddress(network: UnitNetwork, name: string, taken: ReadonlySet<string>, refused: string | undefined): string | undefined {
+function freeAddress(
+  network: UnitNetwork,
+  name: string,
+  taken: ReadonlySet<string>,
+  refused: string | undefined,
+): string | undefined {
   const { first, count } = hostRangeOf(network);
-  const start = refused === undefined ? Number.parseInt(sha256Hex(name).slice(0, 8), 16) : (numberOfAddress(refused) || first) - first + 1;
+  const start =
+    refused === undefined
+      ? Number.parseInt(sha256Hex(name).slice(0, 8), 16)
+      : (numberOfAddress(refused) || first) - first + 1;
   for (let step = 0; step < count; step++) {
     const address = addressOfNumber(first + ((start + step) % count));
     if (address !== network.gateway && address !== refused && !taken.has(address)) return address;
@@ -95,7 +111,10 @@ function freeAddress(network: UnitNetwork, name: string, taken: ReadonlySet<stri
   return undefined;
 }
 
-/** Checks whether a container's port is published on this machine, for callers that do not, or not only, use the container's address. */
+/**
+ * Checks whether a container's port is published on this machine, for callers that do not, or not only, use the
+ * container's address.
+ */
 export function isPublished(
   snapshot: NodeSnapshot,
   assignment: Assignment,
@@ -114,7 +133,10 @@ export interface AppEndpoint {
 }
 
 /** Returns where the agent and the sidecar reach an extra port of the app, given the endpoint of its main port. */
-export function extraEndpoint({ addr, container }: AppEndpoint, { app_port: port, port: inside }: InstancePort): AppEndpoint {
+export function extraEndpoint(
+  { addr, container }: AppEndpoint,
+  { app_port: port, port: inside }: InstancePort,
+): AppEndpoint {
   return { addr, port: container === 'own' ? inside : port, ...(container && { container }) };
 }
 
@@ -124,8 +146,8 @@ export interface ReachedApp extends Pick<LocalInstance, 'unit' | 'memory'> {
 }
 
 /**
- * Returns where the agent and the sidecar reach the app; undefined if it has no port, or if the address of its container is not known yet.
- * `network`: only needed before the container exists.
+ * Returns where the agent and the sidecar reach the app; undefined if it has no port, or if the address of its
+ * container is not known yet. `network`: only needed before the container exists.
  */
 export function appEndpoint({ assignment, unit, memory }: ReachedApp, network?: UnitNetwork): AppEndpoint | undefined {
   const { app } = assignment;
@@ -136,6 +158,7 @@ export function appEndpoint({ assignment, unit, memory }: ReachedApp, network?: 
   const container = unit.known ? unit.value : undefined;
   const address = container ? container.address : memory.address;
   if (address !== undefined) return { addr: address, port: inside, container: 'own' };
-  const isReachedByPort = container !== undefined || (unit.known && network !== undefined && network.bridge === undefined);
+  const isReachedByPort =
+    container !== undefined || (unit.known && network !== undefined && network.bridge === undefined);
   return isReachedByPort ? { addr, port, container: 'published' } : undefined;
 }

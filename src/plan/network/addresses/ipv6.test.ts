@@ -4,7 +4,15 @@ import { test } from 'node:test';
 import type { Assignment } from '#model/core/generated.ts';
 import { planNode } from '#plan/loops/node/node.ts';
 import type { NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
-import { applied, assignment, ipv6Network, later, network, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';
+import {
+  applied,
+  assignment,
+  ipv6Network,
+  later,
+  network,
+  nodeState,
+  unit,
+} from '#plan/loops/node/testing/fixtures.ts';
 
 const withIpv6 = (id: string): Assignment => assignment(id, { run: { image: 'app:1', ipv6: true } });
 
@@ -34,8 +42,15 @@ test('a container with IPv6 gets a second network, while those of the previous r
   const spec = actions.find((action) => action.kind === 'create_unit')?.spec;
   assert.equal(spec?.network, ipv6Network().name);
   assert.match(spec?.address ?? '', /^10\.210\.1\.\d+$/);
-  assert.equal(spec?.env['PHOTONCLOUD_MESH'], `http://${network().gateway}:19000`, 'the sidecar listens on the first bridge');
-  assert.deepEqual(state.mesh.files.get('web')?.config?.service.control_allow, [network().subnet, ipv6Network().subnet]);
+  assert.equal(
+    spec?.env['PHOTONCLOUD_MESH'],
+    `http://${network().gateway}:19000`,
+    'the sidecar listens on the first bridge',
+  );
+  assert.deepEqual(state.mesh.files.get('web')?.config?.service.control_allow, [
+    network().subnet,
+    ipv6Network().subnet,
+  ]);
 });
 
 test('both networks are created for a new service, and removed after its last container', () => {

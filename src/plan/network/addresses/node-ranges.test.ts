@@ -69,7 +69,11 @@ test('a range that could overlap another one is invalid, and so is a container_r
   const isValid = (address: string, range: string): boolean =>
     validateRecord('container-range', { address, range, node_id: 'a' }, { unknownFields: 'refuse' }).ok;
   assert.deepEqual(
-    [isValid('10.208.0.0', '10.208.0.0/18'), isValid('10.208.0.0', '10.208.0.0/16'), isValid('10.208.1.0', '10.208.1.0/18')],
+    [
+      isValid('10.208.0.0', '10.208.0.0/18'),
+      isValid('10.208.0.0', '10.208.0.0/16'),
+      isValid('10.208.1.0', '10.208.1.0/18'),
+    ],
     [true, false, false],
   );
   const meta = { ...new ModelCluster().tables.meta?.record, container_range: '10.208.0.0/19' };
@@ -77,12 +81,22 @@ test('a range that could overlap another one is invalid, and so is a container_r
 });
 
 test("a node routes no range that would hide one of its machine's networks, and its own only without a pool", () => {
-  const records = ['c', 'b', 'a'].map((id, at) => ({ node_id: id, address: `10.208.${at * 64}.0`, range: `10.208.${at * 64}.0/18` }));
+  const records = ['c', 'b', 'a'].map((id, at) => ({
+    node_id: id,
+    address: `10.208.${at * 64}.0`,
+    range: `10.208.${at * 64}.0/18`,
+  }));
   const [b, c] = [
     { node: 'b', range: '10.208.64.0/18' },
     { node: 'c', range: '10.208.0.0/18' },
   ];
-  const facts: RangeFacts = { records, nodeId: 'a', pool: undefined, networks: [], direct: [c, { ...b, node: 'previous' }] };
+  const facts: RangeFacts = {
+    records,
+    nodeId: 'a',
+    pool: undefined,
+    networks: [],
+    direct: [c, { ...b, node: 'previous' }],
+  };
   assert.deepEqual(containerRangesOf(facts), {
     own: '10.208.128.0/18',
     others: [

@@ -1,6 +1,7 @@
-// Gives each node a range for its containers, also without WireGuard, so that turning that on restarts no app. Runs beside the cluster planner.
-// Guarantees: pure; no two nodes share a range. Nothing that a node states takes a range from another one. An unreadable record keeps its
-// range, and the node that it may belong to gets no second one.
+// Gives each node a range for its containers, also without WireGuard, so that turning that on restarts no app. Runs
+// beside the cluster planner.
+// Guarantees: pure; no two nodes share a range. Nothing that a node states takes a range from another one. An
+// unreadable record keeps its range, and the node that it may belong to gets no second one.
 import { addressOfNumber, normalizedIp } from '#model/core/address.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -35,7 +36,11 @@ export function planRanges(tables: ClusterTables): ClusterAction[] {
     });
   }
   const broken = [...invalid.values()].filter(({ kind }) => kind === 'container-range');
-  const taken = new Set([...ranges.keys(), ...broken.map(({ ids }) => ids['address']), ...machineAddressesIn(tables).map(rangeStartOf)]);
+  const taken = new Set([
+    ...ranges.keys(),
+    ...broken.map(({ ids }) => ids['address']),
+    ...machineAddressesIn(tables).map(rangeStartOf),
+  ]);
   const free = [...usable].filter((address) => !taken.has(address));
   for (const { createRevision, record } of byAge(nodes.values())) {
     const entries = owned.get(record.node_id) ?? [];
@@ -55,11 +60,17 @@ export function planRanges(tables: ClusterTables): ClusterAction[] {
 /** Returns the first addresses of all ranges, in order. The default pool stays free for bridges that are not routed. */
 function usableRanges(meta: ClusterMeta): Set<string> {
   const { first = 0, size = 0 } = parseServiceRange(meta.container_range ?? defaultContainerRange) ?? {};
-  const reserved = [meta.service_range ?? defaultServiceRange, meta.wireguard_range ?? defaultWireguardRange, defaultNetworkPool].flatMap(
-    (cidr) => parseSubnet(cidr) ?? [],
-  );
+  const reserved = [
+    meta.service_range ?? defaultServiceRange,
+    meta.wireguard_range ?? defaultWireguardRange,
+    defaultNetworkPool,
+  ].flatMap((cidr) => parseSubnet(cidr) ?? []);
   const bases = Array.from({ length: size / nodeRangeSize }, (_, at) => first + at * nodeRangeSize);
-  return new Set(bases.filter((base) => !reserved.some((one) => overlaps(one, { base, prefix: nodeRangePrefix }))).map(addressOfNumber));
+  return new Set(
+    bases
+      .filter((base) => !reserved.some((one) => overlaps(one, { base, prefix: nodeRangePrefix })))
+      .map(addressOfNumber),
+  );
 }
 
 /** Returns the IPv4 addresses at which the nodes are reached, or from which they connect. */

@@ -1,4 +1,5 @@
-// Decides which ranges of containers a node routes, and which addresses of its own containers it reports to other nodes. Pure.
+// Decides which ranges of containers a node routes, and which addresses of its own containers it reports to other
+// nodes. Pure.
 // Guarantees: no range of another node hides a network of this machine.
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import type { ContainerRange, InstanceReport } from '#model/core/generated.ts';
@@ -11,7 +12,11 @@ import { networkIn, type Subnet } from '#plan/core/subnet.ts';
 import { needsMesh } from './service-addresses.ts';
 
 /** Returns the range for this node's bridges; undefined if it has none, or if its configuration names a pool. */
-export function ownRangeOf(records: readonly ContainerRange[] = [], nodeId: string, pool: string | undefined): string | undefined {
+export function ownRangeOf(
+  records: readonly ContainerRange[] = [],
+  nodeId: string,
+  pool: string | undefined,
+): string | undefined {
   return pool === undefined ? records.find(({ node_id: id }) => id === nodeId)?.range : undefined;
 }
 
@@ -34,7 +39,8 @@ export function containerRangesOf({ direct, networks, nodeId, pool, records }: R
     .flatMap(({ node_id: node, range }) => (node === nodeId ? [] : [{ node, range }]))
     .sort((a, b) => (`${a.node} ${a.range}` < `${b.node} ${b.range}` ? -1 : 1));
   const inUse = all.filter(({ range }) => networkIn(range, networks));
-  const isDirect = ({ node, range }: NodeRange): boolean => direct?.some((one) => one.node === node && one.range === range) === true;
+  const isDirect = ({ node, range }: NodeRange): boolean =>
+    direct?.some((one) => one.node === node && one.range === range) === true;
   return {
     ...(own !== undefined && { own }),
     others: all.filter((one) => !inUse.includes(one)).map((one) => ({ ...one, isDirect: isDirect(one) })),
@@ -46,7 +52,10 @@ export function containerRangesOf({ direct, networks, nodeId, pool, records }: R
 export type RoutedAddress = Pick<InstanceReport, 'container_address'>;
 
 /** Returns where other nodes can call a container, which is empty if they can't; undefined if that is unknown. */
-export function routedAddressOf(snapshot: NodeSnapshot, { assignment, memory, unit }: LocalInstance): RoutedAddress | undefined {
+export function routedAddressOf(
+  snapshot: NodeSnapshot,
+  { assignment, memory, unit }: LocalInstance,
+): RoutedAddress | undefined {
   const { packetFilter, policy } = snapshot;
   const own = packetFilter?.ranges?.own;
   if (!packetFilter || own === undefined || policy.local_calls === false) return {};
@@ -65,12 +74,15 @@ export function routingProblems({
   if (!packetFilter?.ranges?.hasWireguard) return [];
   const { inUse = [], own } = packetFilter.ranges;
   const outside = (packetFilter.lastNetworks ?? []).filter(
-    ({ gateway, service }) => (own === undefined || !isInRange(own, gateway)) && assignments.some((one) => one.service === service),
+    ({ gateway, service }) =>
+      (own === undefined || !isInRange(own, gateway)) && assignments.some((one) => one.service === service),
   );
   const services = [...new Set(outside.map(({ service }) => service))].sort().slice(0, mostNames);
   return [
     ...(services.length === 0 ? [] : [reasonOf('outside_range', { services, range: own })]),
-    ...(inUse.length === 0 ? [] : [reasonOf('range_in_use', { nodes: inUse.slice(0, mostNames).map(({ node }) => node) })]),
+    ...(inUse.length === 0
+      ? []
+      : [reasonOf('range_in_use', { nodes: inUse.slice(0, mostNames).map(({ node }) => node) })]),
   ];
 }
 

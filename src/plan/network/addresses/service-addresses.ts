@@ -11,7 +11,8 @@ export const buildsService = '_builds';
 type Networks = Pick<NodeSnapshot, 'networks'>;
 
 function findNetwork({ networks }: Networks, service: string, hasIpv6: boolean): UnitNetwork | undefined {
-  const isIt = (network: UnitNetwork): boolean => network.service === service && (network.ipv6 !== undefined) === hasIpv6;
+  const isIt = (network: UnitNetwork): boolean =>
+    network.service === service && (network.ipv6 !== undefined) === hasIpv6;
   return networks.known ? networks.value.find(isIt) : undefined;
 }
 
@@ -20,13 +21,19 @@ export function networkOf(snapshot: Networks, service: string): UnitNetwork | un
   return findNetwork(snapshot, service, false);
 }
 
-/** Returns the second bridge of the service, for containers with IPv6. Docker can't add IPv6 to a bridge that containers use. */
+/**
+ * Returns the second bridge of the service, for containers with IPv6. Docker can't add IPv6 to a bridge that containers
+ * use.
+ */
 export function ipv6NetworkOf(snapshot: Networks, service: string): UnitNetwork | undefined {
   return findNetwork(snapshot, service, true);
 }
 
 /** Returns the bridge of a new container; undefined until all bridges that it needs exist. */
-export function containerNetworkOf(snapshot: Networks, { run, service }: Pick<Assignment, 'run' | 'service'>): UnitNetwork | undefined {
+export function containerNetworkOf(
+  snapshot: Networks,
+  { run, service }: Pick<Assignment, 'run' | 'service'>,
+): UnitNetwork | undefined {
   const network = networkOf(snapshot, service);
   return network && run?.ipv6 ? ipv6NetworkOf(snapshot, service) : network;
 }
@@ -51,30 +58,37 @@ function assignmentsOf(snapshot: NodeSnapshot, service: string): readonly Assign
 }
 
 /**
- * Returns the address of a service's local ports: the gateway of its bridge if it has containers, otherwise the address of its apps.
- * Undefined if the bridge is not known yet.
+ * Returns the address of a service's local ports: the gateway of its bridge if it has containers, otherwise the address
+ * of its apps. Undefined if the bridge is not known yet.
  */
 export function localAddress(snapshot: NodeSnapshot, service: string): string | undefined {
   const assignments = assignmentsOf(snapshot, service);
   const onBridge = (all: readonly Assignment[]): boolean =>
     all.some((one) => one.service === service && appAbilitiesOf(one)?.hasOwnNetwork);
   const gateway = onBridge(assignments) ? networkOf(snapshot, service)?.gateway : undefined;
-  if (gateway !== undefined || onBridge(snapshot.assignments.filter((one) => one.desired === 'running'))) return gateway;
+  if (gateway !== undefined || onBridge(snapshot.assignments.filter((one) => one.desired === 'running')))
+    return gateway;
   return assignments.find(({ app, mesh }) => app && mesh.mode === 'agent')?.app?.addr ?? snapshot.appAddr;
 }
 
 /** Returns `address:port` of the service's outbound proxy; undefined if it has none. */
 export function controlAddress(snapshot: NodeSnapshot, service: string): string | undefined {
   const address = localAddress(snapshot, service);
-  const port = assignmentsOf(snapshot, service).find((assignment) => assignment.mesh.control !== undefined)?.mesh.control;
+  const port = assignmentsOf(snapshot, service).find((assignment) => assignment.mesh.control !== undefined)?.mesh
+    .control;
   return address === undefined || port === undefined ? undefined : hostPort(address, port);
 }
 
 /** Finds a port that the service has chosen on the machine, although a daemon of the cluster needs it. */
-export function portNeededByCluster({ ownPorts }: Pick<NodeSnapshot, 'ownPorts'>, assignment: Assignment): number | undefined {
+export function portNeededByCluster(
+  { ownPorts }: Pick<NodeSnapshot, 'ownPorts'>,
+  assignment: Assignment,
+): number | undefined {
   // On the host network, a grant covers the app's own ports.
   const isPublished = assignment.managed && assignment.run?.network !== 'host';
   // Also those of a container: while the sidecar listens on the gateway, no program can listen on all addresses.
   const { upstreams = [] } = assignment.mesh;
-  return [...(isPublished ? claimedPortsOf(assignment) : []), ...upstreams.map(({ bind }) => bind)].find((port) => ownPorts?.has(port));
+  return [...(isPublished ? claimedPortsOf(assignment) : []), ...upstreams.map(({ bind }) => bind)].find((port) =>
+    ownPorts?.has(port),
+  );
 }

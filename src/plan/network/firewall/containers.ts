@@ -1,6 +1,7 @@
-// Finds the containers of a service that the kernel of this node reaches, here and over WireGuard, and those to which its name leads. Pure.
-// Guarantees: an address on another node counts only within that node's range. If anything about an instance is unknown, the name leads to
-// the sidecar.
+// Finds the containers of a service that the kernel of this node reaches, here and over WireGuard, and those to which
+// its name leads. Pure.
+// Guarantees: an address on another node counts only within that node's range. If anything about an instance is
+// unknown, the name leads to the sidecar.
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import { isInRange } from '#model/network/wireguard.ts';
 import { isEnding, type LocalInstance } from '#plan/core/node/local-instance.ts';
@@ -26,7 +27,9 @@ export interface ServiceHere {
 }
 
 /** Returns the ports that an instance of this node declares. */
-export function containerPortsOf({ assignment: { app, extra_ports: extra = [], mesh, protocol } }: LocalInstance): ContainerPorts {
+export function containerPortsOf({
+  assignment: { app, extra_ports: extra = [], mesh, protocol },
+}: LocalInstance): ContainerPorts {
   return { isEveryPort: mesh.every_port === true, protocol, port: app?.container_port, extra };
 }
 
@@ -47,16 +50,23 @@ export function containersHere(snapshot: NodeSnapshot, { networks, work }: Servi
 export function containersElsewhere({ local, ranges }: PacketFilterSnapshot, service: string): Container[] {
   return (local?.services.get(service)?.instances ?? []).flatMap(({ address, id, node, ports }) => {
     const other = ranges?.others.find((one) => one.node === node);
-    return address !== undefined && other?.isDirect && isInRange(other.range, address) ? [{ id, node, address, ports }] : [];
+    return address !== undefined && other?.isDirect && isInRange(other.range, address)
+      ? [{ id, node, address, ports }]
+      : [];
   });
 }
 
 /**
- * Returns the containers to which the name of a service leads; undefined if it leads to the sidecar. These are the ready ones. If a service
- * of a stack has none, they are the others, as with Docker. The list may then be empty: a call that waited in the sidecar would arrive
- * without its caller's address.
+ * Returns the containers to which the name of a service leads; undefined if it leads to the sidecar. These are the
+ * ready ones. If a service of a stack has none, they are the others, as with Docker. The list may then be empty: a call
+ * that waited in the sidecar would arrive without its caller's address.
  */
-export function namedContainers(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot, service: string, here: ServiceHere) {
+export function namedContainers(
+  snapshot: NodeSnapshot,
+  packetFilter: PacketFilterSnapshot,
+  service: string,
+  here: ServiceHere,
+) {
   const { hasUnreadable, instances = [], prefersNear } = packetFilter.local?.services.get(service) ?? {};
   const staying = instances.filter(({ phase }) => phase !== 'leaving');
   const ready = staying.filter(({ phase }) => phase === 'ready');
@@ -69,8 +79,11 @@ export function namedContainers(snapshot: NodeSnapshot, packetFilter: PacketFilt
   const isChosen = ({ id }: Container): boolean => chosen.some((one) => one.id === id);
   const containers = reached.filter((one) => isChosen(one) && one.ports);
   const inStack = containers.filter(({ ports }) => ports?.isEveryPort).length;
-  if (containers.length < chosen.length || chosen.some(isLost) || (inStack > 0 && inStack < containers.length)) return undefined;
-  const started = containers.filter(({ id }) => !here.work.some((one) => one.assignment.instance_id === id && isDown(one)));
+  if (containers.length < chosen.length || chosen.some(isLost) || (inStack > 0 && inStack < containers.length))
+    return undefined;
+  const started = containers.filter(
+    ({ id }) => !here.work.some((one) => one.assignment.instance_id === id && isDown(one)),
+  );
   return inStack > 0 || (ready.length > 0 && started.length > 0) ? started : undefined;
 }
 

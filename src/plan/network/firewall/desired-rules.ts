@@ -1,10 +1,19 @@
-// Decides the rules of a node's firewall: who reaches which bridge and port, and the way of connections to virtual addresses. Pure.
-// Guarantees: the bridge of a service is internal while any of its instances here is, because a container can take the address of its neighbour.
+// Decides the rules of a node's firewall: who reaches which bridge and port, and the way of connections to virtual
+// addresses. Pure.
+// Guarantees: the bridge of a service is internal while any of its instances here is, because a container can take the
+// address of its neighbour.
 import { calledName, parseCalledName } from '#model/core/address.ts';
 import { caddyAddressesOf } from '#model/ingress/routes.ts';
 import { claimedPortsOf } from '#model/network/ports.ts';
 import { isOnTrial } from '#model/network/trial.ts';
-import type { BridgeRule, ExtraPort, FirewallRules, HostService, NamedCaller, PortRule } from '#plan/core/node/firewall-rules.ts';
+import type {
+  BridgeRule,
+  ExtraPort,
+  FirewallRules,
+  HostService,
+  NamedCaller,
+  PortRule,
+} from '#plan/core/node/firewall-rules.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { type NodePort, portTableOf } from '#plan/network/ports/port-table.ts';
 import { ownUsersOf } from '#plan/network/ports/port-users.ts';
@@ -19,7 +28,10 @@ export function rangeOf({ isNodeDeleted, range, view }: PacketFilterSnapshot): s
   return view.known && view.value.conflict === undefined && !isNodeDeleted ? range : undefined;
 }
 
-/** Returns the bridges: while the engine does not respond, its last ones. Undefined if only the table of a previous agent knows them. */
+/**
+ * Returns the bridges: while the engine does not respond, its last ones. Undefined if only the table of a previous
+ * agent knows them.
+ */
 export function networksOf({ networks, packetFilter }: NodeSnapshot): readonly UnitNetwork[] | undefined {
   return networks.known ? networks.value : packetFilter?.lastNetworks;
 }
@@ -54,7 +66,10 @@ export function desiredRulesOf(observed: NodeSnapshot, packetFilter: PacketFilte
 }
 
 /** Returns the rule for a row of the port table; undefined if the port gets none. */
-function portRuleOf({ access, address, owner, port, state }: NodePort, caddyPort: number | undefined): PortRule | undefined {
+function portRuleOf(
+  { access, address, owner, port, state }: NodePort,
+  caddyPort: number | undefined,
+): PortRule | undefined {
   // The rules for containers on the host network go by their cgroup: see `hostServicesOf`.
   if (state === 'refused' || access === 'shared' || owner.program === 'host_container') return undefined;
   const listener = owner.program === 'sidecar' ? 'sidecar' : 'app';
@@ -81,7 +96,9 @@ function valuesByKey<T>(entries: Iterable<readonly [string, T]>): T[] {
 }
 
 function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[]): BridgeRule[] {
-  const internal = new Set([...snapshot.assignments, ...snapshot.leaving].flatMap(({ run, service }) => (run?.internal ? [service] : [])));
+  const internal = new Set(
+    [...snapshot.assignments, ...snapshot.leaving].flatMap(({ run, service }) => (run?.internal ? [service] : [])),
+  );
   const rules = networks.flatMap(({ bridge, gateway, ipv6, service, subnet }): BridgeRule[] => {
     if (bridge === undefined) return [];
     const [namesPort, sidecar] = [namesPortOf(snapshot, service), ipv6 && networkOf(snapshot, service)?.gateway];
@@ -92,10 +109,16 @@ function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[])
   return rules.sort((a, b) => (a.bridge < b.bridge ? -1 : 1));
 }
 
-/** Returns the ports of the machine that a build reaches: DNS, and those at which a registry or a mirror in the cluster may listen. */
+/**
+ * Returns the ports of the machine that a build reaches: DNS, and those at which a registry or a mirror in the cluster
+ * may listen.
+ */
 function portsForBuilds({ assignments, caddy, ownPorts }: NodeSnapshot): number[] {
   const ofRoutes = caddy.table && caddy.mode !== 'off' ? caddyAddressesOf(caddy.table, caddy).map(portOf) : [];
-  const ofApps = assignments.flatMap((one) => [...claimedPortsOf(one), ...(one.mesh.streams ?? []).map(({ listen }) => listen)]);
+  const ofApps = assignments.flatMap((one) => [
+    ...claimedPortsOf(one),
+    ...(one.mesh.streams ?? []).map(({ listen }) => listen),
+  ]);
   const ports = [53, ...ofRoutes.filter(Number.isInteger), ...ofApps.filter((port) => !ownPorts?.has(port))];
   return [...new Set(ports)].sort((a, b) => a - b);
 }
@@ -104,7 +127,10 @@ function portsForBuilds({ assignments, caddy, ownPorts }: NodeSnapshot): number[
 function namesPortOf({ mesh, nowMs, packetFilter }: NodeSnapshot, service: string): number | undefined {
   if (!packetFilter || rangeOf(packetFilter) === undefined) return undefined;
   const { namesPorts } = packetFilter;
-  return namesPorts.get(meshProcessOf(mesh.isolation, service)) ?? (isOnTrial(service, nowMs) ? [...namesPorts.values()][0] : undefined);
+  return (
+    namesPorts.get(meshProcessOf(mesh.isolation, service)) ??
+    (isOnTrial(service, nowMs) ? [...namesPorts.values()][0] : undefined)
+  );
 }
 
 function callerOf(snapshot: NodeSnapshot, service: string): NamedCaller | undefined {
@@ -113,12 +139,22 @@ function callerOf(snapshot: NodeSnapshot, service: string): NamedCaller | undefi
 }
 
 /** Returns the rules for each cgroup. One without an assignment stays a stranger: its container may still run. */
-function hostServicesOf(snapshot: NodeSnapshot, { cgroups }: PacketFilterSnapshot, table: readonly NodePort[]): HostService[] {
-  const onHost = [...snapshot.assignments, ...snapshot.leaving].filter((one) => one.run?.network === 'host' && needsMesh(snapshot, one));
-  const byCgroup = Map.groupBy(onHost, ({ service }) => cgroupNameOf(tableOf(snapshot.clusterId, snapshot.nodeId), service));
+function hostServicesOf(
+  snapshot: NodeSnapshot,
+  { cgroups }: PacketFilterSnapshot,
+  table: readonly NodePort[],
+): HostService[] {
+  const onHost = [...snapshot.assignments, ...snapshot.leaving].filter(
+    (one) => one.run?.network === 'host' && needsMesh(snapshot, one),
+  );
+  const byCgroup = Map.groupBy(onHost, ({ service }) =>
+    cgroupNameOf(tableOf(snapshot.clusterId, snapshot.nodeId), service),
+  );
   const services = [...(cgroups?.known ? cgroups.value : [])].map(([name, cgroup]) => {
     const own = byCgroup.get(name) ?? [];
-    const rows = table.filter(({ owner: { assignment }, state }) => assignment && own.includes(assignment) && state !== 'refused');
+    const rows = table.filter(
+      ({ owner: { assignment }, state }) => assignment && own.includes(assignment) && state !== 'refused',
+    );
     const portsOf = (program: NodePort['owner']['program']) =>
       rows.flatMap(({ address, owner, port }) => (owner.program === program ? [{ address, port }] : []));
     const caller = own[0] && callerOf(snapshot, own[0].service);

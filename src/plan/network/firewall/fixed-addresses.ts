@@ -1,5 +1,7 @@
-// Plans the translation of `fixed_addresses`: such an address leads to its service, and is the source of that service's calls. Pure.
-// Guarantees: only containers of the same stack on the same network notice a fixed address, so a stack can take no address from others.
+// Plans the translation of `fixed_addresses`: such an address leads to its service, and is the source of that service's
+// calls. Pure.
+// Guarantees: only containers of the same stack on the same network notice a fixed address, so a stack can take no
+// address from others.
 import { parseCalledName } from '#model/core/address.ts';
 import type { ServiceAddress } from '#model/core/generated.ts';
 import { joinedNetworksOf } from '#model/network/defaults.ts';
@@ -18,7 +20,10 @@ export function fixedAddressesIn(records: readonly ServiceAddress[]): FixedAddre
   return found.sort((a, b) => (`${a.service} ${a.address}` < `${b.service} ${b.address}` ? -1 : 1));
 }
 
-/** Adds the fixed addresses to the rules. `sourcesOf`: the subnets of a service on this node, and its addresses on others. */
+/**
+ * Adds the fixed addresses to the rules. `sourcesOf`: the subnets of a service on this node, and its addresses on
+ * others.
+ */
 export function withFixedAddresses(
   rules: LocalCallRules,
   { addresses, fixedAddresses = [] }: PacketFilterSnapshot,
@@ -35,7 +40,12 @@ export function withFixedAddresses(
       const { part, port, service: called, udp: isUdp = false } = parseCalledName(name);
       return called === service && part === undefined && port !== undefined ? [{ port, to, isUdp }] : [];
     });
-    redirects.push({ addresses: [address], callers: bridges, ports: ports.sort((a, b) => (a.to < b.to ? -1 : 1)), refusedAt: virtual });
+    redirects.push({
+      addresses: [address],
+      callers: bridges,
+      ports: ports.sort((a, b) => (a.to < b.to ? -1 : 1)),
+      refusedAt: virtual,
+    });
     if (sources.length > 0) fixedSources.push({ address, sources, targets: bridges });
   }
   return { ...rules, routes, redirects, fixedSources };

@@ -16,7 +16,8 @@ import { tableScript } from '#plan/network/nftables/table.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 
 const planFilter = (snapshot: NodeSnapshot) => planPacketFilter(snapshot, localInstancesOf(snapshot));
-const probeOf = (snapshot: NodeSnapshot, turn: number) => localProbesOf(snapshot, localInstancesOf(snapshot), () => turn)?.get(nodeId);
+const probeOf = (snapshot: NodeSnapshot, turn: number) =>
+  localProbesOf(snapshot, localInstancesOf(snapshot), () => turn)?.get(nodeId);
 const { nodeId } = nodeState();
 
 const address = '10.210.0.66';
@@ -24,7 +25,8 @@ const networks = [
   { name: 'web', service: 'web', bridge: 'br-web', subnet: '10.210.0.0/26', gateway: '10.210.0.1' },
   { name: 'db', service: 'db', bridge: 'br-db', subnet: '10.210.0.64/26', gateway: '10.210.0.65' },
 ];
-const db = (change: Partial<Assignment> = {}): Assignment => assignment('db-0', { service: 'db', protocol: 'tcp', ...change });
+const db = (change: Partial<Assignment> = {}): Assignment =>
+  assignment('db-0', { service: 'db', protocol: 'tcp', ...change });
 const here = (id: string, phase: CalledInstance['phase'] = 'ready'): CalledInstance => ({ id, node: nodeId, phase });
 const tcp = { isEveryPort: false, protocol: 'tcp', port: 5432, extra: [] };
 const remote = '10.213.0.2';
@@ -41,7 +43,10 @@ const called = (instances: CalledInstance[], change: Partial<CalledService> = {}
   prefersNear: false,
   ...change,
 });
-const local = (instances: CalledInstance[], change: Partial<CalledService> = {}): NonNullable<PacketFilterSnapshot['local']> => ({
+const local = (
+  instances: CalledInstance[],
+  change: Partial<CalledService> = {},
+): NonNullable<PacketFilterSnapshot['local']> => ({
   callers: new Map([['db', ['web']]]),
   services: new Map([['db', called(instances, change)]]),
   isListed: true,
@@ -84,7 +89,8 @@ function node(
 }
 
 const rulesOf = (snapshot: NodeSnapshot): FirewallRules =>
-  planFilter(snapshot).actions.find((one) => one.kind === 'write_packet_filter')?.rules ?? assert.fail('no rules are written');
+  planFilter(snapshot).actions.find((one) => one.kind === 'write_packet_filter')?.rules ??
+  assert.fail('no rules are written');
 
 function wayOf(snapshot: NodeSnapshot): string {
   const script = tableScript('t', rulesOf(snapshot));
@@ -98,7 +104,10 @@ const exited = { docker: { known: true, value: [unit('db-0', { address, state: '
 
 test('a call stays in the kernel only if everything about its target is known; open calls end only with their permission', () => {
   assert.equal(wayOf(node()), 'kernel, open calls continue');
-  assert.equal(wayOf(node({ engines: { docker: { known: false, reason: 'it restarts' } } })), 'kernel, open calls continue');
+  assert.equal(
+    wayOf(node({ engines: { docker: { known: false, reason: 'it restarts' } } })),
+    'kernel, open calls continue',
+  );
   const toSidecar = {
     'an instance on a node without WireGuard': node({}, { local: local([here('db-0'), elsewhere()]) }),
     'an unreadable instance': node({}, { local: local([here('db-0')], { hasUnreadable: true }) }),
@@ -111,7 +120,8 @@ test('a call stays in the kernel only if everything about its target is known; o
     'lost test packets': node({}, { blockedNodes: [nodeId] }),
     'no virtual address': node({}, { addresses: new Map() }),
   };
-  for (const [why, snapshot] of Object.entries(toSidecar)) assert.equal(wayOf(snapshot), 'sidecar, open calls continue', why);
+  for (const [why, snapshot] of Object.entries(toSidecar))
+    assert.equal(wayOf(snapshot), 'sidecar, open calls continue', why);
   const ending = {
     mtls_required: withDb({ mesh: { ...db().mesh, needs_sidecars: true } }),
     "the node's policy": node({ policy: { local_calls: false } }),
@@ -136,7 +146,10 @@ test('test packets go from a running caller, take turns, and continue while call
     const change: Partial<NodeSnapshot> = {
       assignments: [db(), ...callers.map((id) => assignment(id))],
       engines: { docker: { known: true, value: units } },
-      memory: new Map([['db/db-0', { address }], ...callers.map((id) => [`web/${id}`, { address: '10.210.0.2' }] as const)]),
+      memory: new Map([
+        ['db/db-0', { address }],
+        ...callers.map((id) => [`web/${id}`, { address: '10.210.0.2' }] as const),
+      ]),
     };
     return node(change, filter, { table: 'current', written: { rules: rulesOf(node(change, filter)) } });
   };
@@ -144,10 +157,16 @@ test('test packets go from a running caller, take turns, and continue while call
   assert.deepEqual(probeOf(blocked, 0), { source: 'web', target: 'db', pid: 10, address });
   assert.deepEqual(localCallsProblem(blocked)?.details, { cause: 'dropped' });
   assert.equal(localCallsProblem(running(['web-0'])), undefined);
-  assert.deepEqual(new Set([0, 1, 2].map((turn) => probeOf(running(['web-0', 'web-1']), turn)?.pid)), new Set([10, 11]));
+  assert.deepEqual(
+    new Set([0, 1, 2].map((turn) => probeOf(running(['web-0', 'web-1']), turn)?.pid)),
+    new Set([10, 11]),
+  );
   assert.equal(probeOf(running([]), 0), undefined);
   const many = running(['web-0', 'web-1', 'web-2', 'web-3']);
-  const inStacks = { ...many, assignments: many.assignments.map((one) => ({ ...one, stack: one.instance_id === 'web-3' ? 'b' : 'a' })) };
+  const inStacks = {
+    ...many,
+    assignments: many.assignments.map((one) => ({ ...one, stack: one.instance_id === 'web-3' ? 'b' : 'a' })),
+  };
   assert.equal(probeOf(inStacks, 1)?.pid, 13, 'the second turn is that of another stack');
   const apart = running(['web-0'], { local: local([elsewhere()]), ranges: ranges(), blockedNodes: ['other'] });
   assert.equal(localProbesOf(apart, localInstancesOf(apart), () => 0)?.get('other')?.address, remote);
@@ -155,7 +174,8 @@ test('test packets go from a running caller, take turns, and continue while call
 });
 
 test("Docker's chains are neither changed nor restored if its backend is nftables, or while it does not respond", () => {
-  const kinds = (snapshot: NodeSnapshot) => planFilter(snapshot).actions.filter(({ key }) => key === 'local-calls').length;
+  const kinds = (snapshot: NodeSnapshot) =>
+    planFilter(snapshot).actions.filter(({ key }) => key === 'local-calls').length;
   for (const stale of [{ forwarding: 'closed' }, { isDockerFlushed: true }] as const) {
     const value = withoutDockerChains({ table: 'absent', isLocal: false, ...stale });
     assert.equal(kinds(node({}, {}, stale)), 1);
@@ -172,17 +192,36 @@ test('only a container of a stack is reached at every port, and over UDP', () =>
 });
 
 test('without the store the rules stay, but lead to no container that has ended', () => {
-  const view = { table: 'current', isLocal: true, written: { rules: rulesOf(node()), range: '10.211.0.0/16' } } as const;
+  const view = {
+    table: 'current',
+    isLocal: true,
+    written: { rules: rulesOf(node()), range: '10.211.0.0/16' },
+  } as const;
   assert.deepEqual(planFilter(node({ trustLevel: 'frozen' }, {}, view)).actions, []);
   assert.equal(wayOf(node({ trustLevel: 'frozen', engines: exited }, {}, view)), 'sidecar, open calls continue');
 });
 
 test('the kernel allows no caller that the sidecars refuse, and none for which a policy is strict', () => {
   const callers = (policies: Partial<MTLSPolicy>[], change: Partial<CallRules> = {}, previous: string[] = []) => {
-    const whole = policies.map((one, at) => ({ policy_id: `p${at}`, source_service: 'web', target_service: 'db', ...one }));
-    const rules = { environment: 'prod', meshAccess: 'allow', networksOf: () => [], hasUnknown: false, ...change } as const;
+    const whole = policies.map((one, at) => ({
+      policy_id: `p${at}`,
+      source_service: 'web',
+      target_service: 'db',
+      ...one,
+    }));
+    const rules = {
+      environment: 'prod',
+      meshAccess: 'allow',
+      networksOf: () => [],
+      hasUnknown: false,
+      ...change,
+    } as const;
     const all = whole.map((one): MTLSPolicy => ({ ...one, environment: rules.environment }));
-    const found = callersAfter(new Map([['db', previous]]), { here: ['db', 'web'], elsewhere: ['cron'] }, { ...rules, policies: all });
+    const found = callersAfter(
+      new Map([['db', previous]]),
+      { here: ['db', 'web'], elsewhere: ['cron'] },
+      { ...rules, policies: all },
+    );
     assert.ok(!found.get('cron')?.includes('cron'), 'a pair of other nodes');
     return found.get('db')?.filter((source) => source !== 'db');
   };
@@ -190,7 +229,9 @@ test('the kernel allows no caller that the sidecars refuse, and none for which a
   assert.deepEqual(callers([{ access: 'deny' }]), ['cron']);
   assert.deepEqual(callers([{ access: 'deny' }], { environment: 'dev' }), ['cron']);
   assert.deepEqual(callers([{ access: 'allow', target_service: '*' }], { meshAccess: 'deny' }), ['web']);
-  assert.deepEqual(callers([], { meshAccess: 'deny', networksOf: (name) => (name === 'cron' ? [] : ['back']) }), ['web']);
+  assert.deepEqual(callers([], { meshAccess: 'deny', networksOf: (name) => (name === 'cron' ? [] : ['back']) }), [
+    'web',
+  ]);
   assert.deepEqual(callers([{ mode: 'strict', mtls_required: false }]), ['cron']);
   assert.deepEqual(callers([{ access: 'allow', mode: 'disabled', mtls_required: false }], { meshAccess: 'deny' }), []);
   assert.deepEqual(callers([], { hasUnknown: true }, ['web']), ['web']);
@@ -198,13 +239,23 @@ test('the kernel allows no caller that the sidecars refuse, and none for which a
 });
 
 test('a container on another node has ports only if its service is known, and needs no sidecars', () => {
-  const record = { instance_id: 'db-1', service: 'db', node_id: 'other', ip: '10.0.0.1', port: 1, state: 'ready' } as const;
+  const record = {
+    instance_id: 'db-1',
+    service: 'db',
+    node_id: 'other',
+    ip: '10.0.0.1',
+    port: 1,
+    state: 'ready',
+  } as const;
   const routed: ServiceInstance = { ...record, container_address: remote, container_port: 5432 };
   const spec = { protocol: 'tcp', ports: {} } as const;
   assert.deepEqual(calledServiceOf(nodeId, [routed, { ...routed, state: 'gone' }], { spec }), called([elsewhere()]));
   for (const target of [{}, { spec: { ...spec, mtls_required: true } }] as const)
     assert.equal(calledServiceOf(nodeId, [routed], target)?.instances[0]?.ports, undefined);
-  assert.equal(calledServiceOf(nodeId, [{ ...routed, state: 'unhealthy', reason_code: 'node_lost' }])?.instances[0]?.phase, 'lost');
+  assert.equal(
+    calledServiceOf(nodeId, [{ ...routed, state: 'unhealthy', reason_code: 'node_lost' }])?.instances[0]?.phase,
+    'lost',
+  );
   assert.equal(calledServiceOf(nodeId, [record, undefined])?.hasUnreadable, true);
   assert.equal(calledServiceOf(nodeId, []), undefined);
 });
@@ -212,12 +263,16 @@ test('a container on another node has ports only if its service is known, and ne
 test("a name leads to another node only over a direct path, from and to addresses in the nodes' own ranges", () => {
   const ways = (filter: Partial<PacketFilterSnapshot>): string => {
     const { bridges, routes } =
-      rulesOf(node({}, { local: local([here('db-0'), elsewhere()]), ranges: ranges(), ...filter })).localCalls ?? assert.fail();
+      rulesOf(node({}, { local: local([here('db-0'), elsewhere()]), ranges: ranges(), ...filter })).localCalls ??
+      assert.fail();
     return `name: ${routes.flatMap(({ others }) => others.map((to) => to.address)).join()}; address: ${bridges['br-web']?.remoteTargets.join() ?? ''}`;
   };
   assert.equal(ways({}), `name: ${address},${remote}; address: ${remote}`);
   assert.equal(ways({ blockedNodes: ['other'] }), `name: ; address: ${remote}`);
-  assert.equal(ways({ local: local([here('db-0'), elsewhere()], { prefersNear: true }) }), `name: ; address: ${remote}`);
+  assert.equal(
+    ways({ local: local([here('db-0'), elsewhere()], { prefersNear: true }) }),
+    `name: ; address: ${remote}`,
+  );
   assert.equal(ways({ ranges: ranges(false) }), 'name: ; address: ');
   assert.equal(ways({ ranges: { ...ranges(), own: '10.214.0.0/19' } }), 'name: ; address: ');
   assert.equal(ways({ local: local([elsewhere({ address: '10.210.0.2' })]) }), 'name: ; address: ');
@@ -229,11 +284,23 @@ test('a call from another node ends with its permission, and a restarted agent k
     rulesOf(node({}, { local: one, ranges: ranges() })),
   );
   assert.ok(allowing && denying && endsCalls(allowing, rulesOf(node())));
-  const work = localInstancesOf(node({ engines: { docker: { known: true, value: [unit('db-0', { address, pid: 9 }, 'db')] } } }));
-  const connection = { protocol: 'tcp', caller: remote, target: address, callerPort: 1, targetPort: 2, peer: `${remote}:1` } as const;
+  const work = localInstancesOf(
+    node({ engines: { docker: { known: true, value: [unit('db-0', { address, pid: 9 }, 'db')] } } }),
+  );
+  const connection = {
+    protocol: 'tcp',
+    caller: remote,
+    target: address,
+    callerPort: 1,
+    targetPort: 2,
+    peer: `${remote}:1`,
+  } as const;
   assert.deepEqual([...refusedConnections({ networks, rules: allowing, work }, [connection])], []);
   assert.deepEqual([...refusedConnections({ networks, rules: denying, work }, [connection])], [[9, [connection.peer]]]);
-  assert.deepEqual(planFilter(node({}, { local: { ...withCaller, isListed: false } }, { table: 'changed' })).actions, []);
+  assert.deepEqual(
+    planFilter(node({}, { local: { ...withCaller, isListed: false } }, { table: 'changed' })).actions,
+    [],
+  );
 });
 
 test('in a stack without a ready instance, a name leads to the running container, or is refused: never to the sidecar', () => {
@@ -255,13 +322,22 @@ test('outside of stacks, only the declared ports of a container with a grant can
   const portsWith = (change: Partial<Assignment>) => rulesOf(withDb(change)).localCalls?.bridges['br-db']?.onlyPorts;
   const run = { ...db().run, privileged: true };
   assert.deepEqual(portsWith({ run }), [db().app?.container_port]);
-  assert.deepEqual([portsWith({}), portsWith({ run, mesh: { ...db().mesh, every_port: true } })], [undefined, undefined]);
+  assert.deepEqual(
+    [portsWith({}), portsWith({ run, mesh: { ...db().mesh, every_port: true } })],
+    [undefined, undefined],
+  );
 });
 
 test('only the own stack notices a fixed address', () => {
   const rulesWith = (stack: string) => {
     const fixedAddresses = fixedAddressesIn([
-      { address: '10.211.0.7', service: 'db', stack: 'shop', networks: ['shared'], fixed_addresses: { shared: '8.8.8.8' } },
+      {
+        address: '10.211.0.7',
+        service: 'db',
+        stack: 'shop',
+        networks: ['shared'],
+        fixed_addresses: { shared: '8.8.8.8' },
+      },
       { address: '10.211.0.8', service: 'web', stack, networks: ['shared'] },
     ]);
     const { fixedSources, redirects, routes } = rulesOf(node({}, { fixedAddresses })).localCalls ?? assert.fail();
@@ -273,7 +349,9 @@ test('only the own stack notices a fixed address', () => {
 
 test('a fixed address leads each port to one address, even while its service has subsets', () => {
   const fixedAddresses = [{ address: '8.8.8.8', service: 'db', members: ['db', 'web'] }];
-  const addresses = new Map(['db', 'db:8008', 'db.0:8008', 'db.primary:8008'].map((name, at) => [name, `10.211.0.${7 + at}`]));
+  const addresses = new Map(
+    ['db', 'db:8008', 'db.0:8008', 'db.primary:8008'].map((name, at) => [name, `10.211.0.${7 + at}`]),
+  );
   const { redirects } = rulesOf(node({}, { addresses, fixedAddresses })).localCalls ?? assert.fail();
   assert.deepEqual(redirects.at(-1)?.ports, [{ port: 8008, to: '10.211.0.8', isUdp: false }]);
 });
@@ -281,7 +359,10 @@ test('a fixed address leads each port to one address, even while its service has
 test('a refused call is reported only while the rules refuse it', () => {
   const noted = [address, remote].map((target) => ({ caller: '10.210.0.2', target }));
   assert.deepEqual(stillRefused(rulesOf(node()), networks, noted), [{ source: 'web', address: remote }]);
-  assert.deepEqual(stillRefused(rulesOf(node({}, { local: local([elsewhere()]), ranges: ranges() })), networks, noted), []);
+  assert.deepEqual(
+    stillRefused(rulesOf(node({}, { local: local([elsewhere()]), ranges: ranges() })), networks, noted),
+    [],
+  );
 });
 
 test('a drain counts the open TCP connections of both listings, and one while the rules lead to the instance', () => {
@@ -295,12 +376,20 @@ test('a drain counts the open TCP connections of both listings, and one while th
       `udp      17 29 ${tuples.replace(' src=', ' zone-orig=7 [UNREPLIED] src=')} mark=1073741824 use=1`,
     ].join('\n'),
   );
-  const call = { caller: '10.210.0.2', target: address, callerPort: 40_000, targetPort: 5432, peer: '10.210.0.65:40001' };
+  const call = {
+    caller: '10.210.0.2',
+    target: address,
+    callerPort: 40_000,
+    targetPort: 5432,
+    peer: '10.210.0.65:40001',
+  };
   assert.deepEqual(
     connections,
     ['tcp', 'tcp', 'udp'].map((protocol) => ({ protocol, ...call })),
   );
-  const [before, after] = [node(), withDb({ desired: 'draining' })].map((one) => node({}, {}, { written: { rules: rulesOf(one) } }));
+  const [before, after] = [node(), withDb({ desired: 'draining' })].map((one) =>
+    node({}, {}, { written: { rules: rulesOf(one) } }),
+  );
   assert.ok(before && after);
   const work = { memory: { address } };
   assert.deepEqual(
@@ -316,6 +405,7 @@ test('a drain gives the callers on other nodes three seconds to change their rul
   ]);
   const filter = { local: { ...local([]), services }, ranges: ranges() };
   const snapshot = node({}, filter, { table: 'current', written: { rules: rulesOf(node({}, filter)) } });
-  const countAt = (ms: number): number => localInbound(snapshot, { memory: { address, drainingSinceMs: 1000 } }, [], ms);
+  const countAt = (ms: number): number =>
+    localInbound(snapshot, { memory: { address, drainingSinceMs: 1000 } }, [], ms);
   assert.deepEqual([countAt(3999), countAt(4000)], [1, 0]);
 });

@@ -1,6 +1,8 @@
-// Plans which calls between containers stay in the kernel, on this node and over WireGuard, and which open ones end. Pure.
-// Guarantees: if anything about a target is unknown, new calls to its name go to the sidecar. An open call continues while the policies
-// allow it, even if its target drains or gets instances elsewhere. No call reaches a port for HTTP or gRPC past the sidecars.
+// Plans which calls between containers stay in the kernel, on this node and over WireGuard, and which open ones end.
+// Pure.
+// Guarantees: if anything about a target is unknown, new calls to its name go to the sidecar. An open call continues
+// while the policies allow it, even if its target drains or gets instances elsewhere. No call reaches a port for HTTP
+// or gRPC past the sidecars.
 import { calledName } from '#model/core/address.ts';
 import { driversThat } from '#model/core/drivers.ts';
 import { hostAccessOf } from '#plan/grants/host-access.ts';
@@ -10,23 +12,42 @@ import { drainAtLeastMs, type LocalInstance } from '#plan/core/node/local-instan
 import { type NodeAction, type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
 import { type AddressPair, type LocalConnection, networkAt } from './local-connections.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
-import type { BridgeCalls, Destination, LocalRoute, FirewallRules, LocalCallRules } from '#plan/core/node/firewall-rules.ts';
+import type {
+  BridgeCalls,
+  Destination,
+  LocalRoute,
+  FirewallRules,
+  LocalCallRules,
+} from '#plan/core/node/firewall-rules.ts';
 import type { ContainerPorts, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
-import { type Container, containerPortsOf, containersElsewhere, containersHere, namedContainers, type ServiceHere } from './containers.ts';
+import {
+  type Container,
+  containerPortsOf,
+  containersElsewhere,
+  containersHere,
+  namedContainers,
+  type ServiceHere,
+} from './containers.ts';
 import { withFixedAddresses } from './fixed-addresses.ts';
 
-/** Plans to restore Docker's chains, and to let its rules pass calls between bridges, before the first container starts. */
+/**
+ * Plans to restore Docker's chains, and to let its rules pass calls between bridges, before the first container starts.
+ */
 export function planDockerRule({ engines, packetFilter, policy, trustLevel }: NodeSnapshot): NodeAction[] {
   // Only Docker knows whether it uses these chains.
   if (driversThat(({ isContainer }) => isContainer).some((driver) => engines[driver]?.known === false)) return [];
   if (packetFilter?.view.known && packetFilter.view.value.isDockerFlushed && !packetFilter.isNodeDeleted)
     return [{ kind: 'restore_docker_chains', key: 'local-calls', reason: 'another program removed them' }];
-  const isClosed = packetFilter?.view.known && packetFilter.view.value.forwarding === 'closed' && !packetFilter.isNodeDeleted;
-  if (!isClosed || trustLevel === 'waiting' || policy.local_calls === false || !packetFilter.lastNetworks?.length) return [];
+  const isClosed =
+    packetFilter?.view.known && packetFilter.view.value.forwarding === 'closed' && !packetFilter.isNodeDeleted;
+  if (!isClosed || trustLevel === 'waiting' || policy.local_calls === false || !packetFilter.lastNetworks?.length)
+    return [];
   return [{ kind: 'allow_local_calls', key: 'local-calls', reason: 'Docker drops packets between its bridges' }];
 }
 
-/** Returns the rules for calls from and to `networks`. `hasNames`: whether the virtual addresses belong to this machine. */
+/**
+ * Returns the rules for calls from and to `networks`. `hasNames`: whether the virtual addresses belong to this machine.
+ */
 export function localCallRulesOf(
   snapshot: NodeSnapshot,
   packetFilter: PacketFilterSnapshot,
@@ -41,8 +62,12 @@ export function localCallRulesOf(
   const usable = networks.filter(({ service }) => !snapshot.mesh.barred.has(service));
   const own = Map.groupBy(usable, ({ service }) => service);
   const bridgesOf = (service: string): string[] => (own.get(service) ?? []).flatMap(({ bridge }) => bridge ?? []);
-  const routed = new Set(usable.flatMap(({ bridge, gateway }) => (ranges?.own && isInRange(ranges.own, gateway) ? [bridge] : [])));
-  const elsewhere = new Map([...(local?.services.keys() ?? [])].map((service) => [service, containersElsewhere(packetFilter, service)]));
+  const routed = new Set(
+    usable.flatMap(({ bridge, gateway }) => (ranges?.own && isInRange(ranges.own, gateway) ? [bridge] : [])),
+  );
+  const elsewhere = new Map(
+    [...(local?.services.keys() ?? [])].map((service) => [service, containersElsewhere(packetFilter, service)]),
+  );
   const addressesOf = (containers: readonly Container[] = []): string[] => containers.map(({ address }) => address);
   const callsOf = (bridge: string): BridgeCalls =>
     (rules.bridges[bridge] ??= { callers: [], remoteCallers: [], remoteTargets: [], sidecarPorts: [] });
@@ -55,7 +80,12 @@ export function localCallRulesOf(
     const onlyPorts = here.work.some(hasGrantedPorts) ? portsOf(declared).map(({ port }) => port) : undefined;
     for (const bridge of bridgesOf(service)) {
       const remoteCallers = routed.has(bridge) ? sources.flatMap((source) => addressesOf(elsewhere.get(source))) : [];
-      Object.assign(callsOf(bridge), { callers: callers.filter((other) => other !== bridge), remoteCallers, sidecarPorts, onlyPorts });
+      Object.assign(callsOf(bridge), {
+        callers: callers.filter((other) => other !== bridge),
+        remoteCallers,
+        sidecarPorts,
+        onlyPorts,
+      });
     }
     for (const bridge of callers) if (routed.has(bridge)) callsOf(bridge).remoteTargets.push(...addressesOf(remote));
     // A bridge cannot forward a translated call to itself.
@@ -65,9 +95,16 @@ export function localCallRulesOf(
     const all = addressesOf([...containersHere(snapshot, here), ...remote]);
     const ports = sidecarPorts.map((port) => ({ port, to: addresses.get(calledName({ service, port })) ?? address }));
     if (all.length > 0 && ports.length > 0) rules.redirects.push({ addresses: all, callers: others, ports });
-    const named = view.known && view.value.forwarding === 'open' ? namedContainers(snapshot, packetFilter, service, here) : undefined;
-    const from = named?.some(({ node }) => node !== snapshot.nodeId) ? others.filter((bridge) => routed.has(bridge)) : others;
-    const ways = named && (named.every(({ ports }) => ports?.isEveryPort) ? everyPort(named, sidecarPorts) : mappedPorts(named, declared));
+    const named =
+      view.known && view.value.forwarding === 'open'
+        ? namedContainers(snapshot, packetFilter, service, here)
+        : undefined;
+    const from = named?.some(({ node }) => node !== snapshot.nodeId)
+      ? others.filter((bridge) => routed.has(bridge))
+      : others;
+    const ways =
+      named &&
+      (named.every(({ ports }) => ports?.isEveryPort) ? everyPort(named, sidecarPorts) : mappedPorts(named, declared));
     if (ways && from.length > 0 && (ways.isEveryPort || destinationsOf(ways).length > 0))
       rules.routes.push({ address, callers: from, ...ways });
   }
@@ -80,7 +117,10 @@ export function localCallRulesOf(
 
 const destinationsOf = ({ others, ports }: Ways): Destination[] => [...others, ...ports.flatMap(({ to }) => to)];
 
-/** Checks whether the rules pass calls to a bridge. `caller`: another bridge, or the address of a container on another node. */
+/**
+ * Checks whether the rules pass calls to a bridge. `caller`: another bridge, or the address of a container on another
+ * node.
+ */
 function allowsCall(rules: FirewallRules | undefined, caller: string, target = ''): boolean {
   const { callers = [], remoteCallers = [] } = rules?.localCalls?.bridges[target] ?? {};
   return callers.includes(caller) || remoteCallers.includes(caller);
@@ -95,16 +135,25 @@ export function endsCalls(previous: FirewallRules, rules: FirewallRules): boolea
 
 type Ways = Pick<LocalRoute, 'isEveryPort' | 'others' | 'ports'>;
 
-/** Checks whether a grant covers only the declared ports of a container. A deployer can write a policy, and must not open others with it. */
+/**
+ * Checks whether a grant covers only the declared ports of a container. A deployer can write a policy, and must not
+ * open others with it.
+ */
 function hasGrantedPorts({ assignment: { mesh, run } }: LocalInstance): boolean {
   return mesh.every_port !== true && run !== undefined && hostAccessOf(run).length > 0;
 }
 
 function portsOf(declared: readonly ContainerPorts[]): ContainerPorts['extra'] {
-  return declared.flatMap(({ extra, port, protocol = 'tcp' }) => [...(port === undefined ? [] : [{ port, protocol }]), ...extra]);
+  return declared.flatMap(({ extra, port, protocol = 'tcp' }) => [
+    ...(port === undefined ? [] : [{ port, protocol }]),
+    ...extra,
+  ]);
 }
 
-/** Returns the ports that any revision declares as HTTP or gRPC. They stay with the sidecars, which set the caller's identity. */
+/**
+ * Returns the ports that any revision declares as HTTP or gRPC. They stay with the sidecars, which set the caller's
+ * identity.
+ */
 function portsByRequest(declared: readonly ContainerPorts[]): number[] {
   const ports = portsOf(declared).filter(({ protocol }) => protocol === 'http' || protocol === 'grpc');
   return [...new Set(ports.map(({ port }) => port))].sort((a, b) => a - b);
@@ -126,23 +175,32 @@ function mappedPorts(containers: readonly Container[], declared: readonly Contai
     ({ port }) => port,
   );
   const at = (port: number): Destination[] =>
-    containers.filter(({ ports }) => ports?.extra.some((other) => other.port === port)).map(({ address }) => ({ address }));
+    containers
+      .filter(({ ports }) => ports?.extra.some((other) => other.port === port))
+      .map(({ address }) => ({ address }));
   const ports = [...extra]
     .sort(([a], [b]) => a - b)
     .map(([port, all]) => ({ port, to: all.every(({ protocol }) => protocol === 'tcp') ? at(port) : [] }));
   const isTcp = declared.every(({ protocol }) => protocol === 'tcp');
-  const others = containers.flatMap(({ address, ports: { port } = {} }) => (isTcp && port !== undefined ? [{ address, port }] : []));
+  const others = containers.flatMap(({ address, ports: { port } = {} }) =>
+    isTcp && port !== undefined ? [{ address, port }] : [],
+  );
   return { ports, others, isEveryPort: false };
 }
 
 /** Checks whether the kernel may forward calls to a draining instance, which its sidecar does not count. */
 export function mayHaveLocalCalls({ packetFilter }: NodeSnapshot, { memory }: Pick<LocalInstance, 'memory'>): boolean {
-  return memory.address !== undefined && packetFilter?.view.known === true && packetFilter.view.value.forwarding !== undefined;
+  return (
+    memory.address !== undefined &&
+    packetFilter?.view.known === true &&
+    packetFilter.view.value.forwarding !== undefined
+  );
 }
 
 /**
- * Counts a draining instance's open TCP connections, and at least one while its name may lead new ones to it. Other nodes do not confirm
- * their rules, so they get `drainAtLeastMs`. `connections`: read after the snapshot, at `monotonicMs`.
+ * Counts a draining instance's open TCP connections, and at least one while its name may lead new ones to it. Other
+ * nodes do not confirm their rules, so they get `drainAtLeastMs`. `connections`: read after the snapshot, at
+ * `monotonicMs`.
  */
 export function localInbound(
   snapshot: NodeSnapshot,
@@ -154,11 +212,15 @@ export function localInbound(
   const rules = writtenRulesOf(snapshot);
   const { bridge = '' } = networkAt(snapshot.packetFilter?.lastNetworks ?? [], address) ?? {};
   const isCalledHere = !rules || rules.localCalls?.routes.flatMap(destinationsOf).some((to) => to.address === address);
-  const isCalledElsewhere = rules?.localCalls?.bridges[bridge]?.remoteCallers.length && monotonicMs - drainingSinceMs < drainAtLeastMs;
+  const isCalledElsewhere =
+    rules?.localCalls?.bridges[bridge]?.remoteCallers.length && monotonicMs - drainingSinceMs < drainAtLeastMs;
   return isCalledHere || isCalledElsewhere ? Math.max(1, open) : open;
 }
 
-/** Returns the peers of the connections that `rules` refuse, by the pid of the app. The rules alone may leave both ends waiting. */
+/**
+ * Returns the peers of the connections that `rules` refuse, by the pid of the app. The rules alone may leave both ends
+ * waiting.
+ */
 export function refusedConnections(
   { networks, rules, work }: { networks: readonly UnitNetwork[]; rules: FirewallRules; work: readonly LocalInstance[] },
   connections: readonly LocalConnection[],
@@ -183,7 +245,8 @@ export function stillRefused(
 ): RefusedCall[] {
   return calls.flatMap(({ caller, target }) => {
     const { bridge, service: source } = networkAt(networks, caller) ?? {};
-    if (bridge === undefined || source === undefined || allowsCall(rules, bridge, networkAt(networks, target)?.bridge)) return [];
+    if (bridge === undefined || source === undefined || allowsCall(rules, bridge, networkAt(networks, target)?.bridge))
+      return [];
     return rules?.localCalls?.bridges[bridge]?.remoteTargets.includes(target) ? [] : [{ source, address: target }];
   });
 }

@@ -28,7 +28,8 @@ const openStates = new Set(['SYN_RECV', 'ESTABLISHED', 'FIN_WAIT', 'CLOSE_WAIT']
 /** Parses the open connections of local calls from /proc/net/nf_conntrack, or from the output of `conntrack -L`. */
 export function parseLocalConnections(listing: string): LocalConnection[] {
   return listing.split('\n').flatMap((line): LocalConnection[] => {
-    const [, protocol, state = '', caller = '', callerPort, target = '', seenAs, targetPort, port, mark] = entry.exec(line) ?? [];
+    const [, protocol, state = '', caller = '', callerPort, target = '', seenAs, targetPort, port, mark] =
+      entry.exec(line) ?? [];
     if ((Number(mark) & Number(localMark)) === 0 || (protocol === 'tcp' && !openStates.has(state))) return [];
     const ports = { callerPort: Number(callerPort), targetPort: Number(targetPort) };
     return [{ protocol: protocol === 'tcp' ? 'tcp' : 'udp', caller, target, ...ports, peer: `${seenAs}:${port}` }];
@@ -44,13 +45,18 @@ export function networkAt(networks: readonly UnitNetwork[], address: string): Un
   });
 }
 
-/** Returns the connections from or to these networks, with their services. A container on another node has its address as its name. */
+/**
+ * Returns the connections from or to these networks, with their services. A container on another node has its address
+ * as its name.
+ */
 export function withServices(
   networks: readonly UnitNetwork[],
   connections: readonly LocalConnection[],
 ): { source: string; target: string; connection: LocalConnection }[] {
   return connections.flatMap((connection) => {
-    const [source, target] = [connection.caller, connection.target].map((address) => networkAt(networks, address)?.service);
+    const [source, target] = [connection.caller, connection.target].map(
+      (address) => networkAt(networks, address)?.service,
+    );
     // It belongs to another agent of the machine.
     if (source === undefined && target === undefined) return [];
     return [{ source: source ?? connection.caller, target: target ?? connection.target, connection }];

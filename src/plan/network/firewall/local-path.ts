@@ -1,4 +1,5 @@
-// Decides from test packets whether calls to the containers of a node stay in the kernel, or pass the sidecars (ADR 15). Pure.
+// Decides from test packets whether calls to the containers of a node stay in the kernel, or pass the sidecars (ADR
+// 15). Pure.
 // Guarantees: a single result changes no path.
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
@@ -9,11 +10,17 @@ import { networkAt } from './local-connections.ts';
 
 /** What the test packets to one node have shown so far. */
 export interface PathState {
-  /** At first calls take the kernel path: one that began in a sidecar would have the address of a gateway for as long as it lasts. */
+  /**
+   * At first calls take the kernel path: one that began in a sidecar would have the address of a gateway for as long as
+   * it lasts.
+   */
   isBlocked: boolean;
   /** How many results in a row have contradicted that. */
   doubts: number;
-  /** Counts the failures. It selects the pair of containers, so that an app with a firewall of its own does not decide for the node. */
+  /**
+   * Counts the failures. It selects the pair of containers, so that an app with a firewall of its own does not decide
+   * for the node.
+   */
   failures: number;
 }
 
@@ -43,8 +50,9 @@ export interface LocalProbe {
 }
 
 /**
- * Returns a test packet that the current table forwards, for each node that has one; undefined if the table is unknown. The next turn of a
- * node has another stack, or else other containers: an app can spoil its own packets, and must not decide for others.
+ * Returns a test packet that the current table forwards, for each node that has one; undefined if the table is unknown.
+ * The next turn of a node has another stack, or else other containers: an app can spoil its own packets, and must not
+ * decide for others.
  */
 export function localProbesOf(
   snapshot: NodeSnapshot,
@@ -54,7 +62,8 @@ export function localProbesOf(
   const { packetFilter } = snapshot;
   if (!packetFilter?.local || !packetFilter.view.known) return undefined;
   const { forwarding, table } = packetFilter.view.value;
-  const calls = table === 'current' && forwarding === 'open' ? writtenRulesOf(snapshot)?.localCalls?.bridges : undefined;
+  const calls =
+    table === 'current' && forwarding === 'open' ? writtenRulesOf(snapshot)?.localCalls?.bridges : undefined;
   if (!calls) return undefined;
   const running = work.flatMap(({ assignment: { service, stack }, memory: { address = '' }, unit }) => {
     const pid = unit.known && unit.value?.state === 'running' ? unit.value.pid : undefined;
@@ -67,7 +76,12 @@ export function localProbesOf(
   const elsewhere = [...packetFilter.local.services].flatMap(([service, { instances }]) =>
     containersElsewhere(packetFilter, service)
       .filter(({ id }) => instances.some((one) => one.id === id && one.phase === 'ready'))
-      .map(({ address, node }) => ({ node, service, address, allows: (from: string) => calls[from]?.remoteTargets.includes(address) })),
+      .map(({ address, node }) => ({
+        node,
+        service,
+        address,
+        allows: (from: string) => calls[from]?.remoteTargets.includes(address),
+      })),
   );
   const probes = new Map<string, LocalProbe>();
   for (const [node, targets] of Map.groupBy([...here, ...elsewhere], (one) => one.node)) {
@@ -77,15 +91,23 @@ export function localProbesOf(
     const [source] = rotated(rotated(stacks, turnOf(node))[0] ?? [], round);
     const allowed = rotated(targets, round).filter(({ allows }) => source && allows(source.bridge));
     const target = allowed.find(({ service }) => service.startsWith(`${source?.stack}-`)) ?? allowed[0];
-    if (source && target) probes.set(node, { source: source.service, target: target.service, pid: source.pid, address: target.address });
+    if (source && target)
+      probes.set(node, { source: source.service, target: target.service, pid: source.pid, address: target.address });
   }
   return probes;
 }
 
-const rotated = <T>(all: readonly T[], by: number): T[] => [...all.slice(by % all.length), ...all.slice(0, by % all.length)];
+const rotated = <T>(all: readonly T[], by: number): T[] => [
+  ...all.slice(by % all.length),
+  ...all.slice(0, by % all.length),
+];
 
 /** Returns the view of a machine whose Docker has the backend nftables. Chains of iptables are leftovers there. */
-export function withoutDockerChains({ isDockerFlushed: _flushed, forwarding: _forwarding, ...view }: FilterView): FilterView {
+export function withoutDockerChains({
+  isDockerFlushed: _flushed,
+  forwarding: _forwarding,
+  ...view
+}: FilterView): FilterView {
   return view.cannotForward ? view : { ...view, forwarding: 'open' };
 }
 
@@ -99,6 +121,7 @@ export function localCallsProblem({
   const { blockedNodes = [], hasNftablesBackend, lastNetworks = [], view } = packetFilter;
   const hasPairs = lastNetworks.filter(({ bridge }) => bridge !== undefined).length > 1;
   if (hasPairs && view.value.cannotForward) return reasonOf('local_calls_off', { cause: 'unsupported' });
-  if (blockedNodes.includes(nodeId)) return reasonOf('local_calls_off', { cause: hasNftablesBackend ? 'nftables' : 'dropped' });
+  if (blockedNodes.includes(nodeId))
+    return reasonOf('local_calls_off', { cause: hasNftablesBackend ? 'nftables' : 'dropped' });
   return blockedNodes.length === 0 ? undefined : reasonOf('remote_calls_off', { nodes: blockedNodes });
 }

@@ -1,5 +1,6 @@
 // Derives from the store which services may call each other in the kernel, and where their containers are. Pure.
-// Guarantees: while a record is unknown, the last decision stays. An unreadable record allows no new caller, and no instance.
+// Guarantees: while a record is unknown, the last decision stays. An unreadable record allows no new caller, and no
+// instance.
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, CallTarget, ServiceInstance } from '#model/core/generated.ts';
 import type { ByTarget, CalledInstance, CalledService } from '#plan/core/node/network-view.ts';
@@ -20,21 +21,31 @@ export function bridgedServices(assignments: readonly Assignment[]): string[] {
   return [...new Set(bridged.map(({ service }) => service))].sort();
 }
 
-/** Returns, for each target, the callers that the policies allow without sidecars. One service of each pair runs `here`. */
-export function callersAfter(previous: ByTarget, services: { here: string[]; elsewhere: string[] }, rules: CallRules): ByTarget {
+/**
+ * Returns, for each target, the callers that the policies allow without sidecars. One service of each pair runs `here`.
+ */
+export function callersAfter(
+  previous: ByTarget,
+  services: { here: string[]; elsewhere: string[] },
+  rules: CallRules,
+): ByTarget {
   const all = [...new Set([...services.here, ...services.elsewhere])].sort();
   return new Map(
     all.map((target) => {
       const policies = rules.policies.filter(({ target_service: name }) => name === target || name === anyService);
-      const candidates = rules.hasUnknown ? (previous.get(target) ?? []) : services.here.includes(target) ? all : services.here;
+      const candidates = rules.hasUnknown
+        ? (previous.get(target) ?? [])
+        : services.here.includes(target)
+          ? all
+          : services.here;
       return [target, candidates.filter((source) => mayCallLocally({ ...rules, policies, target }, source))];
     }),
   );
 }
 
 /**
- * Returns what the firewall of the node `nodeId` needs of a service's records. `records`: undefined for each unreadable one. Without any
- * record the result is unknown, as the store may have been emptied.
+ * Returns what the firewall of the node `nodeId` needs of a service's records. `records`: undefined for each unreadable
+ * one. Without any record the result is unknown, as the store may have been emptied.
  */
 export function calledServiceOf(
   nodeId: string,
@@ -44,7 +55,13 @@ export function calledServiceOf(
   if (records.length === 0) return undefined;
   const present = records.filter((record) => record !== undefined).filter(({ state }) => state !== 'gone');
   const instances = present.map((record): CalledInstance => {
-    const { container_address: address, container_port: port, extra_ports: extra = [], instance_id: id, node_id: node } = record;
+    const {
+      container_address: address,
+      container_port: port,
+      extra_ports: extra = [],
+      instance_id: id,
+      node_id: node,
+    } = record;
     const common = { id, node, phase: phaseIn(record) };
     if (node === nodeId || address === undefined) return common;
     const ports = spec && { isEveryPort: spec.every_port === true, protocol: spec.protocol, port, extra };

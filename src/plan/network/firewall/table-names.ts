@@ -15,7 +15,10 @@ export function cgroupPrefixOf(table: string): string {
   return `photoncloud_${sha256Hex(table).slice(0, 12)}_`;
 }
 
-/** Returns the name of a service's cgroup, directly below the root. It is valid as a slice of systemd, in whose names `-` would add a level. */
+/**
+ * Returns the name of a service's cgroup, directly below the root. It is valid as a slice of systemd, in whose names
+ * `-` would add a level.
+ */
 export function cgroupNameOf(table: string, service: string): string {
   return `${cgroupPrefixOf(table)}${sha256Hex(service).slice(0, 32)}.slice`;
 }

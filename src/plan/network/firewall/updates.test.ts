@@ -92,11 +92,18 @@ function ingress(...binds: number[]): Assignment {
   return { ...rest, mesh: { mode: 'agent', upstreams: binds.map((bind) => ({ service: `s-${bind}`, bind })) } };
 }
 
-const afterWrite = (rules = noRules): Partial<FilterView> => ({ table: 'current', written: { rules, range }, isLocal: true });
+const afterWrite = (rules = noRules): Partial<FilterView> => ({
+  table: 'current',
+  written: { rules, range },
+  isLocal: true,
+});
 
 test('rules are written once, and again if a service, another program or the route changes', () => {
   const rules = rulesIn(node());
-  assert.match(rules ?? '', /iifname \{ "br-0123456789ab" \} ip daddr 10\.211\.0\.0\/16 meta l4proto tcp dnat to :15001/);
+  assert.match(
+    rules ?? '',
+    /iifname \{ "br-0123456789ab" \} ip daddr 10\.211\.0\.0\/16 meta l4proto tcp dnat to :15001/,
+  );
   const current = afterWrite(planned(node()));
   assert.equal(rulesIn(node(current)), undefined);
   assert.equal(rulesIn(node({ ...current, table: 'changed' })), rules);
@@ -133,7 +140,10 @@ test('containers with IPv6 reach the sidecar on the other bridge of their servic
 });
 
 test('a container sends only ICMP without an IPv6 address, also on a bridge without IPv6: an answer would go to loopback', () => {
-  assert.match(rulesIn(node()) ?? '', /chain sources \{\n( {4}.*\n)* {4}iifname @bridges ip6 saddr :: meta l4proto != ipv6-icmp drop\n/);
+  assert.match(
+    rulesIn(node()) ?? '',
+    /chain sources \{\n( {4}.*\n)* {4}iifname @bridges ip6 saddr :: meta l4proto != ipv6-icmp drop\n/,
+  );
 });
 
 test('the queries of a container are limited at any port of the DNS server, because the sidecar accepts them at its own port too', () => {
@@ -144,7 +154,8 @@ test('the queries of a container are limited at any port of the DNS server, beca
 test('the data of TCP skips only rules for IPv6, UDP, VRRP and new connections, whose number grows with the services', () => {
   const skipped = /tcp flags & syn == 0 accept\n((?: {4}.*\n)+)/.exec(rulesIn(node()) ?? '')?.[1] ?? '';
   assert.match(skipped, /limit rate/);
-  for (const rule of skipped.trimEnd().split('\n')) assert.match(rule, /(?<!!=) (ip6|icmpv6|exthdr|udp|l4proto 112|== syn) /);
+  for (const rule of skipped.trimEnd().split('\n'))
+    assert.match(rule, /(?<!!=) (ip6|icmpv6|exthdr|udp|l4proto 112|== syn) /);
 });
 
 test('without Docker or a trusted store, the last rules stay and are restored', () => {
@@ -229,9 +240,15 @@ test('a port keeps its rules against another listener once the app has started, 
     { ...file, isIntact: false },
     { ...file, isIntact: false, config: undefined },
   ])
-    assert.equal(rulesIn(withPortsInUse({ ...started, mesh: { ...mesh, files: new Map([['tool', damaged]]) } })), rulesIn(started));
+    assert.equal(
+      rulesIn(withPortsInUse({ ...started, mesh: { ...mesh, files: new Map([['tool', damaged]]) } })),
+      rulesIn(started),
+    );
   // Another service that names the same port takes no rule away.
-  const other = { ...process('other-0', 'other', 'other'), mesh: { mode: 'agent' as const, upstreams: [{ service: 'db', bind: 19_000 }] } };
+  const other = {
+    ...process('other-0', 'other', 'other'),
+    mesh: { mode: 'agent' as const, upstreams: [{ service: 'db', bind: 19_000 }] },
+  };
   const claimed = withPortsInUse({ ...started, assignments: [tool, other] });
   assert.ok(elementsOf('private_ports', rulesIn(claimed)).includes('127.0.0.11 . 19000'));
 });
@@ -242,10 +259,15 @@ test("the ports of routes are for Caddy's user, and the admin API of an external
     rulesIn(node({}, { caddy }, { assignments: [ingress(20_005), ...more] }));
   assert.deepEqual(elementsOf('private_ports', rules({})), [`${appAddr} . 20005`]);
   assert.deepEqual(elementsOf('port_users', rules({})), []);
-  assert.deepEqual(elementsOf('port_users', rules({ uid: 900, admin: 'unix:/run/caddy.sock' })), [`900 . ${appAddr} . 20005`]);
+  assert.deepEqual(elementsOf('port_users', rules({ uid: 900, admin: 'unix:/run/caddy.sock' })), [
+    `900 . ${appAddr} . 20005`,
+  ]);
   const external = { uid: 900, admin: 'http://localhost:2019' };
   assert.deepEqual(elementsOf('port_users6', rules(external)), ['900 . ::1 . 2019']);
-  const claiming: Assignment = { ...process('tool-0', 'tool', 'app'), mesh: { mode: 'agent', upstreams: [{ service: 'db', bind: 2019 }] } };
+  const claiming: Assignment = {
+    ...process('tool-0', 'tool', 'app'),
+    mesh: { mode: 'agent', upstreams: [{ service: 'db', bind: 2019 }] },
+  };
   assert.deepEqual(
     elementsOf('port_users', rules(external, claiming)).filter((one) => one.endsWith(' 2019')),
     ['900 . 127.0.0.1 . 2019'],
@@ -255,8 +277,11 @@ test("the ports of routes are for Caddy's user, and the admin API of an external
 test('a sidecar gets a private port after its rules, which stay until the sidecar has closed it', () => {
   const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/c', keyFile: '/k' } as const;
   const mesh = { ...nodeState().mesh, certificates: new Map([['ingress', certificate]]) };
-  const state = (view: Partial<FilterView>, binds: number[], change: Partial<NodeSnapshot['mesh']> = {}): NodeSnapshot =>
-    node(view, {}, { assignments: [ingress(...binds)], mesh: { ...mesh, ...change } });
+  const state = (
+    view: Partial<FilterView>,
+    binds: number[],
+    change: Partial<NodeSnapshot['mesh']> = {},
+  ): NodeSnapshot => node(view, {}, { assignments: [ingress(...binds)], mesh: { ...mesh, ...change } });
   const first = afterWrite(planned(state({}, [20_005])));
   assert.equal(configIn(state(first, [20_005, 20_009])), undefined);
   const unknown = { digest: 'd', config: undefined, isIntact: false };
@@ -266,21 +291,38 @@ test('a sidecar gets a private port after its rules, which stay until the sideca
 
   const shorter = sidecarFile(configIn(state(both, [20_005])) ?? assert.fail());
   const isPrivate = (onDisk: SidecarFile, loaded: SidecarFile): boolean => {
-    const served = { configDigest: loaded.digest, instances: [], fingerprintSha256: '', trusts: [], problems: [], taken: [] };
-    const rules = rulesIn(state(both, [20_005], { files: new Map([['ingress', onDisk]]), served: new Map([['ingress', served]]) }));
+    const served = {
+      configDigest: loaded.digest,
+      instances: [],
+      fingerprintSha256: '',
+      trusts: [],
+      problems: [],
+      taken: [],
+    };
+    const rules = rulesIn(
+      state(both, [20_005], { files: new Map([['ingress', onDisk]]), served: new Map([['ingress', served]]) }),
+    );
     return elementsOf('private_ports', rules).some((one) => one.endsWith(' 20009'));
   };
   assert.deepEqual([isPrivate(file, file), isPrivate(shorter, file), isPrivate(shorter, shorter)], [true, true, false]);
   const changed = { ...shorter, digest: 'other', isIntact: false };
-  assert.deepEqual([isPrivate(changed, changed), isPrivate(unknown, unknown)], [true, true], 'another program may have named the port');
-  assert.equal(planned(state(both, [20_005, 20_009], { files: new Map([['ingress', file]]) })), undefined, 'opening it changes no rule');
+  assert.deepEqual(
+    [isPrivate(changed, changed), isPrivate(unknown, unknown)],
+    [true, true],
+    'another program may have named the port',
+  );
+  assert.equal(
+    planned(state(both, [20_005, 20_009], { files: new Map([['ingress', file]]) })),
+    undefined,
+    'opening it changes no rule',
+  );
 });
 
 test('a sidecar starts after the first rules, unless they fail', () => {
   const starts = (view: Partial<FilterView>, change: Partial<NodeSnapshot> = {}): boolean =>
-    planNode(node(view, {}, { mesh: { ...nodeState().mesh, processes: { known: true, value: new Map() } }, ...change })).actions.some(
-      ({ kind }) => kind === 'start_sidecar',
-    );
+    planNode(
+      node(view, {}, { mesh: { ...nodeState().mesh, processes: { known: true, value: new Map() } }, ...change }),
+    ).actions.some(({ kind }) => kind === 'start_sidecar');
   const waits = new Map([[packetFilterKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);
   assert.deepEqual([starts({}), starts({ table: 'changed' }), starts({}, { waits })], [false, true, true]);
 });
@@ -297,7 +339,10 @@ test('while a process runs, only its user accepts connections at its fixed port'
   const tool = process('tool-0', 'tool', 'app');
   const assignments = [{ ...tool, run: { ...tool.run, host_port: 80 } }];
   const users = (state: 'running' | 'exited'): string[] => {
-    const engines = { docker: undefined, process: { known: true, value: [unit('tool-0', { state }, 'tool')] } } as const;
+    const engines = {
+      docker: undefined,
+      process: { known: true, value: [unit('tool-0', { state }, 'tool')] },
+    } as const;
     return elementsOf('fixed_users', rulesIn(node({}, {}, { assignments, engines })));
   };
   assert.deepEqual([users('running'), users('exited')], [[`1000 . ${tool.app?.port}`], []]);
@@ -307,10 +352,15 @@ test('the sidecar gets the port of a process only if the process has started the
   const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/c', keyFile: '/k' } as const;
   const mesh = { ...nodeState().mesh, certificates: new Map([['tool', certificate]]) };
   const isListed = (state?: 'created' | 'running' | 'exited', code?: string): boolean | undefined => {
-    const engines = { docker: undefined, process: { known: true, value: state ? [unit('tool-0', { state }, 'tool')] : [] } } as const;
+    const engines = {
+      docker: undefined,
+      process: { known: true, value: state ? [unit('tool-0', { state }, 'tool')] : [] },
+    } as const;
     const waits = new Map(code ? [['instance/tool/tool-0', { remainingMs: 1, code, message: 'no', failures: 1 }]] : []);
     const { actions } = planNode(nodeState({ assignments: [process('tool-0', 'tool')], engines, mesh, waits }));
-    return actions.flatMap((one) => (one.kind === 'write_mesh_config' ? [one.config.instance?.[0]?.id === 'tool-0'] : []))[0];
+    return actions.flatMap((one) =>
+      one.kind === 'write_mesh_config' ? [one.config.instance?.[0]?.id === 'tool-0'] : [],
+    )[0];
   };
   assert.deepEqual([isListed(), isListed('created'), isListed('exited', 'port_taken')], [false, false, false]);
   assert.deepEqual([isListed('running'), isListed('exited')], [true, true]);
@@ -335,12 +385,20 @@ test('an instance that has ended leaves the file of its sidecar, also while othe
   assert.equal(written(['tool-0', 'tool-1'], expired), undefined);
   const changed = new Map([['tool', { ...file, isIntact: false }]]);
   for (const mesh of [good, expired])
-    assert.deepEqual(written(['tool-0', 'tool-1'], { ...mesh, files: changed }), file.config, 'the change of another program is undone');
+    assert.deepEqual(
+      written(['tool-0', 'tool-1'], { ...mesh, files: changed }),
+      file.config,
+      'the change of another program is undone',
+    );
 });
 
 test('the upstream of a process is only for its user, and stays private while its port closes', () => {
   const tool = process('tool-0', 'tool', 'app');
-  const first = node({}, {}, { assignments: [{ ...tool, mesh: { ...tool.mesh, upstreams: [{ service: 'db', bind: 7600 }] } }] });
+  const first = node(
+    {},
+    {},
+    { assignments: [{ ...tool, mesh: { ...tool.mesh, upstreams: [{ service: 'db', bind: 7600 }] } }] },
+  );
   const file = sidecarFile(sidecarConfig('tool', { upstream: [{ service: 'db', bind: '127.0.0.11:7600' }] }));
   const mesh = { ...nodeState().mesh, files: new Map([['tool', file]]) };
   const closing = rulesIn(node(afterWrite(planned(first)), {}, { assignments: [tool], mesh }));
@@ -355,7 +413,8 @@ test('the extra ports of a process are private like its main one, unless they ar
     { ...extra, port: 9443, app_port: 20_443 },
     { ...extra, port: 5432, app_port: 5432, host_port: 5432 },
   ];
-  const rules = rulesIn(node({}, {}, { assignments: [{ ...process('tool-0', 'tool', 'app'), extra_ports: ports }] })) ?? '';
+  const rules =
+    rulesIn(node({}, {}, { assignments: [{ ...process('tool-0', 'tool', 'app'), extra_ports: ports }] })) ?? '';
   assert.match(rules, /set private_ports \{.*127\.0\.0\.11 \. 20443/);
   assert.doesNotMatch(rules, /5432/);
 });
@@ -391,19 +450,31 @@ test('only sidecars answer at control ports and upstreams, also those of contain
   const { mesh } = assignment('web-0');
   const upstreams = [{ service: 'db', bind: 5432 }];
   const { gateway } = network();
-  assert.equal(sidecarPorts(assignment('web-0', { mesh: { ...mesh, upstreams } })), `${gateway} . 19000, ${gateway} . 5432`);
+  assert.equal(
+    sidecarPorts(assignment('web-0', { mesh: { ...mesh, upstreams } })),
+    `${gateway} . 19000, ${gateway} . 5432`,
+  );
   assert.equal(sidecarPorts(process('tool-0', 'tool')), '127.0.0.11 . 19000');
   assert.equal(sidecarPorts(assignment('web-0', { mesh: { mode: 'none' } })), undefined);
 });
 
 test('a container is created after the first rules, and starts after those of its bridge, unless they fail', () => {
   const steps = (view: Partial<FilterView>, change: Partial<NodeSnapshot> = {}): string[] =>
-    planNode(node(view, {}, { images: new Set(['app:1']), assignments: [assignment('web-0', { mesh: { mode: 'none' } })], ...change }))
+    planNode(
+      node(
+        view,
+        {},
+        { images: new Set(['app:1']), assignments: [assignment('web-0', { mesh: { mode: 'none' } })], ...change },
+      ),
+    )
       .actions.map(({ kind }) => kind)
       .filter((kind) => kind.endsWith('_unit'));
   assert.deepEqual(steps({}), []);
   assert.deepEqual(steps({ table: 'changed' }), ['create_unit']);
-  assert.deepEqual(steps(afterWrite(planned(node({}, {}, { networks: { known: true, value: [network('another')] } })))), ['create_unit']);
+  assert.deepEqual(
+    steps(afterWrite(planned(node({}, {}, { networks: { known: true, value: [network('another')] } })))),
+    ['create_unit'],
+  );
   assert.deepEqual(steps(afterWrite(planned(node()))), ['create_unit', 'start_unit']);
   const waits = new Map([[packetFilterKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);
   assert.deepEqual(steps({}, { waits }), ['create_unit', 'start_unit']);
@@ -413,10 +484,23 @@ test('with a sidecar of its own, the first container of a service starts after t
   const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/c', keyFile: '/k' } as const;
   const served = { configDigest: '', instances: [], fingerprintSha256: '', trusts: [], problems: [], taken: [] };
   const rules = afterWrite(planned(node()));
-  const starts = (mesh: Partial<NodeSnapshot['mesh']>, waiting?: string, view: Partial<FilterView> = rules): boolean => {
-    const all = { ...nodeState().mesh, isolation: 'service', certificates: new Map([['web', certificate]]), ...mesh } as const;
-    const waits = new Map(waiting === undefined ? [] : [[waiting, { remainingMs: 1, code: 'disk_full', message: 'no', failures: 1 }]]);
-    return planNode(node(view, {}, { images: new Set(['app:1']), mesh: all, waits })).actions.some(({ kind }) => kind === 'start_unit');
+  const starts = (
+    mesh: Partial<NodeSnapshot['mesh']>,
+    waiting?: string,
+    view: Partial<FilterView> = rules,
+  ): boolean => {
+    const all = {
+      ...nodeState().mesh,
+      isolation: 'service',
+      certificates: new Map([['web', certificate]]),
+      ...mesh,
+    } as const;
+    const waits = new Map(
+      waiting === undefined ? [] : [[waiting, { remainingMs: 1, code: 'disk_full', message: 'no', failures: 1 }]],
+    );
+    return planNode(node(view, {}, { images: new Set(['app:1']), mesh: all, waits })).actions.some(
+      ({ kind }) => kind === 'start_unit',
+    );
   };
   const exited = (failures: number): Partial<NodeSnapshot['mesh']> => ({
     processes: { known: true, value: new Map([['mesh-agent-web', { state: 'exited', failures }]]) },
@@ -447,14 +531,17 @@ test('without names, apps are still protected, and the node says why', () => {
   assert.equal(refused.names, undefined);
   assert.equal(filterProblem(refused)?.code, 'isolation_off');
   const forbidden = node({}, { view: { known: false, reason: 'not root' } });
-  assert.deepEqual([forbidden.names, rulesIn(forbidden), filterProblem(forbidden)?.code], [undefined, undefined, 'isolation_off']);
+  assert.deepEqual(
+    [forbidden.names, rulesIn(forbidden), filterProblem(forbidden)?.code],
+    [undefined, undefined, 'isolation_off'],
+  );
 });
 
 test('after the node was removed, the rules go with its last app', () => {
   const kinds = (units: NodeSnapshot['engines']): string[] =>
-    planFilter(node({ table: 'current' }, { isNodeDeleted: true }, { trustLevel: 'frozen', engines: units })).actions.map(
-      ({ kind }) => kind,
-    );
+    planFilter(
+      node({ table: 'current' }, { isNodeDeleted: true }, { trustLevel: 'frozen', engines: units }),
+    ).actions.map(({ kind }) => kind);
   const none = { known: true, value: [] } as const;
   assert.deepEqual(kinds({ docker: { known: true, value: [unit('web-0')] }, process: none }), []);
   assert.deepEqual(kinds({ docker: { known: false, reason: 'silent' }, process: none }), []);
@@ -463,7 +550,9 @@ test('after the node was removed, the rules go with its last app', () => {
 
 test('names are in the hosts file only while the operator wants them there, and other lines stay', () => {
   const after = (text: string, hasNames: boolean): string => {
-    const action = planFilter(node({}, { hosts: { text, hasNames } })).actions.find(({ kind }) => kind === 'write_hosts');
+    const action = planFilter(node({}, { hosts: { text, hasNames } })).actions.find(
+      ({ kind }) => kind === 'write_hosts',
+    );
     return action?.kind === 'write_hosts' ? action.content : text;
   };
   const own = '127.0.0.1 localhost\n';
@@ -496,7 +585,11 @@ test('a container on the host network gets no bridge, and starts only after the 
 
   const rules = rulesIn(node({}, withId('1'), onHost('agent'))) ?? '';
   assert.match(rules, /snat ip to 10\.211\.0\.8/);
-  assert.notEqual(rulesIn(node({}, withId('2'), onHost('agent'))), rules, 'a cgroup that was created again needs new rules');
+  assert.notEqual(
+    rulesIn(node({}, withId('2'), onHost('agent'))),
+    rules,
+    'a cgroup that was created again needs new rules',
+  );
   const unassigned = rulesIn(node({}, withId('1'))) ?? '';
   assert.ok(unassigned.includes(`"${name}" goto strangers`) && !unassigned.includes('snat ip to 10.211.0.8'));
   assert.equal(filterProblem(node({}, { cgroups: { known: false, reason: 'old kernel' } }))?.code, 'isolation_off');
@@ -511,7 +604,9 @@ test('an internal container starts only while the kernel has its rule', () => {
   const change = { assignments: [internal], engines };
   const outcome = (snapshot: NodeSnapshot): string | undefined => {
     const { actions, blocked } = planNode(snapshot);
-    return actions.some(({ kind }) => kind === 'start_unit') ? 'starts' : blocked.find(({ key }) => key.endsWith('web-0'))?.reason;
+    return actions.some(({ kind }) => kind === 'start_unit')
+      ? 'starts'
+      : blocked.find(({ key }) => key.endsWith('web-0'))?.reason;
   };
   const withRules = (rules = noRules): NodeSnapshot => node({ table: 'current', written: { rules } }, {}, change);
   assert.equal(outcome(withRules(planned(node()))), 'network_pending');
@@ -525,10 +620,15 @@ test('a process waits while the firewall of an agent of root fails, but not with
   const view = { known: false, reason: 'nft is not installed' } as const;
   const outcome = (snapshot: NodeSnapshot): string | undefined => {
     const { actions, blocked } = planNode(snapshot);
-    return actions.some(({ kind }) => kind === 'start_unit') ? 'starts' : blocked.find(({ key }) => key.endsWith('tool-0'))?.reason;
+    return actions.some(({ kind }) => kind === 'start_unit')
+      ? 'starts'
+      : blocked.find(({ key }) => key.endsWith('tool-0'))?.reason;
   };
   for (const state of ['created', 'exited'] as const) {
-    const engines = { docker: undefined, process: { known: true, value: [unit('tool-0', { state }, 'tool')] } } as const;
+    const engines = {
+      docker: undefined,
+      process: { known: true, value: [unit('tool-0', { state }, 'tool')] },
+    } as const;
     const change = { assignments: [{ ...process('tool-0', 'tool'), mesh: { mode: 'none' } } as const], engines };
     const broken = [node({}, { view }, change), node({}, {}, { ...change, waits })];
     assert.deepEqual(broken.map(outcome), ['process_unisolated', 'process_unisolated']);
@@ -549,8 +649,10 @@ test("a bridge reaches a cloud's metadata only while all its containers ask for 
   const asking = (id: string, asks: boolean): Assignment =>
     assignment(id, { mesh: { mode: 'none' }, run: { image: 'app:1', cloud_metadata: asks } });
   const rulesFor = (assignments: Assignment[], ...units: ReturnType<typeof unit>[]): FirewallRules =>
-    planned(node({}, {}, { assignments, engines: { docker: { known: true, value: units }, process: undefined } })) ?? assert.fail();
-  const isOpen = (rules: FirewallRules): boolean => tableScript('t', rules).includes(`iifname "${bridge}" accept comment "metadata"`);
+    planned(node({}, {}, { assignments, engines: { docker: { known: true, value: units }, process: undefined } })) ??
+    assert.fail();
+  const isOpen = (rules: FirewallRules): boolean =>
+    tableScript('t', rules).includes(`iifname "${bridge}" accept comment "metadata"`);
   const [closed, open] = [rulesFor([asking('web-0', false)]), rulesFor([asking('web-0', true)], unit('web-0'))];
   assert.match(tableScript('t', closed), /169\.254\.0\.0\/16.* reject\n.*fd00:ec2::254.* reject/);
   assert.deepEqual([closed, open].map(isOpen), [false, true]);
@@ -560,7 +662,10 @@ test("a bridge reaches a cloud's metadata only while all its containers ask for 
     const snapshot = node({ table: 'current', written: { rules } }, {}, { assignments: [asking('web-0', asks)] });
     return filterGate(snapshot, asking('web-0', asks)) === undefined;
   };
-  assert.deepEqual([starts(false, closed), starts(false, open), starts(true, closed), starts(true, open)], [true, false, false, true]);
+  assert.deepEqual(
+    [starts(false, closed), starts(false, open), starts(true, closed), starts(true, open)],
+    [true, false, false, true],
+  );
 });
 
 test('a build waits for a bridge of its own and for its rules, and the bridge ends with the last build', () => {
@@ -583,7 +688,11 @@ test('of the ports of its machine, a build reaches only DNS, routes and publishe
   const publish = [5000, 2379].map((port) => ({ port, host_port: port }));
   const registry = assignment('web-0', { run: { driver: 'docker', image: 'registry:1', publish } });
   const networks = { known: true, value: [network(buildsService), network()] } as const;
-  const snapshot = node({}, {}, { assignments: [registry], hasBuilds: true, networks, ownPorts: new Map([[2379, 'the store']]) });
+  const snapshot = node(
+    {},
+    {},
+    { assignments: [registry], hasBuilds: true, networks, ownPorts: new Map([[2379, 'the store']]) },
+  );
   const table = { revision: 1, listen: [':8443'], routes: [{}] } as NodeSnapshot['caddy']['table'];
   const script = rulesIn({ ...snapshot, caddy: { ...snapshot.caddy, mode: 'managed', table } }) ?? '';
   assert.deepEqual(script.match(/iifname "br-.* ct status ! dnat .*/g), [

@@ -1,7 +1,8 @@
 // Plans when a node writes its firewall, and which containers and sidecars must wait for the rules. Pure.
-// Guarantees: what is unknown keeps its rules. Without a trusted store the rules stay as they are, and are restored if another program
-// removes them. They are removed only after the node was, and when nothing of it runs any more. A private port has its rules before a
-// sidecar opens it. Only rules that this run of the agent has written let anything start.
+// Guarantees: what is unknown keeps its rules. Without a trusted store the rules stay as they are, and are restored if
+// another program removes them. They are removed only after the node was, and when nothing of it runs any more. A
+// private port has its rules before a sidecar opens it. Only rules that this run of the agent has written let anything
+// start.
 import { parseCalledName } from '#model/core/address.ts';
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment } from '#model/core/generated.ts';
@@ -10,7 +11,14 @@ import { dnsAddressOf } from '#model/network/service-range.ts';
 import type { LocalInstance, Steps } from '#plan/core/node/local-instance.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 import { containerNetworkOf } from '#plan/network/addresses/service-addresses.ts';
-import { downAfterExits, meshKey, meshProcessOf, type NodeAction, type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
+import {
+  downAfterExits,
+  meshKey,
+  meshProcessOf,
+  type NodeAction,
+  type NodeSnapshot,
+  writtenRulesOf,
+} from '#plan/core/node/snapshot.ts';
 import { processUserOf } from '#plan/grants/process-users.ts';
 import { cgroupNameOf, tableOf } from './table-names.ts';
 import { hostsAfter } from './hosts-file.ts';
@@ -35,8 +43,8 @@ export function namesOf({ packetFilter, waits }: Pick<NodeSnapshot, 'packetFilte
 }
 
 /**
- * Checks whether earlier rules may still lead to the sidecars, although names are off now: containers that were created before have no
- * other DNS server. `packetFilter`: undefined if the agent must leave it alone.
+ * Checks whether earlier rules may still lead to the sidecars, although names are off now: containers that were created
+ * before have no other DNS server. `packetFilter`: undefined if the agent must leave it alone.
  */
 export function mayHaveNames(packetFilter: PacketFilterSnapshot | undefined): boolean {
   const view = packetFilter?.view;
@@ -48,9 +56,13 @@ export function areNamesUnproven({ names, packetFilter }: NodeSnapshot): boolean
   return names !== undefined && packetFilter?.view.known === true && packetFilter.view.value.table === 'absent';
 }
 
-/** Returns the firewall, if the agent can change it. Otherwise the node has a condition, and nothing waits for rules. */
+/**
+ * Returns the firewall, if the agent can change it. Otherwise the node has a condition, and nothing waits for rules.
+ */
 function workingFilter({ packetFilter, waits }: NodeSnapshot): FilterView | undefined {
-  return packetFilter?.view.known && !packetFilter.isNodeDeleted && !waits.has(packetFilterKey) ? packetFilter.view.value : undefined;
+  return packetFilter?.view.known && !packetFilter.isNodeDeleted && !waits.has(packetFilterKey)
+    ? packetFilter.view.value
+    : undefined;
 }
 
 /** Returns the rule that this agent has written for a bridge. */
@@ -58,35 +70,59 @@ function writtenRuleOf(snapshot: NodeSnapshot, bridge: string | undefined): Brid
   return writtenRulesOf(snapshot)?.bridges.find((one) => one.bridge === bridge);
 }
 
-/** Checks whether a new container must not start yet, because its bridge has no rules: it would have neither names nor protection. */
+/**
+ * Checks whether a new container must not start yet, because its bridge has no rules: it would have neither names nor
+ * protection.
+ */
 export function isFilterPending(snapshot: NodeSnapshot, { bridge }: UnitNetwork): boolean {
   return workingFilter(snapshot) !== undefined && bridge !== undefined && !writtenRuleOf(snapshot, bridge);
 }
 
-/** Checks whether sidecars must wait for the firewall: without rules, all users would reach the ports of their saved configuration. */
+/**
+ * Checks whether sidecars must wait for the firewall: without rules, all users would reach the ports of their saved
+ * configuration.
+ */
 export function isTablePending(snapshot: NodeSnapshot): boolean {
   return workingFilter(snapshot)?.table === 'absent';
 }
 
-/** Checks whether the sidecar must not get new local ports of a service yet, because all users of the machine would reach them. */
+/**
+ * Checks whether the sidecar must not get new local ports of a service yet, because all users of the machine would
+ * reach them.
+ */
 export function arePortsPending(snapshot: NodeSnapshot, service: string): boolean {
   if (!workingFilter(snapshot) || snapshot.trustLevel !== 'trusted' || !networksOf(snapshot)) return false;
-  const known = new Set([...localAddressesIn(snapshot.mesh.files.get(service)?.config), ...privateSidecarPortsOf(snapshot).map(addressOf)]);
+  const known = new Set([
+    ...localAddressesIn(snapshot.mesh.files.get(service)?.config),
+    ...privateSidecarPortsOf(snapshot).map(addressOf),
+  ]);
   return portTableOf(snapshot)
     .filter(({ owner }) => owner.program === 'sidecar' && owner.assignment?.service === service)
     .some((port) => port.access === 'private' && port.state !== 'refused' && !known.has(addressOf(port)));
 }
 
-/** Checks whether a container on the host network must not start yet, because no rule has its cgroup: it would count as its user. */
-export function isHostFilterPending({ clusterId, nodeId, packetFilter, waits }: NodeSnapshot, { run, service }: Assignment): boolean {
-  if (run?.network !== 'host' || !packetFilter?.view.known || !packetFilter.cgroups?.known || waits.has(packetFilterKey)) return false;
+/**
+ * Checks whether a container on the host network must not start yet, because no rule has its cgroup: it would count as
+ * its user.
+ */
+export function isHostFilterPending(
+  { clusterId, nodeId, packetFilter, waits }: NodeSnapshot,
+  { run, service }: Assignment,
+): boolean {
+  if (
+    run?.network !== 'host' ||
+    !packetFilter?.view.known ||
+    !packetFilter.cgroups?.known ||
+    waits.has(packetFilterKey)
+  )
+    return false;
   const own = packetFilter.cgroups.value.get(cgroupNameOf(tableOf(clusterId, nodeId), service));
   return !writtenRulesOf({ packetFilter })?.hostServices?.some(({ cgroup }) => cgroup.path === own?.path);
 }
 
 /**
- * Checks whether a new container must not start yet, because the sidecar of its service does not respond DNS queries. If that sidecar fails,
- * the node has a condition, and the container starts without names.
+ * Checks whether a new container must not start yet, because the sidecar of its service does not respond DNS queries.
+ * If that sidecar fails, the node has a condition, and the container starts without names.
  */
 export function isSidecarPending(snapshot: NodeSnapshot, service: string): boolean {
   // The sidecar of a whole node already runs, and learns of a service while its container is created.
@@ -108,29 +144,42 @@ function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | 
   if (!packetFilter) return reasonOf('internal_open', { problem: 'mesh.packet_filter is false' });
   if (!packetFilter.view.known) return reasonOf('internal_open', { problem: packetFilter.view.reason });
   const network = containerNetworkOf(snapshot, assignment);
-  if (network && network.bridge === undefined) return reasonOf('internal_open', { problem: "the agent does not see Docker's bridges" });
-  if (packetFilter.view.value.table !== 'absent' && writtenRuleOf(snapshot, network?.bridge)?.isInternal) return undefined;
+  if (network && network.bridge === undefined)
+    return reasonOf('internal_open', { problem: "the agent does not see Docker's bridges" });
+  if (packetFilter.view.value.table !== 'absent' && writtenRuleOf(snapshot, network?.bridge)?.isInternal)
+    return undefined;
   const failed = waits.get(packetFilterKey);
-  return failed ? reasonOf('internal_open', { problem: failed.message }) : reasonOf('network_pending', { service: assignment.service });
+  return failed
+    ? reasonOf('internal_open', { problem: failed.message })
+    : reasonOf('network_pending', { service: assignment.service });
 }
 
-/** Returns why a container must wait: its bridge is still open to the metadata service for other instances, or not yet for this one. */
+/**
+ * Returns why a container must wait: its bridge is still open to the metadata service for other instances, or not yet
+ * for this one.
+ */
 function metadataGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   const { run, service } = assignment;
   const [view, bridge] = [snapshot.packetFilter?.view, containerNetworkOf(snapshot, assignment)?.bridge];
   if (!view?.known || bridge === undefined) return undefined;
   const isOpen = writtenRuleOf(snapshot, bridge)?.hasMetadata === true;
-  const willOpen = (): boolean => snapshot.trustLevel === 'trusted' && !!workingFilter(snapshot) && reachesMetadata(snapshot, service);
+  const willOpen = (): boolean =>
+    snapshot.trustLevel === 'trusted' && !!workingFilter(snapshot) && reachesMetadata(snapshot, service);
   return (run?.cloud_metadata ? !isOpen && willOpen() : isOpen) ? reasonOf('network_pending', { service }) : undefined;
 }
 
-/** Returns why an agent that runs as root fails to load its firewall rules. An agent without root never could load them. */
+/**
+ * Returns why an agent that runs as root fails to load its firewall rules. An agent without root never could load them.
+ */
 export function filterFailureOf({ packetFilter, waits }: NodeSnapshot): string | undefined {
   if (packetFilter?.agentUid !== 0) return undefined;
   return packetFilter.view.known ? waits.get(packetFilterKey)?.message : packetFilter.view.reason;
 }
 
-/** Returns why a process must not start: without the rules, it could call as another service. No rule keeps root from that. */
+/**
+ * Returns why a process must not start: without the rules, it could call as another service. No rule keeps root from
+ * that.
+ */
 function processGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   const abilities = appAbilitiesOf(assignment);
   if (!abilities?.usesMachineUsers || abilities.isModule || snapshot.packetFilter?.agentUid !== 0) return undefined;
@@ -164,13 +213,20 @@ export function planPacketFilter(snapshot: NodeSnapshot, work: readonly LocalIns
   const actions = planDockerRule(snapshot);
   if (packetFilter?.isNodeDeleted) actions.push(...stepsOfRemoval(snapshot, packetFilter));
   else if (packetFilter && trustLevel !== 'waiting') actions.push(...stepsOfRules(snapshot, packetFilter, work));
-  const hosts = packetFilter && (trustLevel === 'trusted' || packetFilter.isNodeDeleted) ? hostsText(snapshot, packetFilter) : undefined;
+  const hosts =
+    packetFilter && (trustLevel === 'trusted' || packetFilter.isNodeDeleted)
+      ? hostsText(snapshot, packetFilter)
+      : undefined;
   if (hosts !== undefined && hosts !== packetFilter?.hosts.text)
     actions.push({ kind: 'write_hosts', key: hostsKey, content: hosts, reason: 'addresses of services have changed' });
   return { actions, blocked: [] };
 }
 
-function stepsOfRules(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot, work: readonly LocalInstance[]): NodeAction[] {
+function stepsOfRules(
+  snapshot: NodeSnapshot,
+  packetFilter: PacketFilterSnapshot,
+  work: readonly LocalInstance[],
+): NodeAction[] {
   if (!packetFilter.view.known) return [];
   const { isLocal, table, written } = packetFilter.view.value;
   // Rules from the saved desired state are better than none.
@@ -182,26 +238,39 @@ function stepsOfRules(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot
   // Only the other rules make a bridge prove its service.
   const guarded = new Set<string | undefined>(others.bridges.map(({ bridge }) => bridge));
   const networks = (networksOf(snapshot) ?? []).filter(({ bridge }) => guarded.has(bridge));
-  const rules = { ...others, localCalls: localCallRulesOf(snapshot, packetFilter, { networks, work, hasNames: range !== undefined }) };
+  const rules = {
+    ...others,
+    localCalls: localCallRulesOf(snapshot, packetFilter, { networks, work, hasNames: range !== undefined }),
+  };
   const isSame = sameJson(rules, written?.rules);
   if (isSame && table === 'current' && (range === undefined || isLocal)) return [];
-  const reason = !written ? 'the agent has started' : isSame ? 'another program changed them' : 'services here have changed';
+  const reason = !written
+    ? 'the agent has started'
+    : isSame
+      ? 'another program changed them'
+      : 'services here have changed';
   return [{ kind: 'write_packet_filter', key: packetFilterKey, rules, ...(range !== undefined && { range }), reason }];
 }
 
 function stepsOfRemoval(snapshot: NodeSnapshot, { range, view }: PacketFilterSnapshot): NodeAction[] {
   if (!view.known || view.value.table === 'absent' || !isIdle(snapshot)) return [];
-  return [{ kind: 'remove_packet_filter', key: packetFilterKey, range, reason: 'the node was removed from the cluster' }];
+  return [
+    { kind: 'remove_packet_filter', key: packetFilterKey, range, reason: 'the node was removed from the cluster' },
+  ];
 }
 
 function isIdle({ engines }: NodeSnapshot): boolean {
-  return Object.values(engines).every((engine) => !engine || (engine.known && engine.value.every(({ state }) => state !== 'running')));
+  return Object.values(engines).every(
+    (engine) => !engine || (engine.known && engine.value.every(({ state }) => state !== 'running')),
+  );
 }
 
 function hostsText({ clusterId, nodeId }: NodeSnapshot, packetFilter: PacketFilterSnapshot): string {
   const { addresses, hosts } = packetFilter;
   const named = hosts.hasNames && rangeOf(packetFilter) !== undefined ? [...addresses] : [];
-  const services = named.filter(([name]) => parseCalledName(name).port === undefined).sort(([a], [b]) => (a < b ? -1 : 1));
+  const services = named
+    .filter(([name]) => parseCalledName(name).port === undefined)
+    .sort(([a], [b]) => (a < b ? -1 : 1));
   const lines = services.map(([service, address]) => `${address} ${service}.mesh ${service}.${clusterId}.mesh`);
   return hostsAfter(hosts.text, tableOf(clusterId, nodeId), lines);
 }

@@ -5,12 +5,24 @@ import { withInstanceReport } from '#plan/reports/copy.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { planAddresses } from './plan.ts';
 
-const instance: ServiceInstance = { instance_id: 'mq-0', service: 'shop-mq', node_id: 'n', ip: '10.0.0.1', port: 20_000, state: 'ready' };
+const instance: ServiceInstance = {
+  instance_id: 'mq-0',
+  service: 'shop-mq',
+  node_id: 'n',
+  ip: '10.0.0.1',
+  port: 20_000,
+  state: 'ready',
+};
 const portsFrom = (first: number): number[] => Array.from({ length: 64 }, (_, at) => first + at);
 
 function clusterWith(range = '10.211.0.0/16'): ModelCluster {
   const cluster = new ModelCluster();
-  cluster.put('cluster', { cluster_id: clusterId, environment: 'test', created_at: '2026-01-01T00:00:00Z', service_range: range });
+  cluster.put('cluster', {
+    cluster_id: clusterId,
+    environment: 'test',
+    created_at: '2026-01-01T00:00:00Z',
+    service_range: range,
+  });
   cluster.put('service', serviceOf('shop-mq', { stack: 'shop' }));
   return cluster;
 }

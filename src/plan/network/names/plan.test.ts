@@ -10,7 +10,12 @@ import { planAddresses } from './plan.ts';
 
 const hourS = 3600;
 const dayMs = 24 * hourS * 1000;
-const meta = { cluster_id: clusterId, environment: 'test' as const, created_at: '2026-01-01T00:00:00Z', uid: 'uid00000' };
+const meta = {
+  cluster_id: clusterId,
+  environment: 'test' as const,
+  created_at: '2026-01-01T00:00:00Z',
+  uid: 'uid00000',
+};
 
 class Names {
   readonly cluster = new ModelCluster();
@@ -100,7 +105,8 @@ test('services and the names that records mention get an address; a recreated se
 
 test('an address has the stack and the aliases of its service, as long as its record does not say otherwise', () => {
   const names = new Names();
-  const put = (more: object): void => names.cluster.put('service', serviceOf('shop-db', { ports: {}, protocol: 'tcp', ...more }));
+  const put = (more: object): void =>
+    names.cluster.put('service', serviceOf('shop-db', { ports: {}, protocol: 'tcp', ...more }));
   const naming = (): unknown[] => [names.recordOf('shop-db')?.stack, names.recordOf('shop-db')?.aliases];
   names.policy('shop-db');
   names.settle();
@@ -197,7 +203,10 @@ const ranges = ['10.0.0.0/28', '10.0.0.16/28', '10.0.0.0/27'];
 const name = fc.integer({ min: 0, max: 15 }).map((n) => `s${n}`);
 const step = fc.oneof(
   { weight: 6, arbitrary: fc.record({ do: fc.constant('service' as const), name, upstream: fc.option(name) }) },
-  { weight: 4, arbitrary: fc.record({ do: fc.constantFrom('delete' as const, 'policy' as const, 'open' as const), name }) },
+  {
+    weight: 4,
+    arbitrary: fc.record({ do: fc.constantFrom('delete' as const, 'policy' as const, 'open' as const), name }),
+  },
   { weight: 3, arbitrary: fc.record({ do: fc.constant('wait' as const), hours: fc.integer({ min: 1, max: 30 }) }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant('range' as const), range: fc.constantFrom(...ranges) }) },
   { weight: 2, arbitrary: fc.record({ do: fc.constant('break' as const), at: fc.nat() }) },
@@ -224,9 +233,11 @@ class AnyHistory {
     const { tables } = cluster;
     if (one.do === 'service') {
       const { name: own, upstream } = one;
-      if (!this.#broken.has(cluster.key('service', own))) this.names.service(own, upstream === null || upstream === own ? [] : [upstream]);
+      if (!this.#broken.has(cluster.key('service', own)))
+        this.names.service(own, upstream === null || upstream === own ? [] : [upstream]);
     } else if (one.do === 'delete' && tables.services.has(one.name)) this.names.remove('service', one.name);
-    else if (one.do === 'policy' && !this.#broken.has(cluster.key('policy', `to-${one.name}`))) this.names.policy(one.name);
+    else if (one.do === 'policy' && !this.#broken.has(cluster.key('policy', `to-${one.name}`)))
+      this.names.policy(one.name);
     else if (one.do === 'open' && tables.policies.has(`to-${one.name}`)) this.names.remove('policy', one.name);
     else if (one.do === 'wait') cluster.pass(one.hours * hourS);
     else if (one.do === 'range') {
@@ -237,7 +248,8 @@ class AnyHistory {
       for (const [key, text] of this.#broken) cluster.putText(key, text);
       // If a name got a second address meanwhile, and both were unreadable, it keeps either.
       const repaired = [...this.#broken.values()].map((text) => (JSON.parse(text) as Partial<ServiceAddress>).service);
-      for (const [at, user] of repaired.entries()) if (user !== undefined && repaired.indexOf(user) < at) this.#held.delete(user);
+      for (const [at, user] of repaired.entries())
+        if (user !== undefined && repaired.indexOf(user) < at) this.#held.delete(user);
       this.#broken.clear();
     }
     this.#checkOrder();
@@ -247,7 +259,9 @@ class AnyHistory {
 
   #break(at: number): void {
     const { cluster } = this.names;
-    const keys = [...cluster.store.keys()].filter((key) => /\/(services|policies|addresses)\//.test(key) && !this.#broken.has(key));
+    const keys = [...cluster.store.keys()].filter(
+      (key) => /\/(services|policies|addresses)\//.test(key) && !this.#broken.has(key),
+    );
     const key = keys[at % keys.length];
     if (key === undefined) return;
     this.#broken.set(key, cluster.store.get(key)?.value ?? '');

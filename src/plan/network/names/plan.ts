@@ -1,6 +1,7 @@
-// Gives each service a virtual address, and each name that a service or policy mentions, so that names resolve before their service exists.
-// Runs beside the cluster planner.
-// Guarantees: pure; without a valid record of the cluster, nothing changes. All writes for one name are one transaction.
+// Gives each service a virtual address, and each name that a service or policy mentions, so that names resolve before
+// their service exists. Runs beside the cluster planner.
+// Guarantees: pure; without a valid record of the cluster, nothing changes. All writes for one name are one
+// transaction.
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
@@ -52,7 +53,10 @@ export function planAddresses(snapshot: ClusterSnapshot): ClusterAction[] {
   return [...byName.values()];
 }
 
-/** Finds the services that get no address, and why. It is cheap while addresses are free and all their records are valid. */
+/**
+ * Finds the services that get no address, and why. It is cheap while addresses are free and all their records are
+ * valid.
+ */
 export function findUnaddressed(snapshot: ClusterSnapshot): ReadonlyMap<string, Explained> {
   const { addresses, invalid, meta } = snapshot.tables;
   const broken = [...invalid.values()].filter(({ kind }) => kind === 'service-address').map(({ key }) => key);
@@ -63,7 +67,9 @@ export function findUnaddressed(snapshot: ClusterSnapshot): ReadonlyMap<string, 
     full: explain('addresses_used_up', { range: meta?.record.service_range ?? defaultServiceRange }),
     unreadable: explain('address_unknown', { keys: broken.sort().slice(0, 5) }),
   };
-  return new Map([...decideAddresses(facts).unaddressed].map(([name, why]) => [parseCalledName(name).service, reasons[why]]));
+  return new Map(
+    [...decideAddresses(facts).unaddressed].map(([name, why]) => [parseCalledName(name).service, reasons[why]]),
+  );
 }
 
 /** Collects the facts for deciding about addresses; undefined if the service range is unknown. */
@@ -71,7 +77,9 @@ function addressFactsOf(snapshot: ClusterSnapshot, confirmedMs: number): Address
   const { tables, nowMs } = snapshot;
   if (!tables.meta) return undefined;
   const broken = [...tables.invalid.values()];
-  const unknown = broken.filter(({ kind }) => kind === 'service' || kind === 'policy').map(({ createRevision }) => createRevision);
+  const unknown = broken
+    .filter(({ kind }) => kind === 'service' || kind === 'policy')
+    .map(({ createRevision }) => createRevision);
   const names = namesToAddress(tables);
   addListeningPorts(tables, names);
   const unreadable = new Set(broken.flatMap(({ ids, kind }) => (kind === 'service' ? (ids['name'] ?? []) : [])));
@@ -84,14 +92,16 @@ function addressFactsOf(snapshot: ClusterSnapshot, confirmedMs: number): Address
     unknownSince: unknown.length === 0 ? undefined : Math.min(...unknown),
     addresses: [...tables.addresses.values()],
     unreadable: new Map(
-      broken.flatMap(({ kind, ids, modRevision }) => (kind === 'service-address' ? [[ids['address'] ?? '', modRevision]] : [])),
+      broken.flatMap(({ kind, ids, modRevision }) =>
+        kind === 'service-address' ? [[ids['address'] ?? '', modRevision]] : [],
+      ),
     ),
   };
 }
 
 /**
- * Returns each service's stack, aliases and networks, without aliases that lack their grant. `isKept`: the service has no valid record, and
- * keeps the names of its address.
+ * Returns each service's stack, aliases and networks, without aliases that lack their grant. `isKept`: the service has
+ * no valid record, and keeps the names of its address.
  */
 function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean): Map<string, Naming> {
   const [namings, reserved] = [new Map<string, Naming>(), reservedIn(tables)];
@@ -102,7 +112,9 @@ function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean):
     if (record.stack === undefined) continue;
     const ungranted = accessBeyond(tables.grants.get(name)?.record.access ?? [], nameAccessOf(record, reserved));
     const aliases = (record.aliases ?? []).filter((alias) => !ungranted.includes(`name:${alias}`));
-    const fixed = Object.entries(record.fixed_addresses ?? {}).filter(([, address]) => !ungranted.includes(`name:${address}`));
+    const fixed = Object.entries(record.fixed_addresses ?? {}).filter(
+      ([, address]) => !ungranted.includes(`name:${address}`),
+    );
     const isEveryPort = 'address' in record ? record.every_port : hasEveryPort(withRunningSubsets(tables, record));
     namings.set(name, {
       stack: record.stack,
@@ -115,7 +127,10 @@ function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean):
   return namings;
 }
 
-/** Returns all services, their parts and ports (`db.0`, `back:9443`) and the names that records mention, with the lowest create_revision. */
+/**
+ * Returns all services, their parts and ports (`db.0`, `back:9443`) and the names that records mention, with the lowest
+ * create_revision.
+ */
 function namesToAddress(tables: ClusterTables): Map<string, number> {
   const { policies, services } = tables;
   const names = new Map<string, number>();
@@ -125,11 +140,15 @@ function namesToAddress(tables: ClusterTables): Map<string, number> {
   for (const { createRevision, record: stored } of services.values()) {
     const record = withRunningSubsets(tables, stored);
     const ports = hasEveryPort(record) ? declaredPortsOf(record) : (record.extra_ports ?? []).map(({ port }) => port);
-    for (const host of [{ service: record.name }, ...partsOf(tables, record).map((part) => ({ service: record.name, part }))]) {
+    for (const host of [
+      { service: record.name },
+      ...partsOf(tables, record).map((part) => ({ service: record.name, part })),
+    ]) {
       add(calledName(host), createRevision);
       for (const port of ports) add(calledName({ ...host, port }), createRevision);
     }
-    for (const port of record.udp_ports ?? []) add(calledName({ service: record.name, port, udp: true }), createRevision);
+    for (const port of record.udp_ports ?? [])
+      add(calledName({ service: record.name, port, udp: true }), createRevision);
     for (const { service } of record.upstreams ?? []) add(service, createRevision);
     for (const name of dependenciesOf(record)) add(name, createRevision);
   }
@@ -143,7 +162,10 @@ function namesToAddress(tables: ClusterTables): Map<string, number> {
 /** With released ones, which stay reserved for a day: an app with random ports gets new ones with each instance. */
 const mostAddressesOfService = 128;
 
-/** Adds the ports that nodes report. They get new addresses only from the first half of the range, so that services still get theirs. */
+/**
+ * Adds the ports that nodes report. They get new addresses only from the first half of the range, so that services
+ * still get theirs.
+ */
 function addListeningPorts({ addresses, instances, meta, services }: ClusterTables, names: Map<string, number>): void {
   const owned = Map.groupBy(addresses.values(), ({ record }) => record.service);
   let free = addressCapacityOf(serviceRangeOf(meta?.record)) / 2 - addresses.size;

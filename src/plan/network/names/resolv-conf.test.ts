@@ -41,7 +41,12 @@ function node({ text, view = {}, change, ...given }: Given): NodeSnapshot {
     hosts: { text: '', hasNames: false },
     resolvConf: { path, text, machine: 'machine' in given ? given.machine : 'search corp.example\n' },
   };
-  const state = nodeState({ networks: { known: true, value: [network()] }, images: new Set(['app:1']), packetFilter, ...change });
+  const state = nodeState({
+    networks: { known: true, value: [network()] },
+    images: new Set(['app:1']),
+    packetFilter,
+    ...change,
+  });
   const names = namesOf(state);
   return { ...state, ...(names && { names }) };
 }
@@ -52,11 +57,14 @@ function written(given: Given): string | undefined {
   return action?.kind === 'write_resolv_conf' ? action.content : undefined;
 }
 
-const stepsOf = (snapshot: NodeSnapshot): NodeAction[] => planNode(snapshot).actions.filter(({ key }) => key.startsWith('instance/'));
+const stepsOf = (snapshot: NodeSnapshot): NodeAction[] =>
+  planNode(snapshot).actions.filter(({ key }) => key.startsWith('instance/'));
 
 function specOf(given: Given, run: Run = {}): UnitSpec | undefined {
   const assignments = [assignment('a', { run: { image: 'app:1', ...run } })];
-  const action = stepsOf(node({ ...given, change: { assignments, ...given.change } })).find(({ kind }) => kind === 'create_unit');
+  const action = stepsOf(node({ ...given, change: { assignments, ...given.change } })).find(
+    ({ kind }) => kind === 'create_unit',
+  );
   return action?.kind === 'create_unit' ? action.spec : undefined;
 }
 
@@ -69,7 +77,8 @@ test("if the file leads to Docker's server, the servers of the machine follow it
 test('search domains and options are those of the machine; names of services come before the search domains', () => {
   const rest = (machine: string): string[] => resolvConfOf('10.211.0.1', machine).trimEnd().split('\n').slice(1);
   assert.equal(resolvConfOf('10.211.0.1', ''), 'nameserver 10.211.0.1\noptions ndots:0\n');
-  const machine = 'search old.example\nnameserver 10.0.0.2\n search  a.example b.example # ours\noptions edns0 timeout:1\n# options rotate';
+  const machine =
+    'search old.example\nnameserver 10.0.0.2\n search  a.example b.example # ours\noptions edns0 timeout:1\n# options rotate';
   assert.deepEqual(rest(machine), ['search a.example b.example', 'options edns0 timeout:1 ndots:0']);
   assert.deepEqual(rest('options ndots:2\nsearch .\n'), ['options ndots:2']);
 });
@@ -77,7 +86,10 @@ test('search domains and options are those of the machine; names of services com
 test('the file is written once, and again if the machine has other search domains', () => {
   assert.equal(written({}), current);
   assert.equal(written({ text: current }), undefined);
-  assert.equal(written({ text: current, machine: 'search new.example\n' }), resolvConfOf('10.211.0.1', 'search new.example\n'));
+  assert.equal(
+    written({ text: current, machine: 'search new.example\n' }),
+    resolvConfOf('10.211.0.1', 'search new.example\n'),
+  );
 });
 
 test('while the store is not trusted, or the file of the machine is unreadable, the file stays', () => {
@@ -101,7 +113,10 @@ test("if names stop working, running containers use Docker's DNS server; as long
   assert.deepEqual([spec?.dns, spec?.resolvConf], [undefined, undefined]);
   // The previous rules still lead to the sidecar.
   const waits = new Map([[packetFilterKey, failed]]);
-  assert.equal(written({ text: current, view: { written: { rules: noRules, range: '10.99.0.0/16' } }, change: { waits } }), undefined);
+  assert.equal(
+    written({ text: current, view: { written: { rules: noRules, range: '10.99.0.0/16' } }, change: { waits } }),
+    undefined,
+  );
 });
 
 test('new containers wait for the file, unless it cannot be written', () => {
@@ -124,7 +139,10 @@ test('services whose running containers were created while names were off are re
   assert.equal(reported({ resolvConf: path }), undefined);
   assert.equal(reported({ state: 'exited' }), undefined);
   assert.equal(reported({}, { text: current, view: { conflict: '10.211.8.0/24' } }), undefined);
-  assert.equal(reported({}, { text: current }, { volumes: [{ source: '/own', target: '/etc/resolv.conf' }] }), undefined);
+  assert.equal(
+    reported({}, { text: current }, { volumes: [{ source: '/own', target: '/etc/resolv.conf' }] }),
+    undefined,
+  );
 });
 
 test('a service can mount its own /etc/resolv.conf', () => {

@@ -1,6 +1,7 @@
 // Decides the /etc/resolv.conf of containers. Pure.
-// Guarantees: containers ask the sidecar themselves, because Docker's own DNS server ends with dockerd. All containers of an agent mount the
-// same file, so running ones follow a change of `service_range`. If names stop working, the file leads to Docker's server.
+// Guarantees: containers ask the sidecar themselves, because Docker's own DNS server ends with dockerd. All containers
+// of an agent mount the same file, so running ones follow a change of `service_range`. If names stop working, the file
+// leads to Docker's server.
 import type { Assignment, Run } from '#model/core/generated.ts';
 import { networkFilesOf } from '#model/apps/joins.ts';
 import { knownUnits, networkDriverOf } from '#plan/core/node/engines.ts';
@@ -26,7 +27,9 @@ export function planResolvConf(snapshot: NodeSnapshot): Steps {
 function contentOf(snapshot: Seen): string | undefined {
   const { machine, text } = snapshot.packetFilter?.resolvConf ?? {};
   const server = serverOf(snapshot);
-  return server === undefined || (machine === undefined && text !== undefined) ? undefined : resolvConfOf(server, machine ?? '');
+  return server === undefined || (machine === undefined && text !== undefined)
+    ? undefined
+    : resolvConfOf(server, machine ?? '');
 }
 
 function serverOf({ names, packetFilter }: Seen): string | undefined {
@@ -38,7 +41,10 @@ function serverOf({ names, packetFilter }: Seen): string | undefined {
   return isNew || mayHaveNames(packetFilter) ? undefined : dockerDns;
 }
 
-/** Renders a resolv.conf as Docker does on a bridge: with the search domains and options of the machine's own file, `machine`. */
+/**
+ * Renders a resolv.conf as Docker does on a bridge: with the search domains and options of the machine's own file,
+ * `machine`.
+ */
 export function resolvConfOf(server: string, machine: string): string {
   const search = linesOf('search', machine).at(-1) ?? [];
   const options = linesOf('options', machine).at(-1) ?? [];
@@ -66,7 +72,12 @@ function linesOf(keyword: string, text: string): string[][] {
 
 /** Checks whether new containers must wait for the file. If it can't be written, they use Docker's server. */
 export function isResolvConfPending({ names, packetFilter, waits }: NodeSnapshot): boolean {
-  return names !== undefined && packetFilter !== undefined && packetFilter.resolvConf.text === undefined && !waits.has(resolvConfKey);
+  return (
+    names !== undefined &&
+    packetFilter !== undefined &&
+    packetFilter.resolvConf.text === undefined &&
+    !waits.has(resolvConfKey)
+  );
 }
 
 /** Returns the DNS settings with which a new container finds the names of services. */
@@ -74,23 +85,42 @@ export function dnsOf({ names, packetFilter }: Seen, run: Run): Pick<UnitSpec, '
   const { path, text } = packetFilter?.resolvConf ?? {};
   return {
     ...(names && { dns: [names.dns] }),
-    ...(names && path !== undefined && text !== undefined && !hasOwnResolvConf(run) && !needsDockersDns(run) && { resolvConf: path }),
+    ...(names &&
+      path !== undefined &&
+      text !== undefined &&
+      !hasOwnResolvConf(run) &&
+      !needsDockersDns(run) && { resolvConf: path }),
   };
 }
 
-/** Returns the resolv.conf for a container that joins a network. Without it, Docker would mount the file of all containers, writable. */
-export function joinedResolvConfOf(run: Run, { resolvConf }: Pick<Unit, 'resolvConf'> = {}): Pick<UnitSpec, 'resolvConf'> {
+/**
+ * Returns the resolv.conf for a container that joins a network. Without it, Docker would mount the file of all
+ * containers, writable.
+ */
+export function joinedResolvConfOf(
+  run: Run,
+  { resolvConf }: Pick<Unit, 'resolvConf'> = {},
+): Pick<UnitSpec, 'resolvConf'> {
   return run.join?.network && resolvConf !== undefined && !hasOwnResolvConf(run) ? { resolvConf } : {};
 }
 
-/** Checks whether the container has the file of a previous data directory: without that file, it would start without a DNS server. */
+/**
+ * Checks whether the container has the file of a previous data directory: without that file, it would start without a
+ * DNS server.
+ */
 export function isResolvConfLost({ packetFilter }: Seen, { run }: { run?: Run }, { resolvConf }: Unit): boolean {
   return (
-    packetFilter !== undefined && resolvConf !== undefined && resolvConf !== packetFilter.resolvConf.path && !hasOwnResolvConf(run ?? {})
+    packetFilter !== undefined &&
+    resolvConf !== undefined &&
+    resolvConf !== packetFilter.resolvConf.path &&
+    !hasOwnResolvConf(run ?? {})
   );
 }
 
-/** Returns the services with running containers that ask another DNS server than the sidecar, because names were off at their creation. */
+/**
+ * Returns the services with running containers that ask another DNS server than the sidecar, because names were off at
+ * their creation.
+ */
 export function servicesWithoutNames(snapshot: NodeSnapshot): string[] {
   const { assignments, names } = snapshot;
   const units = knownUnits(snapshot, networkDriverOf(snapshot));
@@ -106,13 +136,21 @@ export function servicesWithoutNames(snapshot: NodeSnapshot): string[] {
 }
 
 /**
- * Checks whether Docker must write the file, and relay queries: the service has DNS settings, or may write some, as VPN clients do; or it
- * is on an external network, whose names only Docker knows.
+ * Checks whether Docker must write the file, and relay queries: the service has DNS settings, or may write some, as VPN
+ * clients do; or it is on an external network, whose names only Docker knows.
  */
 function needsDockersDns(run: Run): boolean {
-  const { dns = [], dns_options: options = [], dns_search: search = [], external_networks: external = [], network, sandbox } = run;
+  const {
+    dns = [],
+    dns_options: options = [],
+    dns_search: search = [],
+    external_networks: external = [],
+    network,
+    sandbox,
+  } = run;
   return (
-    [...dns, ...options, ...search, ...external].length > 0 || (network === undefined && sandbox?.cap_add?.includes('NET_ADMIN') === true)
+    [...dns, ...options, ...search, ...external].length > 0 ||
+    (network === undefined && sandbox?.cap_add?.includes('NET_ADMIN') === true)
   );
 }
 

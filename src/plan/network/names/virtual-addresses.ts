@@ -1,7 +1,7 @@
 // Decides which virtual address each name has.
-// Guarantees: pure; the order of the facts does not matter. An address belongs to one name at a time: its record has the address as its key.
-// A name keeps its address as long as records need it and the range has it. After its release, no other name gets the address for a day. What
-// an unreadable record may describe stays as it is.
+// Guarantees: pure; the order of the facts does not matter. An address belongs to one name at a time: its record has
+// the address as its key. A name keeps its address as long as records need it and the range has it. After its release,
+// no other name gets the address for a day. What an unreadable record may describe stays as it is.
 import { addressOfNumber, type CalledPort, calledName, numberOfAddress, parseCalledName } from '#model/core/address.ts';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -45,7 +45,13 @@ export interface AddressDecisions {
 
 /** Decides which address records to create, release, renew and delete. */
 export function decideAddresses(facts: AddressFacts): AddressDecisions {
-  const decisions: AddressDecisions = { creations: [], releases: [], renewals: [], deletions: [], unaddressed: new Map() };
+  const decisions: AddressDecisions = {
+    creations: [],
+    releases: [],
+    renewals: [],
+    deletions: [],
+    unaddressed: new Map(),
+  };
   const addressed = new Set<string>();
   const byName = new Map<string, AddressEntry[]>();
   for (const entry of facts.addresses) {
@@ -77,7 +83,10 @@ export function decideAddresses(facts: AddressFacts): AddressDecisions {
   return decisions;
 }
 
-/** Returns the stack, aliases and networks for the address of a port. Only the main port of the service's own name has them. */
+/**
+ * Returns the stack, aliases and networks for the address of a port. Only the main port of the service's own name has
+ * them.
+ */
 function namingOf(namings: AddressFacts['namings'], { part, port, service }: CalledPort): Naming {
   return (port === undefined && part === undefined && namings.get(service)) || {};
 }
@@ -103,25 +112,42 @@ function renewInUse(facts: AddressFacts, entry: AddressEntry): AddressDecisions[
   return record ? [{ entry, record }] : [];
 }
 
-/** Returns a test of whether an unreadable record may hold a name's address, which is so for any name older than that record. */
-function unreadableTest({ names, range, unknownSince = Number.POSITIVE_INFINITY, unreadable }: AddressFacts): (name: string) => boolean {
-  const revisions = [...unreadable].filter(([address]) => isInServiceRange(range, address)).map(([, modRevision]) => modRevision);
+/**
+ * Returns a test of whether an unreadable record may hold a name's address, which is so for any name older than that
+ * record.
+ */
+function unreadableTest({
+  names,
+  range,
+  unknownSince = Number.POSITIVE_INFINITY,
+  unreadable,
+}: AddressFacts): (name: string) => boolean {
+  const revisions = [...unreadable]
+    .filter(([address]) => isInServiceRange(range, address))
+    .map(([, modRevision]) => modRevision);
   const brokenAt = Math.max(0, ...revisions);
   return (name) => Math.min(names.get(name) ?? 0, unknownSince) < brokenAt;
 }
 
-/** Returns how many names can have an address: the network's first and last address and the DNS server's are reserved. */
+/**
+ * Returns how many names can have an address: the network's first and last address and the DNS server's are reserved.
+ */
 export function addressCapacityOf({ size }: ServiceRange): number {
   return size - 3;
 }
 
-/** Checks whether a name can have this address of the range. False for a text that is not an IPv4 address: its number is NaN. */
+/**
+ * Checks whether a name can have this address of the range. False for a text that is not an IPv4 address: its number is
+ * NaN.
+ */
 function isUsable(range: ServiceRange, address: string): boolean {
   const at = numberOfAddress(address) - range.first;
   return at >= 2 && at < range.size - 1;
 }
 
-/** Returns the address that a name keeps if it has several: one in use, and among these the one that was written first. */
+/**
+ * Returns the address that a name keeps if it has several: one in use, and among these the one that was written first.
+ */
 function preferred(range: ServiceRange, entries: readonly AddressEntry[]): AddressEntry | undefined {
   const rank = ({ record }: AddressEntry): number => (record.released_at === undefined ? 0 : 1);
   const usable = entries.filter(({ record }) => isUsable(range, record.address));
@@ -129,14 +155,22 @@ function preferred(range: ServiceRange, entries: readonly AddressEntry[]): Addre
   return usable.sort((a, b) => rank(a) - rank(b) || a.modRevision - b.modRevision || (a.key < b.key ? -1 : 1))[0];
 }
 
-function retire({ nowMs, confirmedNowMs }: AddressFacts, entry: AddressEntry, { releases, deletions }: AddressDecisions): void {
+function retire(
+  { nowMs, confirmedNowMs }: AddressFacts,
+  entry: AddressEntry,
+  { releases, deletions }: AddressDecisions,
+): void {
   const releasedMs = parseTimestamp(entry.record.released_at ?? '');
   // A clock that was far ahead must not reserve the address for longer.
   if (releasedMs === undefined || releasedMs - nowMs > dayMs) releases.push(entry);
   else if (confirmedNowMs - releasedMs >= dayMs) deletions.push(entry);
 }
 
-function create({ addresses, namings, range, unreadable }: AddressFacts, names: readonly string[], to: AddressDecisions): void {
+function create(
+  { addresses, namings, range, unreadable }: AddressFacts,
+  names: readonly string[],
+  to: AddressDecisions,
+): void {
   if (names.length === 0) return;
   const all = [...addresses.map(({ record }) => record.address), ...unreadable.keys()];
   const used = new Set(all.filter((address) => isUsable(range, address)).map(numberOfAddress));

@@ -1,13 +1,23 @@
 // Renders the rules that forward calls between containers, on one machine and over WireGuard (ADR 15, ADR 30). Pure.
-// Guarantees: every packet of such a call is checked against the allowed pairs, so a call ends with its permission. The state of a call is
-// in the kernel's table of connections, and survives a replacement of these rules.
+// Guarantees: every packet of such a call is checked against the allowed pairs, so a call ends with its permission. The
+// state of a call is in the kernel's table of connections, and survives a replacement of these rules.
 import { sha256Hex } from '#model/core/digest.ts';
 import { wireguardInterface } from '#model/network/wireguard.ts';
-import type { BridgeCalls, BridgeRule, Destination, LocalCallRules, LocalRoute, Redirect } from '#plan/core/node/firewall-rules.ts';
+import type {
+  BridgeCalls,
+  BridgeRule,
+  Destination,
+  LocalCallRules,
+  LocalRoute,
+  Redirect,
+} from '#plan/core/node/firewall-rules.ts';
 import { localMark } from '#plan/network/firewall/local-connections.ts';
 import { chain, list, quoted, set } from './syntax.ts';
 
-/** The sets in which the kernel notes both addresses of each new call that it has passed, and of each that it has refused. */
+/**
+ * The sets in which the kernel notes both addresses of each new call that it has passed, and of each that it has
+ * refused.
+ */
 export const notedSets = { passed: 'local_seen', refused: 'local_refused' } as const;
 /** The set in which the kernel notes the source port of each test packet whose answer has passed all rules. */
 export const answeredSet = 'local_answered';
@@ -26,7 +36,9 @@ const noting = (name: string, key: string, size: number, timeout: string): strin
 export function localCallsScript(table: string, rules: LocalCallRules, bridges: readonly BridgeRule[]): string {
   const { fixedSources, redirects, routes } = rules;
   const byBridge = (elementsOf: (calls: BridgeCalls) => readonly (number | string)[]): string[] =>
-    Object.entries(rules.bridges).flatMap(([bridge, calls]) => elementsOf(calls).map((element) => `${quoted(bridge)} . ${element}`));
+    Object.entries(rules.bridges).flatMap(([bridge, calls]) =>
+      elementsOf(calls).map((element) => `${quoted(bridge)} . ${element}`),
+    );
   const inStacks = routes.filter(({ isEveryPort }) => isEveryPort);
   const body = [
     set(
@@ -73,7 +85,8 @@ export function localCallsScript(table: string, rules: LocalCallRules, bridges: 
       'iifname != @bridges oifname != @bridges accept',
       `th dport != ${probePort} update @${notedSets.passed} { ip saddr . ip daddr }`,
       ...fixedSources.map(
-        ({ address, sources, targets }) => `ip saddr ${list(sources)} oifname ${list(targets.map(quoted))} snat ip to ${address}`,
+        ({ address, sources, targets }) =>
+          `ip saddr ${list(sources)} oifname ${list(targets.map(quoted))} snat ip to ${address}`,
       ),
       'snat ip to ip saddr',
     ]),
@@ -85,9 +98,14 @@ export function localCallsScript(table: string, rules: LocalCallRules, bridges: 
       `iifname != @bridges oifname ${wireguard} drop`,
       ...['@bridges', wireguard].map((name) => `iifname ${name} oifname @bridges update @${answeredSet} { tcp dport }`),
     ]),
-    ...(inStacks.length === 0 ? [] : [chain('local_flows', 'filter hook prerouting priority raw', zoneRules(inStacks))]),
+    ...(inStacks.length === 0
+      ? []
+      : [chain('local_flows', 'filter hook prerouting priority raw', zoneRules(inStacks))]),
     // Both before the chain that leads all calls to the sidecar.
-    chain('local_names', 'nat hook prerouting priority -105', ['iifname != @bridges accept', ...routes.flatMap(routeRules)]),
+    chain('local_names', 'nat hook prerouting priority -105', [
+      'iifname != @bridges accept',
+      ...routes.flatMap(routeRules),
+    ]),
     chain(
       'redirects',
       'nat hook prerouting priority -104',
@@ -106,7 +124,9 @@ function forwardChains({ bridges, otherRanges }: LocalCallRules): string[] {
   });
   const calls = [
     'iifname @bridges oifname @bridges',
-    ...(otherRanges.length === 0 ? [] : [`iifname @bridges ip daddr ${list(otherRanges)}`, `iifname ${wireguard} oifname @bridges`]),
+    ...(otherRanges.length === 0
+      ? []
+      : [`iifname @bridges ip daddr ${list(otherRanges)}`, `iifname ${wireguard} oifname @bridges`]),
   ];
   const remote = [
     `oifname ${wireguard} tcp flags & syn == syn tcp option maxseg size set rt mtu`,
@@ -149,10 +169,17 @@ function forwardChains({ bridges, otherRanges }: LocalCallRules): string[] {
   ];
 }
 
-/** Renders rules that move UDP flows to a new zone when their containers change. Otherwise an active flow keeps its destination. */
+/**
+ * Renders rules that move UDP flows to a new zone when their containers change. Otherwise an active flow keeps its
+ * destination.
+ */
 function zoneRules(routes: readonly LocalRoute[]): string[] {
-  const zoneOf = ({ others }: LocalRoute): number => (Number.parseInt(sha256Hex(JSON.stringify(others)).slice(0, 8), 16) % 65_535) + 1;
-  return ['meta l4proto != udp accept', ...routes.map((route) => `${from(route)} ct original zone set ${zoneOf(route)}`)];
+  const zoneOf = ({ others }: LocalRoute): number =>
+    (Number.parseInt(sha256Hex(JSON.stringify(others)).slice(0, 8), 16) % 65_535) + 1;
+  return [
+    'meta l4proto != udp accept',
+    ...routes.map((route) => `${from(route)} ct original zone set ${zoneOf(route)}`),
+  ];
 }
 
 function routeRules(route: LocalRoute): string[] {
@@ -164,7 +191,9 @@ function routeRules(route: LocalRoute): string[] {
     });
   const { isEveryPort, others, ports } = route;
   return [
-    ...ports.flatMap(({ port, to }) => (to.length === 0 ? [`${from(route)} tcp dport ${port} accept`] : towards(`tcp dport ${port}`, to))),
+    ...ports.flatMap(({ port, to }) =>
+      to.length === 0 ? [`${from(route)} tcp dport ${port} accept`] : towards(`tcp dport ${port}`, to),
+    ),
     ...towards(`meta l4proto ${isEveryPort ? '{ tcp, udp }' : 'tcp'}`, others),
     // No program can listen at port 0, so the machine refuses the connection.
     ...(isEveryPort && others.length === 0 ? [`${from(route)} meta l4proto tcp dnat ip to ${route.address}:0`] : []),
@@ -178,7 +207,8 @@ function redirectRules({ addresses, callers, ports, refusedAt }: Redirect, bridg
     const served = namesPort === undefined ? [] : ports;
     return [
       ...[...Map.groupBy(served, ({ isUdp }) => (isUdp ? 'udp' : 'tcp'))].map(
-        ([protocol, all]) => `${calls} dnat ip to ${protocol} dport map ${list(all.map(({ port, to }) => `${port} : ${to}`))}:${namesPort}`,
+        ([protocol, all]) =>
+          `${calls} dnat ip to ${protocol} dport map ${list(all.map(({ port, to }) => `${port} : ${to}`))}:${namesPort}`,
       ),
       ...(refusedAt === undefined
         ? []

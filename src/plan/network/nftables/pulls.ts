@@ -31,7 +31,10 @@ export function pullRules(table: string, cgroup: string, open: readonly LocalPor
   ]);
 }
 
-/** Checks whether Docker has a connection, which may be a pull: a deployer's registry can be local too. `sockets`: from `ss -Htunp`. */
+/**
+ * Checks whether Docker has a connection, which may be a pull: a deployer's registry can be local too. `sockets`: from
+ * `ss -Htunp`.
+ */
 export function mayStillPull(sockets: string, program = 'dockerd'): boolean {
   return sockets.includes(`("${program}",`);
 }

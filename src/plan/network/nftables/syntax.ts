@@ -25,4 +25,5 @@ export function replacement(table: string, body: readonly string[]): string {
 export const bothFamilies = (rule: (ip: string, v: string) => string): string[] => [rule('ip', ''), rule('ip6', '6')];
 
 /** Renders the condition for TCP packets to a port. */
-export const toPort = ({ address, port }: Port): string => `${address.includes(':') ? 'ip6' : 'ip'} daddr ${address} tcp dport ${port}`;
+export const toPort = ({ address, port }: Port): string =>
+  `${address.includes(':') ? 'ip6' : 'ip'} daddr ${address} tcp dport ${port}`;

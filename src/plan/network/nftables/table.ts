@@ -1,6 +1,7 @@
 // Renders the table of an agent for `nft -f`. Pure.
-// Guarantees: the script replaces the whole table in one transaction and names no other one. It only refuses valid packets that concern
-// this agent's bridges and ports: rules of other programs, and of other agents on the machine, decide as before.
+// Guarantees: the script replaces the whole table in one transaction and names no other one. It only refuses valid
+// packets that concern this agent's bridges and ports: rules of other programs, and of other agents on the machine,
+// decide as before.
 // Addresses of the callers are rewritten before the sidecar sees them, so that no user can choose one.
 import { numberOfAddress } from '#model/core/address.ts';
 import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/network/service-range.ts';
@@ -11,8 +12,8 @@ import { localCallsScript, marked } from './local-calls.ts';
 import { bothFamilies, chain, list, quoted, replacement, set } from './syntax.ts';
 
 /**
- * Rules for names come before those of Docker, which would take connections to its published ports. Those by cgroup come first, then those by user.
- * The way out comes after Docker's and the operator's own translations.
+ * Rules for names come before those of Docker, which would take connections to its published ports. Those by cgroup
+ * come first, then those by user. The way out comes after Docker's and the operator's own translations.
  */
 const natPriority = { byCgroup: -104, byUser: -103, others: -102, rest: -101, source: 99, wayOut: 110 };
 /** Users that reach everything: root, the agent and the sidecars. */
@@ -26,7 +27,10 @@ const strangerMark = '0x08000000';
 const dnsConnectionRate = 100;
 
 /** One condition for each family. */
-export const toMetadata = [`ip daddr { ${closedAddresses.ipv4.join(', ')} }`, `ip6 daddr { ${closedAddresses.ipv6.join(', ')} }`];
+export const toMetadata = [
+  `ip daddr { ${closedAddresses.ipv4.join(', ')} }`,
+  `ip6 daddr { ${closedAddresses.ipv6.join(', ')} }`,
+];
 
 /** Renders the script that replaces the table with these rules. */
 export function tableScript(table: string, rules: FirewallRules): string {
@@ -49,7 +53,11 @@ function bridgeSets(bridges: readonly BridgeRule[]): string[] {
     ['same_bridge', 'ifname . ifname', each((name) => `${name} . ${name}`)],
     ['sources', 'ifname . ipv4_addr', each((name, { subnet }) => `${name} . ${subnet}`), interval],
     ['gateways', 'ipv4_addr', each((_name, { gateway }) => gateway)],
-    ['own_gateway', 'ifname . ipv4_addr', each((name, { gateway, sidecar = gateway }) => [`${name} . ${gateway}`, `${name} . ${sidecar}`])],
+    [
+      'own_gateway',
+      'ifname . ipv4_addr',
+      each((name, { gateway, sidecar = gateway }) => [`${name} . ${gateway}`, `${name} . ${sidecar}`]),
+    ],
     ['sources6', 'ifname . ipv6_addr', each((name, { ipv6 }) => (ipv6 ? `${name} . ${ipv6.subnet}` : [])), interval],
     ['gateways6', 'ipv6_addr', each((_name, { ipv6 }) => ipv6?.gateway ?? [])],
     ['own_gateway6', 'ifname . ipv6_addr', each((name, { ipv6 }) => (ipv6 ? `${name} . ${ipv6.gateway}` : []))],
@@ -58,11 +66,18 @@ function bridgeSets(bridges: readonly BridgeRule[]): string[] {
 }
 
 /** Renders the sets `NAME` for IPv4 and `NAME6` for IPv6. With `uidOf`, each element begins with that user. */
-function addressSets(name: string, ports: readonly PortRule[], uidOf?: (rule: PortRule) => number | undefined): string[] {
+function addressSets(
+  name: string,
+  ports: readonly PortRule[],
+  uidOf?: (rule: PortRule) => number | undefined,
+): string[] {
   const element = (rule: PortRule): string => `${uidOf ? `${uidOf(rule)} . ` : ''}${rule.address} . ${rule.port}`;
   const of = (isSix: boolean): string[] => ports.filter(({ address }) => address.includes(':') === isSix).map(element);
   const user = uidOf ? 'uid . ' : '';
-  return [set(name, `${user}ipv4_addr . inet_service`, of(false)), set(`${name}6`, `${user}ipv6_addr . inet_service`, of(true))];
+  return [
+    set(name, `${user}ipv4_addr . inet_service`, of(false)),
+    set(`${name}6`, `${user}ipv6_addr . inet_service`, of(true)),
+  ];
 }
 
 /** Renders the sets that the chains look up. */
@@ -71,7 +86,9 @@ function setsOf(rules: FirewallRules): string[] {
   const ofSidecars = ports.filter(({ listener }) => listener === 'sidecar');
   const privatePorts = ports.filter(({ isPrivate }) => isPrivate);
   // A listener at a wildcard has its port at every address, like some apps.
-  const apps = privatePorts.filter(({ address, listener }) => listener === 'app' || address === '0.0.0.0' || address === '::');
+  const apps = privatePorts.filter(
+    ({ address, listener }) => listener === 'app' || address === '0.0.0.0' || address === '::',
+  );
   const hasCaller = ({ callerUid }: PortRule): boolean => callerUid !== undefined;
   const withListener = ports.filter(({ listenerUid }) => listenerUid !== undefined);
   const appPorts = apps.map(({ port }) => String(port));
@@ -111,11 +128,13 @@ function extraPortsMap({ name, ports }: { name: string; ports: readonly ExtraPor
 }
 
 /**
- * Renders the limits for one caller. Each query takes an entry of the machine's table of connections, and the sidecar's time.
+ * Renders the limits for one caller. Each query takes an entry of the machine's table of connections, and the sidecar's
+ * time.
  * A set with a rate per caller would always list as changed.
  */
 function queryLimits(caller: string, dns: string): string[] {
-  const excess = (perSecond: number, burst: number): string => `limit rate over ${perSecond}/second burst ${burst} packets drop`;
+  const excess = (perSecond: number, burst: number): string =>
+    `limit rate over ${perSecond}/second burst ${burst} packets drop`;
   return [
     `${caller} ip daddr ${dns} meta l4proto udp ${excess(dnsQueryRate.perSecond, dnsQueryRate.burst)}`,
     `${caller} ip daddr ${dns} tcp flags & (syn | ack) == syn ${excess(dnsConnectionRate, dnsConnectionRate)}`,
@@ -124,8 +143,8 @@ function queryLimits(caller: string, dns: string): string[] {
 
 /**
  * Renders the limits for the machine's own DNS queries. All users without a service share one.
- * Local callers have the same source address and reuse each other's ports: without a zone of its own, a query would follow the tracked
- * connection of an earlier caller, into that caller's queue.
+ * Local callers have the same source address and reuse each other's ports: without a zone of its own, a query would
+ * follow the tracked connection of an earlier caller, into that caller's queue.
  */
 function localQueryRules(known: readonly { address: string; from: string }[], dns: string): string[] {
   const zoneOf = (address: string): number => (numberOfAddress(address) % 65_535) + 1;
@@ -142,20 +161,27 @@ function localQueryRules(known: readonly { address: string; from: string }[], dn
 }
 
 /**
- * Drops the answers of impostors, so that no caller sends them anything: any user can listen at the port of a sidecar or an app that is not
- * running, or at a virtual address.
+ * Drops the answers of impostors, so that no caller sends them anything: any user can listen at the port of a sidecar
+ * or an app that is not running, or at a virtual address.
  */
 function impostorRules(range: string | undefined): string[] {
   const accepts = 'tcp flags & (syn | ack) == syn | ack';
   const isImpostor = `meta skuid != @${trustedUsers} drop`;
   const from = (set: string): string[] => bothFamilies((ip, v) => `${accepts} ${ip} saddr . tcp sport @${set}${v}`);
   // A listener with a full queue answers with a SYN cookie. That has no user, and so matches no condition on users.
-  const onlyTrusted = (answers: string): string[] => [`${answers} meta skuid @${trustedUsers} accept`, `${answers} drop`];
+  const onlyTrusted = (answers: string): string[] => [
+    `${answers} meta skuid @${trustedUsers} accept`,
+    `${answers} drop`,
+  ];
   return [
-    // Also of root: otherwise the sidecar would publish a program of the machine that took the port after the app had started.
+    // Also of root: otherwise the sidecar would publish a program of the machine that took the port after the app had
+    // started.
     ...from('fixed_ports').map((answers) => `${answers} meta skuid . tcp sport != @fixed_users drop`),
     ...from('sidecar_ports').flatMap(onlyTrusted),
-    ...from('owned_apps').flatMap((answers) => [`${answers} meta skuid . tcp sport @app_users accept`, ...onlyTrusted(answers)]),
+    ...from('owned_apps').flatMap((answers) => [
+      `${answers} meta skuid . tcp sport @app_users accept`,
+      ...onlyTrusted(answers),
+    ]),
     ...(range === undefined
       ? []
       : [
@@ -165,8 +191,12 @@ function impostorRules(range: string | undefined): string[] {
           // Cookies pass: services share this port, and a SYN flood of one would end the calls of all.
           `${accepts} meta nfproto ipv4 tcp sport @names_ports ${isImpostor}`,
         ]),
-    // Only cookies are left to drop. Those for other machines pass, so that an app keeps its clients during a SYN flood.
-    ...from('fixed_ports').flatMap((answers) => [`${answers} meta skuid . tcp sport @fixed_users accept`, `oifname "lo" ${answers} drop`]),
+    // Only cookies are left to drop. Those for other machines pass, so that an app keeps its clients during a SYN
+    // flood.
+    ...from('fixed_ports').flatMap((answers) => [
+      `${answers} meta skuid . tcp sport @fixed_users accept`,
+      `oifname "lo" ${answers} drop`,
+    ]),
   ];
 }
 
@@ -195,7 +225,10 @@ function guardedPorts(range: string | undefined): string[] {
   return [...toSet('sidecar_ports'), ...toSet('owned_apps'), ...ofNames];
 }
 
-/** Checks frames before the kernel joins fragments: the result has the Ethernet header of the first one, and the interface of the last one. */
+/**
+ * Checks frames before the kernel joins fragments: the result has the Ethernet header of the first one, and the
+ * interface of the last one.
+ */
 const framesChain = (): string =>
   chain('frames', 'filter hook prerouting priority -450', [
     // A bridge does not forward such a frame: it arrives on the container's own interface, which no other rule knows.
@@ -226,7 +259,9 @@ function sourcesChain(bridges: readonly BridgeRule[], range: string | undefined)
     'iifname @bridges meta l4proto 112 drop',
     // A container can't become the router of the machine.
     'iifname @bridges icmpv6 type { nd-router-advert, nd-redirect } drop',
-    ...(range === undefined ? [] : bridges.flatMap(({ bridge }) => queryLimits(`iifname ${quoted(bridge)}`, dnsAddressOf(range)))),
+    ...(range === undefined
+      ? []
+      : bridges.flatMap(({ bridge }) => queryLimits(`iifname ${quoted(bridge)}`, dnsAddressOf(range)))),
   ]);
 }
 
@@ -235,7 +270,10 @@ function toLocalBridge(uplinks: readonly string[] = []): string {
   return `meta oifkind "bridge"${uplinks.length === 0 ? '' : ` oifname != ${list(uplinks.map(quoted))}`}`;
 }
 
-/** Renders the chain that isolates internal bridges. Replies pass, and so do calls to other services, which the policies decide. */
+/**
+ * Renders the chain that isolates internal bridges. Replies pass, and so do calls to other services, which the policies
+ * decide.
+ */
 function internalChains({ bridges, localCalls }: FirewallRules): string[] {
   const internal = bridges.flatMap(({ bridge, isInternal }) => (isInternal ? [quoted(bridge)] : []));
   const rules = [
@@ -252,7 +290,9 @@ function metadataChains({ bridges }: FirewallRules): string[] {
   const toClosedPort = `meta l4proto { tcp, udp } th dport != { ${openPorts.join(', ')} }`;
   const rules = [
     'iifname != @bridges accept',
-    ...bridges.flatMap(({ bridge, hasMetadata }) => (hasMetadata ? [`iifname ${quoted(bridge)} accept comment "metadata"`] : [])),
+    ...bridges.flatMap(({ bridge, hasMetadata }) =>
+      hasMetadata ? [`iifname ${quoted(bridge)} accept comment "metadata"`] : [],
+    ),
     // A rule of the machine may have translated the address, as for a proxy of that service.
     ...toMetadata.map((to) => `${toClosedPort} ct direction original ct original ${to} reject`),
   ];
@@ -285,7 +325,9 @@ function isolationChains(rules: FirewallRules): string[] {
           ]),
       `iifname "lo" meta mark & ${strangerMark} != 0 tcp dport @app_ports socket wildcard 1 ${reset}`,
       'iifname "lo" accept',
-      ...(range === undefined ? [] : [`iifname != @bridges ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports drop`]),
+      ...(range === undefined
+        ? []
+        : [`iifname != @bridges ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports drop`]),
       ...bothFamilies((ip, v) => `${ip} daddr @gateways${v} iifname . ${ip} daddr != @own_gateway${v} drop`),
       ...toSet('private_ports').map((to) => `${to} drop`),
       'tcp dport @app_ports socket wildcard 1 drop',
@@ -294,7 +336,10 @@ function isolationChains(rules: FirewallRules): string[] {
       ? []
       : [
           strangersChain(),
-          chain('host_input', 'filter hook input priority -2', [open, ...hostInputRules(hostServices, guardedPorts(range))]),
+          chain('host_input', 'filter hook input priority -2', [
+            open,
+            ...hostInputRules(hostServices, guardedPorts(range)),
+          ]),
         ]),
     chain('forward', 'filter hook forward priority -1', [
       open,
@@ -306,12 +351,15 @@ function isolationChains(rules: FirewallRules): string[] {
       'oifname @bridges drop',
       // Before version 27, Docker separates its networks only for IPv4.
       `meta nfproto ipv6 iifname @bridges ct status ! dnat ${toLocalBridge(rules.uplinkBridges)} reject`,
-      // `nft flush ruleset` removes Docker's rules until it restarts. These and the next chain do their work for our bridges.
+      // `nft flush ruleset` removes Docker's rules until it restarts. These and the next chain do their work for our
+      // bridges.
       ...['docker0', 'br-*', ...(rules.hasPodman ? ['podman*', 'cni-podman*'] : [])].map(
         (name) => `iifname @bridges ct status ! dnat oifname "${name}" ${toLocalBridge(rules.uplinkBridges)} drop`,
       ),
     ]),
-    chain('way_out', `nat hook postrouting priority ${natPriority.wayOut}`, ['iifname @bridges oifname != @bridges masquerade']),
+    chain('way_out', `nat hook postrouting priority ${natPriority.wayOut}`, [
+      'iifname @bridges oifname != @bridges masquerade',
+    ]),
     chain('output', 'filter hook output priority -1', [
       ...impostorRules(range),
       open,
@@ -324,7 +372,8 @@ function isolationChains(rules: FirewallRules): string[] {
       ...bothFamilies((ip, v) => `${ip} daddr @gateways${v} meta skuid != @${trustedUsers} reject`),
       ...toSet('registered_ports').map((to) => `${to} meta skuid != ${processUids.from}-${processUids.to} accept`),
       ...bothFamilies(
-        (ip, v) => `${ip} daddr . tcp dport @private_ports${v} meta skuid . ${ip} daddr . tcp dport != @port_users${v} ${reset}`,
+        (ip, v) =>
+          `${ip} daddr . tcp dport @private_ports${v} meta skuid . ${ip} daddr . tcp dport != @port_users${v} ${reset}`,
       ),
       // Only the input chain knows whether an app listens on all addresses, but not the user.
       `oifname "lo" tcp dport @app_ports meta skuid . tcp dport != @app_users meta mark set meta mark | ${strangerMark}`,
@@ -340,12 +389,16 @@ function nameChains(rules: FirewallRules, range: string): string[] {
   const towards = (port: number, from = '', queues = { udp: 'dnat to ', tcp: 'dnat to ' }): string[] => [
     `${from}ip daddr ${dns} udp dport 53 ${queues.udp}:${port}`,
     `${from}ip daddr ${dns} meta l4proto tcp ${queues.tcp}:${port}`,
-    ...portMaps(extraPorts).map(({ name, protocol }) => `${from}dnat ip to ip daddr . ${protocol} dport map @${name}:${port}`),
+    ...portMaps(extraPorts).map(
+      ({ name, protocol }) => `${from}dnat ip to ip daddr . ${protocol} dport map @${name}:${port}`,
+    ),
     // No program can listen at port 0, so the kernel refuses the connection.
     `${from}ip daddr @exact_addresses meta l4proto tcp dnat to :0`,
     `${from}ip daddr ${range} meta l4proto tcp dnat to :${port}`,
   ];
-  const byCgroup = hostServices.flatMap(({ caller, cgroup }) => (caller ? [{ ...caller, from: inCgroup(cgroup) }] : []));
+  const byCgroup = hostServices.flatMap(({ caller, cgroup }) =>
+    caller ? [{ ...caller, from: inCgroup(cgroup) }] : [],
+  );
   const byUser = callers.map((caller) => ({ ...caller, from: `meta skuid ${caller.uid}` }));
   const ofService = ({ address, from, namesPort: port }: (typeof byCgroup)[number]): string[] =>
     towards(port, `${from} `, { udp: `dnat ip to ${address}`, tcp: `dnat ip to ${dnsQueueOf(address)}` });
@@ -363,8 +416,13 @@ function nameChains(rules: FirewallRules, range: string): string[] {
       ...hostMarkRules(hostServices, range),
       ...byCgroup.flatMap(ofService),
     ]),
-    chain('names_of_others', `nat hook output priority ${natPriority.others}`, namesPort === undefined ? [] : towards(namesPort)),
-    // Docker would pass the rest to a container that publishes the port on all addresses. The first translation of a connection counts.
+    chain(
+      'names_of_others',
+      `nat hook output priority ${natPriority.others}`,
+      namesPort === undefined ? [] : towards(namesPort),
+    ),
+    // Docker would pass the rest to a container that publishes the port on all addresses. The first translation of a
+    // connection counts.
     chain(rangeChain, `nat hook prerouting priority ${natPriority.rest}`, [`ip daddr ${range} dnat ip to ip daddr`]),
     chain('unnamed_here', `nat hook output priority ${natPriority.rest}`, [
       `ip daddr ${range} meta l4proto { tcp, udp } th dport != @names_ports reject`,

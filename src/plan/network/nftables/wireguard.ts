@@ -1,8 +1,9 @@
 // Renders the firewall of a node's WireGuard interface, for `nft -f`. Pure.
-// Guarantees: a peer that is no node reaches only the open ports, and gets only answers. No peer reaches an address outside the mesh
-// through this node, and no other network can use an address of the mesh, or of another node's containers, as its source. Those containers
-// reach only the containers of this node. In both directions, such a call passes only if the agent's table has marked it as allowed.
-// WireGuard's own packets stay out of the tunnel, in which they would circle.
+// Guarantees: a peer that is no node reaches only the open ports, and gets only answers. No peer reaches an address
+// outside the mesh through this node, and no other network can use an address of the mesh, or of another node's
+// containers, as its source. Those containers reach only the containers of this node. In both directions, such a call
+// passes only if the agent's table has marked it as allowed. WireGuard's own packets stay out of the tunnel, in which
+// they would circle.
 import { wireguardInterface, wireguardPort } from '#model/network/wireguard.ts';
 import { isForwarding, otherPeersOf, routedRanges, type WireguardState } from '#plan/network/wireguard/peers.ts';
 import { marked } from './local-calls.ts';
@@ -11,7 +12,10 @@ import { chain, quoted, replacement, set } from './syntax.ts';
 /** Without the prefix of the agents' own tables. */
 export const wireguardTable = 'photoncloud-wireguard';
 
-/** Renders a script that replaces the whole table in one transaction. Its first chain runs before Docker translates published ports. */
+/**
+ * Renders a script that replaces the whole table in one transaction. Its first chain runs before Docker translates
+ * published ports.
+ */
 export function wireguardRules(state: WireguardState): string {
   const { address, containers, isForContainers, open, range } = state;
   const nodes = [address, ...otherPeersOf(state).flatMap((peer) => (peer.type === 'node' ? [peer.address] : []))];

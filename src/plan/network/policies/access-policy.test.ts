@@ -10,7 +10,8 @@ function queryOf(meshAccess: Access, ...rules: string[]): AccessQuery {
   const policies = rules.map((rule, at): MTLSPolicy => {
     const [source_service = '', , target_service = '', access] = rule.split(' ');
     const updated_at = `2026-01-0${at + 1}T00:00:00Z`;
-    const decides = access === 'strict' ? { mode: 'strict' as const, mtls_required: true } : { access: access as Access };
+    const decides =
+      access === 'strict' ? { mode: 'strict' as const, mtls_required: true } : { access: access as Access };
     return { policy_id: `p${at}`, environment: 'prod', source_service, target_service, updated_at, ...decides };
   });
   return { environment: 'prod', policies, target: 'back', meshAccess, networksOf: () => [] };
@@ -29,8 +30,20 @@ describe('decideAccess', () => {
     ['without a policy, the cluster decides', queryOf('allow'), 'front', true, 'mesh_access allow of the cluster'],
     ['the same with deny', queryOf('deny'), 'front', false, 'mesh_access deny of the cluster'],
     ['a pair wins over the cluster', queryOf('deny', 'front → back allow'), 'front', true, 'policy p0 (front → back)'],
-    ['and only for its source', queryOf('deny', 'front → back allow'), 'other', false, 'mesh_access deny of the cluster'],
-    ['and only for its target', queryOf('deny', 'front → other allow'), 'front', false, 'mesh_access deny of the cluster'],
+    [
+      'and only for its source',
+      queryOf('deny', 'front → back allow'),
+      'other',
+      false,
+      'mesh_access deny of the cluster',
+    ],
+    [
+      'and only for its target',
+      queryOf('deny', 'front → other allow'),
+      'front',
+      false,
+      'mesh_access deny of the cluster',
+    ],
     [
       'a pair wins over newer ones with *',
       queryOf('deny', 'front → back allow', '* → back deny'),
@@ -38,8 +51,20 @@ describe('decideAccess', () => {
       true,
       'policy p0 (front → back)',
     ],
-    ['* → target wins over source → *', queryOf('deny', '* → back deny', 'front → * allow'), 'front', false, 'policy p0 (* → back)'],
-    ['source → * wins over * → *', queryOf('deny', 'front → * allow', '* → * deny'), 'front', true, 'policy p0 (front → *)'],
+    [
+      '* → target wins over source → *',
+      queryOf('deny', '* → back deny', 'front → * allow'),
+      'front',
+      false,
+      'policy p0 (* → back)',
+    ],
+    [
+      'source → * wins over * → *',
+      queryOf('deny', 'front → * allow', '* → * deny'),
+      'front',
+      true,
+      'policy p0 (front → *)',
+    ],
     [
       'the newest of equal ones wins',
       queryOf('deny', 'front → back allow', 'front → back deny'),
@@ -54,11 +79,41 @@ describe('decideAccess', () => {
       true,
       'policy p0 (* → back)',
     ],
-    ['a pair without access allows its call', queryOf('deny', 'front → back strict'), 'front', true, 'policy p0 (front → back)'],
-    ['but not that of another source', queryOf('deny', 'front → back strict'), 'other', false, 'mesh_access deny of the cluster'],
-    ['nor of a caller without identity', queryOf('deny', 'front → back strict'), anonymous, false, 'mesh_access deny of the cluster'],
-    ['an older deny wins over it', queryOf('deny', 'front → back deny', 'front → back strict'), 'front', false, 'policy p0 (front → back)'],
-    ['so does the widest deny', queryOf('allow', '* → * deny', 'front → back strict'), 'front', false, 'policy p0 (* → *)'],
+    [
+      'a pair without access allows its call',
+      queryOf('deny', 'front → back strict'),
+      'front',
+      true,
+      'policy p0 (front → back)',
+    ],
+    [
+      'but not that of another source',
+      queryOf('deny', 'front → back strict'),
+      'other',
+      false,
+      'mesh_access deny of the cluster',
+    ],
+    [
+      'nor of a caller without identity',
+      queryOf('deny', 'front → back strict'),
+      anonymous,
+      false,
+      'mesh_access deny of the cluster',
+    ],
+    [
+      'an older deny wins over it',
+      queryOf('deny', 'front → back deny', 'front → back strict'),
+      'front',
+      false,
+      'policy p0 (front → back)',
+    ],
+    [
+      'so does the widest deny',
+      queryOf('allow', '* → * deny', 'front → back strict'),
+      'front',
+      false,
+      'policy p0 (* → *)',
+    ],
     [
       'with *, a policy without access allows nothing',
       queryOf('deny', '* → back strict', 'front → * strict', '* → * strict'),
@@ -66,12 +121,30 @@ describe('decideAccess', () => {
       false,
       'mesh_access deny of the cluster',
     ],
-    ['Caddy is a caller like others', queryOf('allow', 'ingress → back deny'), 'ingress', false, 'policy p0 (ingress → back)'],
+    [
+      'Caddy is a caller like others',
+      queryOf('allow', 'ingress → back deny'),
+      'ingress',
+      false,
+      'policy p0 (ingress → back)',
+    ],
     ['routes admit Caddy', { ...queryOf('deny'), ...published }, 'ingress', true, 'the routes of the service'],
     ['and no other caller', { ...queryOf('deny'), ...published }, 'front', false, 'mesh_access deny of the cluster'],
-    ['unless a policy denies it', { ...queryOf('deny', '* → back deny'), ...published }, 'ingress', false, 'policy p0 (* → back)'],
+    [
+      'unless a policy denies it',
+      { ...queryOf('deny', '* → back deny'), ...published },
+      'ingress',
+      false,
+      'policy p0 (* → back)',
+    ],
     ['without routes, Caddy is refused', queryOf('deny'), 'ingress', false, 'mesh_access deny of the cluster'],
-    ['a service needs access to itself', queryOf('deny', 'front → back allow'), 'back', false, 'mesh_access deny of the cluster'],
+    [
+      'a service needs access to itself',
+      queryOf('deny', 'front → back allow'),
+      'back',
+      false,
+      'mesh_access deny of the cluster',
+    ],
 
     ['a common network allows a call', onNetwork(), 'front', true, 'the network inner'],
     ['also between instances of one service', onNetwork(), 'back', true, 'the network data'],
@@ -84,7 +157,13 @@ describe('decideAccess', () => {
       true,
       'the network inner',
     ],
-    ['which still refuses other callers', onNetwork('* → back deny', 'other → * allow'), 'other', false, 'policy p0 (* → back)'],
+    [
+      'which still refuses other callers',
+      onNetwork('* → back deny', 'other → * allow'),
+      'other',
+      false,
+      'policy p0 (* → back)',
+    ],
     [
       'a deny for the pair wins over a network',
       onNetwork('front → back deny', '* → back allow'),
@@ -92,7 +171,13 @@ describe('decideAccess', () => {
       false,
       'policy p0 (front → back)',
     ],
-    ['a pair without access changes nothing there', onNetwork('* → * deny', 'front → back strict'), 'front', true, 'the network inner'],
+    [
+      'a pair without access changes nothing there',
+      onNetwork('* → * deny', 'front → back strict'),
+      'front',
+      true,
+      'the network inner',
+    ],
 
     ['people are allowed by default', queryOf('deny'), 'port-forward', true, 'the role operator'],
     ['unless a policy denies it', queryOf('allow', '* → back deny'), 'port-forward', false, 'policy p0 (* → back)'],
@@ -105,9 +190,21 @@ describe('decideAccess', () => {
     ],
 
     ['no identity: allowed if every service is', queryOf('allow'), anonymous, true, 'mesh_access allow of the cluster'],
-    ['refused if the default refuses', queryOf('deny', 'front → back allow'), anonymous, false, 'mesh_access deny of the cluster'],
+    [
+      'refused if the default refuses',
+      queryOf('deny', 'front → back allow'),
+      anonymous,
+      false,
+      'mesh_access deny of the cluster',
+    ],
     ['refused if one service is', queryOf('allow', 'front → back deny'), anonymous, false, 'policy p0 (front → back)'],
-    ['refused if one service is, by a wide policy', queryOf('allow', 'front → * deny'), anonymous, false, 'policy p0 (front → *)'],
+    [
+      'refused if one service is, by a wide policy',
+      queryOf('allow', 'front → * deny'),
+      anonymous,
+      false,
+      'policy p0 (front → *)',
+    ],
     [
       'a denial of people does not count',
       queryOf('allow', 'port-forward → back deny'),

@@ -1,7 +1,8 @@
 // Decides which service may call which, for the callee's sidecar and photoncloud-ctl.
-// Guarantees: a policy with `access` for exactly this pair decides, then a common network, then the most specific policy with `access`, in
-// the same order as for the mode, then one that names both services, then the cluster's `mesh_access`. Routes of a service admit Caddy
-// unless a policy denies it. A caller without an identity could be any service, so it is allowed only if every service is.
+// Guarantees: a policy with `access` for exactly this pair decides, then a common network, then the most specific
+// policy with `access`, in the same order as for the mode, then one that names both services, then the cluster's
+// `mesh_access`. Routes of a service admit Caddy unless a policy denies it. A caller without an identity could be any
+// service, so it is allowed only if every service is.
 // The instances of a service with subsets call each other as on a common network.
 // People are allowed unless a policy denies it: their role could also change the policies.
 import type { TargetSpec } from '#model/network/call-target.ts';
@@ -53,11 +54,15 @@ export function meshAccessOf(meta: Pick<ClusterMeta, 'mesh_access'> | undefined)
   return meta?.mesh_access ?? 'allow';
 }
 
-/** Decides whether a caller may call the target. `source`: the service in its certificate; undefined if it has no identity. */
+/**
+ * Decides whether a caller may call the target. `source`: the service in its certificate; undefined if it has no
+ * identity.
+ */
 export function decideAccess(query: AccessQuery, source: string | undefined): AccessDecision {
   if (source === undefined) return decideAnonymous(query);
   const network = commonNetwork(query.networksOf, source, query.target);
-  const isPeer = source === query.target && typeof query.targetService === 'object' && query.targetService.subsets !== undefined;
+  const isPeer =
+    source === query.target && typeof query.targetService === 'object' && query.targetService.subsets !== undefined;
   if (network === undefined && !isPeer) return decide(query, source);
   // A `deny` with `*` closes a service to the rest of the cluster, and must not break its stack.
   const policy = mostSpecific(query, source, hasAccess);
@@ -92,7 +97,10 @@ export function describeAccess(rule: AccessRule): string {
   }
 }
 
-/** Returns the access that a policy states. Without `access`, it allows the call if it names both services, and else states none. */
+/**
+ * Returns the access that a policy states. Without `access`, it allows the call if it names both services, and else
+ * states none.
+ */
 export function statedAccessOf(policy: MTLSPolicy): Access | undefined {
   return policy.access ?? (namesBoth(policy) ? 'allow' : undefined);
 }
@@ -101,7 +109,8 @@ function decide(query: AnonymousQuery, source: string): AccessDecision {
   // Even a wide `deny` wins over a policy that only implies its access.
   const policy = mostSpecific(query, source, hasAccess) ?? mostSpecific(query, source, statesAccess);
   if (policy) return decisionOf(policy);
-  if (query.meshAccess === 'deny' && source === reservedService && isPublished(query)) return { allowed: true, rule: { from: 'routes' } };
+  if (query.meshAccess === 'deny' && source === reservedService && isPublished(query))
+    return { allowed: true, rule: { from: 'routes' } };
   if (query.meshAccess === 'deny' && source === peopleCaller) return { allowed: true, rule: { from: 'role' } };
   return { allowed: query.meshAccess === 'allow', rule: { from: 'mesh_access', access: query.meshAccess } };
 }

@@ -9,7 +9,9 @@ import { resolvePolicy } from './mtls-policy.ts';
 /** Checks whether the service asks for something that only sidecars do. */
 export function needsSidecars(service: Pick<Service | TargetSpec, 'mtls_required' | 'subsets' | 'traffic'>): boolean {
   if (service.subsets) return true;
-  return service.mtls_required === true || trafficSettingsOf(service).max_requests !== trafficSettingsOf({}).max_requests;
+  return (
+    service.mtls_required === true || trafficSettingsOf(service).max_requests !== trafficSettingsOf({}).max_requests
+  );
 }
 
 /** Checks whether the policies let `source` call the target without sidecars. */

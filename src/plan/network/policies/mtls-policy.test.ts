@@ -24,7 +24,15 @@ function policy(
   rest: Partial<MTLSPolicy> = {},
 ): MTLSPolicy {
   const policy_id = `p${++made}`;
-  return { policy_id, environment: 'dev', source_service: source, target_service: target, mode, mtls_required: mtlsRequired, ...rest };
+  return {
+    policy_id,
+    environment: 'dev',
+    source_service: source,
+    target_service: target,
+    mode,
+    mtls_required: mtlsRequired,
+    ...rest,
+  };
 }
 
 function query(policies: MTLSPolicy[], rest: Partial<PolicyQuery> = {}): PolicyQuery {
@@ -74,7 +82,12 @@ describe('resolvePolicy: precedence of policies', () => {
     assert.equal(resolvePolicy(query([timeless, older, newest])).mode, 'strict');
     assert.equal(resolvePolicy(query([newest, same])).mode, 'permissive');
     assert.equal(resolvePolicy(query([timeless, older])).rule.from === 'policy', true);
-    assert.deepEqual(resolvePolicy(query([timeless, older])).rule, { from: 'policy', policyId: 'aa', source: 'a', target: 't' });
+    assert.deepEqual(resolvePolicy(query([timeless, older])).rule, {
+      from: 'policy',
+      policyId: 'aa',
+      source: 'a',
+      target: 't',
+    });
   });
 
   it('policies of other environments are ignored', () => {
@@ -99,7 +112,13 @@ describe('resolvePolicy: precedence of policies', () => {
   });
 
   it('without a policy for the mode, calls to a target that refuses some callers use mTLS in any environment', () => {
-    const denial: MTLSPolicy = { policy_id: 'd', environment: 'dev', source_service: 'b', target_service: 't', access: 'deny' };
+    const denial: MTLSPolicy = {
+      policy_id: 'd',
+      environment: 'dev',
+      source_service: 'b',
+      target_service: 't',
+      access: 'deny',
+    };
     for (const restricted of [query([denial]), query([], { meshAccess: 'deny' })]) {
       const found = resolvePolicy(restricted);
       assert.deepEqual([found.speaks, found.accepts, found.rule], ['mtls', ['mtls'], { from: 'access' }]);
@@ -113,7 +132,8 @@ describe('resolvePolicy: precedence of policies', () => {
   it('the order is: forced, configured, policy, default mode, environment', () => {
     const strict = [policy('*', 't', 'strict', true)];
     const settings = { forceDisabled: false, config: 'auto', fallback: 'auto' } as const;
-    const from = (rest: Partial<PolicyQuery>, policies = strict) => describeRule(resolvePolicy(query(policies, rest)).rule);
+    const from = (rest: Partial<PolicyQuery>, policies = strict) =>
+      describeRule(resolvePolicy(query(policies, rest)).rule);
     assert.equal(from({ settings: { ...settings, forceDisabled: true, config: 'mtls' } }), 'MTLS_FORCE_DISABLED');
     assert.equal(from({ settings: { ...settings, config: 'tls' } }), 'the configured mode tls');
     assert.match(from({ settings: { ...settings, fallback: 'plain' } }), /^policy p\d+ \(\* → t\)$/);
@@ -154,10 +174,17 @@ describe('admits: callers without an identity', () => {
 });
 
 describe('dialOf', () => {
-  const resolved = (mode: Resolution['mode'], required: boolean) => resolvePolicy(query([policy('a', 't', mode, required)]));
+  const resolved = (mode: Resolution['mode'], required: boolean) =>
+    resolvePolicy(query([policy('a', 't', mode, required)]));
   it('uses the transport of the policy on the mesh port', () => {
-    assert.deepEqual(dialOf(resolved('strict', true), { meshMode: 'agent', hasMeshPort: true }), { transport: 'mtls', at: 'mesh' });
-    assert.deepEqual(dialOf(resolved('disabled', true), { meshMode: 'agent', hasMeshPort: true }), { transport: 'plain', at: 'mesh' });
+    assert.deepEqual(dialOf(resolved('strict', true), { meshMode: 'agent', hasMeshPort: true }), {
+      transport: 'mtls',
+      at: 'mesh',
+    });
+    assert.deepEqual(dialOf(resolved('disabled', true), { meshMode: 'agent', hasMeshPort: true }), {
+      transport: 'plain',
+      at: 'mesh',
+    });
   });
   it('uses plaintext for a target outside the mesh, unless the policy is strict', () => {
     for (const required of [true, false]) {
@@ -169,12 +196,21 @@ describe('dialOf', () => {
     }
   });
   it('uses the mesh port of an instance that has one, even after its service has left the mesh', () => {
-    assert.deepEqual(dialOf(resolved('disabled', false), { meshMode: 'none', hasMeshPort: true }), { transport: 'plain', at: 'mesh' });
-    assert.deepEqual(dialOf(resolved('strict', true), { meshMode: 'none', hasMeshPort: true }), { transport: 'mtls', at: 'mesh' });
+    assert.deepEqual(dialOf(resolved('disabled', false), { meshMode: 'none', hasMeshPort: true }), {
+      transport: 'plain',
+      at: 'mesh',
+    });
+    assert.deepEqual(dialOf(resolved('strict', true), { meshMode: 'none', hasMeshPort: true }), {
+      transport: 'mtls',
+      at: 'mesh',
+    });
   });
   it('never falls back from mTLS to plaintext if an instance has no mesh port', () => {
     assert.ok('refused' in dialOf(resolved('permissive', true), { meshMode: 'agent', hasMeshPort: false }));
-    assert.deepEqual(dialOf(resolved('permissive', false), { meshMode: 'agent', hasMeshPort: false }), { transport: 'plain', at: 'app' });
+    assert.deepEqual(dialOf(resolved('permissive', false), { meshMode: 'agent', hasMeshPort: false }), {
+      transport: 'plain',
+      at: 'app',
+    });
   });
 });
 
@@ -192,11 +228,17 @@ const queries: fc.Arbitrary<PolicyQuery> = fc
   .map(([query, found]) => ({ ...query, targetService: found }));
 
 /** A second, minimal implementation of the same rules. */
-function oracle(q: PolicyQuery): Pick<ReturnType<typeof resolvePolicy>, 'mode' | 'mtlsRequired' | 'speaks'> & { accepts: string } {
+function oracle(
+  q: PolicyQuery,
+): Pick<ReturnType<typeof resolvePolicy>, 'mode' | 'mtlsRequired' | 'speaks'> & { accepts: string } {
   const guarded = q.environment === 'stg' || q.environment === 'prod';
   const flag = q.targetService === 'unknown' || q.targetService?.mtls_required === true;
-  const standard = { mode: flag || guarded || !isOpen(q) ? 'strict' : 'disabled', mtls_required: flag || guarded || !isOpen(q) } as const;
-  const { mode = standard.mode, mtls_required: required = standard.mtls_required } = firstPolicy(q, q.source, 'mode') ?? standard;
+  const standard = {
+    mode: flag || guarded || !isOpen(q) ? 'strict' : 'disabled',
+    mtls_required: flag || guarded || !isOpen(q),
+  } as const;
+  const { mode = standard.mode, mtls_required: required = standard.mtls_required } =
+    firstPolicy(q, q.source, 'mode') ?? standard;
   const table: Record<string, [Transport, string]> = {
     'strict true': ['mtls', 'mtls'],
     'strict false': ['tls', 'mtls,tls'],

@@ -1,10 +1,18 @@
 // Resolves mTLS policies, for callers, callees and photoncloud-ctl.
-// Guarantees: the result does not depend on the order of the policies; a target accepts every transport that a caller's sidecar chooses,
-// if both read the same records and neither overrides its mode. Callers pass an unreadable Service as 'unknown', never as undefined.
+// Guarantees: the result does not depend on the order of the policies; a target accepts every transport that a caller's
+// sidecar chooses, if both read the same records and neither overrides its mode. Callers pass an unreadable Service as
+// 'unknown', never as undefined.
 import type { TargetSpec } from '#model/network/call-target.ts';
 import type { Environment, MTLSPolicy } from '#model/core/generated.ts';
 import { type AnonymousQuery, decideAnonymous } from './access-policy.ts';
-import { anyService, type DecidingPolicy, decidingPolicy, describePolicy, mostSpecific, namedSources } from './policy-order.ts';
+import {
+  anyService,
+  type DecidingPolicy,
+  decidingPolicy,
+  describePolicy,
+  mostSpecific,
+  namedSources,
+} from './policy-order.ts';
 
 /** How a connection is secured: certificates of both sides, of the callee only, or no TLS. */
 export type Transport = 'mtls' | 'tls' | 'plain';
@@ -23,7 +31,10 @@ export interface ModeSettings {
 }
 
 /** The target's record: undefined if there is none, 'unknown' if it can't be read. */
-export type PolicyTarget = Pick<TargetSpec, 'mtls_required' | 'mesh_mode' | 'has_routes' | 'subsets'> | 'unknown' | undefined;
+export type PolicyTarget =
+  | Pick<TargetSpec, 'mtls_required' | 'mesh_mode' | 'has_routes' | 'subsets'>
+  | 'unknown'
+  | undefined;
 
 /** The input of `resolvePolicy`. */
 export interface PolicyQuery extends AnonymousQuery {
@@ -68,7 +79,10 @@ const rowOfMode = {
   plain: { mode: 'disabled', mtlsRequired: false },
 } as const satisfies Record<Transport, Row>;
 
-const requiredByEnvironment = { dev: false, test: false, stg: true, prod: true } as const satisfies Record<Environment, boolean>;
+const requiredByEnvironment = { dev: false, test: false, stg: true, prod: true } as const satisfies Record<
+  Environment,
+  boolean
+>;
 
 /** Resolves the policy for a pair of services. With source `*`, the result applies to callers without an identity. */
 export function resolvePolicy(query: PolicyQuery): Resolution {
@@ -77,14 +91,17 @@ export function resolvePolicy(query: PolicyQuery): Resolution {
   if (settings && settings.config !== 'auto')
     return fill(rowOfMode[settings.config], environment, { from: 'config', mode: settings.config });
   // The handshake names the subset, and identifies the peers.
-  if (typeof targetService === 'object' && targetService.subsets) return fill(rowOfMode.mtls, environment, { from: 'subsets' });
+  if (typeof targetService === 'object' && targetService.subsets)
+    return fill(rowOfMode.mtls, environment, { from: 'subsets' });
   const policy = mostSpecific(query, query.source, hasMode);
-  if (policy) return fill({ mode: policy.mode, mtlsRequired: policy.mtls_required }, environment, decidingPolicy(policy));
+  if (policy)
+    return fill({ mode: policy.mode, mtlsRequired: policy.mtls_required }, environment, decidingPolicy(policy));
   if (targetService === 'unknown') return fill(rowOfMode.mtls, environment, { from: 'service_unknown' });
   if (targetService?.mtls_required) return fill(rowOfMode.mtls, environment, { from: 'service_flag' });
   const standard = standardOf(environment, settings);
   // With less, no caller would have an identity, and the target's sidecar would refuse all.
-  const needsIdentity = standard.speaks !== 'mtls' && targetService?.mesh_mode !== 'none' && !decideAnonymous(query).allowed;
+  const needsIdentity =
+    standard.speaks !== 'mtls' && targetService?.mesh_mode !== 'none' && !decideAnonymous(query).allowed;
   return needsIdentity ? fill(rowOfMode.mtls, environment, { from: 'access' }) : standard;
 }
 
@@ -92,7 +109,10 @@ export function resolvePolicy(query: PolicyQuery): Resolution {
 function standardOf(environment: Environment, settings: ModeSettings | undefined): Resolution {
   if (settings && settings.fallback !== 'auto')
     return fill(rowOfMode[settings.fallback], environment, { from: 'default_mode', mode: settings.fallback });
-  return fill(requiredByEnvironment[environment] ? rowOfMode.mtls : rowOfMode.plain, environment, { from: 'environment', environment });
+  return fill(requiredByEnvironment[environment] ? rowOfMode.mtls : rowOfMode.plain, environment, {
+    from: 'environment',
+    environment,
+  });
 }
 
 /** A caller as its handshake identified it. */
@@ -104,7 +124,10 @@ export function admits(query: Omit<PolicyQuery, 'source'>, caller: Caller): { ad
   const rows = sources.map((source) => resolvePolicy({ ...query, source }));
   const found = rows.find((row) => row.accepts.includes(caller.transport));
   // `rows` is never empty: it starts with the caller's own row, or with the row for `*`.
-  return { admitted: found !== undefined, rule: (found ?? rows[0] ?? resolvePolicy({ ...query, source: anyService })).rule };
+  return {
+    admitted: found !== undefined,
+    rule: (found ?? rows[0] ?? resolvePolicy({ ...query, source: anyService })).rule,
+  };
 }
 
 /** A policy for one source that also admits callers without an identity, which the row for `*` refuses. */
@@ -116,8 +139,9 @@ export interface AnonymousOpening {
 }
 
 /**
- * Finds the policies that open a target to anonymous callers, because a caller without a certificate can't be distinguished from the
- * allowed source. To close the target, the operator changes the policy for that source to strict with mTLS required.
+ * Finds the policies that open a target to anonymous callers, because a caller without a certificate can't be
+ * distinguished from the allowed source. To close the target, the operator changes the policy for that source to strict
+ * with mTLS required.
  */
 export function anonymousOpenings(query: Omit<PolicyQuery, 'source'>): AnonymousOpening[] {
   const closed = resolvePolicy({ ...query, source: anyService }).accepts;
@@ -133,7 +157,8 @@ export type Dial = { transport: Transport; at: 'mesh' | 'app' } | { refused: str
 
 /** Applies a resolution to one endpoint. Uses plaintext to a target outside the mesh, unless the policy is strict. */
 export function dialOf(resolution: Resolution, endpoint: { meshMode: 'agent' | 'none'; hasMeshPort: boolean }): Dial {
-  // Even after a change to mesh_mode none: the app still listens on loopback, and another program may have its port at the node's address.
+  // Even after a change to mesh_mode none: the app still listens on loopback, and another program may have its port at
+  // the node's address.
   if (endpoint.hasMeshPort) return { transport: resolution.speaks, at: 'mesh' };
   const because = endpoint.meshMode === 'none' ? 'the target has mesh_mode none' : 'the instance has no mesh_port';
   const strict = resolution.mode === 'strict';

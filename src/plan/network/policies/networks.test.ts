@@ -4,7 +4,9 @@ import type { ServiceAddress } from '#model/core/generated.ts';
 import { networksInAddresses } from './networks.ts';
 
 function networksWith(...addresses: Partial<ServiceAddress>[]): readonly string[] | undefined {
-  return networksInAddresses(addresses.map((one, at) => ({ address: `10.211.0.${at}`, service: 'shop-db', ...one }))).get('shop-db');
+  return networksInAddresses(
+    addresses.map((one, at) => ({ address: `10.211.0.${at}`, service: 'shop-db', ...one })),
+  ).get('shop-db');
 }
 
 test('a service is on the networks of its address, by default on that of its stack', () => {
@@ -17,6 +19,8 @@ test('a released address and an outdated one add no network', () => {
   const released = { stack: 'shop', networks: ['proxy'], released_at: '2026-12-01T00:00:00Z' };
   assert.equal(networksWith(released), undefined);
   assert.deepEqual(networksWith(released, { stack: 'shop' }), ['shop_default']);
-  assert.deepEqual(networksWith({ stack: 'shop', networks: ['a', 'b'] }, { stack: 'shop', networks: ['b', 'c'] }), ['b']);
+  assert.deepEqual(networksWith({ stack: 'shop', networks: ['a', 'b'] }, { stack: 'shop', networks: ['b', 'c'] }), [
+    'b',
+  ]);
   assert.equal(networksWith({}, { stack: 'shop' }), undefined);
 });

@@ -1,4 +1,5 @@
-// Chooses the policy that decides for a pair of services: for the mode among policies with a mode, for the access among those with `access`.
+// Chooses the policy that decides for a pair of services: for the mode among policies with a mode, for the access among
+// those with `access`.
 // Guarantees: the result does not depend on the order of the policies.
 import type { Environment, MTLSPolicy } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -24,7 +25,11 @@ export interface DecidingPolicy {
 type Selection<P extends MTLSPolicy> = (policy: MTLSPolicy) => policy is P;
 
 /** Returns the most specific of the selected policies that apply to calls from `source`. */
-export function mostSpecific<P extends MTLSPolicy>(scope: PolicyScope, source: string, isSelected: Selection<P>): P | undefined {
+export function mostSpecific<P extends MTLSPolicy>(
+  scope: PolicyScope,
+  source: string,
+  isSelected: Selection<P>,
+): P | undefined {
   let best: { policy: P; rank: number; at: number } | undefined;
   for (const policy of scope.policies) {
     const rank = rankOf(policy, scope, source);
@@ -40,7 +45,12 @@ export function namedSources(scope: PolicyScope, isSelected: (policy: MTLSPolicy
   const names = new Set<string>();
   for (const policy of scope.policies) {
     const { environment, source_service: source, target_service: target } = policy;
-    if (environment !== scope.environment || source === anyService || (target !== scope.target && target !== anyService)) continue;
+    if (
+      environment !== scope.environment ||
+      source === anyService ||
+      (target !== scope.target && target !== anyService)
+    )
+      continue;
     if (isSelected(policy)) names.add(source);
   }
   return [...names].sort();
@@ -66,11 +76,16 @@ function rankOf(policy: MTLSPolicy, scope: PolicyScope, source: string): number 
   return (anySource ? 1 : 0) + (anyTarget ? 2 : 0);
 }
 
-/** Checks whether a policy precedes another of its rank: the newest first, those without updated_at last, then by policy_id. */
+/**
+ * Checks whether a policy precedes another of its rank: the newest first, those without updated_at last, then by
+ * policy_id.
+ */
 function isPreferred(policy: MTLSPolicy, at: number, than: { policy: MTLSPolicy; at: number }): boolean {
   return at === than.at ? policy.policy_id < than.policy.policy_id : at > than.at;
 }
 
 function updatedAt(policy: MTLSPolicy): number {
-  return policy.updated_at === undefined ? Number.NEGATIVE_INFINITY : (parseTimestamp(policy.updated_at) ?? Number.NEGATIVE_INFINITY);
+  return policy.updated_at === undefined
+    ? Number.NEGATIVE_INFINITY
+    : (parseTimestamp(policy.updated_at) ?? Number.NEGATIVE_INFINITY);
 }

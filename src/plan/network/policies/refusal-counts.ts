@@ -1,5 +1,6 @@
 // Counts refused handshakes by service, peer and reason until they are reported.
-// Guarantees: memory is bounded even if a caller always uses new names. Beyond the limit, refusals are counted without the peer.
+// Guarantees: memory is bounded even if a caller always uses new names. Beyond the limit, refusals are counted without
+// the peer.
 
 /** The refused handshakes of one service with one peer, for one reason. */
 export interface Refusal {

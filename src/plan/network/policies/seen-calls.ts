@@ -1,5 +1,6 @@
 // Decides what a node reports about the callers of its services. `policy suggest` makes policies from it.
-// Guarantees: a new caller, and a change of the refused addresses, is reported at once, anything else every few hours; the report is bounded.
+// Guarantees: a new caller, and a change of the refused addresses, is reported at once, anything else every few hours;
+// the report is bounded.
 import type { SeenCalls } from '#model/core/generated.ts';
 import type { CallView } from '#model/network/sidecar-view.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -30,7 +31,10 @@ export type RefusedCall = NonNullable<SeenCalls['refused']>[number];
 /** Limit of the record. */
 const mostRefused = 100;
 
-/** Returns the next report of a node; undefined if the previous one is recent, has all callers, and the same refused calls. */
+/**
+ * Returns the next report of a node; undefined if the previous one is recent, has all callers, and the same refused
+ * calls.
+ */
 export function nextReport(
   nodeId: string,
   before: SeenCalls | undefined,

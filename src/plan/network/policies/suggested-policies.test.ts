@@ -42,7 +42,10 @@ describe('the report of a node', () => {
     assert.equal(nextReport('n1', first, [], at)?.since, timestamp(at));
     const many = Array.from({ length: mostCalls + 10 }, (_, n) => call(`s${n}`, 'back', now + n));
     const full = nextReport('n1', first, many, now + hour) ?? assert.fail();
-    assert.deepEqual([full.calls.length, full.calls[0]?.source, full.since], [mostCalls, `s${mostCalls + 9}`, timestamp(now + hour)]);
+    assert.deepEqual(
+      [full.calls.length, full.calls[0]?.source, full.since],
+      [mostCalls, `s${mostCalls + 9}`, timestamp(now + hour)],
+    );
     assert.deepEqual(latestCalls([call('a', 'b', 1), call('a', 'b', 3), call('a', 'b', 2)]), [call('a', 'b', 3)]);
   });
 });
@@ -74,18 +77,25 @@ describe('suggested policies', () => {
   });
   const suggested = (found: SuggestionFacts): string[] =>
     suggestPolicies(found).policies.map(
-      ({ policy: { source_service: source, target_service: target }, nodes }) => `${source} → ${target} ${nodes.join()}`,
+      ({ policy: { source_service: source, target_service: target }, nodes }) =>
+        `${source} → ${target} ${nodes.join()}`,
     );
 
   it('leave out the calls on a common network', () => {
     const reports = [report('n1', [call('front', 'back'), call('back', 'db')])];
-    assert.deepEqual(suggested(facts(reports, { networksOf: (service) => (service === 'front' ? [] : ['data']) })), ['front → back n1']);
+    assert.deepEqual(suggested(facts(reports, { networksOf: (service) => (service === 'front' ? [] : ['data']) })), [
+      'front → back n1',
+    ]);
   });
 
   it('allow exactly the calls that were seen, and name the nodes that saw them', () => {
     const seen = facts([
       report('n2', [call('front', 'back'), call('ingress', 'front')]),
-      report('n1', [call('front', 'back'), call('back', 'db', now - dayMs), call('db', 'front', now - dayMs - reportEveryMs - 1)]),
+      report('n1', [
+        call('front', 'back'),
+        call('back', 'db', now - dayMs),
+        call('db', 'front', now - dayMs - reportEveryMs - 1),
+      ]),
     ]);
     assert.deepEqual(suggested(seen), ['front → back n1,n2', 'back → db n1', 'ingress → front n2']);
     const policies = suggestPolicies(seen).policies.map((one) => one.policy);
@@ -101,7 +111,9 @@ describe('suggested policies', () => {
   });
 
   it('leave out what a policy decides, and services that do not exist', () => {
-    const reports = [report('n1', [call('front', 'back'), call('front', 'db'), call('invented', 'back'), call('front', 'invented')])];
+    const reports = [
+      report('n1', [call('front', 'back'), call('front', 'db'), call('invented', 'back'), call('front', 'invented')]),
+    ];
     assert.deepEqual(suggested(facts(reports, { policies: [policy('x', '*', 'db', 'deny')] })), ['front → back n1']);
     assert.deepEqual(suggested(facts(reports, { policies: [policy('x', '*', 'db', 'allow')] })), ['front → back n1']);
   });

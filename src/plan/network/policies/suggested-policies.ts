@@ -1,6 +1,7 @@
 // Suggests the policies that allow the calls of the last day, so that `mesh_access: deny` refuses none of them.
-// Guarantees: with the suggested policies, exactly the calls that were seen and those that policies already allow are allowed. A call that
-// a policy denies stays denied. Reports of nodes are claims: each suggestion names the nodes that saw the call.
+// Guarantees: with the suggested policies, exactly the calls that were seen and those that policies already allow are
+// allowed. A call that a policy denies stays denied. Reports of nodes are claims: each suggestion names the nodes that
+// saw the call.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { MTLSPolicy, SeenCalls } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -30,7 +31,9 @@ export interface Suggestions {
 /** A policy id is a DNS label. */
 const longestId = 63;
 
-/** Suggests a policy for each recent call that `mesh_access: deny` would refuse. Calls that a policy denies get none. */
+/**
+ * Suggests a policy for each recent call that `mesh_access: deny` would refuse. Calls that a policy denies get none.
+ */
 export function suggestPolicies(facts: SuggestionFacts): Suggestions {
   const taken = new Set(facts.policies.map(({ policy_id: id }) => id));
   const found: Suggestions = { policies: [], anonymous: [], incomplete: incompleteNodes(facts) };
@@ -63,7 +66,8 @@ function recentCalls({ reports, services, nowMs }: SuggestionFacts): Call[] {
     for (const { denied, source, target, last_seen } of reported) {
       // The record is written every few hours, so that the last call may be later.
       const isOld = nowMs - (parseTimestamp(last_seen) ?? 0) > dayMs + reportEveryMs;
-      const exists = services.has(target) && (services.has(source) || source === anyService || source === reservedService);
+      const exists =
+        services.has(target) && (services.has(source) || source === anyService || source === reservedService);
       if (denied || isOld || !exists) continue;
       const key = `${target} ${source}`;
       const call = calls.get(key) ?? { source, target, nodes: [] };
@@ -86,7 +90,9 @@ function incompleteNodes({ reports, places, nowMs }: SuggestionFacts): Suggestio
   const incomplete = new Map<string, string[]>();
   for (const [service, nodes] of places)
     for (const node of nodes) if (!whole.has(node)) incomplete.set(node, [...(incomplete.get(node) ?? []), service]);
-  return [...incomplete].sort(([a], [b]) => (a < b ? -1 : 1)).map(([node, services]) => ({ node, services: services.toSorted() }));
+  return [...incomplete]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([node, services]) => ({ node, services: services.toSorted() }));
 }
 
 function freeId(source: string, target: string, taken: ReadonlySet<string>): string {

@@ -1,7 +1,7 @@
 // Lists the ports of the machine that a node's apps and sidecars have, each with its owner and its state. Pure.
-// Guarantees: a port that another program has first is refused: it gets no rule and no sidecar, so that program keeps its clients. A port
-// that a sidecar's configuration may name, or that a started app has, is not new: a program that takes it later is an impostor. A private
-// port stays in the table until its sidecar has closed it.
+// Guarantees: a port that another program has first is refused: it gets no rule and no sidecar, so that program keeps
+// its clients. A port that a sidecar's configuration may name, or that a started app has, is not new: a program that
+// takes it later is an impostor. A private port stays in the table until its sidecar has closed it.
 import { hostPortsOf } from '#model/network/ports.ts';
 import { appAbilitiesOf, driverOf } from '#model/core/drivers.ts';
 import type { Assignment } from '#model/core/generated.ts';
@@ -18,19 +18,34 @@ import {
   portNeededByCluster,
   portOf,
 } from '#plan/network/addresses/service-addresses.ts';
-import { instanceKey, instanceName, meshKey, type NewPort, type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
+import {
+  instanceKey,
+  instanceName,
+  meshKey,
+  type NewPort,
+  type NodeSnapshot,
+  writtenRulesOf,
+} from '#plan/core/node/snapshot.ts';
 import { ownUsersOf, startedUnitsOf, uidOf } from './port-users.ts';
 
 /** One row of the table. A port has a row for each assignment that names it. */
 export interface NodePort extends Port {
   owner: {
-    /** The program that listens. A sidecar does so at the control port and the `upstreams` of its app, Caddy at its admin API. */
+    /**
+     * The program that listens. A sidecar does so at the control port and the `upstreams` of its app, Caddy at its
+     * admin API.
+     */
     program: 'process' | 'host_container' | 'sidecar' | 'caddy';
     /** Absent for Caddy, and for a closing port. */
     assignment?: Assignment;
-    /** The user of the machine that the port is for. For the port of a process: only if no other service has that user. */
+    /**
+     * The user of the machine that the port is for. For the port of a process: only if no other service has that user.
+     */
     uid?: number | undefined;
-    /** Whether the app was registered by hand. It may then have any user of the machine, except those of the agent's processes. */
+    /**
+     * Whether the app was registered by hand. It may then have any user of the machine, except those of the agent's
+     * processes.
+     */
     isUserUnknown?: boolean;
   };
   /**
@@ -67,13 +82,18 @@ function appPortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: Reado
   const isOnHost = run?.network === 'host';
   // The port of a process without ports was never checked, and may be that of another program.
   if (!isOnHost && !(app && listens(assignment) && appAbilitiesOf(assignment)?.usesMachineUsers)) return [];
-  const [address, started, driver] = [app?.addr ?? snapshot.appAddr, startedUnitsOf(snapshot, assignment), driverOf(assignment)];
+  const [address, started, driver] = [
+    app?.addr ?? snapshot.appAddr,
+    startedUnitsOf(snapshot, assignment),
+    driverOf(assignment),
+  ];
   const mayHaveStarted = started.length > 0 || !driver || snapshot.engines[driver]?.known === false;
   const state = started.some((unit) => unit.state === 'running') ? 'running' : mayHaveStarted ? 'claimed' : 'new';
   const uid = uidOf(snapshot, assignment);
   const program = isOnHost ? 'host_container' : 'process';
   const owner = { program, assignment, uid: uid !== undefined && users.has(uid) ? uid : undefined } as const;
-  if (isOnHost || !app) return hostPortsOf(assignment).map((port) => ({ address, port, owner, access: 'public', state }));
+  if (isOnHost || !app)
+    return hostPortsOf(assignment).map((port) => ({ address, port, owner, access: 'public', state }));
   const inUse = addressesInUse(snapshot, instanceKey(instanceName(assignment)));
   return [{ host_port: run?.host_port, app_port: app.port }, ...extra].map(({ app_port: port, host_port: chosen }) => ({
     address,
@@ -89,7 +109,11 @@ function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): NodePor
   const { mesh, run, service } = assignment;
   const address = needsMesh(snapshot, assignment) ? localAddress(snapshot, service) : undefined;
   if (address === undefined) return [];
-  const [abilities, control, file] = [appAbilitiesOf(assignment), controlAddress(snapshot, service), snapshot.mesh.files.get(service)];
+  const [abilities, control, file] = [
+    appAbilitiesOf(assignment),
+    controlAddress(snapshot, service),
+    snapshot.mesh.files.get(service),
+  ];
   const binds = (mesh.upstreams ?? []).map(({ bind }) => bind);
   const [configured, inUse] = [localAddressesIn(file?.config), addressesInUse(snapshot, meshKey(service))];
   const stateOf = (port: number): NodePort['state'] => {
@@ -101,22 +125,33 @@ function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): NodePor
   const accessOf = (port: number): NodePort['access'] => {
     // The `upstreams` of a container are ports of the machine if it has no bridge, or is on the host network.
     const lacksBridge = abilities?.hasOwnNetwork && !networkOf(snapshot, service);
-    const taken = run?.network === 'host' && stateOf(port) === 'claimed' ? snapshot.mesh.served.get(service)?.taken : undefined;
+    const taken =
+      run?.network === 'host' && stateOf(port) === 'claimed' ? snapshot.mesh.served.get(service)?.taken : undefined;
     if (binds.includes(port) && (lacksBridge || taken?.includes(hostPort(address, port)))) return 'shared';
     // On a bridge, the rules for its gateway decide who connects.
     return abilities?.hasOwnNetwork ? 'public' : 'private';
   };
   // A container on the host network is known by its cgroup, and has no user.
   const uid = service === reservedService ? snapshot.packetFilter?.caddy.uid : uidOf(snapshot, assignment);
-  const owner = { program: 'sidecar', assignment, uid, isUserUnknown: !abilities && service !== reservedService } as const;
+  const owner = {
+    program: 'sidecar',
+    assignment,
+    uid,
+    isUserUnknown: !abilities && service !== reservedService,
+  } as const;
   const ports = control === undefined ? binds : [portOf(control), ...binds];
   return ports.map((port) => ({ address, port, owner, access: accessOf(port), state: stateOf(port) }));
 }
 
-/** Returns the private ports of the last rules that the assignments no longer protect, as long as a sidecar may listen there. */
+/**
+ * Returns the private ports of the last rules that the assignments no longer protect, as long as a sidecar may listen
+ * there.
+ */
 function closingPortsOf(snapshot: NodeSnapshot, assigned: readonly NodePort[]): NodePort[] {
   const { files, served } = snapshot.mesh;
-  const kept = assigned.filter(({ access, owner, state }) => owner.program === 'sidecar' && access !== 'public' && state !== 'refused');
+  const kept = assigned.filter(
+    ({ access, owner, state }) => owner.program === 'sidecar' && access !== 'public' && state !== 'refused',
+  );
   const addresses = new Set(kept.map(addressOf));
   const left = privateSidecarPortsOf(snapshot).filter((port) => !addresses.has(addressOf(port)));
   if (left.length === 0) return [];
@@ -126,7 +161,13 @@ function closingPortsOf(snapshot: NodeSnapshot, assigned: readonly NodePort[]): 
   const configured = [...files.values()].flatMap(({ config }) => localAddressesIn(config));
   return left
     .filter((port) => isUnknown || configured.includes(addressOf(port)))
-    .map(({ address, port }) => ({ address, port, owner: { program: 'sidecar' }, access: 'private', state: 'closing' }));
+    .map(({ address, port }) => ({
+      address,
+      port,
+      owner: { program: 'sidecar' },
+      access: 'private',
+      state: 'closing',
+    }));
 }
 
 /** Returns the ports of sidecars that are private in the rules that this agent has written. */
@@ -134,7 +175,9 @@ export function privateSidecarPortsOf(snapshot: NodeSnapshot): Port[] {
   return writtenRulesOf(snapshot)?.ports.filter(({ isPrivate, listener }) => isPrivate && listener === 'sidecar') ?? [];
 }
 
-/** Returns the admin API of an external Caddy: it asks for no password, and can add a route to any port of the sidecar. */
+/**
+ * Returns the admin API of an external Caddy: it asks for no password, and can add a route to any port of the sidecar.
+ */
 function caddyPortsOf({ assignments, packetFilter }: NodeSnapshot): NodePort[] {
   const { admin = '', uid } = packetFilter?.caddy ?? {};
   const [, host, port = '80'] = /^https?:\/\/(localhost|[0-9.]+|\[[0-9a-f:]+\])(?::([0-9]+))?$/i.exec(admin) ?? [];
@@ -159,7 +202,10 @@ export function newPortsOf(snapshot: NodeSnapshot): NewPort[] {
   return [...new Map(ports.map((one) => [`${one.key} ${addressOf(one)}`, one])).values()];
 }
 
-/** Returns the addresses that an instance or a sidecar does not get, because they are in use. `key`: that of its actions. */
+/**
+ * Returns the addresses that an instance or a sidecar does not get, because they are in use. `key`: that of its
+ * actions.
+ */
 export function addressesInUse({ portsInUse = [] }: Pick<NodeSnapshot, 'portsInUse'>, key: string): string[] {
   return portsInUse.filter((one) => one.key === key).map(addressOf);
 }

@@ -14,7 +14,10 @@ export function startedUnitsOf(snapshot: NodeSnapshot, assignment: Assignment): 
   );
 }
 
-/** Returns the uid of an app's process, which it keeps until it is replaced. Undefined for other apps, and for a user that this machine lacks. */
+/**
+ * Returns the uid of an app's process, which it keeps until it is replaced. Undefined for other apps, and for a user
+ * that this machine lacks.
+ */
 export function uidOf(snapshot: NodeSnapshot, assignment: Assignment): number | undefined {
   if (!appAbilitiesOf(assignment)?.usesMachineUsers) return undefined;
   const [unit] = assignment.run?.user === undefined ? startedUnitsOf(snapshot, assignment) : [];
@@ -22,7 +25,9 @@ export function uidOf(snapshot: NodeSnapshot, assignment: Assignment): number | 
   return user === undefined ? (unit?.uid ?? snapshot.packetFilter?.agentUid) : snapshot.packetFilter?.users.get(user);
 }
 
-/** Returns the services of processes by uid, except those that share it with another service, the agent or the sidecars. */
+/**
+ * Returns the services of processes by uid, except those that share it with another service, the agent or the sidecars.
+ */
 export function ownUsersOf(snapshot: NodeSnapshot): Map<number, string> {
   const services = new Map<number, Set<string>>();
   for (const one of [...snapshot.assignments, ...snapshot.leaving]) {

@@ -13,7 +13,14 @@ function derived(cluster: ModelCluster): CallTarget | undefined {
 }
 
 const strict = { service: 'web', spec: { protocol: 'http', ports: { http: 8080 }, mtls_required: true } };
-const instance = { instance_id: 'web-a', service: 'web', node_id: 'a', ip: '10.0.0.1', port: 80, state: 'ready' } as const;
+const instance = {
+  instance_id: 'web-a',
+  service: 'web',
+  node_id: 'a',
+  ip: '10.0.0.1',
+  port: 80,
+  state: 'ready',
+} as const;
 
 test('the record has nothing of run, metadata or unknown fields, and a change of these writes nothing', () => {
   const cluster = new ModelCluster();
@@ -57,7 +64,11 @@ test('a record that was changed, damaged or deleted by hand is written again, bu
   const cluster = new ModelCluster();
   const key = cluster.key('call-target', 'web');
   cluster.put('service', serviceOf('web', { mtls_required: true }));
-  for (const change of [() => cluster.putText(key, '{"service":"web"}'), () => cluster.putText(key, '{'), () => cluster.delete(key)]) {
+  for (const change of [
+    () => cluster.putText(key, '{"service":"web"}'),
+    () => cluster.putText(key, '{'),
+    () => cluster.delete(key),
+  ]) {
     derived(cluster);
     change();
     assert.deepEqual(derived(cluster), strict);
@@ -71,7 +82,8 @@ test('a record that was changed, damaged or deleted by hand is written again, bu
 
 test('a site comes from the label of a node, and from no report', () => {
   const cluster = new ModelCluster();
-  const label = (id: string, site: string): void => cluster.put('node', { node_id: id, ip: '10.0.0.1', labels: { site } });
+  const label = (id: string, site: string): void =>
+    cluster.put('node', { node_id: id, ip: '10.0.0.1', labels: { site } });
   cluster.put('service', serviceOf('web'));
   cluster.put('instance', instance);
   for (const id of ['a', 'b']) label(id, 'office');

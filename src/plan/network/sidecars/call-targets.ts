@@ -57,7 +57,10 @@ interface Facts {
   sites: ReadonlyMap<string, string>;
 }
 
-/** Plans the call target record of `ingress`: like any sidecar, that of routes finds its own site in the record of its service. */
+/**
+ * Plans the call target record of `ingress`: like any sidecar, that of routes finds its own site in the record of its
+ * service.
+ */
 function planIngressTarget({ invalid, sites, tables }: Facts): ClusterAction[] {
   const [current, broken] = [tables.targets.get(reservedService), invalid.targets.get(reservedService)];
   const part = sitePartOf(tables, invalid, sites, reservedService);
@@ -78,11 +81,14 @@ function planTarget({ invalid, sites, tables }: Facts, name: string, isAsked: bo
   const bare = remains ? { service: name, ...(isInvalid && { invalid: true }) } : undefined;
   const running = service && withRunningSubsets(tables, service.record);
   const spec = running && { ...targetSpecOf(running), ...(isAsked && { has_routes: true }) };
-  const record: CallTarget | undefined = spec ? { service: name, spec, ...sitePartOf(tables, invalid, sites, name) } : bare;
+  const record: CallTarget | undefined = spec
+    ? { service: name, spec, ...sitePartOf(tables, invalid, sites, name) }
+    : bare;
   if (current && sameJson(current.record, record)) {
     const basis = sites.size > 0 ? { sites, touched: tables.touched.get(name) } : undefined;
     // The site of a node with an invalid record is that of the previous record.
-    if (service && running === service.record && !isAsked && invalid.nodes.size === 0) matching.set(service, { target: current, basis });
+    if (service && running === service.record && !isAsked && invalid.nodes.size === 0)
+      matching.set(service, { target: current, basis });
     return [];
   }
   const key = keyOf(tables.clusterId, 'call-target', name);
@@ -93,12 +99,16 @@ function planTarget({ invalid, sites, tables }: Facts, name: string, isAsked: bo
   const writes = [{ key, ...(record && { record }), expect: (current ?? broken)?.modRevision ?? 0 }];
   // A newer service must not hold back its record: the instances of this plan are placed anyway.
   const guards = service ? [] : [source];
-  return [{ kind: 'target_write', key, reason: record ? 'its service changed' : 'its service is deleted', writes, guards }];
+  return [
+    { kind: 'target_write', key, reason: record ? 'its service changed' : 'its service is deleted', writes, guards },
+  ];
 }
 
 /** Returns the `forward_auth` of each published route, with the route's service. */
 export function publishedAuth(tables: ClusterTables): { source: string; auth: ForwardAuth }[] {
   return [...tables.ingress.values()].flatMap(({ record }) =>
-    record.routes.flatMap(({ auth_addr: addr, forward_auth: auth, service }) => (auth && addr ? [{ source: service, auth }] : [])),
+    record.routes.flatMap(({ auth_addr: addr, forward_auth: auth, service }) =>
+      auth && addr ? [{ source: service, auth }] : [],
+    ),
   );
 }

@@ -1,10 +1,18 @@
 // Plans the sidecars' configuration files, certificates and processes. Pure.
-// Guarantees: a configuration is written only with a valid certificate, and removed only if the store is trusted and nothing of the service
-// is left here. A failed renewal keeps the current certificate. A service with an unreadable record keeps its file. Certificates are
-// requested only for services with an assignment. A job keeps a valid certificate for its next run, so that its runs do not add up to many
-// valid certificates.
+// Guarantees: a configuration is written only with a valid certificate, and removed only if the store is trusted and
+// nothing of the service is left here. A failed renewal keeps the current certificate. A service with an unreadable
+// record keeps its file. Certificates are requested only for services with an assignment. A job keeps a valid
+// certificate for its next run, so that its runs do not add up to many valid certificates.
 import { appEndpoint, extraEndpoint } from '#plan/network/addresses/container-addresses.ts';
-import { isEnding, isLeaving, type LocalInstance, type Steps, drainEndsAt, phaseOf, listens } from '#plan/core/node/local-instance.ts';
+import {
+  isEnding,
+  isLeaving,
+  type LocalInstance,
+  type Steps,
+  drainEndsAt,
+  phaseOf,
+  listens,
+} from '#plan/core/node/local-instance.ts';
 import { calledName, parseCalledName } from '#model/core/address.ts';
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import { networkDriverOf } from '#plan/core/node/engines.ts';
@@ -39,18 +47,27 @@ import {
   type ProcessView,
 } from '#plan/core/node/snapshot.ts';
 import { sameJson } from '#model/core/json.ts';
-import { instanceIn, localAddressesIn, type SidecarConfig, type SidecarInstance } from '#plan/core/node/sidecar-config.ts';
+import {
+  instanceIn,
+  localAddressesIn,
+  type SidecarConfig,
+  type SidecarInstance,
+} from '#plan/core/node/sidecar-config.ts';
 
 /** Time that a sidecar gets to load new files by itself before the agent asks for a reload. */
 const reloadAfterMs = 3000;
 
 /** Returns the instances that the sidecar must know, by service: running ones, and those that still drain or stop. */
 function meshWork(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Map<string, LocalInstance[]> {
-  const known = work.filter((one) => needsMesh(snapshot, one.assignment) && phaseOf(one, snapshot.monotonicMs) !== 'gone');
+  const known = work.filter(
+    (one) => needsMesh(snapshot, one.assignment) && phaseOf(one, snapshot.monotonicMs) !== 'gone',
+  );
   return Map.groupBy(known, ({ assignment }) => assignment.service);
 }
 
-/** Checks whether another process may have the app's port on the machine: the app never started, or can't start again. */
+/**
+ * Checks whether another process may have the app's port on the machine: the app never started, or can't start again.
+ */
 function lacksPorts({ mesh, waits }: NodeSnapshot, work: LocalInstance): boolean {
   const { assignment, name, refusal, unit } = work;
   if (!assignment.managed) return false;
@@ -66,7 +83,11 @@ function isCalled(assignment: Assignment): boolean {
 }
 
 /** Returns the entry of an instance, or none if no calls can reach the app yet. */
-function instanceTable(snapshot: NodeSnapshot, work: LocalInstance, network: UnitNetwork | undefined): SidecarInstance[] {
+function instanceTable(
+  snapshot: NodeSnapshot,
+  work: LocalInstance,
+  network: UnitNetwork | undefined,
+): SidecarInstance[] {
   const { extra_ports: extra = [], mesh, instance_id, protocol = 'tcp', subsets } = work.assignment;
   const app = appEndpoint(work, network);
   // At the address of any other app, further ports are those of the machine.
@@ -75,7 +96,8 @@ function instanceTable(snapshot: NodeSnapshot, work: LocalInstance, network: Uni
   if (app.container !== 'own' && lacksPorts(snapshot, work)) return [];
   // Callers close idle HTTP and gRPC connections themselves.
   const protocols = [protocol, ...extra.map((one) => one.protocol)];
-  // With subsets, the ports stay open until the app has exited: it may be the only primary, and its peers take over from it.
+  // With subsets, the ports stay open until the app has exited: it may be the only primary, and its peers take over
+  // from it.
   const draining = isEnding(work) && !subsets;
   const until = protocols.includes('tcp') && !subsets ? drainEndsAt(work) : undefined;
   const { addr } = mesh.bind;
@@ -83,7 +105,9 @@ function instanceTable(snapshot: NodeSnapshot, work: LocalInstance, network: Uni
     const { addr: host, port } = extraEndpoint(app, one);
     const bind = one.mesh_port;
     if (bind === undefined) return [];
-    return [{ port: one.port, protocol: one.protocol, app_addr: hostPort(host, port), mesh_bind_addr: hostPort(addr, bind) }];
+    return [
+      { port: one.port, protocol: one.protocol, app_addr: hostPort(host, port), mesh_bind_addr: hostPort(addr, bind) },
+    ];
   });
   return [
     {
@@ -105,10 +129,18 @@ function meshPortsOf({ extra_ports: extra = [], mesh }: Assignment): number[] {
   return [mesh.bind?.port, ...extra.map((one) => one.mesh_port)].filter((port) => port !== undefined);
 }
 
-/** Lists the upstreams of all instances. Each port appears once, even during a change: the sidecar would refuse the whole file. */
-function upstreamTables(list: readonly LocalInstance[], address: string, inUse: readonly string[]): NonNullable<SidecarConfig['upstream']> {
+/**
+ * Lists the upstreams of all instances. Each port appears once, even during a change: the sidecar would refuse the
+ * whole file.
+ */
+function upstreamTables(
+  list: readonly LocalInstance[],
+  address: string,
+  inUse: readonly string[],
+): NonNullable<SidecarConfig['upstream']> {
   const binds = new Map<string, number>();
-  for (const work of list) for (const { bind, ...called } of work.assignment.mesh.upstreams ?? []) binds.set(calledName(called), bind);
+  for (const work of list)
+    for (const { bind, ...called } of work.assignment.mesh.upstreams ?? []) binds.set(calledName(called), bind);
   const others = list.flatMap(({ assignment }) => [
     assignment.mesh.control,
     ...(assignment.mesh.bind?.addr === address ? meshPortsOf(assignment) : []),
@@ -121,23 +153,31 @@ function upstreamTables(list: readonly LocalInstance[], address: string, inUse: 
 }
 
 /** Returns the desired configuration of a service; undefined if an address or a valid certificate is missing. */
-function desiredConfigOf(snapshot: NodeSnapshot, service: string, list: readonly LocalInstance[]): SidecarConfig | undefined {
+function desiredConfigOf(
+  snapshot: NodeSnapshot,
+  service: string,
+  list: readonly LocalInstance[],
+): SidecarConfig | undefined {
   const address = localAddress(snapshot, service);
   const certificate = snapshot.mesh.certificates.get(service);
   if (address === undefined || !certificate || certificate.state === 'expired') return undefined;
   const control = controlAddress(snapshot, service);
-  const network = list.some((work) => appAbilitiesOf(work.assignment)?.hasOwnNetwork) ? networkOf(snapshot, service) : undefined;
+  const network = list.some((work) => appAbilitiesOf(work.assignment)?.hasOwnNetwork)
+    ? networkOf(snapshot, service)
+    : undefined;
   const networks = [network, network && ipv6NetworkOf(snapshot, service)].filter((one) => one !== undefined);
   const inUse = addressesInUse(snapshot, meshKey(service));
   const upstream = upstreamTables(list, address, inUse);
   const stream = streamTables(snapshot, service);
   // While the engine does not respond, the container may run: it must not lose its entry.
-  if (list.some((work) => !work.unit.known && work.assignment.app && isCalled(work.assignment) && !appEndpoint(work))) return undefined;
+  if (list.some((work) => !work.unit.known && work.assignment.app && isCalled(work.assignment) && !appEndpoint(work)))
+    return undefined;
   const instance = list.flatMap((one) => instanceTable(snapshot, one, network));
   const called = list.map((work) => work.assignment).filter(listens);
   // A registration grants a port for one protocol, and a deployer can start an instance with another one.
   const protocol = (called.find(({ managed }) => !managed) ?? called[0])?.protocol;
-  // During an update, instances without DNS servers of their own still need the machine's. A query of an internal one could carry data out.
+  // During an update, instances without DNS servers of their own still need the machine's. A query of an internal one
+  // could carry data out.
   const runs = list.map((work) => work.assignment.run);
   const forwardsDns = !runs.every((run) => run?.dns?.length) && !runs.some((run) => run?.internal);
   return {
@@ -151,32 +191,52 @@ function desiredConfigOf(snapshot: NodeSnapshot, service: string, list: readonly
     ...(instance.length > 0 && { instance }),
     ...(upstream.length > 0 && { upstream }),
     ...(stream.length > 0 && { stream }),
-    cluster: { cluster_id: snapshot.clusterId, environment: snapshot.environment, node_id: snapshot.nodeId, ...snapshot.mesh.store },
-    mtls: { mode: 'auto', ca_cert_path: snapshot.mesh.bundleFile, cert_path: certificate.certFile, key_path: certificate.keyFile },
+    cluster: {
+      cluster_id: snapshot.clusterId,
+      environment: snapshot.environment,
+      node_id: snapshot.nodeId,
+      ...snapshot.mesh.store,
+    },
+    mtls: {
+      mode: 'auto',
+      ca_cert_path: snapshot.mesh.bundleFile,
+      cert_path: certificate.certFile,
+      key_path: certificate.keyFile,
+    },
   };
 }
 
-/** Checks whether the sidecar accepts calls for this instance. It may serve other instances of the service, but not this one yet. */
+/**
+ * Checks whether the sidecar accepts calls for this instance. It may serve other instances of the service, but not this
+ * one yet.
+ */
 export function isServed({ mesh }: { mesh: Pick<NodeSnapshot['mesh'], 'served'> }, assignment: Assignment): boolean {
   const served = mesh.served.get(assignment.service);
   return served !== undefined && (!listens(assignment) || served.instances.includes(assignment.instance_id));
 }
 
 /** Checks whether the sidecar listens at the mesh ports of this instance. Until then, another program may. */
-export function hasMeshPorts(served: NodeSnapshot['mesh']['served'], { instance_id: id, service }: Assignment): boolean {
+export function hasMeshPorts(
+  served: NodeSnapshot['mesh']['served'],
+  { instance_id: id, service }: Assignment,
+): boolean {
   return served.get(service)?.instances.includes(id) === true;
 }
 
 /** Returns the subset of an instance, as its sidecar reports it; undefined if the sidecar does not respond. */
-export function servedSubset(served: NodeSnapshot['mesh']['served'], assignment: Assignment): { subset?: string } | undefined {
+export function servedSubset(
+  served: NodeSnapshot['mesh']['served'],
+  assignment: Assignment,
+): { subset?: string } | undefined {
   const view = served.get(assignment.service);
   const [, subset] = view?.subsets?.find(([id]) => id === assignment.instance_id) ?? [];
   return view && (subset !== undefined && assignment.subsets?.some(({ name }) => name === subset) ? { subset } : {});
 }
 
 /**
- * Checks whether a running sidecar is not up to date: it has an old configuration or old roots, lacks an instance, or can't listen on a
- * port. The agent must ask, as a sidecar opens its ports only after it has read the policies, and does not report when it is done.
+ * Checks whether a running sidecar is not up to date: it has an old configuration or old roots, lacks an instance, or
+ * can't listen on a port. The agent must ask, as a sidecar opens its ports only after it has read the policies, and
+ * does not report when it is done.
  */
 export function isMeshPending(
   { files, served }: Pick<NodeSnapshot['mesh'], 'files' | 'served'>,
@@ -194,13 +254,15 @@ export function isMeshPending(
     (instanceIn(files.get(one.service), one.instance_id) !== undefined && !hasMeshPorts(served, one));
   const isAwaited = (one: Assignment): boolean =>
     one.desired === 'running' && files.has(one.service) && (lacksControl(one) || isUnserved(one));
-  const lacksPort = [...served.values()].some(({ closedStreams, taken }) => taken.length > 0 || closedStreams !== undefined);
+  const lacksPort = [...served.values()].some(
+    ({ closedStreams, taken }) => taken.length > 0 || closedStreams !== undefined,
+  );
   return [...files.keys()].some(isOld) || assignments.some(isAwaited) || lacksPort;
 }
 
 /**
- * Returns why an instance can't serve although its sidecar runs: another process listens on one of the sidecar's ports, and would receive
- * the calls of its callers or of the app itself.
+ * Returns why an instance can't serve although its sidecar runs: another process listens on one of the sidecar's ports,
+ * and would receive the calls of its callers or of the app itself.
  */
 export function takenPort(snapshot: Parameters<typeof takenAddresses>[0], assignment: Assignment): Reason | undefined {
   const taken = takenAddresses(snapshot, assignment.service);
@@ -217,26 +279,39 @@ export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstanc
   const steps: Steps = { actions: [], blocked: [] };
   const driver = networkDriverOf(snapshot);
   // If the engine is unreachable, unknown units may still use a bridge: keep all.
-  if (snapshot.trustLevel !== 'trusted' || !snapshot.networks.known || !driver || !snapshot.engines[driver]?.known) return steps;
+  if (snapshot.trustLevel !== 'trusted' || !snapshot.networks.known || !driver || !snapshot.engines[driver]?.known)
+    return steps;
   const onBridges = work.filter((one) => appAbilitiesOf(one.assignment)?.hasOwnNetwork);
   const desired = new Set<string>();
-  for (const one of onBridges) if (!isLeaving(one) || phaseOf(one, snapshot.monotonicMs) !== 'gone') desired.add(one.assignment.service);
+  for (const one of onBridges)
+    if (!isLeaving(one) || phaseOf(one, snapshot.monotonicMs) !== 'gone') desired.add(one.assignment.service);
   const staying = onBridges.filter((one) => !isLeaving(one)).map((one) => one.assignment);
   const withIpv6 = new Set(staying.filter(({ run }) => run?.ipv6).map(({ service }) => service));
   const forBuilds = snapshot.hasBuilds ? [buildsService] : [];
   for (const service of new Set([...staying.map((one) => one.service), ...forBuilds])) {
     const ensure = { kind: 'ensure_network', key: `network/${service}`, service } as const;
-    if (!networkOf(snapshot, service)) steps.actions.push({ ...ensure, hasIpv6: false, reason: 'containers of the service need it' });
+    if (!networkOf(snapshot, service))
+      steps.actions.push({ ...ensure, hasIpv6: false, reason: 'containers of the service need it' });
     if (withIpv6.has(service) && !ipv6NetworkOf(snapshot, service))
       steps.actions.push({ ...ensure, hasIpv6: true, reason: 'containers of the service need IPv6' });
   }
   const broken = new Set([...snapshot.broken].map((name) => name.split('/')[0]));
   for (const network of [...snapshot.networks.value].sort((a, b) => (a.name < b.name ? -1 : 1))) {
     const { service, name } = network;
-    if (desired.has(service) || forBuilds.includes(service) || broken.has(service) || isOnTrial(service, snapshot.nowMs)) continue;
+    if (
+      desired.has(service) ||
+      forBuilds.includes(service) ||
+      broken.has(service) ||
+      isOnTrial(service, snapshot.nowMs)
+    )
+      continue;
     // Remove the sidecar's ports on the gateway first.
     const file = snapshot.mesh.files.get(service);
-    if (file && (!file.isIntact || localAddressesIn(file.config).some((one) => one === hostPort(network.gateway, portOf(one))))) continue;
+    if (
+      file &&
+      (!file.isIntact || localAddressesIn(file.config).some((one) => one === hostPort(network.gateway, portOf(one))))
+    )
+      continue;
     steps.actions.push({
       kind: 'remove_network',
       key: `network/${service}`,
@@ -257,23 +332,35 @@ export function planMesh(snapshot: NodeSnapshot, work: readonly LocalInstance[])
     steps.actions.push(...stepsOfService(snapshot, service, list, steps.blocked));
   }
   const broken = new Set([...snapshot.broken].map((name) => name.split('/')[0]));
-  const unknown = new Set(work.filter((one) => phaseOf(one, snapshot.monotonicMs) === 'unknown').map((one) => one.assignment.service));
+  const unknown = new Set(
+    work.filter((one) => phaseOf(one, snapshot.monotonicMs) === 'unknown').map((one) => one.assignment.service),
+  );
   const { files, certificates, previousCertificates, keptCertificates } = snapshot.mesh;
   // An incomplete certificate is listed only in `previousCertificates`, but its key is on disk and must be removed too.
-  for (const service of [...new Set([...files.keys(), ...certificates.keys(), ...previousCertificates.keys()])].sort()) {
-    if (services.has(service) || broken.has(service) || unknown.has(service) || snapshot.trustLevel !== 'trusted') continue;
+  for (const service of [
+    ...new Set([...files.keys(), ...certificates.keys(), ...previousCertificates.keys()]),
+  ].sort()) {
+    if (services.has(service) || broken.has(service) || unknown.has(service) || snapshot.trustLevel !== 'trusted')
+      continue;
     const certificate = certificates.get(service);
     const isGood = certificate?.state === 'good' && !certificate.revoked;
     if (isGood && keptCertificates.has(service) && !files.has(service)) continue;
-    const keeps = isGood && work.some(({ assignment }) => assignment.service === service && assignment.job !== undefined);
-    steps.actions.push({ kind: 'remove_mesh_config', key: meshKey(service), service, keeps, reason: 'the service needs no sidecar here' });
+    const keeps =
+      isGood && work.some(({ assignment }) => assignment.service === service && assignment.job !== undefined);
+    steps.actions.push({
+      kind: 'remove_mesh_config',
+      key: meshKey(service),
+      service,
+      keeps,
+      reason: 'the service needs no sidecar here',
+    });
   }
   return steps;
 }
 
 /**
- * Checks whether to request a certificate. Controllers sign only for services that are assigned here; a service that only drains gets no
- * first one.
+ * Checks whether to request a certificate. Controllers sign only for services that are assigned here; a service that
+ * only drains gets no first one.
  */
 function isCertificateDue(snapshot: NodeSnapshot, service: string, list: readonly LocalInstance[]): boolean {
   const certificate = snapshot.mesh.certificates.get(service);
@@ -290,8 +377,15 @@ function whyDue(certificate: CertificateView | undefined): string {
   return `its certificate ${certificate.state === 'expired' ? 'has expired' : 'is due for renewal'}`;
 }
 
-/** Removes ended instances from a file whose other changes must wait: another program may take their ports. Also undoes a foreign change. */
-function removeEnded({ mesh, trustLevel }: NodeSnapshot, service: string, list: readonly LocalInstance[]): NodeAction[] {
+/**
+ * Removes ended instances from a file whose other changes must wait: another program may take their ports. Also undoes
+ * a foreign change.
+ */
+function removeEnded(
+  { mesh, trustLevel }: NodeSnapshot,
+  service: string,
+  list: readonly LocalInstance[],
+): NodeAction[] {
   const file = mesh.files.get(service);
   if (trustLevel !== 'trusted' || !file?.config) return [];
   const { instance: before = [], ...rest } = file.config;
@@ -302,7 +396,12 @@ function removeEnded({ mesh, trustLevel }: NodeSnapshot, service: string, list: 
   return [{ kind: 'write_mesh_config', key: meshKey(service), service, config, reason }];
 }
 
-function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly LocalInstance[], blocked: Blocked[]): NodeAction[] {
+function stepsOfService(
+  snapshot: NodeSnapshot,
+  service: string,
+  list: readonly LocalInstance[],
+  blocked: Blocked[],
+): NodeAction[] {
   const { mesh } = snapshot;
   const key = meshKey(service);
   const actions: NodeAction[] = [];
@@ -313,7 +412,8 @@ function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly 
   // The sidecar keeps the current certificate until the new one is here; the next plan then updates the configuration.
   const onDisk = mesh.files.get(service);
   if (!certificate || certificate.state === 'expired') return [...removeEnded(snapshot, service, list), ...actions];
-  // Without a trusted store the file stays as it is, unless the service stops during the outage: then it must get no new calls.
+  // Without a trusted store the file stays as it is, unless the service stops during the outage: then it must get no
+  // new calls.
   // After a boot, the file has the drain of the shutdown.
   const mayChange = list.some((work) => work.outage === 'stop' || work.isResting);
   const ours = snapshot.trustLevel === 'trusted' || snapshot.isFromLastBoot || mayChange;
@@ -336,18 +436,27 @@ function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly 
   const patient = snapshot.monotonicMs - (mesh.pendingSinceMs ?? snapshot.monotonicMs) >= reloadAfterMs;
   const isOld = served?.configDigest !== onDisk.digest;
   if (patient && mesh.asked.has(service) && (isOld || !hasBundle(served, snapshot.trust?.bundle ?? served.trusts))) {
-    const reason = served ? `the sidecar uses ${isOld ? 'an old configuration' : 'old roots'}` : 'the sidecar does not serve it yet';
+    const reason = served
+      ? `the sidecar uses ${isOld ? 'an old configuration' : 'old roots'}`
+      : 'the sidecar does not serve it yet';
     actions.push({ kind: 'reload_sidecar', key, service, reason });
   }
   const previous = mesh.previousCertificates.get(service) ?? [];
   if (previous.length > 0 && certificate && served?.fingerprintSha256 === certificate.fingerprint) {
-    actions.push({ kind: 'prune_certificates', key, service, directories: [...previous], reason: 'the sidecar uses a newer one' });
+    actions.push({
+      kind: 'prune_certificates',
+      key,
+      service,
+      directories: [...previous],
+      reason: 'the sidecar uses a newer one',
+    });
   }
   return actions;
 }
 
 function whyStarted(view: ProcessView | undefined): string {
-  if (view?.state === 'running') return view.isLeaving ? 'it is shutting down' : 'its program or its settings have changed';
+  if (view?.state === 'running')
+    return view.isLeaving ? 'it is shutting down' : 'its program or its settings have changed';
   return view?.state === 'exited' ? 'it exited' : 'this node needs it';
 }
 
@@ -357,10 +466,15 @@ export function planSidecars(snapshot: NodeSnapshot): Steps {
   const steps: Steps = { actions: [], blocked: [] };
   if (!mesh.enabled || snapshot.trustLevel === 'waiting') return steps;
   if (!mesh.processes.known) {
-    steps.blocked.push({ key: 'process/mesh-agent', ...explain('processes_unknown', { problem: mesh.processes.reason }) });
+    steps.blocked.push({
+      key: 'process/mesh-agent',
+      ...explain('processes_unknown', { problem: mesh.processes.reason }),
+    });
     return steps;
   }
-  const desired = new Map([...mesh.files.keys()].sort().map((service) => [meshProcessOf(mesh.isolation, service), service]));
+  const desired = new Map(
+    [...mesh.files.keys()].sort().map((service) => [meshProcessOf(mesh.isolation, service), service]),
+  );
   // The node's sidecar always runs, because it takes longer to start than a container.
   if (mesh.isolation === 'node') desired.set(meshProcessOf('node', ''), '');
   for (const [process, service] of desired) {
@@ -383,7 +497,13 @@ export function planSidecars(snapshot: NodeSnapshot): Steps {
       continue;
     }
     const how = { replaces, restart: view?.state === 'exited', reason: whyStarted(view) };
-    steps.actions.push({ kind: 'start_sidecar', key, process, ...(mesh.isolation === 'service' && { service }), ...how });
+    steps.actions.push({
+      kind: 'start_sidecar',
+      key,
+      process,
+      ...(mesh.isolation === 'service' && { service }),
+      ...how,
+    });
   }
   if (snapshot.trustLevel !== 'trusted') return steps;
   for (const [process, view] of [...mesh.processes.value].sort(([a], [b]) => (a < b ? -1 : 1))) {

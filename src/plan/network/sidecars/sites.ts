@@ -9,7 +9,10 @@ export function siteOf(node: Node | undefined): string | undefined {
   return node?.labels?.['site'] || undefined;
 }
 
-/** Returns the site of each node that has one. Empty if all nodes have the same, so that callers then choose as without sites. */
+/**
+ * Returns the site of each node that has one. Empty if all nodes have the same, so that callers then choose as without
+ * sites.
+ */
 export function sitesOf({ invalid, nodes }: ClusterTables): Map<string, string> {
   const sites = new Map<string, string>();
   for (const [id, { record }] of nodes) {
@@ -21,7 +24,9 @@ export function sitesOf({ invalid, nodes }: ClusterTables): Map<string, string> 
   return isOneSite && ![...invalid.values()].some(({ kind }) => kind === 'node') ? new Map<string, string>() : sites;
 }
 
-/** Returns the fields of a call target with which the sidecars of a service and of its callers prefer their own site. */
+/**
+ * Returns the fields of a call target with which the sidecars of a service and of its callers prefer their own site.
+ */
 export function sitePartOf(
   tables: ClusterTables,
   invalid: InvalidIndex,
@@ -30,7 +35,10 @@ export function sitePartOf(
 ): Pick<CallTarget, 'canary' | 'sites'> {
   const before = new Map(Object.entries(tables.targets.get(service)?.record.sites ?? {}));
   if (known.size + before.size === 0) return {};
-  const placed = [...(tables.instances.get(service)?.values() ?? []), ...(tables.assignments.get(service)?.values() ?? [])];
+  const placed = [
+    ...(tables.instances.get(service)?.values() ?? []),
+    ...(tables.assignments.get(service)?.values() ?? []),
+  ];
   const sites = [...new Set(placed.map(({ record }) => record.node_id))].sort().flatMap((id) => {
     const site = (invalid.nodes.has(id) ? before : known).get(id);
     return site === undefined ? [] : [[id, site] as const];

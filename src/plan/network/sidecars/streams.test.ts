@@ -32,16 +32,31 @@ test("a route gets no port of the cluster's programs, none that the node's polic
 });
 
 test('routes listen at the addresses that the settings give to Caddy', () => {
-  const addresses = (...listen: string[]): unknown => tables(ingress([1], { caddy: { ...nodeState().caddy, listen } }))[0]?.addresses;
+  const addresses = (...listen: string[]): unknown =>
+    tables(ingress([1], { caddy: { ...nodeState().caddy, listen } }))[0]?.addresses;
   assert.deepEqual([addresses(':80'), addresses('10.0.0.1:80', '[::]:443')], [[], []]);
-  assert.deepEqual(addresses('10.0.0.1:80', 'tcp/10.0.0.1:443', '[fd00::1]:80', 'localhost:80'), ['10.0.0.1', 'fd00::1', '127.0.0.1']);
+  assert.deepEqual(addresses('10.0.0.1:80', 'tcp/10.0.0.1:443', '[fd00::1]:80', 'localhost:80'), [
+    '10.0.0.1',
+    'fd00::1',
+    '127.0.0.1',
+  ]);
 });
 
 test('a route is reported as served only after the sidecar has loaded it and listens', () => {
   const answering = (loaded: number[], inFile: number[], closed: Record<string, string> = {}): NodeSnapshot => {
     const fileOf = (ports: number[]) => sidecarFile(sidecarConfig('ingress', { stream: tables(ingress(ports)) }));
-    const served = { configDigest: fileOf(loaded).digest, instances: [], fingerprintSha256: '', trusts: [], problems: [], taken: [] };
-    const mesh = { files: new Map([['ingress', fileOf(inFile)]]), served: new Map([['ingress', { ...served, closedStreams: closed }]]) };
+    const served = {
+      configDigest: fileOf(loaded).digest,
+      instances: [],
+      fingerprintSha256: '',
+      trusts: [],
+      problems: [],
+      taken: [],
+    };
+    const mesh = {
+      files: new Map([['ingress', fileOf(inFile)]]),
+      served: new Map([['ingress', { ...served, closedStreams: closed }]]),
+    };
     return ingress([1, 2], { mesh: { ...nodeState().mesh, ...mesh } });
   };
   const first = { '1/tcp': 'db' };

@@ -23,20 +23,29 @@ const mostReasons = 8;
 
 function routesOf({ assignments, broken, leaving }: NodeSnapshot): StreamRoute[] {
   const unreadable = leaving.filter((one) => broken.has(instanceName(one)));
-  return [...assignments, ...unreadable].flatMap(({ mesh, service }) => (service === reservedService ? (mesh.streams ?? []) : []));
+  return [...assignments, ...unreadable].flatMap(({ mesh, service }) =>
+    service === reservedService ? (mesh.streams ?? []) : [],
+  );
 }
 
 function obstacleOf({ grants, ownPorts, policy }: NodeSnapshot, route: StreamRoute): Obstacle | undefined {
   const refused = streamRefusal(policy, route);
-  if (refused) return { cause: 'policy', problem: `the policy of the node refuses ${refused.value} (policy.${refused.rule})` };
+  if (refused)
+    return { cause: 'policy', problem: `the policy of the node refuses ${refused.value} (policy.${refused.rule})` };
   const owner = ownPorts?.get(route.listen);
-  if (owner !== undefined) return { cause: 'cluster', problem: `the port belongs to a program of the cluster: ${owner}` };
+  if (owner !== undefined)
+    return { cause: 'cluster', problem: `the port belongs to a program of the cluster: ${owner}` };
   // The grant may have ended while no controller runs.
   const granted = grants.find(({ service }) => service === route.service)?.access ?? [];
-  return accessBeyond(granted, streamAccessOf(route)).length > 0 ? { cause: 'grant', problem: 'its service has no grant' } : undefined;
+  return accessBeyond(granted, streamAccessOf(route)).length > 0
+    ? { cause: 'grant', problem: 'its service has no grant' }
+    : undefined;
 }
 
-/** Returns the addresses where Caddy listens; empty for all addresses. A host name counts as loopback: the sidecar resolves none. */
+/**
+ * Returns the addresses where Caddy listens; empty for all addresses. A host name counts as loopback: the sidecar
+ * resolves none.
+ */
 function listenAddressesOf({ caddy }: NodeSnapshot): string[] {
   const hosts = caddy.listen.map((one) => one.slice(0, one.lastIndexOf(':')).replace(/^([a-z0-9]+\/)?\[?|\]$/g, ''));
   if (hosts.some((host) => host === '' || (isIp(host) && isUnspecified(host)))) return [];
@@ -57,8 +66,14 @@ export function streamTables(snapshot: NodeSnapshot, service: string): StreamTab
   return service === reservedService ? allowedStreams(snapshot).map((route) => tableOf(snapshot, route)) : [];
 }
 
-/** Returns the service at each port where the sidecar listens. While the sidecar loads a change, the `previous` result holds. */
-export function servedStreams(snapshot: NodeSnapshot, previous: Readonly<Record<string, string>> = {}): Record<string, string> | undefined {
+/**
+ * Returns the service at each port where the sidecar listens. While the sidecar loads a change, the `previous` result
+ * holds.
+ */
+export function servedStreams(
+  snapshot: NodeSnapshot,
+  previous: Readonly<Record<string, string>> = {},
+): Record<string, string> | undefined {
   const routes = routesOf(snapshot);
   const [loaded, answer] = [loadedConfigOf(snapshot.mesh, reservedService), snapshot.mesh.served.get(reservedService)];
   const isServed = (route: StreamRoute): boolean =>
@@ -75,7 +90,10 @@ export function servedStreams(snapshot: NodeSnapshot, previous: Readonly<Record<
 /** Returns the routes on which the sidecar listens, as in `servedStreams`. `wasServed`: the previous result. */
 export function listeningStreams(snapshot: NodeSnapshot, wasServed: (route: StreamRoute) => boolean): StreamRoute[] {
   const routes = allowedStreams(snapshot);
-  const served = servedStreams(snapshot, Object.fromEntries(routes.filter(wasServed).map((route) => [streamName(route), route.service])));
+  const served = servedStreams(
+    snapshot,
+    Object.fromEntries(routes.filter(wasServed).map((route) => [streamName(route), route.service])),
+  );
   return routes.filter((route) => served?.[streamName(route)] !== undefined);
 }
 
@@ -85,7 +103,9 @@ export function closedStreams(snapshot: NodeSnapshot): Reason[] {
   const reasons = routesOf(snapshot).flatMap((route) => {
     const { listen, protocol, service } = route;
     const obstacle = obstacleOf(snapshot, route) ?? obstacleFor(closed[streamName(route)]);
-    return obstacle ? [reasonOf('route_closed', { listen, protocol, service, node: snapshot.nodeId, ...obstacle })] : [];
+    return obstacle
+      ? [reasonOf('route_closed', { listen, protocol, service, node: snapshot.nodeId, ...obstacle })]
+      : [];
   });
   return reasons.slice(0, mostReasons);
 }

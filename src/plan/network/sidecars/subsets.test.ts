@@ -16,7 +16,13 @@ const subsets = [
   { name: 'primary', port: 8008, path: '/primary' },
   { name: 'standby', port: 8008, path: '/replica' },
 ];
-const plain = serviceOf('shop-db', { stack: 'shop', protocol: 'tcp', ports: { tcp: 5432 }, extra_ports: [{ port: 8008 }], replicas: 2 });
+const plain = serviceOf('shop-db', {
+  stack: 'shop',
+  protocol: 'tcp',
+  ports: { tcp: 5432 },
+  extra_ports: [{ port: 8008 }],
+  replicas: 2,
+});
 const db: Service = { ...plain, subsets };
 
 function clusterWith(service: Service): ModelCluster {
@@ -28,7 +34,8 @@ function clusterWith(service: Service): ModelCluster {
 }
 
 test('subsets are refused if a sidecar could not run their checks, or a slot could have no name', () => {
-  const refused = (fields: Partial<Service>): string[] => checkRules('service', { ...db, ...fields }).map(({ path }) => path);
+  const refused = (fields: Partial<Service>): string[] =>
+    checkRules('service', { ...db, ...fields }).map(({ path }) => path);
   const send = { name: 'a', send: 'ROLE', expect: 'master' };
   assert.deepEqual([refused({}), refused({ subsets: [send] })], [[], []]);
   for (const check of [{ name: 'a' }, { name: 'a', send: 'ROLE' }, { ...send, path: '/' }, { ...send, port: 22 }])
@@ -39,13 +46,24 @@ test('subsets are refused if a sidecar could not run their checks, or a slot cou
   const ports = Array.from({ length: 25 }, (_, at) => ({ port: 8008 + at }));
   assert.deepEqual(refused({ extra_ports: ports }), ['$.subsets']);
   assert.deepEqual(refused({ update: { canary: 1 } }), ['$.update.canary']);
-  for (const fields of [{ replicas: 17 }, { mode: 'global' }, { mesh_mode: 'none' }, { kind: 'job' }, { ports: {} }] as const)
+  for (const fields of [
+    { replicas: 17 },
+    { mode: 'global' },
+    { mesh_mode: 'none' },
+    { kind: 'job' },
+    { ports: {} },
+  ] as const)
     assert.ok(refused(fields).includes('$.subsets'), JSON.stringify(fields));
 });
 
 test('each subset and slot gets an address for each port, and the service keeps its networks', () => {
   const cluster = new ModelCluster();
-  cluster.put('cluster', { cluster_id: 'test', environment: 'test', created_at: '2026-01-01T00:00:00Z', uid: 'uid00000' });
+  cluster.put('cluster', {
+    cluster_id: 'test',
+    environment: 'test',
+    created_at: '2026-01-01T00:00:00Z',
+    uid: 'uid00000',
+  });
   cluster.put('service', db);
   for (const action of planAddresses(cluster.snapshot())) cluster.apply(action);
   assert.deepEqual(planAddresses(cluster.snapshot()), []);
@@ -58,7 +76,8 @@ test('each subset and slot gets an address for each port, and the service keeps 
 test('subsets are part of the revision: running instances do not get them, and leave the kernel', () => {
   assert.notEqual(revisionOf(db), revisionOf(plain));
   const cluster = clusterWith(plain);
-  const ways = () => cluster.assignments(db.name).map((one) => [one.subsets, one.mesh.needs_sidecars, one.mesh.every_port]);
+  const ways = () =>
+    cluster.assignments(db.name).map((one) => [one.subsets, one.mesh.needs_sidecars, one.mesh.every_port]);
   cluster.put('service', { ...db, update: { paused: true } });
   cluster.settle();
   assert.deepEqual(
@@ -83,7 +102,10 @@ test('while no instance is in the first subset, the service has a condition, and
     cluster.settle();
     const status = cluster.status(db.name);
     const observed = { service: 1, status, instances: cluster.instances(db.name), unreadable: 0 };
-    return [progressOf({ service: db.name, modRevision: 1 }, observed).state, ...(status?.conditions ?? []).map(({ type }) => type)];
+    return [
+      progressOf({ service: db.name, modRevision: 1 }, observed).state,
+      ...(status?.conditions ?? []).map(({ type }) => type),
+    ];
   };
   assert.deepEqual(state('standby'), ['waiting', 'subset_empty']);
   assert.deepEqual(state('primary'), ['done']);
@@ -129,15 +151,27 @@ test('new checks that leave the first subset empty for a minute are rolled back,
 test('while instances with subsets remain, their slots keep their names, and their calls keep the sidecars', () => {
   for (const next of [{ ...db, replicas: 0 }, plain]) {
     const cluster = clusterWith(db);
-    cluster.put('cluster', { cluster_id: 'test', environment: 'test', created_at: '2026-01-01T00:00:00Z', uid: 'uid00000' });
+    cluster.put('cluster', {
+      cluster_id: 'test',
+      environment: 'test',
+      created_at: '2026-01-01T00:00:00Z',
+      uid: 'uid00000',
+    });
     for (const id of ['a', 'b']) cluster.asleep.add(id);
     cluster.put('service', next);
     const state = (): unknown[] => {
       cluster.settle();
-      for (const action of [...planAddresses(cluster.snapshot()), ...planCallTargets(cluster.tables)]) cluster.apply(action);
-      const names = [...cluster.tables.addresses.values()].flatMap(({ record }) => (record.released_at ? [] : calledName(record)));
+      for (const action of [...planAddresses(cluster.snapshot()), ...planCallTargets(cluster.tables)])
+        cluster.apply(action);
+      const names = [...cluster.tables.addresses.values()].flatMap(({ record }) =>
+        record.released_at ? [] : calledName(record),
+      );
       const sidecars = cluster.assignments(db.name).filter(({ mesh }) => mesh.needs_sidecars && !mesh.every_port);
-      return [names.includes('shop-db.1:8008'), sidecars.length, cluster.tables.targets.get(db.name)?.record.spec?.subsets];
+      return [
+        names.includes('shop-db.1:8008'),
+        sidecars.length,
+        cluster.tables.targets.get(db.name)?.record.spec?.subsets,
+      ];
     };
     assert.deepEqual(state(), [true, 2, ['primary', 'standby']]);
     cluster.asleep.clear();

@@ -10,7 +10,10 @@ export function withRunningSubsets({ assignments }: ClusterTables, service: Serv
   return service;
 }
 
-/** Returns the names of a service's subsets, and the numbers of its slots, also of those that still stop; none without subsets. */
+/**
+ * Returns the names of a service's subsets, and the numbers of its slots, also of those that still stop; none without
+ * subsets.
+ */
 export function partsOf({ assignments }: ClusterTables, { name, replicas = 1, subsets }: Service): string[] {
   if (!subsets) return [];
   const running = [...(assignments.get(name)?.values() ?? [])].flatMap(({ record }) => record.slot ?? []);

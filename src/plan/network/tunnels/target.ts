@@ -13,10 +13,14 @@ export interface TunnelTarget {
 const wildcards: readonly string[] = ['0.0.0.0', '::'];
 
 /**
- * Returns the address that a tunnel connects to; undefined if the instance does not have the port. `port`: undefined for the main port.
- * `listeners`: of the app's process.
+ * Returns the address that a tunnel connects to; undefined if the instance does not have the port. `port`: undefined
+ * for the main port. `listeners`: of the app's process.
  */
-export function tunnelTarget(work: ReachedApp, port: number | undefined, listeners: () => readonly Listener[]): TunnelTarget | undefined {
+export function tunnelTarget(
+  work: ReachedApp,
+  port: number | undefined,
+  listeners: () => readonly Listener[],
+): TunnelTarget | undefined {
   const app = appEndpoint(work);
   if (!app) return undefined;
   const { addr: host, container } = app;
@@ -51,7 +55,10 @@ export function isReady({ desired = 'running', state }: Candidate): boolean {
   return state === 'ready' && desired === 'running';
 }
 
-/** Chooses an instance that is not yet `tried` for this connection: first the one that worked last, and failed ones last. */
+/**
+ * Chooses an instance that is not yet `tried` for this connection: first the one that worked last, and failed ones
+ * last.
+ */
 export function chooseInstance<C extends Candidate>(
   candidates: readonly C[],
   { failed, worked }: ConnectionHistory,

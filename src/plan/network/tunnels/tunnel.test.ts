@@ -51,7 +51,9 @@ describe('the address of a tunnel', () => {
   it('of a process without ports is only one at which it listens', () => {
     const { protocol: _protocol, ...portless } = assignment('a', { run: { driver: 'process', command: ['app'] }, app });
     const work = { assignment: portless, unit: { known: true, value: unit('a') }, memory: {} } as const;
-    const ports = [undefined, app.port, app.container_port, 9000].map((port) => tunnelTarget(work, port, () => listeners)?.port);
+    const ports = [undefined, app.port, app.container_port, 9000].map(
+      (port) => tunnelTarget(work, port, () => listeners)?.port,
+    );
     assert.deepEqual(ports, [undefined, undefined, undefined, 9000]);
   });
 

@@ -1,5 +1,6 @@
 // Decides which address a node or a device gets in the WireGuard mesh. Pure.
-// Guarantees: no peer chooses its address, and none gets the address or the key of another. An unreadable record keeps its address.
+// Guarantees: no peer chooses its address, and none gets the address or the key of another. An unreadable record keeps
+// its address.
 import { addressOfNumber, numberOfAddress } from '#model/core/address.ts';
 import type { Entry, ParsedEntry } from '#model/store/entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -16,8 +17,12 @@ export interface Peers {
 /** Picks the WireGuard peers from a list of records. The valid ones are sorted by address. */
 export function peersIn(all: readonly (ParsedEntry | undefined)[]): Peers {
   return {
-    valid: all.flatMap((one) => (one?.ok && one.kind === 'peer' ? [one.entry] : [])).sort((a, b) => byAddress(a.record, b.record)),
-    unreadable: all.flatMap((one) => (one?.ok === false && one.invalid.kind === 'peer' ? [one.invalid.ids['address'] ?? ''] : [])),
+    valid: all
+      .flatMap((one) => (one?.ok && one.kind === 'peer' ? [one.entry] : []))
+      .sort((a, b) => byAddress(a.record, b.record)),
+    unreadable: all.flatMap((one) =>
+      one?.ok === false && one.invalid.kind === 'peer' ? [one.invalid.ids['address'] ?? ''] : [],
+    ),
   };
 }
 
@@ -30,18 +35,24 @@ export function firstAddressOf(range: string): string {
 }
 
 /**
- * Assigns an address to a peer, and returns its record and the revision that it replaces. A name keeps its address. A new node gets the
- * lowest free one, and a device the highest: a node with an outdated list must not mistake it for a deleted node. Throws `invalid_argument`
- * if another peer has the key, or the range is full.
+ * Assigns an address to a peer, and returns its record and the revision that it replaces. A name keeps its address. A
+ * new node gets the lowest free one, and a device the highest: a node with an outdated list must not mistake it for a
+ * deleted node. Throws `invalid_argument` if another peer has the key, or the range is full.
  */
-export function assignAddress(range: string, { unreadable, valid }: Peers, peer: Omit<Peer, 'address'>): { record: Peer; expect: number } {
+export function assignAddress(
+  range: string,
+  { unreadable, valid }: Peers,
+  peer: Omit<Peer, 'address'>,
+): { record: Peer; expect: number } {
   const own = valid.find(({ record }) => record.type === peer.type && record.name === peer.name);
   // WireGuard knows a peer only by its key, and would give it the packets of both.
   if (valid.some((one) => one !== own && one.record.public_key === peer.public_key))
     throw new PhotonError('invalid_argument', 'another peer has this WireGuard key', { next: 'Create a new key' });
   if (own) return { record: { address: own.record.address, ...peer }, expect: own.modRevision };
   const taken = new Set(
-    [...unreadable, ...valid.flatMap(({ record }) => [record.address, record.via ?? record.address])].map(numberOfAddress),
+    [...unreadable, ...valid.flatMap(({ record }) => [record.address, record.via ?? record.address])].map(
+      numberOfAddress,
+    ),
   );
   const { first = 0, size = 0 } = parseServiceRange(range) ?? {};
   for (let step = 1; step < size - 1; step++) {

@@ -6,7 +6,9 @@ import { planContainerMesh, stateInContainerMesh } from './container-mesh.ts';
 import { meshProgressOf } from './progress.ts';
 
 const keyOf = (letter: string): string => `${letter.repeat(42)}A=`;
-const offering = (letter: string, ...connected: string[]): Partial<Node> => ({ wireguard: { public_key: keyOf(letter), connected } });
+const offering = (letter: string, ...connected: string[]): Partial<Node> => ({
+  wireguard: { public_key: keyOf(letter), connected },
+});
 
 function change(cluster: ModelCluster, fields: Partial<ClusterMeta>): void {
   cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), ...fields });
@@ -77,7 +79,9 @@ test('a node counts as connected only if both ends are alive and say so', () => 
   assert.equal(progress(), 'done | connected to b');
   cluster.put('node', { node_id: 'a', ip: '192.0.2.1', ...offering('a', 'b'), policy: { local_calls: false } });
   assert.match(progress(), /^done \| connected to b; its containers are not routed/);
-  const conditions = [{ type: 'outside_range', reason: 'outside_range', message: 'web is not routed', since: '2026-12-01T00:00:00Z' }];
+  const conditions = [
+    { type: 'outside_range', reason: 'outside_range', message: 'web is not routed', since: '2026-12-01T00:00:00Z' },
+  ];
   cluster.put('node', { node_id: 'a', ip: '192.0.2.1', ...offering('a', 'b'), conditions });
   assert.match(progress(), /^failed \| connected to b, but web is not routed \| .*why node\/a/);
   cluster.die('b');

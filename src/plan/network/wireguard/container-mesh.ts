@@ -1,6 +1,7 @@
-// Decides about the peers of a WireGuard mesh that was turned on later, and carries only the calls between containers (ADR 26). Pure.
-// Guarantees: a node gets a peer only for the key that it reports itself, at its verified address. It takes neither the address nor the key
-// of another peer.
+// Decides about the peers of a WireGuard mesh that was turned on later, and carries only the calls between containers
+// (ADR 26). Pure.
+// Guarantees: a node gets a peer only for the key that it reports itself, at its verified address. It takes neither the
+// address nor the key of another peer.
 import { asPhotonError } from '#model/core/errors.ts';
 import type { Node, Peer } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -40,7 +41,12 @@ export function planContainerMesh({ clusterId, invalid, meta, nodes, peers }: Cl
 }
 
 /** Returns the record of a node's peer; undefined if another peer has its key, or if the range is full. */
-function tryToPlace(range: string, known: Peers, { ip, node_id: name }: Node, key: string): ReturnType<typeof assignAddress> | undefined {
+function tryToPlace(
+  range: string,
+  known: Peers,
+  { ip, node_id: name }: Node,
+  key: string,
+): ReturnType<typeof assignAddress> | undefined {
   try {
     return assignAddress(range, known, { type: 'node', name, public_key: key, endpoint: ip });
   } catch (thrown) {
@@ -50,8 +56,8 @@ function tryToPlace(range: string, known: Peers, { ip, node_id: name }: Node, ke
 }
 
 /**
- * Returns the first state of a node in such a mesh; undefined until the controller has accepted its key. `taken`: another peer has the
- * key, as one may after a restore that has lost this node's record. The node then needs a new one.
+ * Returns the first state of a node in such a mesh; undefined until the controller has accepted its key. `taken`:
+ * another peer has the key, as one may after a restore that has lost this node's record. The node then needs a new one.
  */
 export function stateInContainerMesh(
   range: string,

@@ -1,4 +1,5 @@
-// Finds in the reports of nodes why calls between their containers do not use WireGuard, although the cluster has a mesh. Pure.
+// Finds in the reports of nodes why calls between their containers do not use WireGuard, although the cluster has a
+// mesh. Pure.
 import type { Condition, Node } from '#model/core/generated.ts';
 
 /** One end of a call. */
@@ -14,7 +15,10 @@ export function routingConditionsOf({ conditions = [] }: Node): Condition[] {
   return conditions.filter(({ reason }) => obstacles.has(reason));
 }
 
-/** Returns, as a sentence, the first setting or condition of either node that concerns this call; undefined if there is none. */
+/**
+ * Returns, as a sentence, the first setting or condition of either node that concerns this call; undefined if there is
+ * none.
+ */
 export function obstacleOnNodes(caller: CallEnd, callee: CallEnd): string | undefined {
   const names = (list: unknown, name: string): boolean => !Array.isArray(list) || list.includes(name);
   const obstacleOn = ({ node, service }: CallEnd, other: CallEnd): string | undefined => {

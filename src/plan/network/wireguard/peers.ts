@@ -1,6 +1,6 @@
 // Decides which peers a node's WireGuard interface has, and on which path each is reached. Pure.
-// Guarantees: a node accepts from a peer only its own address and those of its devices and containers. Only a member of the store may
-// send for other peers, and no node for the containers of another.
+// Guarantees: a node accepts from a peer only its own address and those of its devices and containers. Only a member of
+// the store may send for other peers, and no node for the containers of another.
 import type { Peer } from '#model/core/generated.ts';
 import { endpointAt, isInRange, keepaliveS, wireguardPort } from '#model/network/wireguard.ts';
 import type { ContainerRanges, NodeRange } from '#plan/core/node/network-view.ts';
@@ -19,7 +19,10 @@ export interface WireguardState {
   seen: Record<string, string>;
   /** Ports of this node that devices reach. */
   open: { tcp: number[]; udp: number[] };
-  /** The ranges of this node's containers, and of the other nodes'. Absent: this node's are not routed, and it routes none. */
+  /**
+   * The ranges of this node's containers, and of the other nodes'. Absent: this node's are not routed, and it routes
+   * none.
+   */
   containers?: { own: string; others: NodeRange[] };
   /** The mesh was turned on later, and carries only the calls between containers. */
   isForContainers?: true;
@@ -48,28 +51,47 @@ export function firstWireguardState(range: string, address: string, peers: Peer[
   return { range, address, peers, relays, seen: {}, open: { tcp: [], udp: [] } };
 }
 
-/** Returns the other peers. Skips handwritten records that are outside the range or repeat a key: the lower address keeps that key. */
+/**
+ * Returns the other peers. Skips handwritten records that are outside the range or repeat a key: the lower address
+ * keeps that key.
+ */
 export function otherPeersOf({ address, peers, range }: WireguardState): Peer[] {
   const keys = new Set(peers.flatMap((peer) => (peer.address === address ? [peer.public_key] : [])));
-  return peers.filter((peer) => isInRange(range, peer.address) && !keys.has(peer.public_key) && keys.add(peer.public_key));
+  return peers.filter(
+    (peer) => isInRange(range, peer.address) && !keys.has(peer.public_key) && keys.add(peer.public_key),
+  );
 }
 
 /** Returns the ranges of containers that belong to a peer, with its key. */
 export function routedRanges(state: WireguardState): (NodeRange & { key: string })[] {
-  const keys = new Map(otherPeersOf(state).flatMap(({ name, public_key: key, type }) => (type === 'node' ? [[name, key]] : [])));
-  return (state.containers?.others ?? []).flatMap((one) => [keys.get(one.node) ?? []].flat().map((key) => ({ ...one, key })));
+  const keys = new Map(
+    otherPeersOf(state).flatMap(({ name, public_key: key, type }) => (type === 'node' ? [[name, key]] : [])),
+  );
+  return (state.containers?.others ?? []).flatMap((one) =>
+    [keys.get(one.node) ?? []].flat().map((key) => ({ ...one, key })),
+  );
 }
 
 /** Returns the ids of the nodes with a current handshake, sorted. */
 export function connectedNodes(state: WireguardState, observed: ObservedPeers, nowMs: number): string[] {
-  const connected = otherPeersOf(state).filter(({ public_key: key, type }) => type === 'node' && isConnected(observed.get(key), nowMs));
+  const connected = otherPeersOf(state).filter(
+    ({ public_key: key, type }) => type === 'node' && isConnected(observed.get(key), nowMs),
+  );
   return connected.map(({ name }) => name).sort();
 }
 
-/** Updates the state with the ranges of a pass. A node whose own containers are not routed has no use for the others. */
-export function withRanges({ containers: _containers, ...state }: WireguardState, ranges: ContainerRanges | undefined): WireguardState {
+/**
+ * Updates the state with the ranges of a pass. A node whose own containers are not routed has no use for the others.
+ */
+export function withRanges(
+  { containers: _containers, ...state }: WireguardState,
+  ranges: ContainerRanges | undefined,
+): WireguardState {
   if (ranges?.own === undefined) return state;
-  return { ...state, containers: { own: ranges.own, others: ranges.others.map(({ node, range }) => ({ node, range })) } };
+  return {
+    ...state,
+    containers: { own: ranges.own, others: ranges.others.map(({ node, range }) => ({ node, range })) },
+  };
 }
 
 /** Checks whether this node passes on packets of others. */
@@ -78,9 +100,13 @@ export function isForwarding({ address, peers, relays }: WireguardState): boolea
 }
 
 /** Returns the members of the store, except this node. */
-export const otherMembers = (state: WireguardState): Peer[] => otherPeersOf(state).filter(({ address }) => state.relays.includes(address));
+export const otherMembers = (state: WireguardState): Peer[] =>
+  otherPeersOf(state).filter(({ address }) => state.relays.includes(address));
 
-/** Returns the message and advice for users if none of these members responds. WireGuard is silent to a key that it does not know. */
+/**
+ * Returns the message and advice for users if none of these members responds. WireGuard is silent to a key that it does
+ * not know.
+ */
 export function cutOffFrom(members: readonly Peer[]): { message: string; advice: string } {
   const places = members.map(({ address, endpoint }) => endpointAt(endpoint ?? address)).join(', ');
   return {
@@ -89,17 +115,22 @@ export function cutOffFrom(members: readonly Peer[]): { message: string; advice:
   };
 }
 
-/** Returns the first connected member of the store, as the relay. A member uses only those before it, so that no packet loops. */
+/**
+ * Returns the first connected member of the store, as the relay. A member uses only those before it, so that no packet
+ * loops.
+ */
 function relayOf(state: WireguardState, observed: ObservedPeers, nowMs: number): Peer | undefined {
   const members = state.peers.filter(({ address, type }) => type === 'node' && state.relays.includes(address));
   const own = members.findIndex(({ address }) => address === state.address);
-  return members.slice(0, own < 0 ? undefined : own).find(({ public_key: key }) => isConnected(observed.get(key), nowMs));
+  return members
+    .slice(0, own < 0 ? undefined : own)
+    .find(({ public_key: key }) => isConnected(observed.get(key), nowMs));
 }
 
 /**
- * Returns the addresses of each peer, by its key. Both ends of a path see its handshake, so they agree whether it is direct. The relay has
- * the whole range, and so gets the packets for all others. The containers of a node are always behind its own key: their calls have no
- * other proof of their source.
+ * Returns the addresses of each peer, by its key. Both ends of a path see its handshake, so they agree whether it is
+ * direct. The relay has the whole range, and so gets the packets for all others. The containers of a node are always
+ * behind its own key: their calls have no other proof of their source.
  */
 export function allowedAddresses(state: WireguardState, observed: ObservedPeers, nowMs: number): Map<string, string[]> {
   const relay = relayOf(state, observed, nowMs);
@@ -114,16 +145,22 @@ export function allowedAddresses(state: WireguardState, observed: ObservedPeers,
     return [peer, ...(devices.get(peer.address) ?? [])].map(({ address }) => `${address}/32`);
   };
   const ranges = Map.groupBy(routedRanges(state), ({ key }) => key);
-  const allOf = (peer: Peer): string[] => [...addressesOf(peer), ...(ranges.get(peer.public_key) ?? []).map(({ range }) => range)];
+  const allOf = (peer: Peer): string[] => [
+    ...addressesOf(peer),
+    ...(ranges.get(peer.public_key) ?? []).map(({ range }) => range),
+  ];
   return new Map([
     ...others.filter(({ type }) => type === 'node').map((peer) => [peer.public_key, allOf(peer)] as const),
-    ...(devices.get(state.address) ?? []).map(({ address, public_key: key }) => [key, [`${address}/32`]] as [string, string[]]),
+    ...(devices.get(state.address) ?? []).map(
+      ({ address, public_key: key }) => [key, [`${address}/32`]] as [string, string[]],
+    ),
   ]);
 }
 
 /**
- * Returns the arguments of `wg set`, a list for each peer that must change. Every node dials every other one: if either direction works,
- * WireGuard learns the other. `redial`: peers without a connection change between the endpoint of their record and the last seen one.
+ * Returns the arguments of `wg set`, a list for each peer that must change. Every node dials every other one: if either
+ * direction works, WireGuard learns the other. `redial`: peers without a connection change between the endpoint of
+ * their record and the last seen one.
  */
 export function planPeers(state: WireguardState, observed: ObservedPeers, nowMs: number, redial: boolean): string[][] {
   const allowed = allowedAddresses(state, observed, nowMs);
@@ -156,10 +193,15 @@ export function seenEndpoints(state: WireguardState, observed: ObservedPeers, no
 }
 
 /**
- * Updates the state with the store's peers. A list without this node is of an emptied or a foreign store, and would cut the way to the
- * right one. A member of the store stays without its record too: no later change could reach this node.
+ * Updates the state with the store's peers. A list without this node is of an emptied or a foreign store, and would cut
+ * the way to the right one. A member of the store stays without its record too: no later change could reach this node.
  */
-export function withPeers(state: WireguardState, peers: Peer[], unreadable: readonly string[], ownKey: string): WireguardState {
+export function withPeers(
+  state: WireguardState,
+  peers: Peer[],
+  unreadable: readonly string[],
+  ownKey: string,
+): WireguardState {
   const unlisted = state.relays.filter((relay) => !peers.some(({ address }) => address === relay));
   const kept = state.peers.filter(({ address }) => unreadable.includes(address) || unlisted.includes(address));
   const all = [...peers, ...kept].sort(byAddress);

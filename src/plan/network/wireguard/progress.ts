@@ -12,27 +12,40 @@ export interface MeshProgress {
   advice?: string;
 }
 
-/** Returns the progress of a node. Only a range makes it fail: the operator may install a package or open a port meanwhile. */
+/**
+ * Returns the progress of a node. Only a range makes it fail: the operator may install a package or open a port
+ * meanwhile.
+ */
 export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: string): MeshProgress {
   const node = nodes.get(id)?.record;
   if (!node) return { state: 'done', text: 'is deleted' };
   if (!liveness.has(id))
-    return { state: 'waiting', text: 'not connected: its agent does not run', advice: adviceOn('no_agent', { node: id }) };
+    return {
+      state: 'waiting',
+      text: 'not connected: its agent does not run',
+      advice: adviceOn('no_agent', { node: id }),
+    };
   const { conditions = [], wireguard } = node;
   const failure = conditions.find(({ type }) => type === 'wireguard_failed');
-  if (failure) return { state: 'waiting', text: `not connected: ${failure.message}`, advice: adviceOn('wireguard_failed') };
+  if (failure)
+    return { state: 'waiting', text: `not connected: ${failure.message}`, advice: adviceOn('wireguard_failed') };
   if (!wireguard) return { state: 'waiting', text: 'waiting for its key' };
   if (![...peers.values()].some(({ record }) => record.name === id && record.public_key === wireguard.public_key))
     return { state: 'waiting', text: 'waiting for its address in the mesh' };
   const others = [...nodes.keys()].filter((other) => other !== id).sort();
-  const isConnected = (other: string): boolean => liveness.has(other) && areConnected(node, nodes.get(other)?.record ?? node);
+  const isConnected = (other: string): boolean =>
+    liveness.has(other) && areConnected(node, nodes.get(other)?.record ?? node);
   const [connected, missing] = [others.filter(isConnected), others.filter((other) => !isConnected(other))];
   const found = connected.length === 0 ? [] : [`connected to ${connected.join(', ')}`];
   if (missing.length > 0) {
     const text = [...found, `not connected to ${missing.join(', ')}`].join('; ');
     // Otherwise the row of the other node has the cause.
     const isSilent = missing.some((other) => liveness.has(other) && nodes.get(other)?.record.wireguard);
-    return { state: 'waiting', text, ...(isSilent && { advice: `let the nodes reach each other at UDP port ${wireguardPort}` }) };
+    return {
+      state: 'waiting',
+      text,
+      ...(isSilent && { advice: `let the nodes reach each other at UDP port ${wireguardPort}` }),
+    };
   }
   if (others.length === 0) return { state: 'done', text: 'has its key; there is no other node' };
   if (node.policy?.local_calls === false)
@@ -43,5 +56,9 @@ export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: st
   const [obstacle] = routingConditionsOf(node);
   if (!obstacle) return { state: 'done', text: found.join() };
   const state = obstacle.type === 'outside_range' || obstacle.type === 'range_in_use' ? 'failed' : 'waiting';
-  return { state, text: `${found.join()}, but ${obstacle.message}`, advice: `see what to do: photoncloud-ctl why node/${id}` };
+  return {
+    state,
+    text: `${found.join()}, but ${obstacle.message}`,
+    advice: `see what to do: photoncloud-ctl why node/${id}`,
+  };
 }

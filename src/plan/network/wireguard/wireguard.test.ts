@@ -33,8 +33,11 @@ const device: Peer = { address: at(5), type: 'device', name: 'laptop', public_ke
 const peers = [node(1), node(2), node(3), node(4), device];
 const stateOf = (own: number) => firstWireguardState(range, at(own), peers, [at(1), at(2)]);
 const connected = (...numbers: number[]): Map<string, ObservedPeer> =>
-  new Map(numbers.map((number) => [`k${number}`, { endpoint: '198.51.100.1:4000', allowed: [], handshakeMs: nowMs - 1000 }]));
-const allowed = (own: number, ...numbers: number[]) => Object.fromEntries(allowedAddresses(stateOf(own), connected(...numbers), nowMs));
+  new Map(
+    numbers.map((number) => [`k${number}`, { endpoint: '198.51.100.1:4000', allowed: [], handshakeMs: nowMs - 1000 }]),
+  );
+const allowed = (own: number, ...numbers: number[]) =>
+  Object.fromEntries(allowedAddresses(stateOf(own), connected(...numbers), nowMs));
 
 test('a new name gets the lowest free address, a known one keeps its own, and no two peers share a key', () => {
   const valid = [node(1), node(4)].map((record) => ({ record, modRevision: 7 }) as Entry<Peer>);
@@ -57,7 +60,11 @@ test('a connected node has only its own address and its devices, and the first c
 });
 
 test("a node's containers are behind its own key, also while a member relays for it, and behind no device with its name", () => {
-  const others = ['n1', 'n3', 'laptop', 'deleted'].map((name, at) => ({ node: name, range: `10.208.${at * 64}.0/18`, isDirect: false }));
+  const others = ['n1', 'n3', 'laptop', 'deleted'].map((name, at) => ({
+    node: name,
+    range: `10.208.${at * 64}.0/18`,
+    isDirect: false,
+  }));
   const state = withRanges(stateOf(2), { own: '10.209.0.0/18', others, hasWireguard: true });
   assert.deepEqual(Object.fromEntries(allowedAddresses(state, connected(1), nowMs)), {
     k1: [range, '10.208.0.0/18'],
@@ -85,13 +92,16 @@ test('whichever direct paths exist, and also with a lost member, each node reach
     for (let direct = 0; direct < 2 ** pairs.length; direct++) {
       const live = [1, 2, 3, 4, 6].filter((number) => number !== lost);
       const hasPath = (a: number, b: number): boolean =>
-        a !== b && (Math.min(a, b) <= 2 || (direct & (2 ** pairs.indexOf([a, b].sort((x, y) => x - y).join(' ')))) !== 0);
+        a !== b &&
+        (Math.min(a, b) <= 2 || (direct & (2 ** pairs.indexOf([a, b].sort((x, y) => x - y).join(' ')))) !== 0);
       // As WireGuard does, for the destination of a packet and for its source: the peer with the longest prefix.
       const peerOf = (own: number, other: number): number => {
         const observed = connected(...live.filter((one) => hasPath(own, one)));
         const table = [...allowedAddresses(firstWireguardState(range, at(own), all, [at(1), at(2)]), observed, nowMs)];
         const [key] =
-          table.find(([, cidrs]) => cidrs.includes(`${at(other)}/32`)) ?? table.find(([, cidrs]) => cidrs.includes(range)) ?? [];
+          table.find(([, cidrs]) => cidrs.includes(`${at(other)}/32`)) ??
+          table.find(([, cidrs]) => cidrs.includes(range)) ??
+          [];
         return Number(key?.slice(1));
       };
       for (const from of live)
@@ -99,7 +109,9 @@ test('whichever direct paths exist, and also with a lost member, each node reach
           const path = [from, ...new Set([peerOf(from, to), to])];
           const isDelivered = path.slice(1).every((next, step) => {
             const here = path[step] ?? 0;
-            return live.includes(next) && hasPath(here, next) && peerOf(here, to) === next && peerOf(next, from) === here;
+            return (
+              live.includes(next) && hasPath(here, next) && peerOf(here, to) === next && peerOf(next, from) === here
+            );
           });
           assert.ok(isDelivered, `${path.join(' → ')} with the paths ${direct}, without ${lost}`);
         }
@@ -109,8 +121,12 @@ test('whichever direct paths exist, and also with a lost member, each node reach
 test('a peer is first dialled where it was last seen, and without a connection in turn there and at its recorded endpoint', () => {
   const state = firstWireguardState(range, at(1), [node(1), node(3)], [at(1)]);
   state.seen = seenEndpoints(state, connected(3), nowMs);
-  const plan = (observed: Map<string, ObservedPeer>, atMs: number): string => planPeers(state, observed, atMs, true).flat().join(' ');
-  assert.equal(plan(new Map(), nowMs), `peer k3 endpoint 198.51.100.1:4000 allowed-ips ${at(3)}/32 persistent-keepalive 25`);
+  const plan = (observed: Map<string, ObservedPeer>, atMs: number): string =>
+    planPeers(state, observed, atMs, true).flat().join(' ');
+  assert.equal(
+    plan(new Map(), nowMs),
+    `peer k3 endpoint 198.51.100.1:4000 allowed-ips ${at(3)}/32 persistent-keepalive 25`,
+  );
   assert.equal(plan(connected(3, 9), nowMs), `peer k9 remove peer k3 allowed-ips ${at(3)}/32`);
   assert.match(plan(connected(3), nowMs + 300_000), /endpoint 192\.0\.2\.3:51830/);
   assert.match(
@@ -145,7 +161,10 @@ test("on each node, WireGuard's own packets are dropped in the tunnel before any
   for (const own of [1, 2, 4]) {
     const rules = wireguardRules(stateOf(own));
     assert.match(rules, /iifname "photoncloud0" goto from_peers.*chain from_peers \{\s+udp dport 51830 drop\n/s);
-    assert.match(rules, /hook postrouting [^\n]+\s+[^\n]+ goto to_containers\s+oifname "photoncloud0" udp sport 51830 drop\n/);
+    assert.match(
+      rules,
+      /hook postrouting [^\n]+\s+[^\n]+ goto to_containers\s+oifname "photoncloud0" udp sport 51830 drop\n/,
+    );
     assert.equal(rules.includes('ip daddr @nodes accept'), own !== 4, 'only members pass packets on');
   }
 });

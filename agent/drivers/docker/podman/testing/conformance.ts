@@ -1,4 +1,5 @@
-// The conformance suite on the Podman of this machine. e2e/machines/podman-driver.real.test.ts runs it on a booted one, with its images.
+// The conformance suite on the Podman of this machine. e2e/machines/podman-driver.real.test.ts runs it on a booted one,
+// with its images.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -13,7 +14,12 @@ const [clusterId, image] = ['conformance', 'localhost/busybox:1'];
 let port = 20_000;
 
 function driverOf(nodeId: string): Driver {
-  const context = driverContextOf({ clusterId, nodeId, dataDir: `/tmp/${nodeId}`, docker: { engine: 'podman', debug_image: image } });
+  const context = driverContextOf({
+    clusterId,
+    nodeId,
+    dataDir: `/tmp/${nodeId}`,
+    docker: { engine: 'podman', debug_image: image },
+  });
   return openDockerDriver(context) ?? assert.fail('it is disabled');
 }
 
@@ -42,7 +48,10 @@ driverConformance('docker', () => ({
   until: async (what, condition) => void (await waitFor(what, condition)),
   finish: (work) => work,
   answering: async ({ publish }) =>
-    void (await waitFor('the app to answer', async () => (await fetch(`http://127.0.0.1:${publish?.port}/healthz`)).ok)),
+    void (await waitFor(
+      'the app to answer',
+      async () => (await fetch(`http://127.0.0.1:${publish?.port}/healthz`)).ok,
+    )),
   crash: ({ pid }) => Promise.resolve(void process.kill(pid ?? assert.fail('it does not run'), 'SIGKILL')),
   deaf: (spec) => ({ ...spec, command: ['httpd', '-f', '-p', '8080', '-h', '/www'] }),
   image: 'localhost/unused:1',

@@ -52,7 +52,8 @@ export class ModelCluster {
       const everyMs = 1000 * (cron === '@daily' ? 86_400 : Number(cron));
       return (Math.floor(afterMs / everyMs) + 1) * everyMs;
     },
-    problem: ({ cron }) => (Number(cron) > 0 ? undefined : { path: '$.schedule.cron', message: 'must be a number of seconds' }),
+    problem: ({ cron }) =>
+      Number(cron) > 0 ? undefined : { path: '$.schedule.cron', message: 'must be a number of seconds' },
   };
   readonly absentSinceMs = new Map<string, number>();
   readonly readySinceMs = new Map<string, number>();
@@ -103,7 +104,8 @@ export class ModelCluster {
       instance: ['service', 'instance_id'],
       assignment: ['node_id', 'service', 'instance_id'],
     };
-    const own = ids.length > 0 ? ids : ((path as Record<string, string[]>)[kind] ?? []).map((field) => fields[field] ?? '');
+    const own =
+      ids.length > 0 ? ids : ((path as Record<string, string[]>)[kind] ?? []).map((field) => fields[field] ?? '');
     const { name, run: { driver = 'docker' } = {} } = record as Service;
     if (kind === 'service' && driver !== 'docker' && !this.tables.grants.has(name)) this.grant(name, driver);
     this.putText(this.key(kind, ...own), encodeRecord(record));
@@ -137,7 +139,13 @@ export class ModelCluster {
   live(id: string): void {
     this.put(
       'liveness',
-      { session: '0123456789abcdef', agent_uid: `0123456789abcdef`, machine_id: `machine-${id}`, boot_id: 'boot', version: '1' },
+      {
+        session: '0123456789abcdef',
+        agent_uid: `0123456789abcdef`,
+        machine_id: `machine-${id}`,
+        boot_id: 'boot',
+        version: '1',
+      },
       id,
     );
     this.absentSinceMs.delete(id);
@@ -208,7 +216,8 @@ export class ModelCluster {
 
   /** Applies an action; returns whether its guards held. */
   apply(action: ClusterAction): boolean {
-    for (const { key, modRevision } of action.guards) if ((this.store.get(key)?.modRevision ?? 0) !== modRevision) return false;
+    for (const { key, modRevision } of action.guards)
+      if ((this.store.get(key)?.modRevision ?? 0) !== modRevision) return false;
     for (const { key, expect } of action.writes) if ((this.store.get(key)?.modRevision ?? 0) !== expect) return false;
     this.revision++;
     // An earlier action may have written the same run spec.
@@ -229,7 +238,8 @@ export class ModelCluster {
   /** Does the work of all agents on living nodes once. */
   runAgents(): void {
     for (const entry of [...this.tables.assignments.values()].flatMap((row) => [...row.values()])) {
-      if (this.tables.liveness.has(entry.record.node_id) && !this.asleep.has(entry.record.node_id)) this.#runAgent(entry.record);
+      if (this.tables.liveness.has(entry.record.node_id) && !this.asleep.has(entry.record.node_id))
+        this.#runAgent(entry.record);
     }
     for (const [id, entry] of this.tables.ingress) {
       const node = this.tables.nodes.get(id);
@@ -267,7 +277,9 @@ export class ModelCluster {
     for (let round = 1; round <= limit; round++) {
       const plan = this.plan();
       // Nothing follows from the deletion of a run spec, so no time passes for it.
-      const { unused = [], others = [] } = Object.groupBy(plan.actions, ({ kind }) => (kind === 'spec_delete' ? 'unused' : 'others'));
+      const { unused = [], others = [] } = Object.groupBy(plan.actions, ({ kind }) =>
+        kind === 'spec_delete' ? 'unused' : 'others',
+      );
       for (const action of unused) this.apply(action);
       const before = this.revision;
       for (const action of others) if (this.apply(action)) each(action);
@@ -302,10 +314,15 @@ export class ModelCluster {
     const before = this.store.get(key);
     const stored = { value, createRevision: before?.createRevision ?? this.revision, modRevision: this.revision };
     this.store.set(key, stored);
-    const parsed = parseEntry(clusterId, { key, ...stored, lease: parseKey(clusterId, key)?.kind === 'liveness' ? '1' : '0' });
+    const parsed = parseEntry(clusterId, {
+      key,
+      ...stored,
+      lease: parseKey(clusterId, key)?.kind === 'liveness' ? '1' : '0',
+    });
     if (!parsed) return;
     if (parsed.ok && parsed.kind === 'volume-order') this.#orderChangedMs.set(key, this.monotonicMs);
-    if (parsed.ok && parsed.kind === 'instance') noteReadiness(this.readySinceMs, this.tables, parsed.entry, this.monotonicMs);
+    if (parsed.ok && parsed.kind === 'instance')
+      noteReadiness(this.readySinceMs, this.tables, parsed.entry, this.monotonicMs);
     this.recall.around(this.tables, key, () => putParsed(this.tables, parsed));
     for (const [id, { record }] of this.tables.ingress) {
       if (this.tables.nodes.get(id)?.record.ingress_revision === record.revision) this.ingressBehindSinceMs.delete(id);

@@ -1,6 +1,6 @@
 // Scripts of the cluster planner: a text with records and steps and, below each block, what the planner did.
-// Guarantees: the same script gives the same text. Digests and times are numbered in the order of their appearance, so that the text
-// changes only if a decision does.
+// Guarantees: the same script gives the same text. Digests and times are numbered in the order of their appearance, so
+// that the text changes only if a decision does.
 import assert from 'node:assert/strict';
 import { parse } from 'yaml';
 import type { JobRun, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
@@ -123,7 +123,8 @@ class ScriptRun {
       const { actions, blocked } = cluster.plan();
       // Run specs only follow the assignments.
       const done = actions.filter((action) => action.kind !== 'spec_delete' && cluster.apply(action));
-      if (done.length > 0) output.push(`${(cluster.nowMs - this.#startMs) / 1000}s`, ...done.flatMap((action) => this.#reported(action)));
+      if (done.length > 0)
+        output.push(`${(cluster.nowMs - this.#startMs) / 1000}s`, ...done.flatMap((action) => this.#reported(action)));
       cluster.runAgents();
       const isSoon = blocked.some(({ retryAt = Number.POSITIVE_INFINITY }) => retryAt < cluster.nowMs + 5000);
       if (cluster.revision === before && !isSoon) return output.length > 0 ? output : ['nothing to do'];
@@ -177,7 +178,10 @@ function subjectOf(key: string): string {
   return Object.values(ids).join('/') || kind;
 }
 
-/** Checks whether a write needs no line in the output: an instance and its assignment are always written and deleted together. */
+/**
+ * Checks whether a write needs no line in the output: an instance and its assignment are always written and deleted
+ * together.
+ */
 function isImplied({ key, record }: RecordWrite): boolean {
   const kind = parseKey(clusterId, key)?.kind;
   return kind === 'assignment' || (kind === 'instance' && record !== undefined);

@@ -56,13 +56,25 @@ export function network(service = 'web'): UnitNetwork {
 /** Returns the second network of a service, for containers with IPv6. */
 export function ipv6Network(service = 'web'): UnitNetwork {
   const ipv6 = { subnet: 'fd00:0:0:1::/64', gateway: 'fd00:0:0:1::1' };
-  return { name: `net-${service}-ipv6`, service, subnet: '10.210.1.0/26', gateway: '10.210.1.1', ipv6, bridge: `br6-${service}` };
+  return {
+    name: `net-${service}-ipv6`,
+    service,
+    subnet: '10.210.1.0/26',
+    gateway: '10.210.1.1',
+    ipv6,
+    bridge: `br6-${service}`,
+  };
 }
 
 /** Returns the configuration of a sidecar without ports. */
 export function sidecarConfig(name = 'web', change: Partial<SidecarConfig> = {}): SidecarConfig {
   const cluster = { cluster_id: 'c', environment: 'dev', node_id: 'n', chainfire_endpoint: [] };
-  return { service: { name }, cluster, mtls: { mode: 'auto', ca_cert_path: '/b', cert_path: '/c', key_path: '/k' }, ...change };
+  return {
+    service: { name },
+    cluster,
+    mtls: { mode: 'auto', ca_cert_path: '/b', cert_path: '/c', key_path: '/k' },
+    ...change,
+  };
 }
 
 /** Returns the file after the agent has written this configuration. */
@@ -135,7 +147,10 @@ export function nodeState(change: Partial<NodeSnapshot> = {}): NodeSnapshot {
 }
 
 function withUnits(snapshot: NodeSnapshot, driver: DriverName, change: (units: Unit[]) => Unit[]): NodeSnapshot {
-  return { ...snapshot, engines: { ...snapshot.engines, [driver]: { known: true, value: change([...knownUnits(snapshot, driver)]) } } };
+  return {
+    ...snapshot,
+    engines: { ...snapshot.engines, [driver]: { known: true, value: change([...knownUnits(snapshot, driver)]) } },
+  };
 }
 
 function withMesh(snapshot: NodeSnapshot, change: Partial<NodeSnapshot['mesh']>): NodeSnapshot {
@@ -160,7 +175,8 @@ function withEntry<V>(map: ReadonlyMap<string, V>, key: string, value: V | undef
 
 /** Returns the snapshot after a successful action. */
 export function applied(snapshot: NodeSnapshot, action: NodeAction): NodeSnapshot {
-  if ('driver' in action || action.kind === 'ensure_network' || action.kind === 'remove_network') return afterUnitAction(snapshot, action);
+  if ('driver' in action || action.kind === 'ensure_network' || action.kind === 'remove_network')
+    return afterUnitAction(snapshot, action);
   if (action.key === 'caddy') return { ...snapshot, caddy: { ...snapshot.caddy, ...caddyAfter(action) } };
   return withMesh(snapshot, meshAfter(snapshot.mesh, action));
 }
@@ -169,7 +185,10 @@ function afterUnitAction(snapshot: NodeSnapshot, action: NodeAction): NodeSnapsh
   const networks = snapshot.networks.known ? snapshot.networks.value : [];
   switch (action.kind) {
     case 'ensure_network':
-      return { ...snapshot, networks: { known: true, value: [...networks, (action.hasIpv6 ? ipv6Network : network)(action.service)] } };
+      return {
+        ...snapshot,
+        networks: { known: true, value: [...networks, (action.hasIpv6 ? ipv6Network : network)(action.service)] },
+      };
     case 'remove_network':
       return { ...snapshot, networks: { known: true, value: networks.filter((one) => one.name !== action.network) } };
     case 'ensure_image':
@@ -187,11 +206,17 @@ function afterUnitAction(snapshot: NodeSnapshot, action: NodeAction): NodeSnapsh
       ]);
     }
     case 'start_unit': {
-      const started = (one: Unit): boolean => one.labels.instance === action.instance && one.labels.service === action.service;
-      return withUnits(snapshot, action.driver, (units) => units.map((one) => (started(one) ? { ...one, state: 'running' } : one)));
+      const started = (one: Unit): boolean =>
+        one.labels.instance === action.instance && one.labels.service === action.service;
+      return withUnits(snapshot, action.driver, (units) =>
+        units.map((one) => (started(one) ? { ...one, state: 'running' } : one)),
+      );
     }
     case 'pre_stop':
-      return { ...snapshot, hooks: withEntry(snapshot.hooks, `${action.service}/${action.instance}`, { unit: action.unit, over: true }) };
+      return {
+        ...snapshot,
+        hooks: withEntry(snapshot.hooks, `${action.service}/${action.instance}`, { unit: action.unit, over: true }),
+      };
     case 'stop_unit':
       return withUnits(snapshot, action.driver, (units) =>
         units.map((one) => (one.id === action.unit ? { ...one, state: 'exited' } : one)),
@@ -205,7 +230,10 @@ function afterUnitAction(snapshot: NodeSnapshot, action: NodeAction): NodeSnapsh
 
 function meshAfter(mesh: NodeSnapshot['mesh'], action: NodeAction): Partial<NodeSnapshot['mesh']> {
   const processes = (name: string, view: ProcessView | undefined): Partial<NodeSnapshot['mesh']> => ({
-    processes: { known: true, value: withEntry(mesh.processes.known ? mesh.processes.value : new Map<string, ProcessView>(), name, view) },
+    processes: {
+      known: true,
+      value: withEntry(mesh.processes.known ? mesh.processes.value : new Map<string, ProcessView>(), name, view),
+    },
   });
   switch (action.kind) {
     case 'issue_certificate': {
@@ -213,8 +241,15 @@ function meshAfter(mesh: NodeSnapshot['mesh'], action: NodeAction): Partial<Node
       const fingerprint = `f${Number(previous?.slice(1) ?? 0) + 1}`;
       const files = { certFile: `/${fingerprint}/cert.pem`, keyFile: `/${fingerprint}/key.pem` };
       return {
-        certificates: withEntry(mesh.certificates, action.service, { fingerprint, state: 'good', notAfter: shortestDay * 2, ...files }),
-        ...(previous !== undefined && { previousCertificates: withEntry(mesh.previousCertificates, action.service, [previous]) }),
+        certificates: withEntry(mesh.certificates, action.service, {
+          fingerprint,
+          state: 'good',
+          notAfter: shortestDay * 2,
+          ...files,
+        }),
+        ...(previous !== undefined && {
+          previousCertificates: withEntry(mesh.previousCertificates, action.service, [previous]),
+        }),
       };
     }
     case 'write_mesh_config':
@@ -245,10 +280,16 @@ function caddyAfter(action: NodeAction): Partial<NodeSnapshot['caddy']> {
     case 'start_caddy':
       return { process: { known: true, value: { state: 'running' } }, running: { known: true, value: { admin: {} } } };
     case 'stop_caddy':
-      return { process: { known: true, value: { state: 'absent' } }, running: { known: false, reason: 'it does not run' } };
+      return {
+        process: { known: true, value: { state: 'absent' } },
+        running: { known: false, reason: 'it does not run' },
+      };
     case 'put_routes':
       return {
-        running: { known: true, value: action.path.split('/').reduceRight((value: object, name) => ({ [name]: value }), action.value) },
+        running: {
+          known: true,
+          value: action.path.split('/').reduceRight((value: object, name) => ({ [name]: value }), action.value),
+        },
       };
     case 'remove_routes':
       return { running: { known: true, value: {} } };
@@ -257,7 +298,9 @@ function caddyAfter(action: NodeAction): Partial<NodeSnapshot['caddy']> {
   }
 }
 
-/** Returns the next snapshot after some time: the memory is kept, and instances of which nothing is left are removed. */
+/**
+ * Returns the next snapshot after some time: the memory is kept, and instances of which nothing is left are removed.
+ */
 export function later(snapshot: NodeSnapshot, byMs: number): NodeSnapshot {
   const moved = { ...snapshot, nowMs: snapshot.nowMs + byMs, monotonicMs: snapshot.monotonicMs + byMs };
   const work = localInstancesOf(moved);

@@ -51,7 +51,9 @@ export function firstPolicy(query: AnonymousQuery, source: string, field: 'mode'
     [source, '*'],
     ['*', '*'],
   ];
-  const groups = pairs.map(([from, to]) => mine.filter((one) => one.source_service === from && one.target_service === to));
+  const groups = pairs.map(([from, to]) =>
+    mine.filter((one) => one.source_service === from && one.target_service === to),
+  );
   const instant = (one: MTLSPolicy): number => (one.updated_at ? new Date(one.updated_at).getTime() : -1);
   const group = groups.find((one) => one.length > 0) ?? [];
   return group.toSorted((x, y) => instant(y) - instant(x) || (x.policy_id < y.policy_id ? -1 : 1))[0];
@@ -63,7 +65,10 @@ export function mayCall(query: AccessQuery, source: string): boolean {
     one.environment === query.environment && one.source_service === source && one.target_service === query.target;
   const isNeighbour = query.networksOf(source).some((network) => query.networksOf(query.target).includes(network));
   if (isNeighbour && !query.policies.some((one) => isPair(one) && one.access !== undefined)) return true;
-  return (firstPolicy(query, source, 'access')?.access ?? (query.policies.some(isPair) ? 'allow' : query.meshAccess)) === 'allow';
+  return (
+    (firstPolicy(query, source, 'access')?.access ?? (query.policies.some(isPair) ? 'allow' : query.meshAccess)) ===
+    'allow'
+  );
 }
 
 /** Checks whether any caller may call the target, also one that no policy names. */

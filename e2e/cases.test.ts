@@ -19,7 +19,9 @@ for (const [page, fewest] of Object.entries(pages)) {
       const shown = [...row.matchAll(/`([^`]+\.test\.ts)`: “([^”]+)”/g)];
       assert.ok(shown.length > 0, `no test is named for: ${row}`);
       for (const [, file = '', name = ''] of shown) {
-        const text = readFileSync(join(root, file), 'utf8').replaceAll(String.raw`\'`, "'");
+        const source = readFileSync(join(root, file), 'utf8');
+        // The formatter may put the name of a test on a line of its own.
+        const text = source.replaceAll(String.raw`\'`, "'").replaceAll(/\(\n */g, '(');
         assert.ok(
           ['`', "'", '"'].some((quote) => text.includes(`(${quote}${name}${quote},`)),
           `${file} has no test “${name}”`,

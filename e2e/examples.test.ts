@@ -178,6 +178,14 @@ for (const file of globSync('examples/*.yaml', { cwd: root }).filter((one) => !d
     assert.deepEqual(await apply(cluster, ...documentsOf(read(file))), []);
   });
 
+test("the README's commands for etcdctl are those of the guide", () => {
+  const commandsIn = (page: string): string[] => read(page).match(/^(etcdctl |P=).*/gm) ?? [];
+  const inGuide = new Set(commandsIn('docs/guides/etcdctl.md'));
+  const inReadme = new Set(commandsIn('README.md'));
+  assert.notEqual(inReadme.size, 0);
+  assert.deepEqual([...inReadme.difference(inGuide)], []);
+});
+
 /** Blocks of YAML, and here-documents. */
 const examplePattern = /^ *```ya?ml\n(?<block>.*?)^ *```|<<(\w+)\n(?<here>.*?)^\2$/gms;
 

@@ -3,10 +3,12 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import type { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
+import { Wait } from 'testcontainers';
 import type { Output } from '#e2e/harness/cluster.ts';
 import { databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
+import { containerOn } from '#e2e/harness/test-containers.ts';
 import { timestamp } from '#model/core/time.ts';
 import { archiveScript, dumpMount } from '#plan/backups/dumps.ts';
 import { archiveScripts, archiveSlot, spoolPath } from '#plan/backups/scripts/archive.ts';
@@ -68,20 +70,15 @@ class Server {
     this.#beside = [`--network=container:${name}`, `--volume=${name}:${data}`];
   }
 
-  async start(...options: string[]): Promise<this> {
-    const { name } = this;
-    await must(
-      tryDocker([
-        'run',
-        '--detach',
-        `--name=${name}`,
-        `--volume=${name}:${data}`,
-        '--env=POSTGRES_PASSWORD=secret',
-        ...options,
-        image,
-      ]),
-    );
-    await waitFor(name, () => this.inside('pg_isready -h 127.0.0.1'));
+  async start(network = 'none'): Promise<this> {
+    const builder = await containerOn(engine, image);
+    await builder
+      .withName(this.name)
+      .withNetworkMode(network)
+      .withBindMounts([{ source: this.name, target: data }])
+      .withEnvironment({ POSTGRES_PASSWORD: 'secret' })
+      .withWaitStrategy(Wait.forSuccessfulCommand('pg_isready -h 127.0.0.1'))
+      .start();
     return this;
   }
 
@@ -139,7 +136,7 @@ class Server {
     const { code, copy, stderr } = await this.replay(at);
     assert.equal(code, 0, stderr);
     try {
-      return await (await copy.start('--network=none')).sql(text);
+      return await (await copy.start()).sql(text);
     } finally {
       await copy.stop();
     }
@@ -160,7 +157,7 @@ const nextSegment = "SELECT pg_logical_emit_message(true, '', ''); SELECT pg_swi
 const rows = 'SELECT count(*) FROM rows';
 
 async function archived(): Promise<Server> {
-  const server = await new Server().start('--network=none');
+  const server = await new Server().start();
   await server.sql('CREATE TABLE rows (id serial)');
   await server.saveBase();
   return server;
@@ -196,7 +193,7 @@ test('a second base backup lacks the spool, shortens it, and replays with the pr
   const { code, copy, stderr } = await server.replay(await server.fetch(), { password: "it's new" });
   assert.equal(code, 0, stderr);
   assert.ok(Number(await server.inside(`ls ${spool} | grep -c ^0`)) <= 2);
-  await copy.start('--network=none');
+  await copy.start();
   await copy.inside(`[ ! -e ${spool} ]; echo 'host all all all scram-sha-256' >$PGDATA/pg_hba.conf; pg_ctl reload`);
   await waitFor('the reload', () => copy.inside('! psql -wh 127.0.0.1 -c SELECT && echo refused'));
   assert.equal(await copy.inside(`PGPASSWORD="it's new" psql -h 127.0.0.1 -Atc '${rows}'`), '1');
@@ -243,7 +240,7 @@ test('on a small disk, neither the slot nor the spool of a stalled archive stops
   await must(
     tryDocker(['volume', 'create', '--opt=type=tmpfs', '--opt=device=tmpfs', '--opt=o=size=400m', server.name]),
   );
-  await server.start('--network=none');
+  await server.start();
   await server.sql(
     'ALTER SYSTEM SET max_wal_size = 32; ALTER SYSTEM SET min_wal_size = 32; SELECT pg_reload_conf(); CREATE TABLE rows ()',
   );
@@ -266,7 +263,7 @@ test('on a small disk, neither the slot nor the spool of a stalled archive stops
 
 test("a standby's archive continues through its promotion, and the replaced primary claims no later time", async () => {
   await must(tryDocker(['network', 'create', '--internal', 'members']));
-  const [primary, standby] = [await new Server().start('--network=members'), new Server()];
+  const [primary, standby] = [await new Server().start('members'), new Server()];
   await primary.inside('echo host replication all all trust >>$PGDATA/pg_hba.conf');
   await primary.sql(
     "CREATE TABLE rows (id serial); ALTER SYSTEM SET wal_log_hints = on; ALTER SYSTEM SET wal_keep_size = '1GB'",
@@ -275,7 +272,7 @@ test("a standby's archive continues through its promotion, and the replaced prim
   await waitFor('the restart', () => primary.sql('SELECT 1'));
   const clone = `pg_basebackup -h ${primary.name} -D $PGDATA -R -c fast`;
   await must(shell(['--network=members', '--user=postgres', `--volume=${standby.name}:${data}`], clone));
-  await standby.start('--network=members');
+  await standby.start('members');
   await primary.inside(`cd $PGDATA; mv postgresql.conf postgresql.base.conf
     printf '%s\\n' "include 'postgresql.base.conf'" "synchronous_standby_names = '*'" "work_mem = '7MB'" >postgresql.conf; pg_ctl reload`);
   await Promise.all([primary.saveBase(), standby.saveBase()]);

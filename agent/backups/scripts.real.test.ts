@@ -4,10 +4,11 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import type { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
+import { Wait } from 'testcontainers';
 import type { Output } from '#e2e/harness/cluster.ts';
 import { databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
+import { containerOn } from '#e2e/harness/test-containers.ts';
 import { orderAppOf, dumpMount, dumpOf, loadOf, partialCode, scriptFor, type Work } from '#plan/backups/dumps.ts';
 import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
 
@@ -45,7 +46,7 @@ after(() => engine?.stop());
 
 interface Kind extends Record<'image' | 'command' | 'directory' | 'ready' | 'client' | 'whole', string> {
   kind: DatabaseKind;
-  env: string[];
+  env: Record<string, string>;
 }
 
 const postgres: Kind = {
@@ -54,7 +55,7 @@ const postgres: Kind = {
   command: 'postgres',
   directory: '/var/lib/postgresql/data',
   // Without trust, each login of the scripts needs its password.
-  env: ['POSTGRES_PASSWORD=secret', 'POSTGRES_INITDB_ARGS=--auth-host=scram-sha-256'],
+  env: { POSTGRES_PASSWORD: 'secret', POSTGRES_INITDB_ARGS: '--auth-host=scram-sha-256' },
   ready: 'pg_isready -h 127.0.0.1',
   client: 'psql -U postgres -Atq -v ON_ERROR_STOP=1',
   whole: "pg_dumpall -U postgres | grep -vE '^.(un)?restrict '",
@@ -66,7 +67,7 @@ const mariadb: Kind = {
   image: databaseImages.mariadb,
   command: 'mariadbd',
   directory: '/var/lib/mysql',
-  env: ['MARIADB_ROOT_PASSWORD=secret'],
+  env: { MARIADB_ROOT_PASSWORD: 'secret' },
   ready: `${asRoot} mariadb -h 127.0.0.1 -e 'DO 1'`,
   client: `${asRoot} mariadb --binary-mode --comments --default-character-set=utf8mb4 -N`,
   whole: `export ${asRoot}; mariadb-dump --system=users --skip-comments | grep -v healthcheck | uniq
@@ -78,7 +79,7 @@ const mysql: Kind = {
   image: databaseImages.mysql,
   command: 'mysqld',
   directory: '/var/lib/mysql',
-  env: ['MYSQL_ROOT_PASSWORD=secret'],
+  env: { MYSQL_ROOT_PASSWORD: 'secret' },
   ready: `${asRoot} mysql -h 127.0.0.1 -e 'DO 1'`,
   client: `${asRoot} mysql --binary-mode --comments --default-character-set=utf8mb4 -N`,
   // A loaded table names the character set of each column that has a collation.
@@ -89,15 +90,21 @@ const mysql: Kind = {
 
 const optionsOf = ({ directory, env }: Kind, volume: string): string[] => [
   `--volume=${volume}:${directory}`,
-  ...env.map((one) => `--env=${one}`),
+  ...Object.entries(env).map(([name, value]) => `--env=${name}=${value}`),
 ];
 
-async function startServer(kind: Kind, name = `server-${++count}`) {
-  await docker(['run', '--detach', '--network=none', `--name=${name}`, ...optionsOf(kind, name), kind.image]);
+async function startServer(kind: Kind, volume = `server-${++count}`) {
+  const builder = await containerOn(engine, kind.image);
+  const container = await builder
+    .withNetworkMode('none')
+    .withBindMounts([{ source: volume, target: kind.directory }])
+    .withEnvironment(kind.env)
+    .withWaitStrategy(Wait.forSuccessfulCommand(kind.ready))
+    .start();
+  // Unlike `exec` of testcontainers, this has a standard input.
   const inside = (script: string, input?: string): Promise<string> =>
-    docker(['exec', '--interactive', name, 'sh', '-ec', script], input);
-  await waitFor(name, () => inside(`${kind.ready}; echo`));
-  return { name, inside, sql: (text: string) => inside(kind.client, text), whole: () => inside(kind.whole) };
+    docker(['exec', '--interactive', container.getId(), 'sh', '-ec', script], input);
+  return { container, inside, sql: (text: string) => inside(kind.client, text), whole: () => inside(kind.whole) };
 }
 
 type Server = Awaited<ReturnType<typeof startServer>>;
@@ -112,9 +119,9 @@ async function copy(kind: Kind, from: Server): Promise<Output & { server: Server
     return tryDocker(['run', '--rm', ...options, ...optionsOf(kind, name), ...script]);
   };
   const dump = `--volume=dump-${count}:${dumpMount.directory}`;
-  const dumped = await run(dumpOf(app, kind.kind), `--network=container:${from.name}`, dump);
+  const dumped = await run(dumpOf(app, kind.kind), `--network=container:${from.container.getId()}`, dump);
   assert.equal(dumped.code, 0, dumped.stderr);
-  await docker(['rm', '--force', from.name]);
+  await from.container.stop();
   const loaded = await run(loadOf(app, kind.kind, false), '--network=none', `${dump}:ro`);
   return { ...loaded, server: await startServer(kind, name) };
 }
@@ -382,7 +389,10 @@ test('MariaDB gets back sequences in defaults, long rows, earlier character sets
 });
 
 test("MariaDB leaves out the accounts that it ignores, and the entrypoint's user stays restricted", async () => {
-  const kind = { ...mariadb, env: [...mariadb.env, 'MARIADB_USER=app', 'MYSQL_PASSWORD=own', 'MARIADB_DATABASE=shop'] };
+  const kind = {
+    ...mariadb,
+    env: { ...mariadb.env, MARIADB_USER: 'app', MYSQL_PASSWORD: 'own', MARIADB_DATABASE: 'shop' },
+  };
   const server = await startServer(kind);
   await server.sql(`REVOKE ALL ON shop.* FROM app; GRANT SELECT ON shop.* TO app; ALTER USER app ACCOUNT LOCK;
     CREATE USER ignored@'web.example' IDENTIFIED BY 'own'; CREATE ROLE reader; GRANT reader TO ignored@'web.example' WITH ADMIN OPTION;
@@ -444,7 +454,7 @@ test('a database of MariaDB whose tables do not load is left out, and the others
 });
 
 test('MySQL gets back its users, roles, programs and views, and runs no part of a program as the administrator', async () => {
-  const kind = { ...mysql, env: [...mysql.env, 'MYSQL_USER=app', 'MYSQL_PASSWORD=own', 'MYSQL_DATABASE=a_shop'] };
+  const kind = { ...mysql, env: { ...mysql.env, MYSQL_USER: 'app', MYSQL_PASSWORD: 'own', MYSQL_DATABASE: 'a_shop' } };
   const server = await startServer(kind);
   const hidden = 'BEGIN --\u0001 END;; GRANT ALL ON *.* TO app;; CREATE PROCEDURE rest() BEGIN\nEND';
   await server.sql(String.raw`

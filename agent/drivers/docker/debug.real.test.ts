@@ -15,6 +15,7 @@ import { converse } from '#cli/apps/debug.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
+import { containerOn } from '#e2e/harness/test-containers.ts';
 import type { NodePolicy } from '#model/core/generated.ts';
 import { containerName } from '#model/apps/unit-names.ts';
 import { type AgentServer, openChannel } from '#api/agent-client.ts';
@@ -66,15 +67,15 @@ before(async () => {
   };
   const script =
     'umask 077; /busybox mkdir /tmp/own; echo secret > /tmp/own/file; exec /busybox httpd -f -p 8080 -h /www';
-  const app = await docker.createContainer({
-    name: containerName(clusterId, 'web-0'),
-    Image: benchImage,
-    Entrypoint: ['/busybox', 'sh', '-c', script],
-    User: '1234',
-    Labels: labels,
-    HostConfig: { NetworkMode: 'none', CapDrop: ['ALL'] },
-  });
-  await app.start();
+  const app = await containerOn(handle, benchImage);
+  await app
+    .withName(containerName(clusterId, 'web-0'))
+    .withEntrypoint(['/busybox', 'sh', '-c', script])
+    .withUser('1234')
+    .withLabels(labels)
+    .withNetworkMode('none')
+    .withDroppedCapabilities('ALL')
+    .start();
   const { privateKey, privateKeyPem: keyPem } = generateKey();
   const { certPem, fingerprintSha256 } = selfSigned('test', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
   const own = containers();

@@ -4,12 +4,17 @@
 // Guarantees: when startMembers() resolves, all three are healthy and one leads. A killed and restarted member keeps
 // its data and its address.
 // Callers must: call `stop` before they remove the network.
+import assert from 'node:assert/strict';
+import type Docker from 'dockerode';
+import type { StartedTestContainer } from 'testcontainers';
+import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { run } from '#e2e/harness/cluster.ts';
 import { noteContainers } from '#e2e/harness/containers.ts';
 import { ensureEtcdImage, etcdImage } from '#e2e/harness/images.ts';
 import { idOf } from '#e2e/harness/owned.ts';
 import { createScratch, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
 import type { Net } from '#e2e/harness/net.ts';
+import { containerOn } from '#e2e/harness/test-containers.ts';
 
 const members = [1, 2, 3] as const;
 const clientPort = 2379;
@@ -18,6 +23,12 @@ const peerPort = 2380;
 const metricsPort = 2381;
 /** The last byte of a member's address. */
 const byteOf = (member: number): number => 200 + member;
+
+const ownerLabel = 'photoncloud.etcd-of';
+
+interface Engine {
+  socketPath: string;
+}
 
 export interface EtcdMembers {
   readonly endpoints: string[];
@@ -33,16 +44,11 @@ export const securedEndpoints = (net: Net): string[] =>
   members.map((member) => `https://${net.address(byteOf(member))}:${clientPort}`);
 
 /** `files`: the members use TLS, with the files in its subdirectories, which have the names of their addresses. */
-export async function startMembers(engine: { socketPath: string }, net: Net, files?: string): Promise<EtcdMembers> {
+export async function startMembers(engine: Engine, net: Net, files?: string): Promise<EtcdMembers> {
   await ensureEtcdImage(engine);
-  const docker = async (...args: string[]): Promise<string> => {
-    const out = await run('docker', ['-H', `unix://${engine.socketPath}`, ...args]);
-    if (out.code !== 0) throw new Error(`docker ${args.join(' ')}: exit ${out.code}: ${out.stderr}`);
-    return out.stdout.trim();
-  };
   const scratch = await createScratch('etcd-members');
-  const trio = new Members(docker, net, files, scratch);
-  noteContainers(scratch.dir, engine.socketPath, trio.label);
+  const trio = new Members(engine, net, files, scratch);
+  noteContainers(scratch.dir, engine.socketPath, `${ownerLabel}=${idOf(scratch.dir)}`);
   try {
     await trio.start();
   } catch (error) {
@@ -52,63 +58,31 @@ export async function startMembers(engine: { socketPath: string }, net: Net, fil
   return trio;
 }
 
-type DockerCommand = (...args: string[]) => Promise<string>;
-
 interface Status {
   Status: { header: { member_id: number }; leader: number };
 }
 
 class Members implements EtcdMembers {
   readonly endpoints: string[];
-  readonly #docker: DockerCommand;
+  readonly #engine: Engine;
+  /** Member → its container with etcd. */
+  readonly #containers = new Map<number, StartedTestContainer>();
   readonly #net: Net;
   readonly #scratch: Scratch;
   readonly #id: string;
   readonly #files: string | undefined;
 
-  constructor(docker: DockerCommand, net: Net, files: string | undefined, scratch: Scratch) {
+  constructor(engine: Engine, net: Net, files: string | undefined, scratch: Scratch) {
     this.#files = files;
     this.#scratch = scratch;
     this.#id = idOf(scratch.dir);
-    this.#docker = docker;
+    this.#engine = engine;
     this.#net = net;
     this.endpoints = members.map((member) => this.#client(member));
   }
 
-  get label(): string {
-    return `photoncloud.etcd-of=${this.#id}`;
-  }
-
   async start(): Promise<void> {
-    for (const member of members) {
-      const [name, machine] = [this.#name(member), this.#machine(member)];
-      const flags = ['run', '-d', '--label', this.label];
-      await this.#docker(
-        ...flags,
-        '--network',
-        'none',
-        '--name',
-        machine,
-        '--entrypoint',
-        '/busybox',
-        etcdImage,
-        'sleep',
-        '86400',
-      );
-      const pid = Number(await this.#docker('inspect', '--format', '{{.State.Pid}}', machine));
-      await this.#net.plug(pid, byteOf(member));
-      const tls = this.#files === undefined ? [] : ['-v', `${this.#files}/${this.#address(member)}:/tls:ro`];
-      await this.#docker(
-        ...flags,
-        ...tls,
-        '--network',
-        `container:${machine}`,
-        '--name',
-        name,
-        etcdImage,
-        ...this.#arguments(member),
-      );
-    }
+    for (const member of members) this.#containers.set(member, await this.#startMember(member));
     await waitFor('three healthy etcd members and a leader', async () => {
       for (const member of members) await this.#healthy(member);
       return this.#leader();
@@ -117,7 +91,7 @@ class Members implements EtcdMembers {
 
   async killLeader(): Promise<number> {
     const leader = await waitFor('an etcd leader', () => this.#leader());
-    await this.#docker('kill', '--signal', 'KILL', this.#name(leader));
+    await this.#inDocker(this.#container(leader)).kill({ signal: 'KILL' });
     await waitFor('another etcd leader', async () => {
       const now = await this.#leader();
       return now !== undefined && now !== leader;
@@ -126,7 +100,7 @@ class Members implements EtcdMembers {
   }
 
   async restart(member: number): Promise<void> {
-    await this.#docker('start', this.#name(member));
+    await this.#container(member).restart();
     await waitFor(`etcd member ${member} to be healthy`, () => this.#healthy(member));
   }
 
@@ -134,12 +108,34 @@ class Members implements EtcdMembers {
     return this.#scratch.close();
   }
 
-  #name(member: number): string {
-    return `photoncloud-etcd-${this.#id}-${member}`;
+  async #startMember(member: number): Promise<StartedTestContainer> {
+    const labels = { [ownerLabel]: this.#id };
+    const sleeper = await containerOn(this.#engine, etcdImage);
+    const machine = await sleeper
+      .withLabels(labels)
+      .withNetworkMode('none')
+      .withEntrypoint(['/busybox', 'sleep', '86400'])
+      .start();
+    const { State } = await this.#inDocker(machine).inspect();
+    await this.#net.plug(State.Pid, byteOf(member));
+
+    const etcd = await containerOn(this.#engine, etcdImage);
+    if (this.#files !== undefined)
+      etcd.withBindMounts([{ source: `${this.#files}/${this.#address(member)}`, target: '/tls', mode: 'ro' }]);
+    return etcd
+      .withLabels(labels)
+      .withNetworkMode(`container:${machine.getId()}`)
+      .withCommand(this.#arguments(member))
+      .start();
   }
 
-  #machine(member: number): string {
-    return `${this.#name(member)}-machine`;
+  #container(member: number): StartedTestContainer {
+    return this.#containers.get(member) ?? assert.fail(`etcd has no member ${member}`);
+  }
+
+  /** testcontainers neither sends signals nor knows the pid. */
+  #inDocker(container: StartedTestContainer): Docker.Container {
+    return dockerClient({ socketPath: this.#engine.socketPath }).getContainer(container.getId());
   }
 
   #address(member: number): string {

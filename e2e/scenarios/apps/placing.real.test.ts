@@ -7,6 +7,7 @@ import { type AgentHandle, type Cluster, logLines } from '#e2e/harness/cluster.t
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { benchImage, ensureImages } from '#e2e/harness/images.ts';
 import { freePort } from '#e2e/harness/scratch.ts';
+import { containerOn } from '#e2e/harness/test-containers.ts';
 import {
   apply,
   call,
@@ -341,12 +342,9 @@ test('an idle cluster writes nothing but heartbeats', async () => {
 });
 
 test('agents on a shared Docker engine touch only the containers of their own node and cluster', async () => {
-  process.env['TESTCONTAINERS_RYUK_DISABLED'] = 'true';
-  process.env['DOCKER_HOST'] = `unix://${engine.socketPath}`;
-  const { GenericContainer } = await import('testcontainers');
   // A foreign container that resembles the cluster's own: it has the labels of an existing service and node, but of
   // another cluster.
-  const foreign = await new GenericContainer(benchImage)
+  const foreign = await (await containerOn(engine, benchImage))
     .withLabels({
       'photoncloud.cluster': 'elsewhere',
       'photoncloud.node': 'node-1',

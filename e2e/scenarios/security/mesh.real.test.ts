@@ -29,6 +29,7 @@ import {
   startScene,
 } from '#e2e/scenarios/support.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
+import { containerOn } from '#e2e/harness/test-containers.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;
@@ -397,12 +398,9 @@ test("photoncloud-ctl shows the endpoints, policies and connections of a node's 
 });
 
 test('a container reaches only the control port of its own service', async () => {
-  process.env['TESTCONTAINERS_RYUK_DISABLED'] = 'true';
-  process.env['DOCKER_HOST'] = `unix://${engine.socketPath}`;
-  const { GenericContainer } = await import('testcontainers');
   const [a, b] = [await controlOf('a'), await controlOf('b')];
   assert.notEqual(a.network, b.network, 'each service has a bridge of its own');
-  const inside = await new GenericContainer(benchImage)
+  const inside = await (await containerOn(engine, benchImage))
     .withNetworkMode(a.network)
     .withCommand(['/busybox', 'sleep', '300'])
     .start();

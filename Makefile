@@ -15,10 +15,12 @@ COVERAGE := --experimental-test-coverage --test-coverage-include='src/**/*.ts' -
 # Validators of records and configuration files are generated from the schemas, not committed.
 validators := node_modules/.validators
 
-.PHONY: help setup build package docs docs-serve check test test-files test-real setup-all test-all test-failed test-status test-vm coverage soak soak-properties soak-sim soak-mesh soak-chainfire demo demo-cluster bench bench-mesh generate format clean
+.PHONY: help setup setup-real setup-all build package docs docs-serve types check generate format clean
+.PHONY: test test-files test-integration test-smoke test-apps test-real test-all test-failed test-status test-vm coverage
+.PHONY: soak soak-properties soak-sim soak-mesh soak-chainfire soak-availability demo demo-cluster bench bench-mesh
 
 # tsc, the linter, esbuild, etcd and Docker are written in Go: with more memory they need less processor time.
-check test test-real test-all test-failed: export GOGC := 400
+types check test test-smoke test-apps test-real test-all test-failed: export GOGC := 400
 
 help: ## Show the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | column -t -s $$'\t'
@@ -55,9 +57,11 @@ docs: docs/.site/node_modules/.setup ## Build the documentation as a static site
 docs-serve: docs ## Build the documentation, and serve it at http://localhost:4173
 	docs/.site/node_modules/.bin/vitepress preview docs/.site/.work
 
-check: $(validators) ## Check types, lint and import rules, format, dead code, generated files, words and links
+types: $(validators) ## Check the types
 	tsc --checkers 2
 	tsc --checkers 1 -p src/dashboard
+
+check: types ## Check types, lint and import rules, format, dead code, generated files, words and links
 	oxlint -c .oxlintrc.json --type-aware --deny-warnings
 	biome format .
 	knip
@@ -70,21 +74,33 @@ check: $(validators) ## Check types, lint and import rules, format, dead code, g
 	node schemas/generators/docs.ts --check
 	node schemas/generators/cli.ts --check
 
-# The tests run beside the checks, some of which use a single processor.
-test: $(validators) ## Check the sources and run all tests that need only npm, as any user
-	@$(MAKE) --no-print-directory -j2 check test-files
+# The tests run beside the compiler, which leaves processor time.
+test: $(validators) ## Check the types, and run the unit tests and a few scenarios. Needs only npm, as any user
+	@$(MAKE) --no-print-directory -j2 types test-files FILES=fast
 
-test-files: $(validators) ## Run the tests of `make test` without the checks, or only the files and directories in FILES='PATH…'
+test-files: $(validators) ## Run only the files and directories in FILES='PATH…'
 	node e2e/run.ts $(FILES)
 
-test-real: setup ## Run one scenario on real parts (etcd, Docker, Caddy, ...) for each capability, as root
-	node e2e/run.ts capabilities
+test-integration: $(validators) ## Run the slower tests that need only npm: scenarios, the simulation and fuzzers
+	node e2e/run.ts integration
 
-setup-all: setup docs/.site/node_modules/.setup ## Also install what only `make test-all` needs, as root. Needs micromamba
+test-smoke: setup ## Run one test on real parts (etcd, Docker, Caddy, ...) for each capability, and one real app, as root
+	node e2e/run.ts smoke
+
+test-apps: setup ## Take four real apps from their deployment to a restore and a reboot, as root. Needs micromamba
+	node e2e/run.ts apps
+
+setup-real: setup docs/.site/node_modules/.setup ## Also install the programs of all real tests, as root. Needs micromamba
 	@e2e/setup.sh all
+	@e2e/conda.sh
+
+test-real: setup-real ## Run the tests on real parts of SUBJECT='NAME…', such as backups, or all, as root. Needs micromamba
+	node e2e/run.ts $(addprefix --subject=,$(SUBJECT)) $(addprefix --shard=,$(SHARD)) real
+
+# A test builds these itself if they are missing, but would slow down the tests beside it.
+setup-all: setup-real ## Also build the other systems of booted machines, and what only single tests need
 	@node e2e/machines/systems.ts all
 	@e2e/machines/apt.sh >/dev/null
-	@e2e/conda.sh
 	@e2e/victoria-logs.sh >/dev/null
 
 test-all: setup-all ## Run the checks and all tests that have not passed on this tree, as root. Needs micromamba
@@ -109,9 +125,9 @@ soak: soak-properties soak-sim soak-mesh soak-chainfire soak-availability ## Run
 NEW_SEED := $$((RANDOM << 15 | RANDOM))
 
 ROUNDS ?= 20
-soak-properties: setup ## Run the property tests with ROUNDS new seeds
-	@for round in $$(seq $(ROUNDS)); do export SEED=$(NEW_SEED); echo "round $$round of $(ROUNDS): SEED=$$SEED"; \
-		node e2e/run.ts $$(git grep -l 'testing/fast-check' -- '*.test.ts') || { echo "to repeat it: SEED=$$SEED make test-files FILES=PATH"; exit 1; }; done
+soak-properties: setup ## Run all rounds of the property tests, with ROUNDS new seeds
+	@for round in $$(seq $(ROUNDS)); do export SOAK=1 SEED=$(NEW_SEED); echo "round $$round of $(ROUNDS): SEED=$$SEED"; \
+		node e2e/run.ts $$(git grep -l 'testing/fast-check' -- '*.test.ts') || { echo "to repeat it: SOAK=1 SEED=$$SEED make test-files FILES=PATH"; exit 1; }; done
 
 SEEDS ?= 100
 soak-sim: $(validators) ## Run the simulation with SEEDS new seeds
@@ -123,21 +139,21 @@ FUZZ_S ?= 600
 GRPC_S ?= 3600
 soak-mesh: setup build ## Run long tests of the mesh: hostile input for FUZZ_S seconds, faults, churn, gRPC for GRPC_S seconds, CA rotations
 	SEED=$(SEED) FUZZ_S=$(FUZZ_S) $(NODE_TEST) mesh-agent/hostile.real.test.ts
-	SEED=$(SEED) FAULTS_S=60 $(NODE_TEST) mesh-agent/faults.real.test.ts
-	SOAK_S=600 $(NODE_TEST) mesh-agent/soak.real.test.ts
-	SOAK_S=$(GRPC_S) $(NODE_TEST) mesh-agent/grpc.real.test.ts
-	LARGE_MB=1024 $(NODE_TEST) mesh-agent/large.real.test.ts
-	ROTATION_S=180 LEAF_S=10 $(NODE_TEST) e2e/scenarios/security/rotation.real.test.ts
+	SEED=$(SEED) FAULTS_S=60 $(NODE_TEST) mesh-agent/faults.heavy.real.test.ts
+	SOAK_S=600 $(NODE_TEST) mesh-agent/soak.heavy.real.test.ts
+	SOAK_S=$(GRPC_S) $(NODE_TEST) mesh-agent/grpc.heavy.real.test.ts
+	LARGE_MB=1024 $(NODE_TEST) mesh-agent/large.heavy.real.test.ts
+	ROTATION_S=180 LEAF_S=10 $(NODE_TEST) e2e/scenarios/security/certificates/rotation.real.test.ts
 
 soak-chainfire: setup build ## Run long tests of the embedded store: hostile input for FUZZ_S seconds, 200 kills, 5,000 histories compared with etcd
-	SEED=$(SEED) FUZZ_S=$(FUZZ_S) $(NODE_TEST) src/chainfire/hostile.test.ts
-	KILLS=200 $(NODE_TEST) src/chainfire/kill.test.ts
+	SEED=$(SEED) FUZZ_S=$(FUZZ_S) $(NODE_TEST) src/chainfire/hostile.integration.test.ts
+	KILLS=200 $(NODE_TEST) src/chainfire/kill.integration.test.ts
 	SEED=$(SEED) RUNS=5000 $(NODE_TEST) src/chainfire/differential.real.test.ts
 	CHECK_PERF=1 $(NODE_TEST) src/chainfire/etcdctl.real.test.ts
 
 FAULTS ?= 40
 soak-availability: setup build ## Cause FAULTS random faults on three machines, while clients write to a replicated database
-	SEED=$(SEED) FAULTS=$(FAULTS) $(NODE_TEST) e2e/machines/availability-network.real.test.ts
+	SEED=$(SEED) FAULTS=$(FAULTS) $(NODE_TEST) e2e/machines/databases/availability-network.failover.real.test.ts
 
 demo: build ## Run the demo on this machine alone, as any user, with nothing installed
 	node e2e/demo/dev.ts

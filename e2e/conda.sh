@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Programs for tests that Debian does not have, from conda-forge. Only `make test-all` needs them.
+# Programs for tests that Debian does not have, from conda-forge. Only the long tests need them.
 # Without arguments: installs the missing ones with micromamba, as root. `NAME`: prints the path of an installed one, or
 # fails.
 # Guarantees: each has the pinned version, and is outside the clone. An interrupted installation does not count.
 set -euo pipefail
 
 # To add a program, add its package, and its command if that has another name.
-declare -A version_of=([caddy]=2.11.2 [cosign]=3.0.4 [docker-compose]=5.5.1 [gitea]=1.25.5 [mysql]=8.4.2 [postgresql]=18.6
-  [restic]=0.18.1 [seaweedfs]=4.18 [syncthing]=2.0.15 [traefik]=3.7.1 [wasmer]=7.0.1)
+declare -A version_of=([actionlint]=1.7.12 [caddy]=2.11.2 [cosign]=3.0.4 [docker-compose]=5.5.1 [gitea]=1.25.5
+  [mysql]=8.4.2 [postgresql]=18.6 [restic]=0.18.1 [seaweedfs]=4.18 [syncthing]=2.0.15 [traefik]=3.7.1 [wasmer]=7.0.1)
 declare -A command_of=([postgresql]=postgres [seaweedfs]=weed)
 
 cache=/var/cache/photoncloud-programs
@@ -20,7 +20,7 @@ fail() {
 if (($# > 0)); then
   [[ -v version_of[$1] ]] || fail "$1 is not listed in e2e/conda.sh"
   prefix=$cache/$1-${version_of[$1]}
-  [[ -e $prefix/.complete ]] || fail "$1 ${version_of[$1]} is not installed. Run e2e/conda.sh as root, as \`make test-all\` does"
+  [[ -e $prefix/.complete ]] || fail "$1 ${version_of[$1]} is not installed. Run e2e/conda.sh as root, as \`make test-real\` does"
   echo "$prefix/bin/${command_of[$1]:-$1}"
   exit
 fi

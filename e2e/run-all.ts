@@ -12,7 +12,7 @@ import { filesOf } from './runner/tiers.ts';
 const root = join(import.meta.dirname, '..');
 const record = new TestRecord(root);
 const settings = settingsOf(process.env);
-const tiers = ['npm', 'real'];
+const tiers = ['fast', 'integration', 'real', 'apps'];
 const tasksOf = (tier: string): Task[] => filesOf([tier], root).map((file) => ({ file, settings }));
 const checkTask = { file: checks, settings };
 

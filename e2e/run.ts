@@ -1,5 +1,4 @@
-// node e2e/run.ts [TIER | DIRECTORY | FILE]…: runs test files, by default those that need only npm. runner/tiers.ts has
-// the tiers.
+// node e2e/run.ts [--subject NAME]… [--shard 2/8] TIER|DIRECTORY|FILE…: runs test files. runner/tiers.ts has the tiers.
 // Guarantees: exits 0 only if every test passed and at least one ran. Prints failures in full when their file ends, and
 // their names at the end. As root, it records each result for run-all.ts. Exits 2 if a name has no test file.
 // Starts more files at the same time while processors are idle: tests wait a lot.
@@ -7,6 +6,7 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, setPriority } from 'node:os';
 import { join } from 'node:path';
+import { parseArgs } from 'node:util';
 import { globalSetup, globalTeardown } from './runner/global-setup.ts';
 import { guardChildren } from './harness/owned.ts';
 import { hermeticPath, needsRealParts } from './harness/real-parts.ts';
@@ -14,7 +14,7 @@ import { type Group, groupsOf, nextGroup } from './runner/groups.ts';
 import { commandsBelow, countedMs, describeKill, type Kill, sampleOf, threadsBelow } from './runner/limit.ts';
 import { settingsOf } from './runner/progress.ts';
 import { TestRecord } from './runner/record.ts';
-import { filesOf, isTier, needsVm } from './runner/tiers.ts';
+import { filesOf, hasOwnMachines, isTier, selectShard, selectSubjects } from './runner/tiers.ts';
 
 const root = join(import.meta.dirname, '..');
 const work = join(root, '.work');
@@ -222,20 +222,34 @@ function failuresOf({ file, output, kill }: Result): string {
   return [file, ...(found.length > 0 ? found : lines), ...(kill?.split('\n') ?? [])].join('\n  ');
 }
 
-function filesOrExit(names: readonly string[]): string[] {
+/** Returns the files that the arguments select. Throws if they are invalid, or this user cannot run them. */
+function selectFiles(): string[] {
+  const { values, positionals: names } = parseArgs({
+    allowPositionals: true,
+    options: { subject: { type: 'string', multiple: true }, shard: { type: 'string' } },
+  });
+  if (names.length === 0) throw new Error("none is named. Name files or directories: make test-files FILES='PATH…'");
+
+  let files = filesOf(names, root);
+  if (values.subject) files = selectSubjects(files, values.subject);
+  if (values.shard !== undefined) files = selectShard(files, values.shard);
+
+  if (names.some(isTier) && files.some(needsRealParts) && !isRoot)
+    throw new Error('those on real parts need root, for namespaces, limits and other users');
+  return files;
+}
+
+function filesOrExit(): string[] {
   try {
-    return filesOf(names, root);
+    return selectFiles();
   } catch (error) {
-    process.stderr.write(`could not find the tests: ${(error as Error).message}\n`);
+    process.stderr.write(`could not select the tests: ${(error as Error).message}\n`);
     return process.exit(2);
   }
 }
 
 async function main(): Promise<void> {
-  const names = process.argv.length > 2 ? process.argv.slice(2) : ['npm'];
-  const files = filesOrExit(names);
-  if (names.some(isTier) && files.some(needsRealParts) && !isRoot)
-    throw new Error('the tests on real parts need root: namespaces, limits and other users');
+  const files = filesOrExit();
   // Many systems give users the umask 002, and the agent distrusts a directory to which a group can write.
   process.umask(0o022);
   const save = startRecording();
@@ -247,8 +261,7 @@ async function main(): Promise<void> {
     stdio: 'inherit',
   });
   guardChildren();
-  // Booted and emulated machines have their own Docker.
-  await globalSetup(files.some((file) => needsRealParts(file) && !file.startsWith('e2e/machines/') && !needsVm(file)));
+  await globalSetup(files.some((file) => needsRealParts(file) && !hasOwnMachines(file)));
   const results = await runAll(
     groupsOf(files, (file) => readFileSync(join(root, file), 'utf8')),
     save,

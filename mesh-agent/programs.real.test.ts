@@ -1,5 +1,5 @@
 // Common programs through the mesh: HTTP clients and load generators, apps that read their proxy from the environment,
-// and databases behind a fixed port. (gRPC and websockets: responses.test.ts.)
+// and databases behind a fixed port. (gRPC and websockets: responses.integration.test.ts.)
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readdirSync, writeFileSync } from 'node:fs';

@@ -5,10 +5,20 @@ on:
     tags: ["v*"]
 
 permissions:
-  contents: write
+  contents: read
 
 jobs:
+  # No package is built unless all tiers pass on the tagged commit.
+  ci:
+    uses: ./.github/workflows/ci.yml
+
+  nightly:
+    uses: ./.github/workflows/nightly.yml
+
   package:
+    needs: [ci, nightly]
+    permissions:
+      contents: write
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:

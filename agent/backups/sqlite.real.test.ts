@@ -1,4 +1,4 @@
-// The scripts for SQLite in their sandbox, with this machine's sqlite3. e2e/machines/dumps.real.test.ts has a whole
+// The scripts for SQLite in their sandbox, with this machine's sqlite3. e2e/machines/backups/dumps.real.test.ts has a whole
 // backup.
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';

@@ -1,4 +1,4 @@
-// e2e/machines/node-builds.real.test.ts has the real engine.
+// e2e/machines/images/node-builds.real.test.ts has the real engine.
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { VolumeOrder } from '#model/core/generated.ts';

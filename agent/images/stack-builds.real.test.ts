@@ -1,4 +1,4 @@
-// Builds of stacks with the machine's Docker and a real registry. e2e/machines/stack-builds.real.test.ts has the
+// Builds of stacks with the machine's Docker and a real registry. e2e/machines/stacks/built-images.real.test.ts has the
 // firewall and two nodes.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';

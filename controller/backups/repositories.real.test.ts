@@ -1,5 +1,5 @@
 // A hostile node against the controller's API, with real rclone, restic and sshd.
-// e2e/machines/attacks/backups.real.test.ts has S3 too.
+// e2e/machines/attacks/backups/backups.real.test.ts has S3 too.
 import assert from 'node:assert/strict';
 import { createCipheriv, hash, randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';

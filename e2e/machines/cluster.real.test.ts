@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { servedSerial } from '#e2e/scenarios/apps/https.ts';
+import { servedSerial } from '#e2e/scenarios/ingress/https.ts';
 import { call, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
 import { busyboxImage } from './images.ts';

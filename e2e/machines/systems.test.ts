@@ -1,7 +1,7 @@
 // The guide and `install` name the systems that the tests boot. The scenario of each system checks that it has these
 // versions.
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { testedVersions } from '#plan/install/tested-versions.ts';
@@ -19,7 +19,9 @@ test('"What was tested" has a row for each system, and no other', () => {
 });
 
 test('each system has a file that runs the scenario', () => {
-  const missing = systemNames.filter((name) => !existsSync(join(import.meta.dirname, `systems/${name}.real.test.ts`)));
+  const hasFile = (name: string): boolean =>
+    globSync(`systems/${name}.*test.ts`, { cwd: import.meta.dirname }).length > 0;
+  const missing = systemNames.filter((name) => !hasFile(name));
   assert.deepEqual(missing, []);
 });
 

@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { failovers, type Group, groupsOf, heavy, longest, nextGroup, shared } from './groups.ts';
-import { capabilities } from './tiers.ts';
+import { type Group, groupsOf, nextGroup, shared } from './groups.ts';
 
+const heavy = ['mesh-agent/a.heavy.real.test.ts', 'mesh-agent/b.heavy.real.test.ts'];
+const failovers = ['e2e/machines/b.failover.real.test.ts', 'e2e/machines/c.failover.real.test.ts'];
 const group = (...files: string[]): Group[] =>
   groupsOf(files, (file) => (file.includes('hiding') ? 'continueAfterExceptions(log)' : ''));
 const filesOf = (...files: string[]): string[][] => group(...files).map((one) => one.files);
@@ -16,19 +17,25 @@ test('unit tests of a folder share a process', () => {
 
 for (const files of [
   ['agent/a.real.test.ts', 'agent/b.real.test.ts'],
-  ['agent/a.test.ts', 'agent/hiding.test.ts'],
+  ['agent/hiding.test.ts', 'agent/z.test.ts'],
   ['e2e/scenarios/a.test.ts', 'e2e/scenarios/b.test.ts'],
-  ['controller/api/floods.test.ts', 'controller/a.test.ts'],
+  ['controller/a.integration.test.ts', 'controller/b.test.ts'],
 ]) {
   test(`${files.join(' and ')} each get a process`, () => {
     assert.deepEqual(filesOf(...files), [files.slice(0, 1), files.slice(1)]);
   });
 }
 
-test('all files and folders that the runner names exist', () => {
-  const missing = [...longest, ...shared, ...Object.values(capabilities)].filter(
-    (path) => !existsSync(join(import.meta.dirname, '../..', path)),
+test('integration tests that never wait share a process in the background', () => {
+  const files = ['e2e/sim/a.integration.test.ts', 'e2e/sim/b.test.ts'];
+  assert.deepEqual(
+    group(...files).map(({ files, isBackground }) => ({ files, isBackground })),
+    [{ files, isBackground: true }],
   );
+});
+
+test('all folders that the runner names exist', () => {
+  const missing = shared.filter((path) => !existsSync(join(import.meta.dirname, '../..', path)));
   assert.deepEqual(missing, []);
 });
 
@@ -50,7 +57,7 @@ for (const [running, isIdle, expected] of [
 }
 
 test('heavy files start first, and nothing runs beside one', () => {
-  const [first, second, light] = group('agent/a.test.ts', ...heavy.slice(0, 2));
+  const [first, second, light] = group('agent/a.test.ts', ...heavy);
   assert.ok(first && second && light);
   const next = (waiting: Group[], ...running: Group[]) =>
     nextGroup(waiting, running, { processors: 8, isIdle: true })?.name;

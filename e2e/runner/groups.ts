@@ -1,7 +1,7 @@
 // Decides which test files share a process, and in which order the processes start.
 // Guarantees: each file is in exactly one group.
 import { needsRealParts } from '#e2e/harness/real-parts.ts';
-import { needsVm } from './tiers.ts';
+import { hasOwnMachines, hasTag, needsVm } from './tiers.ts';
 
 /** Test files that run in one process. */
 export interface Group {
@@ -20,53 +20,9 @@ export interface Group {
   limitMs: number;
 }
 
-/** Each of these files has the machine to itself. */
-export const heavy = [
-  'controller/dashboard/pages.real.test.ts',
-  'e2e/load/load.real.test.ts',
-  'e2e/machines/cables.real.test.ts',
-  'e2e/machines/moves.real.test.ts',
-  ...['faults', 'floods', 'grpc', 'large', 'soak'].map((name) => `mesh-agent/${name}.real.test.ts`),
-  'src/package/package.real.test.ts',
-];
-
-/** Only one of these files runs at a time. */
-export const failovers = [
-  ...['availability', 'availability-network', 'availability-restores', 'replicas'].map(
-    (name) => `e2e/machines/${name}.real.test.ts`,
-  ),
-  'e2e/scenarios/apps/members.real.test.ts',
-];
-
-/**
- * These start first, so that the run does not wait for one of them at its end. A file in this list has its own process.
- */
-export const longest = [
-  ...heavy,
-  ...failovers,
-  'e2e/scenarios/faults/kills.real.test.ts',
-  'e2e/scenarios/faults/steps.real.test.ts',
-  'agent/drivers/docker/mounts.real.test.ts',
-  'e2e/scenarios/apps/placing.real.test.ts',
-  'e2e/machines/',
-  'e2e/scenarios/security/access.test.ts',
-  'e2e/scenarios/security/',
-  'e2e/scenarios/',
-  'mesh-agent/responses.test.ts',
-  'controller/api/floods.test.ts',
-  'src/chainfire/alone.test.ts',
-  'src/store/',
-  'src/chainfire/',
-  'agent/',
-  'mesh-agent/',
-  'e2e/build.test.ts',
-  'controller/',
-  'src/',
-];
-
 const background = ['src/plan/', 'src/compose/', 'src/model/', 'e2e/sim/'];
 
-/** The files below each of these folders share a process, unless they need real parts. The first match counts. */
+/** The files below each of these folders share a process. The first match counts. */
 export const shared = [
   ...background,
   ...['api', 'drivers/process', 'processes'].map((name) => `agent/${name}/`),
@@ -82,24 +38,41 @@ export const shared = [
 /** After this call, the process hides exceptions in callbacks, also those of other files. */
 const hidesExceptions = 'continueAfterExceptions(';
 
-/** `files`: paths from the root of the repository. `read` returns the source of one. */
-export function groupsOf(files: readonly string[], read: (file: string) => string): Group[] {
-  const isAlone = (file: string): boolean =>
-    needsRealParts(file) || longest.includes(file) || read(file).includes(hidesExceptions);
-  const nameOf = (file: string): string =>
-    (isAlone(file) ? undefined : shared.find((folder) => file.startsWith(folder))) ?? file;
-  const rank = ({ name }: Group): number => [...longest, ''].findIndex((start) => name.startsWith(start));
-  return [...Map.groupBy(files.toSorted(), nameOf)]
-    .map(([name, members]) => ({
-      name,
-      files: members,
-      isBackground: background.includes(name),
-      hasCluster: /^e2e\/(scenarios|machines|load)\//.test(name),
-      isHeavy: heavy.includes(name) || needsVm(name),
-      hasFailover: failovers.includes(name),
-      limitMs: (needsVm(name) || failovers.includes(name) ? 90 : 30) * 60_000,
-    }))
-    .sort((one, other) => Number(other.isHeavy) - Number(one.isHeavy) || rank(one) - rank(other));
+/** Returns the name of the group of a file: its own path, or the folder whose process it shares. */
+function groupNameOf(file: string, source: string): string {
+  if (needsRealParts(file) || source.includes(hidesExceptions)) return file;
+
+  // Other integration tests mostly wait for programs and timers, which they can do at the same time.
+  const folders = hasTag(file, 'integration') ? background : shared;
+  return folders.find((folder) => file.startsWith(folder)) ?? file;
+}
+
+/** The kinds of groups that take longest start first, so that the run does not wait for one of them at its end. */
+const startOrder: ((group: Group) => boolean)[] = [
+  ({ isHeavy }) => isHeavy,
+  ({ hasFailover }) => hasFailover,
+  ({ name }) => hasOwnMachines(name),
+  ({ hasCluster }) => hasCluster,
+  () => true,
+];
+
+/** Returns the groups in the order of their start. `files`: paths from the root of the repository. */
+export function groupsOf(files: readonly string[], readSource: (file: string) => string): Group[] {
+  const byName = Map.groupBy(files.toSorted(), (file) => groupNameOf(file, readSource(file)));
+  const groups = [...byName].map(([name, members]) => ({
+    name,
+    files: members,
+    isBackground: background.includes(name),
+    hasCluster: /^e2e\/(apps|scenarios|machines|load)\//.test(name),
+    isHeavy: hasTag(name, 'heavy') || needsVm(name),
+    hasFailover: hasTag(name, 'failover'),
+    limitMs: (needsVm(name) || hasTag(name, 'failover') ? 90 : 30) * 60_000,
+  }));
+
+  const rank = (group: Group): number => startOrder.findIndex((isOfKind) => isOfKind(group));
+  // Within a kind, the length of the source is the best guess at the duration.
+  const lengths = new Map(groups.map((group) => [group, group.files.map(readSource).join('').length]));
+  return groups.sort((one, other) => rank(one) - rank(other) || (lengths.get(other) ?? 0) - (lengths.get(one) ?? 0));
 }
 
 /** Groups at the same time, for each processor: `least` even on a busy machine, `most` on an idle one. */

@@ -34,7 +34,7 @@ export interface Task {
 export const checks = 'make check';
 
 /** Environment variables that change what tests do. */
-const variables = ['SYSTEM', 'STORE', 'SEED', 'REWORD', 'UPDATE', 'NODE_OPTIONS', 'CHECK_PERF'];
+const variables = ['SYSTEM', 'STORE', 'SEED', 'SOAK', 'REWORD', 'UPDATE', 'NODE_OPTIONS', 'CHECK_PERF'];
 const sizes = ['FAULTS_ROWS', 'FAULTS_S', 'FUZZ_S', 'KILLS', 'LARGE_MB', 'LEAF_S', 'ROTATION_S', 'RUNS', 'SOAK_S'];
 
 /** Returns those environment variables that change what tests do, as `SYSTEM=debian-12 REWORD=1`. */

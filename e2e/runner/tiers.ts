@@ -1,36 +1,35 @@
-// Decides which test files each target of make runs.
+// Decides which test files each target of make runs. Only the path of a file counts, as docs/testing.md describes it.
+// Guarantees: each file is in exactly one of the tiers fast, integration, real, apps and vm. Smoke tests are also in one
+// of those.
 import { globSync, statSync } from 'node:fs';
-import { relative, resolve } from 'node:path';
+import { basename, dirname, relative, resolve } from 'node:path';
 import { needsRealParts } from '#e2e/harness/real-parts.ts';
 
-/** `make test-real`: one file for each capability. Keep the whole list under ten minutes on two processors. */
-export const capabilities = {
-  'containers: start, restart, stop and drain': 'e2e/scenarios/apps/lifecycle.real.test.ts',
-  'images of a registry': 'e2e/scenarios/apps/images.real.test.ts',
-  jobs: 'e2e/scenarios/apps/jobs.real.test.ts',
-  'routes with HTTPS': 'e2e/scenarios/apps/https.real.test.ts',
-  'records written with etcdctl': 'e2e/scenarios/apps/by-hand.real.test.ts',
-  'a shell beside a container': 'agent/drivers/docker/debug.real.test.ts',
-  'mTLS and policies': 'e2e/scenarios/security/mesh.real.test.ts',
-  'names and isolation on a machine': 'e2e/scenarios/security/local.real.test.ts',
-  'a compromised node on a secured etcd': 'e2e/scenarios/security/lost-node.real.test.ts',
-  'upgrades without a failed call': 'e2e/scenarios/clusters/upgrade.real.test.ts',
-  'backup, restore and move of the store': 'e2e/scenarios/clusters/moving.real.test.ts',
-  'install, node add, stacks, moves, volume backups and a reboot': 'e2e/machines/systems/debian-13.real.test.ts',
-  databases: 'e2e/machines/databases.real.test.ts',
-  'the dashboard in a browser': 'e2e/scenarios/apps/dashboard.real.test.ts',
-  'grants of host access': 'e2e/machines/attacks/deployer.real.test.ts',
-};
+/** The words that may stand between the name of a file and `.test.ts`, as in `moves.heavy.real.test.ts`. */
+export const tags = ['integration', 'real', 'smoke', 'heavy', 'failover'] as const;
 
-/** Whether a file runs on emulated machines. Only `make test-vm` runs these. */
+/** Returns all words between the name of a file and `.test.ts`. */
+export const tagsOf = (file: string): string[] => basename(file).split('.').slice(1, -2);
+
+export const hasTag = (file: string, tag: (typeof tags)[number]): boolean => tagsOf(file).includes(tag);
+
+/** Whether a file runs on emulated machines. */
 export const needsVm = (file: string): boolean => file.startsWith('e2e/vm/');
+
+const isAppStory = (file: string): boolean => file.startsWith('e2e/apps/') && needsRealParts(file);
+
+/** Whether a file runs its programs on booted or emulated machines, which have their own Docker. */
+export const hasOwnMachines = (file: string): boolean =>
+  file.startsWith('e2e/machines/') || isAppStory(file) || needsVm(file);
 
 /** Whether a file, given by its path from the root of the repository, belongs to a tier. */
 const tiers = new Map<string, (file: string) => boolean>([
-  ['npm', (file) => !needsRealParts(file) && !needsVm(file)],
-  ['capabilities', (file) => Object.values(capabilities).includes(file)],
-  ['real', (file) => needsRealParts(file) && !needsVm(file)],
-  ['vm', needsVm],
+  ['fast', (file) => !needsRealParts(file) && !hasTag(file, 'integration')],
+  ['integration', (file) => !needsRealParts(file) && hasTag(file, 'integration')],
+  ['smoke', (file) => hasTag(file, 'smoke')],
+  ['real', (file) => needsRealParts(file) && !isAppStory(file) && !needsVm(file)],
+  ['apps', isAppStory],
+  ['vm', (file) => needsRealParts(file) && needsVm(file)],
 ]);
 
 export const isTier = (name: string): boolean => tiers.has(name);
@@ -39,23 +38,53 @@ export const isTier = (name: string): boolean => tiers.has(name);
 export function filesOf(names: readonly string[], root: string): string[] {
   const patterns = ['src', 'agent', 'controller', 'mesh-agent', 'schemas', 'e2e'].map((dir) => `${dir}/**/*.test.ts`);
   const all = globSync(patterns, { cwd: root });
+
   const find = (name: string): string[] => {
-    const tier = tiers.get(name);
-    if (tier) return all.filter(tier);
+    const isInTier = tiers.get(name);
+    if (isInTier) return all.filter(isInTier);
+
     const path = resolve(root, name);
     const found = statSync(path, { throwIfNoEntry: false });
-    if (!found)
-      throw new Error(
-        `${name} does not exist. Name test files, directories, or a tier: ${[...tiers.keys()].join(', ')}`,
-      );
-    return found.isDirectory()
-      ? all.filter((file) => resolve(root, file).startsWith(`${path}/`))
-      : [relative(root, path)];
+    if (!found) {
+      const tierNames = [...tiers.keys()].join(', ');
+      throw new Error(`${name} does not exist. Name test files, directories, or a tier: ${tierNames}`);
+    }
+    if (!found.isDirectory()) return [relative(root, path)];
+    return all.filter((file) => resolve(root, file).startsWith(`${path}/`));
   };
+
   const files = names.flatMap((name) => {
     const found = find(name);
     if (found.length === 0) throw new Error(`${name} has no files named *.test.ts`);
     return found;
   });
-  return [...new Set(files)];
+  return [...new Set(files)].sort();
+}
+
+const foldersOf = (file: string): string[] => dirname(file).split('/');
+
+/** Whether the subject is one of the file's folders, its name, or a part of its name between hyphens. */
+function isAbout(file: string, subject: string): boolean {
+  const [name] = basename(file).split('.');
+  return foldersOf(file).includes(subject) || `-${name}-`.includes(`-${subject}-`);
+}
+
+/** Returns the files that are about at least one of the subjects. Throws for a subject that has none. */
+export function selectSubjects(files: readonly string[], subjects: readonly string[]): string[] {
+  const unknown = subjects.find((subject) => !files.some((file) => isAbout(file, subject)));
+  if (unknown !== undefined) {
+    const folders = [...new Set(files.flatMap(foldersOf))].sort();
+    throw new Error(`no file is about ${unknown}. Name one of these folders: ${folders.join(', ')}`);
+  }
+  return files.filter((file) => subjects.some((subject) => isAbout(file, subject)));
+}
+
+/** Returns one share of the files, such as `2/8`. All shares together have each file once. Throws for another text. */
+export function selectShard(files: readonly string[], shard: string): string[] {
+  const [number = 0, count = 0] = /^\d+\/\d+$/.test(shard) ? shard.split('/').map(Number) : [];
+  if (number < 1 || number > count) throw new Error(`${shard} is no shard. Name one such as 2/8, the second of eight`);
+
+  const share = files.filter((_file, index) => index % count === number - 1);
+  if (share.length === 0) throw new Error(`the shard ${shard} is empty: there are only ${files.length} files`);
+  return share;
 }

@@ -1,4 +1,4 @@
-// Needs root and wasmer. e2e/machines/wasi.real.test.ts runs jobs on a whole machine, and attacks it.
+// Needs root and wasmer. e2e/machines/drivers/wasi.real.test.ts runs jobs on a whole machine, and attacks it.
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import {

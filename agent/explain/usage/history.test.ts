@@ -6,6 +6,7 @@ import { test, type TestContext } from 'node:test';
 import { assignmentOf } from '#agent/testing/testbed.ts';
 import { dayMs } from '#model/core/time.ts';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import {
   floorTo,
@@ -142,7 +143,7 @@ test('a range of any age has each minute that was recorded in its steps, also at
     );
     steps.add(step);
   };
-  await fc.assert(fc.asyncProperty(ranges, check), { numRuns: 20 });
+  await fc.assert(fc.asyncProperty(ranges, check), { numRuns: roundsOf(20) });
   assert.deepEqual([...steps], [1], 'a young file has all minutes');
   for (const [days, step] of [
     [3, 1],
@@ -150,7 +151,7 @@ test('a range of any age has each minute that was recorded in its steps, also at
   ] as const)
     for (let at = 0; at < 80 / step; at++) {
       await file.add(startMs + days * dayMs + at * step * minuteMs, [node]);
-      if (at % (10 / step) === 0) await fc.assert(fc.asyncProperty(ranges, check), { numRuns: 20 });
+      if (at % (10 / step) === 0) await fc.assert(fc.asyncProperty(ranges, check), { numRuns: roundsOf(20) });
     }
   assert.deepEqual(steps, new Set([1, 10, 60]));
 });

@@ -1,4 +1,4 @@
-// Needs root, to try programs as another user. e2e/scenarios/security/sidecar-user.real.test.ts tests the sidecar
+// Needs root, to try programs as another user. e2e/scenarios/security/network/sidecar-user.real.test.ts tests the sidecar
 // itself.
 import assert from 'node:assert/strict';
 import { chmodSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// The dashboard's forms for databases, settings and new nodes, in Chromium. e2e/machines/database-pages.real.test.ts
+// The dashboard's forms for databases, settings and new nodes, in Chromium. e2e/machines/databases/dashboard.real.test.ts
 // has real data.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';

@@ -69,7 +69,7 @@ const killedHere: Record<NodeActionKind, 'up' | 'down' | 'test' | 'simulated'> =
   create_unit: 'up',
   write_mesh_config: 'up',
   start_unit: 'up',
-  // Needs an app with a hook: e2e/scenarios/apps/lifecycle.real.test.ts has one.
+  // Needs an app with a hook: e2e/scenarios/apps/lifecycle.smoke.real.test.ts has one.
   pre_stop: 'simulated',
   stop_unit: 'down',
   remove_unit: 'down',
@@ -85,7 +85,7 @@ const killedHere: Record<NodeActionKind, 'up' | 'down' | 'test' | 'simulated'> =
   renew_identity: 'simulated',
   // Happens after a week without a container of the image.
   remove_image: 'simulated',
-  // Happens during a CA rotation: e2e/scenarios/security/rotation.real.test.ts.
+  // Happens during a CA rotation: e2e/scenarios/security/certificates/rotation.real.test.ts.
   trust_roots: 'simulated',
   // Needs a sidecar that has missed both the change of its files and the notification.
   reload_sidecar: 'simulated',
@@ -96,7 +96,7 @@ const killedHere: Record<NodeActionKind, 'up' | 'down' | 'test' | 'simulated'> =
   restore_docker_chains: 'simulated',
   write_hosts: 'simulated',
   write_resolv_conf: 'simulated',
-  // Need a service with secrets: e2e/scenarios/apps/secrets.real.test.ts.
+  // Need a service with secrets: e2e/scenarios/secrets/secrets.real.test.ts.
   fetch_secrets: 'simulated',
   fetch_route_secret: 'simulated',
   issue_route_certificate: 'simulated',
@@ -105,7 +105,7 @@ const killedHere: Record<NodeActionKind, 'up' | 'down' | 'test' | 'simulated'> =
   remove_secrets: 'simulated',
   // Needs a Caddy that the agent has not started.
   remove_routes: 'simulated',
-  // They change the machine itself: e2e/machines/floating-address.real.test.ts.
+  // They change the machine itself: e2e/machines/ingress/floating-address.real.test.ts.
   start_keepalived: 'simulated',
   reload_keepalived: 'simulated',
   stop_keepalived: 'simulated',

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
 import { encoded } from '#chainfire/wire/protobuf.ts';
 import { KeyValue, RangeRequest } from '#chainfire/wire/etcd.ts';
@@ -77,7 +78,7 @@ test('reads at a revision return the same with any page size, even after compact
     for (let revision = oldest; revision <= history.revision; revision++)
       assert.deepEqual(read(history, revision, limit), states[revision]);
   });
-  await fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: roundsOf(200) });
 });
 
 test('everything that an interrupted change has written is removed', async () => {
@@ -108,7 +109,7 @@ test('everything that an interrupted change has written is removed', async () =>
       assert.deepEqual(stored(), before);
     },
   );
-  await fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: roundsOf(200) });
 });
 
 test('a read at an old revision reads few of the later versions', async () => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import { stringify } from 'yaml';
 import { PhotonError } from '#model/core/errors.ts';
 import { type AnyRecord, type Kind, kinds } from '#model/core/kinds.ts';
@@ -135,7 +136,7 @@ test('any text is parsed, or refused with a readable error', () => {
         assert.equal(thrown.exitCode, 2);
       }
     }),
-    { numRuns: 3000 },
+    { numRuns: roundsOf(3000) },
   );
 });
 

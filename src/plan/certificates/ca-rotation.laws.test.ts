@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import type { CertificateAuthorities, CertificateBinding } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { type AuthorityRecord, isRotating, signingCa, trustedRoots, withGeneration } from './ca-record.ts';
@@ -209,6 +210,6 @@ test('living nodes always trust the signing CA and have certificates that others
         story.cluster.pass(lifetimeMs / 2000);
       }
     }),
-    { numRuns: 150 },
+    { numRuns: roundsOf(150) },
   );
 });

@@ -1,4 +1,4 @@
-// e2e/machines/firewall.real.test.ts tests the rules with ufw and packets.
+// e2e/machines/network/firewall.real.test.ts tests the rules with ufw and packets.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { planUfw, sourceAddressesOf, type UfwFacts } from './ufw.ts';

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import type { JobRun, Service, ServiceInstance } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
@@ -271,7 +272,7 @@ test('no two attempts of a task run at once, each scheduled time starts one run,
       assert.deepEqual(cluster.plan().actions, [], 'nothing is written without a change');
     }),
     {
-      numRuns: 150,
+      numRuns: roundsOf(150),
       // A deleted run is created again while its instance still ends.
       examples: [
         [
@@ -312,6 +313,6 @@ test('the same records in another order give the same plan', () => {
         );
       }
     }),
-    { numRuns: 40 },
+    { numRuns: roundsOf(40) },
   );
 });

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Move, Node, Service } from '#model/core/generated.ts';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import { eventsOfAction } from '#plan/loops/cluster/events.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { explain } from '#plan/explain/why/why.ts';
@@ -508,6 +509,6 @@ test('whatever happens during moves, no acknowledged write is lost, no two insta
       assert.deepEqual([cluster.moves().filter((move) => !hasEnded(move)), cluster.orders()], [[], []]);
       for (const name of Object.keys(volumesOf)) assert.match(placesOf(cluster, name), /^[a-d,]*$/);
     }),
-    { numRuns: 60 },
+    { numRuns: roundsOf(60) },
   );
 });

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import { hasEnded, isBeforeSwitch } from '#plan/volumes/move-record.ts';
 import { recovering, RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
 
@@ -168,7 +169,7 @@ test('whatever fails, apps write only to the current copy; in the end they run, 
       for (const id of site.copies.keys()) assert.equal(site.outdated.has(id), id !== home, id);
       for (const { phase, trigger } of cluster.moves()) seen.add(`${trigger} ${phase}`);
     }),
-    { numRuns: 100 },
+    { numRuns: roundsOf(100) },
   );
   for (const end of ['operator done', 'operator failed', 'operator cancelled', 'recover done', 'recover cancelled'])
     assert.ok(seen.has(end), end);

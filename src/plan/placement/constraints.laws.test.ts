@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import type { Node, Service } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
@@ -84,7 +85,7 @@ test('an instance starts only where an expression is true, and leaves only where
         placesOf(cluster).some((id) => verdictOn(id) === undefined),
       );
     }),
-    { numRuns: 100 },
+    { numRuns: roundsOf(100) },
   );
 });
 
@@ -131,7 +132,7 @@ test('an invalid expression that was written by hand freezes its service, and no
         [before, ['invalid_record'], 1],
       );
     }),
-    { numRuns: 30 },
+    { numRuns: roundsOf(30) },
   );
 });
 
@@ -150,7 +151,7 @@ test('preferences choose the nodes with the highest weights, and never leave an 
           .sort((a, b) => b - a);
       assert.deepEqual(scores(placesOf(cluster).map((id) => cluster.node(id) ?? {})), scores(nodes).slice(0, replicas));
     }),
-    { numRuns: 60 },
+    { numRuns: roundsOf(60) },
   );
 });
 
@@ -188,7 +189,7 @@ test('in whatever order services start, each runs beside those that it requires,
         }
       },
     ),
-    { numRuns: 100 },
+    { numRuns: roundsOf(100) },
   );
 });
 
@@ -260,7 +261,7 @@ test('an image starts on all nodes that may run it, and on none that is known to
       );
       if (kind.mode) assert.equal(cluster.status('web')?.desired, placesOf(cluster).length);
     }),
-    { numRuns: 80 },
+    { numRuns: roundsOf(80) },
   );
 });
 

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import type { Service } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
@@ -47,7 +48,7 @@ test('if all nodes have room, no node has two replicas more than another after a
         }
       },
     ),
-    { numRuns: 100 },
+    { numRuns: roundsOf(100) },
   );
 });
 
@@ -76,7 +77,7 @@ test('on small and large nodes a rollout leaves no node with two replicas more t
         }
       },
     ),
-    { numRuns: 100 },
+    { numRuns: roundsOf(100) },
   );
 });
 

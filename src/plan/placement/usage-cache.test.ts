@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 function withWeb(replicas = 3): ModelCluster {
@@ -180,6 +181,6 @@ test('after any changes, and executed or discarded plans, the cache gives the sa
         }
       }
     }),
-    { numRuns: 300 },
+    { numRuns: roundsOf(300) },
   );
 });

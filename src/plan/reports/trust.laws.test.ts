@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import type { Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { reportedKeyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -225,6 +226,6 @@ test('no writes of a node change what others run, which image is used, where any
           assert.ok(digest?.startsWith('app@registry-') && /^app:[12]$/.test(run?.image ?? ''));
       }
     }),
-    { numRuns: 50 },
+    { numRuns: roundsOf(50) },
   );
 });

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import type { Node, Service } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
@@ -221,7 +222,7 @@ test('after any changes the instances of a slot run on one node, one at a time',
         }
       }
     }),
-    { numRuns: 60 },
+    { numRuns: roundsOf(60) },
   );
 });
 

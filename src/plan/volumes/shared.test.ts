@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import type { Node, Service } from '#model/core/generated.ts';
 import { hostAccessOf } from '#plan/grants/host-access.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
@@ -523,7 +524,7 @@ test('after any changes of volumes, no instance starts on a node that lacks the 
         cluster.settle(200, check);
       }
     }),
-    { numRuns: 60, examples: examples.map((changes) => [changes]) },
+    { numRuns: roundsOf(60), examples: examples.map((changes) => [changes]) },
   );
 });
 
@@ -555,6 +556,6 @@ test('after any changes of services and nodes, all that share a volume run on on
         assert.ok(nodes.size <= 1, `${[...nodes].join()} after ${JSON.stringify(steps)}`);
       }
     }),
-    { numRuns: 60 },
+    { numRuns: roundsOf(60) },
   );
 });

@@ -1,5 +1,5 @@
 // The status from the metrics of a member that refuses it. With SYSTEM=debian-testing,
-// e2e/machines/control-plane.real.test.ts reads that of a real etcd 3.5.30.
+// e2e/machines/install/control-plane.real.test.ts reads that of a real etcd 3.5.30.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';

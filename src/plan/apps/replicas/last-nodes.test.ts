@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import type { Node, Run, Service } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { eventsOfAction } from '#plan/loops/cluster/events.ts';
@@ -232,6 +233,6 @@ test('no update, stop or start moves a replica of a spread service, whichever sl
       }
       assert.deepEqual(cluster.events, []);
     }),
-    { numRuns: 50 },
+    { numRuns: roundsOf(50) },
   );
 });

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Grant, Run, Service } from '#model/core/generated.ts';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { grantAfter, grantVerdict, requestedWorkload, type ServiceChange } from './grant-changes.ts';
 import { runGap, workloadOfAssignment, workloadOfService } from '#plan/grants/grants.ts';
@@ -166,7 +167,7 @@ test("an operator's change keeps running instances covered, and covers nothing t
       if (!isLater) world.assertNothingOfDeployerIsCovered();
     }
   });
-  fc.assert(property, { numRuns: 60 });
+  fc.assert(property, { numRuns: roundsOf(60) });
 });
 
 test('a rollout that fails returns to the previous revision, and replaces its lost instances', () => {

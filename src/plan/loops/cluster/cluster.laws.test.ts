@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
@@ -477,7 +478,7 @@ function inOtherOrder(tables: ClusterTables): ClusterTables {
   };
 }
 
-const runs = { numRuns: 300 };
+const runs = { numRuns: roundsOf(300) };
 
 test('after every action the limits hold, ports are unique, and nothing is deleted while its state is unknown', () => {
   fc.assert(
@@ -546,7 +547,7 @@ test('without a promotion, a new revision stays within its canaries and replaces
         assert.equal(new Set(running().flatMap((one) => (one.revision === proven ? [one.slot] : []))).size, replicas);
       for (const step of [{ do: 'promote', name: 'web' } as const, ...later]) take(cluster, step);
     }),
-    { numRuns: 100 },
+    { numRuns: roundsOf(100) },
   );
 });
 
@@ -560,7 +561,7 @@ test('the same records in any order give the same plan', () => {
         assert.deepEqual(planCluster(cluster.snapshot(inOtherOrder(cluster.tables))), planCluster(cluster.snapshot()));
       }
     }),
-    { numRuns: 150 },
+    { numRuns: roundsOf(150) },
   );
 });
 

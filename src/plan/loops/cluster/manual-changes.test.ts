@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Service } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
@@ -204,7 +205,7 @@ test('after any manual deletion, also during a rollout, at most max_unavailable 
         assert.ok(cluster.assignments('web').every((one) => one.restored_at === undefined));
       },
     ),
-    { numRuns: 200 },
+    { numRuns: roundsOf(200) },
   );
 });
 

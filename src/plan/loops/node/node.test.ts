@@ -20,6 +20,7 @@ import { sidecarConfig, sidecarFile } from './testing/fixtures.ts';
 import { countAgainInMs } from '#plan/apps/instances/next-step.ts';
 import assert from 'node:assert/strict';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 
 const docker = (...units: Unit[]): NodeSnapshot['engines'] => ({
   docker: { known: true, value: units },
@@ -684,7 +685,7 @@ test('law: nothing is deleted or stopped if it is unknown or broken, or if the s
         if (action.kind === 'remove_network') assert.ok(state.engines.docker?.known && state.networks.known);
       }
     }),
-    { numRuns: 300 },
+    { numRuns: roundsOf(300) },
   );
 });
 
@@ -702,7 +703,7 @@ test('law: a running instance that is assigned is never stopped', () => {
         if (assigned?.desired === 'running' && sameDriver) assert.notEqual(found?.labels.revision, assigned.revision);
       }
     }),
-    { numRuns: 300 },
+    { numRuns: roundsOf(300) },
   );
 });
 
@@ -732,6 +733,6 @@ test('law: repeated plans become empty after a limited number of passes, with ex
         assert.ok(there.every((one) => one.state === 'running'));
       }
     }),
-    { numRuns: 300 },
+    { numRuns: roundsOf(300) },
   );
 });

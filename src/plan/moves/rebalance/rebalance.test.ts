@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Service } from '#model/core/generated.ts';
 import fc from '#model/testing/fast-check.ts';
+import { roundsOf } from '#model/testing/rounds.ts';
 import { timestamp } from '#model/core/time.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { MovingCluster, serviceWith } from '#plan/moves/testing/moving-cluster.ts';
@@ -306,6 +307,6 @@ test('a rebalance does all its steps within the budgets, no slot returns to a no
         if (isFree) assert.ok(Math.max(...counts) - Math.min(...counts) <= 1, `${name}: ${counts.join(' ')}`);
       }
     }),
-    { numRuns: 60 },
+    { numRuns: roundsOf(60) },
   );
 });

@@ -1,0 +1,173 @@
+// Reads docs/getting-started/tutorial.md, runs its commands as they are written on an empty server, and compares their
+// output with the page. The tests build on each other. The reader is the user anna, with sudo and a terminal.
+// internet.ts has the surroundings.
+//
+// The output may differ from the page only in these ways:
+// - `…` on a line of its own is any number of lines, and any text within a line.
+// - The address of the server, white space, and what `varying` matches.
+// - A command that only reads, as `isRepeated` names them, is repeated until it prints what the page shows.
+// Commands get the real address of the server, and the real id of the backup. These are not run as written:
+// `make package`, whose .deb comes from `ownDeb`; `ssh`; and what the reader does in a browser, which curl does here.
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
+import { after, afterEach, before, test } from 'node:test';
+import { stripVTControlCharacters } from 'node:util';
+import { createScratch, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
+import { s3Keys } from '#e2e/harness/servers/s3.ts';
+import { quote } from '#install/ssh/shell.ts';
+import { version } from '#platform/version.ts';
+import { emptyServer, startInternet } from '#e2e/machines/internet.ts';
+import { bootMachines, type Machine, type Site } from '#e2e/machines/machine.ts';
+import { copyTo, ownDeb, trustSsh } from '#e2e/machines/packages.ts';
+
+const page = readFileSync(join(import.meta.dirname, '../../../docs/getting-started/tutorial.md'), 'utf8');
+const [user, domain, address] = ['anna', 'blog.example.org', '203.0.113.7'];
+
+/** Times, durations, sizes, and random or derived ids. */
+const varying = [
+  /\d{4}-\d\d-\d\dT[\d:.]+Z/,
+  /\b\d+(?:\.\d+)? ?(?:[smhd]|[KMG]?i?B)\b/,
+  /(?<=cluster-)[0-9a-f]{4}\b/,
+  /\b[0-9a-f]{8,}\b/,
+];
+const isRepeated = (command: string): boolean => /^(?:photoncloud-ctl \S+ list|curl)\b/.test(command);
+const literally = (text: string): string => text.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&');
+const backupIn = (text: string): string => /^blog-db +saved (\w+)$/m.exec(text)?.[1] ?? '';
+const responses = {
+  'Access key id: ': s3Keys.access_key_id,
+  'Secret key: ': s3Keys.secret_access_key,
+  'Continue? [y/N] ': 'y',
+};
+
+let site: Site<['server', 'laptop']>;
+let scratch: Scratch | undefined;
+let server: Machine;
+let laptop: Machine;
+/** The machine of the reader's shell. */
+let current: Machine;
+/** All that the commands have printed. */
+let screen = '';
+
+before(async () => {
+  site = await bootMachines('tutorial', ['server', 'laptop']);
+  [server, laptop] = site.machines;
+  current = laptop;
+  for (const machine of site.machines) await machine.must(`useradd --create-home --shell /bin/bash ${user}`);
+  await server.write(`/etc/sudoers.d/${user}`, `${user} ALL=(ALL) NOPASSWD: ALL\n`, 0o440);
+  await trustSsh(laptop, [server], { user, as: user });
+  scratch = await createScratch('tutorial');
+  await Promise.all([emptyServer(server), startInternet({ net: site.net, scratch, server, other: laptop, domain })]);
+});
+afterEach(async (t) => {
+  if ('passed' in t && !t.passed) process.stderr.write(`${await server.journal(60)}\n`);
+});
+after(async () => {
+  await site?.stop();
+  await scratch?.close();
+});
+
+/**
+ * Runs a command in a terminal, in the directory of the previous one, and responds to its prompts. Rejects unless it
+ * exits with 0.
+ */
+async function type(command: string): Promise<string> {
+  const keyboard = new PassThrough();
+  const line = `stty cols 200; cd "$(cat /tmp/directory 2>/dev/null || echo ~)"; set -o pipefail; ${command} && pwd >/tmp/directory`;
+  const running = current.start(`TERM=xterm script --quiet --return --command ${quote(line)} /dev/null`, {
+    user,
+    input: keyboard,
+  });
+  const pending = new Map(Object.entries(responses));
+  const typing = setInterval(() => {
+    for (const [prompt, text] of pending)
+      if (running.output().includes(prompt) && pending.delete(prompt)) keyboard.write(`${text}\r`);
+  }, 100);
+  const { code } = await running.ended.finally(() => clearInterval(typing));
+  const printed = stripVTControlCharacters(running.output()).replaceAll('\r', '').replaceAll(server.ip, address);
+  screen += printed;
+  assert.equal(code, 0, printed);
+  return printed;
+}
+
+/** Returns a text without what may differ between the page and a run. Each line ends with a line break. */
+function normalize(text: string): string {
+  const lines = text
+    .split('\n')
+    .map((line) => varying.reduce((rest, one) => rest.replaceAll(new RegExp(one, 'g'), '*'), line));
+  return lines.flatMap((line) => (line.trim() === '' ? [] : `${line.trim().replaceAll(/\s+/g, ' ')}\n`)).join('');
+}
+
+function assertShows(printed: string, shown: string): void {
+  const lines = normalize(shown).split('\n').slice(0, -1);
+  const pattern = lines.map((line) => (line === '…' ? '(?:.*\n)*?' : `${line.split('…').map(literally).join('.*')}\n`));
+  assert.ok(
+    new RegExp(`^${pattern.join('')}$`).test(normalize(printed)),
+    `the page shows:\n${shown}\nthe command printed:\n${printed}`,
+  );
+}
+
+/** Runs a command of the page. `shown`: its output there, if the page has that. */
+async function follow(command: string, shown: string | undefined): Promise<void> {
+  if (command === 'make package') {
+    await laptop.must('mkdir ~/dist', { user });
+    return copyTo(laptop, await ownDeb(), `/home/${user}/dist/photoncloud_${version}_amd64.deb`);
+  }
+  if (command === `ssh ${user}@${address}`) return void (current = server);
+  const attempt = async (): Promise<true> => {
+    const printed = await type(command.replaceAll(address, server.ip).replace(backupIn(page), backupIn(screen)));
+    if (shown !== undefined) assertShows(printed, shown);
+    return true;
+  };
+  await (isRepeated(command) ? waitFor('the output of the page', attempt) : attempt());
+}
+
+const open = (...args: string[]): Promise<string> => laptop.must(`curl -fsSL ${args.map(quote).join(' ')}`);
+
+/** What the reader does in a browser, by the words with which the page asks for it. */
+const inBrowser: Record<string, () => Promise<void>> = {
+  'Open `https://blog.example.org` in your browser': async () => {
+    assert.equal(
+      await open('-o/dev/null', '-w%{url_effective}', `http://${domain}`),
+      `https://${domain}/wp-admin/install.php`,
+    );
+    const form = ['weblog_title=My blog', `user_name=${user}`, 'admin_email=anna@example.org'];
+    await open(
+      `https://${domain}/wp-admin/install.php?step=2`,
+      ...form.flatMap((field) => ['--data-urlencode', field]),
+    );
+  },
+  'Open the link that `install` printed': async () => {
+    const link = /^Dashboard: (\S+)/m.exec(screen)?.[1] ?? assert.fail('install printed no link');
+    assert.match(await open('--insecure', link.replace(address, server.ip)), /<title>PhotonCloud/);
+  },
+};
+
+const steps = new RegExp(
+  `^\`\`\`(?<language>\\w*)\n(?<block>.*?)^\`\`\`|${Object.keys(inBrowser).map(literally).join('|')}`,
+  'gms',
+);
+
+test('the page asks for each step in the browser', () => {
+  for (const words of Object.keys(inBrowser)) assert.ok(page.includes(words), words);
+});
+
+for (const { 0: words, groups: { language, block = '' } = {} } of page.matchAll(steps)) {
+  if (language === undefined) test(words, inBrowser[words]);
+  else if (language === 'sh')
+    for (const command of block.trim().split('\n')) test(command, () => follow(command, undefined));
+  else if (language === 'console')
+    for (const [command = '', ...shown] of block
+      .split(/^\$ /m)
+      .slice(1)
+      .map((part) => part.split('\n')))
+      test(command, () => follow(command, shown.join('\n')));
+  else {
+    const file =
+      /^# (\S+)\n/.exec(block)?.[1] ??
+      assert.fail(`this block is no command, and its first line names no file:\n${block}`);
+    test(`save ${file}`, async () =>
+      void (await current.must(`cat >"$(cat /tmp/directory)/${file}"`, { user, input: block })));
+  }
+}

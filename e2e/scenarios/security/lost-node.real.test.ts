@@ -1,2 +1,0 @@
-// All attacks of lost-node.test.ts, on a cluster with etcd.
-import './lost-node.test.ts';

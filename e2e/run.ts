@@ -2,7 +2,7 @@
 // Guarantees: exits 0 only if every test passed and at least one ran. Prints failures in full when their file ends, and
 // their names at the end. As root, it records each result for run-all.ts. Exits 2 if a name has no test file.
 // Starts more files at the same time while processors are idle: tests wait a lot.
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, setPriority } from 'node:os';
 import { join } from 'node:path';
@@ -255,11 +255,6 @@ async function main(): Promise<void> {
   const save = startRecording();
   mkdirSync(join(work, 'tests'), { recursive: true });
   const before = processorTimes();
-  // After a change of the schemas, the programs would refuse its fields.
-  execFileSync('make', ['--silent', '--old-file=node_modules/.setup', 'node_modules/.validators'], {
-    cwd: root,
-    stdio: 'inherit',
-  });
   guardChildren();
   await globalSetup(files.some((file) => needsRealParts(file) && !hasOwnMachines(file)));
   const results = await runAll(

@@ -484,7 +484,7 @@ test('MySQL gets back its users, roles, programs and views, and runs no part of 
 
 test("with a random password for root, MySQL gets back the databases of the entrypoint's user", async () => {
   const client = 'MYSQL_PWD=own mysql -h 127.0.0.1 -u app -N shop';
-  const env = ['MYSQL_RANDOM_ROOT_PASSWORD=1', 'MYSQL_USER=app', 'MYSQL_PASSWORD=own', 'MYSQL_DATABASE=shop'];
+  const env = { MYSQL_RANDOM_ROOT_PASSWORD: '1', MYSQL_USER: 'app', MYSQL_PASSWORD: 'own', MYSQL_DATABASE: 'shop' };
   const kind = { ...mysql, env, client, ready: `${client} -e 'DO 1'` };
   const server = await startServer(kind);
   await server.sql(

@@ -38,7 +38,8 @@ export function databaseImport(name: DatabaseName): { args: string[]; input: Rea
   const changes = [`ENV PATH=${path}`, 'ENTRYPOINT ["docker-entrypoint.sh"]', ...instructions[name]];
   return {
     args: ['import', ...changes.map((change) => `--change=${change}`), '-', databaseImages[name]],
-    input: spawn(join(import.meta.dirname, 'database-images/root.sh'), [name], { stdio: ['ignore', 'pipe', 'inherit'] })
-      .stdout,
+    input: spawn(join(import.meta.dirname, 'database-images/archive.sh'), [name], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    }).stdout,
   };
 }

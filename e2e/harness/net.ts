@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { idOf, ownDirectory } from './owned.ts';
 import { startsRealPart } from './real-parts.ts';
-import { killAll } from './scratch.ts';
+import { killAll, reserve } from './scratch.ts';
 
 const execute = promisify(execFile);
 /** Directory of the namespaces that `ip netns` creates. */
@@ -74,7 +74,7 @@ export async function createNet(): Promise<Net> {
   if (process.getuid?.() !== 0) throw new Error('only root can create network namespaces');
   const dir = await ownDirectory('net');
   const id = idOf(dir);
-  const network = freeNetwork(Number.parseInt(id.slice(0, 4), 16));
+  const network = await reserveNetwork();
   const name = `pcn-${id}`;
   const switchNs = join(namesDir, name);
   const address = (last: number): string => `${network}.${last}`;
@@ -160,15 +160,17 @@ async function pidsIn(netns: string): Promise<number[]> {
   return stdout.split('\n').filter(Boolean).map(Number);
 }
 
-/** The first unused /24 of 10.176.0.0/13, as three bytes. */
-function freeNetwork(from: number): string {
-  const taken = new Set(
-    Object.values(networkInterfaces())
-      .flat()
-      .map((one) => one?.address),
-  );
-  const at = (number: number): string => `10.${176 + (number % 8)}.${(number >> 3) % 256}`;
-  for (let number = from; number < from + 2048; number++) if (!taken.has(`${at(number)}.1`)) return at(number);
+/**
+ * Reserves a /24 of 10.176.0.0/13 until this process ends, and returns its three bytes. It is the first free one, so
+ * that test files get the same few addresses, and can share an installation.
+ */
+async function reserveNetwork(): Promise<string> {
+  const interfaces = Object.values(networkInterfaces()).flat();
+  const ownAddresses = new Set(interfaces.map((found) => found?.address));
+  for (let number = 0; number < 2048; number++) {
+    const network = `10.${176 + (number >> 8)}.${number % 256}`;
+    if (!ownAddresses.has(`${network}.1`) && (await reserve({ path: `\0photoncloud-net-${network}` }))) return network;
+  }
   throw new Error('no free network below 10.176.0.0/13');
 }
 

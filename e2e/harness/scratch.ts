@@ -4,7 +4,7 @@
 import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { cpSync, globSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { createServer, type ListenOptions } from 'node:net';
 import { dirname, join } from 'node:path';
 import { namesPortRange } from '#agent/network/firewall/names-ports.ts';
 import { memoryPrefixes, ownerFile } from '#agent/secrets/memory-directory.ts';
@@ -182,18 +182,20 @@ const blocks = Math.floor((namesPortRange.first - firstPort) / portsInBlock);
 let block: Promise<number> | undefined;
 let given = 0;
 
+/** Listens at an address until this process ends, as a lock among processes. Returns false if it is in use. */
+export function reserve(address: ListenOptions): Promise<boolean> {
+  return new Promise((resolve) => {
+    const holder = createServer().unref();
+    holder.once('error', () => resolve(false));
+    holder.listen(address, () => resolve(true));
+  });
+}
+
 /** Reserves a block of ports until this process ends, by listening on the one port that represents the block. */
 async function takeBlock(): Promise<number> {
   for (let attempt = 0; attempt < 10 * blocks; attempt++) {
     const number = randomInt(blocks);
-    const holder = createServer();
-    const holds = await new Promise<boolean>((resolve) => {
-      holder.once('error', () => resolve(false));
-      holder.listen(9900 + number, '127.0.0.1', () => resolve(true));
-    });
-    if (!holds) continue;
-    holder.unref();
-    return number;
+    if (await reserve({ host: '127.0.0.1', port: 9900 + number })) return number;
   }
   throw new Error(`all ${blocks} blocks of ports from ${firstPort} on are in use by other processes`);
 }

@@ -10,6 +10,7 @@
 // images.
 // The cluster is `Stored`: `readRecord`, `revokeLease`, `instances` and `readyInstances` work on it, with the admin's
 // certificate.
+// Unless a test sets options of `install`, the first machine boots from a shared disk: see saved-disks.ts.
 // Tests also find the release's Node.js as `node`. Unlike on that page, the leases of nodes are long, so that none
 // expires on a busy machine: use `revokeLease`.
 import assert from 'node:assert/strict';
@@ -17,16 +18,16 @@ import { posix } from 'node:path';
 import type { SuiteContext, TestContext } from 'node:test';
 import { parse, stringify } from 'smol-toml';
 import { longLeaseS, type Output, setTimings } from '#e2e/harness/cluster.ts';
-import { type Identity, readRecord, type Stored } from '#e2e/harness/records.ts';
+import { type Identity, readRecord, revokeLease, type Stored } from '#e2e/harness/records.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import type { Manifest } from '#e2e/scenarios/support.ts';
-import { addBusyboxImage } from './images.ts';
 import { quote } from '#install/ssh/shell.ts';
 import { defaultWireguardRange, isInRange } from '#model/network/wireguard.ts';
 import { installPorts } from '#model/install/installation.ts';
-import { bootMachines, type Machine, onAll, type Site } from './machine.ts';
-import { installPackage } from './packages.ts';
-import type { SystemName } from './systems.ts';
+import { createMachines, type Machine, onAll, type Site } from './machine.ts';
+import { installPrograms } from './packages.ts';
+import { bootSavedDisk } from './saved-disks.ts';
+import { chosenSystem, type SystemName } from './systems.ts';
 
 /** Tables of node-agent.toml, such as `{ policy: { logs: false } }`. Each setting replaces that of the file. */
 export type AgentSettings = Record<string, Record<string, unknown>>;
@@ -99,14 +100,8 @@ export interface InstalledCluster extends Stored, Site {
   explainFailure(test: TestContext | SuiteContext): Promise<void>;
 }
 
+const adminFile = '/etc/photoncloud/config.toml';
 const agentFile = '/etc/photoncloud/node-agent.toml';
-
-/** Installs the package, `node` and `busyboxImage` on a new machine. */
-export async function installPrograms(machine: Machine): Promise<void> {
-  await installPackage(machine);
-  await machine.must('ln /usr/lib/photoncloud/node /usr/local/bin/node');
-  await addBusyboxImage(machine);
-}
 
 /** Starts the agent of a machine that has joined with `--no-start`. */
 export async function startAgent(machine: Machine): Promise<void> {
@@ -115,37 +110,62 @@ export async function startAgent(machine: Machine): Promise<void> {
     systemctl enable --now photoncloud-agent`);
 }
 
+async function bootWithPrograms(machine: Machine): Promise<void> {
+  await machine.boot();
+  await installPrograms(machine);
+}
+
+/** Boots the first machine and runs `install`, whose output it returns. */
+async function installFirst(first: Machine, install: string, options: InstallOptions): Promise<string> {
+  const { hasTerminal, prepare, storeFlags } = options;
+  await bootWithPrograms(first);
+  if (storeFlags !== undefined) {
+    // `install` keeps these settings.
+    const flags = `--listen-client-url https://${first.ip}:2379 ${storeFlags}`;
+    await first.write('/etc/photoncloud/store.env', `FLAGS=${flags}\n`);
+  }
+  await prepare?.(first);
+  return first.must(hasTerminal ? `script --quiet --return --command ${quote(install)} /dev/null` : install);
+}
+
+/** Boots the first machine from a disk on which `install` has run, and returns what that has printed. */
+async function bootInstalledFirst(first: Machine, install: string, system: SystemName): Promise<string> {
+  const outputFile = '/var/log/install.out';
+  const run = async (): Promise<void> => {
+    await installPrograms(first);
+    await first.must(`${install} >${outputFile}`);
+    // Otherwise the next agent would wait to see whether the previous one renews its lease.
+    await first.must('systemctl stop photoncloud-controller photoncloud-agent');
+    await revokeLease(await personOf(first, 'root', adminFile), `liveness/${first.name}`);
+    // Without their agent, the sidecar and Caddy would delay the shutdown.
+    await first.must('systemctl kill --signal=KILL photoncloud-agent');
+  };
+  await bootSavedDisk(first, { system, key: install, run });
+
+  for (const port of [installPorts.controllerHealth, installPorts.agentHealth])
+    await first.waitFor(`port ${port} to report ready`, () => first.must(`curl -fsS 127.0.0.1:${port}/readyz`));
+  return first.must(`cat ${outputFile}; rm ${outputFile}`);
+}
+
 /** Boots the machines, installs the cluster, and waits until all nodes are active. Every machine has `busyboxImage`. */
-export async function installCluster({
-  name,
-  machines: setups = [{}],
-  storeFlags,
-  flags = '',
-  prepare,
-  system,
-  hasDefaultTimings = false,
-  hasTerminal = false,
-}: InstallOptions): Promise<InstalledCluster> {
+export async function installCluster(options: InstallOptions): Promise<InstalledCluster> {
+  const { name, machines: setups = [{}], flags = '', system = chosenSystem(), hasDefaultTimings = false } = options;
   const hostnames = setups.map((setup, at) => setup.name ?? `node-${at + 1}`);
-  const site = await bootMachines(name, hostnames, system);
+  const site = await createMachines(name, hostnames, system);
   const machine = (number: number): Machine =>
     site.machines[number - 1] ?? assert.fail(`the cluster has no machine ${number}`);
   const first = machine(1);
+  const [own, ...others] = setups;
+  const install = `photoncloud-ctl install --cluster prod ${flags} ${own.roles === 'ingress' ? '' : '--no-ingress'}`;
+  const isUsual = !flags && !options.storeFlags && !options.prepare && !options.hasTerminal;
   try {
-    await onAll(site.machines, installPrograms);
-    const [own, ...others] = setups;
-    // `install` keeps these settings.
-    if (storeFlags !== undefined)
-      await first.write(
-        '/etc/photoncloud/store.env',
-        `FLAGS=--listen-client-url https://${first.ip}:2379 ${storeFlags}\n`,
-      );
-    await prepare?.(first);
-    const install = `photoncloud-ctl install --cluster prod ${flags} ${own.roles === 'ingress' ? '' : '--no-ingress'}`;
-    const installOutput = await first.must(
-      hasTerminal ? `script --quiet --return --command ${quote(install)} /dev/null` : install,
-    );
-    const admin = await personOf(first, 'root', '/etc/photoncloud/config.toml');
+    let installOutput = '';
+    await onAll(site.machines, async (machine) => {
+      if (machine !== first) await bootWithPrograms(machine);
+      else if (isUsual) installOutput = await bootInstalledFirst(first, install, system);
+      else installOutput = await installFirst(first, install, options);
+    });
+    const admin = await personOf(first, 'root', adminFile);
     if (!hasDefaultTimings) await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
     if (own.labels !== undefined)
       await first.must(`photoncloud-ctl node label ${first.name} ${own.labels.replaceAll(',', ' ')}`);

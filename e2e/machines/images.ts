@@ -2,7 +2,7 @@
 // For a variant, build on the machine: machine.must('docker build -t localhost/mine:1 -', { input:
 // `FROM ${busyboxImage}\n…` }).
 import { dockerClient } from '#agent/drivers/docker/client.ts';
-import { execFile } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
@@ -13,7 +13,7 @@ import { ensureImages } from '#e2e/harness/images.ts';
 import { ensureDocker } from '#e2e/harness/dockerd.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { type Machine, onAll } from './machine.ts';
-import type { Shell } from './shell.ts';
+import { path, type Shell } from './shell.ts';
 
 /** Has all commands of busybox in /bin. By default it serves /www, with /healthz, on port 8080, and ends at SIGTERM. */
 export const busyboxImage = 'localhost/busybox:1';
@@ -80,9 +80,10 @@ export async function addDatabaseImages(machines: readonly Machine[], names: rea
         input: `FROM ${databaseImages[name]}\nSTOPSIGNAL SIGINT\n`,
       });
   }
-  if (others.length === 0) return;
-  const saved = await first.must(
-    `set -o pipefail; docker save ${names.map((name) => databaseImages[name]).join(' ')} | base64 -w0`,
-  );
-  await onAll(others, (machine) => machine.must('docker load', { input: Buffer.from(saved, 'base64') }));
+  const tags = names.map((name) => databaseImages[name]);
+  await onAll(others, (machine) => {
+    const [program = '', ...args] = first.commandLine(['docker', 'save', ...tags]);
+    const { stdout } = spawn(program, args, { env: { PATH: path }, stdio: ['ignore', 'pipe', 'inherit'] });
+    return machine.must('docker load', { input: stdout });
+  });
 }

@@ -11,11 +11,12 @@
 // with the test process.
 // Limits: all machines share the kernel, the clock and the page cache of the tests. So a power cut loses no written
 // data, and settings of the kernel are read-only, except those of the network.
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
+import { rename, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { promisify } from 'node:util';
 import { createCgroups, removeCgroups } from '#e2e/harness/cgroups.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { keptLogs } from '#e2e/harness/scratch.ts';
@@ -36,17 +37,23 @@ const script = (name: string): string => join(import.meta.dirname, `${name}.sh`)
 const journalLines = 60;
 
 /**
- * Boots new machines with these host names on a new network, at the addresses .11, .12 and so on. `name`: of the kept
- * logs.
+ * Creates machines with these host names on a new network, at the addresses .11, .12 and so on. They are off. `name`:
+ * of the kept logs.
  */
-export async function bootMachines<const Names extends readonly string[]>(
+export async function createMachines<const Names extends readonly string[]>(
   name: string,
   hostnames: Names,
   system: SystemName = chosenSystem(),
   create = (hardware: Hardware): Machine => new Machine(hardware),
 ): Promise<Site<Names>> {
+  const image = await findLayers(system);
   const net = await createNet();
   const machines: Machine[] = [];
+  for (const [at, hostname] of hostnames.entries()) {
+    const dir = await ownDirectory('machine');
+    machines.push(create({ name: hostname, net, last: 11 + at, system: systems[system], image, dir }));
+  }
+
   const stop = async (): Promise<void> => {
     mkdirSync(join(keptLogs, name), { recursive: true });
     for (const machine of machines.splice(0)) {
@@ -55,29 +62,24 @@ export async function bootMachines<const Names extends readonly string[]>(
     }
     await net.remove();
   };
+  const journalOf = async (machine: Machine): Promise<string> =>
+    `--- journal of ${machine.name}\n${await machine.journal(journalLines)}`;
+  const journals = async (): Promise<string> => (await Promise.all(machines.map(journalOf))).join('\n');
+  return { net, machines: [...machines] as Site<Names>['machines'], journals, stop };
+}
+
+/** Creates machines as `createMachines` does, and boots them. */
+export async function bootMachines<const Names extends readonly string[]>(
+  ...options: Parameters<typeof createMachines<Names>>
+): Promise<Site<Names>> {
+  const site = await createMachines(...options);
   try {
-    const image = await findLayers(system);
-    for (const [at, hostname] of hostnames.entries())
-      machines.push(
-        create({
-          name: hostname,
-          net,
-          last: 11 + at,
-          system: systems[system],
-          image,
-          dir: await ownDirectory('machine'),
-        }),
-      );
-    await onAll(machines, (machine) => machine.boot());
+    await onAll<Machine>(site.machines, (machine) => machine.boot());
   } catch (error) {
-    await stop();
+    await site.stop();
     throw error;
   }
-  const journals = async (): Promise<string> =>
-    (
-      await Promise.all(machines.map(async (one) => `--- journal of ${one.name}\n${await one.journal(journalLines)}`))
-    ).join('\n');
-  return { net, machines: [...machines] as Site<Names>['machines'], journals, stop };
+  return site;
 }
 
 /**
@@ -97,6 +99,12 @@ export async function removeMachine(dir: string): Promise<void> {
   // The directory's owner goes last, so that the next run continues an interrupted removal.
   await rm(join(dir, 'disk'), { recursive: true, force: true, maxRetries: 5 });
   await rm(dir, { recursive: true, force: true });
+}
+
+/** Unlike Node.js, cp keeps the hard links, devices and attributes in which overlayfs and Docker have their state. */
+async function copyDisk(from: string, to: string): Promise<void> {
+  await rm(to, { recursive: true, force: true });
+  await promisify(execFile)('cp', ['--archive', '--reflink=auto', from, to]);
 }
 
 export interface Hardware {
@@ -234,6 +242,19 @@ export class Machine extends Shell {
     await this.cutPower();
     await rm(this.disk, { recursive: true, force: true });
     await this.boot();
+  }
+
+  /** Copies the disk to a new directory, which is complete once it exists. The machine must be off. */
+  async saveDisk(directory: string): Promise<void> {
+    // A test that reads the journal expects only what happened in its own time.
+    await rm(join(this.disk, 'files/var/log/journal'), { recursive: true, force: true });
+    await copyDisk(this.disk, `${directory}.partial`);
+    await rename(`${directory}.partial`, directory);
+  }
+
+  /** Replaces the disk by a copy of a saved one. The machine must be off. */
+  loadDisk(directory: string): Promise<void> {
+    return copyDisk(directory, this.disk);
   }
 
   /** Pulls the cable. Commands of the test still run. */

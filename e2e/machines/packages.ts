@@ -8,6 +8,8 @@ import { formatVersion } from '#model/store/format.ts';
 import { packDeb } from '#package/formats.ts';
 import { buildRelease } from '#package/release.ts';
 import { version as ownVersion } from '#platform/version.ts';
+import { addBusyboxImage } from './images.ts';
+import type { Machine } from './machine.ts';
 import type { Shell } from './shell.ts';
 import { chosenSystem, findLayer } from './systems.ts';
 import { quote } from '#install/ssh/shell.ts';
@@ -53,13 +55,20 @@ async function findOrBuild(): Promise<string> {
 
 /** Copies a file of the tests to a machine. */
 export async function copyTo(machine: Shell, file: string, path: string): Promise<void> {
-  await machine.must(`cat >${path}`, { input: createReadStream(file) });
+  await machine.must(`cat >${path}`, { input: createReadStream(file, { highWaterMark: 2 ** 22 }) });
 }
 
 /** Installs the package of this checkout with dpkg. */
 export async function installPackage(machine: Shell): Promise<void> {
   await copyTo(machine, await ownDeb(), '/tmp/photoncloud.deb');
   await machine.must('dpkg --install /tmp/photoncloud.deb; rm /tmp/photoncloud.deb');
+}
+
+/** Installs the package, `node` and `busyboxImage` on a new machine. */
+export async function installPrograms(machine: Machine): Promise<void> {
+  await installPackage(machine);
+  await machine.must('ln /usr/lib/photoncloud/node /usr/local/bin/node');
+  await addBusyboxImage(machine);
 }
 
 /** Installs packages of Debian that machines lack by default. The first call on this machine downloads them. */

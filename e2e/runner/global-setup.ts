@@ -2,6 +2,8 @@
 // Each test file finds the engine through DOCKER_HOST. A file that runs alone starts its own engine.
 // REWORD=1 replaces all texts of reasons by random words, in the programs and in the tests, to prove that no program
 // parses them.
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Plugin } from 'esbuild';
 import { buildPrograms } from '#build.ts';
@@ -23,8 +25,16 @@ const rewordReasons: Plugin = {
 };
 
 export async function globalSetup(needsDocker: boolean): Promise<void> {
-  await buildPrograms(programDir, undefined, isReworded ? [rewordReasons] : []);
-  if (isReworded) process.env['NODE_OPTIONS'] = `--import=${import.meta.resolve('#model/testing/reword-reasons.ts')}`;
+  // Not with the flags of a make that has started the runner: its job slots are not passed on.
+  execFileSync('make', ['--silent', '--old-file=node_modules/.setup', 'build'], {
+    cwd: join(import.meta.dirname, '../..'),
+    env: { ...process.env, MAKEFLAGS: '' },
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
+  if (isReworded) {
+    await buildPrograms(programDir, undefined, [rewordReasons]);
+    process.env['NODE_OPTIONS'] = `--import=${import.meta.resolve('#model/testing/reword-reasons.ts')}`;
+  }
   if (!needsDocker) return;
   // Dozens of etcd and Docker processes share the processors: their idle threads would spin.
   process.env['GOMAXPROCS'] = '1';

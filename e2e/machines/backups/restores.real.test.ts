@@ -11,10 +11,11 @@ import { topics } from '#cli/help/topics.ts';
 import { installPorts } from '#model/install/installation.ts';
 import { quote } from '#install/ssh/shell.ts';
 import { clusterBackupOfNow } from '#e2e/machines/backups.ts';
-import { type InstalledCluster, installCluster, installPrograms, joinCommand } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, joinCommand } from '#e2e/machines/cluster.ts';
 import { addDatabaseImages, busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { postgresImage, postgresOf } from '#e2e/machines/moving.ts';
+import { installPrograms } from '#e2e/machines/packages.ts';
 
 let cluster: InstalledCluster;
 let first: Machine;

@@ -5,10 +5,11 @@ import { after, afterEach, before, test } from 'node:test';
 import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
 import type { Node } from '#model/core/generated.ts';
-import { installPrograms, joinCommand, personOf } from '#e2e/machines/cluster.ts';
+import { joinCommand, personOf } from '#e2e/machines/cluster.ts';
 import { busyboxImage, importBusybox } from '#e2e/machines/images.ts';
 import { LxcContainer, lxcSettings } from '#e2e/machines/lxc.ts';
 import { bootMachines, type Machine, type Site } from '#e2e/machines/machine.ts';
+import { installPrograms } from '#e2e/machines/packages.ts';
 
 const { nesting, tun, unprivileged } = lxcSettings;
 const wait = `--wait=${patienceMs / 1000}s`;

@@ -9,10 +9,10 @@ import { after, afterEach, before, test } from 'node:test';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { call, failures, type Manifest, serviceOf, steadyCalls } from '#e2e/scenarios/support.ts';
-import { type InstalledCluster, installCluster, installPrograms } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
-import { trustSsh } from '#e2e/machines/packages.ts';
+import { installPrograms, trustSsh } from '#e2e/machines/packages.ts';
 import { etcdProgram } from '#e2e/machines/systems.ts';
 
 let cluster: InstalledCluster;

@@ -7,10 +7,10 @@ import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { readRecord, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { serveMetadata } from '#e2e/machines/cloud.ts';
-import { installPrograms, joinCommand, type Operator, personOf } from '#e2e/machines/cluster.ts';
+import { joinCommand, type Operator, personOf } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { bootMachines, type Machine, onAll, type Site } from '#e2e/machines/machine.ts';
-import { trustSsh } from '#e2e/machines/packages.ts';
+import { installPrograms, trustSsh } from '#e2e/machines/packages.ts';
 
 const install = 'photoncloud-ctl install --cluster prod --no-ingress --allow-from 198.51.100.7/24';
 /** The store, the agent, and a port in the range of the sidecars. */

@@ -22,10 +22,11 @@ import {
   serviceOf,
   watchWrites,
 } from '#e2e/scenarios/support.ts';
-import { type InstalledCluster, installCluster, installPrograms, joinCommand } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, joinCommand } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import type { Running } from '#e2e/machines/shell.ts';
+import { installPrograms } from '#e2e/machines/packages.ts';
 
 const dataDir = '/var/lib/photoncloud';
 const appFile = '/opt/app.mjs';

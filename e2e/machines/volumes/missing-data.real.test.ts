@@ -7,10 +7,11 @@ import { revokeLease } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import type { Manifest } from '#e2e/scenarios/support.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
-import { type InstalledCluster, installCluster, installPrograms, joinCommand } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, joinCommand } from '#e2e/machines/cluster.ts';
 import { addDatabaseImages } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { containerOf, postgresData, postgresOf, sql } from '#e2e/machines/moving.ts';
+import { installPrograms } from '#e2e/machines/packages.ts';
 
 let cluster: InstalledCluster;
 let first: Machine;

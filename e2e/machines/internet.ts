@@ -1,19 +1,16 @@
-// What a new server finds on the internet: Debian's mirror, Docker Hub, Let's Encrypt and an S3 bucket, each under its
-// public name.
+// What a server finds on the internet: Debian's mirror, Docker Hub, Let's Encrypt and S3, each under its public name.
 // Guarantees: the server needs no setting of PhotonCloud to use them. It only trusts two more CAs, and has the names in
-// /etc/hosts.
-import { spawn } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+// /etc/hosts, even after a reboot.
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { databaseImages } from '#e2e/harness/database-images.ts';
-import type { Net } from '#e2e/harness/net.ts';
-import type { Scratch } from '#e2e/harness/scratch.ts';
+import { entering, inNet, type Net } from '#e2e/harness/net.ts';
+import { OpensslWorkshop, type Pair } from '#e2e/harness/openssl.ts';
+import { type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import { startAcme } from '#e2e/harness/servers/acme.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
 import { startS3 } from '#e2e/harness/servers/s3.ts';
 import { hubHost } from '#plan/images/reference.ts';
 import { addressOf } from '#registry/protocol.ts';
-import { addBusyboxImage, addDatabaseImages, busyboxImage } from './images.ts';
 import { type Machine, onAll } from './machine.ts';
 
 /** The host of the bucket `backups`, which accepts `s3Keys`. */
@@ -21,91 +18,109 @@ export const s3Host = 's3.example.com';
 /** Caddy's default. */
 const acmeHost = 'acme-v02.api.letsencrypt.org';
 const hubApi = addressOf(hubHost, false)?.host ?? '';
-const rootsFile = '/usr/local/share/ca-certificates/internet.crt';
+const publicNames = [hubApi, s3Host, acmeHost];
 
-export interface Internet {
+/** The CAs of a machine. Node.js brings its own list, so it needs this path in `NODE_EXTRA_CA_CERTS`. */
+export const rootsFile = '/usr/local/share/ca-certificates/internet.crt';
+
+export interface InternetOptions {
   net: Net;
   scratch: Scratch;
+  /** From `createPublicCertificate`. */
+  certificate: PublicCertificate;
   server: Machine;
-  /** Accepts HTTPS for the public names, and reaches `domain` as a client. */
-  other: Machine;
+  /** Further machines that use the public names and `domain`. */
+  clients?: readonly Machine[];
   /** Leads to the server. */
   domain: string;
+  /** S3 needs a program of e2e/conda.sh. */
+  hasS3?: boolean;
 }
 
-/**
- * Starts the servers, until the scratch directory closes. Docker Hub has `wordpress:6` and `mariadb:11`, built from
- * Debian's packages.
- */
-export async function startInternet({ net, scratch, server, other, domain }: Internet): Promise<void> {
+export interface Internet {
+  /** `HOST:PORT` of Docker Hub for the test process, without TLS. It has no images at first. */
+  registry: string;
+  /** The CA of the certificate that the server gets for `domain`. */
+  acmeRoot: string;
+}
+
+export interface PublicCertificate extends Pair {
+  root: string;
+}
+
+/** Creates the certificate of the public names. A machine must `trust` its root before PhotonCloud starts there. */
+export function createPublicCertificate(scratch: Scratch): PublicCertificate {
+  const openssl = new OpensslWorkshop();
+  scratch.onClose(() => openssl.close());
+  const ca = openssl.certificate(undefined, {
+    subject: '/CN=internet',
+    extensions: ['basicConstraints = critical, CA:true'],
+  });
+  const names = publicNames.map((name) => `DNS:${name}`).join(', ');
+  return { ...openssl.certificate(ca, { extensions: [`subjectAltName = ${names}`] }), root: ca.certPem };
+}
+
+/** Adds a CA for the programs that start on the machine from now on. */
+export async function trust(machine: Machine, root: string): Promise<void> {
+  const variable = `NODE_EXTRA_CA_CERTS=${rootsFile}`;
+  await machine.must(`tee --append ${rootsFile} /etc/ssl/certs/ca-certificates.crt`, { input: root });
+  await machine.write('/etc/systemd/system.conf.d/internet.conf', `[Manager]\nDefaultEnvironment=${variable}\n`);
+  await machine.must(`systemctl set-environment ${variable}`);
+}
+
+/** Starts the servers, until the scratch directory closes. */
+export async function startInternet(options: InternetOptions): Promise<Internet> {
+  const { net, scratch, server, clients = [], domain, hasS3 = false } = options;
   const acme = await startAcme(scratch, server.ip, undefined, net.gateway);
   const registry = await startRegistry(scratch, 'hub', undefined, undefined, net.gateway);
-  const s3 = await startS3(net.gateway);
-  scratch.onClose(() => s3.stop());
-  await other.write(
-    '/srv/Caddyfile',
-    `{
-      local_certs
-      skip_install_trust
-      storage file_system /srv/caddy
-    }
-    ${hubApi} {
-      reverse_proxy ${registry}
-    }
-    ${s3Host} {
-      reverse_proxy ${new URL(s3.location).host}
-    }
-    ${acmeHost} {
-      rewrite /directory /dir
+  const sites: Record<string, string> = {
+    [hubApi]: `reverse_proxy ${registry}`,
+    [acmeHost]: `rewrite /directory /dir
       reverse_proxy ${new URL(acme.directory).origin} {
         header_up Host {host}
         transport http {
           tls_insecure_skip_verify
         }
-      }
-    }`,
-  );
-  await other.must('systemd-run --service-type=notify --setenv=HOME=/root caddy run --config /srv/Caddyfile');
-  const root = await other.waitFor('the CA of the public names', () =>
-    other.read('/srv/caddy/pki/authorities/local/root.crt'),
-  );
-  await onAll([server, other], async (machine) => {
-    await machine.write(rootsFile, root + acme.root);
-    await machine.must('cat >>/etc/hosts', {
-      input: `${other.ip} ${hubApi} ${s3Host} ${acmeHost}\n${server.ip} ${domain}\n`,
-    });
-    // Node.js brings its own list of the public CAs.
-    await machine.must(
-      `cat ${rootsFile} >>/etc/ssl/certs/ca-certificates.crt; systemctl set-environment NODE_EXTRA_CA_CERTS=${rootsFile}`,
-    );
+      }`,
+  };
+  if (hasS3) {
+    const s3 = await startS3(net.gateway);
+    scratch.onClose(() => s3.stop());
+    sites[s3Host] = `reverse_proxy ${new URL(s3.location).host}`;
+  }
+
+  const proxyIp = await startProxy(options, sites);
+  await onAll([server, ...clients], async (machine) => {
+    await trust(machine, acme.root);
+    await machine.must('cat >>/etc/hosts', { input: `${proxyIp} ${publicNames.join(' ')}\n${server.ip} ${domain}\n` });
   });
-  await pushImages(other);
+  return { registry, acmeRoot: acme.root };
 }
 
-async function pushImages(machine: Machine): Promise<void> {
-  const servers = join(import.meta.dirname, 'compose/servers');
-  await machine.must('systemctl restart docker');
-  await addBusyboxImage(machine);
-  await addDatabaseImages([machine], ['mariadb']);
-  await machine.write('/srv/image/entrypoint', readFileSync(join(servers, 'entrypoint')), 0o755);
-  const [stage = ''] =
-    /(?<=^FROM base AS wordpress\n).*?\n\n/ms.exec(readFileSync(join(servers, 'Dockerfile'), 'utf8')) ?? [];
-  await machine.write(
-    '/srv/image/Dockerfile',
-    `FROM ${busyboxImage}\nADD files.tar /\nCOPY entrypoint /bin/\n${stage}`,
-  );
-  const files = spawn(join(servers, 'files.sh'), ['wordpress', 'php8.2-cli', 'php8.2-mysql', 'tzdata'], {
-    stdio: ['ignore', 'pipe', 'inherit'],
+/** Serves HTTPS for the public names on a new host, and returns its address. `sites`: Caddy's directives by name. */
+async function startProxy(
+  { net, scratch, certificate }: InternetOptions,
+  sites: Record<string, string>,
+): Promise<string> {
+  const { ip, netns } = await net.addHost('internet', 2);
+  const tls = `tls ${certificate.certFile} ${certificate.keyFile}`;
+  const blocks = Object.entries(sites).map(([name, directives]) => `${name} {\n${tls}\n${directives}\n}\n`);
+  const config = join(scratch.dir, 'Caddyfile');
+  writeFileSync(config, blocks.join(''));
+
+  const [enter, where] = entering(netns);
+  startProgram(scratch, {
+    name: 'internet',
+    command: enter,
+    args: [where, 'caddy', 'run', '--config', config],
+    env: { XDG_CONFIG_HOME: scratch.dir, XDG_DATA_HOME: scratch.dir },
+    logFile: join(scratch.dir, 'internet.log'),
   });
-  await machine.must('cat >/srv/image/files.tar', { input: files.stdout });
-  await machine.must(`docker build --quiet --tag wordpress:6 /srv/image; docker tag ${databaseImages.mariadb} mariadb:11
-    docker push --quiet wordpress:6; docker push --quiet mariadb:11`);
+  await waitFor('the proxy of the public names', () => inNet(netns, 'ss', '-Hltn', 'sport = 443'));
+  return ip;
 }
 
-/**
- * Removes Docker, Caddy and the other programs that PhotonCloud uses. The machine's only apt source then has their
- * packages.
- */
+/** Removes Docker, Caddy and the other programs that PhotonCloud uses. The machine's only apt source then has their packages. */
 export async function emptyServer(server: Machine): Promise<void> {
   await server.must(`systemctl stop docker.socket docker containerd; rm /etc/docker/daemon.json; systemctl unmask caddy
     names=$(dpkg-query --show --showformat '\${db:Status-Abbrev}\${Package}\\n' | sed -n 's/^ii //p' |

@@ -14,11 +14,12 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { after, afterEach, before, test } from 'node:test';
 import { stripVTControlCharacters } from 'node:util';
+import { pushImages } from '#e2e/apps/images.ts';
 import { createScratch, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
 import { s3Keys } from '#e2e/harness/servers/s3.ts';
 import { quote } from '#install/ssh/shell.ts';
 import { version } from '#platform/version.ts';
-import { emptyServer, startInternet } from '#e2e/machines/internet.ts';
+import { createPublicCertificate, emptyServer, startInternet, trust } from '#e2e/machines/internet.ts';
 import { bootMachines, type Machine, type Site } from '#e2e/machines/machine.ts';
 import { copyTo, ownDeb, trustSsh } from '#e2e/machines/packages.ts';
 
@@ -58,7 +59,18 @@ before(async () => {
   await server.write(`/etc/sudoers.d/${user}`, `${user} ALL=(ALL) NOPASSWD: ALL\n`, 0o440);
   await trustSsh(laptop, [server], { user, as: user });
   scratch = await createScratch('tutorial');
-  await Promise.all([emptyServer(server), startInternet({ net: site.net, scratch, server, other: laptop, domain })]);
+  const certificate = createPublicCertificate(scratch);
+  await trust(server, certificate.root);
+  const internet = await startInternet({
+    net: site.net,
+    scratch,
+    certificate,
+    server,
+    clients: [laptop],
+    domain,
+    hasS3: true,
+  });
+  await Promise.all([emptyServer(server), pushImages(internet.registry, ['wordpress:6', 'mariadb:11'])]);
 });
 afterEach(async (t) => {
   if ('passed' in t && !t.passed) process.stderr.write(`${await server.journal(60)}\n`);

@@ -1,0 +1,86 @@
+// A user's browser: curl on a host of the test network, with cookies of its own.
+// Guarantees: each request goes to the domain by HTTPS, and checks its certificate.
+import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
+import { join } from 'node:path';
+import { run } from '#e2e/harness/cluster.ts';
+import { entering } from '#e2e/harness/net.ts';
+import type { Scratch } from '#e2e/harness/scratch.ts';
+
+/** What the clients of an app share. */
+export interface Laptop {
+  /** The network namespace in which they run. */
+  netns: string;
+  scratch: Scratch;
+  domain: string;
+  /** The address of the domain. */
+  serverIp: string;
+  /** The CA of the domain's certificate. */
+  caFile: string;
+}
+
+export interface Reply {
+  /** The HTTP status, such as `503`. Without a complete response, the cause, such as `no connection`. */
+  status: string;
+  body: string;
+}
+
+/** By the exit code of curl. */
+const causes: Record<number, string> = {
+  7: 'no connection',
+  28: 'timeout',
+  35: 'TLS error',
+  60: 'invalid certificate',
+};
+
+export class Browser {
+  readonly origin: string;
+  readonly #laptop: Laptop;
+  readonly #cookieFile: string;
+
+  constructor(laptop: Laptop) {
+    this.origin = `https://${laptop.domain}`;
+    this.#laptop = laptop;
+    this.#cookieFile = join(laptop.scratch.dir, `${randomUUID()}.cookies`);
+  }
+
+  /** Sends one request, with any result. `flags`: those of curl. */
+  async request(path: string, ...flags: string[]): Promise<Reply> {
+    const { netns, domain, serverIp, caFile } = this.#laptop;
+    const [enter, where] = entering(netns);
+    const { code, stdout, stderr } = await run(enter, [
+      where,
+      ...['curl', '--disable', '--silent', '--noproxy', '*', '--write-out', '%{stderr}%{http_code}'],
+      ...['--resolve', `${domain}:443:${serverIp}`, '--cacert', caFile],
+      ...['--cookie', this.#cookieFile, '--cookie-jar', this.#cookieFile],
+      ...['--connect-timeout', '10', '--max-time', '120'],
+      ...flags,
+      this.origin + path,
+    ]);
+    if (code !== 0) return { status: causes[code] ?? `error ${code} of curl`, body: '' };
+    return { status: stderr, body: stdout };
+  }
+
+  /** Follows redirects, and returns the body. Rejects unless the request succeeds. */
+  async open(path: string, ...flags: string[]): Promise<string> {
+    const { status, body } = await this.request(path, '--location', ...flags);
+    assert.match(status, /^2\d\d$/, `could not open ${path}: ${status}\n${body.slice(0, 2000)}`);
+    return body;
+  }
+
+  /** Submits a form, and returns the next page. */
+  submit(path: string, fields: Record<string, string>): Promise<string> {
+    const flags = Object.entries(fields).flatMap(([name, value]) => ['--data-urlencode', `${name}=${value}`]);
+    return this.open(path, ...flags);
+  }
+
+  /** Posts JSON, and returns the body of the response. */
+  post(path: string, body: object, ...flags: string[]): Promise<string> {
+    return this.open(path, '--header', 'Content-Type: application/json', '--data-raw', JSON.stringify(body), ...flags);
+  }
+}
+
+/** Returns the first group of a pattern in a page. Throws if the page does not match. */
+export function extract(page: string, pattern: RegExp): string {
+  return pattern.exec(page)?.[1] ?? assert.fail(`could not find ${pattern} in this page:\n${page.slice(0, 2000)}`);
+}

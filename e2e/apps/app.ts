@@ -5,6 +5,8 @@ import type { Browser } from './browser.ts';
 export interface App {
   /** Of the stack, and of the folder with compose.yaml and the other files of the user. */
   name: string;
+  /** Flags without which `stack deploy` refuses the compose file. */
+  deployFlags?: string[];
   /** The service that has the domain, and its image after the update. */
   update: { service: string; image: string };
   /** The path of a page that shows all notes, and flags of curl. The visitor keeps requesting it. */

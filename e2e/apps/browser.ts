@@ -47,16 +47,14 @@ export class Browser {
   /** Sends one request, with any result. `flags`: those of curl. */
   async request(path: string, ...flags: string[]): Promise<Reply> {
     const { netns, domain, serverIp, caFile } = this.#laptop;
+    const curl = ['curl', '--disable', '--silent', '--write-out', '%{stderr}%{http_code}'];
+    const server = ['--noproxy', '*', '--resolve', `${domain}:443:${serverIp}`, '--cacert', caFile];
+    const cookies = ['--cookie', this.#cookieFile, '--cookie-jar', this.#cookieFile];
+    const timeouts = ['--connect-timeout', '10', '--max-time', '120'];
+    const command = [...curl, ...server, ...cookies, ...timeouts, ...flags, this.origin + path];
+
     const [enter, where] = entering(netns);
-    const { code, stdout, stderr } = await run(enter, [
-      where,
-      ...['curl', '--disable', '--silent', '--noproxy', '*', '--write-out', '%{stderr}%{http_code}'],
-      ...['--resolve', `${domain}:443:${serverIp}`, '--cacert', caFile],
-      ...['--cookie', this.#cookieFile, '--cookie-jar', this.#cookieFile],
-      ...['--connect-timeout', '10', '--max-time', '120'],
-      ...flags,
-      this.origin + path,
-    ]);
+    const { code, stdout, stderr } = await run(enter, [where, ...command]);
     if (code !== 0) return { status: causes[code] ?? `error ${code} of curl`, body: '' };
     return { status: stderr, body: stdout };
   }

@@ -55,7 +55,7 @@ export function testStory(app: App): void {
   });
 
   for (const step of steps) {
-    test(step.name, async (t) => {
+    void test(step.name, async (t) => {
       // Otherwise each later step would wait for its timeout.
       if (failedStep !== undefined) return t.skip(`an earlier step failed: ${failedStep}`);
       failedStep = step.name;
@@ -84,7 +84,7 @@ async function runStep(story: Story, step: Step, t: TestContext): Promise<void> 
 }
 
 async function deploy(story: Story, t: TestContext): Promise<void> {
-  await story.ctl('stack', 'deploy', story.app.name, '--wait');
+  await deployStack(story);
 
   // Without a health check, `--wait` can return before the app works.
   const browser = new Browser(story.laptop);
@@ -124,11 +124,11 @@ async function update(story: Story): Promise<void> {
 
   const file = `${projectDir}/compose.yaml`;
   await server.write(file, (await server.read(file)).replace(previousImage, app.update.image));
-  await story.ctl('stack', 'deploy', app.name, '--wait');
+  await deployStack(story);
 
   const session = await assertIntact(story);
   assert.notEqual(await session.version(), previousVersion);
-  // The old and the new version each write a part of the backup.
+  // The new version must accept a write too.
   await write(story, 'updated');
 }
 
@@ -144,7 +144,7 @@ async function backUp(story: Story): Promise<void> {
 }
 
 async function destroy(story: Story): Promise<void> {
-  const { app, compose, server, visitor } = story;
+  const { app, compose, visitor } = story;
   assert.notEqual(await findFilesWithNotes(story), '', 'the search must find the data while it exists');
 
   await story.ctl('stack', 'delete', app.name, '--yes', '--wait');
@@ -161,16 +161,16 @@ async function destroy(story: Story): Promise<void> {
 
 /** Follows "Restore a service that you have deleted" in docs/guides/restore.md. */
 async function restore(story: Story): Promise<void> {
-  const { app, compose, projectDir, server, visitor } = story;
+  const { compose, projectDir, server, visitor } = story;
   const backup = story.backup ?? assert.fail('no step has made a backup');
   story.notes = backup.notes;
   visitor.expect(story.notes);
 
   const stopped = Object.keys(compose.services).map((service) => [service, { deploy: { replicas: 0 } }]);
   await server.write(`${projectDir}/stopped.yaml`, stringify({ services: Object.fromEntries(stopped) }));
-  await story.ctl('stack', 'deploy', app.name, '-f', 'compose.yaml', '-f', 'stopped.yaml', '--wait');
+  await deployStack(story, '-f', 'compose.yaml', '-f', 'stopped.yaml');
   for (const [service, id] of backup.ids) await story.ctl('backup', 'restore', service, id, '--yes');
-  await story.ctl('stack', 'deploy', app.name, '-f', 'compose.yaml', '--wait');
+  await deployStack(story, '-f', 'compose.yaml');
 
   await assertIntact(story);
 }
@@ -178,6 +178,11 @@ async function restore(story: Story): Promise<void> {
 async function reboot(story: Story): Promise<void> {
   await story.server.reboot();
   await assertIntact(story);
+}
+
+async function deployStack(story: Story, ...flags: string[]): Promise<void> {
+  const { name, deployFlags = [] } = story.app;
+  await story.ctl('stack', 'deploy', name, '--wait', ...deployFlags, ...flags);
 }
 
 /** Logs in with a new browser, so that no cookie replaces the stored password. */

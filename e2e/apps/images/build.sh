@@ -70,7 +70,6 @@ build() {
   ln -s usr/{bin,sbin,lib,lib64} .
   ln -s ../run var/run
   add_user root 0 /root
-  add_user nobody 65534 /
 
   source "$recipe/recipe.sh"
 

@@ -109,7 +109,7 @@ setup-all: setup-real ## Also build the other systems of booted machines, and wh
 	@e2e/machines/apt.sh >/dev/null
 	@e2e/victoria-logs.sh >/dev/null
 
-test-all: setup-all ## Run the checks and all tests that have not passed on this tree, as root. Needs micromamba
+test-all: setup-all ## Run the checks and all tiers except test-vm and soak, for hours, as root. Needs micromamba
 	node e2e/run-all.ts all
 
 test-failed: setup-all ## Run what has failed or is missing since the latest `make test-all` began, even after further commits

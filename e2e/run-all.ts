@@ -1,62 +1,54 @@
-// node e2e/run-all.ts all|failed|status: runs the checks and those tests of a whole run that are left, and prints its
-// summary.
-// `all` leaves out what has passed on this tree, `failed` what has passed since the latest `all` began. `status` runs
-// nothing.
+// node e2e/run-all.ts all|failed|status: `all` begins a whole run, and `failed` continues it with the checks and the
+// files that have failed or have not run. Each prints the summary of the run; `status` does only that.
 // Guarantees: a failed step does not stop the next one. Exits 0 only if the record has a pass for each file.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { checks, leftOf, settingsOf, sinceStart, summaryOf, type Task } from './runner/progress.ts';
+import { findLeft, settingsOf, summarize } from './runner/progress.ts';
 import { TestRecord } from './runner/record.ts';
 import { filesOf } from './runner/tiers.ts';
 
 const root = join(import.meta.dirname, '..');
-const record = new TestRecord(root);
 const settings = settingsOf(process.env);
+const record = new TestRecord(root, settings);
 const tiers = ['fast', 'integration', 'real', 'apps'];
-const tasksOf = (tier: string): Task[] => filesOf([tier], root).map((file) => ({ file, settings }));
-const checkTask = { file: checks, settings };
+/** The record has the checks under this name, as if they were a file. */
+const checks = 'make check';
 
 function run(command: string, args: readonly string[]): boolean {
   return spawnSync(command, args, { cwd: root, stdio: 'inherit' }).status === 0;
 }
 
-function runChecks(): void {
-  const [tree, since] = [record.workingTree(), performance.now()];
+/** The checks always run, because any fix can break them. */
+function runWhatIsLeft(): void {
+  const sinceMs = performance.now();
   const passed = run('make', ['--no-print-directory', 'check']);
-  const seconds = (performance.now() - since) / 1000;
-  record.add(tree, {
-    name: checks,
-    files: [checks],
-    settings,
-    passed,
-    seconds,
-    hasTreeChanged: record.workingTree() !== tree,
-  });
+  record.add({ name: checks, files: [checks], passed, seconds: (performance.now() - sinceMs) / 1000 });
+
+  for (const tier of tiers) {
+    const left = findLeft(filesOf([tier], root), record.outcomes());
+    if (left.length > 0) run(process.execPath, ['e2e/run.ts', ...left]);
+  }
 }
 
 function main(mode: string | undefined): number {
-  if ((mode !== 'all' && mode !== 'failed' && mode !== 'status') || (mode !== 'status' && process.getuid?.() !== 0)) {
+  const runsTests = mode === 'all' || mode === 'failed';
+  if (runsTests ? process.getuid?.() !== 0 : mode !== 'status') {
     process.stderr.write('usage: make test-status, or as root: make test-all, make test-failed\n');
     return 2;
   }
-  if (mode === 'all') record.add(record.workingTree(), { start: settings });
-  const trees = sinceStart(record.history().trees, settings);
-  if (trees.length === 0) {
+
+  if (mode === 'all') record.begin();
+  if (!record.hasBegun()) {
     const command = `${settings} make test-all`.trim();
     process.stderr.write(`no whole run has begun in this clone. Start one with: ${command}\n`);
     return 1;
   }
-  if (mode !== 'status') {
-    if (leftOf([checkTask], trees, mode).length > 0) runChecks();
-    for (const tier of tiers) {
-      const files = leftOf(tasksOf(tier), trees, mode).map(({ file }) => file);
-      if (files.length > 0) run(process.execPath, ['e2e/run.ts', ...files]);
-    }
-  }
-  const end = record.history();
-  const [tasks, counted] = [[checkTask, ...tiers.flatMap(tasksOf)], sinceStart(end.trees, settings)];
-  process.stdout.write(`\n${settings && `with ${settings}:\n`}${summaryOf(tasks, counted, end.isCommitted)}\n`);
-  return leftOf(tasks, counted, 'failed').length === 0 ? 0 : 1;
+  if (runsTests) runWhatIsLeft();
+
+  const files = [checks, ...filesOf(tiers, root)];
+  const outcomes = record.outcomes();
+  process.stdout.write(`\n${settings && `with ${settings}:\n`}${summarize(files, outcomes)}\n`);
+  return findLeft(files, outcomes).length === 0 ? 0 : 1;
 }
 
 process.exitCode = main(process.argv[2]);

@@ -3,7 +3,7 @@
 // their names at the end. As root, it records each result for run-all.ts. Exits 2 if a name has no test file.
 // Starts more files at the same time while processors are idle: tests wait a lot.
 import { type ChildProcess, spawn } from 'node:child_process';
-import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -162,18 +162,9 @@ function watchProcessors(): () => boolean {
   };
 }
 
-type SaveResult = (group: Group, result: Result) => void;
-
-/** Returns a function that records results for the working tree as it is now. Only root in a clone has a record. */
-function startRecording(): SaveResult {
-  if (!isRoot || !existsSync(join(root, '.git'))) return () => undefined;
-  const record = new TestRecord(root);
-  const [tree, settings] = [record.workingTree(), settingsOf(process.env)];
-  return ({ name, files }, { passed, seconds }) =>
-    record.add(tree, { name, files, settings, passed, seconds, hasTreeChanged: record.workingTree() !== tree });
-}
-
-async function runAll(groups: readonly Group[], save: SaveResult): Promise<Result[]> {
+async function runAll(groups: readonly Group[]): Promise<Result[]> {
+  // Only root can write to it.
+  const record = isRoot ? new TestRecord(root, settingsOf(process.env)) : undefined;
   const results: Result[] = [];
   const real = { ...process.env, NODE_COMPILE_CACHE: join(work, 'compiled') };
   const hermetic = groups.every(({ name }) => needsRealParts(name))
@@ -181,7 +172,7 @@ async function runAll(groups: readonly Group[], save: SaveResult): Promise<Resul
     : { ...real, PATH: hermeticPath(join(work, 'refused')) };
   const run = async (group: Group): Promise<void> => {
     const result = await runGroup(group, needsRealParts(group.name) ? real : hermetic);
-    save(group, result);
+    record?.add({ name: group.name, files: group.files, passed: result.passed, seconds: result.seconds });
     results.push(result);
     report(result, `${results.length}/${groups.length}`);
   };
@@ -252,15 +243,11 @@ async function main(): Promise<void> {
   const files = filesOrExit();
   // Many systems give users the umask 002, and the agent distrusts a directory to which a group can write.
   process.umask(0o022);
-  const save = startRecording();
   mkdirSync(join(work, 'tests'), { recursive: true });
   const before = processorTimes();
   guardChildren();
   await globalSetup(files.some((file) => needsRealParts(file) && !hasOwnMachines(file)));
-  const results = await runAll(
-    groupsOf(files, (file) => readFileSync(join(root, file), 'utf8')),
-    save,
-  );
+  const results = await runAll(groupsOf(files, (file) => readFileSync(join(root, file), 'utf8')));
   await globalTeardown();
   const failed = results.filter(({ passed }) => !passed);
   const tests = results.reduce((sum, { output }) => sum + countOf(output, 'pass'), 0);

@@ -1,42 +1,48 @@
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { appendFileSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
+import type { Outcome } from './progress.ts';
 import { TestRecord } from './record.ts';
 
-test('an entry belongs to the content of its tree, and stays in the history after any change', (t) => {
+const pass = (name: string): Outcome => ({ name, files: [name], passed: true, seconds: 1 });
+
+function createDirectory(t: TestContext): string {
   const dir = mkdtempSync(join(tmpdir(), 'photoncloud-record-'));
   t.after(() => rmSync(dir, { recursive: true }));
-  const [clone, kept] = [join(dir, 'clone'), join(dir, 'kept')];
-  const env = { PATH: process.env['PATH'] };
-  const shell = (line: string): string => execFileSync('sh', ['-ec', line], { cwd: dir, env, encoding: 'utf8' });
-  const commit = (): string =>
-    shell('cd clone; git add -A; git -c user.name=test -c user.email=test@example.com commit -qm next');
-  const record = new TestRecord(clone, kept);
-  const seen = (from = record): string => {
-    const { trees, isCommitted } = from.history();
-    return `${isCommitted ? 'clean' : 'dirty'} ${trees.map(({ starts }) => starts.join('+') || '-').join(' ')}`;
-  };
-  shell('git init -q clone; echo ignored >clone/.gitignore');
-  commit();
-  record.add(record.workingTree(), { start: 'first' });
-  writeFileSync(join(clone, 'ignored'), '');
-  assert.equal(seen(), 'clean first');
+  return dir;
+}
 
-  writeFileSync(join(clone, 'new'), 'one');
-  appendFileSync(join(kept, readdirSync(kept)[0] ?? ''), '\n{"tree":"cut by a cra');
-  record.add(record.workingTree(), { start: 'second' });
-  assert.equal(seen(), 'dirty second first');
-  assert.equal(shell('git -C clone status --short'), '?? new\n');
-  writeFileSync(join(clone, 'new'), 'two');
-  assert.equal(seen(), 'dirty - second first');
+test('only the results since the latest whole run began count', (t) => {
+  const record = new TestRecord('/clone', '', createDirectory(t));
+  record.add(pass('before'));
+  assert.equal(record.hasBegun(), false);
 
-  writeFileSync(join(clone, 'new'), 'one');
-  commit();
-  assert.equal(seen(), 'clean second first');
-  shell('git clone -q clone other; git -C clone reset -q --hard HEAD~');
-  assert.equal(seen(), 'clean - second first');
-  assert.equal(seen(new TestRecord(join(dir, 'other'), kept)), 'clean -');
+  record.begin();
+  record.add(pass('first'));
+  record.begin();
+  record.add(pass('second'));
+  assert.deepEqual(record.outcomes(), [pass('second')]);
+});
+
+test('a line that a crash has cut hides no other result', (t) => {
+  const dir = createDirectory(t);
+  const record = new TestRecord('/clone', '', dir);
+  record.begin();
+  record.add(pass('first'));
+  appendFileSync(join(dir, readdirSync(dir)[0] ?? ''), '\n{"name":"cut by a cra');
+  record.add(pass('second'));
+  assert.deepEqual(record.outcomes(), [pass('first'), pass('second')]);
+});
+
+test('a result of another clone, or with other settings, does not count', (t) => {
+  const dir = createDirectory(t);
+  const record = new TestRecord('/clone', '', dir);
+  record.begin();
+  for (const other of [new TestRecord('/other', '', dir), new TestRecord('/clone', 'REWORD=1', dir)]) {
+    other.begin();
+    other.add(pass('other'));
+  }
+  assert.deepEqual(record.outcomes(), []);
 });

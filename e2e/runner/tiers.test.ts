@@ -37,7 +37,7 @@ for (const [names, expected] of [
   [['vm'], [vm]],
 ] as const) {
   test(`${names.join(' ')} names ${expected.join(' and ')}`, () => {
-    assert.deepEqual(filesOf(names, root), expected.toSorted());
+    assert.deepEqual(filesOf(names, root), Array.from<string>(expected).sort());
   });
 }
 
@@ -77,7 +77,7 @@ test('a mistyped subject is refused, even beside a known one', () => {
 });
 
 test('the shards together have each file once', () => {
-  const files = [...'abcdefg'];
+  const files = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
   assert.deepEqual(['1/3', '2/3', '3/3'].flatMap((shard) => selectShard(files, shard)).sort(), files);
   for (const shard of ['0/3', '4/3', '1', '1/0', '8/9']) assert.throws(() => selectShard(files, shard), /shard/);
 });

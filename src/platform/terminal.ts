@@ -19,8 +19,8 @@ const colours = { good: 'green', warn: 'yellow', bad: 'red', dim: 'gray' } as co
 
 /** Escapes control characters. */
 export function visible(text: string): string {
-  // oxlint-disable-next-line no-control-regex -- control characters are what this is about
   return text.replaceAll(
+    // oxlint-disable-next-line no-control-regex -- control characters are what this is about
     /[\u0000-\u001f\u007f-\u009f\u2028\u2029]/g,
     (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );

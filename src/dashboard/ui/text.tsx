@@ -136,10 +136,12 @@ export function Paragraph({ className, ...sentence }: SentenceProps & { classNam
 
 /** Without the sequences that colour a terminal, and without characters that hide or reorder text. */
 export function printable(text: string): string {
-  // oxlint-disable-next-line no-control-regex
-  return text
-    .replaceAll(/\u001b\[[0-9;?]*[ -/]*[@-~]|\r$/gm, '')
-    .replaceAll(/[^\P{Cc}\t\n]|\p{Bidi_Control}/gu, '\ufffd');
+  return (
+    text
+      // oxlint-disable-next-line no-control-regex
+      .replaceAll(/\u001b\[[0-9;?]*[ -/]*[@-~]|\r$/gm, '')
+      .replaceAll(/[^\P{Cc}\t\n]|\p{Bidi_Control}/gu, '\ufffd')
+  );
 }
 
 /** What a program wrote. */

@@ -1,5 +1,4 @@
 // Miniflux with PostgreSQL. A note is a category of feeds. The update migrates the database.
-// It needs only Debian's packages.
 import { account } from './app.ts';
 import { extract } from './browser.ts';
 import { testStory } from './story.ts';

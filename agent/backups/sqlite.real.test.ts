@@ -1,5 +1,5 @@
-// The scripts for SQLite in their sandbox, with this machine's sqlite3. e2e/machines/backups/dumps.real.test.ts has a whole
-// backup.
+// The scripts for SQLite in their sandbox, with this machine's sqlite3. e2e/machines/backups/dumps.real.test.ts has a
+// whole backup.
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -120,7 +120,10 @@ async function startProxy(
   return ip;
 }
 
-/** Removes Docker, Caddy and the other programs that PhotonCloud uses. The machine's only apt source then has their packages. */
+/**
+ * Removes Docker, Caddy and the other programs that PhotonCloud uses. The machine's only apt source then has their
+ * packages.
+ */
 export async function emptyServer(server: Machine): Promise<void> {
   await server.must(`systemctl stop docker.socket docker containerd; rm /etc/docker/daemon.json; systemctl unmask caddy
     names=$(dpkg-query --show --showformat '\${db:Status-Abbrev}\${Package}\\n' | sed -n 's/^ii //p' |

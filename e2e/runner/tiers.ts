@@ -1,6 +1,6 @@
 // Decides which test files each target of make runs. Only the path of a file counts, as docs/testing.md describes it.
-// Guarantees: each file is in exactly one of the tiers fast, integration, real, apps and vm. Smoke tests are also in one
-// of those.
+// Guarantees: each file is in exactly one of the tiers fast, integration, real, apps and vm. Smoke tests are also in
+// one of those.
 import { globSync, statSync } from 'node:fs';
 import { basename, dirname, relative, resolve } from 'node:path';
 import { needsRealParts } from '#e2e/harness/real-parts.ts';

@@ -1,5 +1,5 @@
-// What a container of a real engine gets if a path changes while it starts. e2e/machines/attacks/grants/paths.real.test.ts has
-// whole attacks.
+// What a container of a real engine gets if a path changes while it starts.
+// e2e/machines/attacks/grants/paths.real.test.ts has whole attacks.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import {

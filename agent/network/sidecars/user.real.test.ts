@@ -1,5 +1,5 @@
-// Needs root, to try programs as another user. e2e/scenarios/security/network/sidecar-user.real.test.ts tests the sidecar
-// itself.
+// Needs root, to try programs as another user. e2e/scenarios/security/network/sidecar-user.real.test.ts tests the
+// sidecar itself.
 import assert from 'node:assert/strict';
 import { chmodSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

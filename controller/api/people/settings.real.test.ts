@@ -1,5 +1,5 @@
-// The dashboard's forms for databases, settings and new nodes, in Chromium. e2e/machines/databases/dashboard.real.test.ts
-// has real data.
+// The dashboard's forms for databases, settings and new nodes, in Chromium.
+// e2e/machines/databases/dashboard.real.test.ts has real data.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { Page } from 'playwright-core';

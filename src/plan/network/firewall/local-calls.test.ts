@@ -1,4 +1,5 @@
-// agent/network/firewall/calls.real.test.ts and e2e/machines/network/local-calls.real.test.ts test the rules with packets.
+// agent/network/firewall/calls.real.test.ts and e2e/machines/network/local-calls.real.test.ts test the rules with
+// packets.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Assignment, MTLSPolicy, ServiceInstance } from '#model/core/generated.ts';

@@ -1,5 +1,5 @@
-// The conformance suite on the Podman of this machine. e2e/machines/drivers/podman-driver.real.test.ts runs it on a booted one,
-// with its images.
+// The conformance suite on the Podman of this machine. e2e/machines/drivers/podman-driver.real.test.ts runs it on a
+// booted one, with its images.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';

@@ -14,8 +14,6 @@ COVERAGE := --experimental-test-coverage --test-coverage-include='src/**/*.ts' -
 
 # Validators of records and configuration files are generated from the schemas, not committed.
 validators := node_modules/.validators
-# Has the time at which the last whole build of the programs began.
-programs := dist/.built
 
 .PHONY: help setup setup-real setup-all build package docs docs-serve types check generate format clean
 .PHONY: test test-files test-integration test-smoke test-apps test-real test-all test-failed test-status test-vm coverage
@@ -40,12 +38,8 @@ $(validators): node_modules/.setup schemas/generators/validators.ts src/model/co
 	node schemas/generators/validators.ts
 	@touch $@
 
-$(programs): $(validators) build.ts package.json $(shell find src agent controller mesh-agent schemas -type f ! -name '*.test.ts')
-	@mkdir -p .work && touch .work/building-$$PPID
+build: $(validators) ## Build the single-file executables in dist/, if a source has changed
 	node build.ts
-	@mv .work/building-$$PPID $@
-
-build: $(programs) ## Build the single-file executables in dist/, if a source has changed
 
 package: build ## Build a .deb, an .rpm and a tarball for amd64 and arm64, and the npm package of the CLI, in dist/. Needs dpkg-deb and rpmbuild
 	@e2e/setup.sh package

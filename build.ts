@@ -3,6 +3,8 @@
 // Guarantees: the same sources give the same bytes, and no program loads code from other files. Each program is valid
 // as a script and as an ES module, so that it runs from any directory, and an old Node.js can read it and report its
 // version.
+import { createHash } from 'node:crypto';
+import { globSync, readFileSync } from 'node:fs';
 import { chmod, mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { builtinModules, createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
@@ -315,23 +317,50 @@ async function licenseOf(packageDir: string): Promise<string> {
   return `${String(name)} ${String(version)}\n\n${text}`;
 }
 
-if (import.meta.main) {
-  const outDir = join(root, 'dist');
-  // Removes old files that are no longer built, so that they are not run by mistake. Packages and the site stay, and
-  // `.new` may be of a parallel build.
-  for (const entry of await readdir(outDir).catch(() => [])) {
-    if (
-      !(entry in programs) &&
-      entry !== nativeName &&
-      entry !== 'docs' &&
-      !packageName.test(entry) &&
-      !entry.endsWith('.new')
-    )
-      await rm(join(outDir, entry), { recursive: true, force: true });
+// ---------------------------------------------------------------- make build
+
+const dist = join(root, 'dist');
+const outputs = [...Object.keys(programs), nativeName, 'THIRD-PARTY-LICENSES.txt'];
+
+/** Returns a digest of the names and contents of the matching files, except tests. */
+function digestOf(patterns: readonly string[]): string {
+  const files = globSync(patterns, { cwd: root, withFileTypes: true })
+    .filter((entry) => entry.isFile() && !entry.name.endsWith('.test.ts'))
+    .map((entry) => join(entry.parentPath, entry.name));
+  const hash = createHash('sha256');
+  for (const file of files.sort()) hash.update(`${file}\0`).update(readFileSync(file));
+  return hash.digest('hex');
+}
+
+/**
+ * Removes old files that are no longer built, so that they are not run by mistake. Packages and the site stay, and
+ * `.new` may be of a parallel build.
+ */
+async function removeOldFiles(): Promise<void> {
+  for (const entry of await readdir(dist).catch(() => [])) {
+    const stays = outputs.includes(entry) || entry === 'docs' || packageName.test(entry) || entry.endsWith('.new');
+    if (!stays) await rm(join(dist, entry), { recursive: true, force: true });
   }
-  await buildPrograms(outDir);
+}
+
+/**
+ * Builds dist/, unless it has the programs of these sources. Contents decide, because a restored file has an old time.
+ */
+async function buildIfChanged(): Promise<void> {
+  const stampFile = join(dist, '.built');
+  const sources = digestOf(['{src,agent,controller,mesh-agent,schemas}/**', '*.{ts,json}']);
+  const stamp = (): string => `${sources} ${digestOf(outputs.map((name) => `dist/${name}`))}\n`;
+  if ((await readFile(stampFile, 'utf8').catch(() => '')) === stamp()) return;
+
+  await removeOldFiles();
+  await buildPrograms(dist);
+  await writeFile(stampFile, stamp());
+}
+
+if (import.meta.main) {
+  await buildIfChanged();
   for (const name of Object.keys(programs)) {
-    const { size } = await stat(join(outDir, name));
-    process.stdout.write(`${relative(process.cwd(), join(outDir, name))}  ${Math.round(size / 1024)} KiB\n`);
+    const { size } = await stat(join(dist, name));
+    process.stdout.write(`${relative(process.cwd(), join(dist, name))}  ${Math.round(size / 1024)} KiB\n`);
   }
 }

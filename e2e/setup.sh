@@ -4,7 +4,7 @@
 # clients and databases for tests of the mesh, with gRPC for Go and Python, Chromium, and programs that need the
 # capabilities of a container.
 # debootstrap builds the root file system of booted machines.
-# `all` also installs the servers that only `make test-all` puts into images, and the tools that check packages.
+# `all` also installs the servers that only `make test-real` puts into images, and the tools that check packages.
 # `bench-mesh` also installs the proxies for the benchmark of the mesh, and its load generators.
 # `vm` installs only what `make test-vm` adds: qemu, and the tools for its disks and for bundles of RAUC.
 # `package` installs only the tools of `make package`.

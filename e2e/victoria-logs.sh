@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the path of VictoriaLogs, and builds it first if it is missing. Needs root. Only `make test-all` needs it.
+# Prints the path of VictoriaLogs, and builds it first if it is missing. Needs root. Only one real test needs it.
 # Neither Debian nor conda-forge has this program or Loki, but Debian 13 has its source, and Go.
 # Guarantees: installs no package. A file with this name is complete.
 set -euo pipefail

@@ -22,6 +22,13 @@ jobs:
       command: make test-real SHARD=${{ matrix.shard }}/8
       needs-micromamba: true
 
+  # For each change, these run only without privileges.
+  as-root:
+    uses: ./.github/workflows/real-parts.yml
+    with:
+      name: as-root
+      command: make demo test test-integration
+
   apps:
     uses: ./.github/workflows/real-parts.yml
     with:

@@ -11,6 +11,8 @@ import { type App, notesIn } from './app.ts';
 import { Browser, type Laptop } from './browser.ts';
 
 const pauseMs = 250;
+/** Messages that were sent before a change may arrive after it, with the previous content. */
+const maxLateMessages = 5;
 
 export interface Visit {
   /** As `Reply` has it. Any status but 200 is a failure. */
@@ -42,6 +44,8 @@ export class Visitor {
   #accepted = [contentOf('')];
   /** The content of the last message on the open connection. */
   #lastMessage: string | undefined;
+  /** How many messages have repeated a content that is no longer correct. */
+  #lateMessages = 0;
 
   constructor(laptop: Laptop, app: App) {
     this.#app = app;
@@ -129,10 +133,11 @@ export class Visitor {
       this.#lastMessage = undefined;
     } else {
       webSocket.messages++;
-      // A message that was sent before a change may arrive after it.
-      const isRepeated = contentOf(line) === this.#lastMessage;
-      if (!isRepeated) this.#check('a message', line, this.#accepted);
-      this.#lastMessage = contentOf(line);
+      const content = contentOf(line);
+      const isLate = content === this.#lastMessage && !this.#accepted.includes(content);
+      this.#lateMessages = isLate ? this.#lateMessages + 1 : 0;
+      if (!isLate || this.#lateMessages > maxLateMessages) this.#check('a message', line, this.#accepted);
+      this.#lastMessage = content;
     }
   }
 

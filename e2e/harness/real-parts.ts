@@ -22,8 +22,7 @@ export function startsRealPart(part: string): void {
 }
 
 /**
- * The path of a program that e2e/conda.sh lists. Throws if it is not installed. Only tests of `make test-all` may use
- * one.
+ * The path of a program that e2e/conda.sh lists. Throws if it is not installed. A smoke test must not use one.
  */
 export function condaProgram(name: string): string {
   startsRealPart(name);

@@ -72,6 +72,11 @@ test('a subject selects by folder, by name, and by whole words of a name', () =>
   assert.deepEqual(selectSubjects([...about, ...others], ['backups', 'moves']), [...about, others[1]]);
 });
 
+test('a subject includes the library that serves it', () => {
+  const files = ['src/pki/verify.real.test.ts', 'src/store/watch.real.test.ts'];
+  assert.deepEqual(selectSubjects(files, ['certificates']), files.slice(0, 1));
+});
+
 test('a mistyped subject is refused, even beside a known one', () => {
   assert.throws(() => selectSubjects([real], ['a', 'backup']), /no file is about backup\. .*: a, b, src$/);
 });

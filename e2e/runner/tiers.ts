@@ -63,10 +63,24 @@ export function filesOf(names: readonly string[], root: string): string[] {
 
 const foldersOf = (file: string): string[] => dirname(file).split('/');
 
-/** Whether the subject is one of the file's folders, its name, or a part of its name between hyphens. */
+/** Libraries and programs have names of their own. These serve one subject of docs/architecture.md. */
+const otherNames = new Map([
+  ['access', ['people', 'team']],
+  ['backups', ['restic']],
+  ['certificates', ['pki', 'ca']],
+  ['images', ['registry', 'build', 'builds']],
+  ['install', ['systems', 'package']],
+  ['network', ['mesh-agent', 'networks']],
+  ['stacks', ['stack', 'compose', 'git']],
+  ['store', ['chainfire']],
+  ['volumes', ['mounts', 'fill']],
+]);
+
+/** Whether a name of the subject is one of the file's folders, its name, or a part of its name between hyphens. */
 function isAbout(file: string, subject: string): boolean {
-  const [name] = basename(file).split('.');
-  return foldersOf(file).includes(subject) || `-${name}-`.includes(`-${subject}-`);
+  const [fileName] = basename(file).split('.');
+  const names = [subject, ...(otherNames.get(subject) ?? [])];
+  return names.some((name) => foldersOf(file).includes(name) || `-${fileName}-`.includes(`-${name}-`));
 }
 
 /** Returns the files that are about at least one of the subjects. Throws for a subject that has none. */

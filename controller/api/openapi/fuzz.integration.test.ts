@@ -1,5 +1,4 @@
-// Calls each route of the OpenAPI document as an admin, with input that its schemas generate. `SEED` and `RUNS` vary
-// it.
+// Calls each route of the OpenAPI document as an admin, with input that its schemas generate. `SEED` varies it.
 import assert from 'node:assert/strict';
 import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:https';

@@ -12,7 +12,7 @@ mkdir -m 1777 tmp var/tmp
 ln -s ../run var/run
 
 missing() {
-  echo 'a package is missing: run `e2e/setup.sh all` as root, as `make test-all` does' >&2
+  echo 'a package is missing: run `e2e/setup.sh all` as root, as `make test-real` does' >&2
   exit 1
 }
 

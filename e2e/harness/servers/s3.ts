@@ -1,4 +1,4 @@
-// A real S3 server, SeaweedFS, with one bucket and one pair of keys. Only tests of `make test-all` may use it.
+// A real S3 server, SeaweedFS, with one bucket and one pair of keys. A smoke test must not use it.
 // Guarantees: when startS3 resolves, the bucket accepts objects.
 // Callers must: call `stop`.
 import { execFile } from 'node:child_process';

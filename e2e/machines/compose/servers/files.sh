@@ -9,7 +9,7 @@ packages=(
   openssh-server openssh-client s6 tini gosu $(dpkg-query --show --showformat '${db:Status-Abbrev}${Package}\n' 'erlang-*' | sed -n 's/^ii //p')
 )
 (($# == 0)) || packages=("$@")
-listed=$(dpkg --listfiles "${packages[@]}") || { echo 'run `e2e/setup.sh all` as root, as `make test-all` does' >&2; exit 1; }
+listed=$(dpkg --listfiles "${packages[@]}") || { echo 'run `e2e/setup.sh all` as root, as `make test-real` does' >&2; exit 1; }
 files=$(grep -E '^/(usr|sbin|bin|lib)/' <<<"$listed" | grep -vE '/(doc|man|locale|bitcode|systemd)/|llvmjit')
 programs=$(grep -E '/s?bin/|\.so$|/openssh/' <<<"$files")
 libraries=$({ xargs ldd <<<"$programs" 2>/dev/null || true; } | grep -oP '/\S+(?= \(0x)' | sort -u)

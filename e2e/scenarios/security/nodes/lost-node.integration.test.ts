@@ -1,6 +1,6 @@
 // An attacker has root on node-2: its files, its certificates, and the place of its agent. Each test is one attack on
 // the rest of the cluster, which must fail, or something that the attacker can do. The store has TLS and permissions.
-// lost-node.smoke.real.test.ts runs the same tests on etcd.
+// lost-node.real.test.ts runs the same tests on etcd.
 import assert from 'node:assert/strict';
 import { sign } from 'node:crypto';
 import { after, before, test } from 'node:test';

@@ -31,7 +31,7 @@ setup: $(validators) ## Install npm packages and, as root on Debian, etcd, Docke
 
 node_modules/.setup: package-lock.json
 	@command -v npm >/dev/null || { echo 'npm is missing: install Node.js with npm (any version from 20 on; the project brings its own Node 24)' >&2; exit 1; }
-	npm ci --no-fund --no-audit
+	npm ci --no-fund --no-audit --loglevel=error
 	@touch $@
 
 $(validators): node_modules/.setup schemas/generators/validators.ts src/model/core/drivers.ts src/model/access/policy-switches.ts $(wildcard schemas/*.json schemas/api/* schemas/generators/api/* controller/api/openapi/document.ts */config/config-schema.ts src/cli/core/config-schema.ts)
@@ -84,7 +84,7 @@ test-files: $(validators) ## Run only the files and directories in FILES='PATHâ€
 test-integration: $(validators) ## Run the slower tests that need only npm: scenarios, the simulation and fuzzers
 	node e2e/run.ts integration
 
-test-smoke: setup ## Run one test on real parts (etcd, Docker, Caddy, ...) for each capability, and one real app, as root
+test-smoke: setup ## Run the main capabilities on real parts (etcd, Docker, Caddy, ...), and one real app, as root
 	node e2e/run.ts smoke
 
 test-apps: setup ## Take four real apps from their deployment to a restore and a reboot, as root. Needs micromamba

@@ -352,6 +352,7 @@ async function buildIfChanged(): Promise<void> {
   const stamp = (): string => `${sources} ${digestOf(outputs.map((name) => `dist/${name}`))}\n`;
   if ((await readFile(stampFile, 'utf8').catch(() => '')) === stamp()) return;
 
+  process.stderr.write('building the programs\n');
   await removeOldFiles();
   await buildPrograms(dist);
   await writeFile(stampFile, stamp());

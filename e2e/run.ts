@@ -241,6 +241,7 @@ function filesOrExit(): string[] {
 
 async function main(): Promise<void> {
   const files = filesOrExit();
+  process.stdout.write(`test files: ${files.length}\n`);
   // Many systems give users the umask 002, and the agent distrusts a directory to which a group can write.
   process.umask(0o022);
   mkdirSync(join(work, 'tests'), { recursive: true });

@@ -81,6 +81,11 @@ test('a mistyped subject is refused, even beside a known one', () => {
   assert.throws(() => selectSubjects([real], ['a', 'backup']), /no file is about backup\. .*: a, b, src$/);
 });
 
+test('the singular of a subject is refused, although a name has it', () => {
+  const files = ['src/cli/secrets/secret.real.test.ts'];
+  assert.throws(() => selectSubjects(files, ['secret']), /Did you mean secrets\?/);
+});
+
 test('the shards together have each file once', () => {
   const files = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
   assert.deepEqual(['1/3', '2/3', '3/3'].flatMap((shard) => selectShard(files, shard)).sort(), files);

@@ -66,7 +66,7 @@ const foldersOf = (file: string): string[] => dirname(file).split('/');
 /** Libraries and programs have names of their own. These serve one subject of docs/architecture.md. */
 const otherNames = new Map([
   ['access', ['people', 'team']],
-  ['backups', ['restic']],
+  ['backups', ['restic', 'restores', 'recovery']],
   ['certificates', ['pki', 'ca']],
   ['images', ['registry', 'build', 'builds']],
   ['install', ['systems', 'package']],
@@ -85,10 +85,12 @@ function isAbout(file: string, subject: string): boolean {
 
 /** Returns the files that are about at least one of the subjects. Throws for a subject that has none. */
 export function selectSubjects(files: readonly string[], subjects: readonly string[]): string[] {
-  const unknown = subjects.find((subject) => !files.some((file) => isAbout(file, subject)));
-  if (unknown !== undefined) {
-    const folders = [...new Set(files.flatMap(foldersOf))].sort();
-    throw new Error(`no file is about ${unknown}. Name one of these folders: ${folders.join(', ')}`);
+  const folders = [...new Set(files.flatMap(foldersOf))].sort();
+  for (const subject of subjects) {
+    // A few names have the singular, and would pass for the whole subject.
+    if (folders.includes(`${subject}s`)) throw new Error(`${subject} is no subject. Did you mean ${subject}s?`);
+    if (!files.some((file) => isAbout(file, subject)))
+      throw new Error(`no file is about ${subject}. Name one of these folders: ${folders.join(', ')}`);
   }
   return files.filter((file) => subjects.some((subject) => isAbout(file, subject)));
 }

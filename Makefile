@@ -61,7 +61,7 @@ types: $(validators) ## Check the types
 	tsc --checkers 2
 	tsc --checkers 1 -p src/dashboard
 
-check: types ## Check types, lint and import rules, format, dead code, generated files, words and links
+check: types ## Check types, lint and import rules, format, dead code, generated files, words, links and slow patterns
 	oxlint -c .oxlintrc.json --type-aware --deny-warnings
 	biome format .
 	knip
@@ -71,6 +71,7 @@ check: types ## Check types, lint and import rules, format, dead code, generated
 	node .ci/links.ts
 	node .ci/drivers.ts
 	node .ci/folders.ts
+	node .ci/patterns.ts
 	node schemas/generators/docs.ts --check
 	node schemas/generators/cli.ts --check
 

@@ -77,7 +77,7 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
   };
   const listener: HttpsListener = await openHttpsListener({ ...settings, listen }).catch((error: unknown) => {
     log.warn({ err: error }, 'the port of the API is in use; the agent uses a free one');
-    return openHttpsListener({ ...settings, listen: listen.replace(/\d+$/, '0') }).catch((thrown: unknown) => {
+    return openHttpsListener({ ...settings, listen: listen.replace(/(?<!\d)\d+$/, '0') }).catch((thrown: unknown) => {
       gate.close();
       throw thrown;
     });

@@ -107,7 +107,7 @@ async function runBeside(
     void (printed = (printed + String(bytes)).slice(-longestOutput));
   const what = { base: 'pg_basebackup', wal: 'the fetch of the WAL', replace: `the load of ${database}` }[name];
   await session.runOnce(what, dump === undefined ? beside : withDump(beside, dump, false), { signal, output });
-  return new Map([...printed.matchAll(/^(\w+) ?([ -~]*)$/gm)].map(([, key, value]) => [key, value]));
+  return new Map([...printed.matchAll(/^(\w+)(?: ([ -~]*))?$/gm)].map(([, key, value = '']) => [key, value]));
 }
 
 type Beside = Partial<{ after: string | undefined; dump: string; signal: AbortSignal }>;

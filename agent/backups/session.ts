@@ -91,7 +91,7 @@ export async function cleanUp(
   await oneShots?.remove(isSelected);
   const root = `${memory.root}/${ordersDirectory}`;
   for (const name of await diskFiles.list(root))
-    if (isSelected(name.replace(/.*_/, ''))) await memory.remove(`${root}/${name}`);
+    if (isSelected(name.replace(/^.*_/, ''))) await memory.remove(`${root}/${name}`);
 }
 
 export const cacheOf = ({ data_dir: directory }: AgentConfig): string => `${directory}/restic-cache`;

@@ -30,7 +30,7 @@ numeric ids = yes
 munge symlinks = no
 read only = no
 write only = yes
-refuse options = * ${allowed.replaceAll(/\s*(\S+)/g, ' !$1')}
+refuse options = * ${allowed.replaceAll(/(?<!\s)\s*(\S+)/g, ' !$1')}
 `;
 
 /** Its working directory is the volume, and its first argument an empty directory. */

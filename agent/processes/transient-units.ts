@@ -204,7 +204,7 @@ export class TransientUnits {
       try {
         return await runProgram('systemd-run', args);
       } catch (thrown) {
-        const isStopping = /systemd-journald\S+ has 'stop' job queued/.test(asPhotonError(thrown).message);
+        const isStopping = /systemd-journald\S{1,255} has 'stop' job queued/.test(asPhotonError(thrown).message);
         if (!isStopping || this.#clock.monotonic() >= until) throw thrown;
       }
     }

@@ -32,7 +32,7 @@ const longestText = 800;
 
 /** Every user of the cluster can read the report, and the URL of a repository may have a token. */
 const publicText = (text: string): string =>
-  text.replaceAll(/(\w+:\/\/)(?:[^\s/]*@)?([^\s/]*)\S*/g, '$1$2').slice(0, longestText);
+  text.replaceAll(/(\w:\/\/)(?:[^\s/]*@)?([^\s/]*)\S*/g, '$1$2').slice(0, longestText);
 
 export class OsUpdates implements Part {
   readonly #options: OsUpdatesOptions;

@@ -23,7 +23,7 @@ async function rauc(args: readonly string[], signal?: AbortSignal): Promise<stri
   return runProgram('rauc', args, signal && { signal }).catch((thrown: unknown) => {
     // RAUC logs its progress to the same stream.
     const said = asPhotonError(thrown).message;
-    throw new Error(`rauc ${args[0]} failed: ${said.replaceAll(/rauc-Message: .*?; /g, '')}`, { cause: thrown });
+    throw new Error(`rauc ${args[0]} failed: ${said.replaceAll(/rauc-Message: .{0,1000}?; /g, '')}`, { cause: thrown });
   });
 }
 

@@ -211,5 +211,5 @@ function answerOf(error: PhotonError, requestId: string): Answer {
 }
 
 export function remoteOf(request: FastifyRequest): string {
-  return (request.socket.remoteAddress ?? 'unknown').replace(/^::ffff:|%.*$/g, '');
+  return (request.socket.remoteAddress ?? 'unknown').replace(/^::ffff:|%.*/g, '');
 }

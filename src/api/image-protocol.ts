@@ -54,7 +54,7 @@ export function pushPath({ id, name, sizes, stack }: PushRequest): string {
 /** Parses a request about an image; undefined if it is for something else, or invalid. */
 export function parseImagePath(url: string): ImageOfStack | PushRequest | undefined {
   const [, id = '', stack, search] =
-    /^\/v1\/images\/([^?]+)(?:\?stack=([a-z0-9-]{1,40}))?(?:[?&](.+))?$/.exec(url) ?? [];
+    /^\/v1\/images\/([^?&]+)(?:\?stack=([a-z0-9-]{1,40}))?(?:[?&](.+))?$/.exec(url) ?? [];
   if (!isImageId(id)) return undefined;
   const image = { id, ...(stack !== undefined && { stack }) };
   if (search === undefined) return image;

@@ -94,7 +94,7 @@ export const platform: Rule = (part, { report }) => {
 
 /** Translates a Swarm constraint into our constraints; undefined if none mean the same. */
 function constraintsFor(text: string): string[] | undefined {
-  const [, field = '', operator, value = ''] = /^node\.(\S+?)\s*(==|!=)\s*(.+)$/.exec(text) ?? [];
+  const [, field = '', operator, value = ''] = /^node\.([^\s=!]+)\s*(==|!=)\s*(\S.*)$/.exec(text) ?? [];
   if (field.startsWith('labels.')) return [`${field.replace('labels.', '')}${operator}${value}`];
   if (field === 'id') return [`${nodeIdLabel}${operator}${value}`];
   const known = value.toLowerCase();

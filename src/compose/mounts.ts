@@ -243,7 +243,7 @@ export const tmpfs: Rule = (part, scope) => ({
       const size = options.findLast(isSize)?.slice('size='.length);
       const others = options.filter((option) => !isSize(option));
       return {
-        path: source?.replace(/(.)\/+$/, '$1') ?? '',
+        path: source?.replace(/(^\/|[^/])\/+$/, '$1') ?? '',
         ...(size !== undefined && { size_bytes: bytesOf({ ...item, value: size }, 'tmpfs', scope) }),
         ...(others.length > 0 && { options: others }),
       };

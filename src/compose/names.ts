@@ -17,7 +17,7 @@ function recordName(name: string): string {
   return name
     .toLowerCase()
     .replaceAll(/[._]/g, '-')
-    .replaceAll(/^-+|-+$/g, '');
+    .replaceAll(/^-+|(?<!-)-+$/g, '');
 }
 
 function hostOf(name: string): string {

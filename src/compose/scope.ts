@@ -95,7 +95,7 @@ const secondsByUnit = new Map(Object.entries({ ns: 1e-9, us: 1e-6, µs: 1e-6, ms
 /** Parses a duration such as `1m30s` into seconds. Refuses other texts. */
 export function secondsOf(part: Part, key: string, { report }: Scope): number {
   const text = textOf(part);
-  const amounts = [...text.matchAll(/(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)/g)];
+  const amounts = [...text.matchAll(/(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)/gy)];
   if (text === '' || amounts.map(([all]) => all).join('') !== text) {
     if (text !== '0') report('refused', part, key, `${JSON.stringify(text)} is not a duration such as 1m30s`);
     return 0;

@@ -53,7 +53,7 @@ export function privateFile(
   value: Buffer,
   scope: Scope,
 ): SecretUse {
-  const words = file.relative.replace(/.*\//s, '').replaceAll(/[^\w.-]+/g, '_');
+  const words = file.relative.replace(/^.*\//s, '').replaceAll(/[^\w.-]+/g, '_');
   const own = `${words.slice(0, 100)}-${sha256Hex(file.relative).slice(0, 8)}`;
   return { name: add('file', own, value, file.path, scope), ...permissionsOf(file) };
 }

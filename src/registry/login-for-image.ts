@@ -23,7 +23,7 @@ export function serverAddressOf(host: string): string {
 
 /** Old versions of `docker login` saved whole URLs. */
 function hostOf(registry: string): string {
-  return registry.replace(/^https?:\/\//, '').replace(/\/.*$/, '');
+  return registry.replace(/^https?:\/\//, '').replace(/\/.*/, '');
 }
 
 function entryOf(entries: unknown, registry: string): unknown {
@@ -50,7 +50,11 @@ export function savedLogin(text: string, registry: string): SavedLogin {
   if (typeof token === 'string' && token !== '') return { login: { serveraddress: registry, identitytoken: token } };
   if (typeof auth !== 'string' || auth === '') return undefined;
   const [, username, password] =
-    /^([^:]+):([^]*)$/.exec(Buffer.from(auth, 'base64').toString('utf8').replace(/\0+$/, '')) ?? [];
+    /^([^:]+):([^]*)$/.exec(
+      Buffer.from(auth, 'base64')
+        .toString('utf8')
+        .replace(/(?<!\0)\0+$/, ''),
+    ) ?? [];
   if (username === undefined || password === undefined)
     return { problem: `auth of ${registry} is not USER:PASSWORD in base64` };
   return { login: { serveraddress: registry, username, password } };

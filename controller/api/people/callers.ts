@@ -208,7 +208,7 @@ export class Callers {
 
 /** Returns the bearer token. Other schemes are not ours: a browser adds Basic by itself. */
 function bearerOf({ headers }: FastifyRequest): string | undefined {
-  return /^Bearer +(.*)$/i.exec(headers.authorization ?? '')?.[1];
+  return /^Bearer +(.*)/i.exec(headers.authorization ?? '')?.[1];
 }
 
 function refuseCrossSite(request: FastifyRequest): void {

@@ -10,7 +10,7 @@ export function dashboardTypes(): Promise<string> {
   for (const { post } of Object.values(paths)) {
     const [input, result] = [post?.requestBody, post?.responses[200]].map((one) => one?.content?.[json]?.schema);
     if (!post?.['x-role'] || !input || !result) continue;
-    const progress = result.$ref?.replace(/.*\/(.*)Result$/, '$1Progress') ?? '';
+    const progress = result.$ref?.replace(/^.*\/([^/]*)Result$/, '$1Progress') ?? '';
     operations[post.operationId] = objectOf({
       input,
       result,

@@ -101,7 +101,7 @@ class Describer {
       type.getAliasTypeArguments().length === 0;
     if (!symbol || !isNamed) return this.#shape(type, field);
     const record = path.endsWith('/model/core/generated.ts')
-      ? this.#records.get(symbol.name.replace(/\d+$/, ''))
+      ? this.#records.get(symbol.name.replace(/(?<!\d)\d+$/, ''))
       : undefined;
     // The operation validates a whole record, and has better messages.
     if (record)
@@ -216,7 +216,7 @@ export function describeOperations(
     for (const [file, names] of Object.entries(protocol))
       for (const symbol of describer.exportsOf(file))
         if (names.includes(symbol.name)) describer.schema(project.checker.getDeclaredTypeOfSymbol(symbol));
-    const groups = [...readFileSync(join(root, index), 'utf8').matchAll(/^\/\/ (.+)\n(export[^]*?)(?=\n\n|$(?!\n))/gm)];
+    const groups = [...readFileSync(join(root, index), 'utf8').matchAll(/^\/\/ (.+)\n(export.*(?:\n.+)*)/gm)];
     const rules: Json = {};
     const operations = describer
       .exportsOf(index)

@@ -45,7 +45,7 @@ export function addAppCommands(program: Command): void {
     });
   withOptions(group.command('install <name>'))
     .option('--as <stack>', 'name of the stack (default: that of the app)')
-    .run(async (context, name, { as: stack = labelOf(name.replace(/.*\//, '')), ...flags }) => {
+    .run(async (context, name, { as: stack = labelOf(name.replace(/^.*\//, '')), ...flags }) => {
       const given = await inputOf(flags);
       const shown = await context.ops.showApp({ template: name, stack });
       const template = `${shown.app.catalog}/${shown.app.name}`;

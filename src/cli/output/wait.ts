@@ -108,7 +108,7 @@ class Board {
     this.#whole = linesOf(({ text }) => visible(text));
     // A log gets a line for each twentieth of a copy, not for each new figure.
     this.#printed = all.map(({ share, text }) =>
-      share === undefined ? text : barOf(share) + text.replaceAll(/[\d.]+ (\w*B|s)\b/g, ''),
+      share === undefined ? text : barOf(share) + text.replaceAll(/(?<![\d.])[\d.]+ (\w*B|s)\b/g, ''),
     );
     if (interactive) this.redraw();
     else

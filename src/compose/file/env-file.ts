@@ -2,7 +2,7 @@
 import { interpolate, type Interpolation, overlay } from './interpolate.ts';
 
 const entry =
-  /^[^\S\n]*(?:export[^\S\n]+)?([\w.[\]-]+)[^\S\n]*(?:[=:]([^\S\n]*(?:'(?:[^'\\]|\\[^])*'|"(?:[^"\\]|\\[^])*"|[^\n]*)))?/gm;
+  /^[^\S\n\r\u2028\u2029]*(?:export[^\S\n]+)?([\w.[\]-]+)[^\S\n]*(?:[=:]([^\S\n]*(?:'(?:[^'\\]|\\[^])*'|"(?:[^"\\]|\\[^])*"|[^\n]*)))?/gm;
 const rawEntry = /^([\w.[\]-]+)(?:=([^\r\n]*))?\r?$/gm;
 /** A dollar sign after a backslash is no variable. */
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\', $: '$$' };
@@ -27,7 +27,7 @@ function valueOf(given: string, earlier: ReadonlyMap<string, string>, context: I
   const plain = quote?.[2]?.replaceAll(/\\([^])/g, (all, letter: string) => escapes[letter] ?? all);
   const variables = overlay(context.variables, earlier);
   // As for Compose, only a space after a value starts a comment: `A= # b` has the value `# b`.
-  const template = plain ?? text.replace(/ #.*$/, '').trim();
+  const template = plain ?? text.replace(/ #.*/s, '').trim();
   let isValid = true;
   const refuse = (why: string): void => {
     isValid = false;

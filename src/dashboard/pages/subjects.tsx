@@ -154,7 +154,7 @@ export function ServiceTable({ services, first }: { services: readonly ServiceSu
 
 /** `service/web slot 1`, with a link if it has a page. */
 export function Subject({ subject }: { subject: string }) {
-  const [, kind, name = '', rest] = /^(service|instance|job-run|node|stack)\/(\w[\w.-]*)(.*)$/.exec(subject) ?? [];
+  const [, kind, name = '', rest] = /^(service|instance|job-run|node|stack)\/(\w[\w.-]*)(.*)/s.exec(subject) ?? [];
   if (kind === undefined || (kind === 'instance' && !rest?.startsWith('/'))) return <strong>{subject}</strong>;
   return (
     <span>

@@ -193,7 +193,7 @@ export function linksOf(parts: readonly string[], isReported = false): (Found | 
 /** Splits a message into prose and code, alternately. Code is a command, or words in backticks. */
 export function splitCode(text: string): string[] {
   const parts = text.split(
-    /`([^`]+)`|(photoncloud-ctl [^;,`\n]*?)(?=[;,\n]|\.? *$|\. | (?:or|and|if|shows|lists|says|names|again|for|on|as)(?![\w/-]))/,
+    /`([^`]+)`|(photoncloud-ctl [^;,`\n]{0,2000}?)(?=[;,\n]|\.? {0,9}$|\. | (?:or|and|if|shows|lists|says|names|again|for|on|as)(?![\w/-]))/,
   );
   return parts.filter((part: string | undefined) => part !== undefined);
 }

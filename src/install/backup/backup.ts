@@ -94,7 +94,7 @@ async function fetchBackup(
       photoncloud-ctl cluster backup "$dir/backup" ${flags.map(quote).join(' ')} -o json; echo; base64 -w0 "$dir/backup"`);
     // A login script may print lines first.
     await writeWhole(file, [Buffer.from(output.slice(output.lastIndexOf('\n') + 1), 'base64')]);
-    return /"read_command": *"([ -~]+)"/.exec(output)?.[1];
+    return /"read_command": *"([ -~]{1,4096})"/.exec(output)?.[1];
   } finally {
     await shell.close();
   }

@@ -135,7 +135,7 @@ async function readDocker(): Promise<DockerFacts | undefined> {
   return { version, ...(settings !== undefined && { settings }), ...(api && { api }), ...(info && { info }) };
 }
 
-const versionIn = (output = ''): string => /\d+\.\d+[^\s,]*/.exec(output)?.[0] ?? 'unknown';
+const versionIn = (output = ''): string => /(?<!\d)\d+\.\d+[^\s,]*/.exec(output)?.[0] ?? 'unknown';
 
 async function readPodman(): Promise<MachineFacts['podman']> {
   const answer = await tryTool('podman', 'info', '--format={{.Version.Version}} {{.Host.NetworkBackend}}');
@@ -169,7 +169,7 @@ export async function readFirewall(): Promise<MachineFacts['firewall']> {
     return { name: 'ufw', rules: (await tryTool('ufw', 'show', 'added')) ?? '' };
   if ((await tryTool('pve-firewall', 'status'))?.includes('enabled/running')) return { name: 'pve-firewall' };
   if ((await readUnitState('firewalld')).isActive) return { name: 'firewalld' };
-  return /hook input [^\n]*policy drop/.test((await tryTool('nft', 'list', 'chains')) ?? '')
+  return /hook input .{0,200}policy drop/.test((await tryTool('nft', 'list', 'chains')) ?? '')
     ? { name: 'nftables' }
     : undefined;
 }

@@ -126,7 +126,7 @@ export function isLocalHost(host: string): boolean {
  * machine can use.
  */
 export function senderOf(remote: string): string {
-  const ip = normalizedIp(remote.replace(/%.*$/, '')) ?? remote;
+  const ip = normalizedIp(remote.replace(/%.*/, '')) ?? remote;
   return isIpv6(ip) ? `${hexOf(groupsOf(ip).slice(0, 4))}::/64` : ip;
 }
 

@@ -16,7 +16,7 @@ export function parseDuration(text: string, where: string): number {
   if (/^[0-9]+(\.[0-9]+)?$/.test(text)) return Number(text) * 1000;
   if (!/^([0-9]+(\.[0-9]+)?(ms|s|m|h|d))+$/.test(text)) return refuse();
   let total = 0;
-  for (const [, amount, unit] of text.matchAll(/([0-9]+(?:\.[0-9]+)?)(ms|s|m|h|d)/g))
+  for (const [, amount, unit] of text.matchAll(/([0-9]+(?:\.[0-9]+)?)(ms|s|m|h|d)/gy))
     total += Number(amount) * (units[unit ?? ''] ?? 0);
   return Number.isFinite(total) && total <= longestDurationMs ? total : refuse();
 }

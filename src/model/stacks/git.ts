@@ -42,7 +42,7 @@ const withScheme = new RegExp(
 );
 const likeScp = new RegExp(String.raw`^${login}:(?!//)(?<path>[\w.~/][\w.~/+@-]*)$`, 'i');
 /** Records and messages show a URL. Tokens of GitHub, GitLab and Gitea also work in place of the user. */
-const withCredential = /^\w+:\/\/([^/@]*:[^/@]*|(gh[pousr]_|github_pat_|glpat-)[^/@]*|[0-9a-f]{40})@/;
+const withCredential = /^\w+:\/\/([^/@:]*:[^/@]*|(gh[pousr]_|github_pat_|glpat-)[^/@]*|[0-9a-f]{40})@/;
 const longestUrl = 1024;
 
 /** Parses the URL of a repository. Throws `invalid_argument`, without the text: it may have a password. */

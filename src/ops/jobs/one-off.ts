@@ -269,7 +269,7 @@ async function* storedOutput(context: OpContext, run: string): AsyncGenerator<On
   for (const { cut, instance_id, node_id, service, text, written_at: time } of outputs) {
     const instance = { service, instance_id, node_id };
     if (cut) yield { type: 'dropped', ...instance };
-    for (const line of text.match(/[^\n]*\n|[^\n]+/g) ?? [])
+    for (const line of text.match(/[^\n]+\n?|\n/g) ?? [])
       yield { type: 'line', ...instance, time, text: line.replace(/\n$/, '') };
   }
 }

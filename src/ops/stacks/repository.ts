@@ -87,7 +87,7 @@ export class Repository {
     const { host_key: key } = await this.#ask({ type: 'host_key' });
     if (!isHostKey(key)) return this.#builders.refuse();
     const digest = createHash('sha256').update(key.split(' ')[1] ?? '', 'base64');
-    return { host_key: key, fingerprint: `SHA256:${digest.digest('base64').replace(/=+$/, '')}` };
+    return { host_key: key, fingerprint: `SHA256:${digest.digest('base64').replaceAll('=', '')}` };
   }
 
   /**

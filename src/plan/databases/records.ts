@@ -79,7 +79,7 @@ export function sqlNameOf({ name, stack }: Database): string {
 }
 
 export function jobNameOf(database: Database): string {
-  const start = `${database.server}-${shortened(database.name, 20)}`.slice(0, 50).replace(/-+$/, '');
+  const start = `${database.server}-${shortened(database.name, 20)}`.slice(0, 50).replace(/(?<!-)-+$/, '');
   return `${start}-${sha256Hex(idOf(database)).slice(0, 12)}`;
 }
 

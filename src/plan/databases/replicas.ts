@@ -22,7 +22,7 @@ export function whyNoReplicas({ engine, image, service, version: [major = 0] }: 
   const { extra_ports: ports = [], health, run = {}, subsets } = service;
   if (engine.dumps !== 'postgres') return 'only PostgreSQL has failover; MariaDB, Valkey and Redis have one instance';
   if (major < 14) return 'failover needs PostgreSQL 14 or newer';
-  if (/:[^/]*alpine/.test(image)) return 'Patroni is installed with apt, which an Alpine image lacks';
+  if (/:[^/:]*alpine/.test(image)) return 'Patroni is installed with apt, which an Alpine image lacks';
   if (replicatedVolumeOf(run)) return undefined;
   if (run.command ?? run.args ?? run.env?.['PGDATA'] ?? run.build)
     return 'it has its own command, args, build or PGDATA. Set parameters with ALTER SYSTEM, and remove these fields';

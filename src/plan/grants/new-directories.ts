@@ -60,7 +60,7 @@ export function branchesOf(table: string, path: string, points: readonly string[
 
 /** Returns the mount point of a mount unit or an automount unit of systemd. */
 export function mountPointOfUnit(unit: string): string | undefined {
-  const point = [...unit.matchAll(/^\s*Where\s*=\s*(\/.*?)\s*$/gm)].at(-1)?.[1];
+  const point = [...unit.matchAll(/^[ \t]*Where[ \t]*=[ \t]*(\/.*)/gm)].at(-1)?.[1]?.trimEnd();
   return point === undefined ? undefined : normalizePath(point.replaceAll('%%', '%'));
 }
 

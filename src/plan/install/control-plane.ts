@@ -194,6 +194,6 @@ export function controllerFileFor(
       ...(place && apiInMesh(place)),
       ...(api.passphrase_file !== undefined && { passphrase_file: passphraseFile }),
     },
-    health: { listen: isInUse ? health.replace(/\d+$/, String(installPorts.otherControllerHealth)) : health },
+    health: { listen: isInUse ? health.replace(/(?<!\d)\d+$/, String(installPorts.otherControllerHealth)) : health },
   };
 }

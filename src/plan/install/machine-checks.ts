@@ -151,7 +151,8 @@ export function checkLxc({ dockerError, firewallError, gidMap, uidMap }: LxcFact
     // runc names the cause last, and Docker's client adds a hint after it.
     const cause = dockerError
       .replace(/^.*(container init|Error response from daemon): /, '')
-      .replace(/(: unknown)?\.?(;.*)?$/, '');
+      .replace(/;.*/, '')
+      .replace(/(: unknown)?\.?$/, '');
     add(`Docker can't run a container in this LXC container: ${cause}`, lxcSettingFor(cause));
   }
   return troubles;
@@ -159,7 +160,7 @@ export function checkLxc({ dockerError, firewallError, gidMap, uidMap }: LxcFact
 
 /** Reads lines of an id inside, its id on the host, and a count. `root`: the host's id for 0. */
 function readIdMap(text: string): { root: number; hasOwnIds: boolean } {
-  const ranges = [...text.matchAll(/(\d+) +(\d+) +(\d+)/g)].map((match) => match.slice(1).map(Number));
+  const ranges = [...text.matchAll(/\b(\d+) +(\d+) +(\d+)/g)].map((match) => match.slice(1).map(Number));
   const overlaps = ranges.map(([from = 0, , count = 0]) =>
     Math.max(0, Math.min(from + count, ownIds.to) - Math.max(from, ownIds.from)),
   );
@@ -170,7 +171,7 @@ function readIdMap(text: string): { root: number; hasOwnIds: boolean } {
 }
 
 function lxcSettingFor(dockerError: string): string {
-  const device = /failed to write "([^"]+)".*devices\.allow/.exec(dockerError)?.[1];
+  const device = /failed to write "([^"]+)".{0,1000}devices\.allow/.exec(dockerError)?.[1];
   if (device !== undefined) return `add lxc.cgroup.devices.allow = ${device}`;
   if (dockerError.includes('session key'))
     return 'allow the system call keyctl in lxc.seccomp.profile (Proxmox VE: the feature keyctl)';

@@ -46,7 +46,7 @@ export function planUfw(facts: UfwFacts, added: string): string[][] {
   const desired = desiredRules(facts);
   // ufw would replace a rule of the owner that differs only in its action or its comment.
   const present = new Set(
-    [...added.matchAll(/^ufw \w+ (?:log\S* )?(.+?)(?: comment '.*')?$/gm)].map(([, rest]) => `allow ${rest}`),
+    [...added.matchAll(/^ufw \w+ (?:log\S* )?(.+?)(?: comment '.{0,1000}')?$/gm)].map(([, rest]) => `allow ${rest}`),
   );
   const isKnown = facts.isTrusted && facts.controllers.length > 0;
   const stale = isKnown ? ownUfwRules(added).filter((rule) => namesClosedPort(rule) && !desired.includes(rule)) : [];

@@ -84,7 +84,7 @@ export function oneOffJob(service: Service & { run: Run }, request: OneOff, imag
   const { attach, env, id, noDeps, user, workdir } = request;
   const inherited = without(service, [...notInherited, ...(noDeps ? ['after', 'after_started'] : [])]);
   const run = without(service.run, [...notInheritedOfRun, ...(isImageId(image ?? '') ? ['build'] : [])]);
-  const start = service.name.slice(0, Math.max(longestStart, service.stack?.length ?? 0)).replace(/-+$/, '');
+  const start = service.name.slice(0, Math.max(longestStart, service.stack?.length ?? 0)).replace(/(?<!-)-+$/, '');
   return {
     ...inherited,
     name: `${start}-run-${id}`,

@@ -217,6 +217,6 @@ function whyWritten(before: JobRun, { ending, started_at: startedAt, state }: Jo
 export function newRun(job: string, nowMs: number, suffix: string): JobRun {
   const now = timestamp(nowMs);
   const tail = `-${now.slice(0, 19).replaceAll(/[-:]/g, '').replace('T', '-')}-${suffix}`;
-  const id = `${job.slice(0, 63 - tail.length).replace(/-+$/, '')}${tail}`;
+  const id = `${job.slice(0, 63 - tail.length).replace(/(?<!-)-+$/, '')}${tail}`;
   return { service: job, run_id: id, trigger: 'operator', created_at: now, desired: 'running' };
 }

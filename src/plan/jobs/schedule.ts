@@ -25,7 +25,7 @@ const leastWindowMs = 10_000;
  */
 export function scheduledRunId(service: string, atMs: number): string {
   const tail = `-${timestamp(atMs).replaceAll(/[-:]/g, '').replace('T', '-').slice(0, 13)}`;
-  return `${service.slice(0, 63 - tail.length).replace(/-+$/, '')}${tail}`;
+  return `${service.slice(0, 63 - tail.length).replace(/(?<!-)-+$/, '')}${tail}`;
 }
 
 /**

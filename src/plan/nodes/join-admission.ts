@@ -251,7 +251,7 @@ export function nodeIdOf(hostname: string): string | undefined {
   const labels = hostname
     .toLowerCase()
     .split('.')
-    .map((label) => label.replace(/[^a-z0-9-]+/g, '-').replace(/^-+|-+$/g, ''))
+    .map((label) => label.replace(/[^a-z0-9-]+/g, '-').replace(/^-+|(?<!-)-+$/g, ''))
     .filter((label) => label !== '');
   while (labels.join('.').length > 63) labels.pop();
   return labels.length === 0 ? undefined : labels.join('.');

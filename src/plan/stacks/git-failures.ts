@@ -54,7 +54,7 @@ export function gitFailure({ code, isLate, said }: EndedGit, server: GitUrl | un
   if (has(/returned error: 30\d/))
     return error('policy_refused', 'the server redirects', 'Use the URL to which it redirects');
   // Also from a reverse proxy whose git server is down.
-  if (has(/error: 404|repository .* not found/))
+  if (has(/error: 404|repository .{0,1100} not found/))
     return error(
       'git_unreachable',
       'the server responds with 404',

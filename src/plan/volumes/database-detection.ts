@@ -18,7 +18,8 @@ const serverImages = {
 
 /** Returns the name and the version of one of `serverImages`, or undefined. pgvector has tags such as `0.8.0-pg17`. */
 export function parseServerImage(image: string): { name: keyof typeof serverImages; version: number[] } | undefined {
-  const [, name = '', tag = ''] = /(?:^|\/)([a-z]+):(?:(?:[\d.]+-)?pg)?(\d+(?:\.\d+)*)[^/]*$/.exec(image) ?? [];
+  const lastPart = image.slice(image.lastIndexOf('/') + 1);
+  const [, name = '', tag = ''] = /^([a-z]+):(?:(?:[\d.]+-)?pg)?(\d+(?:\.\d+)*)/.exec(lastPart) ?? [];
   return Object.hasOwn(serverImages, name)
     ? { name: name as keyof typeof serverImages, version: tag.split('.').map(Number) }
     : undefined;
@@ -44,7 +45,7 @@ export function kindOfImage({ image = '' }: Pick<Run, 'image'> = {}): DatabaseKi
 }
 
 const serverCommand =
-  /^$|^-|(^|sh -\w*c |entrypoint\.sh |exec |[;&\n]\s*)(\S*bin\/)?(postgres|mysqld|mariadbd|mongod|(redis|valkey)-server)(\s|$)/;
+  /^$|^-|(^|sh -\w*c |entrypoint\.sh |exec |[;&\n][^\S\n]*)([^\s;&]*bin\/)?(postgres|mysqld|mariadbd|mongod|(redis|valkey)-server)(\s|$)/;
 
 export const commandOf = ({ args = [], command = [] }: Run): string => [...command, ...args].join(' ');
 

@@ -139,7 +139,8 @@ export function leftByRename(
 ): LeftData[] {
   const { after, before, declared = [] } = change;
   if (before || volumes.some(({ service }) => service === after.name)) return [];
-  const repositoryOf = ({ run }: Service): string | undefined => run?.image?.replace(/[:@][^/]*$/, '');
+  const repositoryOf = ({ run }: Service): string | undefined =>
+    run?.image?.replace(/(^|\/)([^/:@]*)[:@][^/]*$/, '$1$2');
   const paths = [...declared, ...(after.run?.volume_paths ?? [])];
   const isAlike = ({ record, source }: LeftData): boolean => {
     const [prefix = '', slot] = [volumePrefixOf(source), Number(record.slot)];

@@ -35,7 +35,8 @@ export function concerns(move: Move, slot: SlotId): boolean {
 
 /** Returns the record of a new move. `seed` makes its id unique. */
 export function newMove(request: Omit<Move, 'created_at' | 'move_id'>, seed: string, nowMs: number): Move {
-  const id = `${request.service.slice(0, 40).replace(/-+$/, '')}-${sha256Hex(`${seed}/${slotName(request)}`).slice(0, 8)}`;
+  const start = request.service.slice(0, 40).replace(/(?<!-)-+$/, '');
+  const id = `${start}-${sha256Hex(`${seed}/${slotName(request)}`).slice(0, 8)}`;
   return { ...request, move_id: id, created_at: timestamp(nowMs) };
 }
 

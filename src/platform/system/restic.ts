@@ -92,7 +92,7 @@ const mostOutputBytes = 268_435_456;
 const incompleteCode = 3;
 
 const noBucket = /bucket does not exist|NoSuchBucket/i;
-const refusedKeys = /access denied|access key id|signature .* does not match|permission denied \(/i;
+const refusedKeys = /access denied|access key id|signature .{0,100} does not match|permission denied \(/i;
 const noRepository = /repository does not exist|key does not exist|no such file|file does not exist/i;
 const serverFailed = /unexpected HTTP response \(5\d\d\)|server response unexpected: 5\d\d|connection refused/i;
 
@@ -272,12 +272,14 @@ export class Restic {
 
   #explain(verb: string, { code, lines }: Ended): PhotonError {
     const said = lines.join('\n');
-    const [, holder, since] = /already locked.* by (PID \d+ on \S+).*\nlock was created at (\S+ \S+)/.exec(said) ?? [];
+    const [, holder, since] =
+      /already locked[ a-z]{0,20} by (PID \d+ on \S{1,255})(?: .{0,500})?\nlock was created at (\S+ \S+)/.exec(said) ??
+      [];
     const wait = 'If that program has exited, its lock expires after 30 minutes; try again then';
     if (holder) return this.#failure(verb, `${holder} has locked it since ${since}`, wait, RepositoryLocked);
     const [, why, next] = causes.find(([pattern]) => pattern.test(said)) ?? [];
     const words = [...new Set(lines)].filter(
-      (line) => !/^(Is there a repo|s3:|sftp:|rest:|\t|[\w./-]+\.[\w.()*]+$)/.test(line),
+      (line) => !/^(Is there a repo|s3:|sftp:|rest:|\t|[\w./-]+\.[\w.()*]{1,200}$)/.test(line),
     );
     const text = why ?? (words.slice(-3).join('; ').slice(0, 500) || `restic exited with ${code ?? 'a signal'}`);
     const isUnfinished = !why && (code === null || verb === 'open' || serverFailed.test(said));

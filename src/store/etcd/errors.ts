@@ -149,9 +149,9 @@ function withoutInternals(text: string): string {
     .replace(/^(Error: )+/, '')
     .replace(/\.? ?Resolution note: *$/, '')
     .replace(/; if the root CA is installed locally, try running Node\.js with --use-system-ca/, '')
-    .replace(/[0-9A-F]+:error:[0-9A-F]+:[^:]*:[^:]*:([^:]*):\S+:\d+:[^(\n]*/g, '$1')
+    .replace(/[0-9A-F]{1,16}:error:[0-9A-F]+:[^:]*:[^:]*:([^:]*):\S{1,300}:\d+:[^(\n]*/g, '$1')
     .replace(/^null$/, 'connection failed')
-    .replace(/\s*\(\d{4}-\d\d-\d\dT[^)]*\)/, '')
+    .replace(/ ?\(\d{4}-\d\d-\d\dT[^()]*\)/, '')
     .trim();
 }
 

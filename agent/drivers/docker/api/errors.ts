@@ -64,7 +64,7 @@ export function isSourceMissing(thrown: unknown, path: string): boolean {
  * Returns the id of the container if Podman has failed because the files that describe its layer are empty or missing.
  */
 export function containerWithoutLayer(thrown: unknown): string | undefined {
-  return /getting graph driver info "([0-9a-f]{64})": .*(?:invalid argument|no such file or directory)$/.exec(
+  return /getting graph driver info "([0-9a-f]{64})": .{0,1000}(?:invalid argument|no such file or directory)$/.exec(
     messageOf(thrown),
   )?.[1];
 }
@@ -78,7 +78,10 @@ const meanings: readonly [RegExp, ErrorCode, string?][] = [
   [/port is already allocated|address already in use/i, 'port_taken'],
   [/network \S+ not found|no such (network|volume)|marked for removal/i, 'unit_broken'],
   [/no space left on device|disk quota exceeded/i, 'disk_full'],
-  [/no such image|manifest (for .*)?(unknown|not found)|pull access denied|repository .* not found/i, 'image_missing'],
+  [
+    /no such image|manifest (for .{0,1000})?(unknown|not found)|pull access denied|repository .{0,1000} not found/i,
+    'image_missing',
+  ],
   [/unable to find (user|group)/i, 'process_failed', 'Set user to a name that the image has, or to a number'],
   [
     /OCI runtime|executable file not found|exec format error|permission denied: unknown/i,
@@ -149,7 +152,7 @@ const pullProblems: readonly [pattern: RegExp, problem: string, next: string][] 
     'Give the registry a certificate, or add it to insecure-registries in /etc/docker/daemon.json and reload Docker',
   ],
   [
-    /x509: .*unknown authority/i,
+    /x509: .{0,200}unknown authority/i,
     'the TLS certificate of the registry is signed by an unknown authority',
     'Save the certificate of its CA as /etc/docker/certs.d/HOST/ca.crt on the machines of nodes and controllers; the agent retries the pull',
   ],

@@ -138,7 +138,7 @@ async function removeFromNftables({ id, network_interface: bridge, subnets = [] 
   const chainPrefix = `nv_${id.slice(0, 8)}_`;
   const marks = [` ${chainPrefix}`, `"${bridge}"`, ...subnets.map(({ subnet }) => ` ${subnet} `)];
   const [rules, chains]: [string[], string[]] = [[], []];
-  for (const [, chain = '', body = ''] of out.matchAll(/^\tchain (\S+) .*?\n(.*?)^\t}/gms)) {
+  for (const [, chain = '', body = ''] of out.matchAll(/^\tchain (\S+) .*\n((?:\t\t.*\n|\n)*)\t}/gm)) {
     if (chain.startsWith(chainPrefix)) chains.push(`delete chain ${table} ${chain}`);
     for (const [rule, handle] of body.matchAll(/^.* # handle (\d+)$/gm))
       if (marks.some((mark) => rule.includes(mark))) rules.push(`delete rule ${table} ${chain} handle ${handle}`);

@@ -28,14 +28,14 @@ export interface Dialer {
 
 /** Podman's message → Docker's message and status; the first match counts. */
 const wordings: readonly [RegExp, string, number?][] = [
-  [/.*that name is already in use.*/s, '$&', 409],
-  [/.*can only kill running containers.*/s, 'the container is not running', 409],
-  [/.*requested ip address \S+ is already allocated.*/s, 'Address already in use'],
-  [/.*subnet (\S+) is already used.*/s, 'the subnet $1 is already in use'],
-  [/.*network with name or ID (\S+): network not found.*/s, 'network $1 not found'],
-  [/.*executable file `([^`]+)` not found.*/s, 'OCI runtime: exec: "$1": executable file not found'],
+  [/^.*that name is already in use.*/s, '$&', 409],
+  [/^.*can only kill running containers.*/s, 'the container is not running', 409],
+  [/^.*requested ip address \S+ is already allocated.*/s, 'Address already in use'],
+  [/^.*subnet (\S+) is already used.*/s, 'the subnet $1 is already in use'],
+  [/^.*network with name or ID (\S+): network not found.*/s, 'network $1 not found'],
+  [/^.*executable file `([^`]+)` not found.*/s, 'OCI runtime: exec: "$1": executable file not found'],
   [
-    /.*(?:statfs |stat(?:'ing file)? `)(\/[^`]*?)`?: no such file or directory.*/is,
+    /^.*(?:statfs |stat(?:'ing file)? `)(\/[^`]{0,4096}?)`?: no such file or directory.*/is,
     'bind source path does not exist: $1',
   ],
 ];

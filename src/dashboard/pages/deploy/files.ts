@@ -29,7 +29,7 @@ export function bundleOf(files: readonly ComposeFile[]): Bundle {
 
 /** Checks whether a text has records, as YAML or JSON. */
 export const isManifest = (text: string): boolean =>
-  /^kind: |^\s*\{?\s*"kind":/m.test(text) && !/^services:/m.test(text);
+  /^kind: |^[ \t]*(?:\{[ \t]*)?"kind":/m.test(text) && !/^services:/m.test(text);
 
 /** Replaces the file with the same path. A compose file replaces the first one. */
 export function withFile(files: readonly ComposeFile[], added: ComposeFile): ComposeFile[] {

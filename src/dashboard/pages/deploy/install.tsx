@@ -14,7 +14,7 @@ type Shown = ResultOf<'showApp'>;
 
 export default function Install({ template }: { template: string }) {
   const shown = useOperation('showApp', { template }, { watch: ['catalog'], everyMs: Infinity });
-  const name = template.replace(/.*\//, '');
+  const name = template.replace(/^.*\//, '');
   const { values, bind } = useFields({
     stack: useOwnStack() ?? name.toLowerCase().replaceAll(/[^a-z0-9]+/g, '-'),
     host: '',

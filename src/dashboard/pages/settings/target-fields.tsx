@@ -7,12 +7,12 @@ export const typeNames = { s3: 'S3 bucket', sftp: 'SFTP server', directory: 'Dir
 const locations = {
   s3: {
     placeholder: 'https://s3.example.com/backups',
-    pattern: 'https?://.+/.+',
+    pattern: 'https?://[^\\/]+/.+',
     hint: 'https://HOST/BUCKET. The bucket must exist.',
   },
   sftp: {
     placeholder: 'sftp://backup@nas.example.com/srv/backups',
-    pattern: 'sftp://.+@.+/.+',
+    pattern: 'sftp://[^\\/]+@[^@\\/]+/.+',
     hint: 'sftp://USER@HOST/PATH',
   },
   directory: { placeholder: '/var/backups', pattern: '/.+', hint: 'It must exist on each node.' },

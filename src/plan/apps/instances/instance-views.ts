@@ -190,7 +190,7 @@ export function newInstanceId(context: PlanContext, service: string, slot: numbe
 }
 
 function idWith(service: string, tail: string): string {
-  return `${service.slice(0, 63 - tail.length).replace(/-+$/, '')}${tail}`;
+  return `${service.slice(0, 63 - tail.length).replace(/(?<!-)-+$/, '')}${tail}`;
 }
 
 /** Checks whether `newInstanceId` can give this id to the service. */

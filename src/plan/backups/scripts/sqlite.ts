@@ -43,7 +43,7 @@ export const sqlite = { copy, restore, check };
 const uncheckable = [
   /sqlite3: (command )?not found/,
   /(no such|unknown) (collation|function|module|tokenizer)/,
-  /malformed database schema .*(syntax error|unrecognized token|wrong number of arguments)/,
+  /malformed database schema .{0,1000}(syntax error|unrecognized token|wrong number of arguments)/,
   /^it has a computed index$|^its journal is no regular file$|unable to open database/,
 ];
 

@@ -154,7 +154,7 @@ export interface MachineFiles {
 
 /** Returns the counters of a machine, without virtual disks and interfaces. */
 export function usageOfMachine({ disks, diskstats, meminfo, net, stat, virtual }: MachineFiles): Usage {
-  const [user, nice, system, , , irq, softirq] = (/^cpu +(.*)$/m.exec(stat ?? '')?.[1] ?? '').split(' ').map(Number);
+  const [user, nice, system, , , irq, softirq] = (/^cpu +(.*)/m.exec(stat ?? '')?.[1] ?? '').split(' ').map(Number);
   const isReal = (name: string): boolean => !virtual.includes(name);
   const traffic = networkUsageOf(net, isReal);
   const rows = [...(diskstats ?? '').matchAll(/^ *\d+ +\d+ (\S+) \d+ \d+ (\d+) \d+ \d+ \d+ (\d+)/gm)].filter(

@@ -21,7 +21,7 @@ export interface LocalConnection extends AddressPair {
 }
 
 const entry =
-  /\b(tcp|udp) +\d+ \d+ (?:([A-Z_\d]+) )?src=(\S+) dst=\S+ sport=(\d+) .*? src=(\S+) dst=(\S+) sport=(\d+) dport=(\d+) .*?\bmark=(\d+)/;
+  /\b(tcp|udp) +\d+ \d+ (?:([A-Z_\d]+) )?src=(\S+) dst=\S+ sport=(\d+) .{0,100}? src=(\S+) dst=(\S+) sport=(\d+) dport=(\d+) .{0,100}?\bmark=(\d+)/;
 /** In the last two, one side may still send. */
 const openStates = new Set(['SYN_RECV', 'ESTABLISHED', 'FIN_WAIT', 'CLOSE_WAIT']);
 
